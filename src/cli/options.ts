@@ -248,12 +248,6 @@ export function choices<const C extends string>(wording: {
   };
 }
 
-/** Splits a valid `host:port` into host and port. Removes the brackets around an IPv6 address. */
-export function splitAddress(value: string): { readonly host: string; readonly port: number } {
-  const split = value.lastIndexOf(':');
-  return { host: value.slice(0, split).replace(/^\[|\]$/g, ''), port: Number(value.slice(split + 1)) };
-}
-
 /** Reads one value of a `scribeList`. */
 export function parseScribe(text: string): { readonly scribeId: string; readonly address: string } {
   const split = text.indexOf('=');

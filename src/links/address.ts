@@ -8,3 +8,9 @@ export const isLoopback = (host: string): boolean =>
 
 /** Whether a server that listens there listens at all addresses of its machine. */
 export const isAnyHost = (host: string): boolean => host === '0.0.0.0' || host === '::';
+
+/** Splits a valid `host:port` into host and port. Removes the brackets around an IPv6 address. */
+export function splitAddress(value: string): { readonly host: string; readonly port: number } {
+  const split = value.lastIndexOf(':');
+  return { host: value.slice(0, split).replace(/^\[|\]$/g, ''), port: Number(value.slice(split + 1)) };
+}

@@ -441,7 +441,7 @@ function pack(batches: readonly MachineBatch[]): { placed: PlacedBatch[]; bytes:
   for (const { section } of batches) size += section?.length ?? 0;
   const bytes = Buffer.allocUnsafeSlow(size);
   let offset = 0;
-  const placed = batches.map(({ section, ...batch }) => {
+  const placed = batches.map(({ section, configuration: _, ...batch }) => {
     if (section !== null) bytes.set(section, offset);
     offset += section?.length ?? 0;
     return { ...batch, sectionBytes: section?.length ?? null };

@@ -1,5 +1,5 @@
 /** Messages between the host and the state machine's thread. Their buffer is moved to the other thread, not copied. */
-import type { Batch, StateDigest } from '../core/types.ts';
+import type { Batch, Configuration, StateDigest } from '../core/types.ts';
 import { batchBody } from '../wire/batch.ts';
 import type { BlockSource } from './block-feed.ts';
 
@@ -13,10 +13,12 @@ export interface MachineBatch {
   readonly wantsResults: boolean;
   /** Indexes of entries that are not to be applied. Their result is an error. */
   readonly skipped?: readonly number[] | undefined;
+  /** The members that this batch names, if it is a configuration. */
+  readonly configuration?: Configuration | undefined;
 }
 
 export const machineBatch = (
-  { kind, bytes, firstIndex, term, timestampMillis, count }: Batch,
+  { kind, bytes, firstIndex, term, timestampMillis, count, configuration }: Batch,
   wantsResults: boolean,
   skipped?: readonly number[],
 ): MachineBatch => ({
@@ -27,9 +29,10 @@ export const machineBatch = (
   section: kind === 'command' ? batchBody(bytes) : null,
   wantsResults,
   skipped,
+  configuration,
 });
 
-export interface PlacedBatch extends Omit<MachineBatch, 'section'> {
+export interface PlacedBatch extends Omit<MachineBatch, 'section' | 'configuration'> {
   /** Bytes of this batch's commands, in a buffer shared with other batches. Null if it has none, as in a no-op. */
   readonly sectionBytes: number | null;
 }

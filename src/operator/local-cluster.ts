@@ -23,6 +23,8 @@ export interface LocalClusterOptions {
   readonly workers: number;
   /** Module of the state machine. Default: the built-in key-value store with its Redis front end. */
   readonly machine?: string | undefined;
+  /** Flags that give every worker a Redis server instead of a state machine. */
+  readonly engineFlags?: readonly string[] | undefined;
   /** Timing of every scribe and worker in milliseconds, as in `WorkerNodeOptions`; undefined: the defaults. */
   readonly electionTimeoutMillis?: number | undefined;
   readonly heartbeatMillis?: number | undefined;
@@ -45,6 +47,8 @@ export interface WorkerMemberProcess {
   readonly client: string;
   /** Address of the Redis front end. Null if the state machine is not the key-value store. */
   readonly resp: string | null;
+  /** Address at which it answers like a Redis Sentinel. Only with an engine. */
+  readonly sentinel?: string;
   readonly admin: string;
 }
 
@@ -134,11 +138,12 @@ export class LocalCluster {
   }
 
   async startWorker(id: string): Promise<void> {
-    const { client, resp, admin } = this.#workerAddresses(id);
-    const { machine, flags = [], electionTimeoutMillis, heartbeatMillis } = this.#options;
+    const { client, resp, sentinel, admin } = this.#workerAddresses(id);
+    const { machine, engineFlags = [], flags = [], electionTimeoutMillis, heartbeatMillis } = this.#options;
     const serving = [
       ...(resp === null ? [] : ['--resp', resp]),
       ...(machine === undefined ? [] : ['--machine', machine]),
+      ...(sentinel === undefined ? [] : ['--sentinel', sentinel, ...engineFlags]),
     ];
     const addresses = ['--listen', client, '--admin', admin, ...serving];
     const timing = [
@@ -174,11 +179,12 @@ export class LocalCluster {
     return `${this.#options.host}:${this.#basePort + FIRST_SCRIBE_ADMIN_PORT + position * WORKER_PORT_STEP}`;
   }
 
-  #workerAddresses(id: string): Pick<WorkerMemberProcess, 'client' | 'resp' | 'admin'> {
-    const { host, machine } = this.#options;
+  #workerAddresses(id: string): Pick<WorkerMemberProcess, 'client' | 'resp' | 'sentinel' | 'admin'> {
+    const { host, machine, engineFlags } = this.#options;
     const first = this.#basePort + FIRST_WORKER_PORT + this.#workerIds().indexOf(id) * WORKER_PORT_STEP;
     const resp = machine === undefined ? `${host}:${first + 1}` : null;
-    return { client: `${host}:${first}`, resp, admin: `${host}:${first + 2}` };
+    const sentinel = engineFlags === undefined ? {} : { sentinel: `${host}:${first + 3}` };
+    return { client: `${host}:${first}`, resp, ...sentinel, admin: `${host}:${first + 2}` };
   }
 }
 

@@ -5,20 +5,16 @@
 
 import type { Clock } from '../base/clock.ts';
 import { EventQueue } from '../base/event-queue.ts';
-import type { Log } from '../base/log.ts';
-import type { LoggedClock } from '../base/logged-clock.ts';
 import { WakeTimer } from '../base/wake-timer.ts';
-import type { ChangeAnswer, WorkerEffects, WorkerEvent, WorkerOptions } from '../core/effects.ts';
+import type { WorkerEffects, WorkerEvent } from '../core/effects.ts';
 import type { MembershipChange } from '../core/membership.ts';
-import { type Message, type PeerKey, scribeKey } from '../core/messages.ts';
+import { scribeKey } from '../core/messages.ts';
 import { membersOf } from '../core/quorum.ts';
 import {
   type Batch,
   type Index,
-  type LoggedConfiguration,
   lastIndex,
   type ScribeMember,
-  type SnapshotBase,
   type StorageUuid,
   type Swap,
   type WorkerIdentity,
@@ -27,15 +23,15 @@ import { WorkerMachine } from '../core/worker/machine.ts';
 import { type ErrorCode, ScriptoriumError } from '../errors.ts';
 import { encodeConfigurationBatch, encodeNoopBatch, encodeSkipBatch, encodeSwapBatch } from '../wire/batch.ts';
 import { ALARMS } from './alarms.ts';
-import { Applier, type MachineThread, type Reader } from './applier.ts';
+import { Applier, type Reader } from './applier.ts';
 import { whyNotNow } from './change-outlook.ts';
-import type { DeadlyEntries } from './deadly-entries.ts';
+import type { WorkerDriverOptions } from './driver-options.ts';
 import { type Outlook, outlookOf, stillUnknown, unsettled, whyNobodyServes } from './outlook.ts';
 import { Pace } from './pace.ts';
+import { PendingChanges } from './pending-changes.ts';
 import { PendingOrders } from './pending-orders.ts';
-import { type Proposal, type ProposalLimits, Proposals } from './proposals.ts';
-import type { WorkerRecord } from './record.ts';
-import { ScribePlaces, type Ways } from './scribe-places.ts';
+import { type Proposal, Proposals } from './proposals.ts';
+import { ScribePlaces } from './scribe-places.ts';
 import { WaitingReads } from './waiting-reads.ts';
 
 /** Time for the answer to an order to skip an entry to leave, before the links are closed for a restart. */
@@ -46,39 +42,6 @@ const TIMEOUTS_BETWEEN_OFFERS = 2;
 
 /** Milliseconds that a moved scribe must stay at its new address before the leader updates the configuration. */
 const SETTLED_MILLIS = 1000;
-
-export interface WorkerDriverOptions {
-  readonly identity: WorkerIdentity;
-  readonly configuration: LoggedConfiguration;
-  /** The snapshot from which `host` was restored, or null. */
-  readonly snapshot: SnapshotBase | null;
-  /** More scribe addresses to try, because the configured scribes may have been replaced (R28) or moved. */
-  contacts(): readonly string[];
-  readonly ways: Ways;
-  readonly timing: WorkerOptions;
-  readonly proposals: ProposalLimits;
-  readonly host: MachineThread;
-  /** Kept when the state machine restarts. */
-  readonly deadly: DeadlyEntries;
-  readonly record: WorkerRecord;
-  readonly clock: Clock;
-  /** Returns a random number in [0, 1). */
-  random(): number;
-  /** Gives log entries their timestamps. Kept when the state machine restarts, so that timestamps never go back. */
-  readonly loggedClock: LoggedClock;
-  readonly log: Log;
-  /** Queue a message for a peer. Returns false if there is no link. A `linkDown` event also reports a lost link. */
-  send(to: PeerKey, message: Message): boolean;
-  /** Keep links to these addresses. Close the links that this worker has dialled to other addresses. */
-  want(addresses: ReadonlySet<string>): void;
-  /** Called when the state machine's thread has died and this driver has stopped. */
-  failed(error: unknown): void;
-  /** Called when this driver has stopped, because the scribes have dropped log entries that it needs. The worker must
-   *  start again from a snapshot that covers `index`. */
-  outdated(index: Index): void;
-  /** Called when this driver has stopped, because the state machine must be rebuilt without a skipped entry. */
-  restart(): void;
-}
 
 export class WorkerDriver {
   readonly #options: WorkerDriverOptions;
@@ -105,8 +68,7 @@ export class WorkerDriver {
   /** Commit time of each batch whose proposals wait for results. */
   readonly #committedAt = new Map<Batch, number>();
   #committedBytes = 0;
-  readonly #changes = new Map<number, { resolve(): void; reject(error: ScriptoriumError): void }>();
-  #nextChange = 1;
+  readonly #changes = new PendingChanges();
   readonly #orders = new PendingOrders();
   #cancelTry: (() => void) | null = null;
   #handingOver: ((isOver: boolean) => void) | null = null;
@@ -163,6 +125,11 @@ export class WorkerDriver {
   > {
     return this.#machine;
   }
+  /** The leader that this worker knows of, unless it is this worker. */
+  get otherLeader(): WorkerMachine['leader'] {
+    const { leader } = this.#machine;
+    return leader?.identity.incarnation === this.#options.identity.incarnation ? null : leader;
+  }
   get holdsLease(): boolean {
     return this.#machine.holdsLease(this.#clock.now());
   }
@@ -213,6 +180,14 @@ export class WorkerDriver {
     else this.#clock.soon(flush);
   }
 
+  /** Appends the proposal at once and in `term`, or never. Returns false if this worker does not lead in it, or has no room. */
+  appendIn(term: number, proposal: Proposal): boolean {
+    if (term !== this.#machine.term || this.#proposals.waiting !== 'none' || !this.#hasRoom) return false;
+    this.#proposals.add(proposal, this.#clock);
+    this.#appendOldest();
+    return true;
+  }
+
   #mayWait({ patienceMillis }: Proposal): boolean {
     return this.#machine.awaitsLeader && patienceMillis >= this.#options.timing.electionTimeoutMinMillis;
   }
@@ -241,9 +216,7 @@ export class WorkerDriver {
     const reason = whyNotNow(this.#machine.configuration.configuration, change, isReached);
     if (reason !== null) return Promise.reject(new ScriptoriumError('CHANGE_REFUSED', reason));
     return new Promise((resolve, reject) => {
-      const request = this.#nextChange++;
-      this.#changes.set(request, { resolve, reject });
-      this.step({ kind: 'change', request, change });
+      this.step({ kind: 'change', request: this.#changes.add({ resolve, reject }), change });
     });
   }
 
@@ -321,8 +294,7 @@ export class WorkerDriver {
     this.#proposals.abandon(gone);
     this.#applier.stop(new ScriptoriumError('NO_LEADER', 'the worker stopped before it served the read'));
     this.#reads.refuseAll(() => this.notLeader());
-    for (const { reject } of this.#changes.values()) reject(gone());
-    this.#changes.clear();
+    this.#changes.fail(gone);
     this.#orders.fail(gone);
     this.#cancelTry?.();
     this.#handedOver(false);
@@ -336,7 +308,7 @@ export class WorkerDriver {
     for (const { request, index } of effects.readable)
       this.#reads.readable(request, (...read) => this.#applier.query(index, ...read));
     this.#reads.refuse(effects.refusedReads, () => this.notLeader());
-    for (const answer of effects.changes) this.#answerChange(answer);
+    for (const answer of effects.changes) this.#changes.answer(answer, () => this.notLeader());
     for (const { outcome, reason } of effects.transfers) {
       const isRoutine = this.#options.deadly.trouble !== null; // it is offered again and again
       this.#options.log[isRoutine ? 'debug' : 'info']({ outcome, reason }, 'leadership was to be handed over');
@@ -382,14 +354,6 @@ export class WorkerDriver {
     this.step({ kind: 'applied', index: this.#applier.applied });
   }
 
-  #answerChange({ request, outcome, reason }: ChangeAnswer): void {
-    const waiting = this.#changes.get(request);
-    this.#changes.delete(request);
-    if (outcome === 'done') waiting?.resolve();
-    else if (outcome === 'not-leader') waiting?.reject(this.notLeader());
-    else waiting?.reject(new ScriptoriumError(outcome === 'refused' ? 'CHANGE_REFUSED' : 'LEADERSHIP_LOST', reason));
-  }
-
   #handedOver(isOver: boolean): void {
     this.#handingOver?.(isOver);
     this.#handingOver = null;
@@ -412,21 +376,30 @@ export class WorkerDriver {
     // This worker no longer leads, so its queued proposals wait for the next leader.
     else if (role !== 'leader' && this.#proposals.waiting !== 'none') this.#waitForLeader();
     this.wantLinks();
+    this.#options.changed?.();
   }
 
   /** Append queued proposals to the log. A batch that is not full waits for more until the event loop turn ends. */
   #flush(): void {
-    while (!this.#stopped && this.#machine.canPropose) {
-      const { waiting, uncommitted } = this.#proposals;
-      if (waiting === 'none' || (this.#proposing && waiting === 'some')) return;
-      if (uncommitted >= this.#options.proposals.maxBatchesInFlight || !this.pace.mayAppend) return;
-      const now = this.#clock.now();
-      const { term, firstIndex, timestampMillis } = this.#nextPlace();
-      const { batch, queuedSince } = this.#proposals.seal(term, firstIndex, timestampMillis, now);
-      this.#options.record.sent(batch, queuedSince, now, this.#clock.now());
-      this.pace.appended(batch.bytes.length);
-      this.step({ kind: 'propose', batch });
+    for (;;) {
+      const { waiting } = this.#proposals;
+      if (waiting === 'none' || (this.#proposing && waiting === 'some') || !this.#hasRoom) return;
+      this.#appendOldest();
     }
+  }
+
+  get #hasRoom(): boolean {
+    if (this.#stopped || !this.#machine.canPropose) return false;
+    return this.#proposals.uncommitted < this.#options.proposals.maxBatchesInFlight && this.pace.mayAppend;
+  }
+
+  #appendOldest(): void {
+    const now = this.#clock.now();
+    const { term, firstIndex, timestampMillis } = this.#nextPlace();
+    const { batch, queuedSince } = this.#proposals.seal(term, firstIndex, timestampMillis, now);
+    this.#options.record.sent(batch, queuedSince, now, this.#clock.now());
+    this.pace.appended(batch.bytes.length);
+    this.step({ kind: 'propose', batch });
   }
 
   /** Known addresses of the scribes. When the state machine crashes, the worker restarts and reconnects to them. */
@@ -442,9 +415,7 @@ export class WorkerDriver {
   wantLinks(): void {
     const { scribes, leader, role } = this.#machine;
     const addresses = this.#places.addressesOf(scribes);
-    if (leader !== null && leader.identity.incarnation !== this.#options.identity.incarnation) {
-      addresses.add(leader.identity.address);
-    }
+    if (this.otherLeader !== null) addresses.add(this.otherLeader.identity.address);
     const isSought = ({ storageUuid }: ScribeMember): boolean => !this.#machine.linked(scribeKey(storageUuid));
     if (leader === null || role === 'candidate' || scribes.some(isSought))
       for (const address of this.#options.contacts()) addresses.add(address);
@@ -461,9 +432,8 @@ export class WorkerDriver {
       const { scribeId, storageUuid, address } = member;
       const before = membersOf(configuration).find((one) => one.storageUuid === storageUuid)?.address ?? '';
       if (!this.#machine.counts(storageUuid) || !this.#places.hasMoved(member, before)) continue;
-      const request = this.#nextChange++;
       const resolve = (): void => this.#options.log.info({ scribeId, from: before, to: address }, 'a scribe has moved');
-      this.#changes.set(request, { resolve, reject: () => undefined }); // a failed address update is retried later
+      const request = this.#changes.add({ resolve, reject: () => undefined }); // a failed update is retried later
       this.step({ kind: 'change', request, change: { kind: 'replace', scribeId, member } });
       break; // the leader runs one membership change at a time
     }
@@ -472,11 +442,9 @@ export class WorkerDriver {
 
   /** The error for a call that this worker cannot serve: it does not lead, or the log is halted (R31). */
   notLeader(): ScriptoriumError {
-    const { leader } = this.#machine;
+    const other = this.otherLeader?.identity;
     // If another worker leads, name that worker in the error: it can serve the call even if this one is halted.
-    if (leader !== null && leader.identity.incarnation !== this.#options.identity.incarnation) {
-      return new ScriptoriumError('NOT_LEADER', `${leader.identity.workerId} at ${leader.identity.address} leads`);
-    }
+    if (other !== undefined) return new ScriptoriumError('NOT_LEADER', `${other.workerId} at ${other.address} leads`);
     return this.#options.deadly.trouble ?? whyNobodyServes(this.#machine);
   }
 

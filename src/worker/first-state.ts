@@ -10,8 +10,8 @@ import type { PeerKey, ProbeReply } from '../core/messages.ts';
 import type { Index, LoggedConfiguration } from '../core/types.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import type { Access } from '../links/security.ts';
-import type { MachineHost } from '../machine/host.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
+import type { StateHost } from './engine.ts';
 import { restoreFrom } from './restore.ts';
 
 /** After this time, all scribes are asked again, and any of them will do. */
@@ -27,7 +27,7 @@ export interface FirstState {
 
 export interface FirstStateOptions {
   readonly access: Access;
-  readonly host: MachineHost;
+  readonly host: StateHost;
   /** Index that the snapshot must cover: scribes have dropped the log up to there. 0: any state will do. */
   readonly needs: Index;
   readonly log: Log;

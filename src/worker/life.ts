@@ -9,7 +9,7 @@ import { scribeStatus } from '../client/observe.ts';
 import type { Peer } from '../core/effects.ts';
 import type { Message, PeerKey, ProbeReply } from '../core/messages.ts';
 import { workerTiming } from '../core/timing.ts';
-import type { Index, MachineCode, MemoryUse, StateDigest, WorkerIdentity } from '../core/types.ts';
+import type { Index, MachineCode, WorkerIdentity } from '../core/types.ts';
 import { ScriptoriumError } from '../errors.ts';
 import { addressOf } from '../links/address.ts';
 import { Links } from '../links/links.ts';
@@ -24,6 +24,8 @@ import type { BatchLimits } from './batch-limits.ts';
 import { type ClientBackend, openClientConnection } from './client-connection.ts';
 import type { DeadlyEntries } from './deadly-entries.ts';
 import { WorkerDriver } from './driver.ts';
+import { type Engine, type EngineHost, isEngine, type StateHost } from './engine.ts';
+import { engineLog } from './engine-log.ts';
 import { type FirstState, FirstStateSearch } from './first-state.ts';
 import { MemoryWatch } from './memory-watch.ts';
 import type { Proposal, ProposalLimits } from './proposals.ts';
@@ -46,7 +48,8 @@ export interface WorkerSettings extends BatchLimits {
   readonly port: number;
   /** `host:port` at which others reach this worker, for example through a proxy. Default: `host` and `port`. */
   readonly advertise?: string | undefined;
-  readonly machine: MachineHostOptions;
+  /** The module of the state machine, or an engine that holds the state instead. */
+  readonly machine: MachineHostOptions | Engine;
   /**
    * Size of the log on a scribe, in bytes, at which the leader has a snapshot taken: 1 MiB or more, default 256 MiB, or 0
    * for never. The log before the snapshot is then dropped. Needs a state machine with `snapshot` and `restore`.
@@ -90,7 +93,10 @@ export interface WorkerLifeOptions extends WorkerSettings {
 export class WorkerLife {
   readonly identity: WorkerIdentity;
   readonly #options: WorkerLifeOptions;
-  readonly #host: MachineHost;
+  readonly #host: StateHost;
+  /** The host again, as what it is. One of the two is null. */
+  readonly thread: MachineHost | null;
+  readonly engine: EngineHost | null;
   readonly #links: Links;
   readonly #peers = new Map<PeerKey, Peer>();
   /** Clients that subscribed to the list of workers. */
@@ -102,10 +108,12 @@ export class WorkerLife {
   #cancelLook: () => void = () => {};
   #watches: readonly { stop(): void }[] = [];
 
-  private constructor(options: WorkerLifeOptions, host: MachineHost) {
+  private constructor(options: WorkerLifeOptions, host: MachineHost | EngineHost) {
     this.#options = options;
     this.#contacts = options.scribes;
     this.#host = host;
+    this.thread = host instanceof MachineHost ? host : null;
+    this.engine = host instanceof MachineHost ? null : host;
     const incarnation = randomHex(16);
     const address = options.advertise ?? addressOf(options.host, options.port);
     this.identity = { workerId: options.workerId, incarnation, address };
@@ -135,7 +143,8 @@ export class WorkerLife {
   }
 
   static async start(options: WorkerLifeOptions): Promise<WorkerLife> {
-    const host = await MachineHost.start(options.machine, options.deaths);
+    const { machine, deaths } = options;
+    const host = await (isEngine(machine) ? machine.start(deaths) : MachineHost.start(machine, deaths));
     const life = new WorkerLife(options, host);
     try {
       await life.#links.listen({ host: options.host, port: options.port });
@@ -157,19 +166,9 @@ export class WorkerLife {
     else if (!this.#ended) this.#links.want(new Set(contacts));
   }
 
-  /** The module that this worker was started with. */
-  get firstCode(): MachineCode {
-    return this.#host.firstCode;
-  }
-
   /** The module of the state machine that runs now. */
   get code(): MachineCode {
     return this.#host.code;
-  }
-
-  /** The same if the log names this module, otherwise null. */
-  get loggedCode(): MachineCode | null {
-    return this.#host.loggedCode;
   }
 
   get machineName(): string {
@@ -187,19 +186,6 @@ export class WorkerLife {
     return this.#host.canSnapshot;
   }
 
-  /** How much memory the state needs; null if this is not known yet. */
-  get memory(): MemoryUse | null {
-    return this.#host.memory;
-  }
-
-  get sessions(): number {
-    return this.#host.sessions;
-  }
-
-  get digests(): readonly StateDigest[] {
-    return this.#host.digests;
-  }
-
   get links(): Pick<Links, 'workers' | 'status'> {
     return this.#links;
   }
@@ -210,9 +196,10 @@ export class WorkerLife {
   }
 
   propose(proposal: Proposal): void {
-    const memory = proposal.evenIfFull ? null : this.#host.memory;
+    const memory = proposal.evenIfFull ? null : (this.thread?.memory ?? null);
     const { proposals } = this.#options.record;
-    if (this.#driver === null) proposals.fail(proposal, noContact());
+    if (this.engine !== null) proposals.fail(proposal, onlyByEngine(this.machineName));
+    else if (this.#driver === null) proposals.fail(proposal, noContact());
     else if (isFull(memory)) {
       // A command must not wait here for the end of an election: if this worker wins it, its memory is full.
       const isLeader = this.#driver.machine.role === 'leader';
@@ -222,6 +209,7 @@ export class WorkerLife {
 
   read(query: Uint8Array, patienceMillis: number): Promise<Uint8Array> {
     const driver = this.#driver;
+    if (this.engine !== null) return Promise.reject(onlyByEngine(this.machineName));
     if (driver === null) return Promise.reject(noContact());
     return new Promise((resolve, reject) => driver.read(query, patienceMillis, { resolve, reject }));
   }
@@ -301,30 +289,33 @@ export class WorkerLife {
         void this.#end(cause, index);
       },
       restart: () => void this.#end(new ScriptoriumError('STATE_MACHINE_FAILED', 'an entry is skipped'), 0),
+      changed: () => systemClock.afterThis(() => this.engine?.changed()),
     });
+    this.engine?.begin(engineLog(this.#driver, snapshot));
     for (const [from, peer] of this.#peers) this.#driver.step({ kind: 'linkUp', from, peer });
     this.#lookBeyond();
-    this.#watches = [this.#watchMemory(this.#driver), this.#compareStates()];
+    if (this.thread !== null)
+      this.#watches = [this.#watchMemory(this.#driver, this.thread), this.#compareStates(this.thread)];
   }
 
-  #watchMemory(driver: WorkerDriver): MemoryWatch {
+  #watchMemory(driver: WorkerDriver, host: MachineHost): MemoryWatch {
     const { access, log } = this.#options;
     return new MemoryWatch({
       access,
       log,
-      host: this.#host,
+      host,
       followers: () => this.#followers,
       handOver: (to) => driver.handOver(to),
     });
   }
 
-  #compareStates(): StateComparison {
+  #compareStates(host: MachineHost): StateComparison {
     const { access, workerId, log } = this.#options;
     return new StateComparison({
       access,
       workerId,
       log,
-      digests: () => this.#host.digests,
+      digests: () => host.digests,
       followers: () => this.#followers,
     });
   }
@@ -359,6 +350,7 @@ export class WorkerLife {
   }
 
   async #swap(to: MachineCode): Promise<void> {
+    if (this.engine !== null) throw onlyByEngine(this.machineName);
     if (this.#driver === null) throw noContact();
     await this.#driver.swap({ from: this.#host.code, to });
     const { file } = this.#host.code;
@@ -416,3 +408,6 @@ export class WorkerLife {
 
 const noContact = (): ScriptoriumError =>
   new ScriptoriumError('NO_LEADER', 'this worker has not reached any scribe yet');
+
+export const onlyByEngine = (name: string): ScriptoriumError =>
+  new ScriptoriumError('BAD_OPTION', `this worker runs ${name} and no state machine; connect a client of ${name}`);

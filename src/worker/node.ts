@@ -27,8 +27,9 @@ import type { Snapshot } from '../wire/snapshot.ts';
 import { type BatchLimits, proposalLimits } from './batch-limits.ts';
 import { CodeWatch } from './code-watch.ts';
 import { DeadlyEntries } from './deadly-entries.ts';
+import { isEngine } from './engine.ts';
 import { ForwardingClients } from './forwarding-clients.ts';
-import { WorkerLife, type WorkerSettings } from './life.ts';
+import { onlyByEngine, WorkerLife, type WorkerSettings } from './life.ts';
 import { nextLife } from './next-life.ts';
 import { outlookWithout } from './outlook.ts';
 import { OwnProposal } from './own-proposal.ts';
@@ -36,7 +37,7 @@ import type { ProposalLimits, Settlement } from './proposals.ts';
 import { Readiness } from './readiness.ts';
 import { WorkerRecord } from './record.ts';
 import { SnapshotKeeper } from './snapshot-keeper.ts';
-import { type SnapshotOrder, takeSnapshot, trySwap } from './take-snapshot.ts';
+import { type SnapshotOrder, takeEngineSnapshot, takeSnapshot, trySwap } from './take-snapshot.ts';
 
 export interface WorkerNodeOptions extends WorkerSettings {
   /** WebSocket library. Default `auto`: uWebSockets.js if it can be loaded, otherwise ws. */
@@ -217,7 +218,10 @@ export class WorkerNode implements LogService {
       const driver = this.#life?.driver;
       // Which of the logs is right is for an operator to decide. A snapshot would decide it.
       if (driver?.machine.lack) throw driver.notLeader();
-      return takeSnapshot(this.#snapshotOrder, this.#ending.signal);
+      const engine = this.#life?.engine ?? null;
+      if (engine === null) return takeSnapshot(this.#snapshotOrder, this.#ending.signal);
+      const scribes = driver?.scribeAddresses ?? this.#contacts;
+      return takeEngineSnapshot(engine, { access: this.#access, scribes }, this.#ending.signal);
     });
   }
 
@@ -232,14 +236,15 @@ export class WorkerNode implements LogService {
   }
 
   get #snapshotOrder(): SnapshotOrder {
-    if (this.#life === null) throw this.#noContact();
     const { machine, snapshotLogBytes = DEFAULT_SNAPSHOT_LOG_BYTES } = this.#options;
+    if (isEngine(machine)) throw onlyByEngine(machine.name);
+    if (!this.#life?.thread) throw this.#noContact();
     const committed = (): number => this.#life?.driver?.committedBytes ?? 0;
     const before = committed();
     // The log may double before writes are slowed down for it. The count begins anew with the state machine.
     const isUrgent = (): boolean => snapshotLogBytes > 0 && Math.abs(committed() - before) > snapshotLogBytes;
     const scribes = this.#life.driver?.scribeAddresses ?? this.#contacts;
-    const code = this.#life.firstCode;
+    const code = this.#life.thread.firstCode;
     return {
       access: this.#access,
       machine,
@@ -252,8 +257,11 @@ export class WorkerNode implements LogService {
   }
 
   get #machineName(): string {
-    const { name, module } = this.#options.machine;
-    return this.#life?.machineName ?? name ?? basename(module.pathname);
+    const { machine } = this.#options;
+    return (
+      this.#life?.machineName ??
+      (isEngine(machine) ? machine.name : (machine.name ?? basename(machine.module.pathname)))
+    );
   }
 
   /** Returns the reason why this worker cannot serve now, such as a missing leader or quorum; null if it can. */
@@ -290,9 +298,10 @@ export class WorkerNode implements LogService {
       clusterId: this.#options.clusterId,
       machine: this.#machineName,
       code: this.#life?.code.hash ?? '',
-      memory: this.#life?.memory ?? null,
-      digests: this.#life?.digests ?? [],
-      sessions: this.#life?.sessions ?? 0,
+      ...(isEngine(this.#options.machine) && { engineAddress: this.#options.machine.address }),
+      memory: this.#life?.thread?.memory ?? null,
+      digests: this.#life?.thread?.digests ?? [],
+      sessions: this.#life?.thread?.sessions ?? 0,
       role: machine?.role ?? 'learner',
       term: machine?.term ?? 0,
       tookOver: machine?.tookOver ?? false,

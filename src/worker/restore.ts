@@ -2,9 +2,9 @@
 import type { Connection } from '../client/connection.ts';
 import { readSnapshot } from '../client/snapshots.ts';
 import { namingOrder } from '../machine/code.ts';
-import type { MachineHost } from '../machine/host.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
 import type { DutyCycle } from './duty-cycle.ts';
+import type { StateHost } from './engine.ts';
 
 /**
  * Takes as little time as possible, or spreads the work if there is a `duty`. Rejects like `MachineHost.swap` if the snapshot is
@@ -13,7 +13,7 @@ import type { DutyCycle } from './duty-cycle.ts';
 export async function restoreFrom(
   scribe: Connection,
   snapshot: Snapshot,
-  host: MachineHost,
+  host: StateHost,
   duty?: DutyCycle,
 ): Promise<void> {
   const { code, machine } = snapshot;

@@ -6,7 +6,7 @@
 import type { Connection } from '../client/connection.ts';
 import { readClusterLog } from '../client/log-reader.ts';
 import { describeSnapshot } from '../client/snapshots.ts';
-import { type Batch, type Index, lastIndex, type MachineCode, type SnapshotBase, type Swap } from '../core/types.ts';
+import { type Index, lastIndex, type MachineCode, type SnapshotBase, type Swap } from '../core/types.ts';
 import { ScriptoriumError } from '../errors.ts';
 import type { Access } from '../links/security.ts';
 import { isSameCode } from '../machine/code.ts';
@@ -16,6 +16,7 @@ import type { Snapshot } from '../wire/snapshot.ts';
 import type { DeadlyEntries } from './deadly-entries.ts';
 import type { DutyCycle } from './duty-cycle.ts';
 import { restoreFrom } from './restore.ts';
+import { baseAfter } from './snapshot-base.ts';
 
 /**
  * Maximum size in bytes of the log entries in one `apply` call. A larger batch gets a call of its own. On a busy machine, the
@@ -154,15 +155,4 @@ async function countBlocks(blocks: AsyncIterable<Uint8Array>, limit: number): Pr
     throw new ScriptoriumError('STATE_MACHINE_FAILED', message, { outcome: 'not-executed' });
   }
   return count;
-}
-
-function baseAfter(batch: Batch, before: SnapshotBase | null): SnapshotBase {
-  const { firstIndex, term, timestampMillis } = batch;
-  const logged =
-    batch.configuration === undefined
-      ? before?.configuration
-      : { id: { index: firstIndex, term }, configuration: batch.configuration };
-  // The first entry of every log is a configuration.
-  const configuration = logged ?? { id: { index: firstIndex, term }, configuration: { scribes: [] } };
-  return { id: { index: lastIndex(batch), term }, timestampMillis, configuration };
 }

@@ -1,16 +1,17 @@
-/** Works on a second copy of the state machine: stores a snapshot of it on the scribes, or tries other code on it. */
+/** Works on a second copy of the state: stores a snapshot of it on the scribes, or tries other code on it. */
 import { createHash } from 'node:crypto';
 import { systemClock } from '../base/clock.ts';
 import type { Connection } from '../client/connection.ts';
 import { connectTo } from '../client/observe.ts';
-import { SnapshotUpload } from '../client/snapshots.ts';
-import type { MachineCode } from '../core/types.ts';
+import { describeSnapshot, SnapshotUpload } from '../client/snapshots.ts';
+import type { MachineCode, SnapshotBase } from '../core/types.ts';
 import { ScriptoriumError } from '../errors.ts';
 import type { Access } from '../links/security.ts';
 import type { MachineHostOptions } from '../machine/host.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
 import type { DeadlyEntries } from './deadly-entries.ts';
 import { DutyCycle } from './duty-cycle.ts';
+import type { EngineHost } from './engine.ts';
 import { Shadow } from './shadow.ts';
 
 export interface SnapshotOrder {
@@ -35,8 +36,36 @@ export interface SnapshotOrder {
 export function takeSnapshot(order: SnapshotOrder, signal: AbortSignal): Promise<Snapshot> {
   return withShadow(order, signal, async (shadow, scribes, newest) => {
     if (newest !== null && newest.id.index === shadow.base?.id.index) return newest; // nothing has happened since
-    return await store(shadow, scribes, order.machineName);
+    const { base, loggedCode: code } = shadow;
+    if (base === null) throw new ScriptoriumError('SNAPSHOT_REFUSED', 'the log is empty');
+    const described = { ...base, machine: code?.file ?? order.machineName, code };
+    return await store(scribes, described, shadow.blocks(), () => shadow.checkSkipped());
   });
+}
+
+/** Like `takeSnapshot`, for a worker whose engine makes the copy of its state. */
+export async function takeEngineSnapshot(
+  engine: EngineHost,
+  order: Pick<SnapshotOrder, 'access' | 'scribes'>,
+  signal: AbortSignal,
+): Promise<Snapshot> {
+  const copy = await engine.copy();
+  let scribes: readonly Connection[] = [];
+  const end = (): void => {
+    copy.close();
+    for (const scribe of scribes) scribe.close();
+  };
+  signal.addEventListener('abort', end);
+  try {
+    scribes = await connectToAll(order);
+    signal.throwIfAborted();
+    const stored = await Promise.all(scribes.map((scribe) => describeSnapshot(scribe).catch(() => null)));
+    const covering = stored.find((snapshot) => snapshot !== null && snapshot.id.index >= copy.base.id.index);
+    return covering ?? (await store(scribes, { ...copy.base, machine: engine.machineName, code: null }, copy.blocks()));
+  } finally {
+    signal.removeEventListener('abort', end);
+    end();
+  }
 }
 
 /**
@@ -89,17 +118,23 @@ async function withShadow<T>(
   }
 }
 
-async function connectToAll({ access, scribes }: SnapshotOrder): Promise<readonly Connection[]> {
+async function connectToAll({
+  access,
+  scribes,
+}: Pick<SnapshotOrder, 'access' | 'scribes'>): Promise<readonly Connection[]> {
   const attempts = await Promise.allSettled(scribes.map((address) => connectTo(address, access)));
   const connected = attempts.flatMap((attempt) => (attempt.status === 'fulfilled' ? [attempt.value] : []));
   if (connected.length > 0) return connected;
   throw new ScriptoriumError('UNREACHABLE', `no scribe answers at ${scribes.join(', ')}`);
 }
 
-/** Sends each block to all scribes at once. A scribe that refuses one gets no more. */
-async function store(shadow: Shadow, scribes: readonly Connection[], machine: string): Promise<Snapshot> {
-  const { base } = shadow;
-  if (base === null) throw new ScriptoriumError('SNAPSHOT_REFUSED', 'the log is empty');
+/** Sends each block to all scribes at once. A scribe that refuses one gets no more. `check` may throw before the end. */
+async function store(
+  scribes: readonly Connection[],
+  described: SnapshotBase & Pick<Snapshot, 'machine' | 'code'>,
+  content: AsyncIterable<Uint8Array>,
+  check = (): void => {},
+): Promise<Snapshot> {
   let uploads = scribes.map((scribe) => new SnapshotUpload(scribe));
   let failure: unknown = null;
   const onAll = async (act: (upload: SnapshotUpload) => Promise<void>): Promise<void> => {
@@ -111,15 +146,14 @@ async function store(shadow: Shadow, scribes: readonly Connection[], machine: st
   const hash = createHash('sha256');
   let blocks = 0;
   let bytes = 0;
-  for await (const block of shadow.blocks()) {
+  for await (const block of content) {
     hash.update(block);
     blocks += 1;
     bytes += block.length;
     await onAll((upload) => upload.block(block));
   }
-  const code = shadow.loggedCode;
-  const snapshot = { ...base, machine: code?.file ?? machine, code, blocks, bytes, digest: hash.digest('hex') };
-  shadow.checkSkipped();
+  const snapshot = { ...described, blocks, bytes, digest: hash.digest('hex') };
+  check();
   await onAll((upload) => upload.complete(snapshot));
   return snapshot;
 }

@@ -26,6 +26,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   worker: ['core', 'core/worker', 'base', 'wire', 'machine', 'links', 'client'],
   operator: ['core', 'base', 'wire', 'storage', 'machine', 'tls', 'links', 'client'],
   kv: ['base', 'machine', 'links', 'client'],
+  redis: ['core', 'base', 'wire', 'machine', 'tls', 'links', 'client', 'worker', 'kv'],
   logs: ['base', 'wire', 'machine', 'client'],
   server: ['core', 'base', 'links', 'client', 'scribe', 'worker', 'operator'],
   cli: [
@@ -40,6 +41,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     'worker',
     'operator',
     'kv',
+    'redis',
     'logs',
     'server',
     'bench',

@@ -20,6 +20,7 @@ import { randomHex } from '../../base/random.ts';
 import { checkCommands } from '../../client/commands.ts';
 import { MAX_ENTRY_BYTES, MAX_SCRIBES } from '../../core/limits.ts';
 import { isScriptoriumError } from '../../errors.ts';
+import { splitAddress } from '../../links/address.ts';
 import { cannotMake } from '../../storage/file-errors.ts';
 import { describeRun } from '../bench-table.ts';
 import { defineCommand } from '../command.ts';
@@ -36,7 +37,6 @@ import {
   path,
   type Settings,
   share,
-  splitAddress,
 } from '../options.ts';
 import { formatCount, formatMicros, note, print, progressLine } from '../output.ts';
 import { PROGRAM } from './program-file.ts';

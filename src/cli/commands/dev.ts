@@ -4,11 +4,13 @@ import { systemClock } from '../../base/clock.ts';
 import { awaitLeader, type Replay } from '../../client/observe.ts';
 import { MAX_SCRIBES } from '../../core/limits.ts';
 import { LocalCluster, MAX_LOCAL_WORKERS } from '../../operator/local-cluster.ts';
+import { SERVICE_NAME } from '../../redis/sentinel.ts';
 import { defineCommand } from '../command.ts';
+import { checkEngineOptions, engineFlags, engineOptions } from '../engine-options.ts';
 import { EXIT } from '../exit-codes.ts';
 import { toldToStop } from '../lifetime.ts';
 import { machineOption } from '../machine-option.ts';
-import { integer, path } from '../options.ts';
+import { badOption, integer, path } from '../options.ts';
 import { formatCount, formatTable, note, print, printJson, printWithoutWaiting } from '../output.ts';
 import { electionTimeoutMillis, heartbeatMillis } from '../timing-options.ts';
 import { PROGRAM } from './program-file.ts';
@@ -34,6 +36,7 @@ const options = {
     unit: 'port',
   }),
   machine: machineOption,
+  ...engineOptions,
   electionTimeoutMillis,
   heartbeatMillis,
   transport,
@@ -58,6 +61,8 @@ function printReady(cluster: LocalCluster): void {
   );
   const redisPort = cluster.workers[0]?.resp?.split(':').at(-1);
   if (redisPort !== undefined) print(`\n  redis-cli -p ${redisPort} set greeting hello`);
+  const sentinels = cluster.workers.flatMap(({ sentinel }) => sentinel ?? []);
+  if (sentinels.length > 0) print(`  Sentinels for the name ${SERVICE_NAME}: ${sentinels.join(' ')}`);
   print(`  npx scriptorium top --cluster ${cluster.clusterFile}`);
   print(`  dashboard: http://${cluster.workers[0]?.admin}/`);
 }
@@ -77,6 +82,9 @@ export const dev = defineCommand({
   options,
   async run(settings) {
     printWithoutWaiting();
+    checkEngineOptions(settings);
+    if (settings.engine?.startsWith('unix:') === true)
+      throw badOption('--engine: each worker needs a server of its own; name the program');
     const stopped = toldToStop();
     const { dir, scribes, workers, basePort, allowBuffered: buffered } = settings;
     const cluster = await LocalCluster.start({
@@ -87,6 +95,7 @@ export const dev = defineCommand({
       scribes,
       workers,
       machine: settings.machine,
+      engineFlags: engineFlags(settings),
       electionTimeoutMillis: settings.electionTimeoutMillis,
       heartbeatMillis: settings.heartbeatMillis,
       allowBuffered: buffered,

@@ -1,6 +1,6 @@
 /** `init`: creates the files of a new cluster, or only those of one of its scribes. Never overwrites data. */
 import { join } from 'node:path';
-import { isLoopback } from '../../links/address.ts';
+import { isLoopback, splitAddress } from '../../links/address.ts';
 import { certifyCluster } from '../../operator/certificates.ts';
 import {
   type ClusterFile,
@@ -15,17 +15,7 @@ import { formatFromSnapshot, restoredFrom } from '../../operator/restored-cluste
 import { readSnapshotFile, type SnapshotFile } from '../../operator/snapshot-file.ts';
 import { defineCommand } from '../command.ts';
 import { EXIT } from '../exit-codes.ts';
-import {
-  badOption,
-  identifier,
-  integer,
-  parseScribe,
-  path,
-  type Settings,
-  scribeList,
-  splitAddress,
-  toggle,
-} from '../options.ts';
+import { badOption, identifier, integer, parseScribe, path, type Settings, scribeList, toggle } from '../options.ts';
 import { note, print, printJson } from '../output.ts';
 import { chosenNumbers, quorumNumbers } from '../quorum-options.ts';
 import { describeCertified } from './certificate.ts';

@@ -32,6 +32,10 @@ export const swap = defineCommand({
     const { status } = await findLeader(contacts);
     if (status.machine === KEY_VALUE_STORE.name || status.machine === NAMED_LOGS.name)
       throw badOption(`--machine: these workers run the ${status.machine} of this program, which cannot be replaced`);
+    if (status.engineAddress !== undefined)
+      throw badOption(
+        `--machine: these workers run ${status.machine}; to replace it, restart one worker after the other`,
+      );
     const { id, machine: name } = await swapMachine(contacts, machine);
     if (asJson) printJson({ machine: name, snapshotIndex: id.index });
     else print(`the state machine is ${name} now; a snapshot of its state at entry ${id.index} is stored`);

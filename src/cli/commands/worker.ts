@@ -4,14 +4,17 @@ import { holdMemory } from '../../addon/addon.ts';
 import { createLog } from '../../base/log.ts';
 import { KEY_VALUE_STORE } from '../../kv/module.ts';
 import { type RespServer, startRespServer } from '../../kv/resp-server.ts';
+import { splitAddress } from '../../links/address.ts';
 import { describeTransport } from '../../links/links.ts';
 import { reserveDescriptors } from '../../links/places.ts';
 import { contactsOf, readClusterFile } from '../../operator/cluster-file.ts';
+import { RedisEngine } from '../../redis/engine.ts';
 import { type AdminServer, startAdminServer } from '../../server/admin-server.ts';
 import { adminOfWorker } from '../../server/nodes.ts';
 import { BATCH_BYTES, BATCHES_IN_FLIGHT } from '../../worker/batch-limits.ts';
 import { WorkerNode } from '../../worker/node.ts';
 import { defineCommand } from '../command.ts';
+import { checkEngineOptions, engineOptions } from '../engine-options.ts';
 import { EXIT } from '../exit-codes.ts';
 import { followFile } from '../follow-file.ts';
 import { lease } from '../lease-option.ts';
@@ -26,7 +29,6 @@ import {
   integer,
   path,
   type Settings,
-  splitAddress,
 } from '../options.ts';
 import { printWithoutWaiting } from '../output.ts';
 import { electionTimeoutMillis, heartbeatMillis } from '../timing-options.ts';
@@ -64,6 +66,11 @@ const options = {
     fallback: undefined,
   }),
   machine: machineOption,
+  ...engineOptions,
+  sentinel: address({
+    description: 'Address for clients that ask a Redis Sentinel where the leader is; needs --engine.',
+    fallback: undefined,
+  }),
   snapshotLogMib: integer({
     description: 'Size of the log on a scribe at which a snapshot is taken and the log before it is dropped; 0: never.',
     fallback: 256,
@@ -122,6 +129,12 @@ export const worker = defineCommand({
     if (splitAddress(listen).port === 0) throw badOption('--listen needs a fixed port: others find this worker by it');
     if (resp !== undefined && machine !== undefined)
       throw badOption('--resp serves the key-value store; it does not go with --machine');
+    checkEngineOptions(settings);
+    if (settings.engine === undefined && settings.sentinel !== undefined) throw badOption('--sentinel needs --engine');
+    if (settings.engine !== undefined && resp === undefined)
+      throw badOption('--engine needs --resp, the address for its clients');
+    if (settings.engine !== undefined && settings.maxMemory !== undefined)
+      throw badOption('--max-memory is for the key-value store; set `maxmemory` in the file of --engine-config');
     const stateMachine = machine === undefined ? KEY_VALUE_STORE : machineAt('--machine', machine);
     const log = createLog(`worker ${id}`, settings.logLevel);
     holdMemory(); // makes connections close at once if this worker is killed, so that other servers notice (R9)
@@ -131,12 +144,28 @@ export const worker = defineCommand({
       log,
       command: `scriptorium certificate worker ${id}`,
     });
-    const node = await WorkerNode.start({
+    const engine =
+      settings.engine === undefined || resp === undefined
+        ? null
+        : await RedisEngine.open({
+            clusterId: known.clusterId,
+            workerId: id,
+            workerAddress: settings.advertise ?? listen,
+            server: settings.engine,
+            config: settings.engineConfig,
+            users: settings.redisUsers,
+            timeoutMillis: settings.engineTimeoutMillis,
+            listen: resp,
+            sentinel: settings.sentinel,
+            security,
+            log,
+          });
+    const starting = WorkerNode.start({
       workerId: id,
       ...known,
       ...splitAddress(listen),
       advertise: settings.advertise,
-      machine: stateMachine,
+      machine: engine ?? stateMachine,
       snapshotLogBytes: settings.snapshotLogMib * 1024 * 1024,
       maxBatchBytes: settings.maxBatchBytes,
       maxBatchesInFlight: settings.maxBatchesInFlight,
@@ -147,6 +176,7 @@ export const worker = defineCommand({
       tls: security,
       log,
     });
+    const node = await orStop(starting, async () => await engine?.close());
     const describe = () => node.status();
     const unfollow = settings.cluster === undefined ? () => {} : followFile(settings.cluster, node, known);
     let redis: RespServer | null = null;
@@ -154,10 +184,10 @@ export const worker = defineCommand({
     const stop = async (): Promise<void> => {
       unfollow();
       await side?.close();
-      await redis?.close();
+      await (engine ?? redis)?.close();
       await node.stop();
     };
-    if (resp !== undefined)
+    if (resp !== undefined && engine === null)
       redis = await orStop(
         startRespServer({
           ...splitAddress(resp),
@@ -177,7 +207,13 @@ export const worker = defineCommand({
         stop,
       );
     announce(
-      { id, pid: process.pid, client: node.address, resp: redis?.address ?? null, admin: side?.address ?? null },
+      {
+        id,
+        pid: process.pid,
+        client: node.address,
+        resp: (engine ?? redis)?.address ?? null,
+        admin: side?.address ?? null,
+      },
       settings.json,
       `worker ${id} listens on ${node.address}`,
     );

@@ -1,0 +1,44 @@
+/** The options that put a Redis server in the place of the state machine. */
+import { badOption, integer, path, type Settings } from './options.ts';
+
+export const engineOptions = {
+  engine: path({
+    description:
+      'Redis server that holds the state: redis-server, valkey-server, the path of such a program, or unix:SOCKET of one that runs.',
+    fallback: undefined,
+  }),
+  engineConfig: path({
+    description: 'File with settings for the program of --engine, like redis.conf.',
+    fallback: undefined,
+  }),
+  engineTimeoutMillis: integer({
+    description: 'Time after which a Redis server that hangs, or runs one command, is replaced.',
+    fallback: 10_000,
+    minimum: 100,
+    maximum: 600_000,
+    unit: 'ms',
+  }),
+};
+
+type EngineSettings = Settings<typeof engineOptions>;
+
+/** Throws BAD_OPTION if the options do not go together. */
+export function checkEngineOptions({
+  engine,
+  engineConfig,
+  machine,
+}: EngineSettings & { readonly machine: string | undefined }): void {
+  if (engine !== undefined && machine !== undefined) throw badOption('--engine does not go with --machine');
+  if (engine === undefined && engineConfig !== undefined) throw badOption('--engine-config needs --engine');
+}
+
+/** The same options as flags for a worker; undefined without an engine. */
+export function engineFlags({
+  engine,
+  engineConfig,
+  engineTimeoutMillis,
+}: EngineSettings): readonly string[] | undefined {
+  if (engine === undefined) return undefined;
+  const config = engineConfig === undefined ? [] : ['--engine-config', engineConfig];
+  return ['--engine', engine, ...config, '--engine-timeout-millis', `${engineTimeoutMillis}`];
+}

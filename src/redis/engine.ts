@@ -1,0 +1,213 @@
+/** An unmodified Redis or Valkey server as the state of a worker, and the ports for its clients. See docs/redis-engine.md. */
+import type { Socket } from 'node:net';
+import { idleClock } from '../base/clock.ts';
+import { followFiles, timesOf } from '../base/follow-files.ts';
+import type { Log } from '../base/log.ts';
+import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
+import { endGently } from '../kv/gentle-end.ts';
+import * as resp from '../kv/resp.ts';
+import { addressOf, isAnyHost, isLoopback, splitAddress } from '../links/address.ts';
+import { checkHost } from '../links/listen.ts';
+import { placesFor } from '../links/places.ts';
+import { openPort, type Port } from '../links/port.ts';
+import type { Security } from '../links/security.ts';
+import type { CrashHistory } from '../machine/crash-history.ts';
+import type { Engine } from '../worker/engine.ts';
+import { abilitiesOf, covers, LEAST_ABILITIES } from './abilities.ts';
+import type { Control } from './control.ts';
+import { EMPTY_STATE, Feed } from './feed.ts';
+import { takeGivenServer } from './given-server.ts';
+import { ENGINE_NAME, RedisHost } from './host.ts';
+import { startOwnServer } from './own-server.ts';
+import { KEEP_ALIVE_MILLIS, Router } from './router.ts';
+import { SentinelConnection } from './sentinel.ts';
+import { connectWhenUp, type Server } from './server.ts';
+import { applySettings, applyUsers } from './settings.ts';
+import { watchForLogin } from './strangers.ts';
+
+/** As in Redis itself. */
+const MAX_CLIENTS = 10_000;
+/** A client needs two file descriptors, and may hold a third at the Sentinel port. */
+const DESCRIPTORS_PER_CLIENT = 3;
+const PATIENCE_MILLIS = 500;
+/** Stands before the path of a socket. */
+const GIVEN = 'unix:';
+
+export interface RedisEngineOptions {
+  readonly clusterId: string;
+  readonly workerId: string;
+  /** `host:port` at which others reach the worker. */
+  readonly workerAddress: string;
+  /** The name or path of the server's program, or `unix:` and the socket of a server that runs already. */
+  readonly server: string;
+  /** File with settings for the program. */
+  readonly config?: string | undefined;
+  /** File with the users and their passwords, like Redis' `aclfile`. Default: those of the server. */
+  readonly users?: string | undefined;
+  /** The server is replaced if it does not answer for so long. */
+  readonly timeoutMillis: number;
+  /** `host:port` for Redis clients. */
+  readonly listen: string;
+  /** `host:port` for clients that ask a Sentinel where Redis is. */
+  readonly sentinel?: string | undefined;
+  readonly security: Security;
+  readonly log: Log;
+}
+
+export class RedisEngine implements Engine {
+  readonly name = ENGINE_NAME;
+  readonly #options: RedisEngineOptions;
+  readonly #router: Router;
+  readonly #sockets = new Set<Socket>();
+  #port: Port | null = null;
+  #sentinel: Port | null = null;
+  #host: RedisHost | null = null;
+  #unfollow: () => void = () => {};
+
+  private constructor(options: RedisEngineOptions) {
+    this.#options = options;
+    this.#router = new Router(options, () => this.#host);
+  }
+
+  /** Opens the ports. A server is started when a worker asks for one. Rejects with PORT_IN_USE or BAD_OPTION. */
+  static async open(options: RedisEngineOptions): Promise<RedisEngine> {
+    const { listen, sentinel, workerAddress, users } = options;
+    if (isLoopback(splitAddress(listen).host) && !isLoopback(splitAddress(workerAddress).host))
+      throw new ScriptoriumError(
+        'BAD_OPTION',
+        `other workers pass their Redis clients on to this one, and cannot reach ${listen}`,
+      );
+    const engine = new RedisEngine(options);
+    try {
+      engine.#port = await engine.#listen(listen, (socket, known) => engine.#accept(socket, known));
+      if (sentinel !== undefined)
+        engine.#sentinel = await engine.#listen(
+          sentinel,
+          (socket, known) => new SentinelConnection(socket, () => engine.#where(), known),
+        );
+    } catch (error) {
+      await engine.close();
+      throw error;
+    }
+    if (users !== undefined) engine.#unfollow = followFiles([users], await timesOf([users]), () => engine.#readUsers());
+    return engine;
+  }
+
+  get address(): string {
+    return this.#reachable(this.#port!);
+  }
+
+  get sentinelAddress(): string | null {
+    return this.#sentinel === null ? null : this.#reachable(this.#sentinel);
+  }
+
+  async start(deaths: CrashHistory): Promise<RedisHost> {
+    const { users, timeoutMillis, log } = this.#options;
+    const server = await this.#startServer();
+    let control: Control | null = null;
+    try {
+      control = await connectWhenUp(server);
+      const abilities = await abilitiesOf(control);
+      if (!covers(abilities, LEAST_ABILITIES))
+        throw new Error(`it has ${abilities}; Redis 7 or later is needed, or Valkey`);
+      await applySettings(control);
+      await applyUsers(control, users);
+      const feed = await Feed.load(control, [EMPTY_STATE]);
+      log.info({ abilities, socket: server.login.socket }, 'a Redis server is ready for the log');
+      const changed = (): void => this.#router.changed();
+      this.#host = new RedisHost({ server, control, feed, abilities, timeoutMillis, deaths, log, changed });
+      return this.#host;
+    } catch (cause) {
+      control?.close();
+      await server.stop();
+      if (isScriptoriumError(cause)) throw cause;
+      throw new ScriptoriumError('BAD_OPTION', `${this.#options.server} cannot be used: ${(cause as Error).message}`, {
+        cause,
+      });
+    }
+  }
+
+  /** Answers what the server has executed, and closes all connections within a second. */
+  async close(): Promise<void> {
+    this.#unfollow();
+    const closed = Promise.all([this.#port?.close(), this.#sentinel?.close()]);
+    await soon(this.#host?.serving?.finish());
+    this.#router.close();
+    for (const socket of this.#sockets) socket.destroySoon();
+    await soon(closed);
+    for (const socket of this.#sockets) socket.destroy();
+  }
+
+  #startServer(): Promise<Server> {
+    const { server, config, clusterId, workerId, log } = this.#options;
+    if (!server.startsWith(GIVEN)) return startOwnServer(server, config, log);
+    if (config !== undefined)
+      throw new ScriptoriumError('BAD_OPTION', `the server at ${server} runs already, so it reads no ${config}`);
+    return takeGivenServer(server.slice(GIVEN.length), `worker ${workerId} of the cluster ${clusterId}`);
+  }
+
+  async #listen(address: string, accept: (socket: Socket, known: () => void) => void): Promise<Port> {
+    const { security, users } = this.#options;
+    const { host, port: number } = splitAddress(address);
+    checkHost(host, 'the Redis port', security);
+    const port: Port = await openPort({
+      host,
+      port: number,
+      security,
+      places: Math.ceil(placesFor('redis', DESCRIPTORS_PER_CLIENT * MAX_CLIENTS) / DESCRIPTORS_PER_CLIENT),
+      hurries: users !== undefined || security.credentials !== null,
+      isOpen: users !== undefined, // whoever has no certificate needs a password
+      connected: (socket, name) => {
+        this.#sockets.add(socket);
+        socket.once('close', () => this.#sockets.delete(socket));
+        if (name !== null) port.know(socket);
+        accept(socket, () => port.know(socket));
+      },
+      full: (socket) => {
+        socket.on('error', () => {}).write(resp.error('ERR max number of clients reached'));
+        socket.destroySoon();
+      },
+    });
+    return port;
+  }
+
+  /** A client gets a connection to a server when it has sent something. */
+  #accept(client: Socket, known: () => void): void {
+    const leave = (): void => endGently(client);
+    client.on('error', () => {}); // the 'close' event follows
+    client.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MILLIS);
+    client.once('end', leave);
+    client.once('data', (first: Buffer) => {
+      client.off('end', leave).pause().unshift(first);
+      this.#router.route(client, watchForLogin(known));
+    });
+  }
+
+  /** While no leader is known, clients wait best at this worker, which leads them to the next one. */
+  async #where(): Promise<string> {
+    const leader = await soon(this.#router.leaderPort());
+    return leader?.address ?? this.address;
+  }
+
+  #reachable({ host, port }: Port): string {
+    return addressOf(isAnyHost(host) ? splitAddress(this.#options.workerAddress).host : host, port);
+  }
+
+  async #readUsers(): Promise<void> {
+    const { users: path, log } = this.#options;
+    try {
+      if (this.#host !== null) await applyUsers(this.#host.control, path);
+      log.info({ path }, 'the users of the Redis port were read again');
+    } catch (error) {
+      if (!isScriptoriumError(error)) throw error; // the server is busy or gone, so this is tried again
+      log.warn({ path, error: String(error) }, 'changed users are not all used');
+    }
+  }
+}
+
+/** Resolves like `work`, or with undefined after PATIENCE_MILLIS. */
+const soon = <T>(work: Promise<T> | undefined): Promise<T | undefined> =>
+  Promise.race([
+    work,
+    new Promise<undefined>((resolve) => idleClock.setTimer(PATIENCE_MILLIS, () => resolve(undefined))),
+  ]);

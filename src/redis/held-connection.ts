@@ -1,0 +1,107 @@
+/** Joins a client to the leader's Redis server. Requests pass at once; replies are held until their round releases them. */
+import { connect, type Socket } from 'node:net';
+import { endGently } from '../kv/gentle-end.ts';
+import type { Rounds } from './rounds.ts';
+
+/** When so many bytes of replies are held for a client, further ones wait in the server. */
+const MAX_HELD_BYTES = 1024 * 1024;
+/** While a script runs, the server tells no offset. It executes nothing else then, and these refusals say so. */
+const BUSY = /^(?:-BUSY \w+ is busy running a script\.[^\r\n]*\r\n)+$/;
+const MAX_BUSY_BYTES = 4096;
+const MINUS = 0x2d;
+
+/** All connections read replies into this buffer, and copy them at once. Otherwise Node allocates 64 KiB for each read. */
+const READ_BUFFER = Buffer.allocUnsafeSlow(256 * 1024);
+
+export class HeldConnection {
+  readonly #client: Socket;
+  readonly #server: Socket;
+  readonly #rounds: Pick<Rounds, 'after' | 'isCrowded'>;
+  #heldBytes = 0;
+  #isServerPaused = false;
+  /** Why the client is not read: the server takes no more, too many effects are not committed, or the worker stops. */
+  readonly #pauses = new Set<'server' | 'log' | 'stop'>();
+  readonly #watch: (replies: Buffer) => void;
+
+  /** `socket`: path of the server's Unix socket. `watch` sees all replies when they are released. */
+  constructor(
+    client: Socket,
+    socket: string,
+    rounds: Pick<Rounds, 'after' | 'isCrowded'>,
+    watch: (replies: Buffer) => void,
+  ) {
+    this.#client = client;
+    this.#rounds = rounds;
+    this.#watch = watch;
+    const callback = (bytes: number): boolean => this.#hold(Buffer.from(READ_BUFFER.subarray(0, bytes)));
+    const server = connect({ path: socket, onread: { buffer: READ_BUFFER, callback } });
+    this.#server = server;
+    server.on('error', () => {}); // the 'close' event follows
+    server.on('drain', () => this.#resume('server'));
+    server.on('close', () => rounds.after(() => endGently(client)));
+    client.on('data', (requests: Buffer) => this.#pass(requests));
+    client.on('drain', () => this.#readReplies());
+    client.on('end', () => server.end());
+    client.on('close', () => server.destroy());
+    client.resume();
+  }
+
+  /** Takes no more requests. Replies still come. */
+  stopReading(): void {
+    this.#pause('stop');
+  }
+
+  /** Drops the replies that are held. */
+  destroy(): void {
+    this.#client.destroy();
+    this.#server.destroy();
+  }
+
+  #pass(requests: Buffer): void {
+    if (!this.#server.writable) return;
+    if (!this.#server.write(requests)) this.#pause('server');
+    if (!this.#rounds.isCrowded) return;
+    this.#pause('log');
+    this.#rounds.after(() => this.#resume('log'));
+  }
+
+  /** Returns false if the server is not to be read for now. */
+  #hold(replies: Buffer): boolean {
+    const isFirst = this.#heldBytes === 0;
+    this.#heldBytes += replies.length;
+    if (isFirst && isBusy(replies)) this.#release(replies);
+    else this.#rounds.after(() => this.#release(replies));
+    this.#isServerPaused = this.#isFull;
+    return !this.#isServerPaused;
+  }
+
+  #release(replies: Buffer): void {
+    this.#heldBytes -= replies.length;
+    if (!this.#client.writable) return;
+    this.#client.write(replies);
+    this.#watch(replies);
+    this.#readReplies();
+  }
+
+  get #isFull(): boolean {
+    return this.#heldBytes >= MAX_HELD_BYTES || (this.#client.writableNeedDrain && this.#client.writableLength > 0);
+  }
+
+  #readReplies(): void {
+    if (!this.#isServerPaused || this.#isFull) return;
+    this.#isServerPaused = false;
+    this.#server.resume();
+  }
+
+  #pause(reason: 'server' | 'log' | 'stop'): void {
+    this.#pauses.add(reason);
+    this.#client.pause();
+  }
+
+  #resume(reason: 'server' | 'log'): void {
+    if (this.#pauses.delete(reason) && this.#pauses.size === 0) this.#client.resume();
+  }
+}
+
+const isBusy = (replies: Buffer): boolean =>
+  replies[0] === MINUS && replies.length <= MAX_BUSY_BYTES && BUSY.test(replies.toString('latin1'));

@@ -1,0 +1,127 @@
+/** A Redis server while it executes the commands of clients, for one term. Its state is the log and its own effects. */
+import type { Socket } from 'node:net';
+import { systemClock } from '../base/clock.ts';
+import type { Term } from '../core/types.ts';
+import type { EngineLog } from '../worker/engine.ts';
+import { command } from './commands.ts';
+import type { Control } from './control.ts';
+import { Dump } from './dump.ts';
+import { EffectStream, type Position } from './effect-stream.ts';
+import { abilitiesEntry } from './entries.ts';
+import { HeldConnection } from './held-connection.ts';
+import { Rounds } from './rounds.ts';
+
+const ROLE = command('ROLE');
+
+export interface PrimaryOptions {
+  readonly control: Control;
+  readonly log: EngineLog;
+  readonly term: Term;
+  /** Up to where the server was fed. */
+  readonly position: Position;
+  readonly abilities: string;
+  failed(error: unknown): void;
+}
+
+export class Primary {
+  readonly term: Term;
+  readonly rounds: Rounds;
+  readonly #stream: EffectStream;
+  readonly #control: Control;
+  readonly #connections = new Set<HeldConnection>();
+  #state: 'new' | 'open' | 'closed' = 'new';
+  #cancelDump: () => void = () => {};
+
+  constructor({ control, log, term, position, abilities, failed }: PrimaryOptions) {
+    this.term = term;
+    this.#control = control;
+    this.#stream = new EffectStream(control.login, position, {
+      received: (bytes) => this.rounds.receive(bytes),
+      failed,
+    });
+    this.rounds = new Rounds({
+      clock: systemClock,
+      offset: position.offset,
+      firstEntry: abilitiesEntry(abilities),
+      askOffset: async () => offsetIn(await control.insist(ROLE)),
+      append: (entry) => log.append(term, entry),
+      // The entries of a later leader end this primary when they are applied, so before this resolves.
+      confirm: () => log.catchUp(),
+      committed: (offset) => this.#stream.committed(offset),
+      dropped: () => this.dropClients(),
+      failed,
+    });
+  }
+
+  /** Whether the server executes commands. */
+  get isOpen(): boolean {
+    return this.#state === 'open';
+  }
+
+  async takeOver(): Promise<void> {
+    await this.#stream.takeOver();
+    if (this.#state === 'new') this.#state = 'open';
+  }
+
+  keepAlive(): void {
+    this.#stream.acknowledge();
+  }
+
+  /** Begins a copy of the state. Calls `place` when the effects in the copy are committed, and no later ones. */
+  dump<Place>(place: () => Place): Promise<readonly [Dump, Place]> {
+    return new Promise((resolve, reject) => {
+      let dump: Dump | null = null;
+      this.#cancelDump = () => {
+        dump?.close();
+        reject(new Error('the worker stopped leading before the effects in the copy were committed'));
+      };
+      if (!this.isOpen) return this.#cancelDump();
+      this.rounds.mark({
+        askOffset: async (least) => {
+          dump = await Dump.begin(this.#control, least).catch((error: unknown) => {
+            reject(error);
+            return null;
+          });
+          if (!this.isOpen) this.#cancelDump();
+          return dump?.offset ?? null;
+        },
+        reached: () => {
+          this.#cancelDump = () => {};
+          resolve([dump as Dump, place()]);
+        },
+      });
+    });
+  }
+
+  /** `watch` sees all replies that the client gets. */
+  serve(client: Socket, watch: (replies: Buffer) => void): void {
+    const connection = new HeldConnection(client, this.#control.login.socket, this.rounds, watch);
+    this.#connections.add(connection);
+    client.once('close', () => this.#connections.delete(connection));
+  }
+
+  /** Takes no more requests. Resolves when those that the server has executed are answered, if that happens. */
+  async finish(): Promise<void> {
+    for (const connection of this.#connections) connection.stopReading();
+    // The server answers the last requests during the first round, and the second releases these replies.
+    for (let round = 0; round < 2; round++) await new Promise<void>((resolve) => this.rounds.after(resolve));
+  }
+
+  dropClients(): void {
+    for (const connection of this.#connections) connection.destroy();
+  }
+
+  close(): void {
+    this.#state = 'closed';
+    this.#cancelDump();
+    this.rounds.end();
+    this.#stream.close();
+    this.dropClients();
+  }
+}
+
+function offsetIn(reply: unknown): number {
+  const [role, offset] = Array.isArray(reply) ? reply : [];
+  if (role === 'master' && Number.isSafeInteger(offset)) return offset;
+  throw new Error(`the Redis server no longer executes commands: its role is ${role}`);
+}

@@ -1,0 +1,48 @@
+/** Looks after a Redis server once a second: notices if it hangs, and if it has refused effects that it was fed. */
+import { setPatientTimer, systemClock } from '../base/clock.ts';
+import type { Log } from '../base/log.ts';
+import { RepeatedLook } from '../worker/repeated-look.ts';
+import type { Control } from './control.ts';
+
+const LOOK_MILLIS = 1000;
+
+export interface PulseOptions {
+  readonly control: Control;
+  readonly timeoutMillis: number;
+  readonly log: Log;
+  /** Called once a second, unless the last call has not ended. */
+  beat(): Promise<void>;
+  failed(cause: unknown): void;
+}
+
+export class Pulse {
+  readonly #options: PulseOptions;
+  readonly #looks: readonly RepeatedLook[];
+  #refused = 0;
+
+  constructor(options: PulseOptions) {
+    this.#options = options;
+    this.#looks = [
+      new RepeatedLook(LOOK_MILLIS, () => this.#look().catch(options.failed)),
+      new RepeatedLook(LOOK_MILLIS, () => options.beat().catch(options.failed)),
+    ];
+  }
+
+  stop(): void {
+    for (const look of this.#looks) look.stop();
+  }
+
+  async #look(): Promise<void> {
+    const { control, timeoutMillis, log, failed } = this.#options;
+    const cancel = setPatientTimer(systemClock, timeoutMillis, () =>
+      failed(new Error(`the Redis server hangs, or runs one command for more than ${timeoutMillis} ms`)),
+    );
+    const refused = Number(new Map(await control.info('stats').finally(cancel)).get('unexpected_error_replies') ?? 0);
+    if (refused > this.#refused)
+      log.error(
+        { refused },
+        "the Redis server has refused effects in the log, so its state may differ from the leader's",
+      );
+    this.#refused = refused;
+  }
+}

@@ -1,0 +1,47 @@
+/** What a worker's driver is given: by the worker in production, and by the simulator in tests. */
+import type { Clock } from '../base/clock.ts';
+import type { Log } from '../base/log.ts';
+import type { LoggedClock } from '../base/logged-clock.ts';
+import type { WorkerOptions } from '../core/effects.ts';
+import type { Message, PeerKey } from '../core/messages.ts';
+import type { Index, LoggedConfiguration, SnapshotBase, WorkerIdentity } from '../core/types.ts';
+import type { MachineThread } from './applier.ts';
+import type { DeadlyEntries } from './deadly-entries.ts';
+import type { ProposalLimits } from './proposals.ts';
+import type { WorkerRecord } from './record.ts';
+import type { Ways } from './scribe-places.ts';
+
+export interface WorkerDriverOptions {
+  readonly identity: WorkerIdentity;
+  readonly configuration: LoggedConfiguration;
+  /** The snapshot from which `host` was restored, or null. */
+  readonly snapshot: SnapshotBase | null;
+  /** More scribe addresses to try, because the configured scribes may have been replaced (R28) or moved. */
+  contacts(): readonly string[];
+  readonly ways: Ways;
+  readonly timing: WorkerOptions;
+  readonly proposals: ProposalLimits;
+  readonly host: MachineThread;
+  /** Kept when the state machine restarts. */
+  readonly deadly: DeadlyEntries;
+  readonly record: WorkerRecord;
+  readonly clock: Clock;
+  /** Returns a random number in [0, 1). */
+  random(): number;
+  /** Gives log entries their timestamps. Kept when the state machine restarts, so that timestamps never go back. */
+  readonly loggedClock: LoggedClock;
+  readonly log: Log;
+  /** Queue a message for a peer. Returns false if there is no link. A `linkDown` event also reports a lost link. */
+  send(to: PeerKey, message: Message): boolean;
+  /** Keep links to these addresses. Close the links that this worker has dialled to other addresses. */
+  want(addresses: ReadonlySet<string>): void;
+  /** Called when the state machine's thread has died and this driver has stopped. */
+  failed(error: unknown): void;
+  /** Called when this driver has stopped, because the scribes have dropped log entries that it needs. The worker must
+   *  start again from a snapshot that covers `index`. */
+  outdated(index: Index): void;
+  /** Called when this driver has stopped, because the state machine must be rebuilt without a skipped entry. */
+  restart(): void;
+  /** Called in the middle of a step in which the role or the leader has changed. */
+  changed?(): void;
+}
