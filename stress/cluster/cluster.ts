@@ -35,6 +35,8 @@ export interface ClusterOptions {
   /** Further flags for every worker, and for every scribe. */
   readonly workerFlags?: readonly string[];
   readonly scribeFlags?: readonly string[];
+  /** Further flags for the worker with this id. */
+  flagsOf?(id: string): readonly string[];
   /** The scribes are reached through relays, so that a worker can be cut off from them; with `all` the workers too. */
   readonly relayed?: boolean | 'all';
   /** The most descriptors each server may have (`ulimit -n`). */
@@ -249,7 +251,11 @@ export class Cluster {
     const serving = this.#machine === undefined ? ['--resp', redis] : ['--machine', this.#machine];
     const args = ['worker', '--cluster', this.clusterFile, '--id', id, '--listen', behind ?? address, '--admin', admin];
     const advertised = behind === undefined ? [] : ['--advertise', address];
-    await this.#start(id, [...args, ...advertised, ...serving, ...workerFlags], nodeFlags);
+    await this.#start(
+      id,
+      [...args, ...advertised, ...serving, ...workerFlags, ...(this.#options.flagsOf?.(id) ?? [])],
+      nodeFlags,
+    );
   }
 
   /** A second process under the id of a worker, at an address of its own. */

@@ -1,0 +1,82 @@
+/** Who reaches a Redis server behind the log, and which servers a worker takes. */
+import assert from 'node:assert/strict';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { Redis, type RedisOptions } from 'ioredis';
+import { splitAddress } from '../../../src/links/address.ts';
+import { Cluster } from '../../../stress/cluster/cluster.ts';
+import { runCommand } from '../../../stress/cluster/command.ts';
+import { freePorts } from '../../../stress/cluster/ports.ts';
+import { scratchDirectory } from '../../../stress/cluster/scratch.ts';
+import { until } from '../../../stress/cluster/until.ts';
+import { RedisClient } from '../../harness/redis-client.ts';
+import { NEEDS_REDIS, roles, startPlainServer, withEngine } from './servers.ts';
+
+/** The reply to one command on a new connection, or its error as text. */
+async function ask(options: RedisOptions, name: string, ...words: readonly string[]): Promise<unknown> {
+  const redis = new Redis({ ...options, enableReadyCheck: false, retryStrategy: () => null } as object);
+  let failure: unknown;
+  redis.on('error', (error) => (failure ??= error));
+  return await redis
+    .call(name, ...words)
+    .catch((error: unknown) => String(failure ?? error))
+    .finally(() => redis.disconnect());
+}
+
+test('N09: over TLS, the users of a file may do what it says, through every worker', NEEDS_REDIS, async (context) => {
+  const scratch = scratchDirectory();
+  context.after(scratch.remove);
+  const users = join(scratch.path, 'users.acl');
+  writeFileSync(users, 'user shop on >secret ~shop:* +@all\n');
+  await Cluster.with(withEngine({ tls: true, workerFlags: ['--redis-users', users] }), async (cluster) => {
+    const { follower } = await roles(cluster);
+    const ca = readFileSync(join(cluster.directory, follower.id, 'tls', 'ca.crt'));
+    const stranger = { ...splitAddress(follower.redis), tls: { ca, checkServerIdentity: () => undefined } };
+    const shop = { ...stranger, username: 'shop', password: 'secret' };
+    assert.equal(await ask(shop, 'INCR', 'shop:sales'), 1);
+    assert.match(String(await ask(shop, 'INCR', 'other')), /NOPERM/);
+    assert.match(String(await ask(shop, 'REPLICAOF', 'NO', 'ONE')), /NOPERM/);
+    assert.match(String(await ask(stranger, 'GET', 'shop:sales')), /NOAUTH/);
+    writeFileSync(users, 'user report on >other ~* +@read +@connection\n');
+    await until('the user to be gone', async () =>
+      /WRONGPASS/.test(String(await ask(shop, 'GET', 'shop:sales'))) ? true : undefined,
+    );
+    assert.equal(await ask({ ...shop, username: 'report', password: 'other' }, 'GET', 'shop:sales'), '1');
+  });
+});
+
+test(
+  'a server that runs already is taken only if nothing is lost by that, and again after a kill',
+  NEEDS_REDIS,
+  async (context) => {
+    const server = await startPlainServer();
+    context.after(server.stop);
+    const cli = (...words: readonly string[]) => runCommand('redis-cli', '-s', server.socket, ...words);
+    const cluster = await Cluster.create({ workers: 2, workerFlags: ['--engine', `unix:${server.socket}`] });
+    context.after(() => cluster.end());
+    await Promise.all(cluster.scribes.map(({ id }) => cluster.startScribe(id)));
+
+    await cli('set', 'precious', 'yes');
+    await assert.rejects(cluster.startWorker('w1'), /BAD_OPTION.*has keys/);
+    assert.equal((await cli('getdel', 'precious')).stdout.trim(), 'yes');
+    await cli('config', 'set', 'port', `${(await freePorts(1))[0]}`);
+    await assert.rejects(cluster.startWorker('w1'), /BAD_OPTION.*listens on TCP/);
+    await cli('config', 'set', 'port', '0');
+
+    await cluster.startWorker('w1');
+    await assert.rejects(cluster.startWorker('w2'), /BAD_OPTION.*belongs to worker w1/);
+    const { redis } = cluster.workers[0]!;
+    assert.equal(await (await RedisClient.connect(redis)).call('INCR', 'n'), 1);
+    await cluster.process('w1').killHard();
+    assert.equal((await cli('incr', 'n')).stdout.trim(), '2');
+    await cluster.startWorker('w1');
+    assert.equal(await (await RedisClient.connect(redis)).call('GET', 'n'), '1');
+  },
+);
+
+test('without the program, a worker says how to get one', async (context) => {
+  const cluster = await Cluster.create({ scribes: 1, workers: 1, workerFlags: ['--engine', 'no-such-server'] });
+  context.after(() => cluster.end());
+  await assert.rejects(cluster.startWorker('w1'), /BAD_OPTION: there is no no-such-server; install Redis 7/);
+});

@@ -1,0 +1,17 @@
+import assert from 'node:assert/strict';
+import { Redis } from 'ioredis';
+import { createSentinel } from 'redis';
+
+/** These clients reach the leader itself, so they must find the next one. */
+export default async function start({ sentinels }) {
+  const ioredis = new Redis({ sentinels, name: 'scriptorium' }).on('error', () => {});
+  const nodeRedis = await createSentinel({ sentinelRootNodes: sentinels, name: 'scriptorium' })
+    .on('error', () => {})
+    .connect();
+  return {
+    async step(number) {
+      await ioredis.set('sentinel', number);
+      assert.equal(await nodeRedis.get('sentinel'), `${number}`);
+    },
+  };
+}

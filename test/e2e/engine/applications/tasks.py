@@ -1,0 +1,24 @@
+"""Celery with Redis as its broker and for its results. As a program, it calls a task again and again, like main.mjs."""
+import itertools
+import os
+import sys
+
+from celery import Celery
+
+app = Celery("tasks", broker=os.environ["REDIS_URL"], backend=os.environ["REDIS_URL"])
+
+
+@app.task(name="add")
+def add(x, y):
+    return x + y
+
+
+if __name__ == "__main__":
+    for number in itertools.count():
+        try:
+            total = add.delay(number, 4).get(timeout=2)
+        except Exception as error:
+            print(f"celery: {error!r}", file=sys.stderr, flush=True)
+            continue
+        assert total == number + 4
+        print("celery", flush=True)

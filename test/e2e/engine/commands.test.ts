@@ -1,0 +1,180 @@
+/** What clients can do with Redis servers behind the log, and that it outlives all workers. */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { Client } from '../../../src/client/client.ts';
+import { Cluster } from '../../../stress/cluster/cluster.ts';
+import { scriptorium } from '../../../stress/cluster/command.ts';
+import { until } from '../../../stress/cluster/until.ts';
+import { RedisClient } from '../../harness/redis-client.ts';
+import { assertRefused } from '../refusals.ts';
+import {
+  askOwnServer,
+  NEEDS_REDIS,
+  REDIS_SERVER,
+  roles,
+  SOURCES,
+  sameState,
+  serverOf,
+  statOf,
+  withEngine,
+} from './servers.ts';
+
+const LIBRARY = "#!lua name=shop\nredis.register_function('answer', function() return 42 end)";
+const LARGE = 'x'.repeat(5 * 1024 * 1024);
+
+/** Commands whose effects depend on chance, on the time and on scripts, and a value that is larger than a log entry. */
+async function writeAllKinds(redis: RedisClient): Promise<void> {
+  const replies = await Promise.all([
+    redis.call('SADD', 'cards', ...'abcdefghijklmnopqrstuvwxyz'),
+    redis.call('SPOP', 'cards', '9'),
+    redis.call('XADD', 'events', '*', 'kind', 'sale'),
+    redis.call('EVAL', "return redis.call('RPUSH', KEYS[1], redis.call('TIME')[2])", '1', 'times'),
+    redis.call('SET', 'lasting', 'yes', 'EX', '1000'),
+    redis.call('FUNCTION', 'LOAD', 'REPLACE', LIBRARY),
+    redis.call('MULTI'),
+    redis.call('APPEND', 'large', LARGE),
+    redis.call('ZINCRBY', 'ranks', '1.5', 'ann'),
+    redis.call('EXEC'),
+  ]);
+  assert.deepEqual(
+    replies.flat().filter((reply) => reply instanceof Error),
+    [],
+  );
+}
+
+async function takeSnapshot(cluster: Cluster): Promise<void> {
+  const { code, stdout, stderr } = await scriptorium('snapshot', 'take', '--cluster', cluster.clusterFile);
+  assert.equal(code, 0, stderr);
+  assert.match(stdout, /took a snapshot of Redis/);
+}
+
+const logWasDropped = (cluster: Cluster, after: number): Promise<number> =>
+  until('the log to be dropped', async () => {
+    const starts = await Promise.all(
+      cluster.scribes.map(async ({ id }) => (await cluster.scribeStatus(id))?.logStart.index ?? 0),
+    );
+    return Math.min(...starts) > after ? Math.min(...starts) : undefined;
+  });
+
+test('Redis servers behind the log', NEEDS_REDIS, (context) =>
+  Cluster.with(withEngine({ workerFlags: ['--election-timeout-millis', '1500'] }), async (cluster) => {
+    const { leader, follower } = await roles(cluster);
+    const direct = await RedisClient.connect(leader.redis);
+    const passed = await RedisClient.connect(follower.redis);
+
+    await context.test('chance, time and scripts are decided once, through whichever worker', async () => {
+      await writeAllKinds(direct);
+      await writeAllKinds(passed);
+      assert.equal(await passed.call('GET', 'large'), LARGE + LARGE);
+      assert.notEqual(await sameState(cluster), '0'.repeat(40));
+    });
+
+    await context.test('a key expires on the leader, and the log tells the others', async () => {
+      await direct.call('SET', 'brief', 'yes', 'PX', '20');
+      await until('the expiry', async () => ((await direct.call('GET', 'brief')) === null ? true : undefined));
+      await sameState(cluster);
+    });
+
+    await context.test('a blocked client and a subscriber are served', async () => {
+      const popped = passed.call('BLPOP', 'jobs', '0');
+      await direct.call('RPUSH', 'jobs', 'first');
+      assert.deepEqual(await popped, ['jobs', 'first']);
+      const subscriber = await RedisClient.connect(follower.redis);
+      await subscriber.call('PSUBSCRIBE', '*');
+      await direct.call('PUBLISH', 'news', 'hello');
+      assert.deepEqual(await subscriber.call('PING'), ['pmessage', '*', 'news', 'hello']);
+      subscriber.close();
+    });
+
+    await context.test('WAIT counts the log as one replica, and every worker is a master', async () => {
+      assert.deepEqual(await Promise.all([passed.call('INCR', 'n'), passed.call('WAIT', '1', '0')]), [1, 1]);
+      assert.equal(await passed.call('WAIT', '2', '10'), 1);
+      assert.match(String(await passed.call('INFO', 'replication')), /role:master/);
+    });
+
+    await context.test('no client can take the server from its worker', async () => {
+      for (const words of ['REPLICAOF 127.0.0.1 1', 'SHUTDOWN', 'MONITOR', 'ACL SETUSER default +@all'])
+        assert.match(String(await passed.call(...words.split(' '))), /NOPERM/, words);
+      const server = serverOf(cluster, leader.id);
+      assert.equal(await direct.call('CLIENT', 'KILL', 'USER', 'scriptorium'), 2);
+      assert.equal(await direct.call('INCR', 'n'), 2);
+      assert.equal(serverOf(cluster, leader.id), server);
+    });
+
+    await context.test('a script that does not end is reported, and can be killed', async () => {
+      await direct.call('CONFIG', 'SET', 'busy-reply-threshold', '10');
+      const endless = passed.call('EVAL', 'while true do end', '0');
+      await until('a busy server', async () =>
+        /BUSY/.test(await askOwnServer(cluster, leader.id, 'ping')) ? true : undefined,
+      );
+      assert.match(String(await direct.call('GET', 'n')), /BUSY/);
+      assert.equal(await direct.call('SCRIPT', 'KILL'), 'OK');
+      assert.match(String(await endless), /killed/);
+    });
+
+    await context.test('commands and code for a state machine are refused', async () => {
+      await using client = await Client.connect({ workers: [follower.address] });
+      await assert.rejects(client.propose(Buffer.of(3)), { code: 'BAD_OPTION', outcome: 'not-executed' });
+      await assert.rejects(client.read(Buffer.of(3)), { code: 'BAD_OPTION' });
+      const swap = ['swap', '--cluster', cluster.clusterFile, '--machine', import.meta.filename];
+      await assertRefused(swap, { exit: 2, code: 'BAD_OPTION', reason: /run Redis/ });
+    });
+
+    await context.test('R25: new workers get the state from a snapshot and the log after it', async () => {
+      // The stream of effects names a database only when it changes, so a snapshot must remember it.
+      await direct.call('SELECT', '5');
+      await direct.call('SET', 'before', 'snapshot');
+      await takeSnapshot(cluster);
+      await direct.call('SET', 'after', 'snapshot');
+      const dropped = await logWasDropped(cluster, 0);
+      const digest = await sameState(cluster);
+      const servers = cluster.workers.map(({ id }) => serverOf(cluster, id)!);
+      await Promise.all(cluster.workers.map(({ id }) => cluster.process(id).killHard()));
+      await until('the servers to end with their workers', () =>
+        servers.some((pid) => /\) [^Z]/.test(statOf(pid))) ? undefined : true,
+      );
+
+      await cluster.startWorker(follower.id);
+      const alone = await RedisClient.connect(follower.redis);
+      assert.equal(await alone.call('DEBUG', 'DIGEST'), digest);
+      assert.equal(await alone.call('FCALL', 'answer', '0'), 42);
+
+      // A worker that is alone takes the snapshot itself, while it executes commands.
+      let counted = 0;
+      let isTaken = false;
+      const counting = (async () => {
+        while (!isTaken)
+          counted = Number((await Promise.all(Array.from({ length: 50 }, () => alone.call('INCR', 'counted')))).at(-1));
+      })();
+      await takeSnapshot(cluster).finally(() => (isTaken = true));
+      await counting;
+      await logWasDropped(cluster, dropped);
+      await cluster.startWorker(leader.id);
+      await sameState(cluster);
+      assert.equal(await askOwnServer(cluster, leader.id, 'get', 'counted'), `${counted}`);
+    });
+
+    await context.test('R32: a worker whose server can do less than the writer of the log does not start', async () => {
+      await cluster.process(leader.id).killHard();
+      const { stderr } = await scriptorium(
+        ...[
+          'worker',
+          '--cluster',
+          cluster.clusterFile,
+          '--id',
+          'less',
+          '--listen',
+          leader.address,
+          '--resp',
+          leader.redis,
+        ],
+        ...['--engine', REDIS_SERVER, '--engine-config', join(SOURCES, 'few-databases.conf')],
+      );
+      assert.match(
+        stderr,
+        /CODE_MISSING: the snapshot was written by a server with .*databases=16, and this one has .*databases=2/,
+      );
+    });
+  }),
+);

@@ -1,0 +1,94 @@
+/** Clusters whose workers have Redis servers, and plain Redis servers to compare them with. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { splitAddress } from '../../../src/links/address.ts';
+import { Control } from '../../../src/redis/control.ts';
+import type { Cluster, ClusterOptions } from '../../../stress/cluster/cluster.ts';
+import { missing, runCommand } from '../../../stress/cluster/command.ts';
+import { scratchDirectory } from '../../../stress/cluster/scratch.ts';
+import { until } from '../../../stress/cluster/until.ts';
+
+/** The program under test. Another one, such as valkey-server, can be named in this variable. */
+export const REDIS_SERVER = process.env.REDIS_SERVER ?? 'redis-server';
+export const NEEDS_REDIS = { skip: missing(REDIS_SERVER) };
+
+/** This file runs from dist/test/e2e/engine. */
+export const SOURCES = join(import.meta.dirname, '..', '..', '..', '..', 'test', 'e2e', 'engine');
+
+/** Three scribes and two workers. Their servers allow `DEBUG`. */
+export const withEngine = (options: ClusterOptions = {}): ClusterOptions => ({
+  workers: 2,
+  ...options,
+  workerFlags: [
+    '--engine',
+    REDIS_SERVER,
+    '--engine-config',
+    join(SOURCES, 'debug.conf'),
+    ...(options.workerFlags ?? []),
+  ],
+});
+
+export const portOf = (address: string): string => `${splitAddress(address).port}`;
+
+/** The leading worker and another one. */
+export async function roles(cluster: Cluster) {
+  const leader = await cluster.leader();
+  return { leader, follower: cluster.workers.find(({ id }) => id !== leader.id)! };
+}
+
+/** Process id of a worker's Redis server; undefined while it has none. */
+export function serverOf(cluster: Cluster, id: string): number | undefined {
+  const { pid } = cluster.process(id);
+  const children = readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').trim().split(' ').map(Number);
+  return children.find((child) => /^\d+ \((redis|valkey)-server\) [^Z]/.test(statOf(child)));
+}
+
+export function statOf(pid: number): string {
+  try {
+    return readFileSync(`/proc/${pid}/stat`, 'utf8');
+  } catch {
+    return '';
+  }
+}
+
+/** What a worker's own server answers, also if the worker does not lead. */
+export async function askOwnServer(cluster: Cluster, id: string, ...words: readonly string[]): Promise<string> {
+  const socket = [...cluster.process(id).output.matchAll(/"socket":"([^"]+)"/g)].at(-1)?.[1] ?? '';
+  return (await runCommand('redis-cli', '-s', socket, ...words)).stdout.trim();
+}
+
+/** Waits until the servers of all running workers have the same keys and values. Returns their digest. */
+export function sameState(cluster: Cluster): Promise<string> {
+  const running = cluster.workers.filter(({ id }) => cluster.isRunning(id));
+  return until('the same state on all servers', async () => {
+    const [first = '', ...others] = await Promise.all(
+      running.map(({ id }) => askOwnServer(cluster, id, 'debug', 'digest')),
+    );
+    return /^[\da-f]{40}$/.test(first) && others.every((digest) => digest === first) ? first : undefined;
+  });
+}
+
+export interface PlainServer {
+  readonly socket: string;
+  stop(): Promise<void>;
+}
+
+/** Starts a server by itself, with these settings as flags, on a Unix socket in a new directory. */
+export async function startPlainServer(...flags: readonly string[]): Promise<PlainServer> {
+  const directory = scratchDirectory();
+  const socket = join(directory.path, 'redis.sock');
+  const where = ['--dir', directory.path, '--unixsocket', socket, '--port', '0', '--save', ''];
+  const child = spawn(REDIS_SERVER, [join(SOURCES, 'debug.conf'), ...where, ...flags], { stdio: 'ignore' });
+  const ended = once(child, 'exit');
+  const control = new Control({ socket, secret: null });
+  await until('a plain server', () => control.call('PING').catch(() => undefined));
+  control.close();
+  const stop = async (): Promise<void> => {
+    child.kill('SIGKILL');
+    await ended;
+    directory.remove();
+  };
+  return { socket, stop };
+}
