@@ -114,7 +114,7 @@ export class Router {
     leader.once('close', () => endGently(client.unpipe()));
     leader.once('end', () => leader.destroy());
     leader.on('data', wait.watch);
-    client.pipe(leader).pipe(client);
+    client.pipe(leader).pipe(client, { end: false });
   }
 
   #retryLater(): void {

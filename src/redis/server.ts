@@ -15,7 +15,7 @@ export interface Server {
   stop(): Promise<void>;
 }
 
-/** Waits until the server listens. Rejects with a Refusal if it refuses the login, and otherwise with BAD_OPTION. */
+/** Waits until the server listens. Rejects with a Refusal if it refuses the login, with BAD_OPTION if it ends, or with UNREACHABLE. */
 export async function connectWhenUp({ login, ended }: Pick<Server, 'login' | 'ended'>): Promise<Control> {
   const control = new Control(login);
   const deadline = systemClock.now() + START_MILLIS;
@@ -28,7 +28,8 @@ export async function connectWhenUp({ login, ended }: Pick<Server, 'login' | 'en
       if (code === undefined) throw cause;
       const end = await Promise.race([ended, pause(LOOK_MILLIS)]);
       if (end === undefined && systemClock.now() < deadline) continue;
-      throw new ScriptoriumError('BAD_OPTION', end ?? `no Redis server answers: ${message}`, { cause });
+      if (end !== undefined) throw new ScriptoriumError('BAD_OPTION', end, { cause });
+      throw new ScriptoriumError('UNREACHABLE', `no Redis server answers; start it (${message})`, { cause });
     }
   }
 }
