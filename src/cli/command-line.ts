@@ -2,6 +2,7 @@
 import { VERSION } from '../base/version.ts';
 import { isScriptoriumError } from '../errors.ts';
 import type { Command } from './command.ts';
+import { COMMANDS } from './commands/index.ts';
 import { EXIT, exitCodeOf } from './exit-codes.ts';
 import { note } from './output.ts';
 import { runProgram } from './program.ts';
@@ -16,16 +17,15 @@ function watchOutput(): void {
   });
 }
 
-/** Loads `scribe` and `worker` alone: all commands would take about twice as long, while clients wait for the server. */
+/** Loads only the command that is named, if that is enough. */
 async function commandsFor(
-  [name, ...rest]: readonly string[],
+  [name = '', ...rest]: readonly string[],
   environment: NodeJS.ProcessEnv,
 ): Promise<readonly Command[]> {
   // Settings from outside the command line are checked against the options of all commands.
   const isPlain = !rest.some((word) => word.startsWith('--config')) && !Object.keys(environment).some(isSetting);
-  if (isPlain && name === 'scribe') return [(await import('./commands/scribe.ts')).scribe];
-  if (isPlain && name === 'worker') return [(await import('./commands/worker.ts')).worker];
-  return (await import('./commands/index.ts')).COMMANDS;
+  const load = isPlain ? COMMANDS.get(name) : undefined;
+  return load === undefined ? (await Promise.all([...COMMANDS.values()].map((each) => each()))).flat() : await load();
 }
 
 const isSetting = (variable: string): boolean => variable.startsWith('SCRIPTORIUM_');

@@ -1,58 +1,32 @@
-/** All `scriptorium` commands, in the order of the `--help` output. */
+/**
+ * All `scriptorium` commands by their first word, in the order of the `--help` output. Each is loaded when it is needed: all
+ * together take twice as long to start as most of them alone.
+ */
 import type { Command } from '../command.ts';
-import { bench } from './bench.ts';
-import { benchCompare } from './bench-compare.ts';
-import { CERTIFICATE_COMMANDS } from './certificate.ts';
-import { check } from './check.ts';
-import { demo } from './demo.ts';
-import { dev } from './dev.ts';
-import { init } from './init.ts';
-import { inspect } from './inspect.ts';
-import { addMember, listMembers, moveMembers, removeMember, replaceMember, setQuorums } from './members.ts';
-import { probeDiskCommand } from './probe-disk.ts';
-import { repair } from './repair.ts';
-import { replay } from './replay.ts';
-import { scribe } from './scribe.ts';
-import { skip } from './skip.ts';
-import { exportSnapshotCommand, listSnapshots, takeSnapshotCommand } from './snapshot.ts';
-import { status } from './status.ts';
-import { stress } from './stress.ts';
-import { swap } from './swap.ts';
-import { top } from './top.ts';
-import { tune } from './tune.ts';
-import { unsafeRecover } from './unsafe-recover.ts';
-import { verify } from './verify.ts';
-import { worker } from './worker.ts';
 
-export const COMMANDS: readonly Command[] = [
-  init,
-  scribe,
-  worker,
-  dev,
-  status,
-  check,
-  top,
-  listMembers,
-  addMember,
-  removeMember,
-  replaceMember,
-  moveMembers,
-  setQuorums,
-  takeSnapshotCommand,
-  listSnapshots,
-  exportSnapshotCommand,
-  ...CERTIFICATE_COMMANDS,
-  bench,
-  benchCompare,
-  tune,
-  stress,
-  inspect,
-  verify,
-  repair,
-  replay,
-  swap,
-  skip,
-  unsafeRecover,
-  probeDiskCommand,
-  demo,
-];
+export const COMMANDS: ReadonlyMap<string, () => Promise<readonly Command[]>> = new Map(
+  Object.entries({
+    init: async () => [(await import('./init.ts')).init],
+    scribe: async () => [(await import('./scribe.ts')).scribe],
+    worker: async () => [(await import('./worker.ts')).worker],
+    dev: async () => [(await import('./dev.ts')).dev],
+    status: async () => [(await import('./status.ts')).status],
+    check: async () => [(await import('./check.ts')).check],
+    top: async () => [(await import('./top.ts')).top],
+    members: async () => (await import('./members.ts')).MEMBERS_COMMANDS,
+    snapshot: async () => (await import('./snapshot.ts')).SNAPSHOT_COMMANDS,
+    certificate: async () => (await import('./certificate.ts')).CERTIFICATE_COMMANDS,
+    bench: async () => [(await import('./bench.ts')).bench, (await import('./bench-compare.ts')).benchCompare],
+    tune: async () => [(await import('./tune.ts')).tune],
+    stress: async () => [(await import('./stress.ts')).stress],
+    inspect: async () => [(await import('./inspect.ts')).inspect],
+    verify: async () => [(await import('./verify.ts')).verify],
+    repair: async () => [(await import('./repair.ts')).repair],
+    replay: async () => [(await import('./replay.ts')).replay],
+    swap: async () => [(await import('./swap.ts')).swap],
+    skip: async () => [(await import('./skip.ts')).skip],
+    'unsafe-recover': async () => [(await import('./unsafe-recover.ts')).unsafeRecover],
+    'probe-disk': async () => [(await import('./probe-disk.ts')).probeDiskCommand],
+    demo: async () => [(await import('./demo.ts')).demo],
+  }),
+);

@@ -145,7 +145,7 @@ async function member(where: string, access: Access, configuration: IndexedConfi
   }
 }
 
-export const listMembers = defineCommand({
+const listMembers = defineCommand({
   group,
   name: 'list',
   summary: 'show the scribes by the word of the leader, and what each of them says',
@@ -157,7 +157,7 @@ export const listMembers = defineCommand({
   },
 });
 
-export const addMember = defineCommand({
+const addMember = defineCommand({
   group,
   name: 'add',
   summary: 'let one more scribe in',
@@ -181,7 +181,7 @@ export const addMember = defineCommand({
   },
 });
 
-export const removeMember = defineCommand({
+const removeMember = defineCommand({
   group,
   name: 'remove',
   summary: 'take a scribe out, or call off that one joins',
@@ -204,7 +204,7 @@ export const removeMember = defineCommand({
   },
 });
 
-export const replaceMember = defineCommand({
+const replaceMember = defineCommand({
   group,
   name: 'replace',
   summary: "let a blank disk take a scribe's place",
@@ -236,7 +236,7 @@ export const replaceMember = defineCommand({
   },
 });
 
-export const moveMembers = defineCommand({
+const moveMembers = defineCommand({
   group,
   name: 'moved',
   summary: 'say where scribes are now, one or all of them',
@@ -265,7 +265,7 @@ export const moveMembers = defineCommand({
   },
 });
 
-export const setQuorums = defineCommand({
+const setQuorums = defineCommand({
   group,
   name: 'quorums',
   summary: 'say how many scribes commit and how many elect, or let majorities decide',
@@ -276,3 +276,5 @@ export const setQuorums = defineCommand({
     return await carryOut(settings, async () => ({ kind: 'quorums', quorums }));
   },
 });
+
+export const MEMBERS_COMMANDS = [listMembers, addMember, removeMember, replaceMember, moveMembers, setQuorums];

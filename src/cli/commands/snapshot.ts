@@ -8,7 +8,7 @@ import { cluster, json, readContacts, tls } from './shared.ts';
 
 const group: CommandGroup = { name: 'snapshot', summary: 'take, list or export snapshots of the state machine' };
 
-export const takeSnapshotCommand = defineCommand({
+const takeSnapshotCommand = defineCommand({
   group,
   name: 'take',
   summary: 'have a worker take a snapshot now; the scribes then drop the log before it',
@@ -21,7 +21,7 @@ export const takeSnapshotCommand = defineCommand({
   },
 });
 
-export const listSnapshots = defineCommand({
+const listSnapshots = defineCommand({
   group,
   name: 'list',
   summary: 'show the newest snapshot on each scribe',
@@ -44,7 +44,7 @@ export const listSnapshots = defineCommand({
   },
 });
 
-export const exportSnapshotCommand = defineCommand({
+const exportSnapshotCommand = defineCommand({
   group,
   name: 'export',
   summary: 'write the newest snapshot to a file, from which `init --snapshot` makes a new cluster',
@@ -57,3 +57,5 @@ export const exportSnapshotCommand = defineCommand({
     return EXIT.done;
   },
 });
+
+export const SNAPSHOT_COMMANDS = [takeSnapshotCommand, listSnapshots, exportSnapshotCommand];

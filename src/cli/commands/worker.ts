@@ -8,7 +8,6 @@ import { splitAddress } from '../../links/address.ts';
 import { describeTransport } from '../../links/links.ts';
 import { reserveDescriptors } from '../../links/places.ts';
 import { contactsOf, readClusterFile } from '../../operator/cluster-file.ts';
-import { RedisEngine } from '../../redis/engine.ts';
 import { type AdminServer, startAdminServer } from '../../server/admin-server.ts';
 import { adminOfWorker } from '../../server/nodes.ts';
 import { BATCH_BYTES, BATCHES_IN_FLIGHT } from '../../worker/batch-limits.ts';
@@ -147,7 +146,7 @@ export const worker = defineCommand({
     const engine =
       settings.engine === undefined || resp === undefined
         ? null
-        : await RedisEngine.open({
+        : await (await import('../../redis/engine.ts')).RedisEngine.open({
             clusterId: known.clusterId,
             workerId: id,
             workerAddress: settings.advertise ?? listen,
