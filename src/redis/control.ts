@@ -1,9 +1,9 @@
 /** The worker's own connection to its Redis server. Clients can close it (`CLIENT KILL`); it is then opened again. */
 import type { Socket } from 'node:net';
-import RedisParser from 'redis-parser';
 import { pause } from '../base/clock.ts';
 import { command } from './commands.ts';
 import { dial, type Login } from './login.ts';
+import { replyParser } from './reply-parser.ts';
 
 /** The server has refused a command. The message is its reply, such as `BUSY Redis is busy running a script`. */
 export class Refusal extends Error {}
@@ -77,18 +77,18 @@ export class Control {
     this.#socket = socket;
     let isLoggedIn = false;
     let failure = new Error('the Redis server closed the connection');
-    const parser = new RedisParser({
-      returnReply: (reply) => {
+    const parse = replyParser({
+      reply: (reply) => {
         if (isLoggedIn) this.#calls.shift()?.resolve(reply);
         isLoggedIn = !socket.destroyed;
       },
-      returnError: ({ message }) => {
+      refusal: (message) => {
         if (isLoggedIn) this.#calls.shift()?.reject(new Refusal(message));
         else socket.destroy(new Refusal(message));
       },
-      returnFatalError: (error) => socket.destroy(error),
+      failed: (error) => socket.destroy(error),
     });
-    socket.on('data', (chunk: Buffer) => parser.execute(chunk));
+    socket.on('data', parse);
     socket.on('error', (error) => {
       failure = error;
     });

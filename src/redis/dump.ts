@@ -54,7 +54,7 @@ export class Dump {
       received += chunk.length;
       chunkBytes += chunk.length;
       chunks.push(chunk);
-      rest = Buffer.concat([rest, chunk.subarray(-end.length)]).subarray(-end.length);
+      if (length === undefined) rest = Buffer.concat([rest, chunk.subarray(-end.length)]).subarray(-end.length);
       const isComplete = length === undefined ? rest.toString('latin1') === end : received === Number(length);
       if (!isComplete && chunkBytes < SNAPSHOT_BLOCK_BYTES + end.length) continue;
       let bytes = Buffer.concat(chunks);

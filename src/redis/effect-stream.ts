@@ -3,6 +3,7 @@
  * offset, which counts its bytes.
  */
 import type { Socket } from 'node:net';
+import { pause } from '../base/clock.ts';
 import { command } from './commands.ts';
 import type { Login } from './login.ts';
 import { expectLine, openSyncLink } from './sync-link.ts';
@@ -21,6 +22,8 @@ export interface EffectHandlers {
 
 /** The server asks with this word for an acknowledgement, when a client waits in `WAIT`. */
 const QUESTION = Buffer.from('GETACK');
+
+const RETRY_MILLIS = 10;
 
 export class EffectStream {
   readonly #login: Login;
@@ -66,6 +69,18 @@ export class EffectStream {
     this.#socket?.destroy();
   }
 
+  /** Whether the server is dead is not decided here. */
+  async #reconnect(): Promise<void> {
+    while (!this.#isClosed) {
+      try {
+        return await this.#connect();
+      } catch (error) {
+        if (String(error).includes('FULLRESYNC')) return this.#handlers.failed(error); // the server has dropped effects
+        await pause(RETRY_MILLIS);
+      }
+    }
+  }
+
   async #connect(...how: readonly string[]): Promise<void> {
     const socket = await openSyncLink(this.#login, 'capa', 'psync2');
     socket.write(command('PSYNC', this.#id, `${this.#received + 1}`, ...how));
@@ -83,7 +98,7 @@ export class EffectStream {
     // A client can close this connection with `CLIENT KILL`. The server keeps its newest effects for that case.
     socket.once('close', () => {
       this.#socket = null;
-      if (!this.#isClosed) this.#connect().catch(this.#handlers.failed);
+      void this.#reconnect();
     });
     socket.resume();
     this.acknowledge();

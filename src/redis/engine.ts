@@ -19,6 +19,7 @@ import { EMPTY_STATE, Feed } from './feed.ts';
 import { takeGivenServer } from './given-server.ts';
 import { ENGINE_NAME, RedisHost } from './host.ts';
 import { startOwnServer } from './own-server.ts';
+import { ReplayCare } from './replay-care.ts';
 import { KEEP_ALIVE_MILLIS, Router } from './router.ts';
 import { SentinelConnection } from './sentinel.ts';
 import { connectWhenUp, type Server } from './server.ts';
@@ -58,6 +59,7 @@ export class RedisEngine implements Engine {
   readonly name = ENGINE_NAME;
   readonly #options: RedisEngineOptions;
   readonly #router: Router;
+  readonly #care: ReplayCare;
   readonly #sockets = new Set<Socket>();
   #port: Port | null = null;
   #sentinel: Port | null = null;
@@ -66,6 +68,7 @@ export class RedisEngine implements Engine {
 
   private constructor(options: RedisEngineOptions) {
     this.#options = options;
+    this.#care = new ReplayCare(options.timeoutMillis);
     this.#router = new Router(options, () => this.#host);
   }
 
@@ -78,12 +81,15 @@ export class RedisEngine implements Engine {
         `other workers pass their Redis clients on to this one, and cannot reach ${listen}`,
       );
     const engine = new RedisEngine(options);
+    const isGuarded = users !== undefined || options.security.credentials !== null;
     try {
-      engine.#port = await engine.#listen(listen, (socket, known) => engine.#accept(socket, known));
+      engine.#port = await engine.#listen(listen, isGuarded, (socket, known) => engine.#accept(socket, known));
+      // It asks for no password, so no caller without a certificate is known, and each may have to make room.
       if (sentinel !== undefined)
         engine.#sentinel = await engine.#listen(
           sentinel,
-          (socket, known) => new SentinelConnection(socket, () => engine.#where(), known),
+          false,
+          (socket) => new SentinelConnection(socket, () => engine.#where()),
         );
     } catch (error) {
       await engine.close();
@@ -115,7 +121,17 @@ export class RedisEngine implements Engine {
       const feed = await Feed.load(control, [EMPTY_STATE]);
       log.info({ abilities, socket: server.login.socket }, 'a Redis server is ready for the log');
       const changed = (): void => this.#router.changed();
-      this.#host = new RedisHost({ server, control, feed, abilities, timeoutMillis, deaths, log, changed });
+      this.#host = new RedisHost({
+        server,
+        control,
+        feed,
+        abilities,
+        timeoutMillis,
+        care: this.#care,
+        deaths,
+        log,
+        changed,
+      });
       return this.#host;
     } catch (cause) {
       control?.close();
@@ -146,7 +162,7 @@ export class RedisEngine implements Engine {
     return takeGivenServer(server.slice(GIVEN.length), `worker ${workerId} of the cluster ${clusterId}`);
   }
 
-  async #listen(address: string, accept: (socket: Socket, known: () => void) => void): Promise<Port> {
+  async #listen(address: string, hurries: boolean, accept: (socket: Socket, known: () => void) => void): Promise<Port> {
     const { security, users } = this.#options;
     const { host, port: number } = splitAddress(address);
     checkHost(host, 'the Redis port', security);
@@ -155,7 +171,7 @@ export class RedisEngine implements Engine {
       port: number,
       security,
       places: Math.ceil(placesFor('redis', DESCRIPTORS_PER_CLIENT * MAX_CLIENTS) / DESCRIPTORS_PER_CLIENT),
-      hurries: users !== undefined || security.credentials !== null,
+      hurries,
       isOpen: users !== undefined, // whoever has no certificate needs a password
       connected: (socket, name) => {
         this.#sockets.add(socket);

@@ -3,12 +3,14 @@
  * file beside its socket says that it was taken over, and holds the password of the worker's user.
  */
 import { readFile, writeFile } from 'node:fs/promises';
+import { systemClock } from '../base/clock.ts';
 import { randomHex } from '../base/random.ts';
 import { ScriptoriumError } from '../errors.ts';
-import { type Control, Refusal } from './control.ts';
-import { WORKER_USER } from './login.ts';
+import { Control, Refusal } from './control.ts';
+import { type Login, WORKER_USER } from './login.ts';
 import { connectWhenUp, type Server } from './server.ts';
 
+const RELEASE_MILLIS = 1000;
 const NEVER = new Promise<string>(() => {});
 
 /** `owner`: ids of the cluster and the worker. Rejects with BAD_OPTION if the server is not fit, or has another owner. */
@@ -49,5 +51,15 @@ export async function takeGivenServer(socket: string, owner: string): Promise<Se
   } finally {
     control?.close();
   }
-  return { login: { socket, secret }, ended: NEVER, stop: async () => {} };
+  const login = { socket, secret };
+  return { login, ended: NEVER, stop: () => release(login) };
+}
+
+/** A server that was fed dials the worker's port again and again, and would obey whoever listens there next. */
+async function release(login: Login): Promise<void> {
+  const control = new Control(login);
+  const cancel = systemClock.setTimer(RELEASE_MILLIS, () => control.close());
+  await control.call('REPLICAOF', 'NO', 'ONE').catch(() => {});
+  cancel();
+  control.close();
 }

@@ -5,8 +5,12 @@ import type { Rounds } from './rounds.ts';
 
 /** When so many bytes of replies are held for a client, further ones wait in the server. */
 const MAX_HELD_BYTES = 1024 * 1024;
-/** While a script runs, the server tells no offset. It executes nothing else then, and these refusals say so. */
-const BUSY = /^(?:-BUSY \w+ is busy running a script\.[^\r\n]*\r\n)+$/;
+/**
+ * These replies are not held. No round ends while a script runs, and its clients must learn that they can kill it. A command that
+ * is answered like this was not executed, so there is nothing to commit.
+ */
+const BUSY =
+  /^(?:-BUSY (?:Redis|Valkey) is busy running a script\. You can only call (?:SCRIPT|FUNCTION) KILL or SHUTDOWN NOSAVE\.\r\n)+$/;
 const MAX_BUSY_BYTES = 4096;
 const MINUS = 0x2d;
 

@@ -5,7 +5,7 @@
  */
 import { createHash } from 'node:crypto';
 import type { Log } from '../base/log.ts';
-import type { MachineCode, SnapshotBase, Swap } from '../core/types.ts';
+import type { Index, MachineCode, SnapshotBase, Swap } from '../core/types.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import type { CrashHistory } from '../machine/crash-history.ts';
 import { RunningCode } from '../machine/running-code.ts';
@@ -21,6 +21,8 @@ import { EffectJoiner, isKind, KIND } from './entries.ts';
 import { EMPTY_STATE, Feed } from './feed.ts';
 import { Primary } from './primary.ts';
 import { Pulse } from './pulse.ts';
+import type { ReplayCare } from './replay-care.ts';
+import { selectionsIn } from './reply-parser.ts';
 import type { Server } from './server.ts';
 import { applySettings } from './settings.ts';
 import { snapshotOf, stateIn } from './snapshot-format.ts';
@@ -36,8 +38,9 @@ export interface RedisHostOptions {
   /** Feeds the server, which has no keys. */
   readonly feed: Feed;
   readonly abilities: string;
-  /** The server counts as dead if it does not answer for so long. */
+  /** A primary counts as dead if it does not answer for so long. */
   readonly timeoutMillis: number;
+  readonly care: ReplayCare;
   readonly deaths: CrashHistory;
   readonly log: Log;
   /** Called when `serving` or `otherLeader` may have changed. */
@@ -56,12 +59,15 @@ export class RedisHost implements EngineHost {
   readonly #pulse: Pulse;
   #role: Feed | Primary;
   #log: EngineLog | null = null;
-  /** The last entry that was applied, and the last one at which no effects were unfinished. */
+  /** The last entry that was applied. */
   #base: SnapshotBase | null = null;
+  /** The last entry with which the effects so far were complete. The state of a server that is fed stands for this one. */
   #wholeBase: SnapshotBase | null = null;
   /** All work on the server's state takes turns. */
   #turn: Promise<unknown> = Promise.resolve();
   #death: ScriptoriumError | null = null;
+  /** True if the server was given up because it did not answer in time. */
+  #isSilent = false;
   readonly #deathListeners: ((error: ScriptoriumError) => void)[] = [];
 
   constructor(options: RedisHostOptions) {
@@ -70,7 +76,17 @@ export class RedisHost implements EngineHost {
     this.#role = options.feed;
     this.code = { file: ENGINE_NAME, hash: createHash('sha256').update(options.abilities).digest('hex').slice(0, 32) };
     this.#naming = new RunningCode(this.code);
-    this.#pulse = new Pulse({ ...options, beat: () => this.#keepAlive(), failed: (cause) => this.#die(cause) });
+    this.#pulse = new Pulse({
+      ...options,
+      timeoutMillis: () => (this.#role instanceof Feed ? options.care : options).timeoutMillis,
+      beat: () => this.#keepAlive(),
+      silent: (cause) => {
+        if (this.#role instanceof Feed) options.care.timedOut();
+        this.#isSilent = true;
+        this.#die(cause);
+      },
+      failed: (cause) => this.#die(cause),
+    });
     void options.server.ended.then((reason) => this.#die(new Error(reason)));
   }
 
@@ -82,6 +98,11 @@ export class RedisHost implements EngineHost {
   get serving(): Primary | null {
     const role = this.#role;
     return role instanceof Primary && role.isOpen && role.term === this.#log?.leadingTerm() ? role : null;
+  }
+
+  /** True also while the server is still being fed the rest of the log. */
+  get leads(): boolean {
+    return (this.#log?.leadingTerm() ?? null) !== null;
   }
 
   get otherLeader(): ReturnType<EngineLog['otherLeader']> {
@@ -106,8 +127,9 @@ export class RedisHost implements EngineHost {
     this.#options.changed();
   }
 
+  /** Checks that the log is for this engine, and notes that it says so. An order to replace a state machine is refused. */
   async swap(order: Swap, index: number): Promise<void> {
-    if (this.#naming.obeys(order, index)) throw notOurs(index); // only a state machine is replaced by another
+    if (this.#naming.obeys(order, index)) throw notOurs(index);
   }
 
   /** Queries only ask for a moment at which everything before is applied. */
@@ -119,12 +141,15 @@ export class RedisHost implements EngineHost {
   apply(batches: readonly MachineBatch[]): Promise<readonly (Uint8Array | null)[]> {
     return this.#inTurn(async () => {
       const effects: Uint8Array[] = [];
+      let from = batches[0]!.firstIndex;
       for (const batch of batches) {
         if (this.#role instanceof Primary && batch.term !== this.#role.term) await this.#stepDown(this.#role);
         this.#take(batch, effects);
+        if (batch !== batches.at(-1) && !this.#options.care.isSuspect(batch.firstIndex)) continue;
+        if (this.#role instanceof Feed) await this.#give(this.#role, effects.splice(0), from, batch.firstIndex);
+        from = batch.firstIndex + batch.count;
+        this.#options.deaths.applied(from - 1);
       }
-      if (this.#role instanceof Feed) await this.#applying(this.#role.give(effects));
-      this.#options.deaths.applied(this.#base?.id.index ?? 0);
       if (this.#mayTakeOver) await this.#takeOver();
       return batches.map(({ wantsResults }) => (wantsResults ? NO_RESULT : null));
     });
@@ -134,10 +159,10 @@ export class RedisHost implements EngineHost {
     const failure = await this.#inTurn(async () => {
       this.#role.close();
       try {
-        this.#role = await this.#applying(Feed.load(this.control, stateIn(blocks, this.#options.abilities)));
+        this.#role = await Feed.load(this.control, stateIn(blocks, this.#options.abilities));
         return null;
       } catch (error) {
-        if (!isScriptoriumError(error)) throw error;
+        if (!isScriptoriumError(error)) throw this.#blame(error, null);
         // It is not the server that has failed, so it may be given the snapshot of another scribe.
         this.#role = await Feed.load(this.control, [EMPTY_STATE]);
         return error;
@@ -147,7 +172,7 @@ export class RedisHost implements EngineHost {
   }
 
   async copy(): Promise<StateCopy> {
-    await this.#log?.catchUp().catch(() => {}); // without a leader, an older state will do
+    await this.#log?.catchUp();
     const [dump, base] = await this.#dump().catch((cause: Error) => {
       throw new ScriptoriumError('SNAPSHOT_REFUSED', cause.message, { cause });
     });
@@ -169,7 +194,10 @@ export class RedisHost implements EngineHost {
       if (role instanceof Primary) role.rounds.entryCommitted();
       else if (!this.isNamed || !isKind(kind)) throw notOurs(batch.firstIndex);
       else if (kind === KIND.abilities) checkAbilities(this.#options.abilities, entry.subarray(1), 'the log');
-      else for (const bytes of this.#joiner.add(entry)) effects.push(bytes);
+      else {
+        const whole = this.#joiner.add(entry);
+        for (const bytes of batch.skipped === undefined ? whole : selectionsIn(whole)) effects.push(bytes);
+      }
     }
     if (this.#joiner.isWhole) this.#wholeBase = this.#base;
   }
@@ -203,17 +231,23 @@ export class RedisHost implements EngineHost {
   }
 
   async #dump(): Promise<readonly [Dump, SnapshotBase]> {
-    // In an object, so that the turn does not wait for it: a primary's copy needs commits, and a failure is no death.
+    // The promise is wrapped, so that its rejection does not count as a failure of the turn.
     const { dumped } = await this.#inTurn(async () => {
       const role = this.#role;
+      // This copy is ready only when later turns have applied its entries, so the turn must not wait for it.
       if (role instanceof Primary) return { dumped: role.dump(() => this.#base!) };
-      const base = this.#wholeBase;
-      if (base === null || !this.isNamed) return { dumped: Promise.reject(new Error('the log has no commands yet')) };
-      const dumped = Dump.begin(this.control, role.position.offset).then((dump) => [dump, base] as const);
+      const dumped = this.#dumpFed(role);
       await dumped.catch(() => {}); // nothing is fed before the server has forked
       return { dumped };
     });
     return await dumped;
+  }
+
+  async #dumpFed({ position }: Feed): Promise<readonly [Dump, SnapshotBase]> {
+    const base = this.#wholeBase;
+    if (base === null || !this.isNamed) throw new Error('the log has no commands yet');
+    if (this.#pulse.hasRefused) throw new Error("the state of this Redis server may differ from the leader's");
+    return [await Dump.begin(this.control, position.offset), base];
   }
 
   /** A server ends connections for replication over which nothing comes. */
@@ -240,14 +274,21 @@ export class RedisHost implements EngineHost {
     return turn;
   }
 
-  /** A server that dies over the log may do so again. The worker then gives up, and does not start one after the other (R33). */
-  async #applying<T>(work: Promise<T>): Promise<T> {
-    try {
-      return await work;
-    } catch (error) {
-      if (!isScriptoriumError(error)) this.#options.deaths.ofLog();
-      throw error;
-    }
+  /** Feeds the effects of the log entries `from` to `to`. */
+  async #give(feed: Feed, effects: readonly Uint8Array[], from: Index, to: Index): Promise<void> {
+    await feed.give(effects).catch((error: unknown) => {
+      this.#options.care.diedOver(from, to);
+      throw this.#blame(error, to);
+    });
+  }
+
+  /**
+   * Counts a death over the log entry `index`, or over a snapshot. After several, the worker stops before the entry, or gives up
+   * (R33). A server that was ended for its silence does not count, since the next one gets more time.
+   */
+  #blame(error: unknown, index: Index | null): unknown {
+    if (!this.#isSilent && this.#death?.code !== 'CLOSED') this.#options.deaths.ofLog(index);
+    return error;
   }
 
   #die(cause: unknown): void {

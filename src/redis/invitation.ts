@@ -9,7 +9,7 @@ import { listen } from '../links/listen.ts';
 import type { Control } from './control.ts';
 import type { Position } from './effect-stream.ts';
 
-/** Connections at a time. Only the server should come, but every process of this machine could. */
+/** Connections at a time; the oldest makes room. Only the server should come, but every process of this machine could. */
 const MAX_CALLERS = 16;
 const PATIENCE_MILLIS = 10_000;
 
@@ -26,7 +26,6 @@ export async function invite(control: Control): Promise<Invited> {
   const secret = randomHex(32);
   const callers = new Set<Socket>();
   const port = createServer({ noDelay: true });
-  port.maxConnections = MAX_CALLERS;
   let cancel = (): void => {};
   const invited = new Promise<Invited>((resolve, reject) => {
     cancel = setPatientTimer(systemClock, PATIENCE_MILLIS, () =>
@@ -34,6 +33,9 @@ export async function invite(control: Control): Promise<Invited> {
     );
     port.on('connection', (socket) => {
       callers.add(socket);
+      socket.once('close', () => callers.delete(socket));
+      const [oldest] = callers;
+      if (callers.size > MAX_CALLERS) oldest?.destroy();
       greet(socket, secret, (server) => {
         callers.delete(socket);
         resolve(server);

@@ -1,4 +1,4 @@
-/** How a worker reaches its Redis server: over a Unix socket, as a user of its own that no client can change. */
+/** How a worker reaches its Redis server: over a Unix socket, as a user of its own. */
 import { connect, type Socket } from 'node:net';
 import { command } from './commands.ts';
 

@@ -15,8 +15,8 @@ import type { Server } from './server.ts';
 const LAST_WORDS = 400;
 
 /**
- * A shell that waits for the end of its input, which comes when the worker ends in whatever way. It then kills the process group
- * whose number it was told, and removes the directory.
+ * A shell that reads two lines: the number of the server's process group, and an empty one when the server has ended. If its input
+ * ends before the second, the worker has died, and it kills the group. Then it removes the directory.
  */
 const KEEPER = 'trap "" TERM INT HUP; read group; read ended || kill -KILL "-$group"; rm -rf "$0"';
 
@@ -50,7 +50,9 @@ export async function startOwnServer(program: string, config: string | undefined
     });
     const ended = once(child, 'close').then(([code, signal]) => {
       const words = signal === 'SIGKILL' ? '' : `: ${printed.trim().replaceAll(/\s+/g, ' ')}`;
-      return `${basename(program)} ended with ${signal ?? code}${words}`;
+      const reason = `${basename(program)} ended with ${signal ?? code}${words}`;
+      if (!child.killed || signal !== 'SIGKILL') log.warn({ reason }, 'the Redis server has ended');
+      return reason;
     });
     const stop = async (): Promise<void> => {
       child.kill('SIGKILL');
@@ -58,7 +60,7 @@ export async function startOwnServer(program: string, config: string | undefined
     };
     return { login, ended, stop };
   } catch (error) {
-    keeper.stdin.end('\n\n');
+    keeper.stdin.end('\n\n'); // no group, and nothing to kill
     throw error;
   }
 }

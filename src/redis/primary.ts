@@ -45,7 +45,8 @@ export class Primary {
       firstEntry: abilitiesEntry(abilities),
       askOffset: async () => offsetIn(await control.insist(ROLE)),
       append: (entry) => log.append(term, entry),
-      // The entries of a later leader end this primary when they are applied, so before this resolves.
+      // If another worker has led meanwhile, its entries are applied before this resolves. That closes this primary, and its
+      // rounds release nothing more.
       confirm: () => log.catchUp(),
       committed: (offset) => this.#stream.committed(offset),
       dropped: () => this.dropClients(),

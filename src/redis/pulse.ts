@@ -8,10 +8,13 @@ const LOOK_MILLIS = 1000;
 
 export interface PulseOptions {
   readonly control: Control;
-  readonly timeoutMillis: number;
+  /** How long the server may take to answer, in its present role. */
+  timeoutMillis(): number;
   readonly log: Log;
   /** Called once a second, unless the last call has not ended. */
   beat(): Promise<void>;
+  /** Called when the server has not answered in time. */
+  silent(cause: Error): void;
   failed(cause: unknown): void;
 }
 
@@ -28,14 +31,22 @@ export class Pulse {
     ];
   }
 
+  /** Whether the server has answered any effect with an error. */
+  get hasRefused(): boolean {
+    return this.#refused > 0;
+  }
+
   stop(): void {
     for (const look of this.#looks) look.stop();
   }
 
   async #look(): Promise<void> {
-    const { control, timeoutMillis, log, failed } = this.#options;
+    const { control, log, silent } = this.#options;
+    const timeoutMillis = this.#options.timeoutMillis();
     const cancel = setPatientTimer(systemClock, timeoutMillis, () =>
-      failed(new Error(`the Redis server hangs, or runs one command for more than ${timeoutMillis} ms`)),
+      silent(
+        new Error(`the Redis server hangs, or has been at work without answering for more than ${timeoutMillis} ms`),
+      ),
     );
     const refused = Number(new Map(await control.info('stats').finally(cancel)).get('unexpected_error_replies') ?? 0);
     if (refused > this.#refused)

@@ -10,6 +10,8 @@ import { effectEntries } from './entries.ts';
 const MAX_ROUNDS = 2;
 /** When so many bytes of effects are not committed, clients should wait. */
 const CROWDED_BYTES = 32 * 1024 * 1024;
+/** Small scripts can have huge effects. Beyond this, the server is given up. It is more than the largest request to Redis. */
+const MAX_UNCOMMITTED_BYTES = 1280 * 1024 * 1024;
 /** Pause before an entry is offered again to a log that had no room. */
 const RETRY_MILLIS = 2;
 /** A server sends this to its replicas every ten seconds. Alone, it is not worth an entry. */
@@ -103,6 +105,10 @@ export class Rounds {
 
   /** Takes the next bytes of the stream of effects. */
   receive(bytes: Buffer): void {
+    if (this.#received - this.#committed > MAX_UNCOMMITTED_BYTES) {
+      this.#options.failed(new Error(`more than ${MAX_UNCOMMITTED_BYTES} bytes of effects are not committed`));
+      return;
+    }
     this.#effects.push(bytes);
     this.#received += bytes.length;
     this.#moreReceived?.();
@@ -135,7 +141,7 @@ export class Rounds {
     const mark = this.#mark;
     this.#releases = [];
     this.#mark = null;
-    // A mark's offset may be older than the replies, since the server can hand out a copy that it has begun before.
+    // The replies get a round of their own. The server may hand out a copy that it began before they came.
     const marked = mark === null ? null : await mark.askOffset(this.#cut);
     if (marked !== null) await this.#begin(marked, [], mark);
     await this.#begin(await this.#options.askOffset(), releases, null);

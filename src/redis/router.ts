@@ -18,7 +18,7 @@ export const KEEP_ALIVE_MILLIS = 60_000;
 const NO_LEADER = resp.error('CLUSTERDOWN no leader can be reached; the command was not executed, connect again later');
 
 type Watch = (replies: Buffer) => void;
-type Source = Pick<RedisHost, 'serving' | 'otherLeader'>;
+type Source = Pick<RedisHost, 'serving' | 'leads' | 'otherLeader'>;
 
 interface Waiting {
   readonly watch: Watch;
@@ -59,9 +59,9 @@ export class Router {
     const source = this.#source();
     const leader = source?.otherLeader ?? null;
     // While no leader is known, the last one may well be alive. If it is not, it closes its connections itself.
-    if (source?.serving || (leader !== null && leader.term !== this.#way?.term)) {
+    if (source?.leads || (leader !== null && leader.term !== this.#way?.term)) {
       for (const socket of this.#way?.sockets ?? []) socket.destroy();
-      this.#way = source?.serving || leader === null ? null : { ...leader, port: null, sockets: new Set() };
+      this.#way = source?.leads || leader === null ? null : { ...leader, port: null, sockets: new Set() };
     }
     const waiting = [...this.#waiting];
     this.#waiting.clear();

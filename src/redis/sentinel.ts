@@ -17,15 +17,15 @@ export class SentinelConnection {
   #isVersion3 = false;
   #channels = 0;
 
-  /** `where` resolves with the `host:port` to which clients should connect. `known` is called for each valid request. */
-  constructor(socket: Socket, where: () => Promise<string>, known: () => void) {
+  /** `where` resolves with the `host:port` to which clients should connect. */
+  constructor(socket: Socket, where: () => Promise<string>) {
     this.#socket = socket;
     this.#where = where;
     socket.on('error', () => {}); // the 'close' event follows
-    void this.#serve(known).catch(() => socket.destroy());
+    void this.#serve().catch(() => socket.destroy());
   }
 
-  async #serve(known: () => void): Promise<void> {
+  async #serve(): Promise<void> {
     const parser = new RequestParser(() => true);
     for await (const chunk of this.#socket as AsyncIterable<Buffer>) {
       const requests: Request[] = [];
@@ -34,7 +34,6 @@ export class SentinelConnection {
       for (const request of requests) {
         const words = request instanceof TooLarge ? [] : request.map((word) => word.toString('latin1'));
         const reply = await this.#answer(words);
-        if (!reply.startsWith('-')) known();
         await new Promise((resolve) => this.#socket.write(reply, 'latin1', resolve));
         if (words[0]?.toUpperCase() === 'QUIT') return;
       }

@@ -17,6 +17,8 @@ const SETTINGS: Readonly<Record<string, string>> = {
   'replica-read-only': 'yes',
   'replica-ignore-maxmemory': 'yes',
   'repl-timeout': '60',
+  // A malformed `RESTORE` must fail on the leader, and not on the servers that get it from the log.
+  'sanitize-dump-payload': 'clients',
 };
 
 /**
@@ -24,7 +26,8 @@ const SETTINGS: Readonly<Record<string, string>> = {
  * question for the offset, and each report would need another such question.
  */
 const FORBIDDEN = ['replicaof', 'slaveof', 'failover', 'shutdown', 'monitor', 'acl|setuser', 'acl|deluser', 'acl|load'];
-const DENIALS = FORBIDDEN.map((name) => `-${name}`);
+/** A selector is a second set of rules for a user, in which the denials would not count. */
+const DENIALS = ['clearselectors', 'sanitize-payload', ...FORBIDDEN.map((name) => `-${name}`)];
 
 /** Clients can change settings while the server leads, so this is called again before it is fed. */
 export async function applySettings(control: Control): Promise<void> {
@@ -60,8 +63,13 @@ async function readUsers(file: string): Promise<ReadonlyMap<string, readonly str
   for (const [position, line] of text.split('\n').entries()) {
     const [keyword = '', name, ...rules] = line.trim().split(/\s+/);
     if (keyword === '' || keyword.startsWith('#')) continue;
-    if (keyword !== 'user' || name === undefined || name === WORKER_USER) {
-      const rule = `a line begins with \`user\` and a name other than ${WORKER_USER}`;
+    if (
+      keyword !== 'user' ||
+      name === undefined ||
+      name === WORKER_USER ||
+      rules.some((rule) => rule.startsWith('('))
+    ) {
+      const rule = `a line begins with \`user\` and a name other than ${WORKER_USER}, and has no rules in parentheses`;
       throw new ScriptoriumError('BAD_OPTION', `${file}, line ${position + 1}: ${rule}`);
     }
     users.set(name, ['reset', ...rules]);

@@ -30,7 +30,7 @@ export interface EngineHost extends StateHost {
   begin(log: EngineLog): void;
   /** Called when `leadingTerm` or `otherLeader` of the log may have changed. */
   changed(): void;
-  /** Resolves with a copy of the state. Rejects with SNAPSHOT_REFUSED if the server cannot make one now. */
+  /** Copies the state with all that is committed. Rejects like `catchUp`, or with SNAPSHOT_REFUSED if the server cannot now. */
   copy(): Promise<StateCopy>;
 }
 

@@ -94,8 +94,9 @@ export class WorkerLife {
   readonly identity: WorkerIdentity;
   readonly #options: WorkerLifeOptions;
   readonly #host: StateHost;
-  /** The host again, as what it is. One of the two is null. */
+  /** The thread of the state machine; null if the worker has an engine. */
   readonly thread: MachineHost | null;
+  /** The server of the engine; null if the worker has a state machine. */
   readonly engine: EngineHost | null;
   readonly #links: Links;
   readonly #peers = new Map<PeerKey, Peer>();

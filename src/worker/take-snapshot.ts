@@ -11,7 +11,7 @@ import type { MachineHostOptions } from '../machine/host.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
 import type { DeadlyEntries } from './deadly-entries.ts';
 import { DutyCycle } from './duty-cycle.ts';
-import type { EngineHost } from './engine.ts';
+import type { EngineHost, StateCopy } from './engine.ts';
 import { Shadow } from './shadow.ts';
 
 export interface SnapshotOrder {
@@ -49,7 +49,7 @@ export async function takeEngineSnapshot(
   order: Pick<SnapshotOrder, 'access' | 'scribes'>,
   signal: AbortSignal,
 ): Promise<Snapshot> {
-  const copy = await engine.copy();
+  const copy = await copyUnlessAborted(engine, signal);
   let scribes: readonly Connection[] = [];
   const end = (): void => {
     copy.close();
@@ -66,6 +66,18 @@ export async function takeEngineSnapshot(
     signal.removeEventListener('abort', end);
     end();
   }
+}
+
+/** A leader's copy waits for a commit, which may never come. */
+function copyUnlessAborted(engine: EngineHost, signal: AbortSignal): Promise<StateCopy> {
+  return new Promise((resolve, reject) => {
+    const abort = (): void => reject(signal.reason);
+    signal.addEventListener('abort', abort);
+    engine
+      .copy()
+      .then((copy) => (signal.aborted ? copy.close() : resolve(copy)), reject)
+      .finally(() => signal.removeEventListener('abort', abort));
+  });
 }
 
 /**

@@ -155,7 +155,7 @@ test('Redis servers behind the log', NEEDS_REDIS, (context) =>
       assert.equal(await askOwnServer(cluster, leader.id, 'get', 'counted'), `${counted}`);
     });
 
-    await context.test('R32: a worker whose server can do less than the writer of the log does not start', async () => {
+    await context.test('M07: a worker whose server can do less than the writer of the log does not start', async () => {
       await cluster.process(leader.id).killHard();
       const { stderr } = await scriptorium(
         ...[

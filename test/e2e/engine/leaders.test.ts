@@ -1,5 +1,6 @@
 /** What a leader's Redis server may tell its clients when it loses the scribes, and what becomes of it then. */
 import assert from 'node:assert/strict';
+import { readdirSync } from 'node:fs';
 import { test } from 'node:test';
 import { Cluster } from '../../../stress/cluster/cluster.ts';
 import { until } from '../../../stress/cluster/until.ts';
@@ -87,6 +88,31 @@ test('leaders with Redis servers', NEEDS_REDIS, (context) => {
       await assert.rejects((await connected(follower.redis)).call('EVAL', script, '0'), CLOSED);
       await sameState(cluster);
       assert.equal(await (await connected(follower.redis)).call('GET', 'colour'), 'white');
+    });
+
+    await context.test('a worker that leads and cannot serve yet keeps its clients, and passes none back', async () => {
+      const { leader, follower } = await roles(cluster);
+      await connected(follower.redis);
+      const descriptors = (): number => readdirSync(`/proc/${cluster.process(follower.id).pid}/fd`).length;
+      const before = descriptors();
+      process.kill(serverOf(cluster, follower.id)!, 'SIGSTOP');
+      cluster.process(leader.id).kill('SIGSTOP');
+      await until('another leader', async () =>
+        (await cluster.workerStatus(follower.id))?.role === 'leader' ? true : undefined,
+      );
+      cluster.process(leader.id).kill('SIGCONT');
+      let most = 0;
+      let isAnswered = false;
+      const asked = connected(follower.redis)
+        .catch(() => {})
+        .finally(() => (isAnswered = true));
+      await until('an answer', () => {
+        most = Math.max(most, descriptors());
+        return isAnswered ? true : undefined;
+      });
+      await asked;
+      assert.ok(most < before + 50, `${most} descriptors, after ${before}`);
+      await sameState(cluster);
     });
 
     await context.test('P38: a leader that is stopped answers all that it has executed', async () => {
