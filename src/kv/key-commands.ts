@@ -147,12 +147,15 @@ function info([, section = '']: readonly string[], { databases, clock }: Command
 }
 
 /** Bytes that are hashed in the time of one step of a search. */
-const HASHED_BYTES = 32;
+const HASHED_BYTES = 16;
+/** Steps of a search that take as long as hashing one key, without its bytes. */
+const STEPS_PER_HASHED_KEY = 100;
 
 function debug([, subcommand = '', ...rest]: readonly string[], { databases, steps }: CommandContext): string {
   if (subcommand.toUpperCase() !== 'DIGEST' || rest.length > 0)
     return resp.error(`ERR unknown subcommand '${subcommand}'. Try DEBUG DIGEST.`);
   steps.take(databases.weight / HASHED_BYTES);
+  for (const [, { size }] of databases.filled) steps.take(size * STEPS_PER_HASHED_KEY);
   return resp.status(databases.digest());
 }
 

@@ -12,6 +12,8 @@ import { ClockBehind, type Store } from './store.ts';
 const MEBIBYTE = 1024 * 1024;
 /** Maximum size of all replies to a pipeline, in bytes. The limit is low, as a log batch may hold 1000 pipelines. */
 const PIPELINE_BYTES = 16 * 1024;
+/** The same for the replies to its writes. The rest of the room for a result is for the errors that stand for larger ones. */
+const PIPELINE_WRITES_BYTES = MAX_REPLY_BYTES - 128 * 1024;
 /** The encoded reply of most writes. It is shared, because encoding it again would take as long as the write. */
 const OK_BYTES = Buffer.from(resp.OK);
 const SEARCH_TOO_LONG = resp.error('ERR the command would look at too much data; use SCAN, or a shorter pattern');
@@ -110,7 +112,9 @@ function executeSome(commands: readonly (readonly string[])[], context: CommandC
     const reply = execute(words, context);
     const isRead = commandNamed(words[0] ?? '')?.kind === 'read';
     if (isRead && replies.length + reply.length > PIPELINE_BYTES) break;
-    replies += reply;
+    // Small writes can answer with large values, such as SET with NX and GET. All together could fill the heap.
+    const fits = replies.length + reply.length <= PIPELINE_WRITES_BYTES || reply.length <= resp.REPLY_TOO_LARGE.length;
+    replies += fits ? reply : resp.REPLY_TOO_LARGE;
     answered++;
   }
   return encodeAnswer(false, answered, replies);

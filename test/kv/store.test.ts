@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
+import { MAX_RESULT_BYTES } from '../../src/core/limits.ts';
+import { encodePipeline } from '../../src/kv/entry-codec.ts';
 import { NaiveModel, type Step } from './naive-model.ts';
 import { StoreDriver } from './store-driver.ts';
 
@@ -108,6 +110,24 @@ test('M03 a search that takes too long is refused, in a query as in a transactio
   assert.match(store.run('KEYS', pattern), /^-ERR the command would look at too much data/);
   const replies = store.transaction('SET x 1', `KEYS ${pattern}`, 'INCR x', 'GET x');
   assert.match(replies, /^\*4\r\n\+OK\r\n-ERR the command would [^\r]*\r\n:2\r\n\$1\r\n2\r\n$/);
+});
+
+test('M03 a transaction makes digests of at most half a million keys in all', () => {
+  const store = new StoreDriver();
+  for (let key = 0; key < 5000; key++) store.line(`SET ${key} v`);
+  const digests = store.transaction(...new Array(200).fill('debug DIGEST')).match(/\+[\da-f]{40}/g) ?? [];
+  assert.ok(digests.length > 0 && digests.length * 5000 <= 500_000, `${digests.length} digests`);
+});
+
+test('M04 all writes of a pipeline are done, and their replies together fit into a result', () => {
+  const store = new StoreDriver();
+  store.run('SET', 'large', 'm'.repeat(1_000_000));
+  const lines = [...new Array<string>(100).fill('set large v NX GET'), 'incr n'];
+  const commands = lines.map((line) => ({ words: line.split(' ').map((word) => Buffer.from(word)) }));
+  const replies = store.apply(encodePipeline(commands, { database: 0, maxMemory: 0 }));
+  assert.ok(replies.length <= MAX_RESULT_BYTES, `${replies.length} bytes`);
+  assert.equal(replies.match(/executed, but its reply is too large/g)?.length, 96);
+  assert.ok(replies.endsWith(':1\r\n'));
 });
 
 test('M10 two stores that apply the same log are equal, whatever was read in between', () => {
