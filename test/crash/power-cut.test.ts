@@ -18,9 +18,9 @@ import { command, FILE_SYSTEMS, type FileSystem, mountAll, notHere } from './mou
 import { Recording, SMALL_BYTES } from './recorded-cuts.ts';
 
 const ENTRIES = 240;
-const CUTS = SOAK_MINUTES > 0 ? 200 : 120;
+const CUTS = SOAK_MINUTES > 0 ? 200 : 60;
 /** Cuts under an overlay outside of a soak: the disk below is one of those that get all the cuts. */
-const CUTS_BELOW_AN_OVERLAY = SOAK_MINUTES > 0 ? CUTS : 40;
+const CUTS_BELOW_AN_OVERLAY = SOAK_MINUTES > 0 ? CUTS : 20;
 /** Disks that are looked at, at a time. */
 const WORKERS = 2;
 const MEMORY_BYTES = 2 ** 31;

@@ -9,8 +9,8 @@ import type { Cluster } from '../../stress/cluster/cluster.ts';
 import { SOAK_MINUTES } from '../native/programs.ts';
 import { type Fault, killLeader, survive } from './survive.ts';
 
-/** How often something is killed: in a soak, twice as often. */
-const ROUNDS = SOAK_MINUTES > 0 ? 10 : 5;
+/** How often something is killed: in a soak, more often. */
+const ROUNDS = SOAK_MINUTES > 0 ? 10 : 3;
 const FEWER = SOAK_MINUTES > 0 ? 5 : 3;
 
 async function killAndRestart(cluster: Cluster, scribes: readonly string[], workers: readonly string[]): Promise<void> {

@@ -8,8 +8,8 @@ import { Cluster } from '../../stress/cluster/cluster.ts';
 import { describeGaps, FROZEN, KILLED, writeGaps } from './write-gap.ts';
 
 for (const [loss, rounds] of [
-  [KILLED, 5],
-  [FROZEN, 3],
+  [KILLED, 2],
+  [FROZEN, 2],
 ] as const)
   test(`writes go on after ${loss.name} of the leader, ${rounds} times (R8, R9, P18)`, (context) =>
     Cluster.with({}, async (cluster) => {

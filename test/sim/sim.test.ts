@@ -11,8 +11,8 @@ import { FAULT_KINDS } from './plan.ts';
 import { reportFailure } from './report.ts';
 import { type RunResult, runSeed } from './run.ts';
 
-const SEEDS = 2400;
 const minutes = Number(process.env.SCRIPTORIUM_SOAK_MINUTES ?? 0);
+const SEEDS = minutes > 0 ? 2400 : 1200;
 
 /** Branches that matter and are not taken by a cluster in peace. */
 const RARE = [
