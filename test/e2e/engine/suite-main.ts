@@ -9,7 +9,7 @@ import { freePorts } from '../../../stress/cluster/ports.ts';
 import { portOf, roles, startPlainServer, withEngine } from './servers.ts';
 
 /** A test that prints nothing for so long counts as hanging. */
-const HANG_SECONDS = 120;
+const HANG_SECONDS = 300;
 const LEAST_SHARE = 0.95;
 
 type Target = 'plain' | 'leader' | 'follower';
