@@ -85,7 +85,7 @@ export class LeaderFinder {
 
   /** Another connection opened first, so keep this one as a spare. Its worker is alive: do not treat it as failed. */
   #putAside(late: Connection): void {
-    if (this.#isSuspect(late.address)) this.#suspect.until = 0;
+    this.#trust(late.address);
     this.#spares.put(late);
   }
 
@@ -140,8 +140,13 @@ export class LeaderFinder {
     const connection = await Connection.open({ ...options, ...told, address }, signal);
     this.#roundTripMillis = Math.max(connection.roundTripMillis, this.#roundTripMillis / 2);
     this.#learn([address]);
+    this.#trust(address);
     connection.onClosed(() => {
-      if (connection === this.#connected) this.#lost(address); // if only a spare connection is lost, keep the leader
+      if (connection === this.#connected) {
+        this.#lost(address);
+        // Perhaps only the connection has ended. If the worker answers a new one, the client need not avoid it.
+        if (this.#target !== address) this.#spares.dialNow(address);
+      }
       this.#spares.ended(connection);
     });
     return connection;
@@ -162,6 +167,10 @@ export class LeaderFinder {
 
   #suspectOf(address: string): void {
     this.#suspect = { address, until: systemClock.now() + SUSPECT_MILLIS };
+  }
+
+  #trust(address: string): void {
+    if (this.#isSuspect(address)) this.#suspect.until = 0;
   }
 
   #isSuspect(address: string): boolean {

@@ -56,6 +56,11 @@ export class Spares {
     this.#openLater(FIRST_MILLIS);
   }
 
+  /** Try at once to open a spare connection to this worker. */
+  dialNow(address: string): void {
+    if (!this.#closed && !this.#dialling.has(address)) void this.#dial(address);
+  }
+
   close(): void {
     this.#end();
     for (const spare of this.#spares.values()) spare.close();

@@ -62,6 +62,22 @@ describe('spare connections', () => {
     assert.equal(second.greetings, greetings);
   });
 
+  test('a leader that has only ended the connection is not avoided', async () => {
+    await using first = await ScriptedWorker.start();
+    await using second = await ScriptedWorker.start();
+    await using client = await linked(first, second);
+    first.dropLinks();
+    await first.parting();
+    const proposed = assert.rejects(client.propose(new Uint8Array(1)), { code: 'BAD_BATCH' });
+    let refusals = 0;
+    void (async () => {
+      for (; ; refusals += 1) await refuse(second, first);
+    })();
+    await refuse(first, null);
+    await proposed;
+    assert.ok(refusals < 8, `the other worker has named the leader ${refusals} times`);
+  });
+
   test('a spare whose process hangs is passed over', async () => {
     const first = await ScriptedWorker.start();
     await using second = await ScriptedWorker.start();
