@@ -1,6 +1,6 @@
 /** Client calls that wait for an answer. One timer checks all deadlines: a timer per call would cost too much. */
 
-import { systemClock } from '../base/clock.ts';
+import { type Clock, systemClock } from '../base/clock.ts';
 import { random } from '../base/random.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import type { SessionHeader } from '../wire/session-header.ts';
@@ -16,11 +16,18 @@ const LONGEST_PAUSE_MILLIS = 25;
 /** Maximum number of redirects to follow without a pause, in case two workers keep naming each other as leader. */
 const REDIRECTS = 2;
 
-/** Computes the pause before a retry. The pause grows with each refusal, so that clients do not flood the cluster. */
+/** Computes the pause before a retry. The pause grows with each round of refusals, so that clients do not flood the cluster. */
 export class Backoff {
-  #pauseMillis = FIRST_PAUSE_MILLIS;
+  readonly #clock: Pick<Clock, 'now'>;
+  #pauseMillis = 0;
+  /** Calls that fail before this time belong to the same round: a lost connection fails many at once. */
+  #roundEndsAt = Number.NEGATIVE_INFINITY;
   #redirects = 0;
   #isRedirected = false;
+
+  constructor(clock: Pick<Clock, 'now'> = systemClock) {
+    this.#clock = clock;
+  }
 
   redirected(): void {
     this.#redirects += 1;
@@ -32,13 +39,17 @@ export class Backoff {
       this.#isRedirected = false;
       return 0;
     }
-    const pause = this.#pauseMillis * (0.5 + random());
-    this.#pauseMillis = Math.min(this.#pauseMillis * 2, LONGEST_PAUSE_MILLIS);
-    return pause;
+    const now = this.#clock.now();
+    if (now >= this.#roundEndsAt) {
+      this.#pauseMillis = Math.min(Math.max(this.#pauseMillis * 2, FIRST_PAUSE_MILLIS), LONGEST_PAUSE_MILLIS);
+      this.#roundEndsAt = now + this.#pauseMillis;
+    }
+    return this.#pauseMillis * (0.5 + random());
   }
 
   reset(): void {
-    this.#pauseMillis = FIRST_PAUSE_MILLIS;
+    this.#pauseMillis = 0;
+    this.#roundEndsAt = Number.NEGATIVE_INFINITY;
     this.#redirects = 0;
   }
 }
