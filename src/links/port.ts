@@ -159,7 +159,7 @@ class SecurePort {
       const isStranger = isOpen && (!socket.authorized || certificate === undefined);
       let name: CertifiedName | null = null;
       try {
-        if (!isStranger) name = this.#credentials.identify(socket, certificate);
+        if (!isStranger) name = this.#credentials.identify(socket, 'accepted', certificate);
       } catch (error) {
         if (!isScriptoriumError(error)) throw error;
         this.#refused(remoteOf(socket), error, socket);

@@ -172,7 +172,7 @@ export function dialWs(
   });
   socket.once('open', () => {
     try {
-      const certified = credentials?.identify(connection as TLSSocket) ?? null;
+      const certified = credentials?.identify(connection as TLSSocket, 'dialled') ?? null;
       link = new WsLink(socket, connection, { ...options, remote: options.address, certified });
       link.start(options.opened(link));
     } catch (error) {

@@ -8,15 +8,23 @@ import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createSecureContext, type SecureContext, type SecureContextOptions, type TLSSocket } from 'node:tls';
-import { pause, systemClock } from '../base/clock.ts';
+import { idleClock, pause, systemClock } from '../base/clock.ts';
 import { followFiles, timesOf } from '../base/follow-files.ts';
 import type { Log } from '../base/log.ts';
+import { random } from '../base/random.ts';
 import { ScriptoriumError } from '../errors.ts';
 import { type CertifiedName, nameIn, uriOf } from './certified-name.ts';
 import { certificatesIn, isSignedBy, serialOf, serialsIn } from './signatures.ts';
 
 /** Whoever replaces the files has replaced all of them after this time. */
 const REPLACED_MILLIS = 200;
+/**
+ * When an authority is removed, all older connections must be opened again. A leader that lost all its links at once would be
+ * replaced. So the side that has dialled ends them one at a time, this long apart.
+ */
+const TURN_MILLIS = 100;
+/** The other side leaves it at least this long to do so, and at most twice as long. */
+const GRACE_MILLIS = 1000;
 const REQUIRED = ['tls.key', 'tls.crt', 'ca.crt'] as const;
 const REVOKED = 'revoked';
 const OPTIONAL = 'optional';
@@ -34,13 +42,18 @@ interface Material {
   readonly context: SecureContext;
 }
 
+/** The other side of an open connection. Node gives out its certificate with the issuers only once, so it is kept. */
+interface Guarded {
+  readonly certificate: X509Certificate;
+  readonly isDialled: boolean;
+}
+
 export class Credentials {
   readonly directory: string;
   readonly #log: Log;
   #material: Material;
   readonly #stop: () => void;
-  /** Open connections. Node gives out the other side's certificate with its issuers only once, so it is kept. */
-  readonly #guarded = new Map<TLSSocket, X509Certificate>();
+  readonly #guarded = new Map<TLSSocket, Guarded>();
   readonly #listeners = new Set<() => void>();
 
   private constructor(directory: string, log: Log, material: Material, seen: string) {
@@ -92,15 +105,19 @@ export class Credentials {
 
   /**
    * Whom the other side's certificate names. The handshake must have verified it. Keeps the connection under observation:
-   * when the certificate is withdrawn, or its authority is removed, the connection is ended. Throws BAD_CERTIFICATE if
-   * the certificate is not one of this cluster.
+   * it is ended at once when the certificate is withdrawn, and within two seconds when its authority is removed. Throws
+   * BAD_CERTIFICATE if the certificate is not one of this cluster.
    */
-  identify(socket: TLSSocket, certificate = socket.getPeerX509Certificate()): CertifiedName {
+  identify(
+    socket: TLSSocket,
+    side: 'dialled' | 'accepted',
+    certificate = socket.getPeerX509Certificate(),
+  ): CertifiedName {
     if (certificate === undefined) throw bad('there is no certificate');
     const name = nameIn(certificate);
     const why = this.#whyNot(certificate, name);
     if (why !== null || name === null) throw bad(`${why}`);
-    this.#guarded.set(socket, certificate);
+    this.#guarded.set(socket, { certificate, isDialled: side === 'dialled' });
     socket.once('close', () => this.#guarded.delete(socket));
     return name;
   }
@@ -151,13 +168,22 @@ export class Credentials {
   #changed(): void {
     this.#complaint = '';
     this.#log.info({ directory: this.directory, ends: new Date(this.endsMillis) }, 'certificates were read again');
-    for (const [socket, certificate] of this.#guarded) {
+    let turn = 0;
+    for (const [socket, { certificate, isDialled }] of this.#guarded) {
       const why = this.#whyNot(certificate, nameIn(certificate));
       if (why === null) continue;
-      this.#log.warn({ remote: socket.remoteAddress, why }, 'a connection was ended');
-      socket.destroy();
+      const end = (): void => this.#end(socket, why);
+      if (this.#material.revoked.has(serialOf(certificate))) end();
+      else if (isDialled) idleClock.setTimer(Math.min(GRACE_MILLIS, TURN_MILLIS * turn++), end);
+      else idleClock.setTimer(GRACE_MILLIS * (1 + random()), end);
     }
     for (const listener of this.#listeners) listener();
+  }
+
+  #end(socket: TLSSocket, why: string): void {
+    if (socket.destroyed) return;
+    this.#log.warn({ remote: socket.remoteAddress, why }, 'a connection was ended');
+    socket.destroy();
   }
 }
 
