@@ -10,6 +10,7 @@ import { ScriptoriumError } from '../errors.ts';
 import type { LinkIdentity } from '../wire/handshake.ts';
 import { encodeMessage } from '../wire/message.ts';
 import { addressOf, isAnyHost } from './address.ts';
+import { ClientLimits } from './client-limits.ts';
 import { CLOSE_GOING_AWAY, CLOSE_NORMAL, CLOSE_TRY_LATER } from './close-codes.ts';
 import { Dialer, type WantedState } from './dialer.ts';
 import { Gate } from './gate.ts';
@@ -28,8 +29,6 @@ import { twinOf } from './twins.ts';
 /** Maximum number of unsent bytes on one link: eight frames of maximum size. A link with more is closed. */
 const MAX_OUTBOX_BYTES = 8 * MAX_FRAME_BYTES;
 const MAX_ACCEPTED_LINKS = 1024;
-/** Maximum share of the incoming links that clients may use. The rest is reserved for the cluster's own nodes. */
-const CLIENTS_SHARE = 7 / 8;
 /** Connections may exceed the maximum number of links by this share, to leave room for unfinished handshakes. */
 const STRANGERS_SHARE = 1 / 8;
 const CLOSE_REPLACED = 4000;
@@ -103,6 +102,7 @@ export class Links {
     places: this.#maxLinks,
     turnOut: (link) => link.breakOff(),
   });
+  readonly #clients = new ClientLimits(this.#maxLinks);
   #listener: Listener | undefined;
   #cancelSweep: () => void;
   #closed = false;
@@ -135,6 +135,7 @@ export class Links {
       closed: (link) => {
         this.#accepted.delete(link);
         this.#gate.leave(link);
+        this.#clients.leave(link);
       },
       refused: (remote, error) => this.#refused(remote, error),
     });
@@ -236,11 +237,11 @@ export class Links {
 
   #admit(link: Link, other: LinkIdentity): Admission {
     checkCaller(link.certified, other);
-    if (other.role === 'worker' && other.id === LOG_READER && this.#identity.role === 'worker')
+    const isReader = other.role === 'worker' && other.id === LOG_READER;
+    if (isReader && this.#identity.role === 'worker')
       throw new ScriptoriumError('HANDSHAKE_FAILED', 'a worker has no log to read; ask a scribe');
+    if (isReader || other.role === 'client') this.#clients.enter(link, this.#gate.size);
     if (other.role !== 'client') return this.#admitPeer(link, other, null);
-    // Clients may use only a share of the links, so that they cannot lock out the cluster's own nodes (N12).
-    if (this.#gate.size > this.#maxLinks * CLIENTS_SHARE) throw new ScriptoriumError('OVERLOADED', 'too many links');
     const handlers = this.#options.handlers.client(link, other);
     if (handlers === undefined) {
       throw new ScriptoriumError('HANDSHAKE_FAILED', `this ${this.#identity.role} serves no clients`);
@@ -373,6 +374,7 @@ export class Links {
     return this.#options.clock.setTimer(SWEEP_MILLIS, () => {
       this.#cancelSweep = this.#sweepLater();
       for (const peer of this.#peers.values()) peer.sweep();
+      this.#clients.sweep();
     });
   }
 }

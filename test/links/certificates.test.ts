@@ -4,8 +4,10 @@ import { X509Certificate } from 'node:crypto';
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { silentLog } from '../../src/base/log.ts';
 import { LOG_READER } from '../../src/links/permission.ts';
+import { descriptorLimit, reserveDescriptors } from '../../src/links/places.ts';
 import { selectTransport } from '../../src/links/select.ts';
 import type { CertifiedName } from '../../src/tls/certified-name.ts';
 import { Credentials } from '../../src/tls/credentials.ts';
@@ -35,9 +37,9 @@ async function node(
   const id = more.id ?? `node-${key}`;
   const place = directory ?? (await certified(authority, { role, id }));
   if (isOptional) writeFileSync(join(place, 'optional'), '');
-  const credentials = await Credentials.open(place, silentLog);
+  const credentials = await Credentials.open(place, { ...silentLog, warn: (...line) => made.log.warn(...line) });
   opened.push(credentials);
-  const made = new LinkNode({
+  const made: LinkNode = new LinkNode({
     transport: await selectTransport('auto', { credentials, insecure: false }),
     role,
     key,
@@ -124,6 +126,64 @@ test('with the certificate of a client, one may read the log, and say nothing el
   reader.links.send(scribe.key, MESSAGES.vote);
   await scribe.untilCount('down', 1);
   assert.equal(scribe.count('message'), 1);
+});
+
+test('N12: readers of the log leave links for workers, and one client leaves some for others', async () => {
+  reserveDescriptors(descriptorLimit() - 18); // eight links: seven for clients, and six of these for one of them
+  const scribe = await node('scribe', 'a9').finally(() => reserveDescriptors(null));
+  const address = await scribe.listen();
+  let readers = 0;
+  const read = async (id: string): Promise<LinkNode> => {
+    const directory = await certified(authority, { role: 'client', id });
+    const reader = await node('worker', `d${readers++}`, { directory, id: LOG_READER });
+    reader.want(address);
+    await reader.until(() => reader.events.length > 0);
+    return reader;
+  };
+  const refusalOf = async (id: string): Promise<string> => {
+    const { links, logged } = await read(id);
+    await links.close();
+    while (scribe.links.status().accepted > scribe.count('up')) await nextTurn();
+    return logged.join();
+  };
+  for (let count = 0; count < 6; count += 1) await read('greedy');
+  assert.match(await refusalOf('greedy'), /client greedy has 6 links already/);
+  assert.equal((await read('other')).count('up'), 1);
+  assert.match(await refusalOf('third'), /too many links/);
+  const worker = await node('worker', 'bb');
+  worker.want(address);
+  await worker.untilCount('up', 1);
+});
+
+test('N10: when an authority is removed, a worker opens its links again one after the other', async () => {
+  const next = await newAuthority();
+  const directory = await certified(next, { role: 'worker', id: 'node-bc' }, [authority, next]);
+  const worker = await node('worker', 'bc', { directory });
+  const addresses: string[] = [];
+  for (const key of ['aa', 'ab', 'ac']) {
+    const own = await certified(authority, { role: 'scribe', id: `node-${key}` }, [authority, next]);
+    addresses.push(await (await node('scribe', key, { directory: own })).listen());
+  }
+  worker.want(...addresses);
+  await worker.untilCount('up', 3);
+  writeFileSync(join(directory, 'ca.crt'), next.certificate);
+  const ended = (): number => worker.logged.filter((line) => line.startsWith('a connection was ended')).length;
+  await worker.until(() => ended() > 0);
+  assert.equal(ended(), 1);
+  await worker.untilCount('down', 3);
+});
+
+test('N10: when an authority is removed, a server ends the links of those who do not end them', async () => {
+  const next = await newAuthority();
+  const directory = await certified(next, { role: 'scribe', id: 'node-ad' }, [authority, next]);
+  const scribe = await node('scribe', 'ad', { directory });
+  const former = await certified(authority, { role: 'worker', id: 'node-bd' }, [authority, next]);
+  (await node('worker', 'bd', { directory: former })).want(await scribe.listen());
+  await scribe.untilCount('up', 1);
+  writeFileSync(join(directory, 'ca.crt'), next.certificate);
+  await scribe.untilCount('down', 1);
+  await untilLogged(scribe, /no handshake/);
+  assert.equal(scribe.count('up'), 1);
 });
 
 test('N10: a certificate can be replaced and withdrawn while its links are open', async () => {

@@ -41,6 +41,8 @@ export class LinkNode {
   readonly events: LinkEvent[] = [];
   /** Called with every message while it is being handed up. */
   onMessage: (key: PeerKey, message: Message) => void = () => undefined;
+  /** Its lines are recorded as events. */
+  readonly log = this.#recordingLog();
   #address = '';
   #waiting: (() => void)[] = [];
 
@@ -58,7 +60,7 @@ export class LinkNode {
       security: options.security,
       clusterId: options.clusterId ?? CLUSTER,
       identity: this.identity,
-      log: this.#log(),
+      log: this.log,
       clock: options.clock ?? systemClock,
       copyFrames: options.copyFrames ?? true,
       handlers: {
@@ -111,7 +113,7 @@ export class LinkNode {
     for (const resolve of this.#waiting.splice(0)) resolve();
   }
 
-  #log(): Log {
+  #recordingLog(): Log {
     const write = (fields: object, message: string): void =>
       this.#record({ kind: 'log', text: `${message} ${JSON.stringify(fields)}` });
     return { debug: write, info: write, warn: write, error: write };

@@ -1,0 +1,50 @@
+/** What the clients of a server may take of its links and its memory, so that neither servers nor other clients go short (N12, N14). */
+import { ScriptoriumError } from '../errors.ts';
+import type { Link } from './transport.ts';
+
+/** Maximum share of the incoming links that clients may use. The rest is reserved for the cluster's own nodes. */
+const CLIENTS_SHARE = 7 / 8;
+/** Maximum share of the clients' links for one holder of a certificate. It is large, as many processes may share a certificate. */
+const HOLDER_SHARE = 3 / 4;
+/** Maximum number of unsent bytes on the links of all clients together. */
+const MAX_OUTBOXES_BYTES = 512 * 1024 * 1024;
+
+type ClientLink = Pick<Link, 'certified' | 'outboxBytes' | 'breakOff'>;
+
+export class ClientLimits {
+  readonly #maxLinks: number;
+  readonly #links = new Set<ClientLink>();
+
+  /** `maxLinks`: how many incoming links the server may have in all. */
+  constructor(maxLinks: number) {
+    this.#maxLinks = maxLinks * CLIENTS_SHARE;
+  }
+
+  /** Throws OVERLOADED if there is no room for this client. `openLinks` counts all incoming links, with this one. */
+  enter(link: ClientLink, openLinks: number): void {
+    if (openLinks > this.#maxLinks) throw new ScriptoriumError('OVERLOADED', 'too many links');
+    if (link.certified !== null) {
+      const { role, id } = link.certified;
+      const own = [...this.#links].filter(({ certified }) => certified?.role === role && certified.id === id);
+      if (own.length >= this.#maxLinks * HOLDER_SHARE)
+        throw new ScriptoriumError('OVERLOADED', `${role} ${id} has ${own.length} links already`);
+    }
+    this.#links.add(link);
+  }
+
+  leave(link: ClientLink): void {
+    this.#links.delete(link);
+  }
+
+  /** If too much waits to be sent, ends the links of the clients that have left most of it unread. */
+  sweep(): void {
+    let bytes = 0;
+    for (const { outboxBytes } of this.#links) bytes += outboxBytes;
+    if (bytes <= MAX_OUTBOXES_BYTES) return;
+    for (const link of [...this.#links].sort((one, other) => other.outboxBytes - one.outboxBytes)) {
+      bytes -= link.outboxBytes;
+      link.breakOff();
+      if (bytes <= MAX_OUTBOXES_BYTES) return;
+    }
+  }
+}
