@@ -19,6 +19,8 @@ import { formatBytes, formatTable, note, print, printable, printJson } from '../
 import { clusterContacts, contactsIn } from './cluster-contacts.ts';
 import { json } from './shared.ts';
 
+const DAY_MILLIS = 24 * 3600 * 1000;
+
 const options = { ...clusterContacts, json };
 
 function whatIsWrong({ leader, quorum, scribes, workers }: ClusterStatus): ScriptoriumError | null {
@@ -53,20 +55,36 @@ function brokenLines(links: readonly BrokenLink[]): readonly string[] {
   return [...tries].map(([line, from]) => `not reached by ${from.join(', ')}: ${line}`);
 }
 
+const serversIn = ({ scribes, workers }: ClusterStatus) => [
+  ...scribes.filter(answered).map(({ scribeId, links, host }) => ({ id: scribeId, links, host })),
+  ...workers.map(({ workerId, links, host }) => ({ id: workerId, links, host })),
+];
+
 /** Says which library serves the links of which servers. */
-function describeLinks({ scribes, workers }: ClusterStatus): string[] {
-  const servers = [
-    ...scribes.filter(answered).map(({ scribeId, links }) => ({ id: scribeId, links })),
-    ...workers.map(({ workerId, links }) => ({ id: workerId, links })),
-  ];
+function describeLinks(status: ClusterStatus): string[] {
   const ids = new Map<string, string[]>();
-  for (const { id, links } of servers) {
+  for (const { id, links } of serversIn(status)) {
     if (links === null) continue;
     const transport = describeTransport(links);
     ids.set(transport, [...(ids.get(transport) ?? []), id]);
   }
   return [...ids].map(([transport, served]) => `links of ${served.join(', ')}: ${transport}`);
 }
+
+/** Says in how many days the certificates of which servers end, by the clocks of these servers. The first to end comes first. */
+function describeCertificates(status: ClusterStatus): string[] {
+  const ids = new Map<number, string[]>();
+  for (const { id, host } of serversIn(status)) {
+    if (host?.certificate == null) continue;
+    const days = Math.floor((host.certificate.endsMillis - host.wallMillis) / DAY_MILLIS);
+    ids.set(days, [...(ids.get(days) ?? []), id]);
+  }
+  return [...ids]
+    .toSorted(([one], [other]) => one - other)
+    .map(([days, holders]) => `certificates of ${holders.join(', ')}: ${daysLeft(days)}`);
+}
+
+const daysLeft = (days: number): string => (days < 0 ? 'ended' : `${days} day${days === 1 ? '' : 's'} left`);
 
 function printStatus(status: ClusterStatus): void {
   const applied = status.appliedIndex === null ? '' : `, applied ${status.appliedIndex}`;
@@ -117,6 +135,7 @@ function printStatus(status: ClusterStatus): void {
     );
   for (const line of brokenLines(status.brokenLinks)) print(printable(line));
   for (const line of describeLinks(status)) print(line);
+  for (const line of describeCertificates(status)) print(line);
   if (new Set(status.workers.map(({ code }) => code)).size > 1)
     print('the workers run different state-machine code: their answers may differ until all run the same');
 }
