@@ -20,7 +20,7 @@ export const programsIn = (document: string): string[] => blocksIn(document, 'ts
 /**
  * The ports 7100 to 7199 of the documents become `basePort` and above, since somebody may be using the documented ones.
  */
-const movePorts = (text: string, basePort: number): string =>
+export const movePorts = (text: string, basePort: number): string =>
   text.replace(/\b71(\d\d)\b/g, (_, offset) => String(basePort + Number(offset)));
 
 /** The blocks of shell commands of a document, in order, on the ports above `basePort`. */
