@@ -15,6 +15,7 @@ import { type ProcessOptions, ServerProcess } from '../../stress/cluster/server-
 import { until } from '../../stress/cluster/until.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { startLossyRelay } from '../harness/lossy-relay.ts';
+import { connect } from './certificate-steps.ts';
 
 /** Compiled tests run from dist/test/e2e. */
 const ROOT = join(import.meta.dirname, '..', '..', '..');
@@ -90,6 +91,17 @@ class Planted {
   }
 }
 
+/** A scribe notices that its disk is full when it needs the next file for its log. */
+async function writeUntilFull(cluster: Cluster, id: string): Promise<void> {
+  await using client = await connect(cluster, await cluster.certify('client', 'shop'));
+  const command = encodeCommand([Buffer.from('SET'), Buffer.from('key'), Buffer.alloc(900_000)]);
+  await until(`the disk of ${id} to be full`, async () => {
+    if ((await cluster.scribeStatus(id))?.noSpace === true) return true;
+    await client.propose(command, { deadlineMillis: 1000 }).catch(() => {}); // the other scribes have faults too
+    return undefined;
+  });
+}
+
 /** Returns the findings that must follow, each as its code and where. */
 async function plantTen(planted: Planted): Promise<readonly string[]> {
   const { cluster } = planted;
@@ -115,6 +127,7 @@ async function plantTen(planted: Planted): Promise<readonly string[]> {
   last.kill('SIGUSR2');
   relay.cutOff([last.pid], 'to-server');
   small.fill('filler');
+  await writeUntilFull(cluster, 'b');
   planted.undoing(() => lazy.cutPower('c', 0)); // a process cannot end while it waits for this disk
   lazy.stall('c');
   return [...NINE, `wrong-address worker at ${nobody}`];
@@ -124,7 +137,7 @@ const NINE = [
   'cut-link w9 → scribe b',
   'ending-certificate certificate of worker w9',
   'few-descriptors worker w9',
-  'little-space disk of scribe b',
+  'full-disk disk of scribe b',
   'lossy-link w1 → scribe a',
   'old-version worker w9',
   'slow-disk disk of scribe c',

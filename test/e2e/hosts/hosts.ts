@@ -51,6 +51,11 @@ export class Hosts {
     await this.moreAnswers();
   }
 
+  /** Rejects if `check` finds anything. */
+  async check(): Promise<void> {
+    await this.#guide.operate('scriptorium check --cluster cluster/cluster.json');
+  }
+
   cutOff(id: string): void {
     this.#network.cutOff(HOSTS[id]!);
   }

@@ -15,6 +15,7 @@ async function tryAll(hosts: Hosts): Promise<void> {
   const begin = (what: string): void => console.log(`  ${what}`);
   begin('the guide');
   await hosts.start();
+  await hosts.check();
 
   begin('the host of scribe c is cut off');
   hosts.cutOff('c');
