@@ -1,8 +1,13 @@
 /** The admin server over real sockets. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { request } from 'node:http';
+import { get as getSecurely } from 'node:https';
 import { after, before, describe, test } from 'node:test';
+import { silentLog } from '../../src/base/log.ts';
 import { type AdminServer, startAdminServer } from '../../src/server/admin-server.ts';
+import { Credentials } from '../../src/tls/credentials.ts';
+import { certified, newAuthority } from '../tls/certified.ts';
 
 describe('the admin server', () => {
   let server: AdminServer;
@@ -78,6 +83,33 @@ describe('the admin server', () => {
       code: 'PORT_IN_USE',
       message: /another process uses it/,
     });
+  });
+
+  test('N09: beyond loopback, tells callers without a certificate of the cluster only whether it lives and is ready', async (context) => {
+    const authority = await newAuthority();
+    const open = async (directory: Promise<string>): Promise<Credentials> => {
+      const opened = await Credentials.open(await directory, silentLog);
+      context.after(() => opened.close());
+      return opened;
+    };
+    const credentials = await open(certified(authority, { role: 'worker', id: 'w1' }));
+    const security = { credentials, insecure: false };
+    const secure = await startAdminServer({ ...options, host: '0.0.0.0', security, whyNotReady: () => null });
+    context.after(() => secure.close());
+    const port = Number(secure.address.split(':')[1]);
+    const codesFor = (keys: object): Promise<number[]> =>
+      Promise.all(
+        ['/livez', '/readyz', '/status', '/metrics', '/cluster', '/'].map(async (path) => {
+          const asked = getSecurely({ host: '127.0.0.1', port, path, ...keys, rejectUnauthorized: false });
+          const [response] = await once(asked, 'response');
+          return response.resume().statusCode;
+        }),
+      );
+    const foreign = await open(certified(await newAuthority(), {}));
+    for (const keys of [{}, foreign.settings]) assert.deepEqual(await codesFor(keys), [200, 200, 403, 403, 403, 403]);
+    const own = await open(certified(authority, {}));
+    assert.deepEqual(await codesFor(own.settings), [200, 200, 200, 200, 500, 200]);
+    await assert.rejects(fetch(`http://127.0.0.1:${port}/status`));
   });
 
   test('refuses to listen beyond loopback', async () => {

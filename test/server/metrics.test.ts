@@ -1,5 +1,6 @@
 /** What `/metrics` prints, checked by the rules of the text format 0.0.4, and compared with the documentation. */
 import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
@@ -9,15 +10,18 @@ import { ScribeRecord } from '../../src/scribe/record.ts';
 import { expositionOf } from '../../src/server/exposition.ts';
 import { scribeMetrics, workerMetrics } from '../../src/server/metrics.ts';
 import { WorkerRecord } from '../../src/worker/record.ts';
+import { missing } from '../../stress/cluster/command.ts';
 import { madeUpScribe, madeUpWorker } from '../harness/made-up-status.ts';
 import { ManualClock } from '../manual-clock.ts';
-import { type Family, parseExposition } from './exposition-parser.ts';
+import { SOAK_MINUTES } from '../native/programs.ts';
+import { parseExposition } from './exposition-parser.ts';
 
 /** Compiled tests run from dist/test/server. */
 const DOCS = join(import.meta.dirname, '..', '..', '..', 'docs');
 const read = (...path: readonly string[]): string => readFileSync(join(DOCS, ...path), 'utf8');
 
-function printed(): readonly Family[] {
+/** What a worker prints, and what a scribe does. */
+function printed(): readonly string[] {
   const record = new WorkerRecord(new ManualClock());
   for (const micros of [3, 64, 900, 10 ** 9]) record.stages.record('quorum', micros);
   record.proposals.applied = 3;
@@ -29,11 +33,11 @@ function printed(): readonly Family[] {
     { endsMillis: 9000 },
   );
   const scribe = scribeMetrics(madeUpScribe({}), new ScribeRecord('/', new ManualClock(), silentLog), null);
-  return [...parseExposition(worker), ...parseExposition(scribe)];
+  return [worker, scribe];
 }
 
 describe('the metrics', () => {
-  const families = printed();
+  const families = printed().flatMap((text) => parseExposition(text));
   const valuesOf = (name: string): readonly number[] =>
     families.flatMap(({ samples }) => samples.filter((sample) => sample.name === name).map(({ value }) => value));
 
@@ -48,6 +52,15 @@ describe('the metrics', () => {
     const documented = rows.map(([, name, type, help]) => [name, type, help].join(' | '));
     const told = new Set(families.map(({ name, type, help }) => [name, type, help].join(' | ')));
     assert.deepEqual(documented.toSorted(), [...told].toSorted());
+  });
+
+  test('and the alert rules pass the checks of promtool', { skip: SOAK_MINUTES === 0 || missing('promtool') }, () => {
+    const check = (args: readonly string[], input = ''): void => {
+      const { status, stdout, stderr } = spawnSync('promtool', ['check', ...args], { input, encoding: 'utf8' });
+      assert.equal(status, 0, `${stdout}${stderr}`);
+    };
+    for (const text of printed()) check(['metrics'], text);
+    check(['rules', join(DOCS, 'monitoring', 'alerts.yml')]);
   });
 
   test('that alert rules and the Grafana dashboard use exist', () => {
