@@ -39,7 +39,7 @@ export async function connectToLeader(leader: LeaderPort, credentials: Credentia
       : connectTls({ ...options, secureContext: credentials.context, checkServerIdentity: () => undefined });
     socket.on('error', () => {}); // the 'close' event follows
     await once(socket, isPlain ? 'connect' : 'secureConnect', { signal: AbortSignal.timeout(CONNECT_MILLIS) });
-    const name = isPlain ? null : credentials.identify(socket as TLSSocket);
+    const name = isPlain ? null : credentials.identify(socket as TLSSocket, 'dialled');
     if (name === null || (name.role === 'worker' && name.id === leader.workerId)) return socket;
   } catch {
     // the caller tries again
