@@ -8,10 +8,9 @@ import { crc32c } from '../../src/addon/addon.ts';
 import { isScriptoriumError } from '../../src/errors.ts';
 import { FRAME_HEADER_BYTES } from '../../src/wire/frame.ts';
 import { Random } from '../../stress/random.ts';
-import { SOAK_MINUTES } from '../native/programs.ts';
 import { SAMPLES } from './samples.ts';
 
-const FRAMES = SOAK_MINUTES > 0 ? 1_000_000 : 100_000;
+const FRAMES = 1_000_000;
 const SEED = 19;
 /** Values at which lengths, counts and numbers turn. */
 const EDGES = [0, 1, 0x7f, 0x80, 0xff];
