@@ -28,11 +28,12 @@ export interface Experiment {
 const MINORITY = ['d', 'e'];
 /** So often a scribe with a damaged disk also starts again, and reads what it has. */
 const PLACES_FOR_A_RESTART = 25;
-const ATTEMPTS_TO_HIT = 1_000;
+const LOOK_BYTES = 4096;
 
 export const EXPERIMENTS = {
   'power-loss': {
-    cluster: { lazyDisk: true },
+    // After each cut, every worker applies the whole log again. More than one would only take longer.
+    cluster: { lazyDisk: true, workers: 1 },
     elsewhere: {
       harm: 'all servers lose what they had not synced',
       result: '131,418 of 930,005 acknowledged messages lost',
@@ -44,7 +45,10 @@ export const EXPERIMENTS = {
       const scribes = cluster.scribes.map(({ id }) => id);
       await cluster.losePower(scribes, random.pick([0, 0.5, 0.9]));
       await Promise.all(workers.map((id) => cluster.process(id).killHard()));
-      await cluster.startAll();
+      await Promise.all([
+        ...scribes.map((id) => cluster.startScribe(id)),
+        ...workers.map((id) => cluster.startWorker(id)),
+      ]);
     },
   },
   'bit-flip-minority': {
@@ -65,21 +69,25 @@ export const EXPERIMENTS = {
 
 export type ExperimentName = keyof typeof EXPERIMENTS;
 
-/** Changes a bit of a byte that is not zero: most of a new segment holds nothing yet. */
+/** Changes a bit of a byte that is not zero: most of a new segment holds nothing yet. Looks until it has found one. */
 function flipBit(directory: string, random: Random): void {
   const names = readdirSync(directory).filter((name) => name.startsWith('segment-'));
-  const file = openSync(join(directory, random.pick(names)), 'r+');
+  while (!flipBitIn(join(directory, random.pick(names)), random));
+}
+
+/** Returns false if the file has only zeros where this has looked. */
+function flipBitIn(path: string, random: Random): boolean {
+  const file = openSync(path, 'r+');
   try {
-    const { size } = fstatSync(file);
-    const byte = Buffer.alloc(1);
-    for (let attempt = 0; attempt < ATTEMPTS_TO_HIT; attempt += 1) {
-      const offset = random.integer(0, size);
-      readSync(file, byte, 0, 1, offset);
-      if (byte[0] === 0) continue;
-      byte[0]! ^= 1 << random.integer(0, 8);
-      writeSync(file, byte, 0, 1, offset);
-      return;
-    }
+    const start = LOOK_BYTES * random.integer(0, Math.max(1, Math.floor(fstatSync(file).size / LOOK_BYTES)));
+    const bytes = Buffer.alloc(LOOK_BYTES);
+    readSync(file, bytes, 0, LOOK_BYTES, start);
+    const used = [...bytes.keys()].filter((at) => bytes[at] !== 0);
+    if (used.length === 0) return false;
+    const at = random.pick(used);
+    bytes[at]! ^= 1 << random.integer(0, 8);
+    writeSync(file, bytes, at, 1, start + at);
+    return true;
   } finally {
     closeSync(file);
   }
