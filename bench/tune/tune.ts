@@ -6,11 +6,11 @@
 import { ScriptoriumError } from '../../src/errors.ts';
 import { describeEnvironment, type Environment } from '../environment.ts';
 import { runLoad } from '../load.ts';
+import { OtherPrograms } from '../other-programs.ts';
 import type { Recorded } from '../recorder.ts';
 import type { Goal } from './goal.ts';
 import { chooseLoad, contendersOf, isFarBeyond, isSameLoad, type LoadChoice, type Point } from './load-choice.ts';
 import { loadsFor } from './loads.ts';
-import { OtherPrograms } from './others.ts';
 import { Series } from './series.ts';
 import type { Load, Setting, Subject } from './subject.ts';
 import { judge, type Verdict } from './verdict.ts';

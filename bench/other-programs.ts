@@ -1,6 +1,6 @@
 /** Tells how much of the machine's processors other programs use, because their load distorts a measurement. */
 import { cpus } from 'node:os';
-import { totalCpuSeconds } from '../cpu.ts';
+import { totalCpuSeconds } from './cpu.ts';
 
 interface Reading {
   readonly busySeconds: number;
