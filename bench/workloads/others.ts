@@ -1,21 +1,20 @@
-/** Other stores that take the same load on the same disk. Each has one copy of the data and its most durable settings. */
-import { spawn } from 'node:child_process';
-import { once } from 'node:events';
+/** Other stores that take the same load on the same disk, with their most durable settings. All but etcd have one copy of the data. */
 import { rm } from 'node:fs/promises';
-import { createServer } from 'node:net';
 import { join } from 'node:path';
-import { setTimeout as delay, setImmediate } from 'node:timers/promises';
-import { isScriptoriumError } from '../../src/errors.ts';
+import { setImmediate } from 'node:timers/promises';
 import { makeScratchDirectory } from '../../src/storage/scratch-directory.ts';
+import { freePorts } from '../../stress/cluster/ports.ts';
 import { classicLevel, lmdb, sqlite } from '../journal/database-stores.ts';
-import { type StoreKind, Unavailable } from '../journal/store.ts';
+import type { StoreKind } from '../journal/store.ts';
 import { keyValueWorkload } from '../workload.ts';
+import { startEtcd } from './etcd.ts';
+import { startServer, whenStarted } from './foreign-server.ts';
 import { keyValueSubject, UNOBSERVED } from './kv.ts';
 import type { Calls, Subject } from './subject.ts';
 
 const STORES = { lmdb, sqlite, level: classicLevel } as const satisfies Record<string, StoreKind>;
 
-export const OTHERS = ['redis', 'lmdb', 'sqlite', 'level'] as const;
+export const OTHERS = ['etcd', 'redis', 'lmdb', 'sqlite', 'level'] as const;
 export type Other = (typeof OTHERS)[number];
 
 /** Opens a store in a new directory below `parent`, which closing it removes. Throws Unavailable with the reason. */
@@ -23,6 +22,7 @@ export async function openOther(name: Other, parent: string): Promise<Subject> {
   const directory = await makeScratchDirectory(parent);
   const remove = (): Promise<void> => rm(directory, { recursive: true, force: true });
   try {
+    if (name === 'etcd') return await startEtcd(directory, remove);
     return name === 'redis' ? await startRedis(directory, remove) : await openStore(STORES[name], directory, remove);
   } catch (error) {
     await remove();
@@ -63,52 +63,18 @@ async function openStore(kind: StoreKind, directory: string, remove: () => Promi
   };
 }
 
-const START_ATTEMPTS = 50;
-const ATTEMPT_MILLIS = 100;
-
 async function startRedis(directory: string, remove: () => Promise<void>): Promise<Subject> {
-  const port = await freePort();
+  const [port = 0] = await freePorts(1);
   const durable = ['--appendonly', 'yes', '--appendfsync', 'always', '--save', ''];
   const where = ['--port', String(port), '--bind', '127.0.0.1', '--dir', directory];
-  // In a process group of its own, it does not get the Ctrl-C that ends the load, and stays until it is told to go.
-  const server = spawn('redis-server', [...where, ...durable], { stdio: 'ignore', detached: true });
-  const killNow = (): boolean => server.kill('SIGKILL');
-  process.once('exit', killNow); // also when this process is told to stop a second time
-  const ended = new Promise<void>((resolve) => server.once('close', () => resolve()));
-  void ended.then(() => process.off('exit', killNow));
-  const failed = once(server, 'error').then(() => {
-    throw new Unavailable('redis-server is not installed');
-  });
-  const onClose = async (): Promise<void> => {
-    server.kill();
-    await ended;
-    await remove();
-  };
-  const options = { host: '127.0.0.1', port, prefix: 'bench:', verify: false, onClose };
-  const system = { ...UNOBSERVED, pids: [process.pid, server.pid ?? process.pid], directory };
-  const connected = (async () => {
-    for (let attempt = 1; ; attempt += 1) {
-      try {
-        return { ...(await keyValueSubject({ ...options, system })), mode: 'redis' };
-      } catch (error) {
-        if (!isScriptoriumError(error) || attempt === START_ATTEMPTS) throw error;
-        await delay(ATTEMPT_MILLIS);
-      }
-    }
-  })();
-  connected.catch(() => {});
+  const server = await startServer('redis-server', [...where, ...durable]);
+  const onClose = (): Promise<void> => server.stop().then(remove);
+  const system = { ...UNOBSERVED, pids: [process.pid, server.pid], directory };
+  const options = { host: '127.0.0.1', port, prefix: 'bench:', verify: false, onClose, system };
   try {
-    return await Promise.race([connected, failed]);
+    return { ...(await whenStarted(() => keyValueSubject(options))), mode: 'redis' };
   } catch (error) {
-    server.kill();
+    await server.stop();
     throw error;
   }
-}
-
-async function freePort(): Promise<number> {
-  const probe = createServer().listen(0, '127.0.0.1');
-  await once(probe, 'listening');
-  const address = probe.address();
-  await new Promise((resolve) => probe.close(resolve));
-  return typeof address === 'object' && address !== null ? address.port : 0;
 }
