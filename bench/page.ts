@@ -20,6 +20,8 @@ export interface Chart {
   readonly x: {
     readonly label: string;
     readonly values: readonly number[];
+    /** The values are seconds since the beginning, and are shown as `01:42`. */
+    readonly isTime?: boolean;
     /** Places on the axis with their names, if the values themselves say little. */
     readonly ticks?: readonly { readonly at: number; readonly label: string }[];
   };
@@ -50,6 +52,23 @@ export interface Page {
   readonly report: unknown;
 }
 
+/** Seconds since the beginning, as `01:42`. The browser runs this function too, so it must use no other. */
+export const formatClock = (seconds: number): string =>
+  [seconds / 60, seconds % 60].map((part) => String(Math.floor(part)).padStart(2, '0')).join(':');
+
+/** An axis whose places are no numbers. */
+export const namedPlaces = (names: readonly string[]): Pick<Chart['x'], 'values' | 'ticks'> => ({
+  values: names.map((_, at) => at),
+  ticks: names.map((label, at) => ({ at, label })),
+});
+
+/** The axis for figures of each second, which stand in the middle of it. */
+export const timeAxis = (seconds: number): Chart['x'] => ({
+  label: 'minutes and seconds since the beginning',
+  isTime: true,
+  values: Array.from({ length: seconds }, (_, second) => second + 0.5),
+});
+
 const STYLE = `
 :root { color-scheme: light dark; --ink: #1d2430; --faint: #5b6472; --line: #dde1e8; --ground: #fff; --band: #d9480f22 }
 @media (prefers-color-scheme: dark) { :root { --ink: #e6e9ef; --faint: #9aa3b2; --line: #343b47; --ground: #15181e; --band: #ff922b2e } }
@@ -74,6 +93,8 @@ const compact = new Intl.NumberFormat('en', { notation: 'compact', maximumSignif
 const precise = (value) => Number(value.toPrecision(3)).toString();
 const micros = (value) => value >= 1e6 ? precise(value / 1e6) + ' s' : value >= 1000 ? precise(value / 1000) + ' ms' : precise(value) + ' µs';
 const shown = (unit) => (value) => value == null ? '' : unit === 'µs' ? micros(value) : compact.format(value);
+const clock = ${formatClock};
+const TIME = { incrs: [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 1800, 3600, 7200, 21600], space: 60, values: (_, splits) => splits.map(clock) };
 const plots = [];
 function draw(chart, figure) {
   const value = shown(chart.unit);
@@ -81,13 +102,16 @@ function draw(chart, figure) {
   const axis = { stroke: css('--ink'), grid: { stroke: css('--line'), width: 1 }, ticks: { stroke: css('--line') } };
   const isCrowded = (ticks ?? []).reduce((sum, tick) => sum + tick.label.length, 0) > 60;
   const whole = chart.x.values.every(Number.isInteger) ? { incrs: [1, 2, 5].flatMap((step) => [1, 10, 100, 1e3, 1e4].map((scale) => step * scale)).sort((a, b) => a - b) } : {};
-  const places = ticks === undefined ? whole : { splits: () => ticks.map((tick) => tick.at), values: () => ticks.map((tick) => tick.label), ...(isCrowded ? { rotate: -25, size: 95 } : {}) };
+  const places = chart.x.isTime ? TIME : ticks === undefined ? whole : { splits: () => ticks.map((tick) => tick.at), values: () => ticks.map((tick) => tick.label), ...(isCrowded ? { rotate: -25, size: 95 } : {}) };
   const shade = (plot) => {
+    const hasRoom = (chart.bands ?? []).length * 24 * devicePixelRatio < plot.bbox.width;
     for (const { from, to, label } of chart.bands ?? []) {
       const [left, right] = [from, Math.max(to, from)].map((at) => plot.valToPos(at, 'x', true));
       plot.ctx.fillStyle = css('--band');
       plot.ctx.fillRect(left, plot.bbox.top, Math.max(2, right - left), plot.bbox.height);
+      if (!hasRoom) continue;
       plot.ctx.save();
+      plot.ctx.textAlign = 'left';
       plot.ctx.fillStyle = css('--faint');
       plot.ctx.font = 11 * devicePixelRatio + 'px system-ui';
       plot.ctx.translate(left + 12 * devicePixelRatio, plot.bbox.top + 4 * devicePixelRatio);
@@ -96,7 +120,8 @@ function draw(chart, figure) {
       plot.ctx.restore();
     }
   };
-  const name = (at) => ticks?.find((tick) => Math.abs(tick.at - at) < 1e-9)?.label ?? precise(at);
+  const bandAt = (at) => chart.bands?.find(({ from, to }) => from <= at + 0.5 && to > at - 0.5)?.label ?? '';
+  const name = (at) => chart.x.isTime ? clock(at) + ' ' + bandAt(at) : ticks?.find((tick) => Math.abs(tick.at - at) < 1e-9)?.label ?? precise(at);
   const beside = (at) => chart.series.length === 1 ? 0 : at === 0 ? -1 : 1;
   const look = (one, fill, at) => {
     if (chart.isBars) return { fill, width: 0, points: { show: false }, paths: uPlot.paths.bars({ size: [0.8 / chart.series.length, 60], align: beside(at) }) };
@@ -106,7 +131,7 @@ function draw(chart, figure) {
     width: figure.clientWidth - 32, height: 300, padding: [8, 28, 0, isCrowded ? 28 : 0],
     scales: { x: { time: false, ...(chart.isBars ? { range: (_, least, most) => [least - 0.6, most + 0.6] } : {}) }, y: chart.isLogarithmic ? { distr: 3 } : { range: (_, least, most) => [0, most * 1.08 || 1] } },
     axes: [{ ...axis, ...places, label: chart.x.label, labelSize: 22 }, { ...axis, values: (_, splits) => splits.map(value), size: 68 }],
-    series: [{ label: chart.x.label, value: (_, at) => at == null ? '' : name(at) }, ...chart.series.map((one, at) => ({
+    series: [{ label: chart.x.isTime ? 'at' : chart.x.label, value: (_, at) => at == null ? '' : name(at) }, ...chart.series.map((one, at) => ({
       label: one.name, stroke: COLOURS[at % COLOURS.length], width: 2, value: (_, found) => value(found),
       spanGaps: chart.isConnected === true, ...look(one, COLOURS[at % COLOURS.length], at),
     }))],
