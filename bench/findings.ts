@@ -1,5 +1,7 @@
 /** Says in sentences what a run has found: how fast, compared with the disk, what limits it, and what would help. */
 import { formatCount, formatFailures, formatMicros } from '../src/base/format.ts';
+import { momentsOf } from './moments.ts';
+import { formatClock } from './page.ts';
 import type { ReadBack } from './readback.ts';
 import { type BenchReport, failedCalls } from './report.ts';
 import type { BenchRun } from './run.ts';
@@ -94,8 +96,13 @@ function speedOf(step: BenchReport, steps: readonly BenchReport[]): string {
     diskAlone === null ? '' : ` (${timesAsMuch(value, other)} × ${what})`;
   const speed = compared(result.throughput, diskAlone?.writesPerSecond, 'what the disk alone does');
   const median = compared(p50, diskAlone?.latencyMicros.p50, 'a write to the disk alone');
+  const read = step.reader?.latencyMicros;
+  const toReader =
+    read === undefined
+      ? ''
+      : ` A reader had half of them after ${formatMicros(read.p50)}, 99 % after ${formatMicros(read.p99)}.`;
   const slow = compared(p99, diskAlone?.latencyMicros.p99, 'the same of the disk alone');
-  return `${nameOf(step, steps)}: ${formatCount(result.throughput)} writes per second${speed}. Half of the calls took at most ${formatMicros(p50)}${median}, 99 % at most ${formatMicros(p99)}${slow}.`;
+  return `${nameOf(step, steps)}: ${formatCount(result.throughput)} writes per second${speed}. Half of the calls took at most ${formatMicros(p50)}${median}, 99 % (p99) at most ${formatMicros(p99)}${slow}.${toReader}`;
 }
 
 /** Says if calls were made late, which a measurement from the moment of the call would hide. */
@@ -104,6 +111,22 @@ export function lateCallsOf({ result, load }: BenchReport): string[] {
   if (load.rate === null || latencyMicros.p99 < 1.1 * serviceMicros.p99) return [];
   const [due, made] = [formatMicros(latencyMicros.p99), formatMicros(serviceMicros.p99)];
   return [`calls had to wait for others: p99 is ${due} from when they were due, ${made} from when made`];
+}
+
+/** Says if the reader did not get everything. */
+export function unseenOf({ reader }: BenchReport): string[] {
+  if (reader === undefined || reader.unseen === 0) return [];
+  return [`${formatCount(reader.unseen)} calls did not reach the reader: ${reader.error ?? 'it was too far behind'}`];
+}
+
+/** Tells of the moment with the longest call. */
+function worstMomentOf(steps: readonly BenchReport[]): string {
+  const moments = steps.flatMap((step) => momentsOf(step).map((moment) => ({ ...moment, step })));
+  const [worst] = moments.toSorted((left, right) => right.longestMicros - left.longestMicros);
+  if (worst === undefined) return 'No second stands out from the others.';
+  const more =
+    moments.length === 1 ? 'No other moment stands out.' : `A table below has all ${moments.length} such moments.`;
+  return `At ${formatClock(worst.from)} of ${nameOf(worst.step, steps)}, ${worst.effect}. Seen meanwhile: ${worst.seen}. ${more}`;
 }
 
 export const foundOf = ({ of, acknowledged, found, inSnapshot }: ReadBack): string => {
@@ -126,7 +149,10 @@ export function findingsOf(run: BenchRun): string[] {
     ...(limit === null
       ? []
       : [`What limits ${nameOf(steps.at(-1)!, steps)}: ${limit.what}. What would help: ${limit.remedy}.`]),
-    ...steps.flatMap((step) => lateCallsOf(step).map((finding) => `${nameOf(step, steps)}: ${finding}.`)),
+    worstMomentOf(steps),
+    ...steps.flatMap((step) =>
+      [...lateCallsOf(step), ...unseenOf(step)].map((finding) => `${nameOf(step, steps)}: ${finding}.`),
+    ),
     ...failed.map((step) => `${callersOf(step)}: calls failed, ${formatFailures(step.result.errors)}.`),
     ...(readBack === null ? [] : [`Read back afterwards: ${foundOf(readBack)}.`]),
   ];

@@ -13,8 +13,9 @@ export interface Target<Answer> {
   /**
    * Returns a function that makes one call with the entries from the sequence number `first` on. It is called again only
    * after its promise has settled, so it can reuse memory. A failed call rejects with a ScriptoriumError.
+   * `dueMillis`: when the call was due, in milliseconds of `performance.now()`.
    */
-  caller(): (first: number) => Promise<Answer>;
+  caller(): (first: number, dueMillis: number) => Promise<Answer>;
   /** Called with each answer. Throws a ScriptoriumError if the call has failed. */
   acknowledged(answer: Answer, first: number): void;
 }
@@ -152,7 +153,7 @@ class Load<Answer> {
       this.#sentAt[caller] = sent;
       try {
         // A single `await` for each call: every further promise would cost as much as the call itself.
-        this.#target.acknowledged(await call(first), first);
+        this.#target.acknowledged(await call(first, due), first);
         this.#recorder.acknowledge(batch, due, sent, performance.now());
       } catch (error) {
         if (!isScriptoriumError(error)) throw error;

@@ -1,11 +1,14 @@
 /** Runs one load on a system and reports the results as JSON. The schema is documented in docs/benchmarking.md. */
 import type { ScribeStatus } from '../src/client/status.ts';
+import type { TimelineEvent } from '../src/operator/timeline.ts';
 import type { StageSummary } from '../src/worker/stages.ts';
+import { type Circumstances, CircumstanceWatch } from './circumstances.ts';
 import { commandTarget } from './command-target.ts';
 import { totalCpuSeconds } from './cpu.ts';
 import type { DiskAlone } from './disk-alone.ts';
 import { describeEnvironment, type Environment } from './environment.ts';
 import { type LoadOptions, runLoad, type Target } from './load.ts';
+import type { ReaderFigures } from './reader.ts';
 import type { Recorded } from './recorder.ts';
 import type { TargetCluster } from './target-cluster.ts';
 import type { Workload } from './workload.ts';
@@ -28,6 +31,8 @@ export interface MeasuredSystem {
   /** Returns how long each stage of a write takes; null if the worker runs in another process. */
   stages(): Readonly<Record<string, StageSummary>> | null;
   resetStages(): void;
+  /** What the scribes remember: elections, snapshots and faults. Absent without scribes. */
+  events?(): Promise<readonly TimelineEvent[]>;
 }
 
 export interface BenchReport {
@@ -44,6 +49,12 @@ export interface BenchReport {
     readonly entropy: number;
   };
   readonly result: Recorded;
+  /** For each second of `result.perSecond`. */
+  readonly circumstances: readonly Circumstances[];
+  /** What the scribes saw during the load, and how many seconds after its beginning. */
+  readonly events: readonly { readonly seconds: number; readonly text: string }[];
+  /** Absent if no reader has followed the log. */
+  readonly reader?: ReaderFigures;
   /** CPU seconds of all processes per million entries; null for remote servers or if nothing was acknowledged. */
   readonly cpuSecondsPerMillion: number | null;
   /** What one scribe wrote to its disk; null if none answered. */
@@ -59,7 +70,7 @@ export interface DiskUse {
   readonly bytesPerEntry: number;
 }
 
-export interface MeasureOptions extends Omit<LoadOptions, 'onStart'> {
+export interface MeasureOptions extends LoadOptions {
   readonly workload?: WorkloadName;
   readonly mode: string;
   readonly valueBytes: number;
@@ -85,20 +96,34 @@ export async function measureTarget<Answer>(
   const environment = await describeEnvironment(system); // call this before the load raises the load average
   let cpuBefore = 0;
   let writtenBefore = system.written();
+  let startMillis = 0;
+  using watch = new CircumstanceWatch(system);
   const result = await runLoad(target, {
     ...options,
     onStart: () => {
       system.resetStages();
       cpuBefore = totalCpuSeconds(system.pids);
       writtenBefore = system.written();
+      startMillis = performance.now();
+      watch.start();
+      options.onStart?.();
+    },
+    onProgress: (recorder, second) => {
+      watch.secondEnds();
+      options.onProgress?.(recorder, second);
     },
   });
   const { acknowledged } = result;
   const cpu = totalCpuSeconds(system.pids) - cpuBefore;
   const [before, after] = [await writtenBefore, await system.written()];
+  const events = ((await system.events?.()) ?? [])
+    .map(({ ageMillis, text }) => ({ seconds: (performance.now() - ageMillis - startMillis) / 1000, text }))
+    .filter(({ seconds }) => seconds >= 0);
   return {
     load: { workload, mode, outstanding, rate, batch, valueBytes, entropy },
     result,
+    circumstances: watch.seconds,
+    events: events.toReversed(),
     cpuSecondsPerMillion: system.directory === null || acknowledged === 0 ? null : (cpu / acknowledged) * 1e6,
     disk:
       before === null || after === null || acknowledged === 0

@@ -2,7 +2,8 @@
 import { formatFailures, formatMicros } from '../src/base/format.ts';
 import { callersOf, findingsOf, nameOf } from './findings.ts';
 import type { Latencies } from './latencies.ts';
-import { type Chart, type Page, pageOf, type Table } from './page.ts';
+import { momentsOf } from './moments.ts';
+import { type Chart, formatClock, namedPlaces, type Page, pageOf, type Table, timeAxis } from './page.ts';
 import type { BenchReport } from './report.ts';
 import type { BenchRun } from './run.ts';
 import { HEAD, isBeside, rowsOf } from './run-table.ts';
@@ -17,11 +18,6 @@ const PERCENTILES: readonly (readonly [Percentile, string])[] = [
   ['p9999', '99.99 %'],
 ];
 
-const places = (names: readonly string[]): Pick<Chart['x'], 'values' | 'ticks'> => ({
-  values: names.map((_, at) => at),
-  ticks: names.map((label, at) => ({ at, label })),
-});
-
 /** Of the disk alone, the figures right before the last load are drawn. */
 function latencyByPercentile(steps: readonly BenchReport[]): Chart {
   const percentiles = (latencies: Partial<Latencies>): (number | null)[] =>
@@ -32,7 +28,7 @@ function latencyByPercentile(steps: readonly BenchReport[]): Chart {
     note: 'Read it like this: above “99 %” stands the time in which 99 % of the calls were answered. The scale is logarithmic.',
     unit: 'µs',
     isLogarithmic: true,
-    x: { label: 'share of the calls that were faster', ...places(PERCENTILES.map(([, label]) => label)) },
+    x: { label: 'share of the calls that were faster', ...namedPlaces(PERCENTILES.map(([, label]) => label)) },
     series: [
       ...steps.map((step) => ({ name: nameOf(step, steps), values: percentiles(step.result.latencyMicros) })),
       ...steps
@@ -41,6 +37,11 @@ function latencyByPercentile(steps: readonly BenchReport[]): Chart {
           name: `${nameOf(step, steps)}, from when the call was made`,
           values: percentiles(step.result.serviceMicros),
         })),
+      ...steps.flatMap((step) =>
+        step.reader === undefined
+          ? []
+          : [{ name: `${nameOf(step, steps)}, to a reader`, values: percentiles(step.reader.latencyMicros) }],
+      ),
       ...(alone == null ? [] : [{ name: 'the disk alone', values: percentiles(alone.latencyMicros) }]),
     ],
   };
@@ -52,11 +53,12 @@ function overTime(steps: readonly BenchReport[], figure: 'acknowledged' | 'p99Mi
   return {
     title: isLatency ? 'Latency over time, 99 %' : 'Throughput over time',
     note: isLatency
-      ? '99 % of the calls in each second took at most this long. Peaks are moments in which something else was in the way.'
-      : 'Writes that were acknowledged in each second. A line that falls shows a stall.',
+      ? '99 % of the calls in each second took at most this long. Shaded moments stand out: a table below says what was seen in them.'
+      : 'Writes that were acknowledged in each second. A line that falls or breaks off shows a stall. Each load begins at 00:00.',
     unit: isLatency ? 'µs' : 'writes per second',
     isLogarithmic: true,
-    x: { label: 'seconds', values: Array.from({ length: seconds }, (_, at) => at + 1) },
+    x: timeAxis(seconds),
+    bands: steps.flatMap((step) => momentsOf(step).map(({ from, to }) => ({ from, to, label: nameOf(step, steps) }))),
     series: steps.map((step) => ({
       name: nameOf(step, steps),
       // A logarithmic scale has no place for 0.
@@ -77,7 +79,7 @@ function stagesOf(step: BenchReport): Chart[] {
       note: 'queue: waits for the batch before it. quorum: on its way until a majority of scribes has it on the disk; fsync is the part of that on a disk. apply: in the state machine.',
       unit: 'µs',
       isBars: true,
-      x: { label: 'stage', ...places(names) },
+      x: { label: 'stage', ...namedPlaces(names) },
       series: [
         { name: 'median', values: names.map((name) => stages[name]?.p50Micros ?? null) },
         { name: '99 %', values: names.map((name) => stages[name]?.p99Micros ?? null) },
@@ -89,7 +91,7 @@ function stagesOf(step: BenchReport): Chart[] {
 /** With more than two steps, one look should show where more load no longer helps. */
 function sweepOf(steps: readonly BenchReport[]): Chart[] {
   if (steps.length < 3) return [];
-  const x = { label: 'load', ...places(steps.map((step) => nameOf(step, steps))) };
+  const x = { label: 'load', ...namedPlaces(steps.map((step) => nameOf(step, steps))) };
   const latency = (percentile: 'p50' | 'p99') => steps.map(({ result }) => result.latencyMicros[percentile]);
   return [
     {
@@ -127,13 +129,27 @@ function othersOf({ steps, others }: BenchRun): Chart[] {
   return [
     {
       title: `Beside other stores, ${nameOf(last, steps)}`,
-      note: 'All took the same load on the same disk, in turn. Each other store has one copy of the data, in one process or beside it.',
+      note: 'All took the same load on the same disk, in turn. etcd has three copies of the data, each other store has one.',
       unit: 'writes per second',
       isBars: true,
-      x: { label: 'store', ...places([...stores.keys()]) },
+      x: { label: 'store', ...namedPlaces([...stores.keys()]) },
       series: [{ name: 'writes per second', values: [...stores.values()] }],
     },
   ];
+}
+
+function momentsTable(steps: readonly BenchReport[]): Table[] {
+  const rows = steps.flatMap((step) =>
+    momentsOf(step).map(({ from, to, effect, seen }) => [
+      nameOf(step, steps),
+      formatClock(from),
+      formatClock(to),
+      effect,
+      seen,
+    ]),
+  );
+  const head = ['', 'from', 'to', 'what the callers saw', 'seen meanwhile'];
+  return rows.length === 0 ? [] : [{ title: 'What happened when', head, rows }];
 }
 
 function percentileTable(steps: readonly BenchReport[]): Table {
@@ -186,7 +202,12 @@ export function runPageOf(run: BenchRun): string {
     tables:
       first === undefined
         ? []
-        : [{ title: 'Figures', head: HEAD, rows: rowsOf(run) }, percentileTable(steps), settingsTable(steps)],
+        : [
+            { title: 'Figures', head: HEAD, rows: rowsOf(run) },
+            ...momentsTable(steps),
+            percentileTable(steps),
+            settingsTable(steps),
+          ],
     report: run,
   };
   return pageOf(page);

@@ -15,6 +15,7 @@ export const rowsOf = ({ steps, others }: BenchRun): string[][] =>
   steps.flatMap((step) => [
     ...diskRow(step),
     figuresOf(nameOf(step, steps), step),
+    ...readerRow(step),
     ...others.filter((other) => isBeside(step, other)).map((other) => figuresOf(`  ${other.load.mode}`, other)),
   ]);
 
@@ -42,6 +43,26 @@ function figuresOf(name: string, { result, diskAlone, disk }: BenchReport): stri
     formatMicros(max),
     disk === null ? '' : (disk.syncsPerThousandEntries / 1000).toFixed(disk.syncsPerThousandEntries < 100 ? 3 : 2),
     disk === null ? '' : formatCount(disk.bytesPerEntry),
+  ];
+}
+
+function readerRow({ reader }: BenchReport): string[][] {
+  if (reader === undefined) return [];
+  const { p50, p99, p999, max } = reader.latencyMicros;
+  return [
+    [
+      '  to a reader',
+      '',
+      '',
+      formatMicros(p50),
+      '',
+      formatMicros(p99),
+      '',
+      formatMicros(p999),
+      formatMicros(max),
+      '',
+      '',
+    ],
   ];
 }
 

@@ -2,6 +2,7 @@
 import { isScriptoriumError } from '../src/errors.ts';
 import { type DiskAlone, measureDiskAlone } from './disk-alone.ts';
 import type { ReadBack } from './readback.ts';
+import { Reader } from './reader.ts';
 import type { Recorder } from './recorder.ts';
 import { type BenchReport, measureTarget, type WorkloadName } from './report.ts';
 import type { Subject } from './workloads/subject.ts';
@@ -37,6 +38,8 @@ export interface RunOptions {
   readonly diskDirectory: string | null;
   /** Other stores to measure in turn with the first. */
   readonly others: readonly Subject[];
+  /** Whether a reader follows the log of the first store. */
+  readonly reader: boolean;
   readonly onStep: (step: Step, number: number, mode: string) => void;
   readonly onProgress: (recorder: Recorder, second: number) => void;
   /** Aborting ends the run early and keeps what was measured. If that is nothing, the run fails with ABORTED. */
@@ -49,22 +52,31 @@ export async function runSteps(subject: Subject, options: RunOptions): Promise<B
   const { steps, signal, diskDirectory, entropy, onStep } = options;
   const reports: BenchReport[] = [];
   const others: BenchReport[] = [];
+  const reader = options.reader && subject.follow !== undefined ? new Reader(subject.follow) : null;
   try {
     for (const [number, step] of steps.entries()) {
       if (signal.aborted && reports.length > 0) break;
       onStep(step, number + 1, subject.mode);
       const diskAlone: DiskAlone | null =
         diskDirectory === null || signal.aborted ? null : await measureDiskAlone(diskDirectory, DISK_SECONDS);
-      for (const each of [subject, ...options.others]) {
-        const isOther = each !== subject;
-        if (isOther) onStep(step, number + 1, each.mode);
-        const measured = { ...options, ...step, mode: each.mode, diskAlone };
-        const report = await measureTarget(each.system, each.target({ ...step, entropy }), measured);
-        (isOther ? others : reports).push(report);
+      const calls = { ...step, entropy };
+      const measured = { ...options, ...step, mode: subject.mode, diskAlone };
+      const target = subject.target(calls);
+      const onStart = (): void => reader?.start(performance.now());
+      const report = await measureTarget(subject.system, reader?.watch(target, step) ?? target, {
+        ...measured,
+        onStart,
+      });
+      reports.push({ ...report, ...(reader !== null && { reader: await reader.finish(signal) }) });
+      for (const other of options.others) {
+        onStep(step, number + 1, other.mode);
+        others.push(await measureTarget(other.system, other.target(calls), { ...measured, mode: other.mode }));
       }
     }
   } catch (error) {
     if (reports.length === 0 || !isScriptoriumError(error) || error.code !== 'ABORTED') throw error;
+  } finally {
+    await reader?.close();
   }
   return { schema: RUN_SCHEMA, steps: reports, others, readBack: signal.aborted ? null : await subject.readBack() };
 }

@@ -11,6 +11,7 @@ import { ScriptoriumError } from '../src/errors.ts';
 import { KEY_VALUE_STORE } from '../src/kv/module.ts';
 import { describeTransport } from '../src/links/links.ts';
 import { LocalCluster } from '../src/operator/local-cluster.ts';
+import { type TimelineEvent, timelineOf } from '../src/operator/timeline.ts';
 import { makeScratchDirectory } from '../src/storage/scratch-directory.ts';
 import { WorkerNode } from '../src/worker/node.ts';
 import type { MeasuredSystem } from './report.ts';
@@ -42,6 +43,12 @@ const HOST = '127.0.0.1';
 
 const writtenBy = async (scribe: string): Promise<ScribeStatus['written'] | null> =>
   (await scribeStatus(scribe))?.written ?? null;
+
+async function eventsOf(scribes: readonly { readonly address: string }[]): Promise<readonly TimelineEvent[]> {
+  const statuses = await Promise.all(scribes.map(({ address }) => scribeStatus(address)));
+  return timelineOf(statuses.flatMap((it) => (it === null ? [] : [{ by: it.scribeId, events: it.history.events }])));
+}
+
 /** The worker in the benchmark process listens this many ports above the base port. */
 const WORKER_PORT = 20;
 
@@ -76,6 +83,7 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
       directIo: measured?.directIo === true,
       writeMode: measured?.writeMode ?? null,
       written: () => writtenBy(cluster.scribes[0]!.address),
+      events: () => eventsOf(cluster.scribes),
       close,
     };
     if (mode === 'embedded') {
@@ -137,6 +145,7 @@ export async function joinCluster(workers: readonly string[]): Promise<TargetClu
     writeMode: scribe?.writeMode ?? null,
     directory: null,
     written: () => writtenBy(address),
+    events: () => eventsOf(scribes),
     stages: () => null,
     resetStages: () => {},
     close: () => client.close(),

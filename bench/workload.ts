@@ -76,6 +76,14 @@ export function keyValueWorkload(
   };
 }
 
+/** Returns the sequence number of a command for the log. Its value stands at its end. */
+export function sequenceOf(command: Uint8Array, valueBytes: number): number {
+  const start = command.length - valueBytes;
+  let sequence = 0;
+  for (let at = start; at < start + SEQUENCE_DIGITS; at += 1) sequence = 10 * sequence + (command[at]! - 48);
+  return sequence;
+}
+
 /** Returns the value size for which a whole encoded command has `commandBytes` bytes. */
 export function valueBytesFor(commandBytes: number): number {
   const probe = 100;

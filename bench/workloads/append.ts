@@ -1,5 +1,6 @@
 /** Commands to a cluster, through a client or a worker in this process. */
 import { readClusterFile } from '../../src/operator/cluster-file.ts';
+import { committedCommands } from '../../src/operator/committed-commands.ts';
 import { commandTarget } from '../command-target.ts';
 import type { TargetCluster } from '../target-cluster.ts';
 import { keyValueWorkload, removalOf } from '../workload.ts';
@@ -26,6 +27,12 @@ export function appendSubject({ cluster, mode, prefix, verify }: AppendOptions):
       const onAcknowledged = written.begin(command);
       return commandTarget({ service, command, batch, ...(verify ? { onAcknowledged } : {}) });
     },
+    ...(local !== null && {
+      async *follow(signal: AbortSignal) {
+        const where = { clusterId: local.clusterId, scribes: local.scribes.map(({ address }) => address) };
+        for await (const { command } of committedCommands({ ...where, live: true, signal })) yield command;
+      },
+    }),
     async readBack() {
       if (!verify || local === null) return null;
       return written.acknowledgements.readBack(await readClusterFile(local.clusterFile), written.command);

@@ -29,8 +29,10 @@ export async function journalSubject({ parentDirectory, allowBuffered, verify }:
     throw error;
   }
   let trimming = Promise.resolve();
+  /** The last entry that the reader has, if there is one. */
+  let readIndex = Number.POSITIVE_INFINITY;
   const trim = (): void => {
-    trimming = log.truncatePrefix(log.lastIndex);
+    trimming = log.truncatePrefix(Math.min(log.lastIndex, readIndex));
   };
   const timer = verify ? undefined : setInterval(trim, TRIM_MILLIS);
   const written = new Written();
@@ -66,6 +68,13 @@ export async function journalSubject({ parentDirectory, allowBuffered, verify }:
           if (verify) onAcknowledged(index, first, batch);
         },
       };
+    },
+    async *follow(signal) {
+      readIndex = 0;
+      for await (const { index, bytes } of log.read({ live: true, signal })) {
+        readIndex = index;
+        yield bytes;
+      }
     },
     async readBack() {
       if (!verify) return null;

@@ -1,5 +1,5 @@
 /** Prints the result of a benchmark in a few lines that fit a terminal. */
-import { foundOf, lateCallsOf, limitOf } from '../../bench/findings.ts';
+import { foundOf, lateCallsOf, limitOf, unseenOf } from '../../bench/findings.ts';
 import type { BenchRun } from '../../bench/run.ts';
 import { HEAD, legendOf, ratiosOf, rowsOf, surroundingsOf } from '../../bench/run-table.ts';
 import { formatFailures, formatFigures, formatTable } from './output.ts';
@@ -17,6 +17,7 @@ export function describeRun(run: BenchRun): string {
     ...ratiosOf(run).map((ratios) => ['others', ratios]),
     ['limit', limitOf(run)?.what ?? ''],
     ...steps.flatMap(lateCallsOf).map((sentence) => ['late calls', sentence]),
+    ...steps.flatMap(unseenOf).map((sentence) => ['reader', sentence]),
     ['writes', `${formatFailures(failures)} failed${readBack === null ? '' : `; ${foundOf(readBack)}`}`],
     ...surroundingsOf(first),
   ].filter(([, text]) => text !== '');

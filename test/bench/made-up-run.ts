@@ -31,6 +31,8 @@ export function madeUpStep({ outstanding, millis, callsPerSecond, stages = null,
       entropy: 1,
     },
     result: recorder.finish(),
+    circumstances: millis.map(() => ({ cpuSeconds: 1, othersShare: 0, blockedMicros: 0, longestFsyncMicros: 300 })),
+    events: [],
     cpuSecondsPerMillion: 10,
     disk: { syncsPerThousandEntries: 31, bytesPerEntry: 412 },
     diskAlone: {

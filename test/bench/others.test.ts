@@ -16,7 +16,7 @@ for (const name of ['lmdb', 'level'] as const)
     const subject = await openOther(name, folder.path);
     for (const batch of [1, 10]) {
       const target = subject.target({ batch, valueBytes: 64, entropy: 1 });
-      await target.caller()(0);
+      await target.caller()(0, performance.now());
     }
     await subject.close();
     assert.deepEqual(readdirSync(folder.path), []);

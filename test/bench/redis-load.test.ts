@@ -38,7 +38,7 @@ test('a key that lost its last value is missed, and all keys are removed', async
   const subject = await keyValueSubject(options);
   const target = subject.target({ batch: 10, valueBytes: 64, entropy: 0.5 });
   const call = target.caller();
-  for (const first of [0, 10, 20]) target.acknowledged(await call(first), first);
+  for (const first of [0, 10, 20]) target.acknowledged(await call(first, performance.now()), first);
   assert.deepEqual(await subject.readBack(), { of: 'keys', acknowledged: 30, found: 30, inSnapshot: 0 });
   await control.send(words('DEL bench:0007'));
   await control.send(words('SET bench:0008 0000000000000001'));

@@ -32,7 +32,7 @@ describe('the findings', () => {
   ] as const)
     test(`name what limits a load that spends its time in ${slow}, and what would help`, () => {
       const [, speed = '', finding = ''] = findingsOf(madeUpRun(one, { ...many, stages: stagesWith(slow) }));
-      assert.match(speed, /^512 at once: 300 writes per second .* 99 % at most 8\.0\d ms \(20\.\d × /);
+      assert.match(speed, /^512 at once: 300 writes per second .* 99 % \(p99\) at most 8\.0\d ms \(20\.\d × /);
       assert.match(finding, limit);
       assert.match(finding, remedy);
     });
@@ -72,6 +72,7 @@ test('a browser draws every series of every chart', { skip: missing('chromium') 
     const { stdout, stderr } = await runCommand(
       'chromium',
       ...flags,
+      '--window-size=1280,1600',
       '--virtual-time-budget=2000',
       '--dump-dom',
       `file://${page}`,

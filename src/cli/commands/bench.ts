@@ -37,6 +37,7 @@ import {
   type Settings,
   share,
   splitAddress,
+  toggle,
 } from '../options.ts';
 import { formatCount, formatMicros, note, print, progressLine } from '../output.ts';
 import { PROGRAM } from './program-file.ts';
@@ -95,6 +96,7 @@ const options = {
     maximum: 3600,
     unit: 'seconds',
   }),
+  reader: toggle({ description: 'Also measure how long a write takes to reach a reader that follows the log.' }),
   verify: choice({
     description:
       'Read everything back at the end; auto: what this command has started, after at most a minute of load.',
@@ -204,6 +206,8 @@ async function check(settings: BenchSettings): Promise<void> {
   if (redis !== undefined && workload !== 'kv') throw badOption('--redis goes with --workload kv');
   if (workers.length > 0 && workload !== 'append')
     throw badOption(`--workers goes with --workload append${workload === 'kv' ? '; for kv give --redis' : ''}`);
+  if (settings.reader && (workload === 'kv' || workers.length > 0))
+    throw badOption('--reader needs a log of its own: it goes neither with --workload kv nor with --workers');
   if (verify === 'always' && workers.length > 0)
     throw badOption('--verify always needs an own cluster: it reads the whole log of the scribes');
   for (const { batch, valueBytes, outstanding } of stepsOf(settings)) {
