@@ -2,6 +2,7 @@
 import type { Command } from '../command.ts';
 import { bench } from './bench.ts';
 import { benchCompare } from './bench-compare.ts';
+import { benchHistory } from './bench-history.ts';
 import { CERTIFICATE_COMMANDS } from './certificate.ts';
 import { check } from './check.ts';
 import { demo } from './demo.ts';
@@ -44,6 +45,7 @@ export const COMMANDS: readonly Command[] = [
   ...CERTIFICATE_COMMANDS,
   bench,
   benchCompare,
+  benchHistory,
   tune,
   stress,
   inspect,
