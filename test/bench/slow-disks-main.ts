@@ -1,6 +1,6 @@
 /**
- * `npm run bench:slow-disks [MINUTES]`: has `tune` try all settings on disks that take 0.1, 1, 2 and 5 ms for each fsync, and
- * compares the default settings with the best fixed ones. Each disk takes MINUTES, default 2. Needs root. Ends with 1 if the
+ * `npm run bench:slow-disks [MINUTES [MILLIS …]]`: has `tune` try all settings on disks that take so long for each fsync
+ * (default 0.1, 1, 2 and 5 ms; with 2 ms a disk makes 500 durable writes a second), and compares the default settings with the best fixed ones. Each disk takes MINUTES, default 2. Needs root. Ends with 1 if the
  * defaults give less than 95 % of the best somewhere.
  */
 import { readFileSync } from 'node:fs';
@@ -13,6 +13,7 @@ const SYNC_MILLIS = [0.1, 1, 2, 5];
 const GOAL = 0.95;
 
 interface Report {
+  readonly choice: { readonly point: { readonly outstanding: number; readonly batch: number } };
   readonly settings: readonly { readonly setting: object | null; readonly point: { readonly throughput: number } }[];
   /** The best other setting against the defaults, measured in turns. `ratio`: its throughput by theirs. */
   readonly duel: { readonly setting: object; readonly verdict: { readonly ratio: { readonly median: number } } } | null;
@@ -20,22 +21,23 @@ interface Report {
 
 const why = noLazyDisk();
 if (why !== null) throw new Error(why);
-const minutes = process.argv[2] ?? '2';
+const [minutes = '2', ...named] = process.argv.slice(2);
 const scratch = scratchDirectory();
 const disk = await LazyDisk.mount(join(scratch.path, 'disk'), join(scratch.path, 'behind'));
 try {
-  for (const millis of SYNC_MILLIS) {
+  for (const millis of named.length > 0 ? named.map(Number) : SYNC_MILLIS) {
     disk.setSyncMillis(millis);
     const file = join(scratch.path, 'report.json');
     const flags = ['--dir', join(scratch.path, 'disk'), '--minutes', minutes, '--json', file, '--allow-buffered'];
     const { code, stderr } = await scriptorium('tune', ...flags);
     if (code !== 0) throw new Error(stderr);
-    const { settings, duel } = JSON.parse(readFileSync(file, 'utf8')) as Report;
+    const { settings, duel, choice } = JSON.parse(readFileSync(file, 'utf8')) as Report;
     const throughputs = settings.map(({ point }) => point.throughput);
     const [worst, best] = [Math.min(...throughputs), Math.max(...throughputs)];
-    const share = Math.min(1, 1 / (duel?.verdict.ratio.median ?? 1));
+    if (duel === null) throw new Error('the defaults were not compared with another setting');
+    const share = 1 / duel.verdict.ratio.median;
     console.log(
-      `${millis} ms a sync: the defaults reach ${Math.round(100 * share)} % of ${JSON.stringify(duel?.setting ?? 'all others')}; ` +
+      `${millis} ms a sync, ${choice.point.outstanding} calls of ${choice.point.batch} in flight: the defaults reach ${Math.round(100 * share)} % of ${JSON.stringify(duel.setting)}; ` +
         `fixed settings differ by ${(best / worst).toFixed(1)} ×`,
     );
     if (share < GOAL) process.exitCode = 1;
