@@ -5,7 +5,7 @@
  */
 import { EventEmitter, once } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
-import { Client } from '../src/client/client.ts';
+import { Client, type ClientOptions } from '../src/client/client.ts';
 import { isScriptoriumError } from '../src/errors.ts';
 import { decodeAnswer, encodeQuery, encodeTransaction } from '../src/kv/entry-codec.ts';
 import type { Operation } from './linearizability/history.ts';
@@ -57,6 +57,11 @@ interface Bank {
 
 const words = (...all: readonly string[]): Buffer[] => all.map((word) => Buffer.from(word));
 const account = (bank: string, number: number): string => `${bank}:${number}`;
+/** All keys that the bank of this name has in the store. */
+export const keysOfBank = (bank: string): string[] => [
+  ...Array.from({ length: ACCOUNTS }, (_, number) => account(bank, number)),
+  `${bank}:ledger`,
+];
 const numberIn = (reply: Reply | undefined): number => {
   if (reply === null || reply === undefined) return 0;
   const value = Number(reply);
@@ -64,8 +69,16 @@ const numberIn = (reply: Reply | undefined): number => {
   return value;
 };
 
+interface BankOptions {
+  /** Makes the keys differ from those of anybody else. */
+  readonly prefix: string;
+  /** Is told of each call that has ended. */
+  readonly observe: (call: Call) => void;
+}
+
 export class BankLoad {
   readonly #clients: readonly Client[];
+  readonly #prefix: string;
   readonly #random: Random;
   readonly #observe: (call: Call) => void;
   readonly #events = new EventEmitter();
@@ -76,22 +89,17 @@ export class BankLoad {
   #stopped = false;
   #failure: unknown;
 
-  private constructor(clients: readonly Client[], random: Random, observe: (call: Call) => void) {
+  private constructor(clients: readonly Client[], random: Random, { prefix, observe }: BankOptions) {
+    this.#prefix = prefix;
     this.#clients = clients;
     this.#random = random;
     this.#observe = observe;
     this.#bank = this.#newBank();
   }
 
-  /** `workers`: addresses. `observe` is told of each call that has ended. */
-  static async connect(
-    workers: readonly string[],
-    clients: number,
-    random: Random,
-    observe: (call: Call) => void,
-  ): Promise<BankLoad> {
-    const connected = await Promise.all(Array.from({ length: clients }, () => Client.connect({ workers })));
-    return new BankLoad(connected, random, observe);
+  static async connect(where: ClientOptions, clients: number, random: Random, options: BankOptions): Promise<BankLoad> {
+    const connected = await Promise.all(Array.from({ length: clients }, () => Client.connect(where)));
+    return new BankLoad(connected, random, options);
   }
 
   start(): void {
@@ -128,7 +136,7 @@ export class BankLoad {
   }
 
   #newBank(): Bank {
-    return { name: `bank:${this.#chapter++}`, recorder: new Recorder(), open: 0 };
+    return { name: `bank:${this.#prefix}${this.#chapter++}`, recorder: new Recorder(), open: 0 };
   }
 
   async #run(name: string, client: Client): Promise<void> {

@@ -55,12 +55,21 @@ interface Chapter {
 
 const emptyChapter = (): Chapter => ({ recorder: new Recorder(), keys: new Set(), open: 0 });
 
+interface LoadOptions {
+  /** Makes the keys differ from those of any other load, for none is expected to be there. */
+  readonly prefix?: string;
+  readonly observe?: (call: Call) => void;
+  /** Further clients, which only read. */
+  readonly readers?: readonly StoreAccess[];
+}
+
 export class Load {
   readonly counts: Writable = { acknowledgedWrites: 0, answeredReads: 0, unknown: 0, notExecuted: 0, kept: 0 };
   /** How often each error was seen. */
   readonly errors = new Map<string, number>();
   readonly #random: Random;
   readonly #accesses: readonly StoreAccess[];
+  readonly #readers: readonly StoreAccess[];
   readonly #events = new EventEmitter();
   readonly #prefix: string;
   readonly #observe: (call: Call) => void;
@@ -71,21 +80,23 @@ export class Load {
   #stopped = false;
   #failure: unknown;
 
-  /** Keys begin with `prefix`; no other load may have written them, for none is expected to be there. */
   constructor(
     accesses: readonly StoreAccess[],
     random: Random,
-    { prefix = '', observe = () => {} }: { readonly prefix?: string; readonly observe?: (call: Call) => void } = {},
+    { prefix = '', observe = () => {}, readers = [] }: LoadOptions = {},
   ) {
     this.#accesses = accesses;
+    this.#readers = readers;
     this.#observe = observe;
     this.#prefix = prefix;
     this.#random = random;
   }
 
   start(): void {
-    const clients = this.#accesses.map((access, position) => this.#client(`client${position}`, access));
-    this.#clients = Promise.all(clients);
+    this.#clients = Promise.all([
+      ...this.#accesses.map((access, position) => this.#client(`client${position}`, access)),
+      ...this.#readers.map((access, position) => this.#client(`watcher${position}`, access)),
+    ]);
     this.#clients.catch((error: unknown) => {
       this.#failure = error;
       this.#events.emit('end');
@@ -136,14 +147,14 @@ export class Load {
     this.#stopped = true;
     await this.#clients;
     const history = await this.closeChapter();
-    await Promise.all(this.#accesses.map((access) => access.close()));
+    await Promise.all([...this.#accesses, ...this.#readers].map((access) => access.close()));
     return history;
   }
 
   /** A test that fails before `finish` must not be kept from ending. */
   [Symbol.dispose](): void {
     this.#stopped = true;
-    for (const access of this.#accesses) void access.close();
+    for (const access of [...this.#accesses, ...this.#readers]) void access.close();
   }
 
   /** Resolves when a call has ended; rejects when a client was told something it cannot be told. */
@@ -157,7 +168,7 @@ export class Load {
     while (!this.#stopped) {
       await access.ready();
       if (this.#stopped) return;
-      const { key, action } = this.#choose(name, random);
+      const { key, action } = this.#readers.includes(access) ? this.#chooseRead(random) : this.#choose(name, random);
       const deadlineMillis = random.integer(MIN_DEADLINE_MILLIS, MAX_DEADLINE_MILLIS);
       await this.#perform(this.#chapter, { name, access, key, action, deadlineMillis });
     }
@@ -196,10 +207,19 @@ export class Load {
     if (key.startsWith('kept:')) this.counts.kept += 1;
   }
 
+  #place(random: Random): string {
+    return `${this.#prefix}${this.#generation}:${random.integer(0, KEYS_OF_A_KIND)}`;
+  }
+
+  /** Texts are left out: they grow, and each answer is written down. */
+  #chooseRead(random: Random): { readonly key: string; readonly action: Action } {
+    return { key: `${random.pick(['register', 'counter'])}:${this.#place(random)}`, action: { kind: 'get' } };
+  }
+
   #choose(name: string, random: Random): { readonly key: string; readonly action: Action } {
     this.#serial += 1;
     const value = `${this.#serial}`;
-    const place = `${this.#prefix}${this.#generation}:${random.integer(0, KEYS_OF_A_KIND)}`;
+    const place = this.#place(random);
     const get: Action = { kind: 'get' };
     const kind = random.pick(['kept', 'register', 'counter', 'text'] as const);
     const reads = random.chance(0.4);

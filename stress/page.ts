@@ -1,8 +1,11 @@
 /** The report of a run as a page: throughput and latency over time, each fault as a shaded part of it. */
-import { pageOf } from '../bench/page.ts';
+import { formatClock, pageOf, timeAxis } from '../bench/page.ts';
+import { formatCount, formatMicros } from '../src/base/format.ts';
+import { costsOf } from './fault-costs.ts';
 import type { StressResult } from './run.ts';
 
-const seconds = (value: number): string => `${value.toFixed(1)} s`;
+const span = (millis: number): string => formatMicros(millis * 1000);
+const mebibytes = (bytes: number | null): number | null => (bytes === null ? null : Math.round(bytes / 2 ** 20));
 
 const VERDICTS: Readonly<Record<StressResult['verdict'], string>> = {
   valid: 'Valid: nothing acknowledged was lost, no call took effect twice, and every answer was current.',
@@ -12,14 +15,15 @@ const VERDICTS: Readonly<Record<StressResult['verdict'], string>> = {
 
 /** `seed` and `command` let a reader repeat the run. */
 export function stressPage(result: StressResult, seed: number, command: string): string {
-  const { recorded, faults, verdict, report, calls } = result;
-  const x = { label: 'seconds since the beginning', values: recorded.perSecond.map((_, second) => second) };
+  const { recorded, faults, verdict, report, calls, memory } = result;
+  const { p50, p99 } = recorded.latencyMicros;
+  const costs = costsOf(faults);
+  const x = timeAxis(recorded.perSecond.length);
   const bands = faults.map(({ name, startSeconds, endSeconds }) => ({
     from: startSeconds,
     to: endSeconds,
     label: name,
   }));
-  const longest = faults.toSorted((left, right) => right.longestGapMillis - left.longestGapMillis)[0];
   const micros = (pick: 'p50Micros' | 'p99Micros' | 'maxMicros') =>
     // A second without any answer has no latency.
     recorded.perSecond.map((second) => (second[pick] === 0 ? null : second[pick]));
@@ -27,19 +31,22 @@ export function stressPage(result: StressResult, seed: number, command: string):
     title: `Scriptorium under ${faults.length} faults: ${verdict}`,
     summary: [
       VERDICTS[verdict],
-      `${calls.acknowledgedWrites} writes and ${calls.answeredReads} reads were answered in ${seconds(recorded.seconds)}; ` +
-        `of ${calls.unknown} calls the clients do not know whether they took effect.`,
-      ...(longest === undefined
-        ? []
-        : [
-            `The longest time without an acknowledged write was ${seconds(longest.longestGapMillis / 1000)}, at the fault "${longest.name}".`,
-          ]),
+      `${formatCount(calls.acknowledgedWrites)} writes and ${formatCount(calls.answeredReads)} reads were answered in ${formatClock(recorded.seconds)} minutes; ` +
+        `of ${formatCount(calls.unknown)} calls the clients do not know whether they took effect.`,
+      `Half of the calls took at most ${formatMicros(p50)}, 99 % (p99) at most ${formatMicros(p99)}.`,
+      ...costs
+        .slice(0, 1)
+        .map(
+          ({ worst, waitsFor, remedy }) =>
+            `The longest time without an acknowledged write was ${span(worst.longestGapMillis)}, after ${formatClock(worst.startSeconds)} ` +
+            `(${worst.name}: ${worst.description}). Writes wait then for ${waitsFor}. What would help: ${remedy}.`,
+        ),
       `Repeat it with: ${command}`,
     ],
     charts: [
       {
         title: 'Calls per second',
-        note: 'Clients wait for an answer before the next call, so a slow cluster is asked less.',
+        note: 'Clients wait for an answer before the next call, so a slow cluster is asked less. Faults are shaded: point at one for its name, or see the table below.',
         unit: 'calls',
         x,
         bands,
@@ -61,18 +68,41 @@ export function stressPage(result: StressResult, seed: number, command: string):
           { name: 'longest', values: micros('maxMicros') },
         ],
       },
+      {
+        title: 'Memory',
+        note: 'Resident memory after each fault. A line that keeps rising shows a leak. A server that is killed begins anew.',
+        unit: 'MiB',
+        x: { ...x, values: memory.map(({ seconds }) => seconds) },
+        series: [
+          { name: 'clients and judge', values: memory.map(({ ownBytes }) => mebibytes(ownBytes)) },
+          { name: 'largest worker', values: memory.map(({ workerBytes }) => mebibytes(workerBytes)) },
+          { name: 'largest scribe', values: memory.map(({ scribeBytes }) => mebibytes(scribeBytes)) },
+        ].filter(({ values }) => values.some((value) => value !== null)),
+      },
     ],
     tables: [
       ...(report === '' ? [] : [{ title: 'Why', head: [verdict], rows: report.split('\n').map((line) => [line]) }]),
       {
-        title: 'Faults',
+        title: 'Time without an acknowledged write, by fault',
+        head: ['fault', 'times', 'median', 'longest', 'writes wait for', 'what would help'],
+        rows: costs.map(({ worst, times, medianGapMillis, waitsFor, remedy }) => [
+          worst.name,
+          formatCount(times),
+          span(medianGapMillis),
+          span(worst.longestGapMillis),
+          waitsFor,
+          remedy,
+        ]),
+      },
+      {
+        title: 'What happened when',
         head: ['from', 'to', 'fault', 'what was done', 'longest time without an acknowledged write'],
         rows: faults.map(({ name, description, startSeconds, endSeconds, longestGapMillis }) => [
-          seconds(startSeconds),
-          seconds(endSeconds),
+          formatClock(startSeconds),
+          formatClock(endSeconds),
           name,
           description,
-          seconds(longestGapMillis / 1000),
+          span(longestGapMillis),
         ]),
       },
       {

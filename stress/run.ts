@@ -1,39 +1,35 @@
 /**
- * Tries a cluster of its own under faults. Clients write and read all the time. After each fault a chapter ends: all that
+ * Tries a cluster under faults. Clients write and read all the time. After each fault a chapter ends: all that
  * happened in it is read once more, judged, written to files and forgotten, so a long run needs no more memory than a short
  * one. In the end some values of every chapter are read again, and the logs of the scribes are compared.
  */
-import { mkdirSync } from 'node:fs';
-import { join } from 'node:path';
 import type { Recorded } from '../bench/recorder.ts';
-import { ScriptoriumError } from '../src/errors.ts';
-import { BankLoad } from './bank.ts';
-import { Cluster } from './cluster/cluster.ts';
+import { workerStatus } from '../src/client/observe.ts';
+import { type BankChapter, BankLoad, keysOfBank } from './bank.ts';
 import { scriptorium } from './cluster/command.ts';
 import { until } from './cluster/until.ts';
-import { FAULTS, type FaultName, POWER_FAULTS, whole, writeMachine } from './faults.ts';
 import { HistoryFiles } from './history-files.ts';
 import { judgeBank } from './judge-bank.ts';
 import { checkHistory } from './linearizability/check.ts';
 import type { Operation } from './linearizability/history.ts';
 import { Load } from './load.ts';
+import { type MemorySample, sampleMemory } from './memory.ts';
 import { Random } from './random.ts';
 import { ClientAccess, WrongAnswer } from './store-access.ts';
+import type { Target } from './target.ts';
 import { type CallCounts, type FaultRecord, Timeline } from './timeline.ts';
+import { WorkerReader } from './worker-reader.ts';
 
 export interface StressOptions {
   /** The run takes longer if not every fault has come once by then. */
   readonly seconds: number;
-  /** Decides which faults come, in which order, and what the clients ask for. */
+  /** Decides what the clients ask for. */
   readonly seed: number;
-  readonly faults: readonly FaultName[];
-  /** An empty directory for histories and logs. */
+  /** An empty directory for histories. */
   readonly directory: string;
   readonly onFault?: (fault: FaultRecord) => void;
   /** Aborting ends the run early; what has happened is judged. */
   readonly signal?: AbortSignal;
-  /** The `scriptorium` script that the servers run. Default: the one of this package. */
-  readonly program?: string;
 }
 
 export interface StressResult {
@@ -45,6 +41,8 @@ export interface StressResult {
   readonly chapters: number;
   readonly faults: readonly FaultRecord[];
   readonly recorded: Recorded;
+  /** At the end of each chapter. */
+  readonly memory: readonly MemorySample[];
 }
 
 const CLIENTS = 6;
@@ -59,25 +57,26 @@ const KEPT_VALUES = 100;
 
 class Stress {
   readonly #options: StressOptions;
-  readonly #cluster: Cluster;
+  readonly #target: Target;
   readonly #load: Load;
   readonly #bank: BankLoad;
   readonly #timeline: Timeline;
   readonly #files: HistoryFiles;
   readonly #kept = new Map<string, string>();
+  readonly #memory: MemorySample[] = [];
   readonly #remover: ClientAccess;
   #verdict: StressResult['verdict'] = 'valid';
   #report = '';
   #chapters = 0;
 
-  constructor(options: StressOptions, cluster: Cluster, load: Load, bank: BankLoad, timeline: Timeline) {
+  constructor(options: StressOptions, target: Target, load: Load, bank: BankLoad, timeline: Timeline) {
     this.#options = options;
-    this.#cluster = cluster;
+    this.#target = target;
     this.#load = load;
     this.#bank = bank;
     this.#timeline = timeline;
     this.#files = new HistoryFiles(options.directory);
-    this.#remover = new ClientAccess(cluster.workers.map(({ address }) => address));
+    this.#remover = new ClientAccess(target.workers, target.tls);
   }
 
   async run(): Promise<StressResult> {
@@ -88,6 +87,7 @@ class Stress {
     if (this.#verdict === 'valid') await this.#unlessItFails(() => this.#readAgain());
     if (this.#verdict === 'valid') await this.#unlessItFails(() => this.#compareLogs());
     this.#files.close();
+    if (this.#verdict === 'valid') await this.#remover.remove([...this.#kept.keys()]);
     await this.#remover.close();
     return {
       verdict: this.#verdict,
@@ -96,6 +96,7 @@ class Stress {
       chapters: this.#chapters,
       faults: this.#timeline.faults,
       recorded: this.#timeline.finish(),
+      memory: this.#memory,
     };
   }
 
@@ -113,20 +114,24 @@ class Stress {
   /** Why the cluster serves nobody until an operator decides, or null. No fault of this run may bring it to that. */
   async #whyHalted(): Promise<string | null> {
     if (!this.#timeline.isHalted) return null;
-    const all = await Promise.all(this.#cluster.workers.map(({ id }) => this.#cluster.workerStatus(id)));
+    const { workers, access } = this.#target;
+    const all = await Promise.all(workers.map((address) => workerStatus(address, access)));
     return all.map((status) => status?.notReady ?? '').find((reason) => reason.startsWith('HALTED')) ?? 'HALTED';
   }
 
   async #harmAndJudge(): Promise<void> {
-    const { seconds, faults, signal } = this.#options;
-    const isOver = (): boolean => this.#timeline.seconds >= seconds && this.#timeline.faults.length >= faults.length;
+    const { seconds, signal, onFault } = this.#options;
+    const isOver = (): boolean =>
+      this.#timeline.seconds >= seconds && this.#timeline.faults.length >= this.#target.leastFaults;
     this.#load.start();
     this.#bank.start();
-    const order = this.#order();
-    await this.#load.moreWrites(WRITES_BETWEEN);
+    const served = (): Promise<void> => this.#load.moreWrites(WRITES_BETWEEN);
+    await served();
     let judged = Promise.resolve();
     while (!isOver() && signal?.aborted !== true && this.#verdict === 'valid') {
-      await this.#harm(order());
+      const fault = await this.#target.chapter(this.#timeline, served);
+      if (fault !== null) onFault?.(fault);
+      this.#memory.push(sampleMemory(this.#timeline.seconds, this.#target.pids()));
       // At most two chapters are in memory: the one that is judged and the one that goes on.
       await judged;
       judged = this.#close(Promise.all([this.#load.closeChapter(), this.#bank.closeChapter()]));
@@ -136,30 +141,7 @@ class Stress {
     if (signal?.aborted === true) this.#find('unknown', 'told to stop early; nothing wrong was found before');
   }
 
-  /** Gives one fault after the other. All come once before any comes again. */
-  #order(): () => FaultName {
-    const random = new Random(this.#options.seed);
-    let left: FaultName[] = [];
-    return () => {
-      if (left.length === 0) left = [...this.#options.faults];
-      return left.splice(random.integer(0, left.length), 1)[0]!;
-    };
-  }
-
-  async #harm(name: FaultName): Promise<void> {
-    const random = new Random(this.#options.seed + this.#timeline.faults.length + 1);
-    const fault = await this.#timeline.during(
-      name,
-      () => FAULTS[name](this.#cluster, random),
-      async () => {
-        await whole(this.#cluster);
-        await this.#load.moreWrites(WRITES_BETWEEN);
-      },
-    );
-    this.#options.onFault?.(fault);
-  }
-
-  async #close(closed: Promise<[Operation[], Awaited<ReturnType<BankLoad['closeChapter']>>]>): Promise<void> {
+  async #close(closed: Promise<[Operation[], BankChapter]>): Promise<void> {
     const [operations, bank] = await closed;
     this.#chapters += 1;
     this.#files.write(this.#chapters, operations, bank.operations);
@@ -175,11 +157,12 @@ class Stress {
       kept += 1;
     }
     const judged = new Set(operations.map(({ key }) => key));
-    await this.#remover.remove([...judged].filter((key) => !this.#kept.has(key)));
+    const banks = new Set(bank.operations.map(({ key }) => key));
+    await this.#remover.remove([...judged, ...[...banks].flatMap(keysOfBank)].filter((key) => !this.#kept.has(key)));
   }
 
   async #readAgain(): Promise<void> {
-    const access = new ClientAccess(this.#cluster.workers.map(({ address }) => address));
+    const access = new ClientAccess(this.#target.workers, this.#target.tls);
     try {
       for (const [key, value] of this.#kept) {
         const result = await until(`an answer to a read of ${key}`, async () => {
@@ -195,11 +178,13 @@ class Stress {
   }
 
   async #compareLogs(): Promise<void> {
+    const { clusterFile, tls } = this.#target;
+    const flags = ['--cluster', clusterFile, ...(tls === undefined ? [] : ['--tls', tls])];
     let said = '';
     let ended: number | null = null;
     try {
       await until('the logs to be alike', async () => {
-        const { code, stdout, stderr } = await scriptorium('verify', '--cluster', this.#cluster.clusterFile);
+        const { code, stdout, stderr } = await scriptorium('verify', ...flags);
         said = stdout + stderr;
         ended = code;
         return code === 0 ? true : undefined;
@@ -218,47 +203,23 @@ class Stress {
   }
 }
 
-async function startCluster({ directory, program, faults }: StressOptions): Promise<Cluster> {
-  const logDirectory = join(directory, 'logs');
-  mkdirSync(logDirectory, { recursive: true });
-  const cluster = await Cluster.create({
-    relayed: 'all',
-    lazyDisk: faults.some((name) => POWER_FAULTS.includes(name)),
-    initFlags: ['--segment-mebibytes', '16', '--allow-buffered'],
-    scribeFlags: ['--allow-buffered'],
-    workerNodeFlags: ['--import', join(import.meta.dirname, 'cluster', 'clock-jump.js')],
-    machine: (path) => writeMachine(path),
-    logDirectory,
-    ...(program === undefined ? {} : { program }),
-  });
+/** Ends `target` in any case. Whatever goes wrong with the cluster is part of the result. */
+export async function runStress(target: Target, options: StressOptions): Promise<StressResult> {
   try {
-    await cluster.startAll();
-    await cluster.leader();
-    return cluster;
-  } catch (error) {
-    await cluster.end();
-    throw error;
-  }
-}
-
-/** Rejects with IO_ERROR if the cluster cannot be started. Whatever goes wrong later is part of the result. */
-export async function runStress(options: StressOptions): Promise<StressResult> {
-  const cluster = await startCluster(options).catch((cause: Error) => {
-    throw new ScriptoriumError('IO_ERROR', `the cluster did not start: ${cause.message}`, { cause });
-  });
-  try {
-    const workers = cluster.workers.map(({ address }) => address);
+    const { workers, tls, access, prefix } = target;
     const timeline = new Timeline();
+    const { observe } = timeline;
     const random = new Random(options.seed);
-    const accesses = Array.from({ length: CLIENTS }, () => new ClientAccess(workers));
-    using load = new Load(accesses, random.fork(), { observe: timeline.observe });
-    const bank = await BankLoad.connect(workers, TELLERS, random.fork(), timeline.observe);
+    const accesses = Array.from({ length: CLIENTS }, () => new ClientAccess(workers, tls));
+    const readers = workers.map((address) => new WorkerReader(address, access));
+    using load = new Load(accesses, random.fork(), { prefix, observe, readers });
+    const bank = await BankLoad.connect({ workers, tls }, TELLERS, random.fork(), { prefix, observe });
     try {
-      return await new Stress(options, cluster, load, bank, timeline).run();
+      return await new Stress(options, target, load, bank, timeline).run();
     } finally {
       await bank.close();
     }
   } finally {
-    await cluster.end();
+    await target.end();
   }
 }

@@ -63,8 +63,9 @@ export function interpret(action: Action, reply: Reply): Said {
 export class ClientAccess implements StoreAccess {
   readonly #client: Promise<Client>;
 
-  constructor(addresses: readonly string[]) {
-    this.#client = Client.connect({ workers: addresses });
+  /** `tls`: the directory with the certificates. */
+  constructor(addresses: readonly string[], tls?: string) {
+    this.#client = Client.connect({ workers: addresses, tls });
   }
 
   async ready(): Promise<void> {

@@ -22,6 +22,9 @@ export interface CallCounts {
   notExecuted: number;
 }
 
+/** A time without an acknowledged write that is longer than this is an outage. */
+const OUTAGE_MILLIS = 250;
+
 export class Timeline {
   readonly calls: CallCounts = { acknowledgedWrites: 0, answeredReads: 0, unknown: 0, notExecuted: 0 };
   readonly faults: FaultRecord[] = [];
@@ -31,6 +34,7 @@ export class Timeline {
   readonly #recorder = new Recorder(this.#startMillis);
   #lastWriteMillis = this.#startMillis;
   #longestGapMillis = 0;
+  #longestGapEndMillis = 0;
 
   get seconds(): number {
     return (performance.now() - this.#startMillis) / 1000;
@@ -49,7 +53,10 @@ export class Timeline {
     this.calls[isWrite ? 'acknowledgedWrites' : 'answeredReads'] += 1;
     if (!isWrite) return;
     this.isHalted = false;
-    this.#longestGapMillis = Math.max(this.#longestGapMillis, endMillis - this.#lastWriteMillis);
+    if (endMillis - this.#lastWriteMillis > this.#longestGapMillis) {
+      this.#longestGapMillis = endMillis - this.#lastWriteMillis;
+      this.#longestGapEndMillis = endMillis;
+    }
     this.#lastWriteMillis = endMillis;
   };
 
@@ -63,6 +70,25 @@ export class Timeline {
     const fault = { name, description, startSeconds, endSeconds, longestGapMillis: this.#longestGapMillis };
     this.faults.push(fault);
     return fault;
+  }
+
+  /** For faults that others make: notes the longest outage that ends before `time` does, if there is one. */
+  async watch(time: () => Promise<void>): Promise<FaultRecord | null> {
+    this.#longestGapMillis = 0;
+    await time();
+    const longestGapMillis = this.#longestGapMillis;
+    if (longestGapMillis <= OUTAGE_MILLIS) return null;
+    const endSeconds = (this.#longestGapEndMillis - this.#startMillis) / 1000;
+    const startSeconds = endSeconds - longestGapMillis / 1000;
+    const outage = {
+      name: 'outage',
+      description: 'no write was acknowledged',
+      startSeconds,
+      endSeconds,
+      longestGapMillis,
+    };
+    this.faults.push(outage);
+    return outage;
   }
 
   finish(): Recorded {

@@ -1,22 +1,28 @@
 /** A cluster with a known bug is found out under faults: a verdict of "valid" would prove little otherwise. */
 import assert from 'node:assert/strict';
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { noLazyDisk } from '../../stress/cluster/lazy-disk.ts';
 import { scratchDirectory } from '../../stress/cluster/scratch.ts';
 import { POWER_FAULTS } from '../../stress/faults.ts';
+import { startOwnCluster } from '../../stress/own-cluster.ts';
 import { runStress } from '../../stress/run.ts';
 import { SOAK_MINUTES } from '../native/programs.ts';
 import { buildMutant, SERVER_MUTANTS, type ServerMutant } from './mutants.ts';
 
 /** Chance decides whether a bug shows. */
-const SECONDS = 180;
+const SECONDS = 600;
 
 const whyNot = ({ faults }: ServerMutant): string | false => {
   if (SOAK_MINUTES === 0) return 'runs in npm run soak';
   return faults.some((name) => POWER_FAULTS.includes(name)) && (noLazyDisk() ?? false);
 };
+
+test('each patch matches the code', () => {
+  for (const { file, find } of SERVER_MUTANTS.flatMap(({ patches }) => patches))
+    assert.equal(readFileSync(new URL(`../../src/${file}`, import.meta.url), 'utf8').split(find).length, 2, find);
+});
 
 for (const mutant of SERVER_MUTANTS)
   test(`found: ${mutant.name}`, { skip: whyNot(mutant) }, async (context) => {
@@ -26,7 +32,8 @@ for (const mutant of SERVER_MUTANTS)
       const directory = join(scratch.path, 'results');
       mkdirSync(directory);
       const { program } = built;
-      const result = await runStress({ seconds: SECONDS, seed: 1, faults: mutant.faults, directory, program });
+      const target = await startOwnCluster({ seed: 1, faults: mutant.faults, directory, program });
+      const result = await runStress(target, { seconds: SECONDS, seed: 1, directory });
       context.diagnostic(`after ${result.faults.length} faults: ${result.report}`);
       assert.equal(result.verdict, 'invalid', result.report);
     } finally {

@@ -30,6 +30,11 @@ test('P23: all servers killed at once, and a cut link: valid, with histories, lo
   assert.match(text('registers.edn'), /^\{:index 0, :process 0, :type :invoke, :f :\w+, :value \["/);
   assert.match(text('lists.edn'), /:type :ok, :f :txn, :value \[\[:append "text:0:\d" \d+\]\]/);
   assert.match(text('report.html'), /Valid: nothing acknowledged was lost/);
+  assert.match(
+    text('report.html'),
+    /99 % \(p99\) at most .* after 00:\d\d \(.*Writes wait then for .* What would help: /s,
+  );
+  assert.ok(timeline.memory.length === 2 && timeline.memory[0].workerBytes > 2 ** 20);
   assert.match(text('logs/w1.log'), /follows a leader|leads/);
 });
 

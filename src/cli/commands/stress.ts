@@ -1,19 +1,24 @@
-/** `stress`: tries a cluster of its own under faults, and judges whether it kept its promises. */
+/** `stress`: tries a cluster under faults, and judges whether it kept its promises. */
 import { mkdir, readdir, writeFile } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
+import { formatClock } from '../../../bench/page.ts';
 import { noLazyDisk } from '../../../stress/cluster/lazy-disk.ts';
 import { EXPERIMENTS, type Experiment, type ExperimentName, runExperiment } from '../../../stress/experiments.ts';
 import { FAULT_NAMES, POWER_FAULTS, USUAL_FAULTS } from '../../../stress/faults.ts';
+import { startOwnCluster } from '../../../stress/own-cluster.ts';
 import { stressPage } from '../../../stress/page.ts';
 import { runStress, type StressResult } from '../../../stress/run.ts';
+import { joinCluster } from '../../../stress/running-cluster.ts';
+import type { Target } from '../../../stress/target.ts';
 import type { FaultRecord } from '../../../stress/timeline.ts';
 import { random } from '../../base/random.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import { cannotMake } from '../../storage/file-errors.ts';
 import { defineCommand } from '../command.ts';
 import { abortedWhenToldToStop } from '../lifetime.ts';
-import { badOption, choice, choices, integer, path } from '../options.ts';
+import { badOption, choice, choices, integer, path, type Settings } from '../options.ts';
 import { formatCount, formatTable, note, print, progressLine } from '../output.ts';
+import { findCertificates, readContacts, tls } from './shared.ts';
 
 const options = {
   seconds: integer({
@@ -40,6 +45,11 @@ const options = {
     description: `Which faults; without it all but ${POWER_FAULTS.join(' and ')}, which mount a file system`,
     choices: FAULT_NAMES,
   }),
+  cluster: path({
+    description: 'File of a running cluster to write to and judge instead; its faults are yours to make.',
+    fallback: undefined,
+  }),
+  tls,
   experiment: choice({
     description: 'Repeat instead what Jepsen did to NATS 2.12.1, and count the acknowledged writes that are lost.',
     fallback: 'none',
@@ -75,7 +85,7 @@ async function makeEmpty(directory: string): Promise<void> {
 }
 
 const lineOf = ({ name, description, startSeconds, endSeconds, longestGapMillis }: FaultRecord): string =>
-  `${startSeconds.toFixed(1).padStart(7)}–${endSeconds.toFixed(1)} s  ${name}: ${description}; ` +
+  `${formatClock(startSeconds)}–${formatClock(endSeconds)}  ${name}: ${description}; ` +
   `longest gap between writes ${(longestGapMillis / 1000).toFixed(2)} s`;
 
 async function experiment(
@@ -115,11 +125,24 @@ async function experiment(
   return result.places < places || result.acknowledged < writes ? EXIT_CODES.unknown : EXIT_CODES.valid;
 }
 
+async function openTarget(settings: Settings<typeof options>, seed: number, directory: string): Promise<Target> {
+  const { cluster, faults } = settings;
+  if (cluster === undefined)
+    return await startOwnCluster({ seed, faults: faults.length === 0 ? USUAL_FAULTS : faults, directory });
+  const contacts = await readContacts({ cluster, tls: settings.tls });
+  const target = await joinCluster(cluster, contacts, findCertificates(settings.tls, dirname(cluster)) ?? undefined);
+  note(`writing keys that contain ${target.prefix}; a valid run removes them, but they stay in the log`);
+  return target;
+}
+
 export const stress = defineCommand({
   name: 'stress',
-  summary: 'try a cluster of its own under faults, and judge whether it kept its promises',
+  summary: 'try a cluster under faults, and judge whether it kept its promises',
   options,
-  async run({ seconds, minutes, seed: chosen, faults, out, experiment: repeated, writes, places }) {
+  async run(settings) {
+    const { seconds, minutes, seed: chosen, faults, cluster, out, experiment: repeated, writes, places } = settings;
+    if (cluster !== undefined && (faults.length > 0 || repeated !== 'none'))
+      throw badOption('--faults and --experiment do not go with --cluster: this command harms only its own clusters');
     const seed = chosen ?? Math.floor(random() * 2 ** 32);
     if (repeated !== 'none') return await experiment(repeated, { writes, places, seed });
     const obstacle = faults.some((name) => POWER_FAULTS.includes(name)) ? noLazyDisk() : null;
@@ -129,15 +152,18 @@ export const stress = defineCommand({
     note(`seed ${seed}; results in ${directory}`);
     const length = minutes === undefined ? seconds : minutes * 60;
     const signal = abortedWhenToldToStop();
-    const result = await runStress({
+    const result = await runStress(await openTarget(settings, seed, directory), {
       seconds: length,
       seed,
-      faults: faults.length === 0 ? USUAL_FAULTS : faults,
       directory,
       signal,
       onFault: (fault) => print(lineOf(fault)),
     });
-    const again = `scriptorium stress --seed ${seed} --seconds ${length}${faults.length === 0 ? '' : ` --faults ${faults.join()}`}`;
+    const again = [
+      `scriptorium stress --seed ${seed} --seconds ${length}`,
+      ...(faults.length === 0 ? [] : [`--faults ${faults.join()}`]),
+      ...(cluster === undefined ? [] : [`--cluster ${cluster}`]),
+    ].join(' ');
     await writeFile(join(directory, 'timeline.json'), `${JSON.stringify({ seed, ...result }, null, 2)}\n`);
     await writeFile(join(directory, 'report.html'), stressPage(result, seed, again));
     print(

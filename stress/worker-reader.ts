@@ -1,0 +1,65 @@
+/**
+ * Reads from one worker, and must never turn to another. A `Client` goes to the leader, so it would rarely hear what a learner
+ * answers, or a leader that was replaced.
+ */
+import { setTimeout as pause } from 'node:timers/promises';
+import type { Connection } from '../src/client/connection.ts';
+import { connectTo } from '../src/client/observe.ts';
+import { isScriptoriumError } from '../src/errors.ts';
+import { decodeAnswer, encodeQuery } from '../src/kv/entry-codec.ts';
+import type { Access } from '../src/links/security.ts';
+import { encodeRequest } from '../src/wire/client-protocol.ts';
+import type { Action } from './linearizability/history.ts';
+import { parseReply } from './redis-reply.ts';
+import { interpret, type Said, type StoreAccess, WrongAnswer, wordsOf } from './store-access.ts';
+
+const AFTER_FAILURE_MILLIS = 20;
+
+export class WorkerReader implements StoreAccess {
+  readonly #address: string;
+  readonly #access: Access;
+  #connection: Connection | null = null;
+  #hasFailed = false;
+  #isClosed = false;
+
+  constructor(address: string, access: Access) {
+    this.#address = address;
+    this.#access = access;
+  }
+
+  /** Tries once to connect: the worker may be gone for good. */
+  async ready(): Promise<void> {
+    if (this.#hasFailed) await pause(AFTER_FAILURE_MILLIS);
+    if (this.#connection?.isOpen !== true)
+      this.#connection = await connectTo(this.#address, this.#access).catch(() => null);
+    if (this.#isClosed) this.#connection?.close();
+  }
+
+  async call(key: string, action: Action, deadlineMillis: number): Promise<Said> {
+    const said = await this.#read(key, action, deadlineMillis);
+    this.#hasFailed = said.kind !== 'answered';
+    return said;
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#connection?.close();
+  }
+
+  async #read(key: string, action: Action, deadlineMillis: number): Promise<Said> {
+    if (this.#connection === null) return { kind: 'not-executed', why: 'UNREACHABLE' };
+    const query = encodeQuery(0, [wordsOf(key, action).map((word) => Buffer.from(word, 'latin1'))]);
+    try {
+      const answer = await this.#connection.request((request) =>
+        encodeRequest({ kind: 'query', request, deadlineMillis, query }),
+      );
+      if (answer.kind === 'failure') return { kind: 'not-executed', why: answer.code };
+      if (answer.kind !== 'queryReply') throw new WrongAnswer(`a query was answered with ${answer.kind}`);
+      const replies = Buffer.from(decodeAnswer(answer.result).replies).toString('latin1');
+      return interpret(action, parseReply(replies, 0)!.reply);
+    } catch (error) {
+      if (!isScriptoriumError(error)) throw error;
+      return { kind: 'not-executed', why: error.code };
+    }
+  }
+}

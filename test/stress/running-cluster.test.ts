@@ -1,0 +1,31 @@
+/** `scriptorium stress --cluster` judges a cluster that others run and harm, and leaves the keys of its users as they were. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { Client } from '../../src/client/client.ts';
+import { decodeAnswer, encodeCommand, encodeQuery } from '../../src/kv/entry-codec.ts';
+import { Cluster } from '../../stress/cluster/cluster.ts';
+import { scriptorium } from '../../stress/cluster/command.ts';
+import { until } from '../../stress/cluster/until.ts';
+
+const words = (...all: readonly string[]): Buffer[] => all.map((word) => Buffer.from(word));
+
+test('a cluster with certificates that loses its leader is valid, and has only the keys of its users afterwards', () =>
+  Cluster.with({ tls: true, workers: 2 }, async (cluster) => {
+    const workers = cluster.workers.map(({ address }) => address);
+    await using client = await Client.connect({ workers, tls: join(cluster.directory, 'tls') });
+    const read = async (...command: readonly string[]): Promise<string> =>
+      Buffer.from(decodeAnswer(await client.read(encodeQuery(0, [words(...command)]))).replies).toString();
+    await client.propose(encodeCommand(words('SET', 'bank:0:0', 'mine')));
+
+    const out = join(cluster.directory, 'results');
+    const running = scriptorium('stress', '--cluster', cluster.clusterFile, '--seconds', '1', '--out', out);
+    await until('keys of the run', async () => ((await read('DBSIZE')) === ':1\r\n' ? undefined : true));
+    await cluster.process((await cluster.leader()).id).killHard();
+    const { code, stdout, stderr } = await running;
+
+    assert.equal(code, 0, stdout + stderr);
+    assert.match(readFileSync(join(out, 'history.jsonl'), 'utf8'), /"client":"watcher1",.*"ending":"answered"/);
+    assert.deepEqual([await read('DBSIZE'), await read('GET', 'bank:0:0')], [':1\r\n', '$4\r\nmine\r\n']);
+  }));
