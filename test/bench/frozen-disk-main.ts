@@ -1,5 +1,5 @@
 /**
- * `npm run bench:frozen-disk [PAGE]`: runs an open loop of `bench` beside `fio --rate_iops` on a file system of its own, and
+ * `npm run bench:frozen-disk [PAGE]`: runs an open loop of `bench` beside `fio --rate` on a file system of its own, and
  * freezes that for two seconds. Both must show the stall in the same percentiles: a load that waits for its answers would hide it.
  * Needs root, fio and a free loop device. Writes the report of `bench` to PAGE. Ends with 1 if the two disagree.
  */
@@ -12,28 +12,33 @@ import { runSteps } from '../../bench/run.ts';
 import { runPageOf } from '../../bench/run-page.ts';
 import { startOwnCluster } from '../../bench/target-cluster.ts';
 import { appendSubject } from '../../bench/workloads/append.ts';
-import { formatMicros } from '../../src/base/format.ts';
+import { formatCount, formatMicros } from '../../src/base/format.ts';
 import { formatFigures } from '../../src/cli/output.ts';
 import { scratchDirectory } from '../../stress/cluster/scratch.ts';
 import { endOnSignals, PROGRAM } from '../../stress/cluster/server-process.ts';
 
-const RATE = 200;
+const RATE = 100;
 const SECONDS = 50;
 const FREEZE_AT_SECOND = 42;
 const FROZEN_SECONDS = 2;
 /** More than the writes that are due while the file system is frozen. */
-const OUTSTANDING = 512;
+const OUTSTANDING = 256;
+const BLOCK_BYTES = 4096;
 /** A percentile above this shows the stall. */
 const STALL_MICROS = (FROZEN_SECONDS * 1e6) / 4;
 const PERCENTILES = { p50: 50, p90: 90, p99: 99, p999: 99.9, p9999: 99.99 } as const;
 
 const run = promisify(execFile);
 
-/** `offload`: other threads make the writes, so fio keeps its rate, and counts from when each was due. */
+/**
+ * A job of fio waits for its write before it makes the next. So there are many, each of which writes less often than the stall
+ * lasts. `--io_submit_mode=offload` is meant for this, but fio 3.33 often hangs with so many writes in flight.
+ */
 const fioFlags = (directory: string): string[] => [
-  ...['--name=rate', `--directory=${directory}`, '--rw=write', '--bs=4k', '--size=16m', '--overwrite=1'],
-  ...['--direct=1', '--sync=dsync', '--ioengine=psync', '--io_submit_mode=offload', `--iodepth=${OUTSTANDING}`],
-  ...[`--rate_iops=${RATE}`, '--time_based', `--runtime=${SECONDS}`, '--lat_percentiles=1', '--output-format=json'],
+  ...['--name=rate', `--filename=${join(directory, 'fio')}`, '--rw=randwrite', `--bs=${BLOCK_BYTES}`, '--size=16m'],
+  ...['--overwrite=1', '--direct=1', '--sync=dsync', '--ioengine=psync', '--thread', `--numjobs=${OUTSTANDING}`],
+  ...[`--rate=${(RATE * BLOCK_BYTES) / OUTSTANDING}`, `--startdelay=0ms-${(1000 * OUTSTANDING) / RATE}ms`],
+  ...['--time_based', `--runtime=${SECONDS}`, '--group_reporting', '--lat_percentiles=1', '--output-format=json'],
   `--percentile_list=${Object.values(PERCENTILES).join(':')}`,
 ];
 
@@ -89,7 +94,8 @@ try {
     theirs: numberAt(fioReport, ['jobs', '0', 'write', 'lat_ns', 'percentile', percent.toFixed(6)]) / 1000,
   }));
   const figures = rows.map(({ name, ours, theirs }) => [name, formatMicros(ours), formatMicros(theirs)]);
-  console.log(formatFigures([['', 'bench', 'fio'], ...figures]));
+  const writes = [report.steps[0]!.result.acknowledged, numberAt(fioReport, ['jobs', '0', 'write', 'total_ios'])];
+  console.log(formatFigures([['', 'bench', 'fio'], ['writes', ...writes.map(formatCount)], ...figures]));
   const stalled = (who: 'ours' | 'theirs'): string =>
     rows.flatMap((row) => (row[who] > STALL_MICROS ? [row.name] : [])).join(' ');
   console.log(`the stall shows in: ${stalled('ours') || 'none'} (bench), ${stalled('theirs') || 'none'} (fio)`);
