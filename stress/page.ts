@@ -1,10 +1,11 @@
 /** The report of a run as a page: throughput and latency over time, each fault as a shaded part of it. */
 import { formatClock, pageOf, timeAxis } from '../bench/page.ts';
-import { formatCount, formatMicros } from '../src/base/format.ts';
+import { formatCount, formatMicros, formatSpan } from '../src/base/format.ts';
 import { costsOf } from './fault-costs.ts';
 import type { StressResult } from './run.ts';
 
-const span = (millis: number): string => formatMicros(millis * 1000);
+/** Stays on one line in a narrow column. */
+const span = (millis: number): string => formatMicros(millis * 1000).replace(' ', '\u00a0');
 const mebibytes = (bytes: number | null): number | null => (bytes === null ? null : Math.round(bytes / 2 ** 20));
 
 const VERDICTS: Readonly<Record<StressResult['verdict'], string>> = {
@@ -31,7 +32,7 @@ export function stressPage(result: StressResult, seed: number, command: string):
     title: `Scriptorium under ${faults.length} faults: ${verdict}`,
     summary: [
       VERDICTS[verdict],
-      `${formatCount(calls.acknowledgedWrites)} writes and ${formatCount(calls.answeredReads)} reads were answered in ${formatClock(recorded.seconds)} minutes; ` +
+      `${formatCount(calls.acknowledgedWrites)} writes and ${formatCount(calls.answeredReads)} reads were answered in ${formatSpan(recorded.seconds * 1000)}; ` +
         `of ${formatCount(calls.unknown)} calls the clients do not know whether they took effect.`,
       `Half of the calls took at most ${formatMicros(p50)}, 99 % (p99) at most ${formatMicros(p99)}.`,
       ...costs
@@ -45,9 +46,9 @@ export function stressPage(result: StressResult, seed: number, command: string):
     ],
     charts: [
       {
-        title: 'Calls per second',
+        title: 'Throughput',
         note: 'Clients wait for an answer before the next call, so a slow cluster is asked less. Faults are shaded: point at one for its name, or see the table below.',
-        unit: 'calls',
+        unit: 'calls per second',
         x,
         bands,
         series: [
