@@ -154,7 +154,7 @@ describe('usage', () => {
     [
       'a store that nobody can measure',
       ['bench', '--against', 'redis,mongo'],
-      /^scriptorium: BAD_OPTION: --against: "mongo" is not one of redis, lmdb, sqlite, level\n$/,
+      /^scriptorium: BAD_OPTION: --against: "mongo" is not one of etcd, redis, lmdb, sqlite, level\n$/,
     ],
     [
       'a goal that is none',
