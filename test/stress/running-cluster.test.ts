@@ -1,4 +1,4 @@
-/** `scriptorium stress --cluster` judges a cluster that others run and harm, and leaves the keys of its users as they were. */
+/** `scriptorium stress --running` judges a cluster that others run and harm, and leaves the keys of its users as they were. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,7 +20,7 @@ test('a cluster with certificates that loses its leader is valid, and has only t
     await client.propose(encodeCommand(words('SET', 'bank:0:0', 'mine')));
 
     const out = join(cluster.directory, 'results');
-    const running = scriptorium('stress', '--cluster', cluster.clusterFile, '--seconds', '1', '--out', out);
+    const running = scriptorium('stress', '--running', cluster.clusterFile, '--seconds', '1', '--out', out);
     await until('keys of the run', async () => ((await read('DBSIZE')) === ':1\r\n' ? undefined : true));
     await cluster.process((await cluster.leader()).id).killHard();
     const { code, stdout, stderr } = await running;

@@ -45,7 +45,8 @@ const options = {
     description: `Which faults; without it all but ${POWER_FAULTS.join(' and ')}, which mount a file system`,
     choices: FAULT_NAMES,
   }),
-  cluster: path({
+  // Not called `cluster`: SCRIPTORIUM_CLUSTER, set for other commands, would have this one write to that cluster unasked.
+  running: path({
     description: 'File of a running cluster to write to and judge instead; its faults are yours to make.',
     fallback: undefined,
   }),
@@ -126,7 +127,7 @@ async function experiment(
 }
 
 async function openTarget(settings: Settings<typeof options>, seed: number, directory: string): Promise<Target> {
-  const { cluster, faults } = settings;
+  const { running: cluster, faults } = settings;
   if (cluster === undefined)
     return await startOwnCluster({ seed, faults: faults.length === 0 ? USUAL_FAULTS : faults, directory });
   const contacts = await readContacts({ cluster, tls: settings.tls });
@@ -140,9 +141,9 @@ export const stress = defineCommand({
   summary: 'try a cluster under faults, and judge whether it kept its promises',
   options,
   async run(settings) {
-    const { seconds, minutes, seed: chosen, faults, cluster, out, experiment: repeated, writes, places } = settings;
-    if (cluster !== undefined && (faults.length > 0 || repeated !== 'none'))
-      throw badOption('--faults and --experiment do not go with --cluster: this command harms only its own clusters');
+    const { seconds, minutes, seed: chosen, faults, running, out, experiment: repeated, writes, places } = settings;
+    if (running !== undefined && (faults.length > 0 || repeated !== 'none'))
+      throw badOption('--faults and --experiment do not go with --running: this command harms only its own clusters');
     const seed = chosen ?? Math.floor(random() * 2 ** 32);
     if (repeated !== 'none') return await experiment(repeated, { writes, places, seed });
     const obstacle = faults.some((name) => POWER_FAULTS.includes(name)) ? noLazyDisk() : null;
@@ -162,7 +163,7 @@ export const stress = defineCommand({
     const again = [
       `scriptorium stress --seed ${seed} --seconds ${length}`,
       ...(faults.length === 0 ? [] : [`--faults ${faults.join()}`]),
-      ...(cluster === undefined ? [] : [`--cluster ${cluster}`]),
+      ...(running === undefined ? [] : [`--running ${running}`]),
     ].join(' ');
     await writeFile(join(directory, 'timeline.json'), `${JSON.stringify({ seed, ...result }, null, 2)}\n`);
     await writeFile(join(directory, 'report.html'), stressPage(result, seed, again));
