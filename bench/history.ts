@@ -116,10 +116,7 @@ function changeOf({ title, points }: Trend): string {
 export const historyPageOf = (history: History): string =>
   pageOf({
     title: `scriptorium bench over time, on ${history.machine}`,
-    summary: [
-      ...history.trends.map(changeOf),
-      '`scriptorium bench compare` tells whether a change is more than chance.',
-    ],
+    summary: [...history.trends.map(changeOf), 'The command bench compare tells whether a change is more than chance.'],
     charts: history.trends.filter(({ points }) => points.length > 1).flatMap(chartsOf),
     tables: history.trends.map(tableOfTrend),
     report: history,

@@ -21,13 +21,13 @@ const SILENCE: Explanation = {
 };
 const START: Explanation = {
   waitsFor: 'the servers to start, and to read the log since the last snapshot',
-  remedy: 'a smaller --snapshot-log-mib of the workers',
+  remedy: 'a smaller --snapshot-log-mib of the workers if the log is long, else no setting',
 };
 const ELECTION: Explanation = { waitsFor: 'an election, if it was the leader', remedy: 'no setting' };
 const NOTHING: Explanation = { waitsFor: 'processors and disks that are busier than usual', remedy: 'no setting' };
 const UNKNOWN: Explanation = {
   waitsFor: 'something that this run has not done',
-  remedy: '`scriptorium check` and the dashboard say what the servers saw',
+  remedy: 'scriptorium check and the dashboard say what the servers saw',
 };
 
 const EXPLANATIONS: Readonly<Record<string, Explanation>> = {
