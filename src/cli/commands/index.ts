@@ -16,7 +16,11 @@ export const COMMANDS: ReadonlyMap<string, () => Promise<readonly Command[]>> = 
     members: async () => (await import('./members.ts')).MEMBERS_COMMANDS,
     snapshot: async () => (await import('./snapshot.ts')).SNAPSHOT_COMMANDS,
     certificate: async () => (await import('./certificate.ts')).CERTIFICATE_COMMANDS,
-    bench: async () => [(await import('./bench.ts')).bench, (await import('./bench-compare.ts')).benchCompare],
+    bench: async () => [
+      (await import('./bench.ts')).bench,
+      (await import('./bench-compare.ts')).benchCompare,
+      (await import('./bench-history.ts')).benchHistory,
+    ],
     tune: async () => [(await import('./tune.ts')).tune],
     stress: async () => [(await import('./stress.ts')).stress],
     inspect: async () => [(await import('./inspect.ts')).inspect],
