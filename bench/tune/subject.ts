@@ -49,7 +49,7 @@ export function clusterSubject(cluster: TargetCluster, valueBytes: number): Subj
     measured: cluster,
     settings: [
       ...valuesOf('maxBatchBytes', kibibytes(16, 64, 256, 1024)),
-      ...valuesOf('maxBatchesInFlight', [1, 2, 4, 16, 32]),
+      ...valuesOf('maxBatchesInFlight', [1, 2, 4, 8, 64]),
     ],
     async prepare({ batch }, setting) {
       service.limitBatches(setting === null ? {} : { [setting.option]: setting.value });

@@ -8,12 +8,15 @@ export interface BatchLimits {
    * Commands that were proposed together stay together, also beyond this size.
    */
   readonly maxBatchBytes?: number | undefined;
-  /** Number of batches that a leader has on their way to the scribes at a time: 1 to 64, default 8. */
+  /**
+   * Number of batches that a leader has on their way to the scribes at a time: 1 to 64, default 32. Beyond 8, only full
+   * batches leave. So a slow disk gets many, and a fast one gets no needlessly small ones.
+   */
   readonly maxBatchesInFlight?: number | undefined;
 }
 
 export const BATCH_BYTES = { least: 4 * 1024, most: 1024 * 1024, usual: 128 * 1024 };
-export const BATCHES_IN_FLIGHT = { least: 1, most: 64, usual: 8 };
+export const BATCHES_IN_FLIGHT = { least: 1, most: 64, usual: 32 };
 const MAX_QUEUED_BYTES = 64 * 1024 * 1024;
 
 /** Throws BAD_OPTION if a limit is out of bounds. */

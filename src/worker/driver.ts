@@ -40,6 +40,9 @@ const ANSWER_MILLIS = 100;
 /** A leader that has stopped before a deadly entry asks another worker to lead every so many election timeouts. */
 const TIMEOUTS_BETWEEN_OFFERS = 2;
 
+/** With so many batches on their way, the next one leaves only when it is full, or when one of them is committed. */
+const MAX_SMALL_BATCHES = 8;
+
 /** Milliseconds that a moved scribe must stay at its new address before the leader updates the configuration. */
 const SETTLED_MILLIS = 1000;
 
@@ -383,7 +386,8 @@ export class WorkerDriver {
   #flush(): void {
     for (;;) {
       const { waiting } = this.#proposals;
-      if (waiting === 'none' || (this.#proposing && waiting === 'some') || !this.#hasRoom) return;
+      const mayGrow = this.#proposing || this.#proposals.uncommitted >= MAX_SMALL_BATCHES;
+      if (waiting === 'none' || (waiting === 'some' && mayGrow) || !this.#hasRoom) return;
       this.#appendOldest();
     }
   }

@@ -6,7 +6,7 @@ import { type Proposal, Proposals } from '../../src/worker/proposals.ts';
 
 test('limits of batches have defaults and bounds', () => {
   const { maxBatchBytes, maxBatchesInFlight } = proposalLimits({ maxBatchesInFlight: undefined });
-  assert.deepEqual([maxBatchBytes, maxBatchesInFlight], [131_072, 8]);
+  assert.deepEqual([maxBatchBytes, maxBatchesInFlight], [131_072, 32]);
   assert.equal(proposalLimits({ maxBatchBytes: 4096 }).maxBatchBytes, 4096);
   for (const limits of [{ maxBatchBytes: 4095 }, { maxBatchBytes: 2 ** 20 + 1 }, { maxBatchBytes: Number.NaN }])
     assert.throws(() => proposalLimits(limits), { code: 'BAD_OPTION' });

@@ -17,7 +17,8 @@ import { ManualClock } from '../manual-clock.ts';
 const RECORDER = new URL('../machine/machines/recorder.js', import.meta.url);
 const NAMES = ['a', 'b', 'c'];
 const TIMEOUT_MILLIS = { least: 150, most: 300 };
-const BATCHES_IN_FLIGHT = 8;
+const BATCHES_IN_FLIGHT = 10;
+const SMALL_BATCHES_IN_FLIGHT = 8;
 const QUEUED_BYTES = 1 << 20;
 const PATIENCE_MILLIS = 5_000;
 /** A name is a hex digit. */
@@ -150,7 +151,7 @@ test('P09: what waits behind the batches in flight when a leader loses contact i
   const host = await MachineHost.start({ module: RECORDER, options: '#' });
   const driven = new Driven(host);
   driven.lead();
-  for (let batch = 1; batch <= BATCHES_IN_FLIGHT; batch += 1) await driven.propose(`in flight ${batch}`);
+  for (let batch = 1; batch <= SMALL_BATCHES_IN_FLIGHT; batch += 1) await driven.propose(`in flight ${batch}`);
   await driven.propose('waits');
   driven.clock.advance(2 * TIMEOUT_MILLIS.most);
   assert.equal(driven.driver.machine.role, 'learner');
@@ -158,6 +159,20 @@ test('P09: what waits behind the batches in flight when a leader loses contact i
   assert.ok(refused?.kind === 'failed', 'nothing was said');
   assert.equal(refused.error.outcome, 'not-executed');
   assert.deepEqual([...driven.settled.keys()], ['waits']);
+  driven.driver.stop();
+  await host.stop();
+});
+
+test('beyond eight batches on their way only full ones leave, up to the limit', async () => {
+  const host = await MachineHost.start({ module: RECORDER, options: '#' });
+  const driven = new Driven(host);
+  driven.lead();
+  const inFlightAfter = async (count: number, command: string): Promise<number> => {
+    for (let proposed = 0; proposed < count; proposed += 1) await driven.propose(command);
+    return driven.driver.batchesInFlight;
+  };
+  assert.equal(await inFlightAfter(12, 'small'), SMALL_BATCHES_IN_FLIGHT);
+  assert.equal(await inFlightAfter(5, 'x'.repeat(1 << 16)), BATCHES_IN_FLIGHT);
   driven.driver.stop();
   await host.stop();
 });
