@@ -1,15 +1,19 @@
 /**
- * `npm run e2e:redis-suite -- SOURCES [UNIT…]`: runs Redis' own tests against a plain server, a worker that leads and one that does
+ * `npm run e2e:redis-suite -- SOURCES [UNIT…] [--without PATTERN]`: runs Redis' own tests against a plain server, a worker that leads and one that does
  * not, and lists what passes only on the plain server. SOURCES is a checkout of Redis in the version of the installed server,
  * with `redis-cli` and `redis-benchmark` in its folder `src`. Needs `tclsh`. Exits with 1 if a worker passes less than 95 %.
+ *
+ * Tests with the tag `slow` are left out, as in Redis' own runs against an external server, and so are those whose name matches
+ * PATTERN. They make up to a million writes, one after the other, and each write waits for the disks.
  */
+import { parseArgs } from 'node:util';
 import { Cluster } from '../../../stress/cluster/cluster.ts';
 import { runCommand } from '../../../stress/cluster/command.ts';
 import { freePorts } from '../../../stress/cluster/ports.ts';
 import { portOf, roles, startPlainServer, withEngine } from './servers.ts';
 
 /** A test that prints nothing for so long counts as hanging. */
-const HANG_SECONDS = 300;
+const HANG_SECONDS = 240;
 const LEAST_SHARE = 0.95;
 
 type Target = 'plain' | 'leader' | 'follower';
@@ -20,7 +24,11 @@ interface Results {
   readonly failed: ReadonlyMap<string, string>;
 }
 
-const [sources, ...named] = process.argv.slice(2);
+const { values, positionals } = parseArgs({ allowPositionals: true, options: { without: { type: 'string' } } });
+const [sources, ...named] = positionals;
+/** The suite needs ports of its own, and several runs at a time must not take the same. */
+const BASE_PORT = 2000 + 64 * (process.pid % 100);
+const leftOut = ['--tags', '-slow', ...(values.without === undefined ? [] : ['--skiptest', `/${values.without}`])];
 if (sources === undefined) throw new Error('name a checkout of Redis');
 process.chdir(sources);
 
@@ -34,7 +42,9 @@ async function against(target: Target, run: (port: string) => Promise<string>): 
     const server = await startPlainServer('--port', port);
     return await run(port).finally(() => server.stop());
   }
-  const cluster = await Cluster.start(withEngine({ workerFlags: ['--election-timeout-millis', '3000'] }));
+  // The suite makes one write after the other, which goes faster with few processes.
+  const size = { scribes: 1, workers: target === 'leader' ? 1 : 2 };
+  const cluster = await Cluster.start(withEngine({ ...size, workerFlags: ['--election-timeout-millis', '3000'] }));
   return await run(portOf((await roles(cluster))[target].redis)).finally(() => cluster.end());
 }
 
@@ -48,7 +58,9 @@ async function runUnit(target: Target, unit: string, hanging: readonly string[] 
     `${HANG_SECONDS}`,
     ...hanging.flatMap((name) => ['--skiptest', name]),
   ];
-  const output = await against(target, (port) => suite('--host', '127.0.0.1', '--port', port, ...flags));
+  const output = await against(target, (port) =>
+    suite('--host', '127.0.0.1', '--port', port, '--baseport', `${BASE_PORT}`, ...leftOut, ...flags),
+  );
   const hangs = /=> \(IN PROGRESS\) (.*)$/m.exec(output)?.[1];
   if (hangs !== undefined && !hanging.includes(hangs)) return await runUnit(target, unit, [...hanging, hangs]);
   const failures = [...output.matchAll(/^\[err\]: (.*) in tests\/\S+\n(.*)/gm)].map(
