@@ -168,7 +168,7 @@ test('beyond eight batches on their way only full ones leave, up to the limit', 
   const driven = new Driven(host);
   driven.lead();
   const inFlightAfter = async (count: number, command: string): Promise<number> => {
-    for (let proposed = 0; proposed < count; proposed += 1) await driven.propose(command);
+    for (let proposed = 0; proposed < count; proposed += 1) await driven.propose(`${command} ${proposed}`);
     return driven.driver.batchesInFlight;
   };
   assert.equal(await inFlightAfter(12, 'small'), SMALL_BATCHES_IN_FLIGHT);

@@ -48,27 +48,36 @@ async function against(target: Target, run: (port: string) => Promise<string>): 
   return await run(portOf((await roles(cluster))[target].redis)).finally(() => cluster.end());
 }
 
-/** A test that hangs ends its unit, so the unit is then run again without it. */
-async function runUnit(target: Target, unit: string, hanging: readonly string[] = []): Promise<Results> {
+/**
+ * A test that hangs, loses its connection or is refused a command leaves things behind over which later ones fail. So the unit is
+ * then run again without it. `spoilers`: such tests so far, with their reasons.
+ */
+async function runUnit(target: Target, unit: string, spoilers: Results['failed'] = new Map()): Promise<Results> {
+  const skipped = [...spoilers.keys()].flatMap((name) => ['--skiptest', name]);
   const flags = [
     '--single',
     unit,
     '--durable',
     '--timeout',
     `${HANG_SECONDS}`,
-    ...hanging.flatMap((name) => ['--skiptest', name]),
+    '--baseport',
+    `${BASE_PORT}`,
+    ...leftOut,
+    ...skipped,
   ];
-  const output = await against(target, (port) =>
-    suite('--host', '127.0.0.1', '--port', port, '--baseport', `${BASE_PORT}`, ...leftOut, ...flags),
-  );
-  const hangs = /=> \(IN PROGRESS\) (.*)$/m.exec(output)?.[1];
-  if (hangs !== undefined && !hanging.includes(hangs)) return await runUnit(target, unit, [...hanging, hangs]);
+  const output = await against(target, (port) => suite('--host', '127.0.0.1', '--port', port, ...flags));
   const failures = [...output.matchAll(/^\[err\]: (.*) in tests\/\S+\n(.*)/gm)].map(
     ([, name = '', why = '']) => [name, why] as const,
   );
+  const hangs = /=> \(IN PROGRESS\) (.*)$/m.exec(output)?.[1];
+  if (hangs !== undefined) failures.push([hangs, 'hangs']);
+  const spoiler = failures.find(
+    ([name, why]) => !spoilers.has(name) && /no permissions|reading reply|^hangs$/.test(why),
+  );
+  if (spoiler !== undefined) return await runUnit(target, unit, new Map([...spoilers, spoiler]));
   return {
     passed: [...output.matchAll(/^\[ok\]: (.*) \(\d+ ms\)$/gm)].map(([, name = '']) => name),
-    failed: new Map([...failures, ...hanging.map((name) => [name, 'hangs'] as const)]),
+    failed: new Map([...failures, ...spoilers]),
   };
 }
 
