@@ -85,8 +85,8 @@ export interface WorkerStatus {
   readonly machine: string;
   /** Start of the SHA-256 of the state machine's file. Workers with different code may answer differently. */
   readonly code: string;
-  /** `host:port` for the clients of the worker's engine, such as Redis. Absent if the worker runs a state machine. */
-  readonly engineAddress?: string;
+  /** The port for the clients of the worker's engine, and whether it asks for passwords. Absent with a state machine. */
+  readonly engine?: { readonly address: string; readonly hasUsers: boolean };
   /** How much memory the state needs, as last measured; null until garbage was collected for the first time. */
   readonly memory: MemoryUse | null;
   /** The newest digests of the state, the oldest first. None if the state machine has no `digest`. */

@@ -6,7 +6,7 @@ import { command } from './commands.ts';
 import type { Control } from './control.ts';
 import { expectLine, openSyncLink } from './sync-link.ts';
 
-/** A server that does not begin within this time is writing another copy. Writes wait meanwhile, so it is not waited for. */
+/** If the server does not fork in this time, it is writing another copy. This one is then given up, because replies wait meanwhile. */
 const BEGIN_MILLIS = 100;
 
 export class Dump {

@@ -69,7 +69,7 @@ export class EffectStream {
     this.#socket?.destroy();
   }
 
-  /** Whether the server is dead is not decided here. */
+  /** Tries until this stream is closed. It is `Pulse` that notices a dead server. */
   async #reconnect(): Promise<void> {
     while (!this.#isClosed) {
       try {

@@ -20,11 +20,12 @@ import { takeGivenServer } from './given-server.ts';
 import { ENGINE_NAME, RedisHost } from './host.ts';
 import { startOwnServer } from './own-server.ts';
 import { ReplayCare } from './replay-care.ts';
-import { KEEP_ALIVE_MILLIS, Router } from './router.ts';
+import { type Caller, KEEP_ALIVE_MILLIS, Router } from './router.ts';
 import { SentinelConnection } from './sentinel.ts';
 import { connectWhenUp, type Server } from './server.ts';
-import { applySettings, applyUsers } from './settings.ts';
+import { applySettings, checkNoPorts } from './settings.ts';
 import { watchForLogin } from './strangers.ts';
+import { Users } from './users.ts';
 
 /** As in Redis itself. */
 const MAX_CLIENTS = 10_000;
@@ -60,6 +61,7 @@ export class RedisEngine implements Engine {
   readonly #options: RedisEngineOptions;
   readonly #router: Router;
   readonly #care: ReplayCare;
+  readonly #users: Users;
   readonly #sockets = new Set<Socket>();
   #port: Port | null = null;
   #sentinel: Port | null = null;
@@ -68,6 +70,7 @@ export class RedisEngine implements Engine {
 
   private constructor(options: RedisEngineOptions) {
     this.#options = options;
+    this.#users = new Users(options.users);
     this.#care = new ReplayCare(options.timeoutMillis);
     this.#router = new Router(options, () => this.#host);
   }
@@ -83,8 +86,8 @@ export class RedisEngine implements Engine {
     const engine = new RedisEngine(options);
     const isGuarded = users !== undefined || options.security.credentials !== null;
     try {
-      engine.#port = await engine.#listen(listen, isGuarded, (socket, known) => engine.#accept(socket, known));
-      // It asks for no password, so no caller without a certificate is known, and each may have to make room.
+      engine.#port = await engine.#listen(listen, isGuarded, (socket, caller) => engine.#accept(socket, caller));
+      // Its clients never log in, so a full port may close any connection that has no certificate.
       if (sentinel !== undefined)
         engine.#sentinel = await engine.#listen(
           sentinel,
@@ -103,12 +106,12 @@ export class RedisEngine implements Engine {
     return this.#reachable(this.#port!);
   }
 
-  get sentinelAddress(): string | null {
-    return this.#sentinel === null ? null : this.#reachable(this.#sentinel);
+  get hasUsers(): boolean {
+    return this.#options.users !== undefined;
   }
 
   async start(deaths: CrashHistory): Promise<RedisHost> {
-    const { users, timeoutMillis, log } = this.#options;
+    const { timeoutMillis, log } = this.#options;
     const server = await this.#startServer();
     let control: Control | null = null;
     try {
@@ -116,8 +119,9 @@ export class RedisEngine implements Engine {
       const abilities = await abilitiesOf(control);
       if (!covers(abilities, LEAST_ABILITIES))
         throw new Error(`it has ${abilities}; Redis 7 or later is needed, or Valkey`);
+      await checkNoPorts(control);
       await applySettings(control);
-      await applyUsers(control, users);
+      await this.#users.giveTo(control);
       const feed = await Feed.load(control, [EMPTY_STATE]);
       log.info({ abilities, socket: server.login.socket }, 'a Redis server is ready for the log');
       const changed = (): void => this.#router.changed();
@@ -162,7 +166,7 @@ export class RedisEngine implements Engine {
     return takeGivenServer(server.slice(GIVEN.length), `worker ${workerId} of the cluster ${clusterId}`);
   }
 
-  async #listen(address: string, hurries: boolean, accept: (socket: Socket, known: () => void) => void): Promise<Port> {
+  async #listen(address: string, hurries: boolean, accept: (socket: Socket, caller: Caller) => void): Promise<Port> {
     const { security, users } = this.#options;
     const { host, port: number } = splitAddress(address);
     checkHost(host, 'the Redis port', security);
@@ -177,7 +181,8 @@ export class RedisEngine implements Engine {
         this.#sockets.add(socket);
         socket.once('close', () => this.#sockets.delete(socket));
         if (name !== null) port.know(socket);
-        accept(socket, () => port.know(socket));
+        const needsPassword = name === null && security.credentials !== null && users !== undefined;
+        accept(socket, { needsPassword, watch: watchForLogin(() => port.know(socket)) });
       },
       full: (socket) => {
         socket.on('error', () => {}).write(resp.error('ERR max number of clients reached'));
@@ -188,21 +193,24 @@ export class RedisEngine implements Engine {
   }
 
   /** A client gets a connection to a server when it has sent something. */
-  #accept(client: Socket, known: () => void): void {
+  #accept(client: Socket, caller: Caller): void {
     const leave = (): void => endGently(client);
     client.on('error', () => {}); // the 'close' event follows
     client.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MILLIS);
     client.once('end', leave);
     client.once('data', (first: Buffer) => {
       client.off('end', leave).pause().unshift(first);
-      this.#router.route(client, watchForLogin(known));
+      this.#router.route(client, caller);
     });
   }
 
-  /** While no leader is known, clients wait best at this worker, which leads them to the next one. */
-  async #where(): Promise<string> {
+  /**
+   * The address of the last known leader. Without one, clients may as well wait at this worker, unless it is still loading a
+   * snapshot and hears of no leader: then null.
+   */
+  async #where(): Promise<string | null> {
     const leader = await soon(this.#router.leaderPort());
-    return leader?.address ?? this.address;
+    return leader?.address ?? (this.#host?.hasBegun === true ? this.address : null);
   }
 
   #reachable({ host, port }: Port): string {
@@ -212,11 +220,11 @@ export class RedisEngine implements Engine {
   async #readUsers(): Promise<void> {
     const { users: path, log } = this.#options;
     try {
-      if (this.#host !== null) await applyUsers(this.#host.control, path);
+      if (this.#host !== null) await this.#users.readAgain(this.#host.control);
       log.info({ path }, 'the users of the Redis port were read again');
     } catch (error) {
       if (!isScriptoriumError(error)) throw error; // the server is busy or gone, so this is tried again
-      log.warn({ path, error: String(error) }, 'changed users are not all used');
+      log.warn({ path, error: String(error) }, 'changed users are not used');
     }
   }
 }

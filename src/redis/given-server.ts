@@ -9,6 +9,7 @@ import { ScriptoriumError } from '../errors.ts';
 import { Control, Refusal } from './control.ts';
 import { type Login, WORKER_USER } from './login.ts';
 import { connectWhenUp, type Server } from './server.ts';
+import { checkNoPorts } from './settings.ts';
 
 const RELEASE_MILLIS = 1000;
 const NEVER = new Promise<string>(() => {});
@@ -33,10 +34,7 @@ export async function takeGivenServer(socket: string, owner: string): Promise<Se
       if (error instanceof Refusal) return connect(null);
       throw error;
     });
-    for (const name of ['port', 'tls-port']) {
-      if (Number(await control.setting(name)) === 0) continue;
-      throw refuse(`listens on TCP too, where clients would get around the log; start it with \`--${name} 0\``);
-    }
+    await checkNoPorts(control);
     if (knownSecret === null) {
       if ((await control.info('keyspace')).length > 0)
         throw refuse('has keys, which the log would replace; use an empty one');

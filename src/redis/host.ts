@@ -61,7 +61,7 @@ export class RedisHost implements EngineHost {
   #log: EngineLog | null = null;
   /** The last entry that was applied. */
   #base: SnapshotBase | null = null;
-  /** The last entry with which the effects so far were complete. The state of a server that is fed stands for this one. */
+  /** The last entry that completes a group of effects. The snapshot of a server that is fed gets this index. */
   #wholeBase: SnapshotBase | null = null;
   /** All work on the server's state takes turns. */
   #turn: Promise<unknown> = Promise.resolve();
@@ -100,6 +100,11 @@ export class RedisHost implements EngineHost {
     return role instanceof Primary && role.isOpen && role.term === this.#log?.leadingTerm() ? role : null;
   }
 
+  /** Whether the worker takes part in the cluster. */
+  get hasBegun(): boolean {
+    return this.#log !== null && this.#death === null;
+  }
+
   /** True also while the server is still being fed the rest of the log. */
   get leads(): boolean {
     return (this.#log?.leadingTerm() ?? null) !== null;
@@ -127,7 +132,7 @@ export class RedisHost implements EngineHost {
     this.#options.changed();
   }
 
-  /** Checks that the log is for this engine, and notes that it says so. An order to replace a state machine is refused. */
+  /** Checks and records that the log belongs to this engine. An order to replace a state machine is refused. */
   async swap(order: Swap, index: number): Promise<void> {
     if (this.#naming.obeys(order, index)) throw notOurs(index);
   }

@@ -14,14 +14,17 @@ export interface LeaderPort {
   readonly address: string;
   readonly workerId: string;
   readonly hasCertificate: boolean;
+  /** Whether it asks for passwords. */
+  readonly hasUsers: boolean;
 }
 
 /** Asks the worker at `address`. Resolves with null if it does not answer, or does not lead. */
 export async function findLeaderPort(address: string, access: Access): Promise<LeaderPort | null> {
   const status = await workerStatus(address, access);
-  if (status?.role !== 'leader' || typeof status.engineAddress !== 'string') return null;
+  if (status?.role !== 'leader' || typeof status.engine?.address !== 'string') return null;
   return {
-    address: status.engineAddress,
+    address: status.engine.address,
+    hasUsers: status.engine.hasUsers === true,
     workerId: status.workerId,
     hasCertificate: Boolean(status.host?.certificate),
   };

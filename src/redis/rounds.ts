@@ -6,7 +6,7 @@
 import type { Clock } from '../base/clock.ts';
 import { effectEntries } from './entries.ts';
 
-/** Rounds that wait for their commit at a time. Beyond that, the next round grows instead. */
+/** Rounds that wait for their commit at a time. Further replies are collected for the next round. */
 const MAX_ROUNDS = 2;
 /** When so many bytes of effects are not committed, clients should wait. */
 const CROWDED_BYTES = 32 * 1024 * 1024;

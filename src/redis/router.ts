@@ -17,11 +17,16 @@ const RETRY_MILLIS = 20;
 export const KEEP_ALIVE_MILLIS = 60_000;
 const NO_LEADER = resp.error('CLUSTERDOWN no leader can be reached; the command was not executed, connect again later');
 
-type Watch = (replies: Buffer) => void;
 type Source = Pick<RedisHost, 'serving' | 'leads' | 'otherLeader'>;
 
-interface Waiting {
-  readonly watch: Watch;
+export interface Caller {
+  /** True for a client without a certificate. It is passed on under this worker's, so the leader must ask for a password. */
+  readonly needsPassword: boolean;
+  /** Sees all replies that the client gets. */
+  readonly watch: (replies: Buffer) => void;
+}
+
+interface Waiting extends Caller {
   readonly until: number;
   /** The way on which the leader is being dialled for this client; null if it is not. */
   dialling: Way | null;
@@ -48,10 +53,10 @@ export class Router {
     this.#source = source;
   }
 
-  /** Takes a client that has sent something, on a paused socket. `watch` sees all replies that it gets. */
-  route(client: Socket, watch: Watch): void {
+  /** Takes a client that has sent something, on a paused socket. */
+  route(client: Socket, caller: Caller): void {
     client.once('close', () => this.#waiting.delete(client));
-    this.#route(client, { watch, until: systemClock.now() + WAIT_MILLIS, dialling: null });
+    this.#route(client, { ...caller, until: systemClock.now() + WAIT_MILLIS, dialling: null });
   }
 
   /** Must be called when another server may execute commands. */
@@ -101,7 +106,10 @@ export class Router {
   async #forward(client: Socket, wait: Waiting, way: Way): Promise<void> {
     wait.dialling = way;
     const port = await this.leaderPort();
-    const leader = port === null ? null : await connectToLeader(port, this.#access.security?.credentials ?? null);
+    const leader =
+      port === null || (wait.needsPassword && !port.hasUsers)
+        ? null
+        : await connectToLeader(port, this.#access.security?.credentials ?? null);
     if (wait.dialling === way) wait.dialling = null;
     if (leader === null) return;
     if (way !== this.#way || !this.#waiting.delete(client)) return void leader.destroy();

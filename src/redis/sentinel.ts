@@ -13,12 +13,12 @@ const MAX_WAITING = 64;
 
 export class SentinelConnection {
   readonly #socket: Socket;
-  readonly #where: () => Promise<string>;
+  readonly #where: () => Promise<string | null>;
   #isVersion3 = false;
   #channels = 0;
 
-  /** `where` resolves with the `host:port` to which clients should connect. */
-  constructor(socket: Socket, where: () => Promise<string>) {
+  /** `where` resolves with the `host:port` to which clients should connect, or with null if it is not known. */
+  constructor(socket: Socket, where: () => Promise<string | null>) {
     this.#socket = socket;
     this.#where = where;
     socket.on('error', () => {}); // the 'close' event follows
@@ -66,15 +66,16 @@ export class SentinelConnection {
 
   async #sentinel([question = '', service = SERVICE_NAME]: readonly string[]): Promise<string> {
     if (service !== SERVICE_NAME) return resp.error(`ERR No such master with that name; it is called ${SERVICE_NAME}`);
+    const address = await this.#where();
+    if (address === null) return resp.error('ERR this worker is starting; ask another one');
+    const { host, port } = splitAddress(address);
     switch (question.toUpperCase()) {
-      case 'GET-MASTER-ADDR-BY-NAME': {
-        const { host, port } = splitAddress(await this.#where());
+      case 'GET-MASTER-ADDR-BY-NAME':
         return resp.array([host, `${port}`].map(resp.bulk));
-      }
       case 'MASTER':
-        return await this.#described();
+        return this.#described(host, port);
       case 'MASTERS':
-        return resp.array([await this.#described()]);
+        return resp.array([this.#described(host, port)]);
       case 'SENTINELS':
       case 'REPLICAS':
       case 'SLAVES':
@@ -84,8 +85,7 @@ export class SentinelConnection {
     }
   }
 
-  async #described(): Promise<string> {
-    const { host, port } = splitAddress(await this.#where());
+  #described(host: string, port: number): string {
     const counts = { 'num-slaves': '0', 'num-other-sentinels': '0', quorum: '1' };
     return this.#map({ name: SERVICE_NAME, ip: host, port: `${port}`, flags: 'master', ...counts });
   }

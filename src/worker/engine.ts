@@ -21,6 +21,8 @@ export interface Engine {
   readonly name: string;
   /** `host:port` at which other workers reach the port for the engine's clients. */
   readonly address: string;
+  /** Whether that port asks for passwords. */
+  readonly hasUsers: boolean;
   /** Starts a server with an empty state. Called again after the last one has stopped. */
   start(deaths: CrashHistory): Promise<EngineHost>;
 }

@@ -298,7 +298,9 @@ export class WorkerNode implements LogService {
       clusterId: this.#options.clusterId,
       machine: this.#machineName,
       code: this.#life?.code.hash ?? '',
-      ...(isEngine(this.#options.machine) && { engineAddress: this.#options.machine.address }),
+      ...(isEngine(this.#options.machine) && {
+        engine: { address: this.#options.machine.address, hasUsers: this.#options.machine.hasUsers },
+      }),
       memory: this.#life?.thread?.memory ?? null,
       digests: this.#life?.thread?.digests ?? [],
       sessions: this.#life?.thread?.sessions ?? 0,

@@ -32,7 +32,7 @@ export const swap = defineCommand({
     const { status } = await findLeader(contacts);
     if (status.machine === KEY_VALUE_STORE.name || status.machine === NAMED_LOGS.name)
       throw badOption(`--machine: these workers run the ${status.machine} of this program, which cannot be replaced`);
-    if (status.engineAddress !== undefined)
+    if (status.engine !== undefined)
       throw badOption(
         `--machine: these workers run ${status.machine}; to replace it, restart one worker after the other`,
       );

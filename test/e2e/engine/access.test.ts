@@ -11,7 +11,7 @@ import { freePorts } from '../../../stress/cluster/ports.ts';
 import { scratchDirectory } from '../../../stress/cluster/scratch.ts';
 import { until } from '../../../stress/cluster/until.ts';
 import { RedisClient } from '../../harness/redis-client.ts';
-import { NEEDS_REDIS, roles, startPlainServer, withEngine } from './servers.ts';
+import { NEEDS_REDIS, roles, serverOf, startPlainServer, withEngine } from './servers.ts';
 
 /** The reply to one command on a new connection, or its error as text. */
 async function ask(options: RedisOptions, name: string, ...words: readonly string[]): Promise<unknown> {
@@ -29,7 +29,9 @@ test('N09: over TLS, the users of a file may do what it says, through every work
   context.after(scratch.remove);
   const users = join(scratch.path, 'users.acl');
   writeFileSync(users, 'user shop on >secret ~shop:* +@all\n');
-  await Cluster.with(withEngine({ tls: true, workerFlags: ['--redis-users', users] }), async (cluster) => {
+  let withoutUsers = '';
+  const flagsOf = (id: string) => (id === withoutUsers ? [] : ['--redis-users', users]);
+  await Cluster.with(withEngine({ tls: true, flagsOf }), async (cluster) => {
     const { follower } = await roles(cluster);
     const ca = readFileSync(join(cluster.directory, follower.id, 'tls', 'ca.crt'));
     const stranger = { ...splitAddress(follower.redis), tls: { ca, checkServerIdentity: () => undefined } };
@@ -43,6 +45,30 @@ test('N09: over TLS, the users of a file may do what it says, through every work
       /WRONGPASS/.test(String(await ask(shop, 'GET', 'shop:sales'))) ? true : undefined,
     );
     assert.equal(await ask({ ...shop, username: 'report', password: 'other' }, 'GET', 'shop:sales'), '1');
+
+    // A mistake in the file changes nothing, also not for the next servers.
+    const report = { ...shop, username: 'report', password: 'other' };
+    writeFileSync(users, 'user report on >third ~* +@all\nuser typo on +nonsense\n');
+    await until('the warnings', () =>
+      cluster.workers.every(({ id }) => cluster.process(id).output.includes('changed users are not used'))
+        ? true
+        : undefined,
+    );
+    for (const { id } of cluster.workers) process.kill(serverOf(cluster, id)!, 'SIGKILL');
+    await until('new servers', async () => ((await ask(report, 'GET', 'shop:sales')) === '1' ? true : undefined));
+
+    // A leader without users asks for no password, so no stranger may be passed on to it.
+    writeFileSync(users, 'user report on >other ~* +@all\n');
+    const [first, second] = cluster.workers;
+    await Promise.all(cluster.workers.map(({ id }) => cluster.process(id).killHard()));
+    withoutUsers = first!.id;
+    await cluster.startWorker(first!.id);
+    await cluster.leader();
+    await cluster.startWorker(second!.id);
+    assert.match(
+      String(await ask({ ...stranger, ...splitAddress(second!.redis) }, 'GET', 'shop:sales')),
+      /CLUSTERDOWN|closed/,
+    );
   });
 });
 
