@@ -5,11 +5,14 @@
  *   node scripts/test.mjs [folder-or-file …] [--soak [--minutes N]]
  *
  * Finds test files among the sources, so a compiled leftover of a deleted test never runs. Tests that kill processes
- * run last and one at a time, so that other tests cannot cause timeouts. `--soak` sets SCRIPTORIUM_SOAK_MINUTES
+ * run last and one at a time, so that other tests cannot cause timeouts. They leave much processor time unused, which
+ * goes to tests in virtual time: these run beside all others at the lowest priority. `--soak` sets SCRIPTORIUM_SOAK_MINUTES
  * (default 480).
  */
+import { spawn } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { run } from 'node:test';
 import { spec } from 'node:test/reporters';
 import { fileURLToPath } from 'node:url';
@@ -18,6 +21,8 @@ import { parseArgs } from 'node:util';
 const ROOT = dirname(dirname(fileURLToPath(import.meta.url)));
 /** Folders of test/ whose files run one at a time. */
 const ALONE = new Set(['cli', 'crash', 'e2e', 'stress']);
+/** Folders of test/ whose tests only compute, so that no delay can fail them. */
+const VIRTUAL_TIME = new Set(['model', 'sim', 'transcripts']);
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -38,6 +43,7 @@ const named = (name, file) =>
 const wanted = (file) => positionals.length === 0 || positionals.some((name) => named(name, file));
 const compiled = (file) => join(ROOT, 'dist', 'test', file.replace(/\.ts$/, '.js'));
 const runsAlone = (file) => ALONE.has(file.split('/')[0]);
+const onlyComputes = (file) => VIRTUAL_TIME.has(file.split('/')[0]);
 
 /** Runs test files and counts passed and failed tests. A file that cannot be loaded counts as one failure. */
 async function runFiles(files, concurrency) {
@@ -51,8 +57,17 @@ async function runFiles(files, concurrency) {
     if (event.todo === undefined) counts.failed += 1;
   });
   const report = stream.compose(spec);
-  for await (const text of report) process.stdout.write(text);
+  for await (const part of report) process.stdout.write(part);
   return counts;
+}
+
+/** Runs test files in a second process of this script, with the processor time that nobody else wants. */
+async function runInBackground(files) {
+  if (files.length === 0) return { passed: 0, failed: 0, output: '' };
+  const command = ['-n', '19', process.execPath, fileURLToPath(import.meta.url), ...files];
+  const all = await text(spawn('nice', command, { stdio: ['ignore', 'pipe', 'inherit'] }).stdout);
+  const [verdict = '', passed = 0, failed = 1] = /(\d+) passed, (\d+) failed\n$/.exec(all) ?? [];
+  return { passed: Number(passed), failed: Number(failed), output: all.slice(0, all.length - verdict.length) };
 }
 
 if (values.soak) process.env.SCRIPTORIUM_SOAK_MINUTES = values.minutes;
@@ -62,13 +77,19 @@ if (unknown.length > 0) {
   process.stderr.write(`no test is called ${unknown.join(', ')}\n`);
   process.exit(64);
 }
-const files = all.filter(wanted);
+const chosen = all.filter(wanted);
+const inBackground = chosen.some(runsAlone) ? chosen.filter(onlyComputes) : [];
+const files = chosen.filter((file) => !inBackground.includes(file));
+const background = runInBackground(inBackground);
 const together = await runFiles(
   files.filter((file) => !runsAlone(file)),
   2,
 );
 const alone = await runFiles(files.filter(runsAlone), 1);
-const passed = together.passed + alone.passed;
-const failed = together.failed + alone.failed;
+const beside = await background;
+process.stdout.write(beside.output);
+const passed = together.passed + alone.passed + beside.passed;
+const failed = together.failed + alone.failed + beside.failed;
 process.stdout.write(`${passed} passed, ${failed} failed\n`);
-process.exit(failed === 0 && passed > 0 ? 0 : 1);
+// The output may be a pipe that has not taken everything yet.
+process.stdout.write('', () => process.exit(failed === 0 && passed > 0 ? 0 : 1));
