@@ -2,9 +2,8 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { createClient } from '@redis/client';
@@ -13,12 +12,15 @@ import createKeyValueStore from '../../src/kv/machine.ts';
 import { type RespServer, startRespServer } from '../../src/kv/resp-server.ts';
 import { Users } from '../../src/kv/users.ts';
 import { Credentials } from '../../src/tls/credentials.ts';
+import { scratchDirectory } from '../../stress/cluster/scratch.ts';
 import { until } from '../../stress/cluster/until.ts';
 import { madeUpWorker } from '../harness/made-up-status.ts';
 import { certified, newAuthority } from '../tls/certified.ts';
 import { OrderedLog } from './ordered-log.ts';
 
-const path = join(mkdtempSync(join(tmpdir(), 'scriptorium-users-')), 'users.acl');
+const scratch = scratchDirectory();
+process.once('exit', scratch.remove);
+const path = join(scratch.path, 'users.acl');
 const hash = createHash('sha256').update('of the shop').digest('hex');
 const LINES = [
   '# who may do what',

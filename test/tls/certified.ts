@@ -1,9 +1,12 @@
 /** Certificates for tests, in directories of their own. */
 import { mkdtempSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { CertifiedName } from '../../src/tls/certified-name.ts';
 import { type CertificateWithKey, createAuthority, issueCertificate } from '../../src/tls/issue.ts';
+import { scratchDirectory } from '../../stress/cluster/scratch.ts';
+
+const scratch = scratchDirectory();
+process.once('exit', scratch.remove);
 
 export const CLUSTER = 'c1'.repeat(16);
 
@@ -15,7 +18,7 @@ export async function certified(
   name: Partial<CertifiedName>,
   bundle: readonly CertificateWithKey[] = [authority],
 ): Promise<string> {
-  const directory = mkdtempSync(join(tmpdir(), 'scriptorium-tls-'));
+  const directory = mkdtempSync(join(scratch.path, 'tls-'));
   await writeCertificate(directory, authority, name, bundle);
   return directory;
 }
