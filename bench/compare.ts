@@ -19,7 +19,8 @@ export function verdictOf(figure: keyof Figures, { low, high }: Change): Verdict
   return low > 1 === (figure === 'throughput') ? 'faster' : 'slower';
 }
 
-const isRecord = (value: unknown): value is Record<string, unknown> => typeof value === 'object' && value !== null;
+export const isRecord = (value: unknown): value is Record<string, unknown> =>
+  typeof value === 'object' && value !== null;
 
 const isStep = (step: unknown): boolean =>
   isRecord(step) &&

@@ -31,7 +31,7 @@ export function nameOf(step: BenchReport, steps: readonly BenchReport[]): string
   ].join(', ');
 }
 
-interface Limit {
+export interface Limit {
   readonly what: string;
   readonly remedy: string;
 }
@@ -50,13 +50,13 @@ export function limitOf({ steps }: BenchRun): Limit | null {
 }
 
 /** Finds what a call waits for most, from the stages of a batch and the use of the processors. */
-function limitOfStep(step: BenchReport): Limit | null {
+export function limitOfStep(step: BenchReport): Limit | null {
   const { stages, cpuSecondsPerMillion, result, environment, diskAlone, load } = step;
   const busy = ((cpuSecondsPerMillion ?? 0) / 1e6) * result.throughput;
   if (busy > BUSY * environment.cores)
     return {
       what: `the processors: ${busy.toFixed(1)} of ${environment.cores} cores were busy, the load generator included`,
-      remedy: 'more entries per call (--batch), which cost less each, or servers on machines of their own',
+      remedy: 'more entries per call, which cost less each, or servers on machines of their own',
     };
   if (stages === null) {
     const isNearDisk = diskAlone !== null && result.latencyMicros.p50 < 2 * diskAlone.latencyMicros.p50;
@@ -78,7 +78,7 @@ const DISK: Limit = {
 };
 const QUEUE: Limit = {
   what: 'the queue before the batches: more calls wait than leave at once',
-  remedy: 'fewer calls in flight (--outstanding), which shortens the wait and hardly costs throughput',
+  remedy: 'fewer calls in flight (--outstanding of bench), which shortens the wait and hardly costs throughput',
 };
 const NETWORK: Limit = {
   what: 'the way to the scribes and back, without their disks',

@@ -2,10 +2,10 @@
 import { join } from 'node:path';
 import { WorkerNode } from '../../src/worker/node.ts';
 import { commandTarget } from '../command-target.ts';
-import type { Measured } from '../environment.ts';
 import { openLog, openTrimmed } from '../journal/journal-store.ts';
 import type { Store } from '../journal/store.ts';
 import type { Target } from '../load.ts';
+import type { MeasuredSystem } from '../report.ts';
 import type { TargetCluster } from '../target-cluster.ts';
 import { keyValueWorkload } from '../workload.ts';
 
@@ -24,9 +24,7 @@ export interface Setting {
 
 export interface Subject {
   readonly kind: 'cluster' | 'journal';
-  /** The processes that belong to the measurement. */
-  readonly pids: readonly number[];
-  readonly measured: Measured;
+  readonly system: MeasuredSystem;
   /** What to compare with the defaults. */
   readonly settings: readonly Setting[];
   /** Returns what to measure, after applying a setting; null: the defaults. All other options have their defaults. */
@@ -40,13 +38,12 @@ const kibibytes = (...sizes: readonly number[]): readonly number[] => sizes.map(
 
 /** `cluster`: its worker must run in this process, so that the limits of its batches can change at any time. */
 export function clusterSubject(cluster: TargetCluster, valueBytes: number): Subject {
-  const { service, pids } = cluster;
+  const { service } = cluster;
   if (!(service instanceof WorkerNode)) throw new TypeError('the worker of the cluster is not in this process');
   const command = keyValueWorkload(valueBytes);
   return {
     kind: 'cluster',
-    pids,
-    measured: cluster,
+    system: cluster,
     settings: [
       ...valuesOf('maxBatchBytes', kibibytes(16, 64, 256, 1024)),
       ...valuesOf('maxBatchesInFlight', [1, 2, 4, 8, 64]),
@@ -69,8 +66,17 @@ export async function journalSubject(directory: string, entryBytes: number, allo
   const entry = Buffer.alloc(entryBytes, 'entry ');
   return {
     kind: 'journal',
-    pids: [process.pid],
-    measured: { transport: 'none', scribes: null, directIo, writeMode, directory },
+    system: {
+      pids: [process.pid],
+      transport: 'none',
+      scribes: null,
+      directIo,
+      writeMode,
+      directory,
+      written: async () => null,
+      stages: () => null,
+      resetStages: () => {},
+    },
     settings: [...valuesOf('maxBlockBytes', kibibytes(64, 256, 4096)), ...valuesOf('blocksInFlight', [1, 2, 8, 16])],
     async prepare({ batch }, setting) {
       if (open?.setting !== setting) {

@@ -4,10 +4,13 @@
  * short windows, so that a disturbance meets all of them alike.
  */
 import { ScriptoriumError } from '../../src/errors.ts';
+import { type DiskAlone, measureDiskAlone } from '../disk-alone.ts';
 import { describeEnvironment, type Environment } from '../environment.ts';
+import { type Limit, limitOfStep } from '../findings.ts';
 import { runLoad } from '../load.ts';
 import { OtherPrograms } from '../other-programs.ts';
 import type { Recorded } from '../recorder.ts';
+import { measureTarget } from '../report.ts';
 import type { Goal } from './goal.ts';
 import { chooseLoad, contendersOf, isFarBeyond, isSameLoad, type LoadChoice, type Point } from './load-choice.ts';
 import { loadsFor } from './loads.ts';
@@ -23,6 +26,8 @@ export interface TuneOptions {
   readonly valueBytes: number;
   /** How long everything may take, about. */
   readonly seconds: number;
+  /** Figures of an earlier measurement. These loads are measured again only if they come near the best. */
+  readonly earlier: readonly Point[];
   /** Aborting ends the measurement and keeps the results so far. Before the first result, it rejects with ABORTED. */
   readonly signal: AbortSignal;
   onProgress(text: string): void;
@@ -46,6 +51,10 @@ export interface TuneReport {
   readonly settings: readonly SettingResult[];
   /** The best of these against the defaults, in pairs; null if the measurement ended before. */
   readonly duel: { readonly setting: Setting; readonly verdict: Verdict } | null;
+  /** What the chosen load waits for most; null if nothing tells. */
+  readonly limit: Limit | null;
+  /** The disk alone, before and after the measurement; null where it was not measured. */
+  readonly diskAlone: { readonly before: DiskAlone | null; readonly after: DiskAlone | null };
   /** Part of the processors' time that other programs used meanwhile, from 0 to 1. */
   readonly othersShare: number;
   /** How far the throughput at the chosen load differed from round to round, as a part of it. */
@@ -67,10 +76,13 @@ const SHORTEST_WINDOW_SECONDS = 0.02;
 const LEAST_ROUNDS = 3;
 /** Length of the load before each window, which does not count, as a part of the window. */
 const SETTLING_PART = 0.4;
+/** Length of the load that shows what limits the choice, as a part of the time. */
+const LIMIT_PART = 0.01;
+const DISK_SECONDS = 1;
 
 class Tuning {
   readonly #options: TuneOptions;
-  readonly #start = performance.now();
+  #start = 0;
   #toldAt = -1;
   /** False if a step did not get through its first round. */
   #isComplete = true;
@@ -81,22 +93,29 @@ class Tuning {
 
   async run(): Promise<TuneReport> {
     const { subject, goal, valueBytes, seconds } = this.#options;
-    const environment = await describeEnvironment(subject.measured); // before the load raises the load average
-    const others = new OtherPrograms(subject.pids);
+    const environment = await describeEnvironment(subject.system); // before the load raises the load average
+    const before = await this.#diskAlone();
+    this.#start = performance.now();
+    const others = new OtherPrograms(subject.system.pids);
     this.#tell('warming up');
     await this.#measure(new Series({ outstanding: 64, batch: 1 }), seconds * WARMUP_UNTIL, SHORTEST_WINDOW_SECONDS);
-    const sweep = loadsFor(valueBytes).map((load) => new Series(load));
+    const loads = loadsFor(valueBytes);
+    const earlier = this.#options.earlier.filter((point) => loads.some((load) => isSameLoad(point, load)));
+    const sweep = loads
+      .filter((load) => !earlier.some((point) => isSameLoad(point, load)))
+      .map((load) => new Series(load));
+    const swept = (): readonly Point[] => [...earlier, ...pointsOf(sweep)];
     await this.#takeTurns(sweep, SWEEP_UNTIL, ({ load, point }) => {
       const isNew = load.batch === 1 && point === null; // show the whole curve for single commands
-      return isNew || !isFarBeyond(load, pointsOf(sweep));
+      return isNew || !isFarBeyond(load, swept());
     });
     // The best of many was also lucky, so measure all that come near it again: only the new figures count. If they are
     // lower, more loads come near.
-    const again = sweep.map(({ load }) => new Series(load));
+    const again = loads.map((load) => new Series(load));
     const isContender = ({ load }: Series): boolean =>
-      contendersOf(latestPoints(sweep, again), goal).some((point) => isSameLoad(point, load));
-    if (pointsOf(sweep).length > 0) await this.#takeTurns(again, CONTENDERS_UNTIL, isContender);
-    const points = latestPoints(sweep, again);
+      contendersOf(latestPoints(swept(), again), goal).some((point) => isSameLoad(point, load));
+    if (swept().length > 0) await this.#takeTurns(again, CONTENDERS_UNTIL, isContender);
+    const points = latestPoints(swept(), again);
     const isMeasuredAgain = (point: Point): boolean =>
       again.some((series) => series.point !== null && isSameLoad(series.load, point));
     const choice = chooseLoad(
@@ -113,12 +132,28 @@ class Tuning {
       valueBytes,
       points,
       choice,
+      limit: await this.#limitOf({ outstanding, batch }),
       ...(await this.#compareSettings({ outstanding, batch })),
       othersShare: others.share,
+      diskAlone: { before, after: await this.#diskAlone() },
       spread: again.find(({ load }) => isSameLoad(load, choice.point))?.spread ?? 0,
       isComplete: this.#isComplete,
       environment,
     };
+  }
+
+  async #diskAlone(): Promise<DiskAlone | null> {
+    const { subject, signal } = this.#options;
+    const { directory } = subject.system;
+    return directory === null || signal.aborted ? null : await measureDiskAlone(directory, DISK_SECONDS);
+  }
+
+  async #limitOf(load: Load): Promise<Limit | null> {
+    const { subject, signal, seconds, valueBytes } = this.#options;
+    if (signal.aborted) return null;
+    const target = await subject.prepare(load, null);
+    const options = { ...load, mode: subject.kind, valueBytes, rate: null, warmupSeconds: 0, signal };
+    return limitOfStep(await measureTarget(subject.system, target, { ...options, seconds: seconds * LIMIT_PART }));
   }
 
   async #compareSettings(load: Load): Promise<Pick<TuneReport, 'settings' | 'duel'>> {
@@ -148,7 +183,7 @@ class Tuning {
     const end = this.#start + untilPart * this.#options.seconds * 1000;
     const each = (end - performance.now()) / 1000 / all.filter(worthwhile).length / LEAST_ROUNDS;
     const window = Math.min(LONGEST_WINDOW_SECONDS, Math.max(SHORTEST_WINDOW_SECONDS, each * (1 - SETTLING_PART)));
-    for (let round = 1; ; round += 1) {
+    for (let round = 1; all.some(worthwhile); round += 1) {
       for (const series of round % 2 === 1 ? all : all.toReversed()) {
         const isOver = performance.now() >= end && all.some(({ point }) => point !== null);
         if (isOver || this.#options.signal.aborted) {
@@ -169,9 +204,9 @@ class Tuning {
     const { subject, signal } = this.#options;
     const { load, setting } = series;
     const target = await subject.prepare(load, setting);
-    let others = new OtherPrograms(subject.pids);
+    let others = new OtherPrograms(subject.system.pids);
     const onStart = (): void => {
-      others = new OtherPrograms(subject.pids);
+      others = new OtherPrograms(subject.system.pids);
     };
     let recorded: Recorded;
     try {
@@ -196,9 +231,9 @@ const pointsOf = (all: readonly Series[]): readonly Point[] =>
   all.flatMap(({ point }) => (point === null ? [] : [point]));
 
 /** The figures of `again`, and those of `first` for the loads that have no others. */
-function latestPoints(first: readonly Series[], again: readonly Series[]): readonly Point[] {
+function latestPoints(first: readonly Point[], again: readonly Series[]): readonly Point[] {
   const latest = pointsOf(again);
-  return [...latest, ...pointsOf(first).filter((point) => !latest.some((other) => isSameLoad(point, other)))];
+  return [...latest, ...first.filter((point) => !latest.some((other) => isSameLoad(point, other)))];
 }
 
 export const tune = (options: TuneOptions): Promise<TuneReport> => new Tuning(options).run();

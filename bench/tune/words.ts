@@ -1,4 +1,5 @@
 /** Says in sentences what was found, and what to do with it. */
+import { diskInWords } from './disk-words.ts';
 import { keeps } from './goal.ts';
 import { chooseLoad, type Point, WORTH } from './load-choice.ts';
 import type { Load, Setting } from './subject.ts';
@@ -79,7 +80,10 @@ function defaultsInWords({ subject, duel }: TuneReport): string {
 
 function warnings({ othersShare, spread, isComplete, choice, goal }: TuneReport): readonly string[] {
   const found: string[] = [];
-  if (!isComplete) found.push('The measurement ended before everything was tried. Give it more time.');
+  if (!isComplete)
+    found.push(
+      'The measurement ended before everything was tried. Give it more time; --resume goes on from a report of --json.',
+    );
   if (!choice.isKept) found.push(`No load keeps ${goal?.text}. The one below has the lowest latency.`);
   if (othersShare > BUSY_SHARE)
     found.push(
@@ -95,13 +99,16 @@ const loadInWords = (report: TuneReport, { outstanding, batch }: Load): string =
 
 export function summaryOf(report: TuneReport): readonly string[] {
   const { point, isKept } = report.choice;
+  const { limit } = report;
   const { p50, p99 } = point.latencyMicros;
   const gives = `${count(point.throughput)} ${unitOf(report)}/s, p50 ${latency(p50)}, p99 ${latency(p99)}`;
   return [
     ...warnings(report),
     `Best here: ${loadInWords(report, point)}. That gives ${gives}.`,
     ...(isKept ? [whyThisManyCalls(report), whyThisManyPerCall(report)] : []),
+    ...(limit === null ? [] : [`What limits this load: ${limit.what}. What would help: ${limit.remedy}.`]),
     defaultsInWords(report),
+    ...diskInWords(report),
   ];
 }
 

@@ -1,6 +1,7 @@
 /** What `tune` concludes from figures: made-up ones, so that the right answer is known. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { diskInWords } from '../../bench/tune/disk-words.ts';
 import { median, rangeOfMedian } from '../../bench/tune/figures.ts';
 import { type Goal, keeps, parseGoal } from '../../bench/tune/goal.ts';
 import { chooseLoad, contendersOf, frontierOf, isFarBeyond, type Point } from '../../bench/tune/load-choice.ts';
@@ -70,6 +71,16 @@ describe('tune', () => {
     for (const valueBytes of [16, 256, 65_536, 524_288])
       for (const { outstanding, batch } of loadsFor(valueBytes))
         assert.ok(outstanding === 1 || outstanding * batch * valueBytes <= 16 * 1024 * 1024);
+  });
+
+  test('says when its figures and those of the disk alone disagree', () => {
+    const disk = (p50: number) =>
+      ({ measuredWith: 'fio', writesPerSecond: 1e6 / p50, latencyMicros: { p50, p99: p50 } }) as const;
+    const said = (before: number, after: number) =>
+      diskInWords({ points: SINGLE, diskAlone: { before: disk(before), after: disk(after) } }).join();
+    assert.match(said(250, 300), /a single call takes 2\.0 times as long/);
+    assert.match(said(250, 900), /shared or throttled/);
+    assert.match(said(2000, 2000), /The two disagree/);
   });
 
   test('knows how far a median can be trusted', () => {

@@ -1,8 +1,9 @@
 /** `tune`: finds how many calls in flight and commands per call suit this machine, on a temporary cluster. */
 import { rmSync } from 'node:fs';
-import { access, constants, statfs, writeFile } from 'node:fs/promises';
+import { access, constants, readFile, statfs, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { startOwnCluster } from '../../../bench/target-cluster.ts';
+import { earlierPoints } from '../../../bench/tune/earlier-report.ts';
 import { type Goal, MAX_THROUGHPUT, parseGoal } from '../../../bench/tune/goal.ts';
 import { frontierOf, type Point } from '../../../bench/tune/load-choice.ts';
 import { pageOfTuning } from '../../../bench/tune/page.ts';
@@ -15,7 +16,7 @@ import { makeScratchDirectory } from '../../storage/scratch-directory.ts';
 import { defineCommand } from '../command.ts';
 import { EXIT } from '../exit-codes.ts';
 import { abortedWhenToldToStop } from '../lifetime.ts';
-import { integer, type Option, path, refuse, type Settings, toggle } from '../options.ts';
+import { badOption, integer, type Option, path, refuse, type Settings, toggle } from '../options.ts';
 import { formatCount, formatMicros, formatTable, note, print, progressLine } from '../output.ts';
 import { defaultDiskDirectory } from './bench.ts';
 import { PROGRAM } from './program-file.ts';
@@ -73,6 +74,7 @@ const options = {
   }),
   transport,
   allowBuffered,
+  resume: path({ description: 'Go on from a report of --json, also with another --target.', fallback: undefined }),
   json: path({ description: 'Write the report to this file.', fallback: undefined }),
   html: path({ description: 'Write the report as a page with charts to this file.', fallback: undefined }),
 };
@@ -123,6 +125,14 @@ async function checkSpace(directory: string): Promise<void> {
   throw new ScriptoriumError('NO_SPACE', `${directory} has less than ${NEEDED_GIB} GiB free: nothing was measured`);
 }
 
+async function readEarlier({ resume, journal, valueBytes }: Settings<typeof options>): Promise<readonly Point[]> {
+  if (resume === undefined) return [];
+  const text = await readFile(resume, 'utf8').catch((error: Error) => {
+    throw badOption(`--resume: ${error.message}`);
+  });
+  return earlierPoints(text, { subject: journal ? 'journal' : 'cluster', valueBytes });
+}
+
 async function openSubject(settings: Settings<typeof options>): Promise<Subject> {
   const parentDirectory = settings.dir ?? (await defaultDiskDirectory());
   await checkSpace(parentDirectory);
@@ -154,13 +164,22 @@ export const tune = defineCommand({
   async run(settings) {
     const { json, html, target: goal, valueBytes } = settings;
     for (const file of [json, html]) await writing(file, (path) => access(dirname(path), constants.W_OK));
+    const earlier = await readEarlier(settings);
     const signal = abortedWhenToldToStop();
     const subject = await openSubject(settings);
     const progress = progressLine();
     try {
       const seconds = Math.round(settings.minutes * 60);
       note(`tune: keeps the disk and the processors busy for about ${seconds} s; Ctrl-C shows what is known by then`);
-      const report = await findBest({ subject, goal, valueBytes, seconds, signal, onProgress: progress.update });
+      const report = await findBest({
+        subject,
+        goal,
+        valueBytes,
+        seconds,
+        earlier,
+        signal,
+        onProgress: progress.update,
+      });
       progress.end();
       printReport(report);
       await writing(json, (file) => writeFile(file, `${JSON.stringify(report, null, 2)}\n`));
