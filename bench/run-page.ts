@@ -88,6 +88,20 @@ function stagesOf(step: BenchReport): Chart[] {
   ];
 }
 
+function syncsOf(steps: readonly BenchReport[]): Chart[] {
+  if (steps.every(({ disk }) => disk === null)) return [];
+  return [
+    {
+      title: 'Syncs of one disk',
+      note: 'Writes that wait together share a sync (group commit). So the more calls are in flight, the lower the bar.',
+      unit: 'for 1,000 acknowledged writes',
+      isBars: true,
+      x: { label: 'load', ...namedPlaces(steps.map((step) => nameOf(step, steps))) },
+      series: [{ name: 'syncs', values: steps.map(({ disk }) => disk?.syncsPerThousandEntries ?? null) }],
+    },
+  ];
+}
+
 /** With more than two steps, one look should show where more load no longer helps. */
 function sweepOf(steps: readonly BenchReport[]): Chart[] {
   if (steps.length < 3) return [];
@@ -198,6 +212,7 @@ export function runPageOf(run: BenchRun): string {
             overTime(steps, 'acknowledged'),
             overTime(steps, 'p99Micros'),
             ...stagesOf(steps.at(-1)!),
+            ...syncsOf(steps),
           ],
     tables:
       first === undefined

@@ -85,6 +85,7 @@ test('a browser draws every series of every chart', { skip: missing('chromium') 
         ['1 at a time', '512 at once'],
         ['1 at a time', '512 at once'],
         ['median', '99 %'],
+        ['syncs'],
       ],
     );
     for (const [name, pixels] of charts.flat()) assert.ok(pixels > 100, `${name} has ${pixels} pixels`);
