@@ -15,6 +15,8 @@ export interface Chart {
   /** Unit of the values. `µs` is shown as µs, ms or s. */
   readonly unit: string;
   readonly isLogarithmic?: boolean;
+  /** Takes the whole width of the page. */
+  readonly isWide?: boolean;
   /** Draws bars, at most two beside each other, and not lines. For places that are no numbers. */
   readonly isBars?: boolean;
   readonly x: {
@@ -62,11 +64,11 @@ export const namedPlaces = (names: readonly string[]): Pick<Chart['x'], 'values'
   ticks: names.map((label, at) => ({ at, label })),
 });
 
-/** The axis for figures of each second, which stand in the middle of it. */
-export const timeAxis = (seconds: number): Chart['x'] => ({
+/** The axis for figures of each second, which stand in the middle of it. `from`: the first second. */
+export const timeAxis = (seconds: number, from = 0): Chart['x'] => ({
   label: 'minutes and seconds since the beginning',
   isTime: true,
-  values: Array.from({ length: seconds }, (_, second) => second + 0.5),
+  values: Array.from({ length: seconds }, (_, second) => from + second + 0.5),
 });
 
 const STYLE = `
@@ -76,7 +78,7 @@ body { font: 15px/1.5 system-ui, sans-serif; max-width: 76rem; margin: 2rem auto
 h1 { font-size: 1.5rem } h2 { font-size: 1rem; margin: 0 0 .2rem }
 .summary { font-size: 1.05rem; padding-left: 1.2rem } .summary li { margin: .25rem 0 }
 .charts { display: grid; grid-template-columns: repeat(auto-fit, minmax(min(34rem, 100%), 1fr)); gap: 1.5rem; margin: 1.5rem 0 }
-figure { margin: 0; padding: 1rem; border: 1px solid var(--line); border-radius: 6px; overflow: hidden }
+figure { margin: 0; padding: 1rem; border: 1px solid var(--line); border-radius: 6px; overflow: hidden } .wide { grid-column: 1 / -1 }
 figcaption, details { color: var(--faint); font-size: .87rem } .scroll { overflow-x: auto }
 table { border-collapse: collapse; margin: .3rem 0 1.5rem } td, th { padding: .25rem .8rem; border-bottom: 1px solid var(--line); text-align: left; font-variant-numeric: tabular-nums }
 pre { padding: .8rem 1rem; border: 1px solid var(--line); border-radius: 6px; overflow-x: auto; font-size: .87rem }
@@ -106,14 +108,14 @@ function draw(chart, figure) {
   const shade = (plot) => {
     const hasRoom = (chart.bands ?? []).length * 24 * devicePixelRatio < plot.bbox.width;
     for (const { from, to, label } of chart.bands ?? []) {
-      const [left, right] = [from, Math.max(to, from)].map((at) => plot.valToPos(at, 'x', true));
+      const [left, right] = [from, Math.max(to, from)].map((at) => Math.min(plot.bbox.left + plot.bbox.width, Math.max(plot.bbox.left, plot.valToPos(at, 'x', true))));
       plot.ctx.fillStyle = css('--band');
-      plot.ctx.fillRect(left, plot.bbox.top, Math.max(2, right - left), plot.bbox.height);
+      plot.ctx.fillRect(left, plot.bbox.top, Math.max(2, right - left - 2), plot.bbox.height);
       if (!hasRoom) continue;
       plot.ctx.save();
       plot.ctx.textAlign = 'left';
-      plot.ctx.fillStyle = css('--faint');
-      plot.ctx.font = 11 * devicePixelRatio + 'px system-ui';
+      plot.ctx.fillStyle = css('--ink');
+      plot.ctx.font = 12 * devicePixelRatio + 'px system-ui';
       plot.ctx.translate(left + 12 * devicePixelRatio, plot.bbox.top + 4 * devicePixelRatio);
       plot.ctx.rotate(Math.PI / 2);
       plot.ctx.fillText(label, 0, 0);
@@ -162,8 +164,8 @@ const tableOf = ({ title, head, rows, shades }: Table): string =>
 ${rows.map((cells, at) => row(cells, 'td', shades?.[at])).join('\n')}</table></div>`;
 
 /** The axis names the unit of a time. */
-const figureOf = ({ title, unit, note }: Chart): string =>
-  `<figure><h2>${escaped(unit === 'µs' ? title : `${title}, ${unit}`)}</h2><div class="plot"></div><figcaption>${escaped(note)}</figcaption></figure>`;
+const figureOf = ({ title, unit, note, isWide }: Chart): string =>
+  `<figure${isWide === true ? ' class="wide"' : ''}><h2>${escaped(unit === 'µs' ? title : `${title}, ${unit}`)}</h2><div class="plot"></div><figcaption>${escaped(note)}</figcaption></figure>`;
 
 export const pageOf = ({ title, summary, charts, tables, code = [], report }: Page): string => `<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width"><title>${escaped(title)}</title>

@@ -2,8 +2,6 @@
  * Repeats what Jepsen did to another system that promises replicated, acknowledged writes, and counts the writes that are lost.
  * An acknowledged write counts as found if a quorum of scribes holds exactly its bytes at its index when everything is over.
  */
-import { closeSync, fstatSync, openSync, readdirSync, readSync, writeSync } from 'node:fs';
-import { join } from 'node:path';
 import { commandTarget } from '../bench/command-target.ts';
 import { runLoad } from '../bench/load.ts';
 import { Acknowledgements } from '../bench/readback.ts';
@@ -11,8 +9,7 @@ import { keyValueWorkload } from '../bench/workload.ts';
 import { Client } from '../src/client/client.ts';
 import { readClusterFile } from '../src/operator/cluster-file.ts';
 import { Cluster, type ClusterOptions } from './cluster/cluster.ts';
-import { scriptorium } from './cluster/command.ts';
-import { until } from './cluster/until.ts';
+import { flipBit, restartOrReplace } from './damage.ts';
 import { whole } from './faults.ts';
 import { Random } from './random.ts';
 
@@ -28,7 +25,6 @@ export interface Experiment {
 const MINORITY = ['d', 'e'];
 /** So often a scribe with a damaged disk also starts again, and reads what it has. */
 const PLACES_FOR_A_RESTART = 25;
-const LOOK_BYTES = 4096;
 
 export const EXPERIMENTS = {
   'power-loss': {
@@ -68,44 +64,6 @@ export const EXPERIMENTS = {
 } as const satisfies Readonly<Record<string, Experiment>>;
 
 export type ExperimentName = keyof typeof EXPERIMENTS;
-
-/** Changes a bit of a byte that is not zero: most of a new segment holds nothing yet. Looks until it has found one. */
-function flipBit(directory: string, random: Random): void {
-  const names = readdirSync(directory).filter((name) => name.startsWith('segment-'));
-  while (!flipBitIn(join(directory, random.pick(names)), random));
-}
-
-/** Returns false if the file has only zeros where this has looked. */
-function flipBitIn(path: string, random: Random): boolean {
-  const file = openSync(path, 'r+');
-  try {
-    const start = LOOK_BYTES * random.integer(0, Math.max(1, Math.floor(fstatSync(file).size / LOOK_BYTES)));
-    const bytes = Buffer.alloc(LOOK_BYTES);
-    readSync(file, bytes, 0, LOOK_BYTES, start);
-    const used = [...bytes.keys()].filter((at) => bytes[at] !== 0);
-    if (used.length === 0) return false;
-    const at = random.pick(used);
-    bytes[at]! ^= 1 << random.integer(0, 8);
-    writeSync(file, bytes, at, 1, start + at);
-    return true;
-  } finally {
-    closeSync(file);
-  }
-}
-
-/** A scribe that refuses its damaged disk gets a blank one, as an operator would do it. */
-async function restartOrReplace(cluster: Cluster, id: string): Promise<void> {
-  await cluster.process(id).killHard();
-  try {
-    await cluster.startScribe(id);
-  } catch {
-    await cluster.startNewcomer(id, id);
-    await until(`${id} to be replaced`, async () => {
-      const { code } = await scriptorium('members', 'replace', '--scribe', id, '--cluster', cluster.clusterFile);
-      return code === 0 ? true : undefined;
-    });
-  }
-}
 
 export interface ExperimentOptions {
   /** The least number of writes to be acknowledged. */

@@ -25,6 +25,11 @@ const START: Explanation = {
 };
 const ELECTION: Explanation = { waitsFor: 'an election, if it was the leader', remedy: 'no setting' };
 const NOTHING: Explanation = { waitsFor: 'processors and disks that are busier than usual', remedy: 'no setting' };
+const DISKS: Explanation = { waitsFor: 'the disks of a majority of scribes', remedy: 'no setting' };
+const BETWEEN: Explanation = {
+  waitsFor: 'the processors, which the clients share with the judge and with servers on this machine',
+  remedy: 'no setting; scriptorium bench measures latency without them',
+};
 const UNKNOWN: Explanation = {
   waitsFor: 'something that this run has not done',
   remedy: 'scriptorium check and the dashboard say what the servers saw',
@@ -42,9 +47,21 @@ const EXPLANATIONS: Readonly<Record<string, Explanation>> = {
   swap: { waitsFor: 'the new code to take over the state', remedy: 'a smaller state' },
   members: NOTHING,
   wipe: NOTHING,
+  'bit-flip': NOTHING,
+  'slow-disk': DISKS,
+  'frozen-disk': DISKS,
+  'full-disk': {
+    waitsFor: 'a majority of scribes to have room again',
+    remedy: 'an alert on the free space of the disks',
+  },
+  'lying-disk': NOTHING,
   'torn-tail': NOTHING,
   'power-loss': START,
 } satisfies Record<FaultName, Explanation>;
+
+/** What calls wait for during a fault of this kind; null: between faults. */
+export const explanationOf = (fault: string | null): Explanation =>
+  fault === null ? BETWEEN : (EXPLANATIONS[fault] ?? UNKNOWN);
 
 /** The kind with the longest time without an acknowledged write comes first. */
 export function costsOf(faults: readonly FaultRecord[]): FaultCost[] {
@@ -52,6 +69,6 @@ export function costsOf(faults: readonly FaultRecord[]): FaultCost[] {
   return [...new Set(sorted.map(({ name }) => name))].map((name) => {
     const all = sorted.filter((fault) => fault.name === name);
     const medianGapMillis = median(all.map(({ longestGapMillis }) => longestGapMillis)) ?? 0;
-    return { worst: all[0]!, times: all.length, medianGapMillis, ...(EXPLANATIONS[name] ?? UNKNOWN) };
+    return { worst: all[0]!, times: all.length, medianGapMillis, ...explanationOf(name) };
   });
 }

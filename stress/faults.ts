@@ -5,7 +5,9 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { KEY_VALUE_STORE } from '../src/kv/module.ts';
 import type { Cluster } from './cluster/cluster.ts';
 import { scriptorium } from './cluster/command.ts';
+import type { DiskCondition } from './cluster/lazy-disk.ts';
 import { until } from './cluster/until.ts';
+import { flipBit, replaceDisk, restartOrReplace } from './damage.ts';
 import type { Random } from './random.ts';
 
 export type Fault = (cluster: Cluster, random: Random) => Promise<string>;
@@ -30,6 +32,17 @@ async function hold(random: Random, from: number, to: number): Promise<string> {
   const millis = random.integer(from, to);
   await pause(millis);
   return `${(millis / 1000).toFixed(1)} s`;
+}
+
+/** Keeps the disks of one, some or all scribes in a condition for a while. */
+async function troubleDisks(cluster: Cluster, random: Random, condition: DiskCondition): Promise<string> {
+  const scribes = idsOf(cluster.scribes);
+  const first = random.integer(0, scribes.length);
+  const ids = [...scribes, ...scribes].slice(first, first + random.integer(1, scribes.length + 1));
+  cluster.setDisks(ids, condition);
+  const time = await hold(random, 500, 3_000);
+  cluster.setDisks(ids, 'good');
+  return `${ids.join(' ')}, for ${time}`;
 }
 
 /** Runs an operator's command until it succeeds: a leader may be elected meanwhile, or a busy machine be too slow. */
@@ -130,10 +143,30 @@ export const FAULTS = {
   },
   wipe: async (cluster, random) => {
     const id = random.pick(idsOf(cluster.scribes));
-    await cluster.process(id).killHard();
-    await cluster.startNewcomer(id, id);
-    await command(cluster, 'members', 'replace', '--scribe', id);
+    await replaceDisk(cluster, id);
     return `the disk of scribe ${id} lost, a blank one in its place`;
+  },
+  'bit-flip': async (cluster, random) => {
+    const { id, directory } = random.pick(cluster.scribes);
+    await cluster.process(id).killHard(); // a running scribe may delete the file meanwhile
+    flipBit(directory, random);
+    return `one bit changed in a file of scribe ${id}, which was ${await restartOrReplace(cluster, id)}`;
+  },
+  'slow-disk': async (cluster, random) => {
+    const millis = random.integer(10, 100);
+    cluster.setSyncMillis(millis);
+    const time = await hold(random, 1_000, 4_000);
+    cluster.setSyncMillis();
+    return `all scribes share a disk that takes ${millis} ms for each fsync, for ${time}`;
+  },
+  'frozen-disk': async (cluster, random) => `no fsync ends at ${await troubleDisks(cluster, random, 'frozen')}`,
+  'full-disk': async (cluster, random) => `no byte can be written at ${await troubleDisks(cluster, random, 'full')}`,
+  'lying-disk': async (cluster, random) => {
+    const id = random.pick(idsOf(cluster.scribes));
+    cluster.setDisks([id], 'lying');
+    const time = await hold(random, 500, 3_000);
+    await cluster.losePower([id], 0);
+    return `scribe ${id} lost ${time} of writes that its disk had called synced, and was ${await restartOrReplace(cluster, id)}`;
   },
   'torn-tail': async (cluster, random) => {
     const id = random.pick(idsOf(cluster.scribes));
@@ -155,8 +188,15 @@ export type FaultName = keyof typeof FAULTS;
 export const FAULT_NAMES = Object.keys(FAULTS) as FaultName[];
 
 /** Faults that need what not every machine allows (see `noLazyDisk`). They come only if they are named. */
-export const POWER_FAULTS: readonly FaultName[] = ['torn-tail', 'power-loss'];
-export const USUAL_FAULTS = FAULT_NAMES.filter((name) => !POWER_FAULTS.includes(name));
+export const MOUNTING_FAULTS: readonly FaultName[] = [
+  'slow-disk',
+  'frozen-disk',
+  'full-disk',
+  'lying-disk',
+  'torn-tail',
+  'power-loss',
+];
+export const USUAL_FAULTS = FAULT_NAMES.filter((name) => !MOUNTING_FAULTS.includes(name));
 
 /** The first scribes are a, b and c; no name is used again. */
 const nextName = (cluster: Cluster): string => `s${cluster.newcomers + 1}`;

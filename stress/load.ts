@@ -221,7 +221,7 @@ export class Load {
     const value = `${this.#serial}`;
     const place = this.#place(random);
     const get: Action = { kind: 'get' };
-    const kind = random.pick(['kept', 'register', 'counter', 'text'] as const);
+    const kind = random.pick(['kept', 'register', 'counter', 'text', 'queue'] as const);
     const reads = random.chance(0.4);
     switch (kind) {
       case 'kept':
@@ -238,6 +238,8 @@ export class Load {
         return { key: `counter:${place}`, action: reads ? get : { kind: 'increment', by: random.integer(1, 5) } };
       case 'text':
         return { key: `text:${place}`, action: reads ? get : { kind: 'append', text: `${value},` } };
+      case 'queue':
+        return { key: `queue:${place}`, action: reads ? { kind: 'take' } : { kind: 'append', text: `${value},` } };
     }
   }
 

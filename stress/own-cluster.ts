@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { ANYBODY } from '../src/client/observe.ts';
 import { ScriptoriumError } from '../src/errors.ts';
 import { Cluster } from './cluster/cluster.ts';
-import { FAULTS, type FaultName, POWER_FAULTS, whole, writeMachine } from './faults.ts';
+import { FAULTS, type FaultName, MOUNTING_FAULTS, whole, writeMachine } from './faults.ts';
 import { Random } from './random.ts';
 import type { Target } from './target.ts';
 
@@ -23,7 +23,7 @@ async function startCluster({ directory, program, faults }: OwnClusterOptions): 
   mkdirSync(logDirectory, { recursive: true });
   return await Cluster.start({
     relayed: 'all',
-    lazyDisk: faults.some((name) => POWER_FAULTS.includes(name)),
+    lazyDisk: faults.some((name) => MOUNTING_FAULTS.includes(name)),
     initFlags: ['--segment-mebibytes', '16', '--allow-buffered'],
     scribeFlags: ['--allow-buffered'],
     workerNodeFlags: ['--import', join(import.meta.dirname, 'cluster', 'clock-jump.js')],

@@ -1,8 +1,9 @@
 /** The report of a run as a page: throughput and latency over time, each fault as a shaded part of it. */
-import { formatClock, pageOf, timeAxis } from '../bench/page.ts';
+import { type Chart, formatClock, pageOf, timeAxis } from '../bench/page.ts';
 import { formatCount, formatMicros, formatSpan } from '../src/base/format.ts';
-import { costsOf } from './fault-costs.ts';
+import { costsOf, explanationOf } from './fault-costs.ts';
 import type { StressResult } from './run.ts';
+import { slowestCallsOf } from './slowest-calls.ts';
 
 /** Stays on one line in a narrow column. */
 const span = (millis: number): string => formatMicros(millis * 1000).replace(' ', '\u00a0');
@@ -14,20 +15,63 @@ const VERDICTS: Readonly<Record<StressResult['verdict'], string>> = {
   unknown: 'Unknown: the run could not be judged. The reason is shown below.',
 };
 
+/** A chart of latencies shows so long a part of the run, so that there is room for the name of each fault. */
+const PART_SECONDS = 120;
+const MOST_PARTS = 6;
+
+const bandsOf = (faults: StressResult['faults']): NonNullable<Chart['bands']> =>
+  faults.map(({ name, startSeconds, endSeconds }) => ({ from: startSeconds, to: endSeconds, label: name }));
+
+/** The first second of each part that is drawn. Of a long run, these are the parts with the slowest calls. */
+function partsOf({ recorded: { perSecond } }: StressResult): number[] {
+  const slowest = (from: number): number =>
+    Math.max(...perSecond.slice(from, from + PART_SECONDS).map(({ maxMicros }) => maxMicros));
+  return Array.from({ length: Math.ceil(perSecond.length / PART_SECONDS) }, (_, part) => part * PART_SECONDS)
+    .sort((left, right) => slowest(right) - slowest(left))
+    .slice(0, MOST_PARTS)
+    .sort((left, right) => left - right);
+}
+
+function latencyChart({ recorded, faults }: StressResult, from: number): Chart {
+  const seconds = recorded.perSecond.slice(from, from + PART_SECONDS);
+  const to = from + seconds.length;
+  // A second without any answer has no latency.
+  const micros = (pick: 'p50Micros' | 'p99Micros' | 'maxMicros') => seconds.map((second) => second[pick] || null);
+  return {
+    title: `Latency and faults, ${formatClock(from)} to ${formatClock(to)}`,
+    note: 'From the call until its answer. Each shaded part is a fault; the table “What happened when” has the details.',
+    unit: 'µs',
+    isLogarithmic: true,
+    isWide: true,
+    x: timeAxis(seconds.length, from),
+    bands: bandsOf(faults).filter((band) => band.to > from && band.from < to),
+    series: [
+      { name: 'median', values: micros('p50Micros') },
+      { name: '99 of 100', values: micros('p99Micros') },
+      { name: 'longest', values: micros('maxMicros') },
+    ],
+  };
+}
+
+function limitOf({ recorded, faults }: StressResult): string[] {
+  const shares = slowestCallsOf(recorded, faults).slice(0, 3);
+  if (shares[0] === undefined) return [];
+  const when = shares.map(
+    ({ fault, share }) => `${Math.round(100 * share)} % ${fault === null ? 'between faults' : `during ${fault}`}`,
+  );
+  const { waitsFor, remedy } = explanationOf(shares[0].fault);
+  return [
+    `What limits p99: of the slowest 1 % of the calls, ${when.join(', ')}. The first of these wait for ${waitsFor}. What would help: ${remedy}.`,
+  ];
+}
+
 /** `seed` and `command` let a reader repeat the run. */
 export function stressPage(result: StressResult, seed: number, command: string): string {
   const { recorded, faults, verdict, report, calls, memory } = result;
   const { p50, p99 } = recorded.latencyMicros;
   const costs = costsOf(faults);
   const x = timeAxis(recorded.perSecond.length);
-  const bands = faults.map(({ name, startSeconds, endSeconds }) => ({
-    from: startSeconds,
-    to: endSeconds,
-    label: name,
-  }));
-  const micros = (pick: 'p50Micros' | 'p99Micros' | 'maxMicros') =>
-    // A second without any answer has no latency.
-    recorded.perSecond.map((second) => (second[pick] === 0 ? null : second[pick]));
+  const parts = partsOf(result);
   return pageOf({
     title: `Scriptorium under ${faults.length} faults: ${verdict}`,
     summary: [
@@ -35,6 +79,7 @@ export function stressPage(result: StressResult, seed: number, command: string):
       `${formatCount(calls.acknowledgedWrites)} writes and ${formatCount(calls.answeredReads)} reads were answered in ${formatSpan(recorded.seconds * 1000)}; ` +
         `of ${formatCount(calls.unknown)} calls the clients do not know whether they took effect.`,
       `Half of the calls took at most ${formatMicros(p50)}, 99 % (p99) at most ${formatMicros(p99)}.`,
+      ...limitOf(result),
       ...costs
         .slice(0, 1)
         .map(
@@ -45,28 +90,16 @@ export function stressPage(result: StressResult, seed: number, command: string):
       `Repeat it with: ${command}`,
     ],
     charts: [
+      ...parts.map((from) => latencyChart(result, from)),
       {
         title: 'Throughput',
-        note: 'Clients wait for an answer before the next call, so a slow cluster is asked less. Faults are shaded: point at one for its name, or see the table below.',
+        note: 'Clients wait for an answer before the next call, so a slow cluster is asked less.',
         unit: 'calls per second',
         x,
-        bands,
+        bands: parts.length === 1 ? bandsOf(faults) : [],
         series: [
           { name: 'answered', values: recorded.perSecond.map(({ acknowledged }) => acknowledged) },
           { name: 'failed', values: recorded.perSecond.map(({ failed }) => failed) },
-        ],
-      },
-      {
-        title: 'Latency',
-        note: 'From the call until its answer. A fault costs some calls the time of an election.',
-        unit: 'µs',
-        isLogarithmic: true,
-        x,
-        bands,
-        series: [
-          { name: 'median', values: micros('p50Micros') },
-          { name: '99 of 100', values: micros('p99Micros') },
-          { name: 'longest', values: micros('maxMicros') },
         ],
       },
       {

@@ -38,6 +38,8 @@ export function wordsOf(key: string, action: Action): readonly string[] {
       return ['APPEND', key, action.text];
     case 'delete':
       return ['DEL', key];
+    case 'take':
+      return ['GETDEL', key];
     case 'compareAndSet':
       if (action.expected !== undefined) throw new Error('Redis compares with absence only');
       return ['SETNX', key, action.value];
@@ -53,7 +55,7 @@ export function interpret(action: Action, reply: Reply): Said {
     throw new WrongAnswer(`${action.kind} was answered with ${reply.message}`);
   }
   if (action.kind === 'set' && reply === 'OK') return { kind: 'answered', result: null };
-  if (action.kind === 'get' && (reply === null || typeof reply === 'string'))
+  if ((action.kind === 'get' || action.kind === 'take') && (reply === null || typeof reply === 'string'))
     return { kind: 'answered', result: reply };
   if (typeof reply !== 'number') throw new WrongAnswer(`${action.kind} was answered with ${JSON.stringify(reply)}`);
   const isYesOrNo = action.kind === 'delete' || action.kind === 'compareAndSet';

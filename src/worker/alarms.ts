@@ -3,7 +3,7 @@ import type { Alarm } from '../core/effects.ts';
 
 export const ALARMS: Record<Alarm['kind'], string> = {
   'disk-went-back':
-    'this scribe lacks what it acknowledged: its directory is an old copy; it is not counted, replace it',
+    'this scribe lacks what it acknowledged: its directory is an old copy, or its disk has lost synced data; it is not counted, replace it',
   'unknown-disk':
     'this scribe came with another storage uuid than the configuration names; it is not counted; `members replace` lets it in',
   'far-term':

@@ -7,7 +7,7 @@ import { join, relative } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ScribeStatus, WorkerStatus } from '../../src/client/status.ts';
 import { scriptorium } from './command.ts';
-import { LazyDisk } from './lazy-disk.ts';
+import { type DiskCondition, LazyDisk, USUAL_SYNC_MILLIS } from './lazy-disk.ts';
 import { freePorts } from './ports.ts';
 import { type Cut, Relay } from './relay.ts';
 import { scratchDirectory } from './scratch.ts';
@@ -309,13 +309,21 @@ export class Cluster {
    * Their disks hang for a moment before, so that somebody who acknowledges without an fsync is found out.
    */
   async losePower(ids: readonly string[], share: number): Promise<void> {
-    const places = this.scribes.filter(({ id }) => ids.includes(id));
-    const disks = places.map(({ directory }) => relative(this.directory, directory));
-    for (const disk of disks) this.#disk?.stall(disk);
+    this.setDisks(ids, 'frozen');
     await pause(STALL_MILLIS);
-    for (const disk of disks) this.#disk?.cutPower(disk, share);
+    for (const disk of this.#disksOf(ids)) this.#disk?.cutPower(disk, share);
     await Promise.all(ids.map((id) => this.process(id).killHard()));
-    for (const disk of disks) this.#disk?.restorePower(disk);
+    this.setDisks(ids, 'good');
+  }
+
+  /** Sets how the disks of these scribes behave. Needs `lazyDisk`. */
+  setDisks(ids: readonly string[], condition: DiskCondition): void {
+    for (const disk of this.#disksOf(ids)) this.#disk?.setCondition(disk, condition);
+  }
+
+  /** Sets how long each fsync of each scribe takes; without a time, as long as at first. Needs `lazyDisk`. */
+  setSyncMillis(millis = USUAL_SYNC_MILLIS): void {
+    this.#disk?.setSyncMillis(millis);
   }
 
   /** Ends all connections that this process has to a relayed cluster. */
@@ -364,6 +372,10 @@ export class Cluster {
     for (const relay of this.#allRelays()) relay.close();
     await this.#disk?.unmount();
     this.#remove();
+  }
+
+  #disksOf(ids: readonly string[]): readonly string[] {
+    return this.scribes.filter(({ id }) => ids.includes(id)).map((place) => relative(this.directory, place.directory));
   }
 
   #allRelays(): readonly Relay[] {

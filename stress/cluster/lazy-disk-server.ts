@@ -5,10 +5,15 @@
  *
  *   node lazy-disk-server.js MOUNTPOINT DIRECTORY
  *
- * Prints a line when it serves, and ends when it is unmounted. Writing `a 0.5` into the file `.power` of the mount cuts the
- * power of all files below the directory `a`, and half of the unsynced sectors survive. Until `a on` is written, these files
- * can be neither read nor written. `a stall` lets no fsync there end before the power is cut: then it fails. `* 5` makes every
- * fsync take 5 ms, in which nothing else is served.
+ * Prints a line when it serves, and ends when it is unmounted. It takes orders through the file `.control` of the mount. All
+ * but the last are for the files below the directory `a`:
+ *
+ *   a off 0.5   cuts the power: half of the unsynced sectors survive, and nothing can be read or written
+ *   a frozen    no fsync ends
+ *   a full      every write fails with ENOSPC
+ *   a lying     every fsync succeeds, and stores nothing
+ *   a good      ends each of these
+ *   * slow 5    every fsync takes 5 ms, in which nothing else is served
  */
 import {
   closeSync,
@@ -39,6 +44,7 @@ import {
   serveMount,
   TRANSFER_HEADER_BYTES,
 } from './fuse.ts';
+import { USUAL_SYNC_MILLIS } from './lazy-disk.ts';
 
 const [mountPoint, directory] = process.argv.slice(2) as [string, string];
 
@@ -48,14 +54,15 @@ const OPEN_BYTES = 16;
 const SECTOR_BYTES = 512;
 const ERRORS: Readonly<Record<string, number>> = { ENOENT: -2, EEXIST: -17, ENOTDIR: -20, EISDIR: -21, ENOTEMPTY: -39 };
 const IO_ERROR = -5;
+const NO_SPACE = -28;
 const NOT_SUPPORTED = -95;
 const SIZE_CHANGES = 1 << 3;
 /** The kernel keeps no copy of the data, which would outlive the power. */
 const UNCACHED = 1;
-/** How long a sync takes, for all files: at first as long as on a fast disk. */
-let syncMillis = 1;
+/** How long a sync takes, for all files. */
+let syncMillis = USUAL_SYNC_MILLIS;
 const ROOT = 1n;
-const POWER = '.power';
+const CONTROL = '.control';
 
 interface File {
   path: string;
@@ -69,13 +76,12 @@ const files = new Map<bigint, File>([[ROOT, { path: '', unsynced: [], descriptor
 const numbers = new Map<string, bigint>([['', ROOT]]);
 let nextNumber = 2n;
 
-/** Directories of the mount. */
-const withoutPower = new Set<string>();
-const stalled = new Set<string>();
-/** An fsync that is not answered yet, and the directory that it waits for. */
-let waiting: { readonly unique: bigint; readonly below: string }[] = [];
-const topOf = ({ path }: File): string => path.split('/')[0]!;
-const hasPower = (file: File): boolean => !withoutPower.has(topOf(file));
+/** By the name of a directory of the mount. */
+const conditions = new Map<string, string>();
+/** The fsyncs of frozen files that are not answered yet. */
+let waiting: { readonly unique: bigint; readonly file: File }[] = [];
+const conditionOf = ({ path }: File): string => conditions.get(path.split('/')[0]!) ?? 'good';
+const hasPower = (file: File): boolean => conditionOf(file) !== 'off';
 
 const real = (path: string): string => join(directory, path);
 const fileOf = (node: bigint): File => files.get(node)!;
@@ -105,8 +111,8 @@ function statusOf(file: File): Stats {
 
 function putAttributes(node: bigint, at: number): void {
   const file = fileOf(node);
-  const isPower = file.path === POWER;
-  const status = isPower ? null : statusOf(file);
+  const isControl = file.path === CONTROL;
+  const status = isControl ? null : statusOf(file);
   answer.fill(0, at, at + 88);
   answer.writeBigUInt64LE(node, at);
   answer.writeBigUInt64LE(BigInt(sizeOf(file, status?.size ?? 0)), at + 8);
@@ -119,7 +125,7 @@ function putAttributes(node: bigint, at: number): void {
 
 /** Nothing is remembered by the kernel: a power cut changes what is there. */
 function putEntry(path: string, at: number): void {
-  if (path !== POWER) lstatSync(real(path));
+  if (path !== CONTROL) lstatSync(real(path));
   const node = numberOf(path);
   answer.fill(0, at, at + 40);
   answer.writeBigUInt64LE(node, at);
@@ -177,34 +183,45 @@ function sync(file: File): void {
 }
 
 function truncate(file: File, size: number): void {
-  if (file.path === POWER) return;
+  if (file.path === CONTROL) return;
   file.unsynced = file.unsynced
     .filter(({ offset }) => offset < size)
     .map(({ offset, bytes }) => ({ offset, bytes: bytes.subarray(0, size - offset) }));
   ftruncateSync(descriptorOf(file), size);
 }
 
-/** Forgets what was not synced below a directory of the mount, but for a share of its sectors. */
-function switchPower(command: string): void {
-  const [below = '', share = ''] = command.trim().split(' ');
-  if (below === '*') {
-    syncMillis = Number(share);
-    return;
+/** Forgets what was not synced, but for a share of its sectors. */
+function lose(file: File, share: number): void {
+  for (const { offset, bytes } of file.unsynced)
+    for (let at = 0; at < bytes.length; at += SECTOR_BYTES)
+      if (Math.random() < share)
+        writeSync(descriptorOf(file), bytes, at, Math.min(SECTOR_BYTES, bytes.length - at), offset + at);
+  file.unsynced = [];
+}
+
+/** Returns the answer to an fsync, or null if it has to wait. */
+function trySync(file: File, unique: bigint): number | null {
+  const condition = conditionOf(file);
+  if (condition === 'off') return IO_ERROR;
+  if (condition === 'frozen') {
+    waiting.push({ unique, file });
+    return null;
   }
-  if (share === 'on') withoutPower.delete(below);
-  if (share === 'stall') stalled.add(below);
-  if (share === 'on' || share === 'stall') return;
-  withoutPower.add(below);
-  stalled.delete(below);
-  for (const { unique } of waiting.filter((one) => one.below === below)) reply(unique, IO_ERROR);
-  waiting = waiting.filter((one) => one.below !== below);
-  for (const file of files.values()) {
-    if (hasPower(file)) continue;
-    for (const { offset, bytes } of file.unsynced)
-      for (let at = 0; at < bytes.length; at += SECTOR_BYTES)
-        if (Math.random() < Number(share))
-          writeSync(descriptorOf(file), bytes, at, Math.min(SECTOR_BYTES, bytes.length - at), offset + at);
-    file.unsynced = [];
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, syncMillis);
+  if (condition !== 'lying') sync(file);
+  return 0;
+}
+
+function obey(order: string): void {
+  const [below = '', condition = '', figure = ''] = order.trim().split(' ');
+  if (condition === 'slow') syncMillis = Number(figure);
+  else conditions.set(below, condition);
+  if (condition === 'off') for (const file of files.values()) if (!hasPower(file)) lose(file, Number(figure));
+  const before = waiting;
+  waiting = [];
+  for (const { unique, file } of before) {
+    const result = trySync(file, unique);
+    if (result !== null) reply(unique, result);
   }
 }
 
@@ -294,10 +311,11 @@ function serve(kind: number): number | null {
       return putNames(fileOf(node), offset(), request.readUInt32LE(given + 16), body);
     case REQUEST.write: {
       if (!hasPower(fileOf(node))) return IO_ERROR;
+      if (conditionOf(fileOf(node)) === 'full') return NO_SPACE;
       const length = request.readUInt32LE(given + 16);
       const start = given + TRANSFER_HEADER_BYTES;
       const bytes = Buffer.from(request.subarray(start, start + length));
-      if (fileOf(node).path === POWER) switchPower(bytes.toString());
+      if (fileOf(node).path === CONTROL) obey(bytes.toString());
       else fileOf(node).unsynced.push({ offset: offset(), bytes });
       answer.fill(0, body, body + 8);
       answer.writeUInt32LE(length, body);
@@ -305,6 +323,7 @@ function serve(kind: number): number | null {
     }
     case REQUEST.allocate: {
       if (request.readUInt32LE(given + 24) !== 0) return NOT_SUPPORTED;
+      if (conditionOf(fileOf(node)) === 'full') return NO_SPACE;
       const end = offset() + Number(request.readBigUInt64LE(given + 16));
       const descriptor = descriptorOf(fileOf(node));
       if (fstatSync(descriptor).size < end) ftruncateSync(descriptor, end);
@@ -317,14 +336,7 @@ function serve(kind: number): number | null {
       answer.writeUInt32LE(255, body + 44);
       return 80;
     case REQUEST.sync:
-      if (!hasPower(fileOf(node))) return IO_ERROR;
-      if (stalled.has(topOf(fileOf(node)))) {
-        waiting.push({ unique: request.readBigUInt64LE(8), below: topOf(fileOf(node)) });
-        return null;
-      }
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, syncMillis);
-      sync(fileOf(node));
-      return 0;
+      return trySync(fileOf(node), request.readBigUInt64LE(8));
     case REQUEST.syncDirectory:
     case REQUEST.flush:
     case REQUEST.release:

@@ -1,4 +1,4 @@
-/** A directory whose disk can lose its power (see lazy-disk-server.ts). */
+/** A directory whose disk can lose its power, and be slow, frozen, full or lying (see lazy-disk-server.ts). */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { accessSync, constants, mkdirSync, writeFileSync } from 'node:fs';
@@ -6,6 +6,12 @@ import { join } from 'node:path';
 import { endOnSignals } from './server-process.ts';
 
 const SERVER = join(import.meta.dirname, 'lazy-disk-server.js');
+
+/** How long an fsync takes at first: as on a fast disk. */
+export const USUAL_SYNC_MILLIS = 1;
+
+/** `frozen`: no fsync ends. `full`: writes fail with ENOSPC. `lying`: an fsync succeeds, but stores nothing. */
+export type DiskCondition = 'good' | 'frozen' | 'full' | 'lying';
 
 /** Why there can be no such disk here, or null. */
 export function noLazyDisk(): string | null {
@@ -51,23 +57,19 @@ export class LazyDisk {
     return disk;
   }
 
-  /** No fsync below a directory of the mount ends before its power is cut. */
-  stall(below: string): void {
-    writeFileSync(join(this.#mountPoint, '.power'), `${below} stall`);
+  /** Sets how the files below a directory of the mount behave from now on. Their power is on then. */
+  setCondition(below: string, condition: DiskCondition): void {
+    this.#order(`${below} ${condition}`);
   }
 
-  /** Forgets what was not synced below a directory of the mount, but for a share of its sectors, and fails until `restore`. */
+  /** Forgets what was not synced below a directory of the mount, but for a share of its sectors, and fails from now on. */
   cutPower(below: string, share: number): void {
-    writeFileSync(join(this.#mountPoint, '.power'), `${below} ${share}`);
-  }
-
-  restorePower(below: string): void {
-    writeFileSync(join(this.#mountPoint, '.power'), `${below} on`);
+    this.#order(`${below} off ${share}`);
   }
 
   /** From now on, every fsync takes so long, and the disk does nothing else meanwhile. */
   setSyncMillis(millis: number): void {
-    writeFileSync(join(this.#mountPoint, '.power'), `* ${millis}`);
+    this.#order(`* slow ${millis}`);
   }
 
   async unmount(): Promise<void> {
@@ -75,5 +77,9 @@ export class LazyDisk {
     const ended = once(this.#server, 'exit');
     this.#release();
     await ended;
+  }
+
+  #order(text: string): void {
+    writeFileSync(join(this.#mountPoint, '.control'), text);
   }
 }

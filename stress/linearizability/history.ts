@@ -10,13 +10,15 @@ export type Action =
   | { readonly kind: 'increment'; readonly by: number }
   | { readonly kind: 'append'; readonly text: string }
   | { readonly kind: 'compareAndSet'; readonly expected: string | undefined; readonly value: string }
-  | { readonly kind: 'delete' };
+  | { readonly kind: 'delete' }
+  /** Reads and deletes at once. */
+  | { readonly kind: 'take' };
 
 /** The answer of a call that was executed and changed nothing because it made no sense (an increment of a word). */
 export const REFUSED = Symbol('refused');
 
 /**
- * What a call answers: a value or `null` for `get`, `null` for `set`, the new number for `increment`, the new length for
+ * What a call answers: a value or `null` for `get` and `take`, `null` for `set`, the new number for `increment`, the new length for
  * `append`, whether it took place for `compareAndSet`, whether there was something for `delete`; or REFUSED.
  */
 export type Result = string | number | boolean | null | typeof REFUSED;

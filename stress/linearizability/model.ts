@@ -38,5 +38,7 @@ export function perform(value: Value, action: Action): Step {
       return value === action.expected ? { value: action.value, result: true } : { value, result: false };
     case 'delete':
       return { value: undefined, result: value !== undefined };
+    case 'take':
+      return { value: undefined, result: value ?? null };
   }
 }

@@ -126,7 +126,8 @@ class Search {
 
 /** Whether a choice overwrites the value without any answer that depends on it. */
 function overwritesBlindly({ operation, isUnknown }: Choice): boolean {
-  return operation.action.kind === 'set' || (isUnknown && operation.action.kind === 'delete');
+  const { kind } = operation.action;
+  return kind === 'set' || (isUnknown && (kind === 'delete' || kind === 'take'));
 }
 
 /** Searches an order of `operations` (all on one key) that explains every answer; gives up after `budget` configurations. */

@@ -129,7 +129,7 @@ async function plantTen(planted: Planted): Promise<readonly string[]> {
   small.fill('filler');
   await writeUntilFull(cluster, 'b');
   planted.undoing(() => lazy.cutPower('c', 0)); // a process cannot end while it waits for this disk
-  lazy.stall('c');
+  lazy.setCondition('c', 'frozen');
   return [...NINE, `wrong-address worker at ${nobody}`];
 }
 

@@ -26,6 +26,7 @@ const action: fc.Arbitrary<Action> = fc.oneof(
     .record({ expected: fc.option(word, { nil: undefined }), value: word })
     .map((pair): Action => ({ kind: 'compareAndSet', ...pair })),
   fc.constant<Action>({ kind: 'delete' }),
+  fc.constant<Action>({ kind: 'take' }),
 );
 
 /** One call of a sequential execution: how long before and after its moment its span reaches, and whether its answer was lost. */

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { noLazyDisk } from '../../stress/cluster/lazy-disk.ts';
 import { scratchDirectory } from '../../stress/cluster/scratch.ts';
-import { POWER_FAULTS } from '../../stress/faults.ts';
+import { MOUNTING_FAULTS } from '../../stress/faults.ts';
 import { startOwnCluster } from '../../stress/own-cluster.ts';
 import { runStress } from '../../stress/run.ts';
 import { SOAK_MINUTES } from '../native/programs.ts';
@@ -16,7 +16,7 @@ const SECONDS = 600;
 
 const whyNot = ({ faults }: ServerMutant): string | false => {
   if (SOAK_MINUTES === 0) return 'runs in npm run soak';
-  return faults.some((name) => POWER_FAULTS.includes(name)) && (noLazyDisk() ?? false);
+  return faults.some((name) => MOUNTING_FAULTS.includes(name)) && (noLazyDisk() ?? false);
 };
 
 test('each patch matches the code', () => {

@@ -4,7 +4,7 @@ import { dirname, join, resolve } from 'node:path';
 import { formatClock } from '../../../bench/page.ts';
 import { noLazyDisk } from '../../../stress/cluster/lazy-disk.ts';
 import { EXPERIMENTS, type Experiment, type ExperimentName, runExperiment } from '../../../stress/experiments.ts';
-import { FAULT_NAMES, POWER_FAULTS, USUAL_FAULTS } from '../../../stress/faults.ts';
+import { FAULT_NAMES, MOUNTING_FAULTS, USUAL_FAULTS } from '../../../stress/faults.ts';
 import { startOwnCluster } from '../../../stress/own-cluster.ts';
 import { stressPage } from '../../../stress/page.ts';
 import { runStress, type StressResult } from '../../../stress/run.ts';
@@ -42,7 +42,7 @@ const options = {
     maximum: 2 ** 32,
   }),
   faults: choices({
-    description: `Which faults; without it all but ${POWER_FAULTS.join(' and ')}, which mount a file system`,
+    description: 'Which faults; without it all that do not mount a file system',
     choices: FAULT_NAMES,
   }),
   // Not called `cluster`: SCRIPTORIUM_CLUSTER, set for other commands, would have this one write to that cluster unasked.
@@ -146,8 +146,9 @@ export const stress = defineCommand({
       throw badOption('--faults and --experiment do not go with --running: this command harms only its own clusters');
     const seed = chosen ?? Math.floor(random() * 2 ** 32);
     if (repeated !== 'none') return await experiment(repeated, { writes, places, seed });
-    const obstacle = faults.some((name) => POWER_FAULTS.includes(name)) ? noLazyDisk() : null;
-    if (obstacle !== null) throw badOption(`--faults ${POWER_FAULTS.join(' and ')}: ${obstacle}`);
+    const mounting = faults.find((name) => MOUNTING_FAULTS.includes(name));
+    const obstacle = mounting === undefined ? null : noLazyDisk();
+    if (obstacle !== null) throw badOption(`--faults ${mounting}: ${obstacle}`);
     const directory = resolve(out ?? `stress-${seed}`);
     await makeEmpty(directory);
     note(`seed ${seed}; results in ${directory}`);
