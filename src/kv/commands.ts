@@ -9,5 +9,8 @@ const all = [...SET_COMMANDS, ...STRING_COMMANDS, ...KEY_COMMANDS, ...EXPIRY_COM
 
 export const COMMANDS: ReadonlyMap<string, Command> = new Map(all.map((command) => [command.name, command]));
 
+/** Clients write names in small or in capital letters; these are found without a conversion. */
+const SPELLINGS = new Map([...COMMANDS, ...all.map((command) => [command.name.toUpperCase(), command] as const)]);
+
 export const commandNamed = (name: string): Command | undefined =>
-  COMMANDS.get(name) ?? COMMANDS.get(name.toLowerCase());
+  SPELLINGS.get(name) ?? COMMANDS.get(name.toLowerCase());

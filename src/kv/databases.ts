@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { parseInteger } from './integers.ts';
 import * as resp from './resp.ts';
 import { SnapshotReader, SnapshotWriter } from './snapshot-codec.ts';
-import { Store } from './store.ts';
+import { KEY_WEIGHT, Store } from './store.ts';
 
 export const DATABASES = 16; // the default number of databases in Redis
 
@@ -20,13 +20,14 @@ export function databaseIn(text: string): number | string {
 
 export class Databases {
   readonly #stores: Store[];
+  readonly #total = { weight: 0 };
   #now = 0;
   #index = 0;
   /** Memory limit for all keys and values, in bytes. Log entries carry the limit, so all workers use the same limit. */
   maxWeight = Number.POSITIVE_INFINITY;
 
   constructor(maxRemoved?: number) {
-    this.#stores = Array.from({ length: DATABASES }, () => new Store(maxRemoved));
+    this.#stores = Array.from({ length: DATABASES }, () => new Store(this.#total, maxRemoved));
   }
 
   get index(): number {
@@ -43,12 +44,16 @@ export class Databases {
     return [...this.#stores.entries()].filter(([, store]) => store.size > 0);
   }
 
+  /** Estimated bytes of all keys and values. Equal on all workers, because it decides which writes are refused. */
   get weight(): number {
-    return this.#stores.reduce((sum, store) => sum + store.weight, 0);
+    return this.#total.weight;
   }
 
   get isFull(): boolean {
-    return this.weight >= this.maxWeight || this.#stores.some(({ size }) => size >= MAX_KEYS);
+    const { weight } = this.#total;
+    return (
+      weight >= this.maxWeight || (weight >= MAX_KEYS * KEY_WEIGHT && this.#stores.some(({ size }) => size >= MAX_KEYS))
+    );
   }
 
   /** Called before a log entry is executed. Sets the current time and log index, and deletes some expired keys. */

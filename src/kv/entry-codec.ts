@@ -197,13 +197,18 @@ class Writer {
   }
 }
 
+/** These methods of Buffer work on any Uint8Array. Making a Buffer of each log entry would take as long as a SET. */
+const { latin1Slice, readDoubleLE, readUInt32LE } = Buffer.prototype as Buffer & {
+  latin1Slice(start: number, end: number): string;
+};
+
 /** Decodes log entries and queries. Every length is checked before the bytes are read or memory is allocated. */
 export class WordReader {
-  readonly #bytes: Buffer;
+  readonly #bytes: Uint8Array;
   #offset = 0;
 
   constructor(bytes: Uint8Array) {
-    this.#bytes = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+    this.#bytes = bytes;
   }
 
   get isAtEnd(): boolean {
@@ -217,7 +222,7 @@ export class WordReader {
 
   count(): number {
     this.#need(4);
-    const value = this.#bytes.readUInt32LE(this.#offset);
+    const value = readUInt32LE.call(this.#bytes, this.#offset);
     this.#offset += 4;
     return value;
   }
@@ -231,7 +236,7 @@ export class WordReader {
 
   float(): number {
     this.#need(8);
-    const value = this.#bytes.readDoubleLE(this.#offset);
+    const value = readDoubleLE.call(this.#bytes, this.#offset);
     this.#offset += 8;
     return value;
   }
@@ -241,11 +246,16 @@ export class WordReader {
     this.#need(length);
     const start = this.#offset;
     this.#offset += length;
-    return this.#bytes.toString('latin1', start, this.#offset);
+    return latin1Slice.call(this.#bytes, start, this.#offset);
   }
 
   words(): string[] {
-    return this.list(() => this.word());
+    // Not by `list`: almost every log entry comes here, and its callback would cost as much as a word.
+    const count = this.count();
+    this.#need(4 * count);
+    const words = new Array<string>(count);
+    for (let at = 0; at < count; at++) words[at] = this.word();
+    return words;
   }
 
   list<T>(item: () => T): T[] {

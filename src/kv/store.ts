@@ -21,7 +21,7 @@ export interface Stored {
 }
 
 /** Memory overhead per key in bytes, measured in the worst case. */
-const KEY_WEIGHT = 250;
+export const KEY_WEIGHT = 250;
 /** Memory overhead per APPEND in bytes: JavaScript keeps the appended text as a separate string. */
 const PART_WEIGHT = 64;
 
@@ -45,13 +45,16 @@ export class Store {
   #expiring = 0;
   #now = 0;
   #weight = 0;
+  readonly #total: { weight: number };
   /** Index of the last log entry that changed all keys at once, such as SWAPDB. */
   #allChanged = 0;
   readonly #maxRemoved: number;
   /** Time and index of the log entries since expired keys wait to be removed. WATCH must notice when a key expired. */
   readonly #advances: { readonly now: number; readonly index: number }[] = [];
 
-  constructor(maxRemoved = MAX_REMOVED) {
+  /** `total`: the store keeps its weight added to this one, which all databases share. */
+  constructor(total: { weight: number }, maxRemoved = MAX_REMOVED) {
+    this.#total = total;
     this.#maxRemoved = maxRemoved;
   }
 
@@ -63,11 +66,6 @@ export class Store {
   /** Number of keys. Expired keys count until they are removed. */
   get size(): number {
     return this.#stored.size;
-  }
-
-  /** Estimated bytes of all keys and values. Equal on all workers, because it decides which writes are refused. */
-  get weight(): number {
-    return this.#weight;
   }
 
   /** Number of keys that have an expiry time. */
@@ -89,6 +87,11 @@ export class Store {
     }
     const waits = this.#expiry.first()?.at ?? 0;
     while (this.#advances.length > 1 && (this.#advances[0] as { now: number }).now < waits) this.#advances.shift();
+  }
+
+  #addWeight(bytes: number): void {
+    this.#weight += bytes;
+    this.#total.weight += bytes;
   }
 
   /** Index of the log entry whose time passed `at`. A key that expired then still waits to be removed. */
@@ -127,7 +130,7 @@ export class Store {
     if (before === undefined) this.delete(key, version);
     const sequence = before?.sequence ?? this.#order.add(key, this.#stored.size);
     if (before !== undefined && before.expiresAt !== Number.POSITIVE_INFINITY) this.#expiring--;
-    this.#weight += weight - (before?.weight ?? 0);
+    this.#addWeight(weight - (before?.weight ?? 0));
     this.#stored.set(key, { value, expiresAt, sequence, version, weight });
     if (expiresAt === Number.POSITIVE_INFINITY) return;
     this.#expiring++;
@@ -151,7 +154,7 @@ export class Store {
     const isCurrent = stored.expiresAt > this.#now;
     this.#removals.note(key, isCurrent ? index : this.#passed(stored.expiresAt));
     if (stored.expiresAt !== Number.POSITIVE_INFINITY) this.#expiring--;
-    this.#weight -= stored.weight;
+    this.#addWeight(-stored.weight);
     this.#stored.delete(key);
     return isCurrent;
   }
@@ -163,7 +166,7 @@ export class Store {
     this.#order.clear();
     this.#expiry.clear();
     this.#expiring = 0;
-    this.#weight = 0;
+    this.#addWeight(-this.#weight);
   }
 
   keysFrom(sequence: number, steps: SearchBudget): Iterable<readonly [sequence: number, key: string]> {
@@ -277,7 +280,7 @@ export class Store {
     const version = record.integer();
     const weight = record.integer();
     this.#stored.set(key, { value, expiresAt, sequence, version, weight });
-    this.#weight += weight;
+    this.#addWeight(weight);
     if (isOrdered) this.#order.restore(key, sequence);
     if (expiresAt !== Number.POSITIVE_INFINITY) this.#expiry.add(key, expiresAt, ++this.#expiring);
   }

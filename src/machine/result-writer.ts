@@ -81,9 +81,10 @@ export class ResultWriter {
 
   #returned(result: unknown): void {
     if (result === undefined) this.#write(0, EMPTY);
-    else if (types.isPromise(result))
-      this.#fail('the state machine returned a promise; it must return its result at once');
-    else if (!types.isUint8Array(result)) this.#fail('the state machine returned something that is not a Uint8Array');
+    else if (!types.isUint8Array(result))
+      this.#fail(
+        `the state machine returned ${types.isPromise(result) ? 'a promise; it must return its result at once' : 'something that is not a Uint8Array'}`,
+      );
     else if (result.byteLength > MAX_RESULT_BYTES)
       this.#fail(`the state machine returned ${result.byteLength} bytes; the limit is ${MAX_RESULT_BYTES}`);
     else this.#write(0, result);
