@@ -5,11 +5,12 @@
 import { rm } from 'node:fs/promises';
 import { Client } from '../src/client/client.ts';
 import type { LogService } from '../src/client/log-service.ts';
-import { awaitLeader, scribeStatus } from '../src/client/observe.ts';
+import { ANYBODY, awaitLeader, scribeStatus } from '../src/client/observe.ts';
 import type { ScribeStatus, WorkerStatus } from '../src/client/status.ts';
 import { ScriptoriumError } from '../src/errors.ts';
 import { KEY_VALUE_STORE } from '../src/kv/module.ts';
 import { describeTransport } from '../src/links/links.ts';
+import { type Access, openSecurity } from '../src/links/security.ts';
 import { LocalCluster } from '../src/operator/local-cluster.ts';
 import { type TimelineEvent, timelineOf } from '../src/operator/timeline.ts';
 import { makeScratchDirectory } from '../src/storage/scratch-directory.ts';
@@ -41,11 +42,14 @@ export interface OwnClusterOptions {
 
 const HOST = '127.0.0.1';
 
-const writtenBy = async (scribe: string): Promise<ScribeStatus['written'] | null> =>
-  (await scribeStatus(scribe))?.written ?? null;
+const writtenBy = async (scribe: string, access?: Access): Promise<ScribeStatus['written'] | null> =>
+  (await scribeStatus(scribe, access))?.written ?? null;
 
-async function eventsOf(scribes: readonly { readonly address: string }[]): Promise<readonly TimelineEvent[]> {
-  const statuses = await Promise.all(scribes.map(({ address }) => scribeStatus(address)));
+async function eventsOf(
+  scribes: readonly { readonly address: string }[],
+  access?: Access,
+): Promise<readonly TimelineEvent[]> {
+  const statuses = await Promise.all(scribes.map(({ address }) => scribeStatus(address, access)));
   return timelineOf(statuses.flatMap((it) => (it === null ? [] : [{ by: it.scribeId, events: it.history.events }])));
 }
 
@@ -122,10 +126,12 @@ const startWorkerHere = (cluster: LocalCluster, { basePort, transport }: OwnClus
 
 /**
  * Connects to a running cluster through its workers. Rejects with BAD_OPTION if they do not run the key-value store:
- * another state machine would misread the benchmark's commands, and these would stay in its log.
+ * another state machine would misread the benchmark's commands, and these would stay in its log. `tls`: the directory with the
+ * certificates, if the cluster needs any. They are used until this process ends.
  */
-export async function joinCluster(workers: readonly string[]): Promise<TargetCluster> {
-  const leader = await awaitLeader(workers);
+export async function joinCluster(workers: readonly string[], tls?: string): Promise<TargetCluster> {
+  const access = { ...ANYBODY, security: (await openSecurity(tls)).security };
+  const leader = await awaitLeader(workers, { access });
   if (leader.machine !== KEY_VALUE_STORE.name)
     throw new ScriptoriumError(
       'BAD_OPTION',
@@ -133,8 +139,8 @@ export async function joinCluster(workers: readonly string[]): Promise<TargetClu
     );
   const { scribes } = leader.configuration;
   const address = scribes[0]?.address ?? '';
-  const scribe = await scribeStatus(address, leader);
-  const client = await Client.connect({ workers });
+  const scribe = await scribeStatus(address, { ...access, clusterId: leader.clusterId });
+  const client = await Client.connect({ workers, tls });
   return {
     service: client,
     local: null,
@@ -144,8 +150,8 @@ export async function joinCluster(workers: readonly string[]): Promise<TargetClu
     directIo: scribe?.directIo ?? null,
     writeMode: scribe?.writeMode ?? null,
     directory: null,
-    written: () => writtenBy(address),
-    events: () => eventsOf(scribes),
+    written: () => writtenBy(address, access),
+    events: () => eventsOf(scribes, access),
     stages: () => null,
     resetStages: () => {},
     close: () => client.close(),

@@ -8,6 +8,7 @@ import type { Target } from '../load.ts';
 import type { MeasuredSystem } from '../report.ts';
 import type { TargetCluster } from '../target-cluster.ts';
 import { keyValueWorkload } from '../workload.ts';
+import { UNOBSERVED } from '../workloads/kv.ts';
 
 export interface Load {
   /** Calls in flight. */
@@ -66,17 +67,7 @@ export async function journalSubject(directory: string, entryBytes: number, allo
   const entry = Buffer.alloc(entryBytes, 'entry ');
   return {
     kind: 'journal',
-    system: {
-      pids: [process.pid],
-      transport: 'none',
-      scribes: null,
-      directIo,
-      writeMode,
-      directory,
-      written: async () => null,
-      stages: () => null,
-      resetStages: () => {},
-    },
+    system: { ...UNOBSERVED, transport: 'none', directIo, writeMode, directory },
     settings: [...valuesOf('maxBlockBytes', kibibytes(64, 256, 4096)), ...valuesOf('blocksInFlight', [1, 2, 8, 16])],
     async prepare({ batch }, setting) {
       if (open?.setting !== setting) {

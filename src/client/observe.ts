@@ -135,6 +135,8 @@ export interface Replay {
 }
 
 export interface AwaitLeaderOptions {
+  /** Default: workers of any cluster that needs no certificate. */
+  readonly access?: Access;
   /** Abort to stop waiting; `awaitLeader` then rejects with ABORTED. */
   readonly signal?: AbortSignal;
   /** Milliseconds without any progress after which `awaitLeader` gives up; default 15000. */
@@ -149,7 +151,7 @@ export interface AwaitLeaderOptions {
  */
 export async function awaitLeader(
   workers: readonly string[],
-  { signal, patienceMillis = PATIENCE_MILLIS, onReplay }: AwaitLeaderOptions = {},
+  { access, signal, patienceMillis = PATIENCE_MILLIS, onReplay }: AwaitLeaderOptions = {},
 ): Promise<WorkerStatus> {
   const known = new Set(workers);
   let before: Replay = { appliedIndex: 0, tailIndex: 0 };
@@ -158,7 +160,7 @@ export async function awaitLeader(
   while (systemClock.now() < end) {
     if (signal?.aborted === true)
       throw new ScriptoriumError('ABORTED', 'nobody waits for a leader any more', { outcome: 'not-executed' });
-    const statuses = (await Promise.all([...known].map((address) => workerStatus(address)))).filter(
+    const statuses = (await Promise.all([...known].map((address) => workerStatus(address, access)))).filter(
       (it) => it !== null,
     );
     const leader = leaderAmong(statuses);

@@ -1,4 +1,4 @@
-/** `scriptorium stress --running` judges a cluster that others run and harm, and leaves the keys of its users as they were. */
+/** `stress --running` and `bench --workers` work on a cluster that others run and harm, and leave the keys of its users as they were. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,7 +11,7 @@ import { until } from '../../stress/cluster/until.ts';
 
 const words = (...all: readonly string[]): Buffer[] => all.map((word) => Buffer.from(word));
 
-test('a cluster with certificates that loses its leader is valid, and has only the keys of its users afterwards', () =>
+test('a cluster with certificates that loses its leader is valid, can be measured, and has only the keys of its users afterwards', () =>
   Cluster.with({ tls: true, workers: 2 }, async (cluster) => {
     const workers = cluster.workers.map(({ address }) => address);
     await using client = await Client.connect({ workers, tls: join(cluster.directory, 'tls') });
@@ -27,5 +27,10 @@ test('a cluster with certificates that loses its leader is valid, and has only t
 
     assert.equal(code, 0, stdout + stderr);
     assert.match(readFileSync(join(out, 'history.jsonl'), 'utf8'), /"client":"watcher1",.*"ending":"answered"/);
+    const tls = join(cluster.directory, 'tls');
+    const load = ['--outstanding', '4', '--seconds', '1', '--warmup-seconds', '0'];
+    const measured = await scriptorium('bench', '--workers', workers.join(), '--tls', tls, ...load);
+    assert.equal(measured.code, 0, measured.stderr);
+    assert.match(measured.stdout, /^syncs, bytes /m, 'the scribes were asked too');
     assert.deepEqual([await read('DBSIZE'), await read('GET', 'bank:0:0')], [':1\r\n', '$4\r\nmine\r\n']);
   }));

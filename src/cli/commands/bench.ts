@@ -50,6 +50,7 @@ const options = {
     choices: ['append', 'kv', 'journal'],
   }),
   workers: addresses({ description: 'Workers of a running cluster; without them a cluster is made and removed.' }),
+  tls: path({ description: 'For --workers: directory with tls.key, tls.crt and ca.crt.', fallback: undefined }),
   redis: address({ description: 'For kv: a running worker or Redis to measure.', fallback: undefined }),
   against: list({
     placeholder: 'store',
@@ -159,7 +160,7 @@ async function openSubject(settings: BenchSettings, parentDirectory: string): Pr
     return subject;
   }
   if (workers.length > 0) {
-    const cluster = await joinCluster(workers);
+    const cluster = await joinCluster(workers, settings.tls);
     note(`writing keys that begin with ${prefix}; they are removed afterwards, but stay in the log`);
     return appendSubject({ cluster, mode: 'running cluster', prefix, verify });
   }
