@@ -64,8 +64,8 @@ async function runFiles(files, concurrency) {
 /** Runs test files in a second process of this script, with the processor time that nobody else wants. */
 async function runInBackground(files) {
   if (files.length === 0) return { passed: 0, failed: 0, output: '' };
-  const command = ['-n', '19', process.execPath, fileURLToPath(import.meta.url), ...files];
-  const all = await text(spawn('nice', command, { stdio: ['ignore', 'pipe', 'inherit'] }).stdout);
+  const command = ['-i', '0', process.execPath, fileURLToPath(import.meta.url), ...files];
+  const all = await text(spawn('chrt', command, { stdio: ['ignore', 'pipe', 'inherit'] }).stdout);
   const [verdict = '', passed = 0, failed = 1] = /(\d+) passed, (\d+) failed\n$/.exec(all) ?? [];
   return { passed: Number(passed), failed: Number(failed), output: all.slice(0, all.length - verdict.length) };
 }
