@@ -105,18 +105,19 @@ function draw(chart, figure) {
   const isCrowded = (ticks ?? []).reduce((sum, tick) => sum + tick.label.length, 0) > 60;
   const whole = chart.x.values.every(Number.isInteger) ? { incrs: [1, 2, 5].flatMap((step) => [1, 10, 100, 1e3, 1e4].map((scale) => step * scale)).sort((a, b) => a - b) } : {};
   const places = chart.x.isTime ? TIME : ticks === undefined ? whole : { splits: () => ticks.map((tick) => tick.at), values: () => ticks.map((tick) => tick.label), ...(isCrowded ? { rotate: -25, size: 95 } : {}) };
+  const bands = chart.bands ?? [];
+  const inPlot = (plot, at) => Math.min(plot.bbox.left + plot.bbox.width, Math.max(plot.bbox.left, plot.valToPos(at, 'x', true)));
   const shade = (plot) => {
-    const hasRoom = (chart.bands ?? []).length * 24 * devicePixelRatio < plot.bbox.width;
-    for (const { from, to, label } of chart.bands ?? []) {
-      const [left, right] = [from, Math.max(to, from)].map((at) => Math.min(plot.bbox.left + plot.bbox.width, Math.max(plot.bbox.left, plot.valToPos(at, 'x', true))));
-      plot.ctx.fillStyle = css('--band');
-      plot.ctx.fillRect(left, plot.bbox.top, Math.max(2, right - left - 2), plot.bbox.height);
-      if (!hasRoom) continue;
+    plot.ctx.fillStyle = css('--band');
+    for (const { from, to } of bands)
+      plot.ctx.fillRect(inPlot(plot, from), plot.bbox.top, Math.max(2, inPlot(plot, to) - inPlot(plot, from) - 2), plot.bbox.height);
+  };
+  const nameBands = (plot) => {
+    if (bands.length * 24 * devicePixelRatio >= plot.bbox.width) return;
+    for (const { from, label } of bands) {
       plot.ctx.save();
-      plot.ctx.textAlign = 'left';
-      plot.ctx.fillStyle = css('--ink');
-      plot.ctx.font = 12 * devicePixelRatio + 'px system-ui';
-      plot.ctx.translate(left + 12 * devicePixelRatio, plot.bbox.top + 4 * devicePixelRatio);
+      Object.assign(plot.ctx, { textAlign: 'left', textBaseline: 'bottom', fillStyle: css('--ink'), font: 12 * devicePixelRatio + 'px system-ui' });
+      plot.ctx.translate(inPlot(plot, from), plot.bbox.top + 4 * devicePixelRatio);
       plot.ctx.rotate(Math.PI / 2);
       plot.ctx.fillText(label, 0, 0);
       plot.ctx.restore();
@@ -137,7 +138,7 @@ function draw(chart, figure) {
       label: one.name, stroke: COLOURS[at % COLOURS.length], width: 2, value: (_, found) => value(found),
       spanGaps: chart.isConnected === true, ...look(one, COLOURS[at % COLOURS.length], at),
     }))],
-    hooks: { drawClear: [shade] },
+    hooks: { drawClear: [shade], draw: [nameBands] },
   }, [chart.x.values, ...chart.series.map((one) => one.values)], figure.querySelector('.plot'));
 }
 function drawAll() {

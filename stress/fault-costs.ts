@@ -25,7 +25,7 @@ const START: Explanation = {
 };
 const ELECTION: Explanation = { waitsFor: 'an election, if it was the leader', remedy: 'no setting' };
 const NOTHING: Explanation = { waitsFor: 'processors and disks that are busier than usual', remedy: 'no setting' };
-const DISKS: Explanation = { waitsFor: 'the disks of a majority of scribes', remedy: 'no setting' };
+const DISKS: Explanation = { waitsFor: 'the disks of a majority of scribes', remedy: 'no setting, only better disks' };
 const BETWEEN: Explanation = {
   waitsFor: 'the processors, which the clients share with the judge and with servers on this machine',
   remedy: 'no setting; scriptorium bench measures latency without them',
@@ -41,7 +41,7 @@ const EXPLANATIONS: Readonly<Record<string, Explanation>> = {
   pause: SILENCE,
   partition: SILENCE,
   'one-way': SILENCE,
-  'slow-link': { waitsFor: 'the links to the scribes', remedy: 'no setting' },
+  'slow-link': { waitsFor: 'the links to the scribes', remedy: 'no setting, only faster links' },
   clock: NOTHING,
   snapshot: ELECTION,
   swap: { waitsFor: 'the new code to take over the state', remedy: 'a smaller state' },

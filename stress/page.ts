@@ -61,7 +61,7 @@ function limitOf({ recorded, faults }: StressResult): string[] {
   );
   const { waitsFor, remedy } = explanationOf(shares[0].fault);
   return [
-    `What limits p99: of the slowest 1 % of the calls, ${when.join(', ')}. The first of these wait for ${waitsFor}. What would help: ${remedy}.`,
+    `What limits p99: of the slowest 1 % of the calls, ${when.join(', ')}. The largest of these groups waits for ${waitsFor}. What would help: ${remedy}.`,
   ];
 }
 
