@@ -1,5 +1,6 @@
 /** Compares two reports of `scriptorium bench`: how much each figure has changed, and whether that is more than chance. */
 import type { BenchReport } from './report.ts';
+import { isRecord, parseReport } from './report-file.ts';
 import { type Change, changesBetween, type Figures, Series } from './resampling.ts';
 import { type BenchRun, RUN_SCHEMA } from './run.ts';
 
@@ -19,9 +20,6 @@ export function verdictOf(figure: keyof Figures, { low, high }: Change): Verdict
   return low > 1 === (figure === 'throughput') ? 'faster' : 'slower';
 }
 
-export const isRecord = (value: unknown): value is Record<string, unknown> =>
-  typeof value === 'object' && value !== null;
-
 const isStep = (step: unknown): boolean =>
   isRecord(step) &&
   isRecord(step.load) &&
@@ -38,13 +36,8 @@ const isStep = (step: unknown): boolean =>
 
 /** Returns null if the text is not a report of this version. */
 export function parseRun(text: string): BenchRun | null {
-  let run: unknown;
-  try {
-    run = JSON.parse(text);
-  } catch {
-    return null;
-  }
-  const isRun = isRecord(run) && run.schema === RUN_SCHEMA && Array.isArray(run.steps) && run.steps.every(isStep);
+  const run = parseReport(text, RUN_SCHEMA);
+  const isRun = run !== null && Array.isArray(run.steps) && run.steps.every(isStep);
   return isRun ? (run as unknown as BenchRun) : null;
 }
 

@@ -66,7 +66,7 @@ async function deviceOf(directory: string): Promise<string | null> {
 }
 
 /** The part of the environment that the caller must supply. `directory` is null if the scribes run elsewhere. */
-export type Measured = Pick<Environment, 'transport' | 'directIo' | 'scribes' | 'writeMode'> & {
+type Measured = Pick<Environment, 'transport' | 'directIo' | 'scribes' | 'writeMode'> & {
   readonly directory: string | null;
 };
 

@@ -1,6 +1,6 @@
 /** Reads the report of an earlier measurement, so that a new one can go on from it. */
 import { ScriptoriumError } from '../../src/errors.ts';
-import { isRecord } from '../compare.ts';
+import { isRecord, parseReport } from '../report-file.ts';
 import type { Point } from './load-choice.ts';
 import { TUNE_SCHEMA, type TuneReport } from './tune.ts';
 
@@ -17,23 +17,10 @@ function isPoint(point: unknown): point is Point {
   );
 }
 
-function parse(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return null;
-  }
-}
-
 /** Throws BAD_OPTION if `text` is no report, or one of another kind of measurement than `now`. */
 export function earlierPoints(text: string, now: Pick<TuneReport, 'subject' | 'valueBytes'>): readonly Point[] {
-  const report = parse(text);
-  if (
-    !isRecord(report) ||
-    report.schema !== TUNE_SCHEMA ||
-    !Array.isArray(report.points) ||
-    !report.points.every(isPoint)
-  )
+  const report = parseReport(text, TUNE_SCHEMA);
+  if (report === null || !Array.isArray(report.points) || !report.points.every(isPoint))
     throw new ScriptoriumError('BAD_OPTION', '--resume needs a file that `tune --json` has written');
   if (report.subject !== now.subject || report.valueBytes !== now.valueBytes)
     throw new ScriptoriumError(
