@@ -78,7 +78,9 @@ if (unknown.length > 0) {
   process.exit(64);
 }
 const chosen = all.filter(wanted);
-const inBackground = chosen.some(runsAlone) ? chosen.filter(onlyComputes) : [];
+// A soak tries fresh seeds for a fixed time, so it would try fewer in the background.
+const isSoak = Number(process.env.SCRIPTORIUM_SOAK_MINUTES ?? 0) > 0;
+const inBackground = chosen.some(runsAlone) && !isSoak ? chosen.filter(onlyComputes) : [];
 const files = chosen.filter((file) => !inBackground.includes(file));
 const background = runInBackground(inBackground);
 const together = await runFiles(
