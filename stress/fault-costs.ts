@@ -27,8 +27,8 @@ const ELECTION: Explanation = { waitsFor: 'an election, if it was the leader', r
 const NOTHING: Explanation = { waitsFor: 'processors and disks that are busier than usual', remedy: 'no setting' };
 const DISKS: Explanation = { waitsFor: 'the disks of a majority of scribes', remedy: 'no setting, only better disks' };
 const BETWEEN: Explanation = {
-  waitsFor: 'the processors, which the clients share with the judge and with servers on this machine',
-  remedy: 'no setting; scriptorium bench measures latency without them',
+  waitsFor: 'something that this run does not measure',
+  remedy: 'scriptorium bench says what limits a cluster without faults',
 };
 const UNKNOWN: Explanation = {
   waitsFor: 'something that this run has not done',

@@ -51,6 +51,7 @@ export class Databases {
 
   get isFull(): boolean {
     const { weight } = this.#total;
+    // Every key weighs at least KEY_WEIGHT, so the keys need to be counted only when the databases are that heavy.
     return (
       weight >= this.maxWeight || (weight >= MAX_KEYS * KEY_WEIGHT && this.#stores.some(({ size }) => size >= MAX_KEYS))
     );
