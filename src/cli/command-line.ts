@@ -4,6 +4,7 @@ import { isScriptoriumError } from '../errors.ts';
 import type { Command } from './command.ts';
 import { COMMANDS } from './commands/index.ts';
 import { EXIT, exitCodeOf } from './exit-codes.ts';
+import { allowHeapGrowth } from './heap-growth.ts';
 import { note } from './output.ts';
 import { runProgram } from './program.ts';
 
@@ -33,6 +34,7 @@ const isSetting = (variable: string): boolean => variable.startsWith('SCRIPTORIU
 /** Rejects only if a module cannot be loaded. Other errors are printed, and become the exit code that it returns. */
 export async function runCommandLine(args: readonly string[], environment: NodeJS.ProcessEnv): Promise<number> {
   watchOutput();
+  allowHeapGrowth();
   const commands = await commandsFor(args, environment);
   try {
     return await runProgram(commands, VERSION, args, environment);
