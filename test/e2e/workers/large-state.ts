@@ -28,8 +28,9 @@ async function restart(cluster: Cluster, id: string, index: number): Promise<num
   return performance.now() - start;
 }
 
-export const largeState = (): Promise<void> =>
-  Cluster.with(OPTIONS, async (cluster) => {
+/** `machine`: path of the state machine's module; default: the key-value store. */
+export const largeState = (machine?: string): Promise<void> =>
+  Cluster.with({ ...OPTIONS, ...(machine !== undefined && { machine }) }, async (cluster) => {
     await using client = await connect(cluster);
     const small = new Array(BATCH).fill(command('incr', 'n'));
     let written = 0;
@@ -48,7 +49,9 @@ export const largeState = (): Promise<void> =>
     const leader = await cluster.leader();
     const { id } = cluster.workers.find((worker) => worker !== leader)!;
     const replayMillis = await restart(cluster, id, written);
-    console.log(`new worker from the log: ${Math.round((1000 * written) / replayMillis)} entries/s`);
+    const { logBytes } = (await cluster.scribeStatus('a'))!;
+    const [entries, megabytes] = [1000 * written, logBytes / 1000].map((amount) => Math.round(amount / replayMillis));
+    console.log(`new worker from the log: ${entries} entries/s, ${megabytes} MB/s, ${Math.round(replayMillis)} ms`);
 
     const measure = async (what: string, seconds: number, signal?: AbortSignal): Promise<number> => {
       const target = commandTarget({ service: client, command: keyValueWorkload(256), batch: 1 });
