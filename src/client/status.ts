@@ -74,6 +74,8 @@ export interface FollowingScribe {
   readonly scribeId: string;
   /** The last entry that it has reported as durable. */
   readonly durableIndex: number;
+  /** True if its disk has lost entries that it acknowledged, so that this leader no longer counts it. Older servers omit this. */
+  readonly isFenced?: boolean;
   /** The median time in which it reported a batch as durable, for each interval of `history.activity`; 0 without any. */
   readonly delaysMicros: readonly number[];
 }

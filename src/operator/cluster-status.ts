@@ -62,6 +62,16 @@ export interface ClusterContacts {
 type Status = ScribeStatus | WorkerStatus;
 type Answer = Status | { readonly why: string };
 
+export const FENCED = 'its disk has lost entries that it acknowledged';
+
+/** True if the leader no longer counts this scribe, because of what FENCED says (R26). */
+export const isFenced = ({ scribeId }: ScribeStatus, leader: WorkerStatus | null): boolean =>
+  leader?.scribes.some((it) => it.scribeId === scribeId && it.isFenced === true) === true;
+
+/** True if the scribe can store new entries, and the leader counts them. */
+export const canStore = (it: ScribeStatus, leader: WorkerStatus | null): boolean =>
+  it.state === 'ok' && !it.noSpace && !isFenced(it, leader);
+
 export const answered = (report: ScribeReport): report is ScribeStatus => report.state !== 'unreachable';
 
 const linkedTo = ({ leader, workers }: Pick<ScribeStatus, 'leader' | 'workers'>): readonly string[] =>
@@ -204,12 +214,13 @@ function summarize({
     .flatMap(([, answer]) => ('why' in answer || isScribe(answer) ? [] : answer))
     .toSorted((one, other) => one.workerId.localeCompare(other.workerId));
   const reports = scribes.filter(answered);
-  const storing = new Set(reports.filter((it) => it.state === 'ok' && !it.noSpace).map((it) => it.storageUuid));
+  const leader = leaderAmong(workers);
+  const storing = new Set(reports.filter((it) => canStore(it, leader)).map((it) => it.storageUuid));
   const silent = others.flatMap(([address, answer]) => ('why' in answer ? { address, why: answer.why } : []));
   return {
     clusterId: clusterId ?? workers[0]?.clusterId ?? null,
     term: Math.max(0, ...reports.map(({ term }) => term), ...workers.map(({ term }) => term)),
-    leader: leaderAmong(workers)?.workerId ?? null,
+    leader: leader?.workerId ?? null,
     quorum: configuration !== null && isCommitQuorum(configuration, (uuid) => storing.has(uuid)),
     commitIndex: Math.max(0, ...reports.map((it) => it.commitIndex), ...workers.map((it) => it.commitIndex)),
     appliedIndex: workers.length === 0 ? null : Math.max(...workers.map((it) => it.appliedIndex)),

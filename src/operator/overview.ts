@@ -9,7 +9,7 @@ import { formatShare } from '../client/memory-full.ts';
 import { leaderAmong } from '../client/observe.ts';
 import type { FollowingScribe, ScribeStatus, WorkerStatus } from '../client/status.ts';
 import { type Charts, chartsOf } from './charts.ts';
-import { answered, type ClusterStatus, type ScribeReport } from './cluster-status.ts';
+import { answered, type ClusterStatus, FENCED, isFenced, type ScribeReport } from './cluster-status.ts';
 import { type LeaderChange, leaderChanges, type TimelineEvent, timelineOf } from './timeline.ts';
 
 /** `good`: as it should be. `warning`: it works, but needs a look. `bad`: it does not work. */
@@ -141,7 +141,7 @@ function scribeRow(it: ScribeReport, others: readonly ScribeStatus[], leader: Wo
       freeBytes: null,
       snapshotIndex: null,
     };
-  const wrong = it.state !== 'ok' ? it.state : it.noSpace ? 'no space' : null;
+  const wrong = it.state !== 'ok' ? it.state : isFenced(it, leader) ? 'fenced' : it.noSpace ? 'no space' : null;
   const slow = whySlow(it, others, leader);
   const { p50Micros, p99Micros } = it.history.activity;
   return {
@@ -149,7 +149,7 @@ function scribeRow(it: ScribeReport, others: readonly ScribeStatus[], leader: Wo
     address: it.address,
     health: wrong !== null ? 'bad' : slow !== null ? 'warning' : 'good',
     state: wrong ?? (slow === null ? 'ok' : 'slow'),
-    why: slow ?? '',
+    why: wrong === 'fenced' ? `${FENCED}; replace it` : (slow ?? ''),
     tailIndex: it.tail.index,
     behindEntries: behindOf(it, leader),
     delayMicros: delayOf(it, leader),

@@ -125,6 +125,7 @@ export class WorkerDriver {
     | 'lack'
     | 'commit'
     | 'durableOn'
+    | 'isFenced'
   > {
     return this.#machine;
   }

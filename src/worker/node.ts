@@ -329,6 +329,7 @@ export class WorkerNode implements LogService {
         ({ scribeId, storageUuid }) => ({
           scribeId,
           durableIndex: machine?.durableOn(storageUuid) ?? 0,
+          isFenced: machine?.isFenced(storageUuid) === true,
           delaysMicros: this.record.delays.mediansOf(scribeKey(storageUuid)),
         }),
       ),

@@ -213,6 +213,13 @@ const FAULTS: readonly (readonly [string, Planted, keyof typeof FINDINGS, string
     /b:1/,
   ],
   ['a scribe that failed', { b: { state: 'failed' } }, 'idle-scribe', 'scribe b', /failed/],
+  [
+    'a scribe whose disk went back in time',
+    { w1: { scribes: [{ scribeId: 'b', durableIndex: 0, isFenced: true, delaysMicros: [] }] } },
+    'fenced-scribe',
+    'scribe b',
+    /lost entries/,
+  ],
   ['a damaged log', { b: { damaged: [{ from: 1, to: 2 }] } }, 'damaged-log', 'scribe b', /1 part/],
   [
     'a scribe that is behind',

@@ -3,7 +3,7 @@
 import { formatShare, isFull, memoryFull } from '../../client/memory-full.ts';
 import { leaderAmong } from '../../client/observe.ts';
 import { describeDifference, findDifference } from '../../client/state-difference.ts';
-import type { WorkerStatus } from '../../client/status.ts';
+import type { ScribeStatus, WorkerStatus } from '../../client/status.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import { describeTransport } from '../../links/links.ts';
 import {
@@ -11,6 +11,9 @@ import {
   type BrokenLink,
   type ClusterStatus,
   ClusterWatch,
+  canStore,
+  FENCED,
+  isFenced,
   type ScribeReport,
 } from '../../operator/cluster-status.ts';
 import { defineCommand } from '../command.ts';
@@ -25,7 +28,7 @@ const options = { ...clusterContacts, json };
 
 function whatIsWrong({ leader, quorum, scribes, workers }: ClusterStatus): ScriptoriumError | null {
   if (!quorum) {
-    const sound = scribes.filter((it) => answered(it) && it.state === 'ok' && !it.noSpace).length;
+    const sound = scribes.filter((it) => answered(it) && canStore(it, leaderAmong(workers))).length;
     const rest = 'nothing new can be written before others are back, or have room';
     return new ScriptoriumError('NO_QUORUM', `only ${sound} of ${scribes.length} scribes can store: ${rest}`);
   }
@@ -86,7 +89,15 @@ function describeCertificates(status: ClusterStatus): string[] {
 
 const daysLeft = (days: number): string => (days < 0 ? 'ended' : `${days} day${days === 1 ? '' : 's'} left`);
 
+function stateOf(it: ScribeStatus, leader: WorkerStatus | null): string {
+  if (it.state !== 'ok') return it.state;
+  if (isFenced(it, leader)) return 'fenced';
+  if (!it.noSpace) return 'ok';
+  return it.lacks === 'RESOURCE_EXHAUSTED' ? 'no files' : 'no space';
+}
+
 function printStatus(status: ClusterStatus): void {
+  const leader = leaderAmong(status.workers);
   const applied = status.appliedIndex === null ? '' : `, applied ${status.appliedIndex}`;
   print(
     `cluster ${status.clusterId ?? 'unknown'}: term ${status.term}, leader ${status.leader ?? 'none'}, commit ${status.commitIndex}${applied}`,
@@ -96,7 +107,7 @@ function printStatus(status: ClusterStatus): void {
       ? [
           it.scribeId,
           it.address,
-          it.state === 'ok' && it.noSpace ? (it.lacks === 'RESOURCE_EXHAUSTED' ? 'no files' : 'no space') : it.state,
+          stateOf(it, leader),
           it.term,
           it.tail.index,
           it.durableIndex,
@@ -133,6 +144,8 @@ function printStatus(status: ClusterStatus): void {
         ...rows,
       ]),
     );
+  for (const it of status.scribes.filter(answered))
+    if (isFenced(it, leader)) print(`scribe ${it.scribeId}: ${FENCED}; give it a new one with \`members replace\``);
   for (const line of brokenLines(status.brokenLinks)) print(printable(line));
   for (const line of describeLinks(status)) print(line);
   for (const line of describeCertificates(status)) print(line);

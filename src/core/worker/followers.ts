@@ -107,6 +107,10 @@ export class Followers {
     return this.#fenced.size > 0;
   }
 
+  isFenced(storageUuid: StorageUuid): boolean {
+    return this.#fenced.has(scribeKey(storageUuid));
+  }
+
   furthestLearner(except: ReadonlySet<PeerKey>): PeerKey | null {
     let furthest: PeerKey | null = null;
     for (const key of this.#learners) {

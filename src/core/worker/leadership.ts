@@ -67,11 +67,15 @@ export class Leadership {
     );
   }
 
-  /** True if this scribe has acknowledged an entry of this term, and so the whole log before that entry. */
   durableOn(storageUuid: StorageUuid): Index {
     return this.#followers.matchOf(storageUuid);
   }
 
+  isFenced(storageUuid: StorageUuid): boolean {
+    return this.#followers.isFenced(storageUuid);
+  }
+
+  /** True if this scribe has acknowledged an entry of this term, and so the whole log before that entry. */
   counts(storageUuid: StorageUuid): boolean {
     return this.#followers.matchOf(storageUuid) >= this.#firstOfTerm;
   }

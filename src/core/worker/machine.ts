@@ -109,6 +109,10 @@ export class WorkerMachine {
   durableOn(storageUuid: StorageUuid): Index {
     return this.#leadership?.durableOn(storageUuid) ?? 0;
   }
+  /** True if this worker leads and has found that the scribe's disk lost entries that it acknowledged (R26). */
+  isFenced(storageUuid: StorageUuid): boolean {
+    return this.#leadership?.isFenced(storageUuid) === true;
+  }
   /** True if reads can be answered now without asking a quorum (R22). */
   holdsLease(now: number): boolean {
     return this.#leadership?.holdsLease(now) === true;

@@ -55,6 +55,11 @@ export const FINDINGS = {
     costs: 'it counts for no quorum',
     remedy: 'see its log, and "When something fails" in operations.md',
   },
+  'fenced-scribe': {
+    severity: 'bad',
+    costs: 'this leader does not count it; the next one would, and acknowledged writes could be lost',
+    remedy: 'give it a new disk with `members replace`, before another worker leads',
+  },
   'damaged-log': {
     severity: 'warning',
     costs: 'these entries are on fewer disks than the others',

@@ -3,6 +3,7 @@ import { formatCount, formatMicros } from '../../base/format.ts';
 import { median } from '../../base/median.ts';
 import { leaderAmong } from '../../client/observe.ts';
 import type { WorkerStatus } from '../../client/status.ts';
+import { FENCED, isFenced } from '../cluster-status.ts';
 import { type Facts, scribesIn } from './facts.ts';
 import type { Found } from './findings.ts';
 
@@ -40,6 +41,7 @@ export function checkScribes(facts: Facts): readonly Found[] {
   return scribesIn(facts).flatMap((it) => {
     const where = `scribe ${it.scribeId}`;
     if (it.state !== 'ok') return [{ code: 'idle-scribe', where, what: `its state is ${it.state}` }];
+    if (isFenced(it, leader)) return [{ code: 'fenced-scribe', where, what: FENCED }];
     const found: Found[] = [];
     if (it.damaged.length > 0)
       found.push({ code: 'damaged-log', where, what: `its disk cannot read ${it.damaged.length} parts of the log` });
