@@ -112,7 +112,7 @@ class SecurePort {
     socket.on('error', ignore);
     enterSocket(this.#handshakes, socket);
     if (!this.#credentials.isOptional) {
-      this.#server.emit('connection', socket);
+      this.#shakeHands(socket);
       return;
     }
     const leave = (): void => void socket.destroy();
@@ -123,9 +123,15 @@ class SecurePort {
       socket.setTimeout(0, leave);
       socket.pause();
       socket.unshift(first);
-      if (first[0] === TLS_HANDSHAKE) this.#server.emit('connection', socket);
+      if (first[0] === TLS_HANDSHAKE) this.#shakeHands(socket);
       else this.#acceptPlain(socket);
     });
+  }
+
+  /** A caller that stops sending can never finish its handshake. Half open, it would keep its place until the time-out. */
+  #shakeHands(socket: Socket): void {
+    socket.allowHalfOpen = false;
+    this.#server.emit('connection', socket);
   }
 
   #acceptPlain(socket: Socket): void {
@@ -151,6 +157,7 @@ class SecurePort {
     });
     server.on('secureConnection', (socket) => {
       socket.on('error', ignore);
+      socket.allowHalfOpen = true;
       const below = this.below(socket);
       if (below !== undefined) this.#handshakes.leave(below);
       // A resumed session counts as authorised even if the first one had no certificate.
