@@ -7,13 +7,14 @@ import { EventEmitter, once } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Client, type ClientOptions } from '../src/client/client.ts';
 import { isScriptoriumError } from '../src/errors.ts';
-import { decodeAnswer, encodeQuery, encodeTransaction } from '../src/kv/entry-codec.ts';
+import { encodeQuery, encodeTransaction } from '../src/kv/entry-codec.ts';
+import { repliesToQuery, replyToCommand, WrongAnswer } from './answers.ts';
 import type { Operation } from './linearizability/history.ts';
 import { Recorder } from './linearizability/recorder.ts';
 import type { Call } from './load.ts';
 import type { Random } from './random.ts';
-import { parseReply, type Reply } from './redis-reply.ts';
-import { type Said, WrongAnswer } from './store-access.ts';
+import type { Reply } from './redis-reply.ts';
+import type { Said } from './store-access.ts';
 
 export const ACCOUNTS = 5;
 const MAX_AMOUNT = 100;
@@ -179,7 +180,7 @@ export class BankLoad {
     for (;;) {
       try {
         const query = encodeQuery(0, [words('GET', `${name}:ledger`)]);
-        const [ledger] = replies(await client.read(query, { deadlineMillis: MAX_DEADLINE_MILLIS }), 1);
+        const [ledger] = repliesToQuery(await client.read(query, { deadlineMillis: MAX_DEADLINE_MILLIS }), 1);
         return typeof ledger === 'string' ? ledger : '';
       } catch (error) {
         if (!isScriptoriumError(error) || performance.now() > end) throw error;
@@ -201,7 +202,7 @@ async function transfer(
     words('APPEND', `${bank}:ledger`, `${id},`),
   ];
   const { result } = await client.propose(encodeTransaction([], commands), { deadlineMillis });
-  const reply = parseReply(Buffer.from(result).toString('latin1'), 0)?.reply;
+  const reply = replyToCommand(result);
   if (!Array.isArray(reply) || reply.length !== commands.length)
     throw new WrongAnswer(`a transfer was answered with ${JSON.stringify(reply)}`);
   const [less, more, ledgerBytes] = reply.map(numberIn) as [number, number, number];
@@ -211,19 +212,7 @@ async function transfer(
 async function balances(client: Client, bank: string, deadlineMillis: number): Promise<BankAnswer> {
   const keys = Array.from({ length: ACCOUNTS }, (_, number) => account(bank, number));
   const query = encodeQuery(0, [words('MGET', ...keys), words('STRLEN', `${bank}:ledger`)]);
-  const [all, ledgerBytes] = replies(await client.read(query, { deadlineMillis }), 2);
+  const [all, ledgerBytes] = repliesToQuery(await client.read(query, { deadlineMillis }), 2);
   if (!Array.isArray(all)) throw new WrongAnswer(`the balances were answered with ${JSON.stringify(all)}`);
   return { balances: all.map(numberIn), ledgerBytes: numberIn(ledgerBytes) };
-}
-
-function replies(answer: Uint8Array, count: number): Reply[] {
-  const text = Buffer.from(decodeAnswer(answer).replies).toString('latin1');
-  const found: Reply[] = [];
-  for (let at = 0; found.length < count; ) {
-    const next = parseReply(text, at);
-    if (next === undefined) throw new WrongAnswer(`${found.length} of ${count} reads were answered`);
-    found.push(next.reply);
-    at = next.end;
-  }
-  return found;
 }

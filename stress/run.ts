@@ -5,6 +5,7 @@
  */
 import type { Recorded } from '../bench/recorder.ts';
 import { workerStatus } from '../src/client/observe.ts';
+import { WrongAnswer } from './answers.ts';
 import { type BankChapter, BankLoad, keysOfBank } from './bank.ts';
 import { scriptorium } from './cluster/command.ts';
 import { until } from './cluster/until.ts';
@@ -15,7 +16,7 @@ import type { Operation } from './linearizability/history.ts';
 import { Load } from './load.ts';
 import { type MemorySample, sampleMemory } from './memory.ts';
 import { Random } from './random.ts';
-import { ClientAccess, WrongAnswer } from './store-access.ts';
+import { ClientAccess } from './store-access.ts';
 import type { Target } from './target.ts';
 import { type CallCounts, type FaultRecord, Timeline } from './timeline.ts';
 import { WorkerReader } from './worker-reader.ts';

@@ -4,9 +4,10 @@
  */
 import { Client } from '../src/client/client.ts';
 import { isScriptoriumError } from '../src/errors.ts';
-import { decodeAnswer, encodeCommand, encodeQuery } from '../src/kv/entry-codec.ts';
+import { encodeCommand, encodeQuery } from '../src/kv/entry-codec.ts';
+import { repliesToQuery, replyToCommand, WrongAnswer } from './answers.ts';
 import { type Action, REFUSED, type Result } from './linearizability/history.ts';
-import { parseReply, type Reply } from './redis-reply.ts';
+import type { Reply } from './redis-reply.ts';
 
 const KEYS_AT_ONCE = 1000;
 
@@ -14,9 +15,6 @@ const KEYS_AT_ONCE = 1000;
 export type Said =
   | { readonly kind: 'answered'; readonly result: Result }
   | { readonly kind: 'unknown' | 'not-executed'; readonly why: string };
-
-/** The store gave an answer that no state of it gives. */
-export class WrongAnswer extends Error {}
 
 export interface StoreAccess {
   /** Resolves when there is somebody to talk to. */
@@ -62,6 +60,10 @@ export function interpret(action: Action, reply: Reply): Said {
   return { kind: 'answered', result: isYesOrNo ? reply === 1 : reply };
 }
 
+/** The same for the answer to a query of one read. */
+export const interpretRead = (action: Action, answer: Uint8Array): Said =>
+  interpret(action, repliesToQuery(answer, 1)[0] as Reply);
+
 export class ClientAccess implements StoreAccess {
   readonly #client: Promise<Client>;
 
@@ -77,17 +79,14 @@ export class ClientAccess implements StoreAccess {
   async call(key: string, action: Action, deadlineMillis: number): Promise<Said> {
     const client = await this.#client;
     const words = wordsOf(key, action).map((word) => Buffer.from(word, 'latin1'));
-    let bytes: Uint8Array;
     try {
       if (action.kind === 'get')
-        bytes = decodeAnswer(await client.read(encodeQuery(0, [words]), { deadlineMillis })).replies;
-      else bytes = (await client.propose(encodeCommand(words), { deadlineMillis })).result;
+        return interpretRead(action, await client.read(encodeQuery(0, [words]), { deadlineMillis }));
+      return interpret(action, replyToCommand((await client.propose(encodeCommand(words), { deadlineMillis })).result));
     } catch (error) {
       if (!isScriptoriumError(error) || error.outcome === 'executed') throw error;
       return { kind: error.outcome, why: error.code };
     }
-    const { reply } = parseReply(Buffer.from(bytes).toString('latin1'), 0)!;
-    return interpret(action, reply);
   }
 
   /** Removes keys that nobody will ask for again. If this fails, they only take memory. */

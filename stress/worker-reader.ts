@@ -6,12 +6,12 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Connection } from '../src/client/connection.ts';
 import { connectTo } from '../src/client/observe.ts';
 import { isScriptoriumError } from '../src/errors.ts';
-import { decodeAnswer, encodeQuery } from '../src/kv/entry-codec.ts';
+import { encodeQuery } from '../src/kv/entry-codec.ts';
 import type { Access } from '../src/links/security.ts';
 import { encodeRequest } from '../src/wire/client-protocol.ts';
+import { WrongAnswer } from './answers.ts';
 import type { Action } from './linearizability/history.ts';
-import { parseReply } from './redis-reply.ts';
-import { interpret, type Said, type StoreAccess, WrongAnswer, wordsOf } from './store-access.ts';
+import { interpretRead, type Said, type StoreAccess, wordsOf } from './store-access.ts';
 
 const AFTER_FAILURE_MILLIS = 20;
 
@@ -55,8 +55,7 @@ export class WorkerReader implements StoreAccess {
       );
       if (answer.kind === 'failure') return { kind: 'not-executed', why: answer.code };
       if (answer.kind !== 'queryReply') throw new WrongAnswer(`a query was answered with ${answer.kind}`);
-      const replies = Buffer.from(decodeAnswer(answer.result).replies).toString('latin1');
-      return interpret(action, parseReply(replies, 0)!.reply);
+      return interpretRead(action, answer.result);
     } catch (error) {
       if (!isScriptoriumError(error)) throw error;
       return { kind: 'not-executed', why: error.code };

@@ -9,6 +9,8 @@ import { scratchDirectory } from '../../stress/cluster/scratch.ts';
 import { FAULT_NAMES } from '../../stress/faults.ts';
 import { SOAK_MINUTES } from '../native/programs.ts';
 
+const DISK_FAULTS = ['bit-flip', 'slow-disk', 'frozen-disk', 'full-disk', 'lying-disk'];
+
 test('P23: all servers killed at once, and a cut link: valid, with histories, logs and a report', async (context) => {
   const scratch = scratchDirectory();
   context.after(() => scratch.remove());
@@ -36,6 +38,26 @@ test('P23: all servers killed at once, and a cut link: valid, with histories, lo
   );
   assert.ok(timeline.memory.length === 2 && timeline.memory[0].workerBytes > 2 ** 20);
   assert.match(text('logs/w1.log'), /follows a leader|leads/);
+});
+
+test('disks that change a bit, are slow, freeze, fill up or lie: valid', {
+  skip: noLazyDisk() ?? false,
+}, async (context) => {
+  const scratch = scratchDirectory();
+  context.after(() => scratch.remove());
+  const args = [
+    '--seconds',
+    '1',
+    '--seed',
+    '7',
+    '--faults',
+    DISK_FAULTS.join(),
+    '--out',
+    join(scratch.path, 'results'),
+  ];
+  const { code, stdout, stderr } = await scriptorium('stress', ...args);
+  assert.equal(code, 0, stdout + stderr);
+  for (const fault of DISK_FAULTS) assert.ok(stdout.includes(`${fault}: `), stdout);
 });
 
 test('a soak under all usual faults, and under cuts of the power: valid', {
