@@ -10,15 +10,28 @@ const REST_SHARE = 4;
 const LEAST_WORK_MILLIS = 2;
 /** Work that took longer has mostly waited, for a disk or another server. */
 const LONGEST_REST_MILLIS = 200;
+/** A worker that has served nothing for so long is idle: rests would make room for nobody. */
+const IDLE_MILLIS = 500;
+
+export interface Demand {
+  /** Whether the work must take as little time as possible. */
+  isUrgent(): boolean;
+  /** A number that changes whenever the worker commits a write or answers a read. */
+  served(): number;
+}
 
 export class DutyCycle {
   readonly #clock: Pick<Clock, 'now' | 'setTimer'>;
-  readonly #isUrgent: () => boolean;
+  readonly #demand: Demand;
+  #served: number;
+  #servedAt: number;
 
-  /** While `isUrgent` answers true, there are no rests. */
-  constructor(clock: Pick<Clock, 'now' | 'setTimer'>, isUrgent: () => boolean) {
+  /** There are no rests while the work is urgent, or the worker is idle. */
+  constructor(clock: Pick<Clock, 'now' | 'setTimer'>, demand: Demand) {
     this.#clock = clock;
-    this.#isUrgent = isUrgent;
+    this.#demand = demand;
+    this.#served = demand.served();
+    this.#servedAt = clock.now();
   }
 
   /** Yields the same items. Rests when producing and using them has taken long enough. */
@@ -28,9 +41,17 @@ export class DutyCycle {
       yield item;
       const worked = this.#clock.now() - since;
       if (worked < LEAST_WORK_MILLIS) continue;
-      if (!this.#isUrgent()) await this.#rest(Math.min(REST_SHARE * worked, LONGEST_REST_MILLIS));
+      if (!this.#demand.isUrgent() && !this.#isIdle())
+        await this.#rest(Math.min(REST_SHARE * worked, LONGEST_REST_MILLIS));
       since = this.#clock.now();
     }
+  }
+
+  #isIdle(): boolean {
+    const served = this.#demand.served();
+    if (served !== this.#served) this.#servedAt = this.#clock.now();
+    this.#served = served;
+    return this.#clock.now() - this.#servedAt >= IDLE_MILLIS;
   }
 
   #rest(millis: number): Promise<void> {

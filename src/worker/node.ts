@@ -252,7 +252,7 @@ export class WorkerNode implements LogService {
       machineName: this.#machineName,
       deadly: this.#deadly,
       code,
-      isUrgent,
+      demand: { isUrgent, served: () => committed() + this.record.reads },
     };
   }
 

@@ -10,7 +10,7 @@ import type { Access } from '../links/security.ts';
 import type { MachineHostOptions } from '../machine/host.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
 import type { DeadlyEntries } from './deadly-entries.ts';
-import { DutyCycle } from './duty-cycle.ts';
+import { type Demand, DutyCycle } from './duty-cycle.ts';
 import type { EngineHost, StateCopy } from './engine.ts';
 import { Shadow } from './shadow.ts';
 
@@ -24,8 +24,8 @@ export interface SnapshotOrder {
   readonly code: MachineCode;
   /** Name of the state machine in `status`. */
   readonly machineName: string;
-  /** Whether this must take as little time as possible. Otherwise it makes room for other work. */
-  isUrgent(): boolean;
+  /** Tells when to make room for other work. */
+  readonly demand: Demand;
 }
 
 /**
@@ -112,7 +112,7 @@ async function withShadow<T>(
   };
   signal.addEventListener('abort', end);
   try {
-    shadow = await Shadow.start(order.machine, order.deadly, new DutyCycle(systemClock, order.isUrgent));
+    shadow = await Shadow.start(order.machine, order.deadly, new DutyCycle(systemClock, order.demand));
     signal.throwIfAborted();
     if (!shadow.canSnapshot) {
       const message = `${order.machineName} has no \`snapshot\` and \`restore\`, so its state can only be built from the whole log`;
