@@ -56,7 +56,7 @@ export function limitOfStep(step: BenchReport): Limit | null {
   if (busy > BUSY * environment.cores)
     return {
       what: `the processors: ${busy.toFixed(1)} of ${environment.cores} cores were busy, the load generator included`,
-      remedy: 'more entries per call, which cost less each, or servers on machines of their own',
+      remedy: 'fewer and larger calls, or servers on machines of their own',
     };
   if (stages === null) {
     const isNearDisk = diskAlone !== null && result.latencyMicros.p50 < 2 * diskAlone.latencyMicros.p50;
@@ -101,7 +101,7 @@ function speedOf(step: BenchReport, steps: readonly BenchReport[]): string {
     read === undefined
       ? ''
       : ` A reader had half of them after ${formatMicros(read.p50)}, 99 % after ${formatMicros(read.p99)}.`;
-  const slow = compared(p99, diskAlone?.latencyMicros.p99, 'the same of the disk alone');
+  const slow = compared(p99, diskAlone?.latencyMicros.p99, 'the p99 of the disk alone');
   return `${nameOf(step, steps)}: ${formatCount(result.throughput)} writes per second${speed}. Half of the calls took at most ${formatMicros(p50)}${median}, 99 % (p99) at most ${formatMicros(p99)}${slow}.${toReader}`;
 }
 

@@ -38,6 +38,8 @@ export interface OwnClusterOptions {
   readonly basePort: number;
   readonly allowBuffered: boolean;
   readonly transport: 'auto' | 'uws' | 'ws';
+  /** For a worker in this process, as in `WorkerNode.start`. */
+  readonly snapshotLogBytes?: number;
 }
 
 const HOST = '127.0.0.1';
@@ -113,7 +115,10 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
   }
 }
 
-const startWorkerHere = (cluster: LocalCluster, { basePort, transport }: OwnClusterOptions): Promise<WorkerNode> =>
+const startWorkerHere = (
+  cluster: LocalCluster,
+  { basePort, transport, snapshotLogBytes }: OwnClusterOptions,
+): Promise<WorkerNode> =>
   WorkerNode.start({
     workerId: 'bench',
     clusterId: cluster.clusterId,
@@ -121,6 +126,7 @@ const startWorkerHere = (cluster: LocalCluster, { basePort, transport }: OwnClus
     host: HOST,
     port: basePort + WORKER_PORT,
     machine: KEY_VALUE_STORE,
+    ...(snapshotLogBytes !== undefined && { snapshotLogBytes }),
     transport,
   });
 

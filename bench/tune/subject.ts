@@ -37,11 +37,18 @@ const valuesOf = (option: Setting['option'], values: readonly number[]): readonl
   values.map((value) => ({ option, value }));
 const kibibytes = (...sizes: readonly number[]): readonly number[] => sizes.map((size) => size * 1024);
 
-/** `cluster`: its worker must run in this process, so that the limits of its batches can change at any time. */
+/** When a scribe has written so much, a snapshot shortens the log. */
+const LOG_BYTES = 256 * 1024 * 1024;
+
+/**
+ * `cluster`: its worker must run in this process, so that the limits of its batches can change at any time. It must take no
+ * snapshots by itself: one takes half of the throughput of a small machine, so they are taken between measurements.
+ */
 export function clusterSubject(cluster: TargetCluster, valueBytes: number): Subject {
   const { service } = cluster;
   if (!(service instanceof WorkerNode)) throw new TypeError('the worker of the cluster is not in this process');
   const command = keyValueWorkload(valueBytes);
+  let writtenAtSnapshot = 0;
   return {
     kind: 'cluster',
     system: cluster,
@@ -50,6 +57,11 @@ export function clusterSubject(cluster: TargetCluster, valueBytes: number): Subj
       ...valuesOf('maxBatchesInFlight', [1, 2, 4, 8, 64]),
     ],
     async prepare({ batch }, setting) {
+      const written = (await cluster.written())?.bytes ?? 0;
+      if (written - writtenAtSnapshot > LOG_BYTES) {
+        await service.takeSnapshot();
+        writtenAtSnapshot = written;
+      }
       service.limitBatches(setting === null ? {} : { [setting.option]: setting.value });
       return commandTarget({ service, command, batch });
     },

@@ -10,6 +10,9 @@ const BUSY_SHARE = 0.2;
 /** Above this difference from round to round, the choice of a load is a guess. */
 const NOISY_SPREAD = 0.1;
 
+const WITHOUT_SNAPSHOTS =
+  'Snapshots were taken between the measurements. A lasting load shares the processors with them: bench shows what that costs.';
+
 const NAMES = {
   cluster: { unit: 'command', owner: 'a worker' },
   journal: { unit: 'entry', owner: 'DurableLog' },
@@ -60,8 +63,8 @@ function whyThisManyPerCall(report: TuneReport): string {
     goal,
   );
   const without = single?.isKept
-    ? `with one, ${calls(single.point.outstanding)} are best and give ${count(single.point.throughput)}/s`
-    : `with one, no number of calls keeps ${goal?.text}`;
+    ? `with one per call, ${calls(single.point.outstanding)} are best and give ${count(single.point.throughput)}/s`
+    : `with one per call, no number of calls keeps ${goal?.text}`;
   return `${perCall}: ${without}.`;
 }
 
@@ -108,6 +111,7 @@ export function summaryOf(report: TuneReport): readonly string[] {
     ...(isKept ? [whyThisManyCalls(report), whyThisManyPerCall(report)] : []),
     ...(limit === null ? [] : [`What limits this load: ${limit.what}. What would help: ${limit.remedy}.`]),
     defaultsInWords(report),
+    ...(report.subject === 'cluster' ? [WITHOUT_SNAPSHOTS] : []),
     ...diskInWords(report),
   ];
 }

@@ -153,6 +153,7 @@ async function openSubject(settings: Settings<typeof options>): Promise<Subject>
     program: PROGRAM,
     parentDirectory,
     scribes: 3,
+    snapshotLogBytes: 0,
   });
   return clusterSubject(cluster, settings.valueBytes);
 }
