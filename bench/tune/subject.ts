@@ -53,7 +53,7 @@ export function clusterSubject(cluster: TargetCluster, valueBytes: number): Subj
     kind: 'cluster',
     system: cluster,
     settings: [
-      ...valuesOf('maxBatchBytes', kibibytes(16, 64, 256, 1024)),
+      ...valuesOf('maxBatchBytes', kibibytes(16, 128, 256, 1024)),
       ...valuesOf('maxBatchesInFlight', [1, 2, 4, 8, 64]),
     ],
     async prepare({ batch }, setting) {

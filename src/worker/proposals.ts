@@ -8,6 +8,7 @@ import { type ErrorCode, ScriptoriumError } from '../errors.ts';
 import { BATCH_ROOM_BYTES, encodeBatchInPlace } from '../wire/batch.ts';
 import { EntryWriter } from '../wire/entries.ts';
 import { splitResults } from '../wire/results.ts';
+import { BatchSize, type BatchSizes } from './batch-size.ts';
 
 export type Settlement =
   /** The proposal was applied. `results` are the results of its entries, encoded as in wire/results.ts. */
@@ -27,9 +28,7 @@ export interface Proposal {
   settle(settlement: Settlement): void;
 }
 
-export interface ProposalLimits {
-  /** Maximum size of a batch of proposals. A larger proposal gets a batch of its own. */
-  readonly maxBatchBytes: number;
+export interface ProposalLimits extends BatchSizes {
   /** Maximum number of uncommitted batches. At the limit, new proposals wait in a queue. */
   readonly maxBatchesInFlight: number;
   /** Maximum total size of queued proposals, and also of unanswered queries. Calls beyond it fail with OVERLOADED. */
@@ -66,6 +65,7 @@ interface InFlight {
 export class Proposals {
   readonly #limits: ProposalLimits;
   readonly #outcomes: Outcomes;
+  readonly #size: BatchSize;
   #forming: Forming[] = [];
   #queuedBytes = 0;
   /** Size of the last batch. The buffer of the next batch starts with this size, so that it seldom has to grow. */
@@ -79,16 +79,20 @@ export class Proposals {
   constructor(limits: ProposalLimits, outcomes = new Outcomes()) {
     this.#limits = limits;
     this.#outcomes = outcomes;
+    this.#size = new BatchSize(limits);
   }
 
   get uncommitted(): number {
     return this.#uncommitted.length;
   }
 
-  get waiting(): 'none' | 'some' | 'full' {
+  /** How much the oldest waiting batch holds. `enough`: the usual size or more, but there is room for further proposals. */
+  get waiting(): 'none' | 'some' | 'enough' | 'full' {
     const first = this.#forming[0];
     if (first === undefined) return 'none';
-    return this.#forming.length > 1 || first.writer.byteLength >= this.#limits.maxBatchBytes ? 'full' : 'some';
+    const { byteLength } = first.writer;
+    if (this.#forming.length > 1 || byteLength >= this.#size.limitBytes) return 'full';
+    return byteLength >= this.#limits.usualBatchBytes ? 'enough' : 'some';
   }
 
   add(proposal: Proposal, clock: Pick<Clock, 'now'>): void {
@@ -99,7 +103,7 @@ export class Proposals {
       return;
     }
     let forming = this.#forming.at(-1);
-    const fits = forming !== undefined && forming.writer.byteLength + bytes <= this.#limits.maxBatchBytes;
+    const fits = forming !== undefined && forming.writer.byteLength + bytes <= this.#size.limitBytes;
     if (forming === undefined || !fits) {
       forming = { writer: new EntryWriter(this.#typicalBytes, BATCH_ROOM_BYTES), proposals: [], since: clock.now() };
       this.#forming.push(forming);
@@ -112,10 +116,11 @@ export class Proposals {
   /** Complete the oldest batch of queued proposals and give it its log index. The caller must then append the batch. */
   seal(term: number, firstIndex: Index, timestampMillis: number, now: number): { batch: Batch; queuedSince: number } {
     const { writer, proposals, since } = this.#forming.shift() as Forming;
-    this.#typicalBytes = Math.min(writer.byteLength, this.#limits.maxBatchBytes);
+    this.#typicalBytes = Math.min(writer.byteLength, this.#size.limitBytes);
     this.#queuedBytes -= writer.byteLength;
     const batch = encodeBatchInPlace(writer, { kind: 'command', term, firstIndex, timestampMillis });
     this.#uncommitted.push({ batch, proposals, sealedAt: now });
+    this.#size.loaded(this.#queuedBytes + bytesOf(this.#uncommitted) + bytesOf(this.#committed));
     return { batch, queuedSince: since };
   }
 
@@ -152,6 +157,7 @@ export class Proposals {
     const entry = this.#committed[0];
     if (entry === undefined || !isSame(entry.batch, batch)) return;
     this.#committed.shift();
+    this.#size.applied(batch.bytes.length, results.length);
     let firstIndex = batch.firstIndex;
     const parts = splitResults(results, entry.proposals);
     this.#outcomes.applied += parts.length;
@@ -189,6 +195,8 @@ export class Proposals {
     this.#displaced = [];
   }
 }
+
+const bytesOf = (all: readonly InFlight[]): number => all.reduce((bytes, { batch }) => bytes + batch.bytes.length, 0);
 
 /** Compares index and term, not objects: a batch that was read back from a scribe is a new object. */
 const isSame = (left: Batch, right: Batch): boolean => left.firstIndex === right.firstIndex && left.term === right.term;

@@ -35,7 +35,7 @@ import { WorkerChecks } from './worker-checks.ts';
 import type { World } from './world.ts';
 
 /** A batch is full after a few commands, so that several travel at a time. */
-const PROPOSAL_LIMITS = { maxBatchBytes: 40, maxBatchesInFlight: 8, maxQueuedBytes: 1 << 20 };
+const PROPOSAL_LIMITS = { usualBatchBytes: 40, maxBatchBytes: 40, maxBatchesInFlight: 8, maxQueuedBytes: 1 << 20 };
 /** How long a call may wait for an election; half of the calls do not. */
 const PATIENCE_MILLIS = 1000;
 

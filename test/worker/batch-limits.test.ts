@@ -1,12 +1,15 @@
 /** The limits of a leader's batches: what users may set, and that a change takes effect at once. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import type { Batch } from '../../src/core/types.ts';
+import { ENTRY_HEADER_BYTES } from '../../src/wire/entries.ts';
+import { encodeResults } from '../../src/wire/results.ts';
 import { proposalLimits } from '../../src/worker/batch-limits.ts';
 import { type Proposal, Proposals } from '../../src/worker/proposals.ts';
 
 test('limits of batches have defaults and bounds', () => {
-  const { maxBatchBytes, maxBatchesInFlight } = proposalLimits({ maxBatchesInFlight: undefined });
-  assert.deepEqual([maxBatchBytes, maxBatchesInFlight], [131_072, 32]);
+  const { usualBatchBytes, maxBatchBytes, maxBatchesInFlight } = proposalLimits({ maxBatchesInFlight: undefined });
+  assert.deepEqual([usualBatchBytes, maxBatchBytes, maxBatchesInFlight], [131_072, 1_048_576, 32]);
   assert.equal(proposalLimits({ maxBatchBytes: 4096 }).maxBatchBytes, 4096);
   for (const limits of [{ maxBatchBytes: 4095 }, { maxBatchBytes: 2 ** 20 + 1 }, { maxBatchBytes: Number.NaN }])
     assert.throws(() => proposalLimits(limits), { code: 'BAD_OPTION' });
@@ -30,4 +33,49 @@ test('a changed limit applies to the batch that forms', () => {
   assert.equal(proposals.waiting, 'some');
   Object.assign(limits, proposalLimits({ maxBatchBytes: 4096 }));
   assert.equal(proposals.waiting, 'full');
+});
+
+const KIBIBYTE = 1024;
+
+/** Proposes `count` commands of 1 KiB at once, and has each answered with `resultBytes`. Returns the KiB of each batch. */
+function round(proposals: Proposals, count: number, resultBytes = 0): number[] {
+  const command = Buffer.alloc(KIBIBYTE - ENTRY_HEADER_BYTES);
+  const write: Proposal['write'] = (writer) => writer.append(command);
+  for (let made = 0; made < count; made += 1)
+    proposals.add(
+      { count: 1, bytes: KIBIBYTE, evenIfFull: false, patienceMillis: 0, write, settle() {} },
+      { now: () => 0 },
+    );
+  const batches: Batch[] = [];
+  for (let index = 1; proposals.waiting !== 'none'; index += batches.at(-1)!.count)
+    batches.push(proposals.seal(1, index, 0, 0).batch);
+  for (const batch of batches) {
+    proposals.committed(batch);
+    proposals.applied(
+      batch,
+      encodeResults(new Array(batch.count).fill({ failed: false, bytes: Buffer.alloc(resultBytes) })),
+    );
+  }
+  return batches.map((batch) => batch.count);
+}
+
+test('batches grow to a third of the load and to 1 MiB at most, and shrink again', () => {
+  const proposals = new Proposals(proposalLimits({}));
+  const settled = (count: number): number[] => {
+    round(proposals, count);
+    return round(proposals, count);
+  };
+  assert.deepEqual(settled(300), [128, 128, 44]);
+  assert.deepEqual(settled(1500), [500, 500, 500]);
+  assert.deepEqual(settled(4096), [1024, 1024, 1024, 1024]);
+  assert.deepEqual(settled(300), [128, 128, 44]);
+});
+
+test('batches do not grow if their size is set, or if their results are large', () => {
+  const fixed = new Proposals(proposalLimits({ maxBatchBytes: 128 * KIBIBYTE }));
+  round(fixed, 1500);
+  assert.equal(Math.max(...round(fixed, 1500)), 128);
+  const talkative = new Proposals(proposalLimits({}));
+  round(talkative, 1500, 40 * KIBIBYTE);
+  assert.equal(Math.max(...round(talkative, 1500)), 128);
 });

@@ -56,7 +56,12 @@ class Driven {
         maxFedLearners: 4,
         maxUnappliedBytes: 1 << 20,
       },
-      proposals: { maxBatchBytes: 1 << 16, maxBatchesInFlight: BATCHES_IN_FLIGHT, maxQueuedBytes: QUEUED_BYTES },
+      proposals: {
+        usualBatchBytes: 1 << 16,
+        maxBatchBytes: 1 << 16,
+        maxBatchesInFlight: BATCHES_IN_FLIGHT,
+        maxQueuedBytes: QUEUED_BYTES,
+      },
       host,
       record: new WorkerRecord(this.clock),
       clock: this.clock,

@@ -8,7 +8,7 @@ import { type EntryWriter, encodeEntry } from '../../src/wire/entries.ts';
 import { encodeResults } from '../../src/wire/results.ts';
 import { Proposals, type Settlement } from '../../src/worker/proposals.ts';
 
-const LIMITS = { maxBatchBytes: 1000, maxBatchesInFlight: 8, maxQueuedBytes: 5000 };
+const LIMITS = { usualBatchBytes: 1000, maxBatchBytes: 1000, maxBatchesInFlight: 8, maxQueuedBytes: 5000 };
 const command = new Uint8Array([1, 2, 3]);
 const CLOCK = { now: () => 0 };
 const write = (writer: EntryWriter): void => writer.append(command);
@@ -106,7 +106,7 @@ test('what was never appended is refused; what was in flight is unknown when eve
 });
 
 test('proposals beyond maxQueuedBytes are refused as overloaded, and taken again once a batch has left', () => {
-  const proposals = new Proposals({ ...LIMITS, maxBatchBytes: 10, maxQueuedBytes: 15 });
+  const proposals = new Proposals({ ...LIMITS, usualBatchBytes: 10, maxBatchBytes: 10, maxQueuedBytes: 15 });
   const settled: Settlement[] = [];
   for (let count = 0; count < 3; count++) propose(proposals, settled);
   assert.deepEqual(codes(settled), ['OVERLOADED']);

@@ -78,8 +78,9 @@ const options = {
     unit: 'MiB',
   }),
   maxBatchBytes: integer({
-    description: 'Largest batch of waiting commands when it leads; `tune` measures what suits a machine.',
-    fallback: BATCH_BYTES.usual,
+    description:
+      'Largest batch of waiting commands when it leads; without it 128 KiB, and up to 1 MiB under a heavy load.',
+    fallback: undefined,
     minimum: BATCH_BYTES.least,
     maximum: BATCH_BYTES.most,
     unit: 'bytes',
