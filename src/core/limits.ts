@@ -11,6 +11,8 @@ export const MAX_ENTRY_BYTES = 1024 * 1024;
 
 /** Maximum size in bytes of a command's result or a query's answer. Either must fit into one frame. */
 export const MAX_RESULT_BYTES = 4 * 1024 * 1024;
+/** Drop results of a log batch beyond this many bytes. All workers have equal batches and so drop the same results. */
+export const MAX_BATCH_RESULTS_BYTES = 16 * 1024 * 1024;
 
 /** Maximum size in bytes of one frame, the unit in which messages are sent over a link. */
 export const MAX_FRAME_BYTES = 8 * 1024 * 1024;

@@ -3,6 +3,7 @@
  * result of the command (R33).
  */
 import { assert } from '../core/assert.ts';
+import { MAX_BATCH_RESULTS_BYTES } from '../core/limits.ts';
 import type { StateDigest } from '../core/types.ts';
 import { commandStart, ENTRY_HEADER_BYTES, entryLength, sessionHeaderAt } from '../wire/entries.ts';
 import { encodeResults } from '../wire/results.ts';
@@ -15,8 +16,6 @@ import { Sessions, type Verdict } from './sessions.ts';
 import { encodeBlocks, PieceReader } from './snapshot-format.ts';
 import type { ApplyOutcome, ApplyTask, PlacedBatch, ReadOutcome, ReadTask } from './tasks.ts';
 
-/** Drop results of a log batch beyond this many bytes. All workers have equal batches and so drop the same results. */
-export const MAX_BATCH_RESULTS_BYTES = 16 * 1024 * 1024;
 /** Stop answering a group of queries when the answers reach this many bytes. The caller sends the rest again. */
 const ENOUGH_ANSWER_BYTES = 16 * 1024 * 1024;
 

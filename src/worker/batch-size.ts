@@ -1,5 +1,5 @@
 /** Chooses how large a leader's next batches may become. Under a heavy load, larger batches cost less for each command. */
-import { MAX_BATCH_RESULTS_BYTES } from '../machine/runner.ts';
+import { MAX_BATCH_RESULTS_BYTES } from '../core/limits.ts';
 
 /** The load is spread over at least this many batches, so that the leader, the scribes and the state machine each have one. */
 const STAGES = 3;
