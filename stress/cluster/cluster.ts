@@ -138,12 +138,12 @@ export class Cluster {
     return cluster;
   }
 
-  /** Resolves when a worker leads. */
+  /** Resolves when a worker leads, and all others follow it. */
   static async start(options: ClusterOptions = {}): Promise<Cluster> {
     const cluster = await Cluster.create(options);
     try {
       await cluster.startAll();
-      await cluster.leader();
+      await cluster.#agreedLeader();
     } catch (error) {
       await cluster.end();
       throw error;
@@ -357,6 +357,15 @@ export class Cluster {
         .filter((status) => status?.role === 'leader' && status.appliedIndex >= status.commitIndex)
         .toSorted((left, right) => right!.term - left!.term)[0];
       return this.workers.find(({ id }) => id === leading?.workerId);
+    });
+  }
+
+  /** Workers that start together may both stand for election. The first leader then lasts only a moment. */
+  async #agreedLeader(): Promise<void> {
+    await until('a leader that all workers follow', async () => {
+      const leader = await this.leader();
+      const statuses = await Promise.all(this.workers.map(({ id }) => this.workerStatus(id)));
+      return statuses.every((it) => it?.leader?.workerId === leader.id && it.role !== 'candidate') || undefined;
     });
   }
 
