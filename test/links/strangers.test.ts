@@ -11,9 +11,12 @@ import { silentLog } from '../../src/base/log.ts';
 import { openPort } from '../../src/links/port.ts';
 import { Credentials } from '../../src/tls/credentials.ts';
 import { Random } from '../../stress/random.ts';
+import { SOAK_MINUTES } from '../native/programs.ts';
 import { certified, newAuthority } from '../tls/certified.ts';
 
 const CALLERS = 100_000;
+/** Callers of each kind that go through a whole handshake, beside 48 cheap ones: 4 % of all, and 40 % in a soak. */
+const WHOLE_HANDSHAKES = SOAK_MINUTES > 0 ? 16 : 1;
 const SEED = 7;
 /** The start of a TLS record with a ClientHello. */
 const TLS_RECORD = [0x16, 3, 1, 0, 200, 1, 0, 0, 196, 3, 3];
@@ -83,15 +86,15 @@ test(`N09 N11 N17: none of ${CALLERS} callers without a certificate of the clust
     bytes[random.integer(0, bytes.length)]! ^= 1 << random.integer(0, 8);
     return bytes;
   };
-  /** How many callers of each kind come at once. A whole handshake costs ten times as much as the others. */
+  /** How many callers of each kind come at once. */
   const kinds: readonly (readonly [number, () => Socket])[] = [
     [11, () => plain(Buffer.from(noise(200)))],
     [11, () => plain(Buffer.from([...TLS_RECORD, ...noise(194)]))],
     [11, () => plain('GET / HTTP/1.1\r\nHost: x\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n')],
     [11, () => plain(hello.subarray(0, random.integer(1, hello.length)))],
     [4, () => plain(changedHello())],
-    [1, () => secure(anonymous)],
-    [1, () => secure(foreign)],
+    [WHOLE_HANDSHAKES, () => secure(anonymous)],
+    [WHOLE_HANDSHAKES, () => secure(foreign)],
   ];
   const callers = kinds.flatMap(([count, call]) => new Array<() => Socket>(count).fill(call));
   for (let count = 0; count < CALLERS; count += callers.length) {
