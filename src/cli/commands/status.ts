@@ -145,7 +145,8 @@ function printStatus(status: ClusterStatus): void {
       ]),
     );
   for (const it of status.scribes.filter(answered))
-    if (isFenced(it, leader)) print(`scribe ${it.scribeId}: ${FENCED}; give it a new one with \`members replace\``);
+    if (isFenced(it, leader))
+      print(printable(`scribe ${it.scribeId}: ${FENCED}; give it a new one with \`members replace\``));
   for (const line of brokenLines(status.brokenLinks)) print(printable(line));
   for (const line of describeLinks(status)) print(line);
   for (const line of describeCertificates(status)) print(line);
