@@ -157,7 +157,7 @@ class SecurePort {
     });
     server.on('secureConnection', (socket) => {
       socket.on('error', ignore);
-      socket.allowHalfOpen = true;
+      socket.allowHalfOpen = true; // as without TLS: a caller that has sent everything still gets its answers
       const below = this.below(socket);
       if (below !== undefined) this.#handshakes.leave(below);
       // A resumed session counts as authorised even if the first one had no certificate.

@@ -5,12 +5,14 @@ import type { ProposalLimits } from './proposals.ts';
 export interface BatchLimits {
   /**
    * Size in bytes up to which a leader puts waiting commands into one batch of the log: 4 KiB to 1 MiB. By default it follows
-   * the load: a third of what has no answer yet, but at least 128 KiB. Commands that were proposed together stay together, also beyond this size.
+   * the load: a third of what has no answer yet, but at least 128 KiB. Commands that were proposed together stay together,
+   * also beyond this size.
    */
   readonly maxBatchBytes?: number | undefined;
   /**
    * Number of batches that a leader has on their way to the scribes at a time: 1 to 64, default 32. Beyond 8, only
-   * batches of `maxBatchBytes`, or by default of 128 KiB and more, leave. So a slow disk gets many, and a fast one gets no needlessly small ones.
+   * batches of `maxBatchBytes`, or by default of 128 KiB and more, leave. So a slow disk gets many, and a fast one gets no
+   * needlessly small ones.
    */
   readonly maxBatchesInFlight?: number | undefined;
 }

@@ -1,9 +1,9 @@
 /** What a thousand named logs cost each process while nobody uses them. */
-import { readFileSync } from 'node:fs';
 import { cpuSeconds } from '../../../bench/cpu.ts';
 import { pause } from '../../../src/base/clock.ts';
 import { NamedLogs } from '../../../src/logs.ts';
 import { Cluster } from '../../../stress/cluster/cluster.ts';
+import { residentBytes } from '../../../stress/memory.ts';
 import { connect } from './load.ts';
 
 const LOGS = 1000;
@@ -15,13 +15,10 @@ interface Use {
   readonly megabytes: number;
 }
 
-const residentMegabytes = (pid: number): number =>
-  (1024 * Number(/VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1])) / 1e6;
-
 async function idleUse(pid: number): Promise<Use> {
   const before = cpuSeconds(pid);
   await pause(SECONDS * 1000);
-  return { cpuPercent: (100 * (cpuSeconds(pid) - before)) / SECONDS, megabytes: residentMegabytes(pid) };
+  return { cpuPercent: (100 * (cpuSeconds(pid) - before)) / SECONDS, megabytes: residentBytes(pid) / 1e6 };
 }
 
 export const idleLogs = (): Promise<void> =>
