@@ -3,6 +3,7 @@
  * stands for the start of it. If it cannot deliver the snapshot, another scribe is asked.
  */
 import { systemClock } from '../base/clock.ts';
+import { formatBytes } from '../base/format.ts';
 import type { Log } from '../base/log.ts';
 import { connectTo } from '../client/observe.ts';
 import { describeSnapshot } from '../client/snapshots.ts';
@@ -37,17 +38,33 @@ export interface FirstStateOptions {
   probe(): void;
 }
 
+interface Restoring {
+  readonly snapshot: Snapshot;
+  readonly address: string;
+  readBytes: number;
+}
+
 export class FirstStateSearch {
   readonly #options: FirstStateOptions;
   readonly #useless = new Set<PeerKey>();
   #needs: Index;
   #isBusy = false;
+  #restoring: Restoring | null = null;
   #cancel: () => void = () => {};
 
   constructor(options: FirstStateOptions) {
     this.#options = options;
     this.#needs = options.needs;
     this.#askLater();
+  }
+
+  /** Says how far the restoring of a snapshot has come, which takes long for a large state. Null if none is under way. */
+  get underWay(): ScriptoriumError | null {
+    if (this.#restoring === null) return null;
+    const { snapshot, address, readBytes } = this.#restoring;
+    const read = `${formatBytes(readBytes)} of ${formatBytes(snapshot.bytes)} are read from ${address}`;
+    const message = `this worker is restoring the snapshot up to entry ${snapshot.id.index}: ${read}; wait, or ask another worker`;
+    return new ScriptoriumError('NO_LEADER', message);
   }
 
   stop(): void {
@@ -99,10 +116,20 @@ export class FirstStateSearch {
       if (snapshot === null) throw new ScriptoriumError('RANGE_GONE', `${scribe.address} has lost its snapshot`);
       const { id, bytes } = snapshot;
       log.info({ index: id.index, bytes, scribe: scribe.address }, 'restoring the state machine from a snapshot');
-      await restoreFrom(scribe, snapshot, host);
+      const restoring = { snapshot, address: scribe.address, readBytes: 0 };
+      this.#restoring = restoring;
+      await restoreFrom(scribe, snapshot, host, (blocks) => counted(blocks, restoring));
       return snapshot;
     } finally {
+      this.#restoring = null;
       scribe.close();
     }
+  }
+}
+
+async function* counted(blocks: AsyncIterable<Uint8Array>, restoring: Restoring): AsyncGenerator<Uint8Array, void> {
+  for await (const block of blocks) {
+    restoring.readBytes += block.length;
+    yield block;
   }
 }

@@ -161,6 +161,11 @@ export class WorkerLife {
     return this.#driver;
   }
 
+  /** Null unless the state machine is being restored from a snapshot; then the error for those who want it to serve. */
+  get restoring(): ScriptoriumError | null {
+    return this.#search.underWay;
+  }
+
   lookAt(contacts: readonly string[]): void {
     this.#contacts = contacts;
     if (this.#driver !== null) this.#driver.wantLinks();
@@ -200,7 +205,7 @@ export class WorkerLife {
     const memory = proposal.evenIfFull ? null : (this.thread?.memory ?? null);
     const { proposals } = this.#options.record;
     if (this.engine !== null) proposals.fail(proposal, onlyByEngine(this.machineName));
-    else if (this.#driver === null) proposals.fail(proposal, noContact());
+    else if (this.#driver === null) proposals.fail(proposal, this.#notBegun());
     else if (isFull(memory)) {
       // A command must not wait here for the end of an election: if this worker wins it, its memory is full.
       const isLeader = this.#driver.machine.role === 'leader';
@@ -211,7 +216,7 @@ export class WorkerLife {
   read(query: Uint8Array, patienceMillis: number): Promise<Uint8Array> {
     const driver = this.#driver;
     if (this.engine !== null) return Promise.reject(onlyByEngine(this.machineName));
-    if (driver === null) return Promise.reject(noContact());
+    if (driver === null) return Promise.reject(this.#notBegun());
     return new Promise((resolve, reject) => driver.read(query, patienceMillis, { resolve, reject }));
   }
 
@@ -228,6 +233,10 @@ export class WorkerLife {
     this.#driver?.stop();
     await this.#links.close();
     await this.#host.stop();
+  }
+
+  #notBegun(): ScriptoriumError {
+    return this.restoring ?? new ScriptoriumError('NO_LEADER', 'this worker has not reached any scribe yet');
   }
 
   #linkUp(from: PeerKey, peer: Peer): void {
@@ -335,7 +344,7 @@ export class WorkerLife {
   /** Refuses if workers could start from a snapshot with the entry: their state would differ from that of others. */
   async #skip(index: Index): Promise<void> {
     const driver = this.#driver;
-    if (driver === null) throw noContact();
+    if (driver === null) throw this.#notBegun();
     const scribes = await this.#askScribes(driver);
     const isCovered = scribes.some(({ covered }) => covered !== null && covered >= index);
     const silent = scribes.filter(({ covered }) => covered === null).map(({ address }) => address);
@@ -352,7 +361,7 @@ export class WorkerLife {
 
   async #swap(to: MachineCode): Promise<void> {
     if (this.engine !== null) throw onlyByEngine(this.machineName);
-    if (this.#driver === null) throw noContact();
+    if (this.#driver === null) throw this.#notBegun();
     await this.#driver.swap({ from: this.#host.code, to });
     const { file } = this.#host.code;
     if (!isSameCode(this.#host.code, to))
@@ -385,7 +394,7 @@ export class WorkerLife {
       leaderAddress: () => this.#driver?.machine.leader?.identity.address ?? null,
       propose: (proposal) => this.propose(proposal),
       read: (query, patienceMillis) => this.read(query, patienceMillis),
-      changeMembers: (change) => this.#driver?.changeMembers(change) ?? Promise.reject(noContact()),
+      changeMembers: (change) => this.#driver?.changeMembers(change) ?? Promise.reject(this.#notBegun()),
       takeSnapshot: () => this.#options.takeSnapshot(),
       skip: (index) => this.#skip(index),
       swap: (to) => this.#swap(to),
@@ -406,9 +415,6 @@ export class WorkerLife {
     return [...new Set(linked)].slice(-MAX_WORKERS_TOLD);
   }
 }
-
-const noContact = (): ScriptoriumError =>
-  new ScriptoriumError('NO_LEADER', 'this worker has not reached any scribe yet');
 
 export const onlyByEngine = (name: string): ScriptoriumError =>
   new ScriptoriumError('BAD_OPTION', `this worker runs ${name} and no state machine; connect a client of ${name}`);

@@ -284,7 +284,8 @@ export class WorkerNode implements LogService {
   #noContact(): ScriptoriumError {
     return this.#life === null
       ? new ScriptoriumError('STATE_MACHINE_FAILED', 'the state machine is being rebuilt', { outcome: 'not-executed' })
-      : new ScriptoriumError('UNREACHABLE', `no scribe answers at ${this.#contacts.join(', ')}`);
+      : (this.#life.restoring ??
+          new ScriptoriumError('UNREACHABLE', `no scribe answers at ${this.#contacts.join(', ')}`));
   }
 
   status(): WorkerStatus {
@@ -399,7 +400,11 @@ export class WorkerNode implements LogService {
     const address = this.#life?.driver?.machine.leader?.identity.address;
     if (address === undefined || address === this.address) {
       const driver = this.#life?.driver;
-      again(driver?.notLeader() ?? new ScriptoriumError('NO_LEADER', 'this worker is not linked yet'));
+      again(
+        driver?.notLeader() ??
+          this.#life?.restoring ??
+          new ScriptoriumError('NO_LEADER', 'this worker is not linked yet'),
+      );
       return;
     }
     const { call, commands, bytes } = proposal;

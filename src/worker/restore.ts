@@ -3,22 +3,20 @@ import type { Connection } from '../client/connection.ts';
 import { readSnapshot } from '../client/snapshots.ts';
 import { namingOrder } from '../machine/code.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
-import type { DutyCycle } from './duty-cycle.ts';
 import type { StateHost } from './engine.ts';
 
 /**
- * Takes as little time as possible, or spreads the work if there is a `duty`. Rejects like `MachineHost.swap` if the snapshot is
+ * The blocks pass `through` on their way, which may count or delay them. Rejects like `MachineHost.swap` if the snapshot is
  * of another state machine, and like `MachineHost.restore`.
  */
 export async function restoreFrom(
   scribe: Connection,
   snapshot: Snapshot,
   host: StateHost,
-  duty?: DutyCycle,
+  through: (blocks: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>,
 ): Promise<void> {
   const { code, machine } = snapshot;
   if (code !== null) await host.swap({ from: host.code, to: code }, 0);
   else if (machine !== '') await host.swap(namingOrder(machine), 0); // without a name, any that can read the state may go on
-  const blocks = readSnapshot(scribe, snapshot);
-  await host.restore(snapshot.id.index, duty?.spread(blocks) ?? blocks);
+  await host.restore(snapshot.id.index, through(readSnapshot(scribe, snapshot)));
 }

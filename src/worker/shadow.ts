@@ -68,7 +68,7 @@ export class Shadow {
       (next.snapshot?.id.index ?? 0) > (best.snapshot?.id.index ?? 0) ? next : best,
     );
     if (newest.snapshot === null) return null;
-    await restoreFrom(newest.scribe, newest.snapshot, this.#host, this.#duty);
+    await restoreFrom(newest.scribe, newest.snapshot, this.#host, (blocks) => this.#duty.spread(blocks));
     this.#base = newest.snapshot;
     this.#restoredIndex = newest.snapshot.id.index;
     return newest.snapshot;

@@ -3,6 +3,8 @@
  * from a snapshot, and each call still takes effect once.
  */
 import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
 import { scribeStatus } from '../../src/client/observe.ts';
@@ -79,4 +81,40 @@ test('R24 R25 P37 S49: logs are dropped under load; what was away, is new or has
     assert.match(verified.stdout, /sound \(entries 1 to \d+ were dropped/);
     const { tail, logBytes } = (await status('b')) as ScribeStatus;
     context.diagnostic(`${answers.length} calls, ${tail.index} log entries, of which ${logBytes} bytes are left`);
+  }));
+
+/** Its `restore` goes on only when a file `go` lies beside it. */
+const HESITANT = `import { existsSync } from 'node:fs';
+export default () => ({
+  apply() {},
+  read: () => new Uint8Array(),
+  snapshot: () => [new Uint8Array(1)],
+  restore(pieces) {
+    const sleeper = new Int32Array(new SharedArrayBuffer(4));
+    while (!existsSync(new URL('go', import.meta.url))) Atomics.wait(sleeper, 0, 0, 10);
+    for (const _ of pieces);
+  },
+});`;
+
+function writeHesitant(directory: string): string {
+  const path = join(directory, 'hesitant.mjs');
+  writeFileSync(path, HESITANT);
+  return path;
+}
+
+test('a worker that restores a snapshot says so, and does not blame the scribes', () =>
+  Cluster.with({ scribes: 1, workers: 1, machine: writeHesitant }, async (cluster) => {
+    const taken = await scriptorium('snapshot', 'take', '--cluster', cluster.clusterFile);
+    assert.equal(taken.code, 0, taken.stderr);
+    await until('the log to be dropped', async () => (await cluster.scribeStatus('a'))?.snapshot ?? undefined);
+    await cluster.process('w1').killHard();
+    await cluster.startWorker('w1');
+    const saysRestoring = /^NO_LEADER: this worker is restoring the snapshot up to entry \d+: (\S+ \S+) of \1 are read/;
+    await until('the worker to say what it does', async () =>
+      saysRestoring.test((await cluster.workerStatus('w1'))?.notReady ?? '') ? true : undefined,
+    );
+    writeFileSync(join(cluster.machineDirectory, 'go'), '');
+    await until('the worker to be ready', async () =>
+      (await cluster.workerStatus('w1'))?.notReady === null ? true : undefined,
+    );
   }));
