@@ -5,7 +5,7 @@ import { MAX_FRAME_BYTES } from '../core/limits.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import { CLOSE_NORMAL, CLOSE_POLICY, CLOSE_PROTOCOL_ERROR } from '../links/close-codes.ts';
 import { checkServer } from '../links/permission.ts';
-import type { Link, LinkHandlers, Transport } from '../links/transport.ts';
+import { keptFrame, type Link, type LinkHandlers, type Transport } from '../links/transport.ts';
 import { type ClientReply, decodeReply, encodeRequest, type Failure } from '../wire/client-protocol.ts';
 import { acceptAnswer, decodeHandshake, encodeHandshake, hello, type LinkIdentity } from '../wire/handshake.ts';
 import { livenessOf, PING } from '../wire/liveness.ts';
@@ -181,7 +181,7 @@ export class Connection {
     for (const heard of this.#listening) heard.resolve();
     this.#listening.clear();
     if (livenessOf(frame) !== undefined) return;
-    const reply = decodeReply(new Uint8Array(frame)); // copy the frame: its bytes are valid only during this call
+    const reply = decodeReply(keptFrame(this.#link, frame));
     if (reply.kind === 'workers') {
       this.#toldOfWorkers?.(reply.addresses);
       return;

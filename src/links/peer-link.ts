@@ -11,7 +11,7 @@ import type { Dialer } from './dialer.ts';
 import { Line } from './line.ts';
 import { kindsBetween, type PeerRole } from './peer-kinds.ts';
 import { LOG_READER, READING } from './permission.ts';
-import type { Link, LinkHandlers } from './transport.ts';
+import { keptFrame, type Link, type LinkHandlers } from './transport.ts';
 
 /** Milliseconds between checks for silent peers. Checks are counted, not time, because this process may have paused. */
 export const SWEEP_MILLIS = 500;
@@ -145,7 +145,9 @@ export class PeerLink implements LinkHandlers {
   }
 
   #decode(frame: Uint8Array): Message {
-    const message = decodeMessage(this.#options.copyFrames && framesBatches(frame) ? Buffer.from(frame) : frame);
+    const message = decodeMessage(
+      this.#options.copyFrames && framesBatches(frame) ? keptFrame(this.link, frame) : frame,
+    );
     if (this.#allowed.has(message.kind)) return message;
     throw new ScriptoriumError('BAD_FRAME', `a ${this.peer.role} does not say ${message.kind} here`);
   }

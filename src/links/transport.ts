@@ -23,6 +23,8 @@ export interface Link {
   readonly remote: string;
   /** Whom the peer's certificate names; null without TLS. */
   readonly certified: CertifiedName | null;
+  /** True if the transport never uses the memory of a received frame again, so that `keptFrame` need not always copy. */
+  readonly givesFramesAway?: boolean;
   /** What the kernel counted on this connection; null if it does not tell. uWebSockets.js offers no way to ask it. */
   counts?(): TcpCounts | null;
   /**
@@ -33,6 +35,13 @@ export interface Link {
   /** Ends the connection immediately and drops all data in flight. The `closed` handler is called later. */
   breakOff(): void;
 }
+
+/**
+ * Returns a received frame in memory that stays valid after the `message` call. A frame that shares its memory with others
+ * is always copied: it would keep all of that memory alive.
+ */
+export const keptFrame = (link: Link, frame: Uint8Array): Uint8Array =>
+  link.givesFramesAway === true && frame.length === frame.buffer.byteLength ? frame : Buffer.from(frame);
 
 export interface LinkHandlers {
   /** Called for each complete binary frame. The bytes are valid only during the call. Must not throw. */

@@ -43,6 +43,7 @@ const CLOSE_MILLIS = 4000;
 class WsLink implements Link {
   readonly remote: string;
   readonly certified: CertifiedName | null;
+  readonly givesFramesAway = true;
   readonly #socket: WebSocket;
   readonly #connection: Socket;
   readonly #maxOutboxBytes: number;

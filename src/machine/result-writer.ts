@@ -16,6 +16,7 @@ const MAX_ERROR_CHARACTERS = 1024;
 
 export class ResultWriter {
   #bytes = Buffer.allocUnsafeSlow(INITIAL_BYTES);
+  #view = new DataView(this.#bytes.buffer);
   #length = 0;
   #room = Number.POSITIVE_INFINITY;
 
@@ -32,16 +33,21 @@ export class ResultWriter {
     this.#length = byteLength;
   }
 
-  /** Calls the state machine and records what it returned or threw (R33). */
-  record(call: () => unknown): void {
-    let result: unknown;
-    try {
-      result = call();
-    } catch (error) {
-      this.#fail(textOf(error));
-      return;
-    }
-    this.#returned(result);
+  /** Records what the state machine returned. */
+  returned(result: unknown): void {
+    if (result === undefined) this.#append(0, EMPTY);
+    else if (!types.isUint8Array(result))
+      this.#fail(
+        `the state machine returned ${types.isPromise(result) ? 'a promise; it must return its result at once' : 'something that is not a Uint8Array'}`,
+      );
+    else if (result.byteLength > MAX_RESULT_BYTES)
+      this.#fail(`the state machine returned ${result.byteLength} bytes; the limit is ${MAX_RESULT_BYTES}`);
+    else this.#write(0, result);
+  }
+
+  /** Records what the state machine threw (R33). */
+  threw(error: unknown): void {
+    this.#fail(textOf(error));
   }
 
   /** The buffer of the recorded results. It is valid until the next result is recorded. */
@@ -75,19 +81,8 @@ export class ResultWriter {
     const taken = Buffer.allocUnsafeSlow(this.#length);
     this.#bytes.copy(taken, 0, 0, this.#length);
     this.#length = 0;
-    if (this.#bytes.length > KEPT_BYTES) this.#bytes = Buffer.allocUnsafeSlow(INITIAL_BYTES);
+    if (this.#bytes.length > KEPT_BYTES) this.#resize(INITIAL_BYTES);
     return taken;
-  }
-
-  #returned(result: unknown): void {
-    if (result === undefined) this.#write(0, EMPTY);
-    else if (!types.isUint8Array(result))
-      this.#fail(
-        `the state machine returned ${types.isPromise(result) ? 'a promise; it must return its result at once' : 'something that is not a Uint8Array'}`,
-      );
-    else if (result.byteLength > MAX_RESULT_BYTES)
-      this.#fail(`the state machine returned ${result.byteLength} bytes; the limit is ${MAX_RESULT_BYTES}`);
-    else this.#write(0, result);
   }
 
   #fail(text: string): void {
@@ -108,10 +103,10 @@ export class ResultWriter {
   #append(status: number, bytes: Uint8Array): void {
     const length = bytes.byteLength;
     if (this.#length + HEADER_BYTES > this.#bytes.length) this.#grow(this.#length + HEADER_BYTES);
-    this.#bytes[this.#length] = status;
-    this.#bytes.writeUInt32LE(length, this.#length + 1);
+    this.#view.setUint8(this.#length, status);
+    this.#view.setUint32(this.#length + 1, length, true);
     this.#length += HEADER_BYTES;
-    this.#copy(bytes);
+    if (length > 0) this.#copy(bytes);
   }
 
   #copy(bytes: Uint8Array): void {
@@ -122,9 +117,14 @@ export class ResultWriter {
   }
 
   #grow(needed: number): void {
-    const grown = Buffer.allocUnsafeSlow(Math.max(needed, this.#bytes.length * 2));
-    this.#bytes.copy(grown, 0, 0, this.#length);
-    this.#bytes = grown;
+    this.#resize(Math.max(needed, this.#bytes.length * 2));
+  }
+
+  #resize(size: number): void {
+    const resized = Buffer.allocUnsafeSlow(size);
+    this.#bytes.copy(resized, 0, 0, this.#length);
+    this.#bytes = resized;
+    this.#view = new DataView(resized.buffer);
   }
 }
 

@@ -26,6 +26,8 @@ const MAX_DIGEST_CHARACTERS = 64;
 /** The encoded result of an entry that opens a session. */
 const NOTHING = encodeResults([{ failed: false, bytes: new Uint8Array(0) }]);
 
+const SKIPPED = 'this command was not applied: it ended the state machine, and an operator had it skipped';
+
 export class Runner {
   #machine: StateMachine;
   readonly #whereabouts: CrashLocation;
@@ -75,7 +77,7 @@ export class Runner {
     for (const query of queries) {
       if (this.#results.byteLength >= ENOUGH_ANSWER_BYTES) break;
       this.#whereabouts.begin(run, count++);
-      this.#results.record(() => this.#machine.read(query));
+      this.#read(query);
     }
     this.#whereabouts.end();
     return { bytes: this.#results.take(), count };
@@ -145,6 +147,7 @@ export class Runner {
 
   #applySection(run: number, batch: PlacedBatch, section: Uint8Array): void {
     const { firstIndex, term, timestampMillis, count, skipped } = batch;
+    const { buffer, byteOffset } = section; // a view made from these takes half the time of `subarray`
     const end = firstIndex + count;
     let index = firstIndex;
     let offset = 0;
@@ -157,8 +160,13 @@ export class Runner {
         const start = commandStart(section, offset);
         offset += ENTRY_HEADER_BYTES + entryLength(section, offset);
         if (verdict !== 'apply') continue;
-        if (skipped?.includes(index) === true) this.#results.record(refuseSkipped);
-        else this.#apply(run, section.subarray(start, offset), new Entry(index, term, timestampMillis));
+        if (skipped?.includes(index) === true) this.#results.threw(SKIPPED);
+        else
+          this.#apply(
+            run,
+            new Uint8Array(buffer, byteOffset + start, offset - start),
+            new Entry(index, term, timestampMillis),
+          );
       }
       if (header === null) continue;
       if (verdict === 'apply')
@@ -177,10 +185,24 @@ export class Runner {
 
   #apply(run: number, command: Uint8Array, context: EntryContext): void {
     this.#whereabouts.begin(run, context.index);
-    this.#results.record(() => this.#machine.apply(command, context));
+    let result: unknown;
+    try {
+      result = this.#machine.apply(command, context);
+    } catch (error) {
+      this.#results.threw(error);
+      return;
+    }
+    this.#results.returned(result);
   }
-}
 
-function refuseSkipped(): never {
-  throw new Error('this command was not applied: it ended the state machine, and an operator had it skipped');
+  #read(query: Uint8Array): void {
+    let answer: unknown;
+    try {
+      answer = this.#machine.read(query);
+    } catch (error) {
+      this.#results.threw(error);
+      return;
+    }
+    this.#results.returned(answer);
+  }
 }

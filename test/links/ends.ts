@@ -2,7 +2,15 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { type SecureContext, connect as secureConnect } from 'node:tls';
-import type { DialOptions, Link, LinkHandlers, Listener, ListenOptions, Transport } from '../../src/links/transport.ts';
+import {
+  type DialOptions,
+  keptFrame,
+  type Link,
+  type LinkHandlers,
+  type Listener,
+  type ListenOptions,
+  type Transport,
+} from '../../src/links/transport.ts';
 
 export type Limits = Pick<ListenOptions, 'maxFrameBytes' | 'maxOutboxBytes' | 'maxConnections'>;
 
@@ -21,7 +29,7 @@ export class End implements LinkHandlers {
 
   message(frame: Uint8Array): void {
     this.onFrame(frame);
-    this.frames.push(Buffer.from(frame));
+    this.frames.push(keptFrame(this.link!, frame) as Buffer); // as in the product, so tests notice memory that is used again
     this.#wake();
   }
 
