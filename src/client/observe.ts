@@ -57,17 +57,17 @@ export async function askStatusAndClock(
   access: Access,
 ): Promise<{ readonly status: ScribeStatus | WorkerStatus; readonly clock: ClockReading | null }> {
   const connection = await connectTo(address, access);
+  const askedMillis = systemClock.wallMillis();
+  const status = await statusOver(connection).finally(() => connection.close());
+  return { status, clock: readClock(status, askedMillis) };
+}
+
+/** Returns the status of the server at the other end. If it gives none within 4 s, closes the connection and rejects. */
+export async function statusOver(connection: Connection): Promise<ScribeStatus | WorkerStatus> {
   const cancel = setPatientTimer(systemClock, ANSWER_MILLIS, () => connection.close());
-  try {
-    const askedMillis = systemClock.wallMillis();
-    const answer = await connection.request((request) => encodeRequest({ kind: 'status', request }));
-    if (answer.kind !== 'statusReply') throw new ScriptoriumError('UNREACHABLE', `${address} tells no status`);
-    const status = answer.status as ScribeStatus | WorkerStatus;
-    return { status, clock: readClock(status, askedMillis) };
-  } finally {
-    cancel();
-    connection.close();
-  }
+  const answer = await connection.request((request) => encodeRequest({ kind: 'status', request })).finally(cancel);
+  if (answer.kind !== 'statusReply') throw new ScriptoriumError('UNREACHABLE', `${connection.address} tells no status`);
+  return answer.status as ScribeStatus | WorkerStatus;
 }
 
 /** How fast the disk of a scribe is now. Returns null if the scribe does not tell. It takes 1 s at most, even if the disk hangs. */

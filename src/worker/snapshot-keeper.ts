@@ -5,9 +5,10 @@
  */
 import { systemClock } from '../base/clock.ts';
 import type { Log } from '../base/log.ts';
-import { connectTo, scribeStatus } from '../client/observe.ts';
+import { connectTo, isScribe } from '../client/observe.ts';
 import { describeSnapshot, orderSnapshot, readSnapshot, SnapshotUpload } from '../client/snapshots.ts';
 import type { ScribeStatus } from '../client/status.ts';
+import { StatusLinks } from '../client/status-links.ts';
 import type { Access } from '../links/security.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
 import type { Pace } from './pace.ts';
@@ -51,18 +52,22 @@ export class SnapshotKeeper {
   #asked: { readonly committedBytes: number; readonly scribes: string } | null = null;
   #looks = 0;
   readonly #repeated: RepeatedLook;
+  readonly #scribes: StatusLinks;
 
   constructor(options: SnapshotKeeperOptions) {
     this.#options = options;
+    this.#scribes = new StatusLinks(options.access);
     this.#repeated = new RepeatedLook(LOOK_MILLIS, () => this.#look());
   }
 
   stop(): void {
     this.#repeated.stop();
+    this.#scribes.keepOnly([]);
   }
 
   async #look(): Promise<void> {
     const leading = this.#options.leading();
+    this.#scribes.keepOnly(leading?.scribes ?? []);
     if (leading === null) this.#asked = null;
     if (leading === null || !this.#isTime(leading)) return;
     try {
@@ -84,10 +89,10 @@ export class SnapshotKeeper {
   }
 
   async #keep({ scribes, workers }: Leading): Promise<void> {
-    const { access, logBytes, log } = this.#options;
-    const statuses = await Promise.all(scribes.map((address) => scribeStatus(address, access)));
+    const { logBytes, log } = this.#options;
+    const statuses = await this.#scribes.ask(scribes);
     const answers = statuses.flatMap((status, position) =>
-      status === null ? [] : [{ status, at: scribes[position]! }],
+      status !== null && isScribe(status) ? [{ status, at: scribes[position]! }] : [],
     );
     const covered = Math.max(0, ...answers.map(({ status }) => coveredBy(status)));
     const [newest, ...others] = answers.toSorted((one, other) => coveredBy(other.status) - coveredBy(one.status));

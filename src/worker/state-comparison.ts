@@ -3,8 +3,10 @@
  * differs. Two workers cannot know which of them is right, so both go on until an operator decides.
  */
 import type { Log } from '../base/log.ts';
-import { workerStatus } from '../client/observe.ts';
+import { isScribe } from '../client/observe.ts';
 import { describeDifference, findDifference } from '../client/state-difference.ts';
+import type { WorkerStatus } from '../client/status.ts';
+import { StatusLinks } from '../client/status-links.ts';
 import type { Incarnation, StateDigest } from '../core/types.ts';
 import type { Access } from '../links/security.ts';
 import { RepeatedLook } from './repeated-look.ts';
@@ -26,27 +28,32 @@ export class StateComparison {
   readonly #named = new Set<Incarnation>();
   #comparedAt = 0;
   readonly #looks: RepeatedLook;
+  readonly #followers: StatusLinks;
 
   constructor(options: StateComparisonOptions) {
     this.#options = options;
+    this.#followers = new StatusLinks(options.access);
     this.#looks = new RepeatedLook(LOOK_MILLIS, () => this.#look());
   }
 
   stop(): void {
     this.#looks.stop();
+    this.#followers.keepOnly([]);
   }
 
   async #look(): Promise<void> {
+    const followers = this.#options.followers();
+    this.#followers.keepOnly(followers);
     const newest = this.#options.digests().at(-1)?.index ?? 0;
     if (newest === this.#comparedAt) return;
     this.#comparedAt = newest;
-    await Promise.all(this.#options.followers().map((address) => this.#compare(address)));
+    for (const [position, other] of (await this.#followers.ask(followers)).entries())
+      if (other !== null && !isScribe(other)) this.#compare(followers[position]!, other);
   }
 
-  async #compare(address: string): Promise<void> {
-    const { access, workerId, log, digests } = this.#options;
-    const other = await workerStatus(address, access);
-    if (other === null || this.#named.has(other.incarnation)) return;
+  #compare(address: string, other: WorkerStatus): void {
+    const { workerId, log, digests } = this.#options;
+    if (this.#named.has(other.incarnation)) return;
     const difference = findDifference([{ workerId, digests: digests() }, other]);
     if (difference === null) return;
     this.#named.add(other.incarnation);
