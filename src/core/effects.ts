@@ -190,6 +190,8 @@ export interface WorkerOptions {
   /** Maximum number of appends that a leader sends to one follower before the follower answers. */
   readonly maxInflightMessages: number;
   readonly maxInflightBytes: number;
+  /** Limit of unanswered bytes for a follower that was just probed. It grows by what the follower acknowledges. */
+  readonly firstInflightBytes: number;
   /** Approximate maximum size in bytes of an append message or a catch-up read. Each contains at least one batch. */
   readonly maxAppendBytes: number;
   /** Maximum number of learners that the leader sends the log to. Further learners read the log from scribes. */

@@ -100,6 +100,7 @@ const BOUNDS = {
   windowBytes: 32 * MEBIBYTE,
   maxInflightMessages: 256,
   maxInflightBytes: 8 * MEBIBYTE,
+  firstInflightBytes: MEBIBYTE,
   maxAppendBytes: MEBIBYTE,
   maxFedLearners: 3,
   maxUnappliedBytes: 64 * MEBIBYTE,

@@ -13,7 +13,13 @@ const LATENCY_MILLIS = 20;
 /** So that reads count and nothing else: the machine applies at once, and the leader's window is too small to help. */
 const adapt = calm(
   { workers: 2, clients: 6, thinkMillis: 1, applyMillis: 0.05, fillers: 3 },
-  { windowBytes: 1, maxAppendBytes: 2000, maxInflightMessages: 64, maxInflightBytes: 1 << 20 },
+  {
+    windowBytes: 1,
+    maxAppendBytes: 2000,
+    maxInflightMessages: 64,
+    maxInflightBytes: 1 << 20,
+    firstInflightBytes: 2000,
+  },
 );
 const GIVE_UP_MILLIS = 60_000;
 

@@ -217,6 +217,7 @@ function workerOptions(random: Random): Omit<WorkerOptions, 'maxFedLearners' | '
     windowBytes: tiny ? random.integer(1, 400) : 1 << 20,
     maxInflightMessages: tiny ? random.integer(1, 4) : 64,
     maxInflightBytes: tiny ? random.integer(1, 600) : 1 << 20,
+    firstInflightBytes: tiny ? 1 : 1 << 16,
     maxAppendBytes: tiny ? random.integer(1, 200) : 1 << 16,
     maxUnappliedBytes: tiny ? random.integer(100, 2000) : 1 << 20,
   };

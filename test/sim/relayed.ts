@@ -35,6 +35,7 @@ export const leadMany = (seed: number, workers: number, machines: Machines): Sce
         maxAppendBytes: 1,
         maxInflightMessages: 64,
         maxInflightBytes: 1 << 20,
+        firstInflightBytes: 1 << 20,
         maxFedLearners: 1,
       },
     ),

@@ -37,6 +37,7 @@ export class Stage {
     windowBytes: 1 << 20,
     maxInflightMessages: 64,
     maxInflightBytes: 1 << 20,
+    firstInflightBytes: 1 << 20,
     maxAppendBytes: 1 << 16,
     maxFedLearners: 64,
     maxUnappliedBytes: 1 << 20,

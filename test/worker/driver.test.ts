@@ -52,6 +52,7 @@ class Driven {
         windowBytes: 1 << 20,
         maxInflightMessages: 8,
         maxInflightBytes: 1 << 20,
+        firstInflightBytes: 1 << 20,
         maxAppendBytes: 1 << 20,
         maxFedLearners: 4,
         maxUnappliedBytes: 1 << 20,

@@ -264,7 +264,7 @@ export class Followers {
 
   #stream(key: PeerKey, progress: Progress): void {
     const { log, options } = this.#state;
-    while (progress.next <= log.tail.index && progress.hasRoom(options.maxInflightMessages, options.maxInflightBytes)) {
+    while (progress.next <= log.tail.index && progress.hasRoom(options)) {
       const batches = log.slice(progress.next, options.maxAppendBytes);
       this.#append(key, progress, batches, false);
       const last = batches[batches.length - 1] as Batch;

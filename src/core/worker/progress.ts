@@ -6,6 +6,12 @@
  */
 import type { Index } from '../types.ts';
 
+interface Window {
+  readonly maxInflightMessages: number;
+  readonly maxInflightBytes: number;
+  readonly firstInflightBytes: number;
+}
+
 export class Progress {
   #mode: 'probe' | 'replicate' | 'fetch' | 'relay' = 'probe';
   /** Up to this index, the follower's log is known to equal the leader's. Never decreases within a term (R13). */
@@ -29,6 +35,8 @@ export class Progress {
   /** Appends that the follower has not answered, oldest first: last log index and size in bytes. */
   #inFlight: { lastIndex: Index; bytes: number }[] = [];
   #inFlightBytes = 0;
+  /** Bytes that the follower has acknowledged since it was last probed. */
+  #answeredBytes = 0;
 
   constructor(next: Index, now: number) {
     this.next = next;
@@ -40,8 +48,13 @@ export class Progress {
     return this.#mode;
   }
 
-  hasRoom(maxMessages: number, maxBytes: number): boolean {
-    return this.#inFlight.length < maxMessages && this.#inFlightBytes < maxBytes;
+  /**
+   * The window begins small and grows by what is acknowledged, as in TCP's slow start. Otherwise, a leader
+   * would fill it at once for a follower that is far behind, and its clients would wait meanwhile.
+   */
+  hasRoom({ maxInflightMessages, maxInflightBytes, firstInflightBytes }: Window): boolean {
+    const windowBytes = Math.min(maxInflightBytes, firstInflightBytes + this.#answeredBytes);
+    return this.#inFlight.length < maxInflightMessages && this.#inFlightBytes < windowBytes;
   }
 
   sent(lastIndex: Index, bytes: number): void {
@@ -58,7 +71,9 @@ export class Progress {
     if (this.mode === 'fetch' && this.match >= this.fetchUpTo) this.waiting = false;
     this.next = Math.max(this.next, this.match + 1);
     while (this.#inFlight.length > 0 && (this.#inFlight[0] as { lastIndex: Index }).lastIndex <= this.match) {
-      this.#inFlightBytes -= (this.#inFlight.shift() as { bytes: number }).bytes;
+      const { bytes } = this.#inFlight.shift() as { bytes: number };
+      this.#inFlightBytes -= bytes;
+      this.#answeredBytes += bytes;
     }
   }
 
@@ -69,6 +84,7 @@ export class Progress {
     this.next = Math.max(this.match + 1, next);
     this.#inFlight = [];
     this.#inFlightBytes = 0;
+    this.#answeredBytes = 0;
   }
 
   stream(): void {

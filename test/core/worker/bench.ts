@@ -42,6 +42,7 @@ export class Bench {
         windowBytes: 1000,
         maxInflightMessages: 8,
         maxInflightBytes: 1000,
+        firstInflightBytes: 1 << 20,
         maxAppendBytes: 1000,
         maxFedLearners: 64,
         maxUnappliedBytes: 1000,

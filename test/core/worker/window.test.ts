@@ -1,0 +1,29 @@
+/** How much a leader sends to a follower before that answers. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { at, Bench, batch, sent } from './bench.ts';
+
+const BATCH_BYTES = 100;
+const LAST_INDEX = 41;
+
+test('a follower that is far behind gets one full message, and then twice as many for each answer, up to the window', () => {
+  const roomy = { windowBytes: 1 << 20, maxUnappliedBytes: 1 << 20, maxInflightMessages: 64 };
+  const leader = new Bench(0, {
+    ...roomy,
+    maxAppendBytes: BATCH_BYTES,
+    firstInflightBytes: BATCH_BYTES,
+    maxInflightBytes: 8 * BATCH_BYTES,
+  });
+  leader.lead();
+  for (let index = 2; index <= LAST_INDEX; index++)
+    leader.machine.step(
+      { kind: 'propose', batch: { ...batch(index, 1), bytes: new Uint8Array(BATCH_BYTES) } },
+      leader.now,
+    );
+  leader.receive('worker:v1', { kind: 'follow', tail: at(1, 1) });
+
+  const counts: number[] = [];
+  for (let held = 1; counts.length < 6; held += counts.at(-1)!)
+    counts.push(sent(leader.acknowledge('worker:v1', at(held, 1)), 'append').length);
+  assert.deepEqual(counts, [1, 2, 4, 8, 8, 8]);
+});
