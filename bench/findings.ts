@@ -125,7 +125,9 @@ function worstMomentOf(steps: readonly BenchReport[]): string {
   const [worst] = moments.toSorted((left, right) => right.longestMicros - left.longestMicros);
   if (worst === undefined) return 'No second stands out from the others.';
   const more =
-    moments.length === 1 ? 'No other moment stands out.' : `A table below has all ${moments.length} such moments.`;
+    moments.length === 1
+      ? 'Other spikes are too small to be listed.'
+      : `A table below has all ${moments.length} such moments.`;
   return `At ${formatClock(worst.from)} of ${nameOf(worst.step, steps)}, ${worst.effect}. Seen meanwhile: ${worst.seen}. ${more}`;
 }
 

@@ -1,6 +1,7 @@
 /** What each kind of fault has cost the clients, why, and what an operator can do about it. */
 import { median } from '../src/base/median.ts';
 import type { FaultName } from './faults.ts';
+import { RECOVERY, type SlowShare } from './slowest-calls.ts';
 import type { FaultRecord } from './timeline.ts';
 
 interface Explanation {
@@ -29,6 +30,14 @@ const DISKS: Explanation = { waitsFor: 'the disks of a majority of scribes', rem
 const BETWEEN: Explanation = {
   waitsFor: 'something that this run does not measure',
   remedy: 'scriptorium bench says what limits a cluster without faults',
+};
+const PROCESSORS: Explanation = {
+  waitsFor: 'a processor, which they share with everything else on this machine',
+  remedy: 'no setting, only more processors, or a machine for each server',
+};
+const CATCHING_UP: Explanation = {
+  waitsFor: 'servers that start and catch up, and for an election if the leader was among them',
+  remedy: START.remedy,
 };
 const UNKNOWN: Explanation = {
   waitsFor: 'something that this run has not done',
@@ -59,9 +68,41 @@ const EXPLANATIONS: Readonly<Record<string, Explanation>> = {
   'power-loss': START,
 } satisfies Record<FaultName, Explanation>;
 
-/** What calls wait for during a fault of this kind; null: between faults. */
-export const explanationOf = (fault: string | null): Explanation =>
-  fault === null ? BETWEEN : (EXPLANATIONS[fault] ?? UNKNOWN);
+/** What each fault is, for a reader who has only the page. */
+const MEANINGS: Readonly<Record<string, string>> = {
+  kill: 'a server is killed',
+  'kill-all': 'all servers are killed',
+  pause: 'a server stands still',
+  partition: 'a server is cut off',
+  'one-way': 'a link works in one direction only',
+  'slow-link': 'links are delayed',
+  clock: 'a clock jumps',
+  snapshot: 'the state is stored and the log shortened',
+  swap: 'the state machine gets new code',
+  members: 'the set of scribes changes',
+  wipe: 'a scribe loses its disk',
+  'bit-flip': 'a bit changes on a disk',
+  'slow-disk': 'syncs take long',
+  'frozen-disk': 'syncs do not end',
+  'full-disk': 'disks have no room',
+  'lying-disk': 'a disk loses what it had synced',
+  'torn-tail': 'the last write is cut short',
+  'power-loss': 'disks lose what was not synced',
+} satisfies Record<FaultName, string>;
+
+/** Such as `swap: the state machine gets new code`; only the name if it is not that of a planned fault. */
+export const meaningOf = (fault: string): string => (fault in MEANINGS ? `${fault}: ${MEANINGS[fault]}` : fault);
+
+/** With processors busier than this, calls wait for them. */
+const SATURATED = 0.85;
+
+const explanationOf = (fault: string): Explanation => EXPLANATIONS[fault] ?? UNKNOWN;
+
+/** What a group of slow calls waited for. Busy processors explain it unless the fault itself holds calls up. */
+export function explainSlowCalls({ fault, busyShare }: SlowShare): Explanation {
+  const own = fault === null ? BETWEEN : fault === RECOVERY ? CATCHING_UP : explanationOf(fault);
+  return busyShare > SATURATED && [BETWEEN, CATCHING_UP, NOTHING].includes(own) ? PROCESSORS : own;
+}
 
 /** The kind with the longest time without an acknowledged write comes first. */
 export function costsOf(faults: readonly FaultRecord[]): FaultCost[] {

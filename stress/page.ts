@@ -1,9 +1,10 @@
 /** The report of a run as a page: throughput and latency over time, each fault as a shaded part of it. */
 import { type Chart, formatClock, pageOf, timeAxis } from '../bench/page.ts';
 import { formatCount, formatMicros, formatSpan } from '../src/base/format.ts';
-import { costsOf, explanationOf } from './fault-costs.ts';
+import { median } from '../src/base/median.ts';
+import { costsOf, explainSlowCalls, meaningOf } from './fault-costs.ts';
 import type { StressResult } from './run.ts';
-import { slowestCallsOf } from './slowest-calls.ts';
+import { RECOVERY, type SlowShare, slowestCallsOf } from './slowest-calls.ts';
 
 /** Stays on one line in a narrow column. */
 const span = (millis: number): string => formatMicros(millis * 1000).replace(' ', '\u00a0');
@@ -37,14 +38,16 @@ function latencyChart({ recorded, faults }: StressResult, from: number): Chart {
   const to = from + seconds.length;
   // A second without any answer has no latency.
   const micros = (pick: 'p50Micros' | 'p99Micros' | 'maxMicros') => seconds.map((second) => second[pick] || null);
+  const bands = bandsOf(faults).filter((band) => band.to > from && band.from < to);
+  const meanings = [...new Set(bands.map(({ label }) => meaningOf(label)))].sort().join('; ');
   return {
     title: `Latency and faults, ${formatClock(from)} to ${formatClock(to)}`,
-    note: 'From the call until its answer. Each shaded part is a fault; the table “What happened when” has the details.',
+    note: `From the call until its answer. Each shaded part is a fault; the table “What happened when” has the details. ${meanings}`,
     unit: 'µs',
     isLogarithmic: true,
     isWide: true,
     x: timeAxis(seconds.length, from),
-    bands: bandsOf(faults).filter((band) => band.to > from && band.from < to),
+    bands,
     series: [
       { name: 'median', values: micros('p50Micros') },
       { name: '99 of 100', values: micros('p99Micros') },
@@ -53,25 +56,54 @@ function latencyChart({ recorded, faults }: StressResult, from: number): Chart {
   };
 }
 
-function limitOf({ recorded, faults }: StressResult): string[] {
-  const shares = slowestCallsOf(recorded, faults).slice(0, 3);
-  if (shares[0] === undefined) return [];
-  const when = shares.map(
-    ({ fault, share }) => `${Math.round(100 * share)} % ${fault === null ? 'between faults' : `during ${fault}`}`,
-  );
-  const { waitsFor, remedy } = explanationOf(shares[0].fault);
+const percent = (share: number): string => `${Math.round(100 * share)}\u00a0%`;
+
+const whenOf = ({ fault }: SlowShare): string =>
+  fault === null ? 'between faults' : fault === RECOVERY ? 'in the recovery after a fault' : `during ${fault}`;
+
+function limitOf([largest]: readonly SlowShare[]): string[] {
+  if (largest === undefined) return [];
+  const { waitsFor, remedy } = explainSlowCalls(largest);
   return [
-    `What limits p99: of the slowest 1 % of the calls, ${when.join(', ')}. The largest of these groups waits for ${waitsFor}. What would help: ${remedy}.`,
+    `What limits p99: calls wait for ${waitsFor}. Of the slowest 1 % of the calls, the largest group (${percent(largest.share)}) ended ` +
+      `${whenOf(largest)}, while the processors were ${percent(largest.busyShare)} busy. What would help: ${remedy}. ` +
+      'The table “The slowest 1 % of the calls” has the other groups.',
   ];
+}
+
+function memoryChart({ memory }: StressResult, x: Chart['x']): Chart {
+  const series = [
+    { name: 'clients and judge', values: memory.map(({ ownBytes }) => mebibytes(ownBytes)) },
+    { name: 'largest worker', values: memory.map(({ workerBytes }) => mebibytes(workerBytes)) },
+    { name: 'largest scribe', values: memory.map(({ scribeBytes }) => mebibytes(scribeBytes)) },
+  ].filter(({ values }) => values.some((value) => value !== null));
+  const third = Math.ceil(memory.length / 3);
+  const usual = (values: readonly (number | null)[]): number =>
+    Math.round(median(values.filter((it) => it !== null)) ?? 0);
+  const changes = series.map(
+    ({ name, values }) => `${name} ${usual(values.slice(-2 * third, -third))} and ${usual(values.slice(-third))}`,
+  );
+  const compared =
+    memory.length < 3
+      ? ''
+      : ` Medians of the middle and of the last third: ${changes.join(', ')}. A leak makes the second much larger.`;
+  return {
+    title: 'Memory',
+    note: `Resident memory after each fault. A server that is killed begins anew.${compared}`,
+    unit: 'MiB',
+    x: { ...x, values: memory.map(({ seconds }) => seconds) },
+    series,
+  };
 }
 
 /** `seed` and `command` let a reader repeat the run. */
 export function stressPage(result: StressResult, seed: number, command: string): string {
-  const { recorded, faults, verdict, report, calls, memory } = result;
+  const { recorded, faults, verdict, report, calls } = result;
   const { p50, p99 } = recorded.latencyMicros;
   const costs = costsOf(faults);
   const x = timeAxis(recorded.perSecond.length);
   const parts = partsOf(result);
+  const slowest = slowestCallsOf(result);
   return pageOf({
     title: `Scriptorium under ${faults.length} faults: ${verdict}`,
     summary: [
@@ -79,7 +111,7 @@ export function stressPage(result: StressResult, seed: number, command: string):
       `${formatCount(calls.acknowledgedWrites)} writes and ${formatCount(calls.answeredReads)} reads were answered in ${formatSpan(recorded.seconds * 1000)}; ` +
         `of ${formatCount(calls.unknown)} calls the clients do not know whether they took effect.`,
       `Half of the calls took at most ${formatMicros(p50)}, 99 % (p99) at most ${formatMicros(p99)}.`,
-      ...limitOf(result),
+      ...limitOf(slowest),
       ...costs
         .slice(0, 1)
         .map(
@@ -102,20 +134,18 @@ export function stressPage(result: StressResult, seed: number, command: string):
           { name: 'failed', values: recorded.perSecond.map(({ failed }) => failed) },
         ],
       },
-      {
-        title: 'Memory',
-        note: 'Resident memory after each fault. A line that keeps rising shows a leak. A server that is killed begins anew.',
-        unit: 'MiB',
-        x: { ...x, values: memory.map(({ seconds }) => seconds) },
-        series: [
-          { name: 'clients and judge', values: memory.map(({ ownBytes }) => mebibytes(ownBytes)) },
-          { name: 'largest worker', values: memory.map(({ workerBytes }) => mebibytes(workerBytes)) },
-          { name: 'largest scribe', values: memory.map(({ scribeBytes }) => mebibytes(scribeBytes)) },
-        ].filter(({ values }) => values.some((value) => value !== null)),
-      },
+      memoryChart(result, x),
     ],
     tables: [
       ...(report === '' ? [] : [{ title: 'Why', head: [verdict], rows: report.split('\n').map((line) => [line]) }]),
+      {
+        title: 'The slowest 1 % of the calls',
+        head: ['ended', 'share', 'processors busy', 'calls wait for', 'what would help'],
+        rows: slowest.map((group) => {
+          const { waitsFor, remedy } = explainSlowCalls(group);
+          return [whenOf(group), percent(group.share), percent(group.busyShare), waitsFor, remedy];
+        }),
+      },
       {
         title: 'Time without an acknowledged write, by fault',
         head: ['fault', 'times', 'median', 'longest', 'writes wait for', 'what would help'],

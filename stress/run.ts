@@ -42,6 +42,8 @@ export interface StressResult {
   readonly chapters: number;
   readonly faults: readonly FaultRecord[];
   readonly recorded: Recorded;
+  /** For each second, how busy the processors of the clients' machine were, from 0 to 1. */
+  readonly busyShares: readonly number[];
   /** At the end of each chapter. */
   readonly memory: readonly MemorySample[];
 }
@@ -97,6 +99,7 @@ class Stress {
       chapters: this.#chapters,
       faults: this.#timeline.faults,
       recorded: this.#timeline.finish(),
+      busyShares: this.#timeline.busyShares,
       memory: this.#memory,
     };
   }

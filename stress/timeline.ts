@@ -1,4 +1,5 @@
 /** What clients saw over the time of a run: how many calls were answered, how fast, and the longest gap of each fault. */
+import { OtherPrograms } from '../bench/other-programs.ts';
 import { type Recorded, Recorder } from '../bench/recorder.ts';
 import type { Call } from './load.ts';
 
@@ -9,6 +10,8 @@ export interface FaultRecord {
   /** Seconds since the run began. */
   readonly startSeconds: number;
   readonly endSeconds: number;
+  /** When the cluster was whole again. */
+  readonly recoveredSeconds: number;
   /** The longest time without an acknowledged write, from the beginning of the fault until the cluster was whole again. */
   readonly longestGapMillis: number;
 }
@@ -28,10 +31,13 @@ const OUTAGE_MILLIS = 250;
 export class Timeline {
   readonly calls: CallCounts = { acknowledgedWrites: 0, answeredReads: 0, unknown: 0, notExecuted: 0 };
   readonly faults: FaultRecord[] = [];
+  /** For each second, how busy the processors of this machine were, from 0 to 1. */
+  readonly busyShares: number[] = [];
   /** Clients are told HALTED, and no write is acknowledged. */
   isHalted = false;
   readonly #startMillis = performance.now();
   readonly #recorder = new Recorder(this.#startMillis);
+  #allPrograms = new OtherPrograms([]);
   #lastWriteMillis = this.#startMillis;
   #longestGapMillis = 0;
   #longestGapEndMillis = 0;
@@ -42,6 +48,7 @@ export class Timeline {
 
   /** Is told of each call that has ended. */
   readonly observe = ({ isWrite, startMillis, endMillis, said }: Call): void => {
+    this.#noteProcessors();
     if (said.kind !== 'answered') {
       this.calls[said.kind === 'unknown' ? 'unknown' : 'notExecuted'] += 1;
       if (said.kind === 'unknown') this.#recorder.wait(startMillis, startMillis, endMillis);
@@ -67,7 +74,8 @@ export class Timeline {
     const description = await inject();
     const endSeconds = this.seconds;
     await recovery();
-    const fault = { name, description, startSeconds, endSeconds, longestGapMillis: this.#longestGapMillis };
+    const times = { startSeconds, endSeconds, recoveredSeconds: this.seconds };
+    const fault = { name, description, ...times, longestGapMillis: this.#longestGapMillis };
     this.faults.push(fault);
     return fault;
   }
@@ -85,6 +93,7 @@ export class Timeline {
       description: 'no write was acknowledged',
       startSeconds,
       endSeconds,
+      recoveredSeconds: endSeconds,
       longestGapMillis,
     };
     this.faults.push(outage);
@@ -94,5 +103,14 @@ export class Timeline {
   finish(): Recorded {
     this.#recorder.end(performance.now());
     return this.#recorder.finish();
+  }
+
+  /** Seconds in which no call has ended share one figure. */
+  #noteProcessors(): void {
+    const whole = Math.floor(this.seconds);
+    if (this.busyShares.length >= whole) return;
+    const share = Math.round(100 * this.#allPrograms.share) / 100;
+    while (this.busyShares.length < whole) this.busyShares.push(share);
+    this.#allPrograms = new OtherPrograms([]);
   }
 }
