@@ -83,7 +83,7 @@ figcaption, details { color: var(--faint); font-size: .87rem } .scroll { overflo
 table { border-collapse: collapse; margin: .3rem 0 1.5rem } td, th { padding: .25rem .8rem; border-bottom: 1px solid var(--line); text-align: left; font-variant-numeric: tabular-nums }
 pre { padding: .8rem 1rem; border: 1px solid var(--line); border-radius: 6px; overflow-x: auto; font-size: .87rem }
 .u-legend { color: var(--ink); font-size: .85rem } .u-legend td, .u-legend th { border: 0; padding: 0 .2rem }
-.plot:not(:hover) .u-legend tr:first-child { display: none } .plot:not(:hover) .u-legend .u-value { visibility: hidden }
+.plot:not(:hover) .u-legend tr:first-child { display: none } .plot:not(:hover) .u-legend .u-value, .plot:not(:hover) .u-legend th::after { visibility: hidden }
 `;
 
 /** Runs in the browser: draws the charts, and draws them again when the page gets another width or the colours change. */

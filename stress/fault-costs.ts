@@ -71,7 +71,7 @@ const EXPLANATIONS: Readonly<Record<string, Explanation>> = {
 /** What each fault is, for a reader who has only the page. */
 const MEANINGS: Readonly<Record<string, string>> = {
   kill: 'a server is killed',
-  'kill-all': 'all servers are killed',
+  'kill-all': 'all workers, all scribes or both are killed',
   pause: 'a server stands still',
   partition: 'a server is cut off',
   'one-way': 'a link works in one direction only',
