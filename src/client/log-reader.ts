@@ -18,6 +18,7 @@ import { furthestScribe } from './observe.ts';
 
 /** The most that a scribe sends at once. On a busy machine, each request waits for its turn. */
 const READ_BYTES = 4 * 1024 * 1024;
+const GENTLE_READ_BYTES = 128 * 1024;
 const LINK_MILLIS = 4000;
 /** Milliseconds to wait for the answer of a connected scribe. A dead connection is detected much earlier. */
 const ANSWER_MILLIS = 60_000;
@@ -28,6 +29,8 @@ export interface LogReaderOptions extends Access {
   readonly address: string;
   /** Last entry that is not wanted. Default: read from the first entry on. */
   readonly after?: EntryId;
+  /** Asked before each request. If it returns true, little is read, so that no server is busy with it for long. */
+  readonly isGentle?: () => boolean;
 }
 
 interface Waiting {
@@ -37,10 +40,12 @@ interface Waiting {
 class ReadLink {
   readonly #links: Links;
   readonly #address: string;
+  readonly #isGentle: () => boolean;
   #peer: PeerKey | null = null;
   #waiting: Waiting | null = null;
 
-  private constructor(transport: Transport, { clusterId, address }: LogReaderOptions) {
+  private constructor(transport: Transport, { clusterId, address, isGentle = () => false }: LogReaderOptions) {
+    this.#isGentle = isGentle;
     this.#address = address;
     this.#links = new Links({
       transport,
@@ -76,7 +81,8 @@ class ReadLink {
 
   async read(request: number, prev: EntryId): Promise<ReadReply> {
     const answer = this.#next('no answer', ANSWER_MILLIS);
-    const sent = this.#links.send(this.#peer!, { kind: 'read', request, prev, asOf: null, maxBytes: READ_BYTES });
+    const maxBytes = this.#isGentle() ? GENTLE_READ_BYTES : READ_BYTES;
+    const sent = this.#links.send(this.#peer!, { kind: 'read', request, prev, asOf: null, maxBytes });
     if (!sent) this.#settle(null);
     const message = await answer;
     if (message?.kind !== 'readReply') throw this.#unreachable('the link ended');
@@ -188,7 +194,7 @@ function refusal(outcome: 'gone' | 'unknown' | 'conflict', address: string, inde
  * Throws UNREACHABLE if no scribe answers, and like `readScribeLog`.
  */
 export async function* readClusterLog(
-  access: Access,
+  access: Omit<LogReaderOptions, 'address' | 'after'>,
   addresses: readonly string[],
   after: EntryId = ORIGIN,
 ): AsyncGenerator<Batch, void> {

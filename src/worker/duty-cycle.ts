@@ -34,6 +34,11 @@ export class DutyCycle {
     this.#servedAt = clock.now();
   }
 
+  /** True while the work is spread, because the worker serves others and nothing is urgent. */
+  get makesRoom(): boolean {
+    return !this.#demand.isUrgent() && !this.#isIdle();
+  }
+
   /** Yields the same items. Rests when producing and using them has taken long enough. */
   async *spread<T>(items: AsyncIterable<T>): AsyncGenerator<T, void> {
     let since = this.#clock.now();
@@ -41,8 +46,7 @@ export class DutyCycle {
       yield item;
       const worked = this.#clock.now() - since;
       if (worked < LEAST_WORK_MILLIS) continue;
-      if (!this.#demand.isUrgent() && !this.#isIdle())
-        await this.#rest(Math.min(REST_SHARE * worked, LONGEST_REST_MILLIS));
+      if (this.makesRoom) await this.#rest(Math.min(REST_SHARE * worked, LONGEST_REST_MILLIS));
       since = this.#clock.now();
     }
   }

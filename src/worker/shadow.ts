@@ -76,7 +76,8 @@ export class Shadow {
 
   /** Applies the log up to the last entry that the scribes know to be committed now. */
   async catchUp(access: Access, scribes: readonly string[]): Promise<void> {
-    for await (const batch of this.#duty.spread(readClusterLog(access, scribes, this.#base?.id))) {
+    const reading = { ...access, isGentle: () => this.#duty.makesRoom };
+    for await (const batch of this.#duty.spread(readClusterLog(reading, scribes, this.#base?.id))) {
       if (this.#waitingBytes + batch.bytes.length > RUN_BYTES) await this.#apply();
       const skipped = this.#deadly.skippedIn(batch.firstIndex, lastIndex(batch));
       for (const index of skipped ?? []) this.#skipped.add(index);

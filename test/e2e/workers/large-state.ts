@@ -68,12 +68,13 @@ export const largeState = (machine?: string): Promise<void> =>
       console.log(`${RATE} writes/s ${what}, ${Math.round(measured)} s: p99 ${p99} ms, longest gap ${gap} ms`);
       return latencyMicros.p99;
     };
-    const before = await measure('without a snapshot', 30);
+    const before = await measure('before a snapshot', 45);
     const taken = new AbortController();
     const taking = scriptorium('snapshot', 'take', '--cluster', cluster.clusterFile).finally(() => taken.abort());
     const during = await measure('while one is taken', 3600, taken.signal);
     assert.equal((await taking).code, 0, (await taking).stderr);
-    console.log(`a snapshot makes p99 ${(during / before).toFixed(2)} times as long`);
+    const after = await measure('after it', 45); // the speed of a shared machine drifts
+    console.log(`a snapshot makes p99 ${((2 * during) / (before + after)).toFixed(2)} times as long`);
 
     const { snapshot, commitIndex } = (await cluster.scribeStatus('a'))!;
     const millis = await restart(cluster, id, commitIndex);
