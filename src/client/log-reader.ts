@@ -19,6 +19,8 @@ import { furthestScribe } from './observe.ts';
 /** The most that a scribe sends at once. On a busy machine, each request waits for its turn. */
 const READ_BYTES = 4 * 1024 * 1024;
 const GENTLE_READ_BYTES = 128 * 1024;
+/** A gentle reader asks for GENTLE_READ_BYTES for each such time of a round trip, so that a long link does not slow it down. */
+const GENTLE_MILLIS = 2;
 const LINK_MILLIS = 4000;
 /** Milliseconds to wait for the answer of a connected scribe. A dead connection is detected much earlier. */
 const ANSWER_MILLIS = 60_000;
@@ -37,10 +39,15 @@ interface Waiting {
   resolve(message: Message | null): void;
 }
 
+const gentleBytes = (roundTripMillis: number): number =>
+  Math.min(READ_BYTES, GENTLE_READ_BYTES * Math.max(1, Math.floor(roundTripMillis / GENTLE_MILLIS)));
+
 class ReadLink {
   readonly #links: Links;
   readonly #address: string;
   readonly #isGentle: () => boolean;
+  /** The shortest time in which a request was answered; null before the first answer. */
+  #roundTripMillis: number | null = null;
   #peer: PeerKey | null = null;
   #waiting: Waiting | null = null;
 
@@ -81,11 +88,13 @@ class ReadLink {
 
   async read(request: number, prev: EntryId): Promise<ReadReply> {
     const answer = this.#next('no answer', ANSWER_MILLIS);
-    const maxBytes = this.#isGentle() ? GENTLE_READ_BYTES : READ_BYTES;
+    const maxBytes = this.#isGentle() ? gentleBytes(this.#roundTripMillis ?? 0) : READ_BYTES;
+    const sentAt = systemClock.now();
     const sent = this.#links.send(this.#peer!, { kind: 'read', request, prev, asOf: null, maxBytes });
     if (!sent) this.#settle(null);
     const message = await answer;
     if (message?.kind !== 'readReply') throw this.#unreachable('the link ended');
+    this.#roundTripMillis = Math.min(this.#roundTripMillis ?? Number.POSITIVE_INFINITY, systemClock.now() - sentAt);
     return message;
   }
 

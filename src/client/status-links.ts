@@ -32,7 +32,8 @@ export class StatusLinks {
       const link = kept?.isOpen === true ? kept : await this.#open(address, APART_MILLIS * opened++);
       return link === null ? null : await statusOver(link);
     };
-    return Promise.all(addresses.map((address) => askOne(address).catch(() => null)));
+    const answers = new Map([...new Set(addresses)].map((address) => [address, askOne(address).catch(() => null)]));
+    return Promise.all(addresses.map((address) => answers.get(address) ?? null));
   }
 
   /** Closes the links to all other servers, also those that are still being opened. */

@@ -43,3 +43,15 @@ test('a link that is no longer wanted when it opens is closed', async () => {
   assert.deepEqual(await asked, [null]);
   await worker.parting();
 });
+
+test('an address that is named twice gets one link', async () => {
+  await using worker = await ScriptedWorker.start();
+  worker.welcomeAll();
+  const links = new StatusLinks(ANYBODY);
+  const asked = links.ask([worker.address, worker.address]);
+  const { request, answer } = await worker.request();
+  answer({ kind: 'statusReply', request: request.request, status: { term: 1 } });
+  assert.deepEqual(await asked, [{ term: 1 }, { term: 1 }]);
+  assert.equal(worker.greetings, 1);
+  links.keepOnly([]);
+});
