@@ -1,5 +1,6 @@
 /** Says in sentences what a run has found: how fast, compared with the disk, what limits it, and what would help. */
 import { formatCount, formatFailures, formatMicros } from '../src/base/format.ts';
+import { median } from '../src/base/median.ts';
 import { momentsOf } from './moments.ts';
 import { formatClock } from './page.ts';
 import type { ReadBack } from './readback.ts';
@@ -8,6 +9,8 @@ import type { BenchRun } from './run.ts';
 
 /** Processors that are busy for this share of the time are the limit. */
 const BUSY = 0.85;
+/** Other programs that use this share of the processors distort a measurement. */
+const CROWDED = 0.25;
 
 export const timesAsMuch = (value: number, other: number | undefined): string =>
   other === undefined || other === 0 ? '' : (value / other).toFixed(value < 10 * other ? 2 : 1);
@@ -42,9 +45,11 @@ export function limitOf({ steps }: BenchRun): Limit | null {
   const last = steps.at(-1);
   if (first === undefined || last === undefined) return null;
   const { loadAverage, cores } = first.environment;
-  if (loadAverage <= cores) return limitOfStep(last);
+  // Both must hold: the load average lags by a minute, and servers that `bench` did not start count as other programs.
+  const othersShare = median(last.circumstances.map((second) => second.othersShare)) ?? 0;
+  if (loadAverage <= cores || othersShare < CROWDED) return limitOfStep(last);
   return {
-    what: `other programs, as the machine was busy before it began (load ${loadAverage.toFixed(1)} on ${cores} cores)`,
+    what: `other programs, which used ${Math.round(100 * othersShare)} % of the processors`,
     remedy: 'to measure again when nothing else runs',
   };
 }
@@ -62,12 +67,12 @@ export function limitOfStep(step: BenchReport): Limit | null {
     const isNearDisk = diskAlone !== null && result.latencyMicros.p50 < 2 * diskAlone.latencyMicros.p50;
     return load.outstanding === 1 && isNearDisk ? DISK : null;
   }
-  const median = (stage: string): number => stages[stage]?.p50Micros ?? 0;
+  const usual = (stage: string): number => stages[stage]?.p50Micros ?? 0;
   const waits: readonly (readonly [number, Limit])[] = [
-    [median('queue'), QUEUE],
-    [median('fsync'), DISK],
-    [median('quorum') - median('fsync'), NETWORK],
-    [median('apply'), STATE_MACHINE],
+    [usual('queue'), QUEUE],
+    [usual('fsync'), DISK],
+    [usual('quorum') - usual('fsync'), NETWORK],
+    [usual('apply'), STATE_MACHINE],
   ];
   return [...waits].sort(([left], [right]) => right - left)[0]![1];
 }
@@ -95,14 +100,14 @@ function speedOf(step: BenchReport, steps: readonly BenchReport[]): string {
   const compared = (value: number, other: number | undefined, what: string): string =>
     diskAlone === null ? '' : ` (${timesAsMuch(value, other)} × ${what})`;
   const speed = compared(result.throughput, diskAlone?.writesPerSecond, 'what the disk alone does');
-  const median = compared(p50, diskAlone?.latencyMicros.p50, 'a write to the disk alone');
+  const middle = compared(p50, diskAlone?.latencyMicros.p50, 'a write to the disk alone');
   const read = step.reader?.latencyMicros;
   const toReader =
     read === undefined
       ? ''
       : ` A reader had half of them after ${formatMicros(read.p50)}, 99 % after ${formatMicros(read.p99)}.`;
   const slow = compared(p99, diskAlone?.latencyMicros.p99, 'the p99 of the disk alone');
-  return `${nameOf(step, steps)}: ${formatCount(result.throughput)} writes per second${speed}. Half of the calls took at most ${formatMicros(p50)}${median}, 99 % (p99) at most ${formatMicros(p99)}${slow}.${toReader}`;
+  return `${nameOf(step, steps)}: ${formatCount(result.throughput)} writes per second${speed}. Half of the calls took at most ${formatMicros(p50)}${middle}, 99 % (p99) at most ${formatMicros(p99)}${slow}.${toReader}`;
 }
 
 /** Says if calls were made late, which a measurement from the moment of the call would hide. */
