@@ -37,8 +37,11 @@ const valuesOf = (option: Setting['option'], values: readonly number[]): readonl
   values.map((value) => ({ option, value }));
 const kibibytes = (...sizes: readonly number[]): readonly number[] => sizes.map((size) => size * 1024);
 
-/** When a scribe has written so much, a snapshot shortens the log. */
-const LOG_BYTES = 256 * 1024 * 1024;
+/**
+ * When a scribe has written so much, a snapshot shortens the log. The window after one is faster than later ones. So this is
+ * less than any window under a heavy load writes, and all of them begin alike.
+ */
+const LOG_BYTES = 16 * 1024 * 1024;
 
 /**
  * `cluster`: its worker must run in this process, so that the limits of its batches can change at any time. It must take no
