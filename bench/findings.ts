@@ -61,7 +61,7 @@ export function limitOfStep(step: BenchReport): Limit | null {
   if (busy > BUSY * environment.cores)
     return {
       what: `the processors: ${busy.toFixed(1)} of ${environment.cores} cores were busy, the load generator included`,
-      remedy: 'fewer and larger calls, or servers on machines of their own',
+      remedy: 'fewer and larger calls (--batch of bench), or servers on machines of their own',
     };
   if (stages === null) {
     const isNearDisk = diskAlone !== null && result.latencyMicros.p50 < 2 * diskAlone.latencyMicros.p50;
@@ -87,11 +87,11 @@ const QUEUE: Limit = {
 };
 const NETWORK: Limit = {
   what: 'the way to the scribes and back, without their disks',
-  remedy: 'scribes that are nearer or less busy',
+  remedy: 'no setting, only scribes that are nearer or less busy',
 };
 const STATE_MACHINE: Limit = {
   what: 'the state machine, which applies the commands',
-  remedy: 'a state machine that does less for each command',
+  remedy: 'no setting, only a state machine that does less for each command',
 };
 
 function speedOf(step: BenchReport, steps: readonly BenchReport[]): string {
@@ -146,16 +146,21 @@ export const foundOf = ({ of, acknowledged, found, inSnapshot }: ReadBack): stri
 export const isComplete = ({ acknowledged, found, inSnapshot }: ReadBack): boolean =>
   found + inSnapshot === acknowledged;
 
+function limitFinding(run: BenchRun, at: number): string[] {
+  const limit = limitOf({ ...run, steps: run.steps.slice(0, at + 1) });
+  if (limit === null) return [];
+  const name = nameOf(run.steps[at]!, run.steps);
+  return [`What limits the latency and throughput of ${name}: ${limit.what}. What would help: ${limit.remedy}.`];
+}
+
 export function findingsOf(run: BenchRun): string[] {
   const { steps, readBack } = run;
-  const limit = limitOf(run);
   const failed = steps.filter(({ result }) => failedCalls(result) > 0);
   return [
     // The table has the others.
     ...steps.filter((_, at) => at === 0 || at === steps.length - 1).map((step) => speedOf(step, steps)),
-    ...(limit === null
-      ? []
-      : [`What limits ${nameOf(steps.at(-1)!, steps)}: ${limit.what}. What would help: ${limit.remedy}.`]),
+    ...limitFinding(run, steps.length - 1),
+    ...(steps.length > 1 ? limitFinding(run, 0) : []),
     worstMomentOf(steps),
     ...steps.flatMap((step) =>
       [...lateCallsOf(step), ...unseenOf(step)].map((finding) => `${nameOf(step, steps)}: ${finding}.`),
