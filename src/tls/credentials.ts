@@ -198,7 +198,8 @@ async function read(directory: string): Promise<Material> {
     readFile(join(directory, file), 'utf8').catch((cause: Error) => {
       throw bad(`cannot read ${join(directory, file)}: ${cause.message}`, cause);
     });
-  const [key, certificates, bundle] = await Promise.all([load('tls.key'), load('tls.crt'), load('ca.crt')]);
+  // One after the other, so that the same missing files always give the same error.
+  const [key, certificates, bundle] = [await load('tls.key'), await load('tls.crt'), await load('ca.crt')];
   const revoked = await readFile(join(directory, REVOKED), 'utf8').catch((cause: NodeJS.ErrnoException) => {
     if (cause.code === 'ENOENT') return '';
     throw bad(`cannot read ${join(directory, REVOKED)}: ${cause.message}`, cause);
