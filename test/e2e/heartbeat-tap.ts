@@ -1,10 +1,13 @@
 /**
- * A TCP relay between the only worker of an idle cluster and a scribe. All that passes is a heartbeat or its answer, so it can time
- * them although they are encrypted.
+ * A TCP relay between the only worker of an idle cluster and a scribe. All that passes over their busy link is a heartbeat or its
+ * answer, so it can time them although they are encrypted.
  */
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
 import { LatencyHistogram } from '../../bench/latencies.ts';
+
+/** A link with fewer answers a second, since it was opened, is the one over which the leader asks for a status. */
+const LEAST_ANSWERS = 2;
 
 const portOf = (address: string): number => Number(address.split(':').at(-1));
 
@@ -37,6 +40,8 @@ export class HeartbeatTap {
   }
 
   #watch(worker: Socket, scribe: Socket): void {
+    const openedAt = performance.now();
+    let count = 0;
     let sentAt: number | null = null;
     let answeredAt: number | null = null;
     worker.on('data', () => {
@@ -45,8 +50,10 @@ export class HeartbeatTap {
     scribe.on('data', () => {
       if (sentAt === null) return;
       const now = performance.now();
-      this.answers.record(now - sentAt);
-      if (answeredAt !== null) this.intervals.record(now - answeredAt);
+      if (++count > (LEAST_ANSWERS * (now - openedAt)) / 1000) {
+        this.answers.record(now - sentAt);
+        if (answeredAt !== null) this.intervals.record(now - answeredAt);
+      }
       [sentAt, answeredAt] = [null, now];
     });
     worker.on('error', () => scribe.destroy()).pipe(scribe);

@@ -39,6 +39,11 @@ export class RedisClient {
     });
   }
 
+  /** Resolves to the next message that comes unasked, as to a subscriber. One that came before this call is lost. */
+  pushed(): Promise<Reply> {
+    return new Promise((resolve, reject) => this.#waiting.push({ resolve, reject }));
+  }
+
   get open(): boolean {
     return this.#ended === undefined;
   }

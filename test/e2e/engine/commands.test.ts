@@ -82,8 +82,9 @@ test('Redis servers behind the log', NEEDS_REDIS, (context) =>
       assert.deepEqual(await popped, ['jobs', 'first']);
       const subscriber = await RedisClient.connect(follower.redis);
       await subscriber.call('PSUBSCRIBE', '*');
+      const message = subscriber.pushed();
       await direct.call('PUBLISH', 'news', 'hello');
-      assert.deepEqual(await subscriber.call('PING'), ['pmessage', '*', 'news', 'hello']);
+      assert.deepEqual(await message, ['pmessage', '*', 'news', 'hello']);
       subscriber.close();
     });
 
