@@ -26,8 +26,8 @@ export class Pulse {
   constructor(options: PulseOptions) {
     this.#options = options;
     this.#looks = [
-      new RepeatedLook(LOOK_MILLIS, () => this.#look().catch(options.failed)),
-      new RepeatedLook(LOOK_MILLIS, () => options.beat().catch(options.failed)),
+      new RepeatedLook(LOOK_MILLIS, () => this.#look(), options.failed),
+      new RepeatedLook(LOOK_MILLIS, () => options.beat(), options.failed),
     ];
   }
 

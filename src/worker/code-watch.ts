@@ -5,7 +5,7 @@
 import type { Log } from '../base/log.ts';
 import { workerStatus } from '../client/observe.ts';
 import type { Access } from '../links/security.ts';
-import { RepeatedLook } from './repeated-look.ts';
+import { RepeatedLook, warnIn } from './repeated-look.ts';
 
 const LOOK_MILLIS = 500;
 
@@ -27,7 +27,7 @@ export class CodeWatch {
 
   constructor(options: CodeWatchOptions) {
     this.#options = options;
-    this.#looks = new RepeatedLook(LOOK_MILLIS, () => this.#look());
+    this.#looks = new RepeatedLook(LOOK_MILLIS, () => this.#look(), warnIn(options.log));
   }
 
   stop(): void {

@@ -43,7 +43,11 @@ export class MemoryWatch {
   constructor(options: MemoryWatchOptions) {
     this.#options = options;
     // If the state machine has died, this watch ends with it.
-    this.#looks = new RepeatedLook(LOOK_MILLIS, () => this.#look().catch(() => {}));
+    this.#looks = new RepeatedLook(
+      LOOK_MILLIS,
+      () => this.#look(),
+      () => {},
+    );
   }
 
   stop(): void {

@@ -12,7 +12,7 @@ import { StatusLinks } from '../client/status-links.ts';
 import type { Access } from '../links/security.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
 import type { Pace } from './pace.ts';
-import { RepeatedLook } from './repeated-look.ts';
+import { RepeatedLook, warnIn } from './repeated-look.ts';
 
 const LOOK_MILLIS = 1000;
 /** The scribes are asked every so many looks. A scribe that lacks a snapshot may be the one that a commit needs. */
@@ -57,7 +57,7 @@ export class SnapshotKeeper {
   constructor(options: SnapshotKeeperOptions) {
     this.#options = options;
     this.#scribes = new StatusLinks(options.access);
-    this.#repeated = new RepeatedLook(LOOK_MILLIS, () => this.#look());
+    this.#repeated = new RepeatedLook(LOOK_MILLIS, () => this.#look(), warnIn(options.log));
   }
 
   stop(): void {

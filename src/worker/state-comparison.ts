@@ -9,7 +9,7 @@ import type { WorkerStatus } from '../client/status.ts';
 import { StatusLinks } from '../client/status-links.ts';
 import type { Incarnation, StateDigest } from '../core/types.ts';
 import type { Access } from '../links/security.ts';
-import { RepeatedLook } from './repeated-look.ts';
+import { RepeatedLook, warnIn } from './repeated-look.ts';
 
 const LOOK_MILLIS = 2000;
 
@@ -33,7 +33,7 @@ export class StateComparison {
   constructor(options: StateComparisonOptions) {
     this.#options = options;
     this.#followers = new StatusLinks(options.access);
-    this.#looks = new RepeatedLook(LOOK_MILLIS, () => this.#look());
+    this.#looks = new RepeatedLook(LOOK_MILLIS, () => this.#look(), warnIn(options.log));
   }
 
   stop(): void {

@@ -1,0 +1,26 @@
+/** A leader that asks other workers for their digests. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { silentLog } from '../../src/base/log.ts';
+import { ANYBODY } from '../../src/client/observe.ts';
+import { StateComparison } from '../../src/worker/state-comparison.ts';
+import { ScriptedWorker } from '../client/scripted-worker.ts';
+
+test('a status that makes no sense is logged, and the leader asks again', async (context) => {
+  await using worker = await ScriptedWorker.start();
+  worker.welcomeAll();
+  const warnings: object[] = [];
+  let index = 0;
+  const comparison = new StateComparison({
+    access: ANYBODY,
+    workerId: 'w1',
+    log: { ...silentLog, warn: (fields: object) => void warnings.push(fields) },
+    digests: () => [{ index: ++index, digest: 'same' }],
+    followers: () => [worker.address],
+  });
+  context.after(() => comparison.stop());
+  const { request, answer } = await worker.request();
+  answer({ kind: 'statusReply', request: request.request, status: { digests: 5 } });
+  await worker.request();
+  assert.equal(warnings.length, 1);
+});
