@@ -106,7 +106,9 @@ test('a worker that restores a snapshot says so, and does not blame the scribes'
   Cluster.with({ scribes: 1, workers: 1, machine: writeHesitant }, async (cluster) => {
     const taken = await scriptorium('snapshot', 'take', '--cluster', cluster.clusterFile);
     assert.equal(taken.code, 0, taken.stderr);
-    await until('the log to be dropped', async () => (await cluster.scribeStatus('a'))?.snapshot ?? undefined);
+    await until('the log to be dropped', async () =>
+      ((await cluster.scribeStatus('a'))?.logStart.index ?? 0) > 0 ? true : undefined,
+    );
     await cluster.process('w1').killHard();
     await cluster.startWorker('w1');
     const saysRestoring = /^NO_LEADER: this worker is restoring the snapshot up to entry \d+: (\S+ \S+) of \1 are read/;
