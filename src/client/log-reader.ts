@@ -18,8 +18,9 @@ import { furthestScribe } from './observe.ts';
 
 /** The most that a scribe sends at once. On a busy machine, each request waits for its turn. */
 const READ_BYTES = 4 * 1024 * 1024;
+/** What a gentle reader asks for at once on a short link. */
 const GENTLE_READ_BYTES = 128 * 1024;
-/** A gentle reader asks for GENTLE_READ_BYTES for each such time of a round trip, so that a long link does not slow it down. */
+/** On a long link it asks for that much for every 2 ms of a round trip, so that the distance does not slow it down. */
 const GENTLE_MILLIS = 2;
 const LINK_MILLIS = 4000;
 /** Milliseconds to wait for the answer of a connected scribe. A dead connection is detected much earlier. */

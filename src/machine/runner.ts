@@ -147,7 +147,7 @@ export class Runner {
 
   #applySection(run: number, batch: PlacedBatch, section: Uint8Array): void {
     const { firstIndex, term, timestampMillis, count, skipped } = batch;
-    const { buffer, byteOffset } = section; // a view made from these takes half the time of `subarray`
+    const { buffer, byteOffset } = section; // `subarray` would look up a constructor for each entry
     const end = firstIndex + count;
     let index = firstIndex;
     let offset = 0;
