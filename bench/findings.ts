@@ -1,5 +1,5 @@
 /** Says in sentences what a run has found: how fast, compared with the disk, what limits it, and what would help. */
-import { formatCount, formatFailures, formatMicros } from '../src/base/format.ts';
+import { formatCount, formatFailures, formatMicros, formatShare } from '../src/base/format.ts';
 import { median } from '../src/base/median.ts';
 import { momentsOf } from './moments.ts';
 import { formatClock } from './page.ts';
@@ -8,7 +8,7 @@ import { type BenchReport, failedCalls } from './report.ts';
 import type { BenchRun } from './run.ts';
 
 /** Processors that are busy for this share of the time are the limit. */
-const BUSY = 0.85;
+export const BUSY = 0.85;
 /** Other programs that use this share of the processors distort a measurement. */
 const CROWDED = 0.25;
 
@@ -49,7 +49,7 @@ export function limitOf({ steps }: BenchRun): Limit | null {
   const othersShare = median(last.circumstances.map((second) => second.othersShare)) ?? 0;
   if (loadAverage <= cores || othersShare < CROWDED) return limitOfStep(last);
   return {
-    what: `other programs, which used ${Math.round(100 * othersShare)} % of the processors`,
+    what: `other programs, which used ${formatShare(othersShare)} of the processors`,
     remedy: 'to measure again when nothing else runs',
   };
 }

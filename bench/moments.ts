@@ -1,5 +1,5 @@
 /** Finds the seconds of a load that stand out, and says what was seen in them. It must never name a cause that was not seen. */
-import { formatCount, formatMicros } from '../src/base/format.ts';
+import { formatCount, formatMicros, formatShare } from '../src/base/format.ts';
 import { median } from '../src/base/median.ts';
 import type { Circumstances } from './circumstances.ts';
 import type { BenchReport } from './report.ts';
@@ -41,7 +41,7 @@ function seenIn({ circumstances, events }: BenchReport, from: number, to: number
       `the disk of a scribe took ${formatMicros(fsyncMicros)} for a write`,
     blockedMicros > longestMicros / 2 && `the process of the load stood still for ${formatMicros(blockedMicros)}`,
     othersShare > usual(circumstances, (it) => it.othersShare) + MORE_SHARE &&
-      `other programs used ${Math.round(100 * othersShare)} % of the processors`,
+      `other programs used ${formatShare(othersShare)} of the processors`,
     ...events.filter(({ seconds }) => seconds >= first && seconds < to + EVENT_SECONDS).map(({ text }) => text),
   ].filter((text) => text !== false);
   if (seen.length > 0) return seen.join('; ');

@@ -1,4 +1,5 @@
 /** What each kind of fault has cost the clients, why, and what an operator can do about it. */
+import { BUSY } from '../bench/findings.ts';
 import { median } from '../src/base/median.ts';
 import type { FaultName } from './faults.ts';
 import { RECOVERY, type SlowShare } from './slowest-calls.ts';
@@ -93,15 +94,12 @@ const MEANINGS: Readonly<Record<string, string>> = {
 /** Such as `swap: the state machine gets new code`; only the name if it is not that of a planned fault. */
 export const meaningOf = (fault: string): string => (fault in MEANINGS ? `${fault}: ${MEANINGS[fault]}` : fault);
 
-/** With processors busier than this, calls wait for them. */
-const SATURATED = 0.85;
-
 const explanationOf = (fault: string): Explanation => EXPLANATIONS[fault] ?? UNKNOWN;
 
 /** What a group of slow calls waited for. Busy processors explain it unless the fault itself holds calls up. */
 export function explainSlowCalls({ fault, busyShare }: SlowShare): Explanation {
   const own = fault === null ? BETWEEN : fault === RECOVERY ? CATCHING_UP : explanationOf(fault);
-  return busyShare > SATURATED && [BETWEEN, CATCHING_UP, NOTHING].includes(own) ? PROCESSORS : own;
+  return busyShare > BUSY && [BETWEEN, CATCHING_UP, NOTHING].includes(own) ? PROCESSORS : own;
 }
 
 /** The kind with the longest time without an acknowledged write comes first. */

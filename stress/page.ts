@@ -1,6 +1,6 @@
 /** The report of a run as a page: throughput and latency over time, each fault as a shaded part of it. */
 import { type Chart, formatClock, pageOf, timeAxis } from '../bench/page.ts';
-import { formatCount, formatMicros, formatSpan } from '../src/base/format.ts';
+import { formatCount, formatMicros, formatShare, formatSpan } from '../src/base/format.ts';
 import { median } from '../src/base/median.ts';
 import { costsOf, explainSlowCalls, meaningOf } from './fault-costs.ts';
 import type { StressResult } from './run.ts';
@@ -56,7 +56,7 @@ function latencyChart({ recorded, faults }: StressResult, from: number): Chart {
   };
 }
 
-const percent = (share: number): string => `${Math.round(100 * share)}\u00a0%`;
+const percent = (share: number): string => formatShare(share).replace(' ', '\u00a0');
 
 const whenOf = ({ fault }: SlowShare): string =>
   fault === null ? 'between faults' : fault === RECOVERY ? 'in the recovery after a fault' : `during ${fault}`;

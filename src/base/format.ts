@@ -2,6 +2,9 @@
 
 export const formatCount = (value: number): string => Math.round(value).toLocaleString('en-US');
 
+/** `share`: from 0 to 1. */
+export const formatShare = (share: number): string => `${Math.round(100 * share)} %`;
+
 export function formatBytes(bytes: number): string {
   const kibibytes = bytes / 1024;
   if (kibibytes < 1024) return `${Math.ceil(kibibytes)} KiB`;

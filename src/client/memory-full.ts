@@ -1,4 +1,5 @@
 /** Decides when the memory of a state machine counts as full. The leader then refuses commands, and `status` says so. */
+import { formatShare } from '../base/format.ts';
 import type { MemoryUse } from '../core/types.ts';
 import { ScriptoriumError } from '../errors.ts';
 
@@ -16,5 +17,3 @@ export function memoryFull({ share, limitBytes }: MemoryUse): ScriptoriumError {
   const remedy = 'remove data with `evenIfFull`, or start workers with more: NODE_OPTIONS=--max-old-space-size=<MiB>';
   return new ScriptoriumError('MEMORY_FULL', `${use}; ${remedy}`);
 }
-
-export const formatShare = (share: number): string => `${Math.round(100 * share)} %`;

@@ -2,10 +2,9 @@
  * What an operator asks first about a running cluster: who leads since when, which scribe is slow, when was the last
  * failover. Made from the statuses of all servers, for the dashboard and for `top`.
  */
-import { formatCount, formatMicros, formatSpan } from '../base/format.ts';
+import { formatCount, formatMicros, formatShare, formatSpan } from '../base/format.ts';
 import { median } from '../base/median.ts';
 import type { Activity } from '../client/history.ts';
-import { formatShare } from '../client/memory-full.ts';
 import { leaderAmong } from '../client/observe.ts';
 import type { FollowingScribe, ScribeStatus, WorkerStatus } from '../client/status.ts';
 import { type Charts, chartsOf } from './charts.ts';

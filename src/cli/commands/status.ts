@@ -1,6 +1,7 @@
 /** `status`: shows what each server of a running cluster reports. */
 
-import { formatShare, isFull, memoryFull } from '../../client/memory-full.ts';
+import { formatShare } from '../../base/format.ts';
+import { isFull, memoryFull } from '../../client/memory-full.ts';
 import { leaderAmong } from '../../client/observe.ts';
 import { describeDifference, findDifference } from '../../client/state-difference.ts';
 import type { ScribeStatus, WorkerStatus } from '../../client/status.ts';

@@ -4,13 +4,8 @@
  * window. `fetch` waits while the follower reads, from a scribe, entries that the leader no longer has in memory (R16).
  * `relay` sends no entries: each heartbeat names a scribe from which this learner reads the log.
  */
+import type { WorkerOptions } from '../effects.ts';
 import type { Index } from '../types.ts';
-
-interface Window {
-  readonly maxInflightMessages: number;
-  readonly maxInflightBytes: number;
-  readonly firstInflightBytes: number;
-}
 
 export class Progress {
   #mode: 'probe' | 'replicate' | 'fetch' | 'relay' = 'probe';
@@ -52,7 +47,7 @@ export class Progress {
    * The window begins small and grows by what is acknowledged, as in TCP's slow start. Otherwise, a leader
    * would fill it at once for a follower that is far behind, and its clients would wait meanwhile.
    */
-  hasRoom({ maxInflightMessages, maxInflightBytes, firstInflightBytes }: Window): boolean {
+  hasRoom({ maxInflightMessages, maxInflightBytes, firstInflightBytes }: WorkerOptions): boolean {
     const windowBytes = Math.min(maxInflightBytes, firstInflightBytes + this.#answeredBytes);
     return this.#inFlight.length < maxInflightMessages && this.#inFlightBytes < windowBytes;
   }

@@ -1,5 +1,6 @@
 /** Whether the cluster serves its clients. */
-import { formatShare, isFull } from '../../client/memory-full.ts';
+import { formatShare } from '../../base/format.ts';
+import { isFull } from '../../client/memory-full.ts';
 import { leaderAmong } from '../../client/observe.ts';
 import { describeDifference, findDifference } from '../../client/state-difference.ts';
 import { codeOf, type Facts } from './facts.ts';
