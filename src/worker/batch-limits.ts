@@ -1,12 +1,13 @@
 /** Limits of the batches into which a leader puts proposals. `scriptorium tune` measures other values than the defaults. */
+import { availableParallelism } from 'node:os';
 import { ScriptoriumError } from '../errors.ts';
 import type { ProposalLimits } from './proposals.ts';
 
 export interface BatchLimits {
   /**
    * Size in bytes up to which a leader puts waiting commands into one batch of the log: 4 KiB to 1 MiB. By default it follows
-   * the load: a third of what has no answer yet, but at least 128 KiB. Commands that were proposed together stay together,
-   * also beyond this size.
+   * the load: a third of what has no answer yet, or half on a machine with two processors or one, but at least 128 KiB.
+   * Commands that were proposed together stay together, also beyond this size.
    */
   readonly maxBatchBytes?: number | undefined;
   /**
@@ -21,8 +22,15 @@ export const BATCH_BYTES = { least: 4 * 1024, most: 1024 * 1024, usual: 128 * 10
 export const BATCHES_IN_FLIGHT = { least: 1, most: 64, usual: 32 };
 const MAX_QUEUED_BYTES = 64 * 1024 * 1024;
 
+/** The leader, the scribes and the state machine can each work on a batch, if there is a processor for each. */
+const stagesOn = (processors: number): number => (processors >= 3 ? 3 : 2);
+
 /** Throws BAD_OPTION if a limit is out of bounds. */
-export const proposalLimits = ({ maxBatchBytes, maxBatchesInFlight }: BatchLimits): ProposalLimits => ({
+export const proposalLimits = (
+  { maxBatchBytes, maxBatchesInFlight }: BatchLimits,
+  processors = availableParallelism(),
+): ProposalLimits => ({
+  stages: stagesOn(processors),
   usualBatchBytes: checked('maxBatchBytes', maxBatchBytes, BATCH_BYTES),
   maxBatchBytes: maxBatchBytes ?? BATCH_BYTES.most,
   maxBatchesInFlight: checked('maxBatchesInFlight', maxBatchesInFlight, BATCHES_IN_FLIGHT),

@@ -1,8 +1,6 @@
 /** Chooses how large a leader's next batches may become. Under a heavy load, larger batches cost less for each command. */
 import { MAX_BATCH_RESULTS_BYTES } from '../core/limits.ts';
 
-/** The load is spread over at least this many batches, so that the leader, the scribes and the state machine each have one. */
-const STAGES = 3;
 /** A batch grows only while its results are expected to stay below this size. Beyond four times as much, they are dropped. */
 const RESULTS_BYTES = MAX_BATCH_RESULTS_BYTES / 4;
 
@@ -11,6 +9,8 @@ export interface BatchSizes {
   readonly usualBatchBytes: number;
   /** Size in bytes up to which it may grow under a heavy load. A larger proposal gets a batch of its own. */
   readonly maxBatchBytes: number;
+  /** Number of batches that can be worked on at the same time. The load is spread over at least so many. */
+  readonly stages: number;
 }
 
 export class BatchSize {
@@ -25,9 +25,15 @@ export class BatchSize {
   }
 
   get limitBytes(): number {
-    const { usualBatchBytes, maxBatchBytes } = this.#sizes;
-    const grown = Math.min(this.#loadBytes / STAGES, RESULTS_BYTES / this.#resultsRatio, maxBatchBytes);
+    const { usualBatchBytes, maxBatchBytes, stages } = this.#sizes;
+    const grown = Math.min(this.#loadBytes / stages, RESULTS_BYTES / this.#resultsRatio, maxBatchBytes);
     return Math.max(usualBatchBytes, grown);
+  }
+
+  /** True if the load has made batches grow as far as they may. */
+  get isFullyGrown(): boolean {
+    const { usualBatchBytes, maxBatchBytes } = this.#sizes;
+    return maxBatchBytes > usualBatchBytes && this.limitBytes === maxBatchBytes;
   }
 
   /** `bytes`: size of all proposals that have no answer yet. */

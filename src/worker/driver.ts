@@ -40,9 +40,6 @@ const ANSWER_MILLIS = 100;
 /** A leader that has stopped before a deadly entry asks another worker to lead every so many election timeouts. */
 const TIMEOUTS_BETWEEN_OFFERS = 2;
 
-/** With so many batches on their way, the next one leaves only when it has the usual size, or when one of them is committed. */
-const MAX_SMALL_BATCHES = 8;
-
 /** Milliseconds that a moved scribe must stay at its new address before the leader updates the configuration. */
 const SETTLED_MILLIS = 1000;
 
@@ -388,7 +385,7 @@ export class WorkerDriver {
     for (;;) {
       const { waiting } = this.#proposals;
       if (waiting === 'none' || (waiting !== 'full' && this.#proposing) || !this.#hasRoom) return;
-      if (waiting === 'some' && this.#proposals.uncommitted >= MAX_SMALL_BATCHES) return;
+      if (this.#proposals.isHeldBack) return;
       this.#appendOldest();
     }
   }

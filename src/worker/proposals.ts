@@ -10,6 +10,9 @@ import { EntryWriter } from '../wire/entries.ts';
 import { splitResults } from '../wire/results.ts';
 import { BatchSize, type BatchSizes } from './batch-size.ts';
 
+/** With so many batches on their way, the next one leaves only when it has the usual size, or when one of them is committed. */
+const MAX_SMALL_BATCHES = 8;
+
 export type Settlement =
   /** The proposal was applied. `results` are the results of its entries, encoded as in wire/results.ts. */
   | { readonly kind: 'applied'; readonly firstIndex: Index; readonly results: Uint8Array }
@@ -86,13 +89,21 @@ export class Proposals {
     return this.#uncommitted.length;
   }
 
-  /** How much the oldest waiting batch holds. `enough`: the usual size or more, but there is room for further proposals. */
-  get waiting(): 'none' | 'some' | 'enough' | 'full' {
+  /** How much the oldest waiting batch holds. */
+  get waiting(): 'none' | 'some' | 'full' {
     const first = this.#forming[0];
     if (first === undefined) return 'none';
-    const { byteLength } = first.writer;
-    if (this.#forming.length > 1 || byteLength >= this.#size.limitBytes) return 'full';
-    return byteLength >= this.#limits.usualBatchBytes ? 'enough' : 'some';
+    return this.#forming.length > 1 || first.writer.byteLength >= this.#size.limitBytes ? 'full' : 'some';
+  }
+
+  /**
+   * True if the oldest waiting batch is not worth a write to the disk yet, because the scribes have enough to do. It then
+   * waits for more proposals, or for the commit of the batches before it (decision 0018).
+   */
+  get isHeldBack(): boolean {
+    if (this.waiting !== 'some') return false;
+    if (this.#size.isFullyGrown) return this.uncommitted > 0;
+    return this.uncommitted >= MAX_SMALL_BATCHES && this.#queuedBytes < this.#limits.usualBatchBytes;
   }
 
   add(proposal: Proposal, clock: Pick<Clock, 'now'>): void {

@@ -34,8 +34,14 @@ import { WallClock } from './wall-clock.ts';
 import { WorkerChecks } from './worker-checks.ts';
 import type { World } from './world.ts';
 
-/** A batch is full after a few commands, so that several travel at a time. */
-const PROPOSAL_LIMITS = { usualBatchBytes: 40, maxBatchBytes: 40, maxBatchesInFlight: 8, maxQueuedBytes: 1 << 20 };
+/** A batch is full after a few commands, so that several travel at a time. It grows to its largest size under a small load. */
+const PROPOSAL_LIMITS = {
+  usualBatchBytes: 40,
+  maxBatchBytes: 60,
+  stages: 2,
+  maxBatchesInFlight: 8,
+  maxQueuedBytes: 1 << 20,
+};
 /** How long a call may wait for an election; half of the calls do not. */
 const PATIENCE_MILLIS = 1000;
 

@@ -37,8 +37,8 @@ test('a changed limit applies to the batch that forms', () => {
 
 const KIBIBYTE = 1024;
 
-/** Proposes `count` commands of 1 KiB at once, and has each answered with `resultBytes`. Returns the KiB of each batch. */
-function round(proposals: Proposals, count: number, resultBytes = 0): number[] {
+/** Proposes `count` commands of 1 KiB at once. */
+function propose(proposals: Proposals, count: number): void {
   const command = Buffer.alloc(KIBIBYTE - ENTRY_HEADER_BYTES);
   const write: Proposal['write'] = (writer) => writer.append(command);
   for (let made = 0; made < count; made += 1)
@@ -46,6 +46,11 @@ function round(proposals: Proposals, count: number, resultBytes = 0): number[] {
       { count: 1, bytes: KIBIBYTE, evenIfFull: false, patienceMillis: 0, write, settle() {} },
       { now: () => 0 },
     );
+}
+
+/** Proposes `count` commands, and has each answered with `resultBytes`. Returns the KiB of each batch. */
+function round(proposals: Proposals, count: number, resultBytes = 0): number[] {
+  propose(proposals, count);
   const batches: Batch[] = [];
   for (let index = 1; proposals.waiting !== 'none'; index += batches.at(-1)!.count)
     batches.push(proposals.seal(1, index, 0, 0).batch);
@@ -60,7 +65,7 @@ function round(proposals: Proposals, count: number, resultBytes = 0): number[] {
 }
 
 test('batches grow to a third of the load and to 1 MiB at most, and shrink again', () => {
-  const proposals = new Proposals(proposalLimits({}));
+  const proposals = new Proposals(proposalLimits({}, 8));
   const settled = (count: number): number[] => {
     round(proposals, count);
     return round(proposals, count);
@@ -78,4 +83,39 @@ test('batches do not grow if their size is set, or if their results are large', 
   const talkative = new Proposals(proposalLimits({}));
   round(talkative, 1500, 40 * KIBIBYTE);
   assert.equal(Math.max(...round(talkative, 1500)), 128);
+});
+
+test('on two processors, batches grow to half of the load', () => {
+  const proposals = new Proposals(proposalLimits({}, 2));
+  round(proposals, 1500);
+  assert.deepEqual(round(proposals, 1500), [750, 750]);
+});
+
+test('under the heaviest load, a batch that is not full waits for those before it, and no longer', () => {
+  const proposals = new Proposals(proposalLimits({}, 2));
+  round(proposals, 2500);
+  propose(proposals, 2500);
+  const sent = [1, 1025].map((index) => {
+    assert.equal(proposals.isHeldBack, false, 'a full batch never waits');
+    return proposals.seal(1, index, 0, 0).batch;
+  });
+  for (const batch of sent) {
+    assert.equal(proposals.isHeldBack, true);
+    proposals.committed(batch);
+  }
+  assert.deepEqual([proposals.waiting, proposals.isHeldBack], ['some', false]);
+});
+
+test('under a lighter load, or with a fixed size, it leaves at once', () => {
+  for (const [limits, count] of [
+    [{}, 1500],
+    [{ maxBatchBytes: 1024 * KIBIBYTE }, 2500],
+  ] as const) {
+    const proposals = new Proposals(proposalLimits(limits, 2));
+    round(proposals, count);
+    propose(proposals, count);
+    for (let index = 1; proposals.waiting !== 'none'; ) index += proposals.seal(1, index, 0, 0).batch.count;
+    propose(proposals, 1);
+    assert.equal(proposals.isHeldBack, false);
+  }
 });

@@ -60,6 +60,7 @@ class Driven {
       proposals: {
         usualBatchBytes: 1 << 16,
         maxBatchBytes: 1 << 16,
+        stages: 3,
         maxBatchesInFlight: BATCHES_IN_FLIGHT,
         maxQueuedBytes: QUEUED_BYTES,
       },

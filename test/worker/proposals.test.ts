@@ -8,7 +8,7 @@ import { type EntryWriter, encodeEntry } from '../../src/wire/entries.ts';
 import { encodeResults } from '../../src/wire/results.ts';
 import { Proposals, type Settlement } from '../../src/worker/proposals.ts';
 
-const LIMITS = { usualBatchBytes: 1000, maxBatchBytes: 1000, maxBatchesInFlight: 8, maxQueuedBytes: 5000 };
+const LIMITS = { usualBatchBytes: 1000, maxBatchBytes: 1000, stages: 3, maxBatchesInFlight: 8, maxQueuedBytes: 5000 };
 const command = new Uint8Array([1, 2, 3]);
 const CLOCK = { now: () => 0 };
 const write = (writer: EntryWriter): void => writer.append(command);
