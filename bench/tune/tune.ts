@@ -9,7 +9,6 @@ import { describeEnvironment, type Environment } from '../environment.ts';
 import { type Limit, limitOfStep } from '../findings.ts';
 import { runLoad } from '../load.ts';
 import { OtherPrograms } from '../other-programs.ts';
-import type { Recorded } from '../recorder.ts';
 import { measureTarget } from '../report.ts';
 import type { Goal } from './goal.ts';
 import { chooseLoad, contendersOf, isFarBeyond, isSameLoad, type LoadChoice, type Point } from './load-choice.ts';
@@ -31,6 +30,8 @@ export interface TuneOptions {
   /** Aborting ends the measurement and keeps the results so far. Before the first result, it rejects with ABORTED. */
   readonly signal: AbortSignal;
   onProgress(text: string): void;
+  /** The subject has failed, for example because its disk is full. The results so far are kept; without any, it rejects with the error. */
+  onFailure(error: unknown): void;
 }
 
 export interface SettingResult {
@@ -82,6 +83,8 @@ const DISK_SECONDS = 1;
 
 class Tuning {
   readonly #options: TuneOptions;
+  readonly #failed = new AbortController();
+  readonly #signal: AbortSignal;
   #start = 0;
   #toldAt = -1;
   /** False if a step did not get through its first round. */
@@ -89,6 +92,7 @@ class Tuning {
 
   constructor(options: TuneOptions) {
     this.#options = options;
+    this.#signal = AbortSignal.any([options.signal, this.#failed.signal]);
   }
 
   async run(): Promise<TuneReport> {
@@ -122,6 +126,7 @@ class Tuning {
       contendersOf(points, goal).every(isMeasuredAgain) ? points.filter(isMeasuredAgain) : points,
       goal,
     );
+    if (choice === null && this.#failed.signal.aborted) throw this.#failed.signal.reason;
     if (choice === null)
       throw new ScriptoriumError('ABORTED', 'ended before anything was measured: there is no report');
     const { outstanding, batch } = choice.point;
@@ -143,17 +148,30 @@ class Tuning {
   }
 
   async #diskAlone(): Promise<DiskAlone | null> {
-    const { subject, signal } = this.#options;
-    const { directory } = subject.system;
-    return directory === null || signal.aborted ? null : await measureDiskAlone(directory, DISK_SECONDS);
+    const { directory } = this.#options.subject.system;
+    return directory === null ? null : await this.#attempt(() => measureDiskAlone(directory, DISK_SECONDS));
   }
 
-  async #limitOf(load: Load): Promise<Limit | null> {
-    const { subject, signal, seconds, valueBytes } = this.#options;
-    if (signal.aborted) return null;
-    const target = await subject.prepare(load, null);
-    const options = { ...load, mode: subject.kind, valueBytes, rate: null, warmupSeconds: 0, signal };
-    return limitOfStep(await measureTarget(subject.system, target, { ...options, seconds: seconds * LIMIT_PART }));
+  #limitOf(load: Load): Promise<Limit | null> {
+    const { subject, seconds, valueBytes } = this.#options;
+    const options = { ...load, mode: subject.kind, valueBytes, rate: null, warmupSeconds: 0, signal: this.#signal };
+    return this.#attempt(async () => {
+      const target = await subject.prepare(load, null);
+      return limitOfStep(await measureTarget(subject.system, target, { ...options, seconds: seconds * LIMIT_PART }));
+    });
+  }
+
+  /** Returns null if the measurement is over, or if `step` fails. A failure ends the measurement. */
+  async #attempt<T>(step: () => Promise<T>): Promise<T | null> {
+    if (this.#signal.aborted) return null;
+    try {
+      return await step();
+    } catch (error) {
+      if (this.#signal.aborted) return null;
+      this.#failed.abort(error);
+      this.#options.onFailure(error);
+      return null;
+    }
   }
 
   async #compareSettings(load: Load): Promise<Pick<TuneReport, 'settings' | 'duel'>> {
@@ -163,7 +181,7 @@ class Tuning {
     const settings = [defaults, ...fixed].flatMap(({ setting, point }) => (point === null ? [] : [{ setting, point }]));
     const throughput = ({ point }: Series): number => point?.throughput ?? 0;
     const best = fixed.toSorted((left, right) => throughput(right) - throughput(left))[0]?.setting ?? null;
-    if (best === null || this.#options.signal.aborted) return { settings, duel: null };
+    if (best === null || this.#signal.aborted) return { settings, duel: null };
     const pair = [new Series(load), new Series(load, best)] as const;
     await this.#takeTurns(pair, 1);
     const [before, after] = [pair[0].throughputs, pair[1].throughputs];
@@ -186,7 +204,7 @@ class Tuning {
     for (let round = 1; all.some(worthwhile); round += 1) {
       for (const series of round % 2 === 1 ? all : all.toReversed()) {
         const isOver = performance.now() >= end && all.some(({ point }) => point !== null);
-        if (isOver || this.#options.signal.aborted) {
+        if (isOver || this.#signal.aborted) {
           this.#isComplete &&= round > 1;
           return;
         }
@@ -201,21 +219,17 @@ class Tuning {
 
   /** Adds a window to the series, unless the measurement is aborted meanwhile. */
   async #measure(series: Series, warmupSeconds: number, seconds: number): Promise<void> {
-    const { subject, signal } = this.#options;
+    const { subject } = this.#options;
     const { load, setting } = series;
-    const target = await subject.prepare(load, setting);
+    const signal = this.#signal;
     let others = new OtherPrograms(subject.system.pids);
     const onStart = (): void => {
       others = new OtherPrograms(subject.system.pids);
     };
-    let recorded: Recorded;
-    try {
-      recorded = await runLoad(target, { ...load, rate: null, warmupSeconds, seconds, onStart, signal });
-    } catch (error) {
-      if (signal.aborted) return;
-      throw error;
-    }
-    if (!signal.aborted) series.add(recorded, others.share);
+    const recorded = await this.#attempt(async () =>
+      runLoad(await subject.prepare(load, setting), { ...load, rate: null, warmupSeconds, seconds, onStart, signal }),
+    );
+    if (recorded !== null && !signal.aborted) series.add(recorded, others.share);
   }
 
   /** Reports the progress once a second. */

@@ -169,6 +169,7 @@ export const tune = defineCommand({
     const signal = abortedWhenToldToStop();
     const subject = await openSubject(settings);
     const progress = progressLine();
+    const failures: unknown[] = [];
     try {
       const seconds = Math.round(settings.minutes * 60);
       note(`tune: keeps the disk and the processors busy for about ${seconds} s; Ctrl-C shows what is known by then`);
@@ -180,11 +181,13 @@ export const tune = defineCommand({
         earlier,
         signal,
         onProgress: progress.update,
+        onFailure: (error) => failures.push(error),
       });
       progress.end();
       printReport(report);
       await writing(json, (file) => writeFile(file, `${JSON.stringify(report, null, 2)}\n`));
       await writing(html, (file) => writeFile(file, pageOfTuning(report)));
+      if (failures.length > 0) throw failures[0];
       return signal.aborted ? EXIT.failed : EXIT.done;
     } finally {
       await subject.close();
