@@ -9,6 +9,7 @@ import type { MeasuredSystem } from '../report.ts';
 import type { TargetCluster } from '../target-cluster.ts';
 import { keyValueWorkload } from '../workload.ts';
 import { UNOBSERVED } from '../workloads/kv.ts';
+import { LogDropper } from './log-dropper.ts';
 
 export interface Load {
   /** Calls in flight. */
@@ -38,20 +39,21 @@ const valuesOf = (option: Setting['option'], values: readonly number[]): readonl
 const kibibytes = (...sizes: readonly number[]): readonly number[] => sizes.map((size) => size * 1024);
 
 /**
- * When a scribe has written so much, a snapshot shortens the log. The window after one is faster than later ones. So this is
+ * When a scribe has written so much, the log is dropped. The window after that is faster than later ones. So this is
  * less than any window under a heavy load writes, and all of them begin alike.
  */
 const LOG_BYTES = 16 * 1024 * 1024;
 
 /**
  * `cluster`: its worker must run in this process, so that the limits of its batches can change at any time. It must take no
- * snapshots by itself: one takes half of the throughput of a small machine, so they are taken between measurements.
+ * snapshots by itself: one takes half of the throughput of a small machine, so the log is dropped between measurements.
  */
 export function clusterSubject(cluster: TargetCluster, valueBytes: number): Subject {
   const { service } = cluster;
   if (!(service instanceof WorkerNode)) throw new TypeError('the worker of the cluster is not in this process');
   const command = keyValueWorkload(valueBytes);
-  let writtenAtSnapshot = 0;
+  const log = new LogDropper(service);
+  let writtenAtDrop = 0;
   return {
     kind: 'cluster',
     system: cluster,
@@ -61,9 +63,9 @@ export function clusterSubject(cluster: TargetCluster, valueBytes: number): Subj
     ],
     async prepare({ batch }, setting) {
       const written = (await cluster.written())?.bytes ?? 0;
-      if (written - writtenAtSnapshot > LOG_BYTES) {
-        await service.takeSnapshot();
-        writtenAtSnapshot = written;
+      if (written - writtenAtDrop > LOG_BYTES) {
+        await log.drop();
+        writtenAtDrop = written;
       }
       service.limitBatches(setting === null ? {} : { [setting.option]: setting.value });
       return commandTarget({ service, command, batch });

@@ -67,9 +67,9 @@ export interface TuneReport {
 
 /** When each step ends, as a part of the time. */
 const WARMUP_UNTIL = 0.08;
-const SWEEP_UNTIL = 0.45;
-const CONTENDERS_UNTIL = 0.65;
-const SETTINGS_UNTIL = 0.82;
+const SWEEP_UNTIL = 0.35;
+const CONTENDERS_UNTIL = 0.5;
+const SETTINGS_UNTIL = 0.68;
 
 /** Length of a window. It is shortened so that there are at least three rounds. */
 const LONGEST_WINDOW_SECONDS = 0.6;

@@ -11,7 +11,7 @@ const BUSY_SHARE = 0.2;
 const NOISY_SPREAD = 0.1;
 
 const WITHOUT_SNAPSHOTS =
-  'Snapshots were taken between the measurements. A lasting load shares the processors with them: bench shows what that costs.';
+  'No snapshots were taken during the measurements. A lasting load shares the processors with them: bench shows what that costs.';
 
 const NAMES = {
   cluster: { unit: 'command', owner: 'a worker' },

@@ -5,6 +5,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { Verdict } from '../../bench/tune/verdict.ts';
 import { scriptorium } from '../../stress/cluster/command.ts';
 import { LazyDisk, noLazyDisk } from '../../stress/cluster/lazy-disk.ts';
 import { scratchDirectory } from '../../stress/cluster/scratch.ts';
@@ -16,7 +17,7 @@ interface Report {
   readonly choice: { readonly point: { readonly outstanding: number; readonly batch: number } };
   readonly settings: readonly { readonly setting: object | null; readonly point: { readonly throughput: number } }[];
   /** The best other setting against the defaults, measured in turns. `ratio`: its throughput by theirs. */
-  readonly duel: { readonly setting: object; readonly verdict: { readonly ratio: { readonly median: number } } } | null;
+  readonly duel: { readonly setting: object; readonly verdict: Verdict } | null;
 }
 
 const why = noLazyDisk();
@@ -35,12 +36,14 @@ try {
     const throughputs = settings.map(({ point }) => point.throughput);
     const [worst, best] = [Math.min(...throughputs), Math.max(...throughputs)];
     if (duel === null) throw new Error('the defaults were not compared with another setting');
-    const share = 1 / duel.verdict.ratio.median;
+    const { median, least, most } = duel.verdict.ratio;
+    const percent = (ratio: number): number => Math.round(100 / ratio);
+    const slowest = settings[throughputs.indexOf(worst)]?.setting;
     console.log(
-      `${millis} ms a sync, ${choice.point.outstanding} calls of ${choice.point.batch} in flight: the defaults reach ${Math.round(100 * share)} % of ${JSON.stringify(duel.setting)}; ` +
-        `fixed settings differ by ${(best / worst).toFixed(1)} ×`,
+      `${millis} ms a sync, ${choice.point.outstanding} calls of ${choice.point.batch} in flight: the defaults reach ${percent(median)} % (${percent(most)} to ${percent(least)}) of ${JSON.stringify(duel.setting)}; ` +
+        `fixed settings differ by ${(best / worst).toFixed(1)} ×, the slowest is ${JSON.stringify(slowest)}`,
     );
-    if (share < GOAL) process.exitCode = 1;
+    if (1 / median < GOAL) process.exitCode = 1;
   }
 } finally {
   await disk.unmount();

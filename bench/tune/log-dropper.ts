@@ -1,0 +1,43 @@
+/**
+ * Has the scribes of a temporary cluster drop their log, by giving them a snapshot without any content. A real snapshot applies
+ * the log a second time, which takes longer than writing it. The state can never be rebuilt afterwards.
+ */
+import { createHash } from 'node:crypto';
+import { ANYBODY, connectTo } from '../../src/client/observe.ts';
+import { SnapshotUpload } from '../../src/client/snapshots.ts';
+import type { Snapshot } from '../../src/wire/snapshot.ts';
+import type { WorkerNode } from '../../src/worker/node.ts';
+
+const NO_CONTENT = { blocks: 0, bytes: 0, digest: createHash('sha256').digest('hex') };
+
+export class LogDropper {
+  readonly #worker: WorkerNode;
+  /** A real snapshot, from which later ones take the configuration and the name of the state machine. */
+  #first: Snapshot | null = null;
+
+  /** `worker`: the only one of its cluster. */
+  constructor(worker: WorkerNode) {
+    this.#worker = worker;
+  }
+
+  /** Call it while no commands are in flight. Rejects like `WorkerNode.takeSnapshot`. */
+  async drop(): Promise<void> {
+    const { role, term, tailIndex, appliedIndex, configuration } = this.#worker.status();
+    // The last entry in a leader's log has its term. The term of an earlier one is not known here.
+    if (this.#first === null || role !== 'leader' || appliedIndex !== tailIndex) {
+      this.#first = await this.#worker.takeSnapshot();
+      return;
+    }
+    const snapshot = { ...this.#first, ...NO_CONTENT, id: { index: tailIndex, term } };
+    await Promise.all(configuration.scribes.map(({ address }) => storeOn(address, snapshot)));
+  }
+}
+
+async function storeOn(scribe: string, snapshot: Snapshot): Promise<void> {
+  const connection = await connectTo(scribe, ANYBODY);
+  try {
+    await new SnapshotUpload(connection).complete(snapshot);
+  } finally {
+    connection.close();
+  }
+}
