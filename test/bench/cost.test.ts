@@ -4,14 +4,12 @@
  */
 import assert from 'node:assert/strict';
 import { Session } from 'node:inspector/promises';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { startOwnCluster, type TargetCluster } from '../../bench/target-cluster.ts';
+import type { TargetCluster } from '../../bench/target-cluster.ts';
 import { keyValueWorkload } from '../../bench/workload.ts';
-import { PROGRAM } from '../../src/cli/commands/program-file.ts';
 import { inspectDirectory } from '../../src/journal.ts';
-import { freeBasePort } from '../cli/program.ts';
+import { startEmbeddedCluster } from './embedded-cluster.ts';
 
 /** Memory that the leader's process allocates for each of 64 writes in flight, measured at 2,600 bytes, and a tenth. */
 const MAX_ALLOCATED_BYTES = 2860;
@@ -23,15 +21,7 @@ describe('the cost of a write', { timeout: 60_000 }, () => {
   let cluster: TargetCluster;
 
   before(async () => {
-    cluster = await startOwnCluster({
-      mode: 'embedded',
-      program: PROGRAM,
-      parentDirectory: tmpdir(),
-      scribes: 3,
-      basePort: await freeBasePort(),
-      allowBuffered: true,
-      transport: 'auto',
-    });
+    cluster = await startEmbeddedCluster();
   });
   after(() => cluster.close());
 
