@@ -41,8 +41,8 @@ function frontierChart(report: TuneReport): Chart {
     x: { label: `latency, ${percentile}`, values, ticks: ticksOfLatency(least, most) },
     series: [
       { name: 'best loads', values: throughputs(values, best, place) },
-      { name: 'the choice', values: throughputs(values, [choice.point], place), isDots: true },
       { name: 'other loads', values: throughputs(values, others, place), isDots: true },
+      { name: 'the choice', values: throughputs(values, [choice.point], place), isDots: true },
     ],
     bands:
       goal === null
@@ -106,7 +106,7 @@ export function pageOfTuning(report: TuneReport): string {
     tables: [
       heatMap(report),
       {
-        title: 'Other settings, at the chosen load',
+        title: 'Other settings, at the chosen load: rough figures, from a few rounds',
         head: ['setting', `${unitOf(report)}/s`, 'p50', 'p99'],
         rows: report.settings.map(({ setting, point }) => [
           settingInWords(setting),

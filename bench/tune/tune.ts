@@ -30,7 +30,10 @@ export interface TuneOptions {
   /** Aborting ends the measurement and keeps the results so far. Before the first result, it rejects with ABORTED. */
   readonly signal: AbortSignal;
   onProgress(text: string): void;
-  /** The subject has failed, for example because its disk is full. The results so far are kept; without any, it rejects with the error. */
+  /**
+   * Called if the subject fails, for example because its disk is full. That ends the measurement and keeps the results so far.
+   * Before the first result, `tune` rejects with the error.
+   */
   onFailure(error: unknown): void;
 }
 

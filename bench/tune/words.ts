@@ -68,6 +68,16 @@ function whyThisManyPerCall(report: TuneReport): string {
   return `${perCall}: ${without}.`;
 }
 
+/** Says why the table of settings and the verdict can differ: the best of many rough figures was also lucky. */
+function duelInWords({ duel }: TuneReport): readonly string[] {
+  if (duel === null || !Number.isFinite(duel.verdict.ratio.most)) return [];
+  const { median, least, most } = duel.verdict.ratio;
+  return [
+    `The table of other settings is rough, from a few rounds. Its best, ${settingInWords(duel.setting)}, was measured again in turns ` +
+      `with the defaults, and gave ${percent(median)} of their throughput (between ${percent(least)} and ${percent(most)}).`,
+  ];
+}
+
 /** Says whether the defaults are good enough here. */
 function defaultsInWords({ subject, duel }: TuneReport): string {
   const defaults = `the defaults of ${NAMES[subject].owner}`;
@@ -110,6 +120,7 @@ export function summaryOf(report: TuneReport): readonly string[] {
     `Best here: ${loadInWords(report, point)}. That gives ${gives}.`,
     ...(isKept ? [whyThisManyCalls(report), whyThisManyPerCall(report)] : []),
     ...(limit === null ? [] : [`What limits this load: ${limit.what}. What would help: ${limit.remedy}.`]),
+    ...duelInWords(report),
     defaultsInWords(report),
     ...(report.subject === 'cluster' ? [WITHOUT_SNAPSHOTS] : []),
     ...diskInWords(report),
