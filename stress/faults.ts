@@ -93,7 +93,7 @@ export const FAULTS = {
     cluster.split([id, ...few]);
     const time = await hold(random, 500, 4_000);
     cluster.heal();
-    return `${[id, ...few].join(' ')} apart from the rest, for ${time}; ${id} led`;
+    return `${[id, ...few].join(', ')} cut off from the rest, for ${time}; ${id} led`;
   },
   'one-way': async (cluster, random) => {
     const { id } = await cluster.leader();

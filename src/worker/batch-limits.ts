@@ -13,7 +13,7 @@ export interface BatchLimits {
   /**
    * Number of batches that a leader has on their way to the scribes at a time: 1 to 64, default 32. Beyond 8, only
    * batches of `maxBatchBytes`, or by default of 128 KiB and more, leave. So a slow disk gets many, and a fast one gets no
-   * needlessly small ones.
+   * needlessly small ones. Once batches have grown to 1 MiB, only full ones leave while others are on their way.
    */
   readonly maxBatchesInFlight?: number | undefined;
 }
