@@ -40,7 +40,12 @@ test('N09: over TLS, the users of a file may do what it says, through every work
     assert.match(String(await ask(shop, 'INCR', 'other')), /NOPERM/);
     assert.match(String(await ask(shop, 'REPLICAOF', 'NO', 'ONE')), /NOPERM/);
     assert.match(String(await ask(stranger, 'GET', 'shop:sales')), /NOAUTH/);
+    const allSay = (text: string): Promise<true> =>
+      until(`all workers to say "${text}"`, () =>
+        cluster.workers.every(({ id }) => cluster.process(id).output.includes(text)) ? true : undefined,
+      );
     writeFileSync(users, 'user report on >other ~* +@read +@connection\n');
+    await allSay('were read again'); // each worker reads the file by itself, and any of them may lead later
     await until('the user to be gone', async () =>
       /WRONGPASS/.test(String(await ask(shop, 'GET', 'shop:sales'))) ? true : undefined,
     );
@@ -49,11 +54,7 @@ test('N09: over TLS, the users of a file may do what it says, through every work
     // A mistake in the file changes nothing, also not for the next servers.
     const report = { ...shop, username: 'report', password: 'other' };
     writeFileSync(users, 'user report on >third ~* +@all\nuser typo on +nonsense\n');
-    await until('the warnings', () =>
-      cluster.workers.every(({ id }) => cluster.process(id).output.includes('changed users are not used'))
-        ? true
-        : undefined,
-    );
+    await allSay('changed users are not used');
     for (const { id } of cluster.workers) process.kill(serverOf(cluster, id)!, 'SIGKILL');
     await until('new servers', async () => ((await ask(report, 'GET', 'shop:sales')) === '1' ? true : undefined));
 
