@@ -1,10 +1,12 @@
 /**
  * Has the scribes of a temporary cluster drop their log, by giving them a snapshot without any content. A real snapshot applies
- * the log a second time, which takes longer than writing it. The state can never be rebuilt afterwards.
+ * the log a second time, which takes longer than writing it. The state can never be rebuilt afterwards, so no real snapshot
+ * can follow.
  */
 import { createHash } from 'node:crypto';
 import { ANYBODY, connectTo } from '../../src/client/observe.ts';
 import { SnapshotUpload } from '../../src/client/snapshots.ts';
+import { ScriptoriumError } from '../../src/errors.ts';
 import type { Snapshot } from '../../src/wire/snapshot.ts';
 import type { WorkerNode } from '../../src/worker/node.ts';
 
@@ -20,14 +22,19 @@ export class LogDropper {
     this.#worker = worker;
   }
 
-  /** Call it while no commands are in flight. Rejects like `WorkerNode.takeSnapshot`. */
+  /**
+   * Does nothing while commands are in flight. Rejects with NO_LEADER if the worker cannot serve, and with the error of a scribe
+   * that cannot store the snapshot. The first call takes a real one, and rejects like `WorkerNode.takeSnapshot`.
+   */
   async drop(): Promise<void> {
-    const { role, term, tailIndex, appliedIndex, configuration } = this.#worker.status();
-    // The last entry in a leader's log has its term. The term of an earlier one is not known here.
-    if (this.#first === null || role !== 'leader' || appliedIndex !== tailIndex) {
+    if (this.#first === null) {
       this.#first = await this.#worker.takeSnapshot();
       return;
     }
+    const { notReady, role, term, tailIndex, appliedIndex, configuration } = this.#worker.status();
+    if (notReady !== null) throw new ScriptoriumError('NO_LEADER', notReady);
+    // The last entry in a leader's log has its term. The term of an earlier one is not known here.
+    if (role !== 'leader' || appliedIndex !== tailIndex) return;
     const snapshot = { ...this.#first, ...NO_CONTENT, id: { index: tailIndex, term } };
     await Promise.all(configuration.scribes.map(({ address }) => storeOn(address, snapshot)));
   }

@@ -1,6 +1,7 @@
 /** `tune` keeps the disk of its cluster from filling up without taking real snapshots. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import { LogDropper } from '../../bench/tune/log-dropper.ts';
 import { keyValueWorkload } from '../../bench/workload.ts';
 import { scribeStatus } from '../../src/client/observe.ts';
@@ -24,5 +25,10 @@ test('all scribes drop their whole log again and again, and writes go on', { tim
         (await scribeStatus(address))?.logStart.index === index ? true : undefined,
       );
   }
+  // With a command in flight, a real snapshot would begin by restoring the one without content, and fail.
+  const inFlight = worker.propose(command(3));
+  await setImmediate();
+  assert.ok(worker.status().tailIndex > worker.status().appliedIndex);
+  await Promise.all([log.drop(), inFlight]);
   assert.equal(snapshots.mock.callCount(), 1);
 });
