@@ -1,8 +1,9 @@
 /** Draws the results of tuning: throughput against latency, throughput against calls, and a heat map of all loads. */
+import { formatCount } from '../../src/base/format.ts';
 import { type Chart, pageOf, type Table } from '../page.ts';
 import { frontierOf, type Point } from './load-choice.ts';
 import type { TuneReport } from './tune.ts';
-import { codeOf, count, latency, settingInWords, summaryOf, unitOf, workerCommandOf } from './words.ts';
+import { codeOf, latency, settingInWords, summaryOf, unitOf, workerCommandOf } from './words.ts';
 
 const distinct = (values: readonly number[]): readonly number[] =>
   [...new Set(values)].toSorted((left, right) => left - right);
@@ -81,12 +82,12 @@ function heatMap(report: TuneReport): Table {
     cells: batches.map((batch) => points.find((point) => point.batch === batch && point.outstanding === outstanding)),
   }));
   const cell = (point: Point): string =>
-    `${point === choice.point ? '→ ' : ''}${count(point.throughput)} · ${latency(point.latencyMicros[percentile])}`;
+    `${point === choice.point ? '→ ' : ''}${formatCount(point.throughput)} · ${latency(point.latencyMicros[percentile])}`;
   return {
     title: `All loads: ${unitOf(report)}/s and latency (${percentile}); the darker, the more throughput; → is the choice`,
     head: ['calls in flight', ...batches.map(perCall)],
     rows: rows.map(({ outstanding, cells }) => [
-      count(outstanding),
+      formatCount(outstanding),
       ...cells.map((point) => (point === undefined ? '' : cell(point))),
     ]),
     shades: rows.map(({ cells }) => [0, ...cells.map((point) => (point?.throughput ?? 0) / most)]),
@@ -110,7 +111,7 @@ export function pageOfTuning(report: TuneReport): string {
         head: ['setting', `${unitOf(report)}/s`, 'p50', 'p99'],
         rows: report.settings.map(({ setting, point }) => [
           settingInWords(setting),
-          count(point.throughput),
+          formatCount(point.throughput),
           latency(point.latencyMicros.p50),
           latency(point.latencyMicros.p99),
         ]),

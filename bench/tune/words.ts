@@ -1,4 +1,5 @@
 /** Says in sentences what was found, and what to do with it. */
+import { formatCount, formatShare } from '../../src/base/format.ts';
 import { diskInWords } from './disk-words.ts';
 import { keeps } from './goal.ts';
 import { chooseLoad, type Point, WORTH } from './load-choice.ts';
@@ -18,9 +19,7 @@ const NAMES = {
   journal: { unit: 'entry', owner: 'DurableLog' },
 };
 
-export const percent = (part: number): string => `${Math.round(part * 100)} %`;
-export const count = (value: number): string => Math.round(value).toLocaleString('en-US');
-const calls = (number: number): string => `${count(number)} call${number === 1 ? '' : 's'} in flight`;
+const calls = (number: number): string => `${formatCount(number)} call${number === 1 ? '' : 's'} in flight`;
 
 /** `command` or `entry`, or its plural. */
 export const unitOf = ({ subject }: Pick<TuneReport, 'subject'>, number = 2): string =>
@@ -40,12 +39,12 @@ function whyThisManyCalls({ choice: { point }, goal, points }: TuneReport): stri
     points.find((other) => other.batch === point.batch && other.outstanding === outstanding);
   const [half, twice] = [withCalls(point.outstanding / 2), withCalls(point.outstanding * 2)];
   const lost = half === undefined ? 0 : 1 - half.throughput / point.throughput;
-  const less = lost > 0 ? `half as many give ${percent(lost)} less throughput, and ` : '';
+  const less = lost > 0 ? `half as many give ${formatShare(lost)} less throughput, and ` : '';
   const more =
     twice === undefined
       ? 'more were not tried'
       : keeps(goal, twice.latencyMicros)
-        ? `more add latency, but less than ${percent(WORTH)} throughput`
+        ? `more add latency, but less than ${formatShare(WORTH)} throughput`
         : `twice as many do not keep ${goal?.text}`;
   return `${calls(point.outstanding)}: ${less}${more}.`;
 }
@@ -53,17 +52,17 @@ function whyThisManyCalls({ choice: { point }, goal, points }: TuneReport): stri
 function whyThisManyPerCall(report: TuneReport): string {
   const { goal, points } = report;
   const { batch } = report.choice.point;
-  const perCall = `${count(batch)} ${unitOf(report, batch)} per call`;
+  const perCall = `${formatCount(batch)} ${unitOf(report, batch)} per call`;
   if (batch === 1) {
     const condition = goal === null ? '' : ` that keep ${goal.text}`;
-    return `${perCall}: larger calls${condition} give less than ${percent(WORTH)} more throughput.`;
+    return `${perCall}: larger calls${condition} give less than ${formatShare(WORTH)} more throughput.`;
   }
   const single = chooseLoad(
     points.filter((point) => point.batch === 1),
     goal,
   );
   const without = single?.isKept
-    ? `with one per call, ${calls(single.point.outstanding)} are best and give ${count(single.point.throughput)}/s`
+    ? `with one per call, ${calls(single.point.outstanding)} are best and give ${formatCount(single.point.throughput)}/s`
     : `with one per call, no number of calls keeps ${goal?.text}`;
   return `${perCall}: ${without}.`;
 }
@@ -74,7 +73,7 @@ function duelInWords({ duel }: TuneReport): readonly string[] {
   const { median, least, most } = duel.verdict.ratio;
   return [
     `The table of other settings is rough, from a few rounds. Its best, ${settingInWords(duel.setting)}, was measured again in turns ` +
-      `with the defaults, and gave ${percent(median)} of their throughput (between ${percent(least)} and ${percent(most)}).`,
+      `with the defaults, and gave ${formatShare(median)} of their throughput (between ${formatShare(least)} and ${formatShare(most)}).`,
   ];
 }
 
@@ -85,9 +84,9 @@ function defaultsInWords({ subject, duel }: TuneReport): string {
   const { kind, ratio } = duel.verdict;
   const other = settingInWords(duel.setting);
   if (kind === 'behind')
-    return `With ${other}, throughput is ${percent(ratio.median - 1)} higher: ${defaults} are behind at this load.`;
+    return `With ${other}, throughput is ${formatShare(ratio.median - 1)} higher: ${defaults} are behind at this load.`;
   if (kind === 'level')
-    return `Keep ${defaults}: no other setting gives more than ${percent(WORTH)} more throughput at this load.`;
+    return `Keep ${defaults}: no other setting gives more than ${formatShare(WORTH)} more throughput at this load.`;
   return `It cannot be told if ${defaults} are the best: the figures with ${other} differ too much from round to round.`;
 }
 
@@ -100,21 +99,23 @@ function warnings({ othersShare, spread, isComplete, choice, goal }: TuneReport)
   if (!choice.isKept) found.push(`No load keeps ${goal?.text}. The one below has the lowest latency.`);
   if (othersShare > BUSY_SHARE)
     found.push(
-      `The machine was busy: other programs used ${percent(othersShare)} of its processors. Repeat this when it is quiet.`,
+      `The machine was busy: other programs used ${formatShare(othersShare)} of its processors. Repeat this when it is quiet.`,
     );
   if (spread > NOISY_SPREAD)
-    found.push(`The throughput differed by ${percent(spread)} from round to round, so take the choice as a rough one.`);
+    found.push(
+      `The throughput differed by ${formatShare(spread)} from round to round, so take the choice as a rough one.`,
+    );
   return found;
 }
 
 const loadInWords = (report: TuneReport, { outstanding, batch }: Load): string =>
-  `${calls(outstanding)} with ${count(batch)} ${unitOf(report, batch)} each`;
+  `${calls(outstanding)} with ${formatCount(batch)} ${unitOf(report, batch)} each`;
 
 export function summaryOf(report: TuneReport): readonly string[] {
   const { point, isKept } = report.choice;
   const { limit } = report;
   const { p50, p99 } = point.latencyMicros;
-  const gives = `${count(point.throughput)} ${unitOf(report)}/s, p50 ${latency(p50)}, p99 ${latency(p99)}`;
+  const gives = `${formatCount(point.throughput)} ${unitOf(report)}/s, p50 ${latency(p50)}, p99 ${latency(p99)}`;
   return [
     ...warnings(report),
     `Best here: ${loadInWords(report, point)}. That gives ${gives}.`,

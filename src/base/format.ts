@@ -2,7 +2,7 @@
 
 export const formatCount = (value: number): string => Math.round(value).toLocaleString('en-US');
 
-/** `share`: from 0 to 1. */
+/** `share`: 1 is 100 %. */
 export const formatShare = (share: number): string => `${Math.round(100 * share)} %`;
 
 export function formatBytes(bytes: number): string {
