@@ -8,11 +8,11 @@ import { tmpdir } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { makeScratchDirectory } from '../src/storage/scratch-directory.ts';
-import { fileSystemOf } from './environment.ts';
-import { type DiskFigures, measureDisk } from './fio.ts';
-import { type BenchReport, failedCalls, measure } from './report.ts';
-import { type Mode, startOwnCluster } from './target-cluster.ts';
-import { keyValueWorkload, valueBytesFor } from './workload.ts';
+import { fileSystemOf } from '../src/tools/bench/environment.ts';
+import { type DiskFigures, measureDisk } from '../src/tools/bench/fio.ts';
+import { type BenchReport, failedCalls, measure } from '../src/tools/bench/report.ts';
+import { type Mode, startOwnCluster } from '../src/tools/bench/target-cluster.ts';
+import { keyValueWorkload, valueBytesFor } from '../src/tools/load/workload.ts';
 
 const PROGRAM = fileURLToPath(new URL('../src/cli/main.js', import.meta.url));
 const BASE_PORT = 7500;

@@ -41,7 +41,7 @@ function findHeaders() {
   const configuration = join(ROOT, 'build', 'config.gypi');
   if (!existsSync(configuration)) throw new StepError('run `npm run setup` first: it finds the headers of Node.js');
   const { nodedir } = JSON.parse(readFileSync(configuration, 'utf8').replace(/^#.*$/gm, '')).variables;
-  return [join(nodedir, 'include', 'node'), join(ROOT, 'node_modules', 'node-addon-api')];
+  return [join(ROOT, 'native'), join(nodedir, 'include', 'node'), join(ROOT, 'node_modules', 'node-addon-api')];
 }
 
 await runScript(async () => {

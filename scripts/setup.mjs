@@ -49,13 +49,14 @@ async function installPackages() {
 function sourcesIn(...folders) {
   const folder = join(ROOT, ...folders);
   if (!existsSync(folder)) return [];
-  const names = readdirSync(folder, { withFileTypes: true }).filter((entry) => /\.(cc|h)$/.test(entry.name));
-  return names.map((entry) => join(folder, entry.name)).sort();
+  const names = readdirSync(folder, { recursive: true }).filter((name) => /\.(cc|h)$/.test(name));
+  return names.map((name) => join(folder, name)).sort();
 }
 
 function nativeSources() {
   if (!existsSync(join(ROOT, 'binding.gyp'))) return [];
-  return [join(ROOT, 'binding.gyp'), ...sourcesIn('native')];
+  const isProgram = (path) => /^\/native\/(bench|fuzz|test)\//.test(path.slice(ROOT.length));
+  return [join(ROOT, 'binding.gyp'), ...sourcesIn('native').filter((path) => !isProgram(path))];
 }
 
 /** Hashes all sources of the addon. The Node.js version is left out, because Node-API is the same in all versions. */
@@ -119,8 +120,8 @@ async function buildSimulatedEngine() {
   const config = readFileSync(join(ROOT, 'build', 'config.gypi'), 'utf8').replace(/^#.*$/gm, '');
   const { nodedir } = JSON.parse(config).variables;
   const objects = join(ROOT, 'build', 'Release', 'obj.target', 'scriptorium', 'native');
-  const shared = readdirSync(objects).filter((name) => /\.o$/.test(name) && !/^addon(_journal|_loop)?\.o$/.test(name));
-  const disk = ['file_fault.cc', 'file_fault_io.cc'].map((name) => join(ROOT, 'native', name));
+  const shared = readdirSync(objects, { recursive: true }).filter((name) => /\.o$/.test(name) && !/^addon\/addon(_journal|_loop)?\.o$/.test(name));
+  const disk = ['file_fault.cc', 'file_fault_io.cc'].map((name) => join(ROOT, 'native', 'testing', name));
   const compiler = [process.env.CXX, 'g++', 'clang++'].find((name) => name !== undefined && isInstalled(name));
   mkdirSync(dirname(SIM_ENGINE), { recursive: true });
   rmSync(SIM_ENGINE_STAMP, { force: true }); // if this build is interrupted, the next run repeats it
@@ -135,7 +136,7 @@ async function buildSimulatedEngine() {
     '-shared',
     '-pthread',
     ...['NAPI_VERSION=8', 'NAPI_DISABLE_CPP_EXCEPTIONS'].map((name) => `-D${name}`),
-    ...[join(nodedir, 'include', 'node'), join(ROOT, 'node_modules', 'node-addon-api')].map((folder) => `-I${folder}`),
+    ...[join(ROOT, 'native'), join(nodedir, 'include', 'node'), join(ROOT, 'node_modules', 'node-addon-api')].map((folder) => `-I${folder}`),
     ...own.filter((path) => path.endsWith('.cc')),
     ...disk,
     ...shared.map((name) => join(objects, name)),
@@ -158,7 +159,7 @@ async function compileTypeScript(toRun) {
 
 /** Deletes what was compiled from sources that are gone, so that nothing loads it and no package contains it. */
 function deleteLeftovers() {
-  for (const folder of ['src', 'bench', 'stress', 'examples', 'test']) {
+  for (const folder of ['src', 'bench', 'examples', 'test']) {
     const compiled = join(ROOT, 'dist', folder);
     if (!existsSync(compiled)) continue;
     for (const name of readdirSync(compiled, { recursive: true })) {

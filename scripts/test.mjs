@@ -20,7 +20,7 @@ import { parseArgs } from 'node:util';
 
 const ROOT = dirname(dirname(fileURLToPath(import.meta.url)));
 /** Folders of test/ whose files run one at a time. */
-const ALONE = new Set(['cli', 'crash', 'e2e', 'stress']);
+const ALONE = new Set(['cli', 'crash', 'e2e', 'tools/stress']);
 /** Folders of test/ whose tests only compute, so that no delay can fail them. */
 const VIRTUAL_TIME = new Set(['model', 'sim', 'transcripts']);
 
@@ -42,7 +42,7 @@ const named = (name, file) =>
   );
 const wanted = (file) => positionals.length === 0 || positionals.some((name) => named(name, file));
 const compiled = (file) => join(ROOT, 'dist', 'test', file.replace(/\.ts$/, '.js'));
-const runsAlone = (file) => ALONE.has(file.split('/')[0]);
+const runsAlone = (file) => [...ALONE].some((folder) => named(folder, file));
 const onlyComputes = (file) => VIRTUAL_TIME.has(file.split('/')[0]);
 
 /** Runs test files and counts passed and failed tests. A file that cannot be loaded counts as one failure. */

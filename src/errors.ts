@@ -1,6 +1,6 @@
 /**
  * All errors of this package. Every failure that a caller can see is a `ScriptoriumError` with a `code` from this
- * table. Match on `code`, never on `instanceof` or the message. A test compares docs/errors.md with this table.
+ * table. Match on `code`, never on `instanceof` or the message. A test compares docs/reference/errors.md with this table.
  */
 
 /** Whether the failed operation took effect. `unknown`: it may have taken effect, or may still do so. */
@@ -10,7 +10,7 @@ interface ErrorEntry {
   readonly outcome: Outcome;
   /** True if the same call may succeed when it is repeated later, without any other change. */
   readonly retriable: boolean;
-  /** One sentence that says what the error means and what to do. Printed in docs/errors.md. */
+  /** One sentence that says what the error means and what to do. Printed in docs/reference/errors.md. */
   readonly meaning: string;
 }
 

@@ -3,7 +3,7 @@
 export type { Log } from './base/log.ts';
 export { Client, type ClientOptions } from './client/client.ts';
 export type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from './client/log-service.ts';
-export type { ScribeStatus, WorkerStatus } from './client/status.ts';
+export type { ScribeStatus, WorkerStatus } from './status/status.ts';
 export type { MembershipChange, QuorumChoice } from './core/membership.ts';
 export type { Configuration, Quorums, ScribeMember } from './core/types.ts';
 export { ERRORS, type ErrorCode, isScriptoriumError, type Outcome, ScriptoriumError } from './errors.ts';
@@ -14,7 +14,7 @@ export {
   formatScribe,
   readClusterFile,
   writeClusterFile,
-} from './operator/cluster-file.ts';
-export { type CommittedCommand, type CommittedOptions, committedCommands } from './operator/committed-commands.ts';
+} from './operator/files/cluster-file.ts';
+export { type CommittedCommand, type CommittedOptions, committedCommands } from './operator/control/committed-commands.ts';
 export { ScribeNode, type ScribeNodeOptions } from './scribe/node.ts';
 export { WorkerNode, type WorkerNodeOptions } from './worker/node.ts';

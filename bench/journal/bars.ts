@@ -2,10 +2,10 @@
  * Performance targets for the journal. Each is a ratio of two figures from one run, because absolute figures vary with
  * the machine. `first` is the original promise, `goal` the current target, and `moonshot` more than anyone expects.
  */
-import { classicLevel, lmdb, sqlite } from './database-stores.ts';
+import { classicLevel, lmdb, sqlite } from '../../src/tools/bench/subjects/database-stores.ts';
 import { DISK_MODES } from './disk.ts';
 import { groupedFile } from './file-stores.ts';
-import { durableLog } from './journal-store.ts';
+import { durableLog } from '../../src/tools/bench/subjects/journal-store.ts';
 import { ENGINE, GROUPS_ROW, MANY_GROUPS, ONE_GROUP } from './rows.ts';
 
 export interface Bar {

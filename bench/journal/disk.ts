@@ -4,8 +4,8 @@
  */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { numberAt } from '../fio.ts';
-import { Unavailable } from './store.ts';
+import { numberAt } from '../../src/tools/bench/fio.ts';
+import { Unavailable } from '../../src/tools/bench/subjects/store.ts';
 
 const run = promisify(execFile);
 

@@ -5,7 +5,7 @@
 import { closeSync, fdatasync, openSync, write } from 'node:fs';
 import { mkdir, open } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Store, StoreKind } from './store.ts';
+import type { Store, StoreKind } from '../../src/tools/bench/subjects/store.ts';
 
 const FILE_BYTES = 256 * 1024 * 1024;
 const CHUNK_BYTES = 1024 * 1024;

@@ -5,8 +5,8 @@
 import { join } from 'node:path';
 import { performance } from 'node:perf_hooks';
 import { Journal } from '../../src/storage/journal.ts';
-import { BATCH_HEADER_BYTES, writeBatchHeader } from '../../src/wire/batch.ts';
-import { ENTRY_HEADER_BYTES } from '../../src/wire/entries.ts';
+import { BATCH_HEADER_BYTES, writeBatchHeader } from '../../src/wire/batch/batch.ts';
+import { ENTRY_HEADER_BYTES } from '../../src/wire/batch/entries.ts';
 import { manyLogs } from './loads.ts';
 
 export interface GroupFigures {

@@ -1,6 +1,6 @@
 /** The loads of the journal benchmark. Each runs closed loops for some seconds and returns one figure. */
 import { performance } from 'node:perf_hooks';
-import type { Store } from './store.ts';
+import type { Store } from '../../src/tools/bench/subjects/store.ts';
 
 const entryOf = (bytes: number): Uint8Array => Buffer.alloc(bytes, 'entry ');
 

@@ -7,14 +7,14 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { describeEnvironment, fileSystemOf } from '../environment.ts';
-import { buildEngineProgram, buildSqlite } from './build.ts';
-import { openLog } from './journal-store.ts';
+import { describeEnvironment, fileSystemOf } from '../../src/tools/bench/environment.ts';
+import { buildEngineProgram, buildSqlite } from '../../src/tools/bench/subjects/build.ts';
+import { openLog } from '../../src/tools/bench/subjects/journal-store.ts';
 import { measureOpening } from './opening.ts';
 import { pageOf } from './page.ts';
 import { Figures, JOURNAL_REPORT_SCHEMA, type JournalReport, ratiosOf, rowsOf, tableOf } from './report.ts';
 import { ROWS, runAlone } from './rows.ts';
-import { Unavailable } from './store.ts';
+import { Unavailable } from '../../src/tools/bench/subjects/store.ts';
 
 const { values } = parseArgs({
   options: {

@@ -10,7 +10,7 @@ import { performance } from 'node:perf_hooks';
 import { createInterface } from 'node:readline';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
-import { openLog } from './journal-store.ts';
+import { openLog } from '../../src/tools/bench/subjects/journal-store.ts';
 
 const PROGRAM = fileURLToPath(import.meta.url);
 const BATCH_ENTRIES = 8;

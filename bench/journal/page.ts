@@ -1,5 +1,5 @@
 /** Renders a report as one HTML page that contains its data and the uPlot library, so the page loads nothing else. */
-import { escaped, vendored } from '../../src/server/html.ts';
+import { escaped, vendored } from '../../src/web/html.ts';
 import { type JournalReport, meets } from './report.ts';
 
 const STYLE = `

@@ -1,5 +1,5 @@
 /** The results of the journal benchmark, as a versioned JSON document and as a Markdown table. */
-import type { Environment } from '../environment.ts';
+import type { Environment } from '../../src/tools/bench/environment.ts';
 import { BARS } from './bars.ts';
 import type { Opening } from './opening.ts';
 import type { Row, Unit } from './rows.ts';

@@ -3,14 +3,14 @@ import { execFile } from 'node:child_process';
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { buildEngineProgram } from './build.ts';
-import { classicLevel, lmdb, sqlite } from './database-stores.ts';
+import { buildEngineProgram } from '../../src/tools/bench/subjects/build.ts';
+import { classicLevel, lmdb, sqlite } from '../../src/tools/bench/subjects/database-stores.ts';
 import { DISK_MODES, type DiskFigures, measureMode } from './disk.ts';
 import { groupedFile, plainFile } from './file-stores.ts';
 import { type GroupFigures, measureGroups } from './group-appends.ts';
-import { durableLog, openLog, openTrimmed } from './journal-store.ts';
+import { durableLog, openLog, openTrimmed } from '../../src/tools/bench/subjects/journal-store.ts';
 import { appenders, batches, depthOne, manyLogs } from './loads.ts';
-import type { Store, StoreKind } from './store.ts';
+import type { Store, StoreKind } from '../../src/tools/bench/subjects/store.ts';
 
 export type Unit = 'µs' | '/s' | 'MB/s';
 

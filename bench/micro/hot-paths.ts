@@ -7,10 +7,10 @@
 import { Bench } from 'tinybench';
 import { crc32c } from '../../src/addon/addon.ts';
 import { PendingAppends } from '../../src/storage/pending-appends.ts';
-import { decodeBatch, encodeBatch } from '../../src/wire/batch.ts';
-import { BatchCursor } from '../../src/wire/batch-cursor.ts';
-import { BatchStage } from '../../src/wire/batch-stage.ts';
-import { EntryWriter } from '../../src/wire/entries.ts';
+import { decodeBatch, encodeBatch } from '../../src/wire/batch/batch.ts';
+import { BatchCursor } from '../../src/wire/batch/batch-cursor.ts';
+import { BatchStage } from '../../src/wire/batch/batch-stage.ts';
+import { EntryWriter } from '../../src/wire/batch/entries.ts';
 
 const COUNT = 1000;
 const entry = Buffer.alloc(128, 'entry ');

@@ -10,9 +10,9 @@
 #include <cstdlib>
 #include <deque>
 
-#include "../crc32c.h"
-#include "../journal.h"
-#include "../little_endian.h"
+#include "base/crc32c.h"
+#include "journal/journal.h"
+#include "base/little_endian.h"
 
 using namespace scriptorium;
 using Clock = std::chrono::steady_clock;

@@ -1,6 +1,6 @@
 // The batch as it arrives from a leader. First byte: odd for sealed checksums.
-#include "../batch.h"
-#include "fuzz.h"
+#include "format/batch.h"
+#include "fuzz/fuzz.h"
 
 using namespace scriptorium;
 using namespace scriptorium::fuzz;

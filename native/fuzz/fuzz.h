@@ -11,8 +11,8 @@
 #include <span>
 #include <vector>
 
-#include "../crc32c.h"
-#include "../little_endian.h"
+#include "base/crc32c.h"
+#include "base/little_endian.h"
 
 #define REQUIRE(condition)                                                          \
   do {                                                                              \

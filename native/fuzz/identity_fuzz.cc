@@ -1,6 +1,6 @@
 // The file IDENTITY, or, if it is longer, a slot of the file WITNESS. First byte: odd for sealed checksums.
-#include "../witness.h"
-#include "fuzz.h"
+#include "format/witness.h"
+#include "fuzz/fuzz.h"
 
 using namespace scriptorium;
 using namespace scriptorium::fuzz;

@@ -2,10 +2,10 @@
 // for each target. Run when a format changes, and keep what it writes.
 #include <fstream>
 
-#include "../base_record.h"
-#include "../footer.h"
-#include "../test/fixture.h"
-#include "../trailer.h"
+#include "format/base_record.h"
+#include "format/footer.h"
+#include "test/support/fixture.h"
+#include "format/trailer.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;

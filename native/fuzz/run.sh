@@ -7,7 +7,7 @@ seconds=${1:-10}
 [ $# -gt 0 ] && shift
 out=build/fuzz
 mkdir -p "$out"
-flags="-std=c++20 -Wall -Wextra -fno-exceptions -O1 -g1 -fno-omit-frame-pointer -fno-sanitize-recover=all"
+flags="-std=c++20 -Wall -Wextra -fno-exceptions -Inative -O1 -g1 -fno-omit-frame-pointer -fno-sanitize-recover=all"
 engine=$out/engine.o
 native/test/engine.sh "$engine" clang++ $flags -fsanitize=fuzzer-no-link,address,undefined
 for target in ${*:-$(cd native/fuzz && ls *_fuzz.cc)}; do

@@ -1,8 +1,8 @@
 // What a segment says about itself: base records, footer, trailer. First byte: which of them.
-#include "../base_record.h"
-#include "../footer.h"
-#include "../trailer.h"
-#include "fuzz.h"
+#include "format/base_record.h"
+#include "format/footer.h"
+#include "format/trailer.h"
+#include "fuzz/fuzz.h"
 
 using namespace scriptorium;
 using namespace scriptorium::fuzz;

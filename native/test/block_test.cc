@@ -1,10 +1,10 @@
 // Checksums, blocks and records by themselves.
-#include "../block.h"
+#include "format/block.h"
 
-#include "../crc32c.h"
-#include "../segment.h"
-#include "check.h"
-#include "fixture.h"
+#include "base/crc32c.h"
+#include "format/segment.h"
+#include "test/support/check.h"
+#include "test/support/fixture.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;

@@ -1,13 +1,13 @@
 // Base records, footers, trailers and tables of prior content as bytes: what goes in comes out, and no other bytes are
 // taken for them. And what the kernel says of a mount, which is text.
-#include "../footer.h"
-#include "../log_index.h"
-#include "../mount.h"
-#include "../prior_content.h"
-#include "../trailer.h"
-#include "../varint.h"
-#include "check.h"
-#include "fixture.h"
+#include "format/footer.h"
+#include "index/log_index.h"
+#include "io/mount.h"
+#include "format/prior_content.h"
+#include "format/trailer.h"
+#include "base/varint.h"
+#include "test/support/check.h"
+#include "test/support/fixture.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;

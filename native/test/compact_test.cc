@@ -1,7 +1,7 @@
 // Batches that are still wanted where little else is: they are moved, so that what is on the disk follows what is
 // wanted.
-#include "check.h"
-#include "fixture.h"
+#include "test/support/check.h"
+#include "test/support/fixture.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;

@@ -1,11 +1,11 @@
 // Every disk that a crash could leave of a few scripted lives, and of the recoveries from those disks, three deep. Each
 // is recovered with the shipped code and held against what the life had written and what had been acknowledged by then.
-#include "crash_images.h"
+#include "test/support/crash_images.h"
 
 #include <set>
 
-#include "../inspect.h"
-#include "life.h"
+#include "tools/inspect.h"
+#include "test/support/workload.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;

@@ -2,7 +2,7 @@
 // leaves than crash_images_test.cc. What must hold afterwards is written at Verify.
 #include <algorithm>
 
-#include "verify.h"
+#include "test/support/verify.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;

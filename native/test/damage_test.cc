@@ -1,5 +1,5 @@
 // Damage done by hand to the image of a healthy directory, and what opening it says.
-#include "healthy.h"
+#include "test/support/healthy.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;

@@ -2,7 +2,7 @@
 // Meant for ThreadSanitizer too.
 #include <thread>
 
-#include "scratch.h"
+#include "test/support/scratch.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;

@@ -4,9 +4,9 @@
 set -eu
 object=$1
 shift
-[ -e "$object" ] && [ -z "$(find native -maxdepth 1 -newer "$object")" ] && exit
+[ -e "$object" ] && [ -z "$(find native -type f ! -path 'native/test/*' ! -path 'native/fuzz/*' -newer "$object")" ] && exit
 source=${object%.o}.cc
-for file in native/*.cc; do
-  case $file in native/addon*) ;; *) echo "#include \"$PWD/$file\"" ;; esac
+for file in native/*/*.cc; do
+  case $file in native/addon/* | native/bench/* | native/fuzz/* | native/test/*) ;; *) echo "#include \"$PWD/$file\"" ;; esac
 done >"$source"
 "$@" -c "$source" -o "$object"

@@ -1,6 +1,6 @@
 // Every bit of every segment of a small journal, turned one at a time, and every length it could be cut to, on a disk
 // in memory. EVERY=1 tries them all, some minutes; otherwise a sample that never falls into step with sectors or words.
-#include "healthy.h"
+#include "test/support/healthy.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;

@@ -3,8 +3,8 @@
 // kind, so that none is forgotten; and a disk that lies is never believed.
 #include <set>
 
-#include "../inspect.h"
-#include "verify.h"
+#include "tools/inspect.h"
+#include "test/support/verify.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;

@@ -1,7 +1,7 @@
 // A full disk under a journal with threads, in every write mode, moved on by itself or by a caller: what waits, what is
 // told, and that nobody has to open it again. Meant for ThreadSanitizer too.
-#include "full_disk.h"
-#include "scratch.h"
+#include "test/support/full_disk.h"
+#include "test/support/scratch.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;

@@ -5,8 +5,8 @@
 #include <fstream>
 #include <iterator>
 
-#include "check.h"
-#include "fixture.h"
+#include "test/support/check.h"
+#include "test/support/fixture.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;

@@ -2,9 +2,9 @@
 #include <condition_variable>
 #include <thread>
 
-#include "../read_queue.h"
-#include "check.h"
-#include "fixture.h"
+#include "journal/read_queue.h"
+#include "test/support/check.h"
+#include "test/support/fixture.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;

@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <map>
 
-#include "../file_fault.h"
-#include "../log_index.h"
-#include "check.h"
+#include "testing/file_fault.h"
+#include "index/log_index.h"
+#include "test/support/check.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;

@@ -1,9 +1,9 @@
 // Directories damaged by hand, put right by nothing but what the repair of a closed directory may do.
-#include "../offline_repair.h"
+#include "tools/offline_repair.h"
 
 #include <algorithm>
 
-#include "healthy.h"
+#include "test/support/healthy.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;

@@ -1,6 +1,6 @@
 // Single promises, each tried directly at the place where it could break: votes, truncations, what a later version may
 // write, clocks, and files that go away under an open journal.
-#include "healthy.h"
+#include "test/support/healthy.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;

@@ -1,10 +1,10 @@
 // Segments that come and go: opened by their footers, let go when nothing in them lives, used again under a new nonce.
-#include "../inspect.h"
-#include "../sector_sums.h"
-#include "../spare.h"
-#include "../witness.h"
-#include "check.h"
-#include "fixture.h"
+#include "tools/inspect.h"
+#include "format/sector_sums.h"
+#include "format/spare.h"
+#include "format/witness.h"
+#include "test/support/check.h"
+#include "test/support/fixture.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;

@@ -1,6 +1,6 @@
 // Damage that is found while a journal is open, and what puts it right.
-#include "check.h"
-#include "fixture.h"
+#include "test/support/check.h"
+#include "test/support/fixture.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;

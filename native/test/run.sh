@@ -16,19 +16,19 @@ esac
 if [ "$mode" != plain ] && echo 'int main() {}' | clang++ $flags -x c++ - -o /dev/null 2>/dev/null; then
   compiler=clang++
 fi
-compiler="${CXX:-${compiler:-c++}} -std=c++20 -Wall -Wextra -fno-exceptions $flags"
+compiler="${CXX:-${compiler:-c++}} -std=c++20 -Wall -Wextra -fno-exceptions -Inative $flags"
 out=build/native-test/$mode
 mkdir -p "$out"
 # Whether an object is newer than its source and all headers.
 is_current() {
-  [ -e "$1" ] && [ -z "$(find native -maxdepth 1 \( -name '*.h' -o -path "$2" \) -newer "$1")" ]
+  [ -e "$1" ] && [ -z "$(find native \( -name '*.h' -o -path "$2" \) ! -path 'native/test/*' -newer "$1")" ]
 }
 objects=""
 if [ "$mode" = plain ]; then
-  for source in native/*.cc; do
-    case $source in native/addon*) continue ;; esac
+  for source in native/*/*.cc; do
+    case $source in native/addon/* | native/bench/* | native/fuzz/* | native/test/*) continue ;; esac
     object=$out/$(basename "$source" .cc).o
-    shipped=build/Release/obj.target/scriptorium/native/$(basename "$object")
+    shipped=build/Release/obj.target/scriptorium/${source%.cc}.o
     if is_current "$shipped" "$source"; then
       object=$shipped
     fi

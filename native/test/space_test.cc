@@ -1,10 +1,10 @@
 // A full disk: what is refused and what still fits, that nothing else changes, and that it goes on when there is room.
-#include "../space.h"
+#include "write/space.h"
 
-#include "check.h"
-#include "fixture.h"
-#include "full_disk.h"
-#include "verify.h"
+#include "test/support/check.h"
+#include "test/support/fixture.h"
+#include "test/support/full_disk.h"
+#include "test/support/verify.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;

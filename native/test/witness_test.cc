@@ -1,9 +1,9 @@
 // Files of a directory that are gone, or older than the others: nothing that was acknowledged is missed without a word,
 // and what can be had from elsewhere is.
-#include "../witness.h"
+#include "format/witness.h"
 
-#include "../offline_repair.h"
-#include "healthy.h"
+#include "tools/offline_repair.h"
+#include "test/support/healthy.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;

@@ -1,7 +1,7 @@
 /** Prints the result of a benchmark in a few lines that fit a terminal. */
-import { foundOf, lateCallsOf, limitOf, unseenOf } from '../../bench/findings.ts';
-import type { BenchRun } from '../../bench/run.ts';
-import { HEAD, legendOf, ratiosOf, rowsOf, surroundingsOf } from '../../bench/run-table.ts';
+import { foundOf, lateCallsOf, limitOf, unseenOf } from '../tools/bench/findings.ts';
+import type { BenchRun } from '../tools/bench/run.ts';
+import { HEAD, legendOf, ratiosOf, rowsOf, surroundingsOf } from '../tools/bench/run-table.ts';
 import { formatFailures, formatFigures, formatTable } from './output.ts';
 
 /** Returns at most 12 lines for two steps. */

@@ -1,5 +1,5 @@
 /** Defines the type of a `scriptorium` command: its name, its options, and the function that runs it. */
-import type { Options, Settings } from './options.ts';
+import type { Options, Settings } from './options/options.ts';
 
 /** A group of related commands: `scriptorium GROUP COMMAND`. */
 export interface CommandGroup {

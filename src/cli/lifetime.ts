@@ -1,5 +1,5 @@
 /** Keeps a server process running until it gets a signal, its parent process ends, or the server fails. */
-import type { ReadyMessage } from '../operator/member-process.ts';
+import type { ReadyMessage } from '../tools/cluster/member-process.ts';
 import { print, printJson } from './output.ts';
 
 /**

@@ -3,7 +3,7 @@
 import { type Clock, systemClock } from '../base/clock.ts';
 import { random } from '../base/random.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
-import type { SessionHeader } from '../wire/session-header.ts';
+import type { SessionHeader } from '../wire/batch/session-header.ts';
 import type { ProposeOptions } from './log-service.ts';
 import type { Session } from './session.ts';
 

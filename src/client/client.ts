@@ -6,22 +6,22 @@
 import { randomHex } from '../base/random.ts';
 import type { MembershipChange } from '../core/membership.ts';
 import { type ErrorCode, ScriptoriumError } from '../errors.ts';
-import { openSecurity, type TlsOption } from '../links/security.ts';
-import { selectTransport, type TransportChoice } from '../links/select.ts';
-import type { Transport } from '../links/transport.ts';
+import { openSecurity, type TlsOption } from '../net/security.ts';
+import { selectTransport, type TransportChoice } from '../links/transport/select.ts';
+import type { Transport } from '../links/transport/transport.ts';
 import { type ClientRequest, encodeRequest } from '../wire/client-protocol.ts';
-import { EntryWriter } from '../wire/entries.ts';
+import { EntryWriter } from '../wire/batch/entries.ts';
 import { ANY_CLUSTER } from '../wire/handshake.ts';
 import { splitResults } from '../wire/results.ts';
 import { Backoff, type Call, Calls } from './calls.ts';
 import { checkChange, checkQuery } from './commands.ts';
-import { type Answer, type Connection, DEFAULT_SILENCE_MILLIS } from './connection.ts';
+import { type Answer, type Connection, DEFAULT_SILENCE_MILLIS } from '../rpc/connection.ts';
 import { LeaderFinder } from './leader-finder.ts';
 import type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from './log-service.ts';
 import { checkClusterId, checkContacts } from './names.ts';
 import { appendCall, Proposer } from './proposer.ts';
 import type { Proposed } from './results.ts';
-import type { WorkerStatus } from './status.ts';
+import type { WorkerStatus } from '../status/status.ts';
 
 export interface ClientOptions {
   /** Workers to contact first, as `host:port`; at least one. The client finds the leader from any of them. */

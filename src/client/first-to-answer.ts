@@ -1,6 +1,6 @@
 /** Dials addresses a few milliseconds apart and uses the first that answers. So a server that hangs costs no time. */
 import { setPatientTimer, systemClock } from '../base/clock.ts';
-import { DIAL_MILLIS } from './connection.ts';
+import { DIAL_MILLIS } from '../rpc/connection.ts';
 
 const HEAD_START_MILLIS = 10;
 

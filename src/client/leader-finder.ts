@@ -2,7 +2,7 @@
 
 import { systemClock } from '../base/clock.ts';
 import { ScriptoriumError } from '../errors.ts';
-import { Connection, type ConnectionOptions, DEFAULT_SILENCE_MILLIS, DIAL_MILLIS } from './connection.ts';
+import { Connection, type ConnectionOptions, DEFAULT_SILENCE_MILLIS, DIAL_MILLIS } from '../rpc/connection.ts';
 import { firstToAnswer } from './first-to-answer.ts';
 import { KnownWorkers } from './known-workers.ts';
 import { Spares } from './spares.ts';

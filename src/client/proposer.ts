@@ -5,7 +5,7 @@
 import { systemClock } from '../base/clock.ts';
 import { randomHex } from '../base/random.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
-import type { EntryWriter } from '../wire/entries.ts';
+import type { EntryWriter } from '../wire/batch/entries.ts';
 import type { Call, Calls } from './calls.ts';
 import { checkCommands } from './commands.ts';
 import type { Applied, AppliedBatch, CallOptions, ProposeOptions } from './log-service.ts';

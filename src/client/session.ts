@@ -2,7 +2,7 @@
  * A client's session. It numbers the calls that change something, so that a call can be sent again if its answer is
  * lost: the workers apply it once, and answer it each time with its first answer (C01).
  */
-import type { SessionHeader } from '../wire/session-header.ts';
+import type { SessionHeader } from '../wire/batch/session-header.ts';
 
 export class Session {
   readonly #header: { -readonly [field in keyof SessionHeader]: SessionHeader[field] };

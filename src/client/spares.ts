@@ -1,7 +1,7 @@
 /** Spare connections of a client: any worker may lead next, and opening a connection takes longer than an election. */
 import { setPatientTimer, systemClock } from '../base/clock.ts';
 import { random } from '../base/random.ts';
-import { type Connection, DIAL_MILLIS } from './connection.ts';
+import { type Connection, DIAL_MILLIS } from '../rpc/connection.ts';
 import type { KnownWorkers } from './known-workers.ts';
 
 const MAX_SPARES = 4;

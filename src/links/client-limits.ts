@@ -1,6 +1,6 @@
 /** What the clients of a server may take of its links and its memory, so that neither servers nor other clients go short (N12, N14). */
 import { ScriptoriumError } from '../errors.ts';
-import type { Link } from './transport.ts';
+import type { Link } from './transport/transport.ts';
 
 /** Maximum share of the incoming links that clients may use. The rest is reserved for the cluster's own nodes. */
 const CLIENTS_SHARE = 7 / 8;

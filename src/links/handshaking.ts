@@ -12,8 +12,8 @@ import {
   type LinkIdentity,
   refusal,
 } from '../wire/handshake.ts';
-import { CLOSE_POLICY, CLOSE_PROTOCOL_ERROR } from './close-codes.ts';
-import type { Link, LinkHandlers } from './transport.ts';
+import { CLOSE_POLICY, CLOSE_PROTOCOL_ERROR } from './transport/close-codes.ts';
+import type { Link, LinkHandlers } from './transport/transport.ts';
 
 const HANDSHAKE_MILLIS = 5000;
 

@@ -6,12 +6,12 @@ import type { Append, Message, PeerKey } from '../core/messages.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import { livenessOf, PING, PONG } from '../wire/liveness.ts';
 import { decodeMessage, framesBatches } from '../wire/message.ts';
-import { CLOSE_POLICY, CLOSE_PROTOCOL_ERROR } from './close-codes.ts';
+import { CLOSE_POLICY, CLOSE_PROTOCOL_ERROR } from './transport/close-codes.ts';
 import type { Dialer } from './dialer.ts';
-import { Line } from './line.ts';
+import { Line } from './tcp-statistics.ts';
 import { kindsBetween, type PeerRole } from './peer-kinds.ts';
 import { LOG_READER, READING } from './permission.ts';
-import { keptFrame, type Link, type LinkHandlers } from './transport.ts';
+import { keptFrame, type Link, type LinkHandlers } from './transport/transport.ts';
 
 /** Milliseconds between checks for silent peers. Checks are counted, not time, because this process may have paused. */
 export const SWEEP_MILLIS = 500;

@@ -1,7 +1,7 @@
 /** One named log, as its writers and readers see it. */
 import { types } from 'node:util';
 import { ScriptoriumError } from '../errors.ts';
-import { type News, nullIfPassing } from './news.ts';
+import { type News, nullIfPassing } from './tail-watcher.ts';
 import { type Cursor, NAME, OPERATION } from './operations.ts';
 import {
   decodePage,

@@ -1,7 +1,7 @@
 /** The named logs of a cluster. Its workers run the state machine `NAMED_LOGS`. */
 import type { LogService } from '../client/log-service.ts';
 import { type Access, checkName, NamedLog } from './named-log.ts';
-import { News } from './news.ts';
+import { News } from './tail-watcher.ts';
 import { OPERATION } from './operations.ts';
 import { decodeNames, encodeList } from './queries.ts';
 import { type LogsOptions, Sender } from './sender.ts';

@@ -5,9 +5,9 @@
 import { assert } from '../core/assert.ts';
 import { MAX_BATCH_RESULTS_BYTES } from '../core/limits.ts';
 import type { StateDigest } from '../core/types.ts';
-import { commandStart, ENTRY_HEADER_BYTES, entryLength, sessionHeaderAt } from '../wire/entries.ts';
+import { commandStart, ENTRY_HEADER_BYTES, entryLength, sessionHeaderAt } from '../wire/batch/entries.ts';
 import { encodeResults } from '../wire/results.ts';
-import type { SessionHeader } from '../wire/session-header.ts';
+import type { SessionHeader } from '../wire/batch/session-header.ts';
 import type { EntryContext, StateMachine } from './contract.ts';
 import type { CrashLocation } from './crash-location.ts';
 import { Entry } from './entry.ts';

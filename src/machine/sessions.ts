@@ -4,7 +4,7 @@
  */
 import { ByteReader } from '../wire/byte-reader.ts';
 import { ByteWriter } from '../wire/byte-writer.ts';
-import type { SessionHeader } from '../wire/session-header.ts';
+import type { SessionHeader } from '../wire/batch/session-header.ts';
 import type { PieceReader } from './snapshot-format.ts';
 
 /** Maximum number of sessions. */

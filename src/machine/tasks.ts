@@ -1,6 +1,6 @@
 /** Messages between the host and the state machine's thread. Their buffer is moved to the other thread, not copied. */
 import type { Batch, Configuration, StateDigest } from '../core/types.ts';
-import { batchBody } from '../wire/batch.ts';
+import { batchBody } from '../wire/batch/batch.ts';
 import type { BlockSource } from './block-feed.ts';
 
 export interface MachineBatch {

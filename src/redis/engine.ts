@@ -1,31 +1,31 @@
-/** An unmodified Redis or Valkey server as the state of a worker, and the ports for its clients. See docs/redis-engine.md. */
+/** An unmodified Redis or Valkey server as the state of a worker, and the ports for its clients. See docs/guides/redis-engine.md. */
 import type { Socket } from 'node:net';
 import { idleClock } from '../base/clock.ts';
 import { followFiles, timesOf } from '../base/follow-files.ts';
 import type { Log } from '../base/log.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
-import { endGently } from '../kv/gentle-end.ts';
-import * as resp from '../kv/resp.ts';
-import { addressOf, isAnyHost, isLoopback, splitAddress } from '../links/address.ts';
-import { checkHost } from '../links/listen.ts';
-import { placesFor } from '../links/places.ts';
-import { openPort, type Port } from '../links/port.ts';
-import type { Security } from '../links/security.ts';
+import { endGently } from '../net/lingering-close.ts';
+import * as resp from '../resp/encode.ts';
+import { addressOf, isAnyHost, isLoopback, splitAddress } from '../net/address.ts';
+import { checkHost } from '../net/listen.ts';
+import { placesFor } from '../net/descriptor-budget.ts';
+import { openPort, type Port } from '../net/port.ts';
+import type { Security } from '../net/security.ts';
 import type { CrashHistory } from '../machine/crash-history.ts';
-import type { Engine } from '../worker/engine.ts';
-import { abilitiesOf, covers, LEAST_ABILITIES } from './abilities.ts';
-import type { Control } from './control.ts';
-import { EMPTY_STATE, Feed } from './feed.ts';
-import { takeGivenServer } from './given-server.ts';
+import type { Engine } from '../worker/apply/engine.ts';
+import { abilitiesOf, covers, LEAST_ABILITIES } from './process/capabilities.ts';
+import type { Control } from './process/control.ts';
+import { EMPTY_STATE, Feed } from './replication/feed.ts';
+import { takeGivenServer } from './process/given-server.ts';
 import { ENGINE_NAME, RedisHost } from './host.ts';
-import { startOwnServer } from './own-server.ts';
-import { ReplayCare } from './replay-care.ts';
+import { startOwnServer } from './process/own-server.ts';
+import { ReplayCare } from './replication/crash-isolation.ts';
 import { type Caller, KEEP_ALIVE_MILLIS, Router } from './router.ts';
 import { SentinelConnection } from './sentinel.ts';
-import { connectWhenUp, type Server } from './server.ts';
-import { applySettings, checkNoPorts } from './settings.ts';
-import { watchForLogin } from './strangers.ts';
-import { Users } from './users.ts';
+import { connectWhenUp, type Server } from './process/server.ts';
+import { applySettings, checkNoPorts } from './process/settings.ts';
+import { watchForLogin } from './login-watch.ts';
+import { Users } from './process/users.ts';
 
 /** As in Redis itself. */
 const MAX_CLIENTS = 10_000;

@@ -1,7 +1,7 @@
 /** Joins a client to the leader's Redis server. Requests pass at once; replies are held until their round releases them. */
 import { connect, type Socket } from 'node:net';
-import { endGently } from '../kv/gentle-end.ts';
-import type { Rounds } from './rounds.ts';
+import { endGently } from '../net/lingering-close.ts';
+import type { Rounds } from './commit-barrier.ts';
 
 /** When so many bytes of replies are held for a client, further ones wait in the server. */
 const MAX_HELD_BYTES = 1024 * 1024;

@@ -2,14 +2,14 @@
 import type { Socket } from 'node:net';
 import { systemClock } from '../base/clock.ts';
 import type { Term } from '../core/types.ts';
-import type { EngineLog } from '../worker/engine.ts';
-import { command } from './commands.ts';
-import type { Control } from './control.ts';
-import { Dump } from './dump.ts';
-import { EffectStream, type Position } from './effect-stream.ts';
-import { abilitiesEntry } from './entries.ts';
+import type { EngineLog } from '../worker/apply/engine.ts';
+import { command } from '../resp/encode-command.ts';
+import type { Control } from './process/control.ts';
+import { Dump } from './replication/dump.ts';
+import { EffectStream, type Position } from './replication/replication-stream.ts';
+import { abilitiesEntry } from './replication/entries.ts';
 import { HeldConnection } from './held-connection.ts';
-import { Rounds } from './rounds.ts';
+import { Rounds } from './commit-barrier.ts';
 
 const ROLE = command('ROLE');
 

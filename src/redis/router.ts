@@ -4,9 +4,9 @@
  */
 import type { Socket } from 'node:net';
 import { systemClock } from '../base/clock.ts';
-import { endGently } from '../kv/gentle-end.ts';
-import * as resp from '../kv/resp.ts';
-import type { Access } from '../links/security.ts';
+import { endGently } from '../net/lingering-close.ts';
+import * as resp from '../resp/encode.ts';
+import type { Access } from '../net/security.ts';
 import type { RedisHost } from './host.ts';
 import { connectToLeader, findLeaderPort, type LeaderPort } from './leader-port.ts';
 

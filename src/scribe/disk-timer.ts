@@ -3,7 +3,7 @@ import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { pause, systemClock } from '../base/clock.ts';
 import { median } from '../base/median.ts';
-import type { DiskTimes } from '../client/status.ts';
+import type { DiskTimes } from '../status/status.ts';
 import { cannotMake } from '../storage/file-errors.ts';
 
 const FILE = 'measure-disk';

@@ -9,11 +9,11 @@ import { WakeTimer } from '../base/wake-timer.ts';
 import type { Persist, ScribeEffects, ScribeEvent, ScribeOptions, ScribeStart } from '../core/effects.ts';
 import type { Message, PeerKey } from '../core/messages.ts';
 import { membersOf } from '../core/quorum.ts';
-import { ScribeMachine } from '../core/scribe/machine.ts';
+import { ScribeMachine } from '../core/scribe/core.ts';
 import { type Batch, lastIndex } from '../core/types.ts';
 import { isScriptoriumError } from '../errors.ts';
 import type { IndexRange, LogStore } from './log-store.ts';
-import { SpaceGate } from './space-gate.ts';
+import { SpaceGate } from './space-queue.ts';
 
 /** Error codes of a write that failed because the disk is full or too many files are open. A later retry may work. */
 const LACKS: readonly string[] = ['NO_SPACE', 'RESOURCE_EXHAUSTED'];

@@ -6,7 +6,7 @@ import { CLUSTER_GROUP } from '../storage/journal-types.ts';
 import type { SnapshotStore } from '../storage/snapshot-store.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
 import type { ScribeDriver } from './driver.ts';
-import type { ScribeRecord } from './record.ts';
+import type { ScribeRecord } from './metrics.ts';
 
 /** A snapshot leaves room for this many segment files of the log. */
 const RESERVED_SEGMENTS = 2;

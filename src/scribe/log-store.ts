@@ -3,8 +3,8 @@ import type { Persist, ReadLog, ScribeStart } from '../core/effects.ts';
 import type { Batch, FoundConfiguration, Index, SnapshotBase } from '../core/types.ts';
 import type { Journal } from '../storage/journal.ts';
 import { CLUSTER_GROUP } from '../storage/journal-types.ts';
-import { decodeBatches } from '../wire/batch.ts';
-import type { Room } from './space-gate.ts';
+import { decodeBatches } from '../wire/batch/batch.ts';
+import type { Room } from './space-queue.ts';
 
 /** The first and the last index of consecutive log entries. */
 export interface IndexRange {

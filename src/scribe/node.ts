@@ -2,14 +2,14 @@
 
 import { systemClock } from '../base/clock.ts';
 import { type Log, silentLog } from '../base/log.ts';
-import { hostStatus } from '../client/host.ts';
-import type { ScribeStatus } from '../client/status.ts';
+import { hostStatus } from '../status/process-status.ts';
+import type { ScribeStatus } from '../status/status.ts';
 import { scribeTiming } from '../core/timing.ts';
-import { addressOf } from '../links/address.ts';
+import { addressOf } from '../net/address.ts';
 import { Links } from '../links/links.ts';
-import { type OpenedSecurity, openSecurity, type TlsOption } from '../links/security.ts';
-import { selectTransport, type TransportChoice } from '../links/select.ts';
-import type { Listener } from '../links/transport.ts';
+import { type OpenedSecurity, openSecurity, type TlsOption } from '../net/security.ts';
+import { selectTransport, type TransportChoice } from '../links/transport/select.ts';
+import type { Listener } from '../links/transport/transport.ts';
 import { Journal, type RecoveryReport } from '../storage/journal.ts';
 import {
   CLUSTER_GROUP,
@@ -18,7 +18,7 @@ import {
   SNAPSHOT_GROUP,
   type WriteOptions,
 } from '../storage/journal-types.ts';
-import { insist } from '../storage/patience.ts';
+import { insist } from '../storage/retry.ts';
 import { SnapshotStore } from '../storage/snapshot-store.ts';
 import { openClientConnection } from './client-connection.ts';
 import { DiskTimer } from './disk-timer.ts';
@@ -26,7 +26,7 @@ import { ScribeDriver } from './driver.ts';
 import { KnownWorkers } from './known-workers.ts';
 import { LogStart } from './log-start.ts';
 import { JournalStore, recoverLog } from './log-store.ts';
-import { ScribeRecord } from './record.ts';
+import { ScribeRecord } from './metrics.ts';
 import { WorkerSearch } from './worker-search.ts';
 
 export interface ScribeNodeOptions {

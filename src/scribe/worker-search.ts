@@ -5,10 +5,10 @@
  */
 
 import { systemClock } from '../base/clock.ts';
-import { scribeStatus } from '../client/observe.ts';
+import { scribeStatus } from '../rpc/status-queries.ts';
 import { membersOf } from '../core/quorum.ts';
 import type { LoggedConfiguration, StorageUuid, WorkerIdentity } from '../core/types.ts';
-import type { Access } from '../links/security.ts';
+import type { Access } from '../net/security.ts';
 import { type KnownWorkers, MAX_KNOWN_WORKERS } from './known-workers.ts';
 
 const LOOK_MILLIS = 1000;

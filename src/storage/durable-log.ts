@@ -6,9 +6,9 @@ import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import { Journal } from './journal.ts';
 import type { JournalOptions, JournalStats, RecoveryReport } from './journal-types.ts';
 import { type AppendOptions, LogGroup } from './log-group.ts';
-import { LogPlaces } from './log-places.ts';
+import { LogPlaces } from './log-count-limit.ts';
 import type { LogEntry, ReadOptions } from './log-reader.ts';
-import { insist } from './patience.ts';
+import { insist } from './retry.ts';
 import { TickCommit } from './tick-commit.ts';
 
 export interface DurableLogOptions

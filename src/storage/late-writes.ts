@@ -1,6 +1,6 @@
 /**
  * A killed process may leave unfinished disk writes in the kernel. They could overwrite data of the next process
- * (native/late_writes.h). So the native code refuses to open the directory, and this module tries again.
+ * (native/recovery/late_writes.h). So the native code refuses to open the directory, and this module tries again.
  */
 import { ScriptoriumError } from '../errors.ts';
 

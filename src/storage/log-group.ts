@@ -2,10 +2,10 @@
 import { types } from 'node:util';
 import { MAX_BATCH_BYTES, MAX_ENTRY_BYTES } from '../core/limits.ts';
 import { ScriptoriumError } from '../errors.ts';
-import { BATCH_HEADER_BYTES } from '../wire/batch.ts';
-import { ENTRY_HEADER_BYTES } from '../wire/entries.ts';
+import { BATCH_HEADER_BYTES } from '../wire/batch/batch.ts';
+import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
 import type { Journal } from './journal.ts';
-import type { LogPlaces } from './log-places.ts';
+import type { LogPlaces } from './log-count-limit.ts';
 import { type LogEntry, type ReadOptions, readLog } from './log-reader.ts';
 import { type Appender, TERM, type TickCommit } from './tick-commit.ts';
 import { orAborted, WaitingReaders } from './waiting.ts';

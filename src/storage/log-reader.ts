@@ -1,6 +1,6 @@
 /** Reads durable entries in chunks, which grow: one entry is read quickly, and so is a whole log. */
 import { ScriptoriumError } from '../errors.ts';
-import { BatchCursor } from '../wire/batch-cursor.ts';
+import { BatchCursor } from '../wire/batch/batch-cursor.ts';
 import { throwIfAborted } from './waiting.ts';
 
 export interface LogEntry {

@@ -3,7 +3,7 @@
  * then its manifest. So the terms of the log tell where snapshots begin, and a run that ends with a manifest is complete.
  */
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
-import { BatchCursor } from '../wire/batch-cursor.ts';
+import { BatchCursor } from '../wire/batch/batch-cursor.ts';
 import { decodeSnapshot, type Snapshot } from '../wire/snapshot.ts';
 import type { Journal } from './journal.ts';
 import { SNAPSHOT_GROUP } from './journal-types.ts';

@@ -4,7 +4,7 @@
  */
 import { createHash, type Hash } from 'node:crypto';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
-import { BatchStage } from '../wire/batch-stage.ts';
+import { BatchStage } from '../wire/batch/batch-stage.ts';
 import { encodeSnapshot, type Snapshot } from '../wire/snapshot.ts';
 import { DurableWaits } from './durable-waits.ts';
 import type { Journal } from './journal.ts';

@@ -4,8 +4,8 @@
  */
 import { MAX_BATCH_BYTES } from '../core/limits.ts';
 import { ScriptoriumError } from '../errors.ts';
-import { BatchStage } from '../wire/batch-stage.ts';
-import { ENTRY_HEADER_BYTES } from '../wire/entries.ts';
+import { BatchStage } from '../wire/batch/batch-stage.ts';
+import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
 import type { Journal } from './journal.ts';
 import { type AppendOwner, PendingAppends } from './pending-appends.ts';
 

@@ -1,7 +1,7 @@
 /** Encodes and checks (N20) the messages between workers and scribes. Decoded batches are views of the frame. */
 import type { Append, Message, ReadReply } from '../core/messages.ts';
 import type { Batch } from '../core/types.ts';
-import { decodeBatches } from './batch.ts';
+import { decodeBatches } from './batch/batch.ts';
 import { badFrame } from './byte-reader.ts';
 import type { MessageCodec } from './codec.ts';
 import {
@@ -15,7 +15,7 @@ import {
   voteReply,
 } from './election-codec.ts';
 import { claimedType, FRAME_TYPES, openFrame, sealHead, startFrame } from './frame.ts';
-import { frameInPlace } from './frame-room.ts';
+import { frameInPlace } from './frame-headroom.ts';
 import { indexReply, indexRequest, read, readReply } from './reading-codec.ts';
 import { append, appendReply, configurationNotice, fetch, follow, objection } from './replication-codec.ts';
 

@@ -1,6 +1,6 @@
 /** Encodes and decodes requests for log entries (R6, R16) and for the index of a linearizable read (R20). */
 import type { IndexReply, IndexRequest, Read, ReadReply } from '../core/messages.ts';
-import { checkAdjacent } from './adjacent.ts';
+import { checkAdjacent } from './batch/adjacent.ts';
 import { badFrame } from './byte-reader.ts';
 import type { MessageCodec } from './codec.ts';
 import {

@@ -1,6 +1,6 @@
 /** Encodes and decodes the messages of log replication and their replies. core/messages.ts explains each message. */
 import type { Append, AppendReply, ConfigurationNotice, Fetch, Follow, Objection } from '../core/messages.ts';
-import { checkAdjacent } from './adjacent.ts';
+import { checkAdjacent } from './batch/adjacent.ts';
 import { badFrame } from './byte-reader.ts';
 import type { MessageCodec } from './codec.ts';
 import { readConfiguration, writeConfiguration } from './configuration.ts';

@@ -10,7 +10,7 @@ import { ByteReader, badFrame } from './byte-reader.ts';
 import { ByteWriter } from './byte-writer.ts';
 import { readConfiguration, writeConfiguration } from './configuration.ts';
 import { readEntryId, writeEntryId } from './fields.ts';
-import { readCode, writeCode } from './machine-code.ts';
+import { readCode, writeCode } from './batch/machine-code.ts';
 
 /** Maximum size of one block of a snapshot in bytes. */
 export const SNAPSHOT_BLOCK_BYTES = 256 * 1024;

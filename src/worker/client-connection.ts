@@ -3,17 +3,17 @@
  * bytes of a request after the message handler has returned.
  */
 
-import { answerRequests } from '../client/answering.ts';
+import { answerRequests } from '../rpc/serve.ts';
 import { MAX_FRAME_BYTES } from '../core/limits.ts';
 import type { MembershipChange } from '../core/membership.ts';
 import type { Index, MachineCode } from '../core/types.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
-import type { Link, LinkHandlers } from '../links/transport.ts';
+import type { Link, LinkHandlers } from '../links/transport/transport.ts';
 import { type ClientReply, type ClientRequest, encodeReply, MAX_RESULTS_BYTES } from '../wire/client-protocol.ts';
-import type { EntryWriter } from '../wire/entries.ts';
+import type { EntryWriter } from '../wire/batch/entries.ts';
 import { fitResults } from '../wire/results.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
-import type { Proposal, Settlement } from './proposals.ts';
+import type { Proposal, Settlement } from './proposals/proposals.ts';
 
 const MAX_OUTSTANDING = 4096;
 /** If more bytes than this wait to be sent to a client, it gets no large answers: a full send queue closes the link. */

@@ -5,11 +5,11 @@ import type { LoggedClock } from '../base/logged-clock.ts';
 import type { WorkerOptions } from '../core/effects.ts';
 import type { Message, PeerKey } from '../core/messages.ts';
 import type { Index, LoggedConfiguration, SnapshotBase, WorkerIdentity } from '../core/types.ts';
-import type { MachineThread } from './applier.ts';
-import type { DeadlyEntries } from './deadly-entries.ts';
-import type { ProposalLimits } from './proposals.ts';
-import type { WorkerRecord } from './record.ts';
-import type { Ways } from './scribe-places.ts';
+import type { MachineThread } from './apply/applier.ts';
+import type { DeadlyEntries } from './apply/poison-entries.ts';
+import type { ProposalLimits } from './proposals/proposals.ts';
+import type { WorkerRecord } from './health/metrics.ts';
+import type { Ways } from './scribe-addresses.ts';
 
 export interface WorkerDriverOptions {
   readonly identity: WorkerIdentity;

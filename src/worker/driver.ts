@@ -19,20 +19,20 @@ import {
   type Swap,
   type WorkerIdentity,
 } from '../core/types.ts';
-import { WorkerMachine } from '../core/worker/machine.ts';
+import { WorkerMachine } from '../core/worker/core.ts';
 import { type ErrorCode, ScriptoriumError } from '../errors.ts';
-import { encodeConfigurationBatch, encodeNoopBatch, encodeSkipBatch, encodeSwapBatch } from '../wire/batch.ts';
-import { ALARMS } from './alarms.ts';
-import { Applier, type Reader } from './applier.ts';
-import { whyNotNow } from './change-outlook.ts';
+import { encodeConfigurationBatch, encodeNoopBatch, encodeSkipBatch, encodeSwapBatch } from '../wire/batch/batch.ts';
+import { ALARMS } from './health/alarms.ts';
+import { Applier, type Reader } from './apply/applier.ts';
+import { whyNotNow } from './proposals/change-precheck.ts';
 import type { WorkerDriverOptions } from './driver-options.ts';
-import { type Outlook, outlookOf, stillUnknown, unsettled, whyNobodyServes } from './outlook.ts';
-import { Pace } from './pace.ts';
-import { PendingChanges } from './pending-changes.ts';
-import { PendingOrders } from './pending-orders.ts';
-import { type Proposal, Proposals } from './proposals.ts';
-import { ScribePlaces } from './scribe-places.ts';
-import { WaitingReads } from './waiting-reads.ts';
+import { type Outlook, outlookOf, stillUnknown, unsettled, whyNobodyServes } from './health/cluster-view.ts';
+import { Pace } from './proposals/write-throttle.ts';
+import { PendingChanges } from './proposals/pending-changes.ts';
+import { PendingOrders } from './proposals/pending-admin-commands.ts';
+import { type Proposal, Proposals } from './proposals/proposals.ts';
+import { ScribePlaces } from './scribe-addresses.ts';
+import { WaitingReads } from './apply/waiting-reads.ts';
 
 /** Time for the answer to an order to skip an entry to leave, before the links are closed for a restart. */
 const ANSWER_MILLIS = 100;

@@ -1,8 +1,8 @@
 /** The log of a worker, as its engine uses it. */
 import type { SnapshotBase } from '../core/types.ts';
-import { ENTRY_HEADER_BYTES } from '../wire/entries.ts';
+import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
 import type { WorkerDriver } from './driver.ts';
-import type { EngineLog } from './engine.ts';
+import type { EngineLog } from './apply/engine.ts';
 
 /** How long a worker may take to apply what was committed, before it counts as behind. */
 const CATCH_UP_MILLIS = 5000;

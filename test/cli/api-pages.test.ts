@@ -13,7 +13,7 @@ const PAGES = { machine: 'scriptorium/machine', journal: 'scriptorium/journal', 
 /** Methods that only a worker calls on its own clients. */
 const INTERNAL = ['Client.passOn', 'Client.closeWhenIdle'];
 
-const pathOf = (page: string): string => `docs/api/${page}.md`;
+const pathOf = (page: string): string => `docs/reference/api/${page}.md`;
 
 /** What a page says that its program prints, a line each. */
 const promised = (program: string): string[] => [...program.matchAll(/\/\/ → (.*)$/gm)].map(([, line]) => line!);

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { madeUpRun } from '../bench/made-up-run.ts';
+import { madeUpRun } from '../tools/bench/made-up-run.ts';
 import { run, temporary } from './program.ts';
 
 const folder = temporary();

@@ -4,8 +4,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
-import { Cluster } from '../../stress/cluster/cluster.ts';
-import { temporaryDirectory } from '../journal/temporary.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { temporaryDirectory } from '../storage/temporary.ts';
 import { run } from './program.ts';
 
 const COUNTER = join(import.meta.dirname, '../../examples/counter.js');

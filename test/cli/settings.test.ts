@@ -4,9 +4,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, test } from 'node:test';
-import { lease } from '../../src/cli/lease-option.ts';
-import { addresses, choice, identifier, integer, scribeList, toggle } from '../../src/cli/options.ts';
-import { dashed, resolveSettings, variable } from '../../src/cli/settings.ts';
+import { lease } from '../../src/cli/options/lease-option.ts';
+import { addresses, choice, identifier, integer, scribeList, toggle } from '../../src/cli/options/options.ts';
+import { dashed, resolveSettings, variable } from '../../src/cli/options/settings.ts';
 import { MAX_LEASE_MILLIS, MIN_LEASE_MILLIS, workerTiming } from '../../src/core/timing.ts';
 
 const options = {

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { LineOutput } from '../../src/base/line-output.ts';
 import { Client } from '../../src/client/client.ts';
-import { environment } from '../../stress/cluster/server-process.ts';
+import { environment } from '../../src/tools/cluster/server-process.ts';
 import { freeBasePort, PROGRAM, run, temporary } from './program.ts';
 
 const { O_RDWR, O_NONBLOCK } = constants;

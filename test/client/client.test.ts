@@ -7,7 +7,7 @@ import type { Proposed } from '../../src/client/results.ts';
 import type { MembershipChange } from '../../src/core/membership.ts';
 import { ScriptoriumError } from '../../src/errors.ts';
 import { type Failure, MAX_QUERY_BYTES, type ProposeRequest } from '../../src/wire/client-protocol.ts';
-import { iterateEntries, sessionHeaderAt } from '../../src/wire/entries.ts';
+import { iterateEntries, sessionHeaderAt } from '../../src/wire/batch/entries.ts';
 import { encodeResults } from '../../src/wire/results.ts';
 import { ScriptedWorker } from './scripted-worker.ts';
 

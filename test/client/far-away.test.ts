@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { Client, type ClientOptions } from '../../src/client/client.ts';
 import { encodeResults } from '../../src/wire/results.ts';
-import { freePorts } from '../../stress/cluster/ports.ts';
-import { Relay } from '../../stress/cluster/relay.ts';
-import { until } from '../../stress/cluster/until.ts';
-import type { Pace } from '../../stress/cluster/wire.ts';
+import { freePorts } from '../../src/tools/cluster/ports.ts';
+import { Relay } from '../../src/tools/cluster/relay.ts';
+import { until } from '../../src/tools/cluster/until.ts';
+import type { Pace } from '../../src/tools/cluster/wire.ts';
 import { ScriptedWorker } from './scripted-worker.ts';
 
 const DONE = encodeResults([{ failed: false, bytes: new Uint8Array(0) }]);

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { createCluster, formatScribe } from '../../src/operator/cluster-file.ts';
+import { createCluster, formatScribe } from '../../src/operator/files/cluster-file.ts';
 import { ScribeNode } from '../../src/scribe/node.ts';
 import { WorkerNode } from '../../src/worker/node.ts';
-import { freePorts } from '../../stress/cluster/ports.ts';
-import { scratchDirectory } from '../../stress/cluster/scratch.ts';
-import { until } from '../../stress/cluster/until.ts';
+import { freePorts } from '../../src/tools/cluster/ports.ts';
+import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
+import { until } from '../../src/tools/cluster/until.ts';
 
 const RECORDER = new URL('../machine/machines/recorder.js', import.meta.url);
 const HOST = '127.0.0.1';

@@ -1,10 +1,10 @@
 /** The far end of a client's link with a will of its own: it shakes hands and answers when, and with what, a test says. */
 import { MAX_FRAME_BYTES } from '../../src/core/limits.ts';
-import { CLOSE_POLICY } from '../../src/links/close-codes.ts';
-import { selectTransport } from '../../src/links/select.ts';
-import type { Link, Listener } from '../../src/links/transport.ts';
+import { CLOSE_POLICY } from '../../src/links/transport/close-codes.ts';
+import { selectTransport } from '../../src/links/transport/select.ts';
+import type { Link, Listener } from '../../src/links/transport/transport.ts';
 import { type ClientReply, type ClientRequest, decodeRequest, encodeReply } from '../../src/wire/client-protocol.ts';
-import { sessionHeaderAt } from '../../src/wire/entries.ts';
+import { sessionHeaderAt } from '../../src/wire/batch/entries.ts';
 import { answerHello, decodeHandshake, encodeHandshake, type Hello } from '../../src/wire/handshake.ts';
 import { livenessOf, PONG } from '../../src/wire/liveness.ts';
 import { encodeResults } from '../../src/wire/results.ts';

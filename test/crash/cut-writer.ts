@@ -6,7 +6,7 @@
  */
 import { openSync, writeSync } from 'node:fs';
 import { DurableLog } from '../../src/journal.ts';
-import { SEGMENT_BYTES } from '../journal/temporary.ts';
+import { SEGMENT_BYTES } from '../storage/temporary.ts';
 import { LONE_ENTRIES, SMALL_BYTES } from './recorded-cuts.ts';
 
 const [directory, marksPath, entries] = process.argv.slice(2) as [string, string, string];

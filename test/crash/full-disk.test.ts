@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { isScriptoriumError, type ScriptoriumError } from '../../src/errors.ts';
 import { DurableLog } from '../../src/journal.ts';
-import { scratchDirectory } from '../../stress/cluster/scratch.ts';
-import { SEGMENT_BYTES } from '../journal/temporary.ts';
+import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
+import { SEGMENT_BYTES } from '../storage/temporary.ts';
 import { command, FILE_SYSTEMS, type FileSystem, mountAll, notHere } from './mounts.ts';
 
 type WriteMode = 'io_uring' | 'dsync';

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { missing } from '../../stress/cluster/command.ts';
+import { missing } from '../../src/tools/cluster/command.ts';
 import { noLoopDisks } from '../harness/loop-disk.ts';
 
 const run = promisify(execFile);

@@ -21,7 +21,7 @@ import {
   request,
   serveMount,
   TRANSFER_HEADER_BYTES,
-} from '../../stress/cluster/fuse.ts';
+} from '../../src/tools/cluster/fuse.ts';
 import { KIND, RECORD_HEADER_BYTES } from './recorded-cuts.ts';
 
 const [mountPoint, size, recordPath] = process.argv.slice(2) as [string, string, string];

@@ -1,9 +1,9 @@
-/** What docs/operations.md tells an operator to do with certificates, carried out in a cluster while clients write. */
+/** What docs/operating/README.md tells an operator to do with certificates, carried out in a cluster while clients write. */
 import assert from 'node:assert/strict';
 import { Client } from '../../src/client/client.ts';
-import type { Cluster } from '../../stress/cluster/cluster.ts';
-import { scriptorium } from '../../stress/cluster/command.ts';
-import { until } from '../../stress/cluster/until.ts';
+import type { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { until } from '../../src/tools/cluster/until.ts';
 import type { Writers } from './writers.ts';
 
 /** Called after each step. The next step waits for it. */

@@ -6,7 +6,7 @@
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { Cluster } from '../../stress/cluster/cluster.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { changeOver, connect, replaceAuthority, run, untilOut } from './certificate-steps.ts';
 import { Writers } from './writers.ts';
 

@@ -1,8 +1,8 @@
 /** Clusters whose servers and clients have certificates, and one that gets them while it runs. No call fails meanwhile. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster } from '../../stress/cluster/cluster.ts';
-import { scriptorium } from '../../stress/cluster/command.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { changeOver, connect, replaceAuthority, run, untilOut } from './certificate-steps.ts';
 import { Writers } from './writers.ts';
 

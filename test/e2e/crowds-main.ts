@@ -6,9 +6,9 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { Cluster } from '../../stress/cluster/cluster.ts';
-import { runCommand } from '../../stress/cluster/command.ts';
-import { freePorts } from '../../stress/cluster/ports.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { runCommand } from '../../src/tools/cluster/command.ts';
+import { freePorts } from '../../src/tools/cluster/ports.ts';
 import { HeartbeatTap } from './heartbeat-tap.ts';
 
 const MAX_GROWTH = 2;

@@ -5,14 +5,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
-import { encodeCommand, encodeQuery } from '../../src/kv/entry-codec.ts';
-import { Cluster } from '../../stress/cluster/cluster.ts';
-import { scriptorium } from '../../stress/cluster/command.ts';
-import { until } from '../../stress/cluster/until.ts';
-import { checkHistory } from '../../stress/linearizability/check.ts';
-import { Load } from '../../stress/load.ts';
-import { Random } from '../../stress/random.ts';
-import { ClientAccess } from '../../stress/store-access.ts';
+import { encodeCommand, encodeQuery } from '../../src/kv/store/entry-codec.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { until } from '../../src/tools/cluster/until.ts';
+import { checkHistory } from '../../src/tools/stress/linearizability/check.ts';
+import { Load } from '../../src/tools/stress/load.ts';
+import { Random } from '../../src/tools/stress/random.ts';
+import { ClientAccess } from '../../src/tools/stress/store-access.ts';
 import { ending } from './ending.ts';
 import { RedisAccess } from './redis-access.ts';
 

@@ -5,7 +5,7 @@
  */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import type { Cluster } from '../../stress/cluster/cluster.ts';
+import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { SOAK_MINUTES } from '../native/programs.ts';
 import { type Fault, killLeader, survive } from './survive.ts';
 

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
 import type { ScriptoriumError } from '../../src/errors.ts';
-import { Cluster } from '../../stress/cluster/cluster.ts';
-import { until } from '../../stress/cluster/until.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { until } from '../../src/tools/cluster/until.ts';
 import { assertRefused } from './refusals.ts';
 
 const CALLERS = 32;

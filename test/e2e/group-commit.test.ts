@@ -6,8 +6,8 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
-import { Cluster } from '../../stress/cluster/cluster.ts';
-import { missing } from '../../stress/cluster/command.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { missing } from '../../src/tools/cluster/command.ts';
 
 const OUTSTANDING = 1000;
 const ENTRIES = 50_000;

@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events';
 import { connect, createServer, type Socket } from 'node:net';
-import { LatencyHistogram } from '../../bench/latencies.ts';
+import { LatencyHistogram } from '../../src/tools/load/latencies.ts';
 
 /** A link with fewer answers a second, since it was opened, is the one over which the leader asks for a status. */
 const LEAST_ANSWERS = 2;

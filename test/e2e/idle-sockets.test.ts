@@ -4,8 +4,8 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
-import { encodeCommand } from '../../src/kv/entry-codec.ts';
-import { Cluster } from '../../stress/cluster/cluster.ts';
+import { encodeCommand } from '../../src/kv/store/entry-codec.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
 
 const DESCRIPTORS = 256;
 const SOCKETS = 400;

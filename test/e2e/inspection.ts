@@ -1,7 +1,7 @@
 /** What lies where in a scribe's directory, as `scriptorium inspect` tells it, and how to change some of it. */
 import assert from 'node:assert/strict';
 import { closeSync, openSync, readSync, writeSync } from 'node:fs';
-import { scriptorium } from '../../stress/cluster/command.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
 
 export interface Block {
   readonly segment: number;

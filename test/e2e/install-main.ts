@@ -10,7 +10,7 @@ import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { parseArgs } from 'node:util';
-import { scratchDirectory } from '../../stress/cluster/scratch.ts';
+import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { commandsIn, movePorts, programsIn, ROOT } from '../cli/document-programs.ts';
 import { freeBasePort } from '../cli/program.ts';
 

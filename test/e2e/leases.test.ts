@@ -1,9 +1,9 @@
 /** Leaders that read on a lease (R22), on real processes: what they read is current, however they go and come back. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { Cluster } from '../../stress/cluster/cluster.ts';
-import { scriptorium } from '../../stress/cluster/command.ts';
-import { until } from '../../stress/cluster/until.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { until } from '../../src/tools/cluster/until.ts';
 import { type Fault, killLeader, survive } from './survive.ts';
 
 const LEASE_MILLIS = 250;

@@ -5,13 +5,13 @@
 import assert from 'node:assert/strict';
 import { existsSync, rmSync } from 'node:fs';
 import { describe, test } from 'node:test';
-import { Cluster } from '../../stress/cluster/cluster.ts';
-import { scriptorium } from '../../stress/cluster/command.ts';
-import { until } from '../../stress/cluster/until.ts';
-import { checkHistory } from '../../stress/linearizability/check.ts';
-import { Load } from '../../stress/load.ts';
-import { Random } from '../../stress/random.ts';
-import { ClientAccess } from '../../stress/store-access.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { until } from '../../src/tools/cluster/until.ts';
+import { checkHistory } from '../../src/tools/stress/linearizability/check.ts';
+import { Load } from '../../src/tools/stress/load.ts';
+import { Random } from '../../src/tools/stress/random.ts';
+import { ClientAccess } from '../../src/tools/stress/store-access.ts';
 import { RedisAccess } from './redis-access.ts';
 import { assertRefused, snapshot } from './refusals.ts';
 

@@ -7,12 +7,12 @@ import { cpSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
-import { encodeCommand } from '../../src/kv/entry-codec.ts';
-import { Cluster } from '../../stress/cluster/cluster.ts';
-import { scriptorium } from '../../stress/cluster/command.ts';
-import { freePorts } from '../../stress/cluster/ports.ts';
-import { ServerProcess } from '../../stress/cluster/server-process.ts';
-import { until } from '../../stress/cluster/until.ts';
+import { encodeCommand } from '../../src/kv/store/entry-codec.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { freePorts } from '../../src/tools/cluster/ports.ts';
+import { ServerProcess } from '../../src/tools/cluster/server-process.ts';
+import { until } from '../../src/tools/cluster/until.ts';
 
 const DEADLINE_MILLIS = 20_000;
 

@@ -4,8 +4,8 @@ import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
 import { isScriptoriumError } from '../../src/errors.ts';
 import { NamedLogs } from '../../src/logs/named-logs.ts';
-import { Cluster } from '../../stress/cluster/cluster.ts';
-import { until } from '../../stress/cluster/until.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { until } from '../../src/tools/cluster/until.ts';
 
 const WRITERS = 3;
 const RECORDS = 60;

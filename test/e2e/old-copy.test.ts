@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { cpSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { Cluster } from '../../stress/cluster/cluster.ts';
-import { scriptorium } from '../../stress/cluster/command.ts';
-import { until } from '../../stress/cluster/until.ts';
-import { replaceDisk } from '../../stress/damage.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { until } from '../../src/tools/cluster/until.ts';
+import { replaceDisk } from '../../src/tools/stress/damage.ts';
 import { connect } from './certificate-steps.ts';
 import { INCREMENT } from './writers.ts';
 

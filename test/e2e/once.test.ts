@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
-import { encodeCommand, encodeQuery } from '../../src/kv/entry-codec.ts';
-import { type CommittedCommand, committedCommands } from '../../src/operator/committed-commands.ts';
-import { takeSnapshot } from '../../src/operator/snapshots.ts';
-import { Cluster } from '../../stress/cluster/cluster.ts';
-import { until } from '../../stress/cluster/until.ts';
+import { encodeCommand, encodeQuery } from '../../src/kv/store/entry-codec.ts';
+import { type CommittedCommand, committedCommands } from '../../src/operator/control/committed-commands.ts';
+import { takeSnapshot } from '../../src/operator/control/snapshots.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { until } from '../../src/tools/cluster/until.ts';
 
 const CALLERS = 32;
 const INTERRUPTIONS = 60;

@@ -5,11 +5,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
-import { encodeCommand } from '../../src/kv/entry-codec.ts';
-import { Cluster } from '../../stress/cluster/cluster.ts';
-import { scriptorium } from '../../stress/cluster/command.ts';
-import type { ServerProcess } from '../../stress/cluster/server-process.ts';
-import { until } from '../../stress/cluster/until.ts';
+import { encodeCommand } from '../../src/kv/store/entry-codec.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
+import type { ServerProcess } from '../../src/tools/cluster/server-process.ts';
+import { until } from '../../src/tools/cluster/until.ts';
 
 const CLIENTS = 40;
 /** Of all processes together, from the loss of a leader and a scribe to the last word of their return. */

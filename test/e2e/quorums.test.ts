@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
-import { encodeCommand, encodeQuery } from '../../src/kv/entry-codec.ts';
-import { Cluster } from '../../stress/cluster/cluster.ts';
-import { scriptorium } from '../../stress/cluster/command.ts';
+import { encodeCommand, encodeQuery } from '../../src/kv/store/entry-codec.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { assertRefused } from './refusals.ts';
 
 const ONE_OF_THREE = ['--commit-quorum', '1', '--vote-quorum', '3'] as const;

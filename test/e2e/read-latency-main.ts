@@ -4,8 +4,8 @@
  */
 
 import { Client } from '../../src/client/client.ts';
-import { encodeQuery } from '../../src/kv/entry-codec.ts';
-import { Cluster, type ClusterOptions } from '../../stress/cluster/cluster.ts';
+import { encodeQuery } from '../../src/kv/store/entry-codec.ts';
+import { Cluster, type ClusterOptions } from '../../src/tools/cluster/cluster.ts';
 
 const READS = 2_000;
 const LEASES: ClusterOptions = {

@@ -1,8 +1,8 @@
 /** The key-value store over Redis' protocol, as a client of the checker's model sees it. */
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Action } from '../../stress/linearizability/history.ts';
-import type { Reply } from '../../stress/redis-reply.ts';
-import { interpret, type Said, type StoreAccess, wordsOf } from '../../stress/store-access.ts';
+import type { Action } from '../../src/tools/stress/linearizability/history.ts';
+import type { Reply } from '../../src/tools/stress/redis-reply.ts';
+import { interpret, type Said, type StoreAccess, wordsOf } from '../../src/tools/stress/store-access.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 
 const RETRY_MILLIS = 20;

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Redis } from 'ioredis';
-import { Cluster } from '../../stress/cluster/cluster.ts';
-import { missing, runCommand } from '../../stress/cluster/command.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { missing, runCommand } from '../../src/tools/cluster/command.ts';
 
 import { assertRefused } from './refusals.ts';
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { scriptorium } from '../../stress/cluster/command.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
 
 /** Runs `scriptorium ARGS` and checks that it is refused with `exit` and a line `scriptorium: CODE: …` matching `reason`. */
 export async function assertRefused(

@@ -1,8 +1,8 @@
 /** More workers than a leader feeds: the others read the log from scribes, and miss nothing, whoever leads (§3). */
 import { describe, test } from 'node:test';
 import { workerTiming } from '../../src/core/timing.ts';
-import type { Cluster } from '../../stress/cluster/cluster.ts';
-import { until } from '../../stress/cluster/until.ts';
+import type { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { until } from '../../src/tools/cluster/until.ts';
 import { SOAK_MINUTES } from '../native/programs.ts';
 import { killLeader, survive } from './survive.ts';
 

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { cpSync, rmSync } from 'node:fs';
 import { test } from 'node:test';
-import type { RecoveryPlan } from '../../src/operator/unsafe-recovery.ts';
-import { Cluster } from '../../stress/cluster/cluster.ts';
-import { scriptorium } from '../../stress/cluster/command.ts';
-import { until } from '../../stress/cluster/until.ts';
+import type { RecoveryPlan } from '../../src/operator/offline/unsafe-recovery.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { until } from '../../src/tools/cluster/until.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 
 const VALUES = 100;

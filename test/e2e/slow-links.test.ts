@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
-import { encodeCommand } from '../../src/kv/entry-codec.ts';
-import { Cluster } from '../../stress/cluster/cluster.ts';
+import { encodeCommand } from '../../src/kv/store/entry-codec.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
 
 const MEBIBYTE = 1024 * 1024;
 

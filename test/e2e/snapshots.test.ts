@@ -7,12 +7,12 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
-import { scribeStatus } from '../../src/client/observe.ts';
-import type { ScribeStatus } from '../../src/client/status.ts';
-import { encodeCommand, encodeQuery } from '../../src/kv/entry-codec.ts';
-import { Cluster } from '../../stress/cluster/cluster.ts';
-import { scriptorium } from '../../stress/cluster/command.ts';
-import { until } from '../../stress/cluster/until.ts';
+import { scribeStatus } from '../../src/rpc/status-queries.ts';
+import type { ScribeStatus } from '../../src/status/status.ts';
+import { encodeCommand, encodeQuery } from '../../src/kv/store/entry-codec.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { until } from '../../src/tools/cluster/until.ts';
 
 const CALLERS = 16;
 const deadlineMillis = 60_000;

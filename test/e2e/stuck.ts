@@ -1,7 +1,7 @@
 /** Workers that have stopped before a log entry that their state machines cannot apply. */
-import { workerStatus } from '../../src/client/observe.ts';
-import type { Cluster } from '../../stress/cluster/cluster.ts';
-import { until } from '../../stress/cluster/until.ts';
+import { workerStatus } from '../../src/rpc/status-queries.ts';
+import type { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { until } from '../../src/tools/cluster/until.ts';
 
 /** Resolves with the index of the entry before which all workers have stopped. */
 export const whereAllStopped = (cluster: Cluster): Promise<number> =>

@@ -1,12 +1,12 @@
 /** Rounds of one fault on a cluster of real processes under load; then everything that was said is judged, and read again. */
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import { Cluster, type ClusterOptions } from '../../stress/cluster/cluster.ts';
-import { scriptorium } from '../../stress/cluster/command.ts';
-import { checkHistory } from '../../stress/linearizability/check.ts';
-import { Load } from '../../stress/load.ts';
-import { Random } from '../../stress/random.ts';
-import { ClientAccess } from '../../stress/store-access.ts';
+import { Cluster, type ClusterOptions } from '../../src/tools/cluster/cluster.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { checkHistory } from '../../src/tools/stress/linearizability/check.ts';
+import { Load } from '../../src/tools/stress/load.ts';
+import { Random } from '../../src/tools/stress/random.ts';
+import { ClientAccess } from '../../src/tools/stress/store-access.ts';
 import { RedisAccess } from './redis-access.ts';
 
 const SEED = 20_261_124;

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
 import { isScriptoriumError, type ScriptoriumError } from '../../src/errors.ts';
-import { Cluster } from '../../stress/cluster/cluster.ts';
-import { scriptorium } from '../../stress/cluster/command.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { assertRefused } from './refusals.ts';
 import { whereAllStopped } from './stuck.ts';
 

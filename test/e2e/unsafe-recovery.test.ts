@@ -4,11 +4,11 @@ import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
-import type { RecoveryPlan } from '../../src/operator/unsafe-recovery.ts';
-import { Cluster } from '../../stress/cluster/cluster.ts';
-import { scriptorium } from '../../stress/cluster/command.ts';
-import { ServerProcess } from '../../stress/cluster/server-process.ts';
-import { until } from '../../stress/cluster/until.ts';
+import type { RecoveryPlan } from '../../src/operator/offline/unsafe-recovery.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { ServerProcess } from '../../src/tools/cluster/server-process.ts';
+import { until } from '../../src/tools/cluster/until.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 import { assertRefused } from './refusals.ts';
 

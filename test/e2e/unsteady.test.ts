@@ -5,9 +5,9 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
-import { encodeCommand } from '../../src/kv/entry-codec.ts';
-import { Cluster, type WorkerPlace } from '../../stress/cluster/cluster.ts';
-import { until } from '../../stress/cluster/until.ts';
+import { encodeCommand } from '../../src/kv/store/entry-codec.ts';
+import { Cluster, type WorkerPlace } from '../../src/tools/cluster/cluster.ts';
+import { until } from '../../src/tools/cluster/until.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 
 /** More than a leader keeps for those that lag, 32 MiB, and has on its way to each, 8 MiB. */

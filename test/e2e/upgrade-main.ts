@@ -8,9 +8,9 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Client } from '../../src/client/client.ts';
-import { Cluster } from '../../stress/cluster/cluster.ts';
-import { runCommand } from '../../stress/cluster/command.ts';
-import { PROGRAM } from '../../stress/cluster/server-process.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { runCommand } from '../../src/tools/cluster/command.ts';
+import { PROGRAM } from '../../src/tools/cluster/server-process.ts';
 import { Writers } from './writers.ts';
 
 function shell(directory: string, command: string, ...args: readonly string[]): string {

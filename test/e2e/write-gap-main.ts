@@ -1,5 +1,5 @@
 /** `npm run bench:failover [ROUNDS]`: the write gaps after the loss of a leader, default settings, three scribes and workers. */
-import { Cluster } from '../../stress/cluster/cluster.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { describeGaps, FROZEN, KILLED, writeGaps } from './write-gap.ts';
 
 const rounds = Number(process.argv[2] ?? 20);

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster } from '../../stress/cluster/cluster.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { describeGaps, FROZEN, KILLED, writeGaps } from './write-gap.ts';
 
 for (const [loss, rounds] of [

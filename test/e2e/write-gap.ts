@@ -5,9 +5,9 @@
  */
 
 import { Client } from '../../src/client/client.ts';
-import { encodeCommand } from '../../src/kv/entry-codec.ts';
-import type { Cluster } from '../../stress/cluster/cluster.ts';
-import { until } from '../../stress/cluster/until.ts';
+import { encodeCommand } from '../../src/kv/store/entry-codec.ts';
+import type { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { until } from '../../src/tools/cluster/until.ts';
 
 /** Acknowledgements that must come before the leader goes, and after. */
 const STEADY_WRITES = 300;

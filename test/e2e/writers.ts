@@ -1,8 +1,8 @@
 /** Clients that count while something changes around them. Each of their calls must take effect once. */
 import assert from 'node:assert/strict';
 import type { Client } from '../../src/client/client.ts';
-import { encodeCommand } from '../../src/kv/entry-codec.ts';
-import { until } from '../../stress/cluster/until.ts';
+import { encodeCommand } from '../../src/kv/store/entry-codec.ts';
+import { until } from '../../src/tools/cluster/until.ts';
 
 const WRITERS = 16;
 const deadlineMillis = 30_000;

@@ -1,7 +1,7 @@
 /** Statuses of servers that do not run, for tests of what reads them. */
-import type { HistoryStatus } from '../../src/client/history.ts';
-import type { ScribeStatus, WorkerStatus } from '../../src/client/status.ts';
-import type { ClusterStatus } from '../../src/operator/cluster-status.ts';
+import type { HistoryStatus } from '../../src/status/event-history.ts';
+import type { ScribeStatus, WorkerStatus } from '../../src/status/status.ts';
+import type { ClusterStatus } from '../../src/operator/monitor/cluster-status.ts';
 
 const QUIET: HistoryStatus = {
   runsMillis: 60_000,

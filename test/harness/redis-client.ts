@@ -3,7 +3,7 @@
  * rejection when the connection ends. Tests must know exactly what was sent. Words and replies are ASCII.
  */
 import { connect, type Socket } from 'node:net';
-import { parseReply, type Reply } from '../../stress/redis-reply.ts';
+import { parseReply, type Reply } from '../../src/tools/stress/redis-reply.ts';
 
 export class RedisClient {
   readonly #socket: Socket;

@@ -5,8 +5,8 @@ import { type TestContext, test } from 'node:test';
 import { createClient, WatchError } from '@redis/client';
 import { Redis } from 'ioredis';
 import { silentLog } from '../../src/base/log.ts';
-import createKeyValueStore from '../../src/kv/machine.ts';
-import { type RespServer, startRespServer } from '../../src/kv/resp-server.ts';
+import createKeyValueStore from '../../src/kv/store/machine.ts';
+import { type RespServer, startRespServer } from '../../src/kv/server/resp-server.ts';
 import { madeUpWorker } from '../harness/made-up-status.ts';
 import { OrderedLog } from './ordered-log.ts';
 

@@ -1,7 +1,7 @@
 /** Each row: what happened before, the command, and Redis 7's reply to it (`\n` stands for a line end). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { encodeCommand } from '../../src/kv/entry-codec.ts';
+import { encodeCommand } from '../../src/kv/store/entry-codec.ts';
 import { StoreDriver } from './store-driver.ts';
 
 type Row = readonly [before: string, command: string, reply: string];

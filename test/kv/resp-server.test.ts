@@ -4,8 +4,8 @@ import { connect, type Socket } from 'node:net';
 import { afterEach, test } from 'node:test';
 import { silentLog } from '../../src/base/log.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../src/errors.ts';
-import createKeyValueStore from '../../src/kv/machine.ts';
-import { type RespServer, type RespServerOptions, startRespServer } from '../../src/kv/resp-server.ts';
+import createKeyValueStore from '../../src/kv/store/machine.ts';
+import { type RespServer, type RespServerOptions, startRespServer } from '../../src/kv/server/resp-server.ts';
 import { madeUpWorker } from '../harness/made-up-status.ts';
 import { OrderedLog } from './ordered-log.ts';
 

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { encodeCommand, encodeTransaction, encodeWatchQuery } from '../../src/kv/entry-codec.ts';
-import createKeyValueStore from '../../src/kv/machine.ts';
+import { encodeCommand, encodeTransaction, encodeWatchQuery } from '../../src/kv/store/entry-codec.ts';
+import createKeyValueStore from '../../src/kv/store/machine.ts';
 import { CrashLocation } from '../../src/machine/crash-location.ts';
 import { Runner } from '../../src/machine/runner.ts';
-import { EntryWriter } from '../../src/wire/entries.ts';
-import type { SessionHeader } from '../../src/wire/session-header.ts';
+import { EntryWriter } from '../../src/wire/batch/entries.ts';
+import type { SessionHeader } from '../../src/wire/batch/session-header.ts';
 
 const bytesOf = (line: string): Buffer[] => line.split(' ').map((word) => Buffer.from(word, 'latin1'));
 const snapshotOf = (runner: Runner): Buffer => Buffer.concat([...runner.snapshot()]);

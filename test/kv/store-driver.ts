@@ -1,6 +1,6 @@
 /** Drives the key-value state machine directly: commands as words in, replies as byte strings out, time as given. */
 
-import { commandNamed } from '../../src/kv/commands.ts';
+import { commandNamed } from '../../src/kv/store/commands.ts';
 import {
   decodeAnswer,
   decodeWatchAnswer,
@@ -8,8 +8,8 @@ import {
   encodeQuery,
   encodeTransaction,
   encodeWatchQuery,
-} from '../../src/kv/entry-codec.ts';
-import createKeyValueStore, { type KeyValueStoreOptions } from '../../src/kv/machine.ts';
+} from '../../src/kv/store/entry-codec.ts';
+import createKeyValueStore, { type KeyValueStoreOptions } from '../../src/kv/store/machine.ts';
 import type { StateMachine } from '../../src/machine/contract.ts';
 import { Entry } from '../../src/machine/entry.ts';
 

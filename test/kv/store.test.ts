@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { MAX_RESULT_BYTES } from '../../src/core/limits.ts';
-import { encodePipeline } from '../../src/kv/entry-codec.ts';
+import { encodePipeline } from '../../src/kv/store/entry-codec.ts';
 import { NaiveModel, type Step } from './naive-model.ts';
 import { StoreDriver } from './store-driver.ts';
 

@@ -5,11 +5,11 @@ import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { after, describe, it } from 'node:test';
 import { silentLog } from '../../src/base/log.ts';
-import { selectTransport } from '../../src/links/select.ts';
+import { selectTransport } from '../../src/links/transport/select.ts';
 import { Credentials } from '../../src/tls/credentials.ts';
-import { freePorts } from '../../stress/cluster/ports.ts';
-import { Relay } from '../../stress/cluster/relay.ts';
-import type { Pace } from '../../stress/cluster/wire.ts';
+import { freePorts } from '../../src/tools/cluster/ports.ts';
+import { Relay } from '../../src/tools/cluster/relay.ts';
+import type { Pace } from '../../src/tools/cluster/wire.ts';
 import { certified, newAuthority } from '../tls/certified.ts';
 import { dial, End, LIMITS, type Limits, rawConnect, rawExchange, rawUpgraded, Server, UPGRADE } from './ends.ts';
 
@@ -388,7 +388,7 @@ describe('the choice of a transport', () => {
     const program = `
       import { register } from 'node:module';
       register('data:text/javascript,' + encodeURIComponent(${JSON.stringify(hook)}));
-      const { selectTransport } = await import(${JSON.stringify(import.meta.resolve('../../src/links/select.js'))});
+      const { selectTransport } = await import(${JSON.stringify(import.meta.resolve('../../src/links/transport/select.js'))});
       const { name, fallbackReason } = await selectTransport('auto');
       console.log(name, fallbackReason);
     `;

@@ -10,7 +10,7 @@ import {
   type Listener,
   type ListenOptions,
   type Transport,
-} from '../../src/links/transport.ts';
+} from '../../src/links/transport/transport.ts';
 
 export type Limits = Pick<ListenOptions, 'maxFrameBytes' | 'maxOutboxBytes' | 'maxConnections'>;
 

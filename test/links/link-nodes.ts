@@ -6,8 +6,8 @@ import type { Peer } from '../../src/core/effects.ts';
 import { type Message, type PeerKey, scribeKey, workerKey } from '../../src/core/messages.ts';
 import { Links, type LinksHandlers } from '../../src/links/links.ts';
 import type { PeerRole } from '../../src/links/peer-kinds.ts';
-import type { Security } from '../../src/links/security.ts';
-import type { Transport } from '../../src/links/transport.ts';
+import type { Security } from '../../src/net/security.ts';
+import type { Transport } from '../../src/links/transport/transport.ts';
 import type { LinkIdentity } from '../../src/wire/handshake.ts';
 
 export const CLUSTER = 'c1'.repeat(16);

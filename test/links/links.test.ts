@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
 import type { Append } from '../../src/core/messages.ts';
-import { selectTransport } from '../../src/links/select.ts';
+import { selectTransport } from '../../src/links/transport/select.ts';
 import { encodeRequest } from '../../src/wire/client-protocol.ts';
 import {
   ANY_CLUSTER,

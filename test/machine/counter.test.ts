@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MachineHost } from '../../src/machine/host.ts';
-import { encodeEntry } from '../../src/wire/entries.ts';
+import { encodeEntry } from '../../src/wire/batch/entries.ts';
 import { decodeResults } from '../../src/wire/results.ts';
 
 test('the counter of the examples counts, and refuses what is no amount', async (t) => {

@@ -4,9 +4,9 @@ import { afterEach, test } from 'node:test';
 import { isScriptoriumError, type ScriptoriumError } from '../../src/errors.ts';
 import { MachineHost, type MachineHostOptions } from '../../src/machine/host.ts';
 import type { MachineBatch } from '../../src/machine/tasks.ts';
-import { EntryWriter } from '../../src/wire/entries.ts';
+import { EntryWriter } from '../../src/wire/batch/entries.ts';
 import { decodeResults } from '../../src/wire/results.ts';
-import type { SessionHeader } from '../../src/wire/session-header.ts';
+import type { SessionHeader } from '../../src/wire/batch/session-header.ts';
 
 const RECORDER = new URL('./machines/recorder.js', import.meta.url);
 const hosts: MachineHost[] = [];

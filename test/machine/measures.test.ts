@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
 import { MachineHost, type MachineHostOptions } from '../../src/machine/host.ts';
 import type { MachineBatch } from '../../src/machine/tasks.ts';
-import { EntryWriter } from '../../src/wire/entries.ts';
+import { EntryWriter } from '../../src/wire/batch/entries.ts';
 
 const HEAP_MEBIBYTES = 40;
 const TEXT = Buffer.alloc(64 * 1024, 'x').toString();

@@ -5,7 +5,7 @@ import { isScriptoriumError } from '../../src/errors.ts';
 import { CrashHistory } from '../../src/machine/crash-history.ts';
 import { MachineHost } from '../../src/machine/host.ts';
 import { BLOCK_BYTES } from '../../src/machine/snapshot-format.ts';
-import { EntryWriter } from '../../src/wire/entries.ts';
+import { EntryWriter } from '../../src/wire/batch/entries.ts';
 
 const DEADLINE_MILLIS = 600;
 const machine = (name: string): URL => new URL(`./machines/${name}.js`, import.meta.url);

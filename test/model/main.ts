@@ -3,7 +3,7 @@
  * depth too; exit 1 at the first violation.
  */
 import { parseArgs } from 'node:util';
-import { loadOpened } from '../sim/patched-core.ts';
+import { loadOpened } from '../sim/mutants/patched-core.ts';
 import { CLOSED, CLOSED_IN_SOAK, DIRECTED } from './directed.ts';
 import { explore } from './scope.ts';
 

@@ -5,8 +5,8 @@
  */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { MUTANTS } from '../sim/mutants.ts';
-import { loadOpened } from '../sim/patched-core.ts';
+import { MUTANTS } from '../sim/mutants/mutants.ts';
+import { loadOpened } from '../sim/mutants/patched-core.ts';
 import { CLOSED, CLOSED_IN_SOAK, DIRECTED } from './directed.ts';
 import { FOUND_BY_MODEL } from './found.ts';
 import { explore } from './scope.ts';

@@ -1,6 +1,6 @@
 /**
  * Checks the promises that must hold in every state of the model, from disks and histories alone. The names of the
- * promises are listed in docs/testing/invariants.md. An entry is chosen once a commit quorum has appended it durably
+ * promises are listed in docs/internals/testing/invariants.md. An entry is chosen once a commit quorum has appended it durably
  * while the term of each disk was the term of the entry. A chosen entry stays chosen, because the model remembers what
  * was accepted across crashes and truncations. Shares no code with the core.
  */

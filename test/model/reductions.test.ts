@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { loadOpened } from '../sim/patched-core.ts';
+import { loadOpened } from '../sim/mutants/patched-core.ts';
 import type { Cast } from './names.ts';
 import { explore } from './scope.ts';
 import type { Bounds } from './setting.ts';

@@ -1,7 +1,7 @@
 /** One exploration: where it starts, how far it goes, and what it found. */
 import type { WorkerOptions } from '../../src/core/effects.ts';
 import type { Quorums } from '../../src/core/types.ts';
-import type { Machines } from '../sim/machines.ts';
+import type { Machines } from '../sim/cores.ts';
 import { Bodies } from './bodies.ts';
 import { Explain } from './explain.ts';
 import { MoveTable } from './moves.ts';

@@ -4,7 +4,7 @@
  */
 import type { Persist, ReadLog, ScribeEffects, Send } from '../../src/core/effects.ts';
 import type { PeerKey, Read, ReadReply } from '../../src/core/messages.ts';
-import type { ScribeMachine } from '../../src/core/scribe/machine.ts';
+import type { ScribeMachine } from '../../src/core/scribe/core.ts';
 import { demand } from '../sim/violation.ts';
 import { forgetAtScribe } from './forget.ts';
 import type { Letter } from './letters.ts';

@@ -2,7 +2,7 @@
 import type { WorkerOptions } from '../../src/core/effects.ts';
 import type { PeerKey } from '../../src/core/messages.ts';
 import type { Configuration, LoggedConfiguration, Quorums } from '../../src/core/types.ts';
-import type { Machines } from '../sim/machines.ts';
+import type { Machines } from '../sim/cores.ts';
 import { Letters } from './letters.ts';
 import { describeConfiguration, LogNodes } from './log-nodes.ts';
 import { type Cast, nameOf, scribeName } from './names.ts';

@@ -6,7 +6,7 @@ import type { WorkerEffects, WorkerEvent } from '../../src/core/effects.ts';
 import type { MembershipChange } from '../../src/core/membership.ts';
 import type { PeerKey, ProbeReply, VoteReply } from '../../src/core/messages.ts';
 import type { Batch, Configuration, EntryId, LoggedConfiguration } from '../../src/core/types.ts';
-import type { WorkerMachine } from '../../src/core/worker/machine.ts';
+import type { WorkerMachine } from '../../src/core/worker/core.ts';
 import { demand } from '../sim/violation.ts';
 import { forgetAtWorker } from './forget.ts';
 import type { Content, Letter } from './letters.ts';

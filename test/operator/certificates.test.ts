@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, beforeEach, describe, test } from 'node:test';
 import { silentLog } from '../../src/base/log.ts';
-import { type Authority, createAuthorityDirectory } from '../../src/operator/authority.ts';
+import { type Authority, createAuthorityDirectory } from '../../src/operator/pki/authority.ts';
 import {
   certificateAt,
   certificatesBelow,
@@ -15,8 +15,8 @@ import {
   distribute,
   isDue,
   renew,
-} from '../../src/operator/certificates.ts';
-import { keepOwnCertificate } from '../../src/operator/own-certificate.ts';
+} from '../../src/operator/pki/certificates.ts';
+import { keepOwnCertificate } from '../../src/operator/pki/own-certificate.ts';
 import type { CertifiedRole } from '../../src/tls/certified-name.ts';
 import { hostsIn } from '../../src/tls/certified-name.ts';
 import { certificatesIn, isSignedBy, serialOf, serialsIn } from '../../src/tls/signatures.ts';

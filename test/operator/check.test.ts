@@ -3,15 +3,15 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import type { HostStatus } from '../../src/client/host.ts';
-import type { DiskTimes, ScribeStatus, WorkerStatus } from '../../src/client/status.ts';
+import type { HostStatus } from '../../src/status/process-status.ts';
+import type { DiskTimes, ScribeStatus, WorkerStatus } from '../../src/status/status.ts';
 import { scribeKey } from '../../src/core/messages.ts';
-import type { LineStatus } from '../../src/links/line.ts';
+import type { LineStatus } from '../../src/links/tcp-statistics.ts';
 import type { LinksStatus } from '../../src/links/links.ts';
 import { judge } from '../../src/operator/check/check.ts';
 import type { Facts } from '../../src/operator/check/facts.ts';
 import { FINDINGS } from '../../src/operator/check/findings.ts';
-import type { BrokenLink, ClusterStatus } from '../../src/operator/cluster-status.ts';
+import type { BrokenLink, ClusterStatus } from '../../src/operator/monitor/cluster-status.ts';
 import { madeUpCluster, madeUpScribe, madeUpWorker, uuidOf } from '../harness/made-up-status.ts';
 import { rowsUnder } from '../tidy/tables.ts';
 
@@ -264,9 +264,9 @@ describe('check', () => {
     );
   });
 
-  test('says the same as docs/check.md', () => {
+  test('says the same as docs/reference/check.md', () => {
     /** Compiled tests run from dist/test/operator. */
-    const page = readFileSync(join(import.meta.dirname, '..', '..', '..', 'docs', 'check.md'), 'utf8');
+    const page = readFileSync(join(import.meta.dirname, '..', '..', '..', 'docs', 'reference', 'check.md'), 'utf8');
     const told = rowsUnder(page, '## Findings').map(([code = '', severity, , costs, remedy]) => [
       code.slice(1, -1),
       { severity, costs, remedy },

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { ORIGIN } from '../../src/core/types.ts';
-import { type ClusterFile, createCluster, formatScribe } from '../../src/operator/cluster-file.ts';
-import { compareLogs } from '../../src/operator/compare-logs.ts';
+import { type ClusterFile, createCluster, formatScribe } from '../../src/operator/files/cluster-file.ts';
+import { compareLogs } from '../../src/operator/control/compare-logs.ts';
 import { ScribeNode } from '../../src/scribe/node.ts';
-import { freePorts } from '../../stress/cluster/ports.ts';
-import { makeBatch, SEGMENT_BYTES, TestJournal, temporaryDirectory } from '../journal/temporary.ts';
+import { freePorts } from '../../src/tools/cluster/ports.ts';
+import { makeBatch, SEGMENT_BYTES, TestJournal, temporaryDirectory } from '../storage/temporary.ts';
 import { coverStart, sourceOf } from './snapshot-sources.ts';
 
 const HOST = '127.0.0.1';

@@ -4,7 +4,7 @@ import { chmodSync, chownSync, mkdtempSync, readdirSync, readFileSync, rmSync } 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, test } from 'node:test';
-import { createFile } from '../../src/operator/directories.ts';
+import { createFile } from '../../src/operator/files/directories.ts';
 
 const NOBODY = 65_534;
 /** Files can be made in such a directory; but it cannot be opened, and so not be synced. */

@@ -4,7 +4,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { ScriptoriumError } from '../../src/errors.ts';
-import { readSnapshotFile, writeSnapshotFile } from '../../src/operator/snapshot-file.ts';
+import { readSnapshotFile, writeSnapshotFile } from '../../src/operator/files/snapshot-file.ts';
 import { temporary } from '../cli/program.ts';
 import { bitFlips, prefixes } from '../wire/frames.ts';
 import { allOf, BLOCKS, sourceOf } from './snapshot-sources.ts';

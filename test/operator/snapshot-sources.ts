@@ -1,6 +1,6 @@
 /** Snapshots for tests of the operator's tools, and scribes' directories whose logs begin after one. */
 import { createHash } from 'node:crypto';
-import { OfflineJournal } from '../../src/operator/offline-journal.ts';
+import { OfflineJournal } from '../../src/operator/offline/offline-journal.ts';
 import type { SnapshotSource } from '../../src/wire/checked-blocks.ts';
 import type { Snapshot } from '../../src/wire/snapshot.ts';
 import { SNAPSHOT } from '../wire/samples.ts';

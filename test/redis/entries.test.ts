@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { MAX_ENTRY_BYTES } from '../../src/core/limits.ts';
-import { abilitiesEntry, EffectJoiner, effectEntries } from '../../src/redis/entries.ts';
+import { abilitiesEntry, EffectJoiner, effectEntries } from '../../src/redis/replication/entries.ts';
 
 const patterned = (length: number, seed: number): Buffer => Buffer.alloc(length, `${seed} abcdefg`);
 
-test('entries have the bytes that docs/redis-engine.md describes', () => {
+test('entries have the bytes that docs/guides/redis-engine.md describes', () => {
   assert.equal(abilitiesEntry('redis=7.0').toString('hex'), '0172656469733d372e30');
   assert.deepEqual(effectEntries([Buffer.from('ab'), Buffer.from('c')]), [Buffer.from('03616263', 'hex')]);
   const shapes = effectEntries([Buffer.alloc(MAX_ENTRY_BYTES)]).map((entry) => [entry[0], entry.length]);

@@ -4,7 +4,7 @@ import { describe, test } from 'node:test';
 import { ScriptoriumError } from '../../src/errors.ts';
 import { openClientConnection, type ScribeBackend } from '../../src/scribe/client-connection.ts';
 import { decodeReply, encodeRequest } from '../../src/wire/client-protocol.ts';
-import { encodeEntry } from '../../src/wire/entries.ts';
+import { encodeEntry } from '../../src/wire/batch/entries.ts';
 import { livenessOf, PING } from '../../src/wire/liveness.ts';
 import { MAX_BLOCK_REQUESTS } from '../../src/wire/snapshot.ts';
 import { REQUESTS } from '../wire/samples.ts';

@@ -12,11 +12,11 @@ const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 const manifest = JSON.parse(read('package.json'));
 
 /** Returns the files that `paths` name with one of the patterns, and the files that those name, and so on. */
-function filesFrom(paths: readonly string[], patterns: readonly RegExp[]): Set<string> {
+function filesFrom(paths: readonly string[], patterns: readonly RegExp[], base?: string): Set<string> {
   const found = new Set(paths);
   for (const path of found)
     for (const [, name] of patterns.flatMap((pattern) => [...read(path).matchAll(pattern)]))
-      found.add(relative(ROOT, join(ROOT, dirname(path), name!)));
+      found.add(relative(ROOT, join(ROOT, base ?? dirname(path), name!)));
   return found;
 }
 
@@ -37,7 +37,7 @@ describe('the npm package', () => {
       [manifest.bin.scriptorium, ...exported].map((path) => join(path)),
       [/\bfrom '(\.[^']+\.js)'/g, /\bimport\('(\.[^']+\.js)'\)/g, /\bnew URL\('(\.[^']+\.js)', import\.meta\.url\)/g],
     );
-    assert.ok(modules.has('dist/bench/run.js') && modules.has('dist/stress/run.js'), 'the search finds too little');
+    assert.ok(modules.has('dist/src/tools/bench/run.js') && modules.has('dist/src/tools/stress/run.js'), 'the search finds too little');
     assert.deepEqual(
       [...modules].filter((path) => !files.has(path)),
       [],
@@ -46,8 +46,8 @@ describe('the npm package', () => {
 
   test('has every source that the addon is compiled from', () => {
     const named = [...read('binding.gyp').matchAll(/'(native\/[^']+\.cc)'/g)].map(([, path]) => path!);
-    const sources = filesFrom(named, [/^#include "([^"]+)"/gm]);
-    assert.ok(sources.has('native/journal.h'));
+    const sources = filesFrom(named, [/^#include "([^"]+)"/gm], 'native');
+    assert.ok(sources.has('native/journal/journal.h'));
     assert.deepEqual(
       [...sources].filter((path) => !files.has(path)),
       [],
@@ -55,7 +55,7 @@ describe('the npm package', () => {
   });
 
   test('has no tests, no fault injection, no source maps and no benchmark of the engine alone', () => {
-    const unwanted = /^(dist\/)?test\/|^native\/.+\/|_fault|_trace|\.map$|\.tsbuildinfo$|^scripts\/|^build\//;
+    const unwanted = /^(dist\/)?test\/|^native\/(bench|fuzz|test|testing)\/|_fault|_trace|\.map$|\.tsbuildinfo$|^scripts\/|^build\//;
     assert.deepEqual(
       [...files].filter((path) => unwanted.test(path)),
       [],
@@ -81,8 +81,7 @@ describe('an installed package', () => {
     // Inside the checkout, so that the copy finds the packages that it depends on.
     mkdirSync(join(ROOT, 'build'), { recursive: true });
     folder = mkdtempSync(join(ROOT, 'build', 'installed-'));
-    for (const part of ['src', 'bench', 'stress'])
-      cpSync(join(ROOT, 'dist', part), join(folder, 'dist', part), { recursive: true });
+    cpSync(join(ROOT, 'dist', 'src'), join(folder, 'dist', 'src'), { recursive: true });
     cpSync(join(ROOT, 'package.json'), join(folder, 'package.json'));
   });
   after(() => rmSync(folder, { recursive: true, force: true }));

@@ -1,5 +1,5 @@
 /** Clients: each does one operation after another, mostly at the leader, gives up after a deadline, tries refused writes again. */
-import type { Random } from '../../stress/random.ts';
+import type { Random } from '../../src/tools/stress/random.ts';
 import type { Operation } from './operations.ts';
 import type { WorkerHost } from './worker-host.ts';
 import type { World } from './world.ts';

@@ -7,8 +7,8 @@
  */
 import type { Persist, ScribeStart } from '../../src/core/effects.ts';
 import { type Batch, type EntryId, type FoundConfiguration, type HardState, sameId } from '../../src/core/types.ts';
-import type { Room } from '../../src/scribe/space-gate.ts';
-import type { Random } from '../../stress/random.ts';
+import type { Room } from '../../src/scribe/space-queue.ts';
+import type { Random } from '../../src/tools/stress/random.ts';
 import { covering, describeId, idOf, type LogNode } from './log-tree.ts';
 import type { Snapshot } from './snapshots.ts';
 import { demand } from './violation.ts';

@@ -1,7 +1,7 @@
-/** `node dist/test/sim/election-times-main.js [trials]`: writes docs/election-times.svg and prints the table beside it. */
+/** `node dist/test/sim/election-times-main.js [trials]`: writes docs/internals/testing/election-times.svg and prints the table beside it. */
 import { writeFileSync } from 'node:fs';
 import { MANNERS, measure, quantile } from './election-times.ts';
-import { realMachines } from './machines.ts';
+import { realMachines } from './cores.ts';
 
 const WIDTH = 760;
 const HEIGHT = 360;
@@ -42,4 +42,4 @@ for (const [at, { manner, times }] of results.entries()) {
 }
 parts.push(`<text x="${WIDTH / 2}" y="${HEIGHT - 8}" text-anchor="middle">milliseconds without a leader</text>`);
 const svg = `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 ${WIDTH} ${HEIGHT}" font-family="sans-serif" font-size="13"><title>Shares of elections over the milliseconds without a leader</title><rect width="100%" height="100%" fill="white"/>${parts.join('')}</svg>\n`;
-writeFileSync(new URL('../../../docs/election-times.svg', import.meta.url), svg);
+writeFileSync(new URL('../../../docs/internals/testing/election-times.svg', import.meta.url), svg);

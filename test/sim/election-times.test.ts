@@ -1,8 +1,8 @@
-/** How soon a lost leader is replaced, in virtual time: docs/protocol.md shows the results. */
+/** How soon a lost leader is replaced, in virtual time: docs/internals/protocol.md shows the results. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { MANNERS, measure, quantile } from './election-times.ts';
-import { realMachines } from './machines.ts';
+import { realMachines } from './cores.ts';
 
 const TRIALS = 150;
 /** A request to all and their answers. */

@@ -3,7 +3,7 @@
  * replacing a leader in Ongaro's thesis (§9.3) measures it, at 15 ms a broadcast, for several ranges of the election timeout; and
  * where the leader's connections close with it (R9). A leader is lost at a random moment between two heartbeats.
  */
-import type { Machines } from './machines.ts';
+import type { Machines } from './cores.ts';
 import type { Plan } from './plan.ts';
 import { World } from './world.ts';
 

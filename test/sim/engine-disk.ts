@@ -10,7 +10,7 @@
  */
 import type { ScribeStart } from '../../src/core/effects.ts';
 import type { Batch } from '../../src/core/types.ts';
-import { Random } from '../../stress/random.ts';
+import { Random } from '../../src/tools/stress/random.ts';
 import { type DiskRecord, Image, type ScribeDisk } from './disk.ts';
 import {
   type DamagedRange,

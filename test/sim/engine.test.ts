@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { EngineBug } from './engine-addon.ts';
 import { engineDisks } from './engine-disk.ts';
-import { type Machines, realMachines } from './machines.ts';
+import { type Machines, realMachines } from './cores.ts';
 import { reportFailure } from './report.ts';
 import { type RunKind, type RunResult, runSeed } from './run.ts';
 

@@ -3,7 +3,7 @@
  * may be away for a time, nothing that a disk called durable is ever lost.
  */
 import type { Role } from '../../src/core/effects.ts';
-import type { Random } from '../../stress/random.ts';
+import type { Random } from '../../src/tools/stress/random.ts';
 import { RESERVE_BYTES } from './disk.ts';
 import type { Host } from './host.ts';
 import type { FaultKind } from './plan.ts';

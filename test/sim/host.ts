@@ -5,7 +5,7 @@
 import type { Clock } from '../../src/base/clock.ts';
 import type { Peer } from '../../src/core/effects.ts';
 import type { Message, PeerKey } from '../../src/core/messages.ts';
-import type { Random } from '../../stress/random.ts';
+import type { Random } from '../../src/tools/stress/random.ts';
 import { type Link, otherEnd, type Station } from './network.ts';
 import { Violation } from './violation.ts';
 import type { World } from './world.ts';

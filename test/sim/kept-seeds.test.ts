@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { describe, test } from 'node:test';
-import { realMachines } from './machines.ts';
+import { realMachines } from './cores.ts';
 import { type RunKind, runSeed } from './run.ts';
 
 interface KeptSeed {

@@ -10,7 +10,7 @@ import { CrashLocation } from '../../src/machine/crash-location.ts';
 import { Runner } from '../../src/machine/runner.ts';
 import { RunningCode } from '../../src/machine/running-code.ts';
 import type { MachineBatch } from '../../src/machine/tasks.ts';
-import type { MachineThread } from '../../src/worker/applier.ts';
+import type { MachineThread } from '../../src/worker/apply/applier.ts';
 import { codeOf, type LoggedCode, versionIn } from './logged-code.ts';
 import { answerOf, encodeNumber, SimulatedMachine } from './versions.ts';
 import { demand, Violation } from './violation.ts';

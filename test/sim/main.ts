@@ -5,7 +5,7 @@
  */
 import { parseArgs } from 'node:util';
 import { engineDisks } from './engine-disk.ts';
-import { realMachines } from './machines.ts';
+import { realMachines } from './cores.ts';
 import { reportFailure } from './report.ts';
 import { RUN_KINDS, replaySeed, runSeed } from './run.ts';
 

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { realMachines } from './machines.ts';
+import { realMachines } from './cores.ts';
 import { reportFailure } from './report.ts';
 import { type RunResult, runSeed } from './run.ts';
 

@@ -3,7 +3,7 @@
  * has the module must come to lead, and serve, although nobody helps.
  */
 import { Clients } from './clients.ts';
-import type { Machines } from './machines.ts';
+import type { Machines } from './cores.ts';
 import { calm, pass, playScene, type Scene } from './scene.ts';
 import { FLAWLESS } from './versions.ts';
 import { demand } from './violation.ts';

@@ -6,7 +6,7 @@
  */
 import type { MembershipChange, QuorumChoice } from '../../src/core/membership.ts';
 import type { Quorums, ScribeMember } from '../../src/core/types.ts';
-import type { Random } from '../../stress/random.ts';
+import type { Random } from '../../src/tools/stress/random.ts';
 import { Image } from './disk.ts';
 import { someQuorums } from './plan.ts';
 import type { World } from './world.ts';

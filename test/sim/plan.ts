@@ -4,7 +4,7 @@
  */
 import type { WorkerOptions } from '../../src/core/effects.ts';
 import type { Quorums } from '../../src/core/types.ts';
-import type { Random } from '../../stress/random.ts';
+import type { Random } from '../../src/tools/stress/random.ts';
 
 /** A seed picks from these. */
 const PICKED = [

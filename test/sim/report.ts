@@ -1,5 +1,5 @@
 /** What a failing seed prints: enough to understand it, and the command that repeats it with as few faults as it takes. */
-import type { Machines } from './machines.ts';
+import type { Machines } from './cores.ts';
 import { type RunResult, replaySeed } from './run.ts';
 import { shrink } from './shrink.ts';
 import { LEGEND } from './trace.ts';

@@ -1,7 +1,7 @@
 /** Clusters on disks that rot, among all other faults: everything is found, repaired from a peer, and nothing lost is counted. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { realMachines } from './machines.ts';
+import { realMachines } from './cores.ts';
 import { reportFailure } from './report.ts';
 import { type RunResult, runSeed } from './run.ts';
 

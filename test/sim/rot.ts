@@ -5,7 +5,7 @@
  * a stream of chance of its own: the other faults of a seed stay what they are.
  */
 import type { Configuration } from '../../src/core/types.ts';
-import { Random } from '../../stress/random.ts';
+import { Random } from '../../src/tools/stress/random.ts';
 import { elects } from './agreement.ts';
 import type { LogNode } from './log-tree.ts';
 import type { ScribeSite } from './scribe-host.ts';

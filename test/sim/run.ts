@@ -1,14 +1,14 @@
 /**
- * Runs one seed from start to end: first the faults, then healing within fixed bounds (docs/testing/simulator.md). Then
+ * Runs one seed from start to end: first the faults, then healing within fixed bounds (docs/internals/testing/simulator.md). Then
  * everything stops and starts again from the disks alone, and a new worker must rebuild exactly what was acknowledged.
  */
 
-import { Random } from '../../stress/random.ts';
+import { Random } from '../../src/tools/stress/random.ts';
 import { Clients } from './clients.ts';
 import { Faults } from './faults.ts';
-import { Halt } from './halt.ts';
+import { Halt } from './scenarios/halt.ts';
 import { idOf } from './log-tree.ts';
-import type { Machines } from './machines.ts';
+import type { Machines } from './cores.ts';
 import { LATE_LINK_DOWN_MILLIS } from './network.ts';
 import { Operator } from './operator.ts';
 import {
@@ -21,7 +21,7 @@ import {
   withLeases,
   withQuorums,
 } from './plan.ts';
-import { Repeats } from './repeats.ts';
+import { Repeats } from './scenarios/repeats.ts';
 import { Rot } from './rot.ts';
 import { Snapshots } from './snapshots.ts';
 import { Swaps } from './swaps.ts';

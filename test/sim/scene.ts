@@ -1,5 +1,5 @@
 /** One situation played on a world of its own: what came of it, or which invariant it broke, and the last events. */
-import type { Machines } from './machines.ts';
+import type { Machines } from './cores.ts';
 import type { Plan } from './plan.ts';
 import { Trace } from './trace.ts';
 import { Violation } from './violation.ts';

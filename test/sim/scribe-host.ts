@@ -5,7 +5,7 @@
 import type { Persist, ReadLog, ScribeEffects, ScribeEvent } from '../../src/core/effects.ts';
 import type { Message, PeerKey } from '../../src/core/messages.ts';
 import { membersOf } from '../../src/core/quorum.ts';
-import type { ScribeMachine } from '../../src/core/scribe/machine.ts';
+import type { ScribeMachine } from '../../src/core/scribe/core.ts';
 import type { Batch } from '../../src/core/types.ts';
 import type { ScribeDriver } from '../../src/scribe/driver.ts';
 import type { IndexRange, LogStore } from '../../src/scribe/log-store.ts';

@@ -2,7 +2,7 @@
  * Finds out which faults of a failing seed matter: leaves out as many as it can, first halves, then smaller and smaller parts, as
  * long as the same promise is broken.
  */
-import type { Machines } from './machines.ts';
+import type { Machines } from './cores.ts';
 import { type RunResult, runSeed } from './run.ts';
 
 /** Runs spent on one failure. */

@@ -6,7 +6,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { STAGES } from './faults.ts';
-import { realMachines } from './machines.ts';
+import { realMachines } from './cores.ts';
 import { FAULT_KINDS } from './plan.ts';
 import { reportFailure } from './report.ts';
 import { type RunResult, runSeed } from './run.ts';

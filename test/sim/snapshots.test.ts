@@ -1,7 +1,7 @@
 /** Whole clusters whose scribes drop their logs again and again, while everything else goes wrong as usual. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { realMachines } from './machines.ts';
+import { realMachines } from './cores.ts';
 import { reportFailure } from './report.ts';
 import { runSeed } from './run.ts';
 

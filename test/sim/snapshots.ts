@@ -4,7 +4,7 @@
  * need the snapshot.
  */
 import type { SnapshotBase } from '../../src/core/types.ts';
-import type { Random } from '../../stress/random.ts';
+import type { Random } from '../../src/tools/stress/random.ts';
 import { covering, idOf, type LogNode } from './log-tree.ts';
 import type { ThreadState } from './machine-thread.ts';
 import type { World } from './world.ts';

@@ -1,7 +1,7 @@
 /** Whole clusters whose state machine gets new code again and again, while everything else goes wrong as usual. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { realMachines } from './machines.ts';
+import { realMachines } from './cores.ts';
 import { runMissingCode } from './missing-code.ts';
 import { reportFailure } from './report.ts';
 import { runSeed } from './run.ts';

@@ -4,7 +4,7 @@
  * commands: the operator has such entries skipped, and then gives out the next version. Has a stream of chance of its own:
  * the other faults of a seed stay what they are.
  */
-import { Random } from '../../stress/random.ts';
+import { Random } from '../../src/tools/stress/random.ts';
 import { covering } from './log-tree.ts';
 import { codeOf, versionIn } from './logged-code.ts';
 import { FIRST_VERSION, FLAWLESS, type Flaws } from './versions.ts';

@@ -1,7 +1,7 @@
 /** Leadership handed over many times over, with every invariant of the usual runs. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { realMachines } from './machines.ts';
+import { realMachines } from './cores.ts';
 import { reportFailure } from './report.ts';
 import { runSeed } from './run.ts';
 

@@ -2,7 +2,7 @@
  * P38: leadership is handed over again and again, among faults and without, to workers that are there and to some that are
  * paused, cut off or dead. Every transfer ends within an election timeout: somebody else leads, or the old leader goes on.
  */
-import type { Random } from '../../stress/random.ts';
+import type { Random } from '../../src/tools/stress/random.ts';
 import { demand } from './violation.ts';
 import type { WorkerHost } from './worker-host.ts';
 import type { World } from './world.ts';

@@ -2,7 +2,7 @@
  * The clock on the wall of a worker's machine, as wrong as one can be (P34): in every other seed it jumps now and then, by up to ten
  * years either way. It may be logged and must decide nothing. Has a stream of chance of its own.
  */
-import { Random } from '../../stress/random.ts';
+import { Random } from '../../src/tools/stress/random.ts';
 
 /** Apart from the streams of the seed itself. */
 const STREAM = 11 * 2 ** 32;

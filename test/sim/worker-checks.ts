@@ -5,7 +5,7 @@
 import type { WorkerEffects } from '../../src/core/effects.ts';
 import type { Append, Message } from '../../src/core/messages.ts';
 import type { Batch, Configuration, EntryId } from '../../src/core/types.ts';
-import { encodeConfigurationBatch, encodeNoopBatch } from '../../src/wire/batch.ts';
+import { encodeConfigurationBatch, encodeNoopBatch } from '../../src/wire/batch/batch.ts';
 import { isSafe } from './agreement.ts';
 import type { ElectionChecks } from './election-checks.ts';
 import { covering, describeId, idOf, isBelow, type LogNode } from './log-tree.ts';

@@ -50,7 +50,7 @@ const BREACHES: readonly (readonly [string, Readonly<Record<string, string>>, Re
 ];
 
 const LAWFUL: readonly (readonly [string, Readonly<Record<string, string>>])[] = [
-  ['arrows along the way', { 'cli/a.ts': "import { b } from '../core/b.ts';\nimport { c } from '../server/c.ts';\n" }],
+  ['arrows along the way', { 'cli/a.ts': "import { b } from '../core/b.ts';\nimport { c } from '../admin/c.ts';\n" }],
   ['the table of errors from anywhere', { 'core/a.ts': "import { E } from '../errors.ts';\n" }],
   ['limits from anywhere', { 'addon/a.ts': "import { E } from '../core/limits.ts';\n" }],
   ['a breach in a comment', { 'core/a.ts': "// import fs from 'node:fs'; Date.now()\n/* setTimeout */\n" }],

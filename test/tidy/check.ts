@@ -5,7 +5,7 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize, relative } from 'node:path';
-import { ARROWS, CLOCK_FILES, IMPORTED_BY_ALL, MAX_LINES, RANDOM_FILES, WORDS, WORDS_OF_OTHERS } from './rules.ts';
+import { ARROWS, CLOCK_FILES, IMPORTED_BY_ALL, MAX_FILES_IN_FOLDER, MAX_LINES, OUTSIDE_OF_SERVERS, RANDOM_FILES, WORDS, WORDS_OF_OTHERS } from './rules.ts';
 import { blankCommentsAndStrings, importedModules } from './scan.ts';
 
 interface SourceFile {
@@ -35,8 +35,6 @@ function folderOf(path: string): string {
   return ARROWS[inner] === undefined ? (parts[0] ?? '') : inner;
 }
 
-/** The folder an import leads to; `bench/` and `stress/`, which stand beside src/, count as two of its folders. */
-const folderOfTarget = (path: string): string => folderOf(/^\.\.\/(bench|stress)\//.test(path) ? path.slice(3) : path);
 const isRelative = (module: string): boolean => module.startsWith('.');
 const packageOf = (module: string): string =>
   module
@@ -62,7 +60,7 @@ function checkArrows(files: readonly SourceFile[], used = new Set<string>()): st
     }
     for (const module of importedModules(file.text).filter(isRelative)) {
       const target = normalize(join(dirname(file.path), module));
-      const to = folderOfTarget(target);
+      const to = folderOf(target);
       if (to === from || IMPORTED_BY_ALL.includes(target)) continue;
       used.add(`${from} → ${to}`);
       if (allowed.includes(to)) continue;
@@ -132,7 +130,7 @@ function checkPurity(files: readonly SourceFile[]): string[] {
 /** Time and chance come from one file each. */
 function checkSources(files: readonly SourceFile[]): string[] {
   const breaches: string[] = [];
-  for (const file of files) {
+  for (const file of files.filter(({ path }) => !path.startsWith(OUTSIDE_OF_SERVERS))) {
     const usesClock =
       /\bDate\s*\.\s*now\b|\bnew\s+Date\s*\(\s*\)|\bperformance\s*\.\s*now\b|\bhrtime\b|\bbootMillis\b/.test(file.code);
     if (usesClock && !CLOCK_FILES.includes(file.path)) breaches.push(`${file.path}: reads a clock`);
@@ -199,11 +197,13 @@ export function checkFileSizes(root: string, endings: readonly string[]): string
   return checkSizes(filesUnder(root, endings));
 }
 
-/** Files of bench/ or stress/ that import the command line: it is the command line that runs what is there. */
-export function checkUnderCommands(root: string): string[] {
-  return filesUnder(root, ['.ts'])
-    .filter((file) => importedModules(file.text).some((module) => module.includes('/src/cli/')))
-    .map((file) => `${file.path}: this folder may not import cli`);
+/** Folders under `root` with too many source files side by side. */
+export function checkFolderSizes(root: string): string[] {
+  const counts = new Map<string, number>();
+  for (const { path } of filesUnder(root, ['.ts', '.cc', '.h'])) counts.set(dirname(path), (counts.get(dirname(path)) ?? 0) + 1);
+  return [...counts]
+    .filter(([, count]) => count > MAX_FILES_IN_FOLDER)
+    .map(([folder, count]) => `${folder}: ${count} files, more than ${MAX_FILES_IN_FOLDER}`);
 }
 
 /** Test files without a test: each `*.test.ts` must call `test(` or `it(` at least once. */

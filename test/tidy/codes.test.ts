@@ -1,13 +1,13 @@
-/** Codes of rules and faults mean something: docs/rules.md lists all that are cited, and none that nobody cites. */
+/** Codes of rules and faults mean something: docs/internals/rules.md lists all that are cited, and none that nobody cites. */
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { EVERY_MUTANT } from '../sim/every-mutant.ts';
+import { EVERY_MUTANT } from '../sim/mutants/every-mutant.ts';
 import { bareSections, codesIn, listedCodes } from './codes.ts';
 
 const ROOT = join(import.meta.dirname, '..', '..', '..');
-const LISTED = listedCodes(join(ROOT, 'docs', 'rules.md'));
+const LISTED = listedCodes(join(ROOT, 'docs', 'internals', 'rules.md'));
 
 const filesIn = (...folders: readonly string[]): readonly string[] =>
   folders.flatMap((folder) =>
@@ -17,16 +17,16 @@ const filesIn = (...folders: readonly string[]): readonly string[] =>
   );
 const textOf = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 
-test('every code that is cited stands in docs/rules.md, and every code there is cited', () => {
+test('every code that is cited stands in docs/internals/rules.md, and every code there is cited', () => {
   const cited = new Map(
-    filesIn('src', 'native', 'bench', 'stress', 'test', 'docs').flatMap((path) =>
+    filesIn('src', 'native', 'bench', 'test', 'docs').flatMap((path) =>
       codesIn(textOf(path)).map((code) => [code, path]),
     ),
   );
   assert.deepEqual(
     [...cited].filter(([code]) => !LISTED.has(code)),
     [],
-    'not in docs/rules.md',
+    'not in docs/internals/rules.md',
   );
   assert.deepEqual(
     [...LISTED.keys()].filter((code) => !cited.has(code)),
@@ -35,7 +35,7 @@ test('every code that is cited stands in docs/rules.md, and every code there is 
   );
 });
 
-test('docs/rules.md names files that are there, and mutants that there are', () => {
+test('docs/internals/rules.md names files that are there, and mutants that there are', () => {
   const mutants = EVERY_MUTANT.map(({ name }) => name);
   const wrong: string[] = [];
   for (const [code, [, decidedIn = '', triedBy = '']] of LISTED) {

@@ -1,5 +1,5 @@
 /**
- * Codes of rules and faults (R1, S08, …): where they are cited, and what docs/rules.md lists. A reader who meets one must find it there.
+ * Codes of rules and faults (R1, S08, …): where they are cited, and what docs/internals/rules.md lists. A reader who meets one must find it there.
  */
 import { readFileSync } from 'node:fs';
 
@@ -9,7 +9,7 @@ const BARE_SECTION = /(?<!(?:Raft|thesis|RFC \d+) )§/;
 
 export const codesIn = (text: string): readonly string[] => text.match(CODE) ?? [];
 
-/** Code to the cells after it, from the tables of docs/rules.md. */
+/** Code to the cells after it, from the tables of docs/internals/rules.md. */
 export function listedCodes(path: string): ReadonlyMap<string, readonly string[]> {
   const rows = readFileSync(path, 'utf8')
     .split('\n')

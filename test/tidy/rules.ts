@@ -1,59 +1,57 @@
 /**
  * The rules of the house as data: which folder may import which, which words are not used, how long a file may be. The
- * checker in check.ts applies them to a source tree; a rule changes here and in docs/architecture.md, together.
+ * checker in check.ts applies them to a source tree; a rule changes here and in docs/concepts/architecture.md, together.
  */
 
 /** A file longer than this does more than one thing. */
 export const MAX_LINES = 500;
+
+/** A folder with more source files than this side by side has more than one job. */
+export const MAX_FILES_IN_FOLDER = 22;
 
 /**
  * What a folder of src/ may import besides itself. `''` stands for files directly in src/. Everything may import
  * `errors.ts` and `core/limits.ts`.
  */
 export const ARROWS: Readonly<Record<string, readonly string[]>> = {
+  addon: [],
   core: [],
+  resp: [],
+  web: [],
+  base: ['addon'],
   'core/scribe': ['core'],
   'core/worker': ['core'],
-  addon: [],
-  base: ['addon'],
-  wire: ['core', 'addon'],
-  storage: ['addon', 'wire'],
+  wire: ['addon', 'core'],
   machine: ['core', 'wire'],
+  storage: ['addon', 'wire'],
   tls: ['base', 'wire'],
-  links: ['core', 'base', 'wire', 'tls'],
-  client: ['core', 'base', 'wire', 'storage', 'links'],
-  scribe: ['core', 'core/scribe', 'base', 'wire', 'storage', 'links', 'client'],
-  worker: ['core', 'core/worker', 'base', 'wire', 'machine', 'links', 'client'],
-  operator: ['core', 'base', 'wire', 'storage', 'machine', 'tls', 'links', 'client'],
-  kv: ['base', 'machine', 'links', 'client'],
-  redis: ['core', 'base', 'wire', 'machine', 'tls', 'links', 'client', 'worker', 'kv'],
+  net: ['base', 'tls'],
+  links: ['core', 'base', 'wire', 'tls', 'net'],
+  status: ['core', 'base', 'wire', 'storage', 'net', 'links'],
+  rpc: ['core', 'base', 'wire', 'net', 'links', 'status'],
+  client: ['core', 'base', 'wire', 'net', 'links', 'status', 'rpc'],
+  scribe: ['core', 'base', 'core/scribe', 'wire', 'storage', 'net', 'links', 'status', 'rpc'],
+  kv: ['resp', 'base', 'machine', 'net', 'status', 'client'],
   logs: ['base', 'wire', 'machine', 'client'],
-  server: ['core', 'base', 'links', 'client', 'scribe', 'worker', 'operator'],
-  cli: [
-    'core',
-    'addon',
-    'base',
-    'storage',
-    'tls',
-    'links',
-    'client',
-    'scribe',
-    'worker',
-    'operator',
-    'kv',
-    'redis',
-    'logs',
-    'server',
-    'bench',
-    'stress',
-  ],
-  '': ['core', 'base', 'wire', 'storage', 'machine', 'client', 'scribe', 'worker', 'operator', 'logs'],
+  operator: ['core', 'base', 'wire', 'machine', 'storage', 'tls', 'net', 'status', 'rpc', 'client'],
+  worker: ['core', 'base', 'core/worker', 'wire', 'machine', 'net', 'links', 'status', 'rpc', 'client'],
+  '': ['core', 'base', 'wire', 'machine', 'storage', 'status', 'client', 'scribe', 'logs', 'operator', 'worker'],
+  admin: ['core', 'web', 'base', 'net', 'status', 'scribe', 'operator', 'worker'],
+  redis: ['core', 'resp', 'base', 'wire', 'machine', 'tls', 'net', 'rpc', 'worker'],
+  'tools/cluster': ['status', 'operator'],
+  'tools/load': ['core', 'base', 'wire', 'status', 'rpc', 'client', 'kv', 'operator', 'worker'],
+  'tools/bench': ['web', 'base', 'storage', 'net', 'links', 'status', 'rpc', 'client', 'kv', 'operator', 'worker', '', 'tools/cluster', 'tools/load'],
+  'tools/stress': ['web', 'base', 'wire', 'net', 'rpc', 'client', 'kv', 'operator', 'tools/cluster', 'tools/load', 'tools/bench'],
+  'tools/tune': ['web', 'base', 'wire', 'rpc', 'worker', 'tools/load', 'tools/bench'],
+  cli: ['addon', 'core', 'web', 'base', 'storage', 'tls', 'net', 'links', 'status', 'rpc', 'client', 'scribe', 'kv', 'logs', 'operator', 'worker', 'admin', 'redis', 'tools/cluster', 'tools/load', 'tools/bench', 'tools/stress', 'tools/tune'],
 };
 
 export const IMPORTED_BY_ALL: readonly string[] = ['errors.ts', 'core/limits.ts'];
 
 /** The only files of src/ that may ask for the time or for chance; the addon has the clock that the first of them reads. */
 export const CLOCK_FILES: readonly string[] = ['base/clock.ts', 'addon/addon.ts'];
+/** The tools measure and disturb real processes from outside, so they may read clocks and draw lots themselves. */
+export const OUTSIDE_OF_SERVERS = 'tools/';
 export const RANDOM_FILES: readonly string[] = ['base/random.ts'];
 
 /** Words this project has another word for, and the other word. They are looked for in the parts of identifiers. */

@@ -10,7 +10,7 @@ import { brokenCitations, rowsUnder } from './tables.ts';
 const ROOT = join(import.meta.dirname, '..', '..', '..');
 const TESTS = join(ROOT, 'test');
 
-const page = (name: string): string => readFileSync(join(ROOT, 'docs', name), 'utf8');
+const page = (name: string): string => readFileSync(join(ROOT, 'docs', 'internals', name), 'utf8');
 
 test('each fault of the protocol, P01 to P39, stands in the name of the tests that its row names', () => {
   const rows = rowsUnder(page('testing/faults.md'), '## Faults of the protocol');

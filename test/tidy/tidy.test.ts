@@ -8,7 +8,7 @@ import {
   checkFileSizes,
   checkSourceTree,
   checkTestFiles,
-  checkUnderCommands,
+  checkFolderSizes,
   packagesOf,
   unusedArrows,
 } from './check.ts';
@@ -25,15 +25,12 @@ test('no folder may import another that it has no use for', () => {
   assert.deepEqual(unusedArrows(join(ROOT, 'src')), []);
 });
 
-test('bench/ and stress/ know nothing of the command line', () => {
-  assert.deepEqual(
-    ['bench', 'stress'].flatMap((folder) => checkUnderCommands(join(ROOT, folder))),
-    [],
-  );
+test('no folder of src/ or native/ has too many files', () => {
+  assert.deepEqual(['src', 'native'].flatMap((folder) => checkFolderSizes(join(ROOT, folder))), []);
 });
 
 test('no file elsewhere is too long', () => {
-  const folders = ['bench', 'examples', 'native', 'scripts', 'stress', 'test'].filter((folder) =>
+  const folders = ['bench', 'examples', 'native', 'scripts', 'test'].filter((folder) =>
     existsSync(join(ROOT, folder)),
   );
   const breaches = folders.flatMap((folder) => checkFileSizes(join(ROOT, folder), ['.ts', '.mjs', '.cc', '.h']));
@@ -65,8 +62,8 @@ test('each fault of a disk, S01 to S57, stands in the name of a test', () => {
   );
 });
 
-test('every error stands in docs/errors.md with its outcome and meaning, and nothing else does', () => {
-  const rows = readFileSync(join(ROOT, 'docs', 'errors.md'), 'utf8')
+test('every error stands in docs/reference/errors.md with its outcome and meaning, and nothing else does', () => {
+  const rows = readFileSync(join(ROOT, 'docs', 'reference', 'errors.md'), 'utf8')
     .split('\n')
     .filter((line) => line.startsWith('| `'))
     .map((line) => line.split('|').map((cell) => cell.trim().replaceAll('\\', '')))

@@ -3,7 +3,7 @@ import { mkdtempSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { CertifiedName } from '../../src/tls/certified-name.ts';
 import { type CertificateWithKey, createAuthority, issueCertificate } from '../../src/tls/issue.ts';
-import { scratchDirectory } from '../../stress/cluster/scratch.ts';
+import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 
 const scratch = scratchDirectory();
 process.once('exit', scratch.remove);

@@ -12,9 +12,9 @@ import type {
   WorkerEvent,
 } from '../../src/core/effects.ts';
 import type { PeerKey } from '../../src/core/messages.ts';
-import type { ScribeMachine } from '../../src/core/scribe/machine.ts';
+import type { ScribeMachine } from '../../src/core/scribe/core.ts';
 import { type Batch, type Configuration, type EntryId, ORIGIN } from '../../src/core/types.ts';
-import type { WorkerMachine } from '../../src/core/worker/machine.ts';
+import type { WorkerMachine } from '../../src/core/worker/core.ts';
 import { Disk, Image } from '../sim/disk.ts';
 import { describeId, idOf, type LogNode } from '../sim/log-tree.ts';
 import { describeConfiguration, describePersist, describeRole } from './describe.ts';

@@ -1,7 +1,7 @@
 /** What a transcript says of logs, writes and members; a log is written as the terms of its entries, as the Raft paper draws it. */
 import type { Persist } from '../../src/core/effects.ts';
 import type { Configuration, ScribeMember, Voters } from '../../src/core/types.ts';
-import type { WorkerMachine } from '../../src/core/worker/machine.ts';
+import type { WorkerMachine } from '../../src/core/worker/core.ts';
 import { describeId, type LogNode } from '../sim/log-tree.ts';
 
 const names = (members: readonly ScribeMember[]): string => members.map(({ storageUuid }) => storageUuid).join(' ');

@@ -6,9 +6,9 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import type { Machines } from '../sim/machines.ts';
-import { MUTANTS } from '../sim/mutants.ts';
-import { loadPatched } from '../sim/patched-core.ts';
+import type { Machines } from '../sim/cores.ts';
+import { MUTANTS } from '../sim/mutants/mutants.ts';
+import { loadPatched } from '../sim/mutants/patched-core.ts';
 import { play } from './transcript.ts';
 
 const FOLDER = join(import.meta.dirname, '..', '..', '..', 'test', 'transcripts');

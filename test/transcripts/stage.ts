@@ -6,7 +6,7 @@ import type { Send, WorkerOptions } from '../../src/core/effects.ts';
 import type { Message } from '../../src/core/messages.ts';
 import type { Batch, Configuration } from '../../src/core/types.ts';
 import { type LogNode, LogTree } from '../sim/log-tree.ts';
-import { type Machines, realMachines } from '../sim/machines.ts';
+import { type Machines, realMachines } from '../sim/cores.ts';
 import { describeMessage } from '../sim/trace.ts';
 import type { Actor, ScribeActor, WorkerActor } from './actors.ts';
 

@@ -2,7 +2,7 @@
  * A transcript is a text file: lines that begin with `#` say what it shows, lines that begin with `>` are commands, and what
  * follows a command is what the machines did then. Playing it keeps the former and writes the latter anew.
  */
-import { type Machines, realMachines } from '../sim/machines.ts';
+import { type Machines, realMachines } from '../sim/cores.ts';
 import { carryOut } from './commands.ts';
 import { Stage } from './stage.ts';
 

@@ -4,10 +4,10 @@ import { test } from 'node:test';
 import fc from 'fast-check';
 import { crc32c } from '../../src/addon/addon.ts';
 import type { Batch } from '../../src/core/types.ts';
-import { batchBody, decodeBatches } from '../../src/wire/batch.ts';
-import { BatchCursor } from '../../src/wire/batch-cursor.ts';
-import { BatchStage } from '../../src/wire/batch-stage.ts';
-import { iterateEntries } from '../../src/wire/entries.ts';
+import { batchBody, decodeBatches } from '../../src/wire/batch/batch.ts';
+import { BatchCursor } from '../../src/wire/batch/batch-cursor.ts';
+import { BatchStage } from '../../src/wire/batch/batch-stage.ts';
+import { iterateEntries } from '../../src/wire/batch/entries.ts';
 import { prefixes } from './frames.ts';
 
 const entry = fc.oneof(fc.uint8Array({ maxLength: 40 }), fc.uint8Array({ minLength: 4000, maxLength: 9000 }));

@@ -12,8 +12,8 @@ import {
   encodeBatch,
   encodeConfigurationBatch,
   MAX_BODY_BYTES,
-} from '../../src/wire/batch.ts';
-import { countEntries, EntryWriter, encodeEntry, iterateEntries } from '../../src/wire/entries.ts';
+} from '../../src/wire/batch/batch.ts';
+import { countEntries, EntryWriter, encodeEntry, iterateEntries } from '../../src/wire/batch/entries.ts';
 import { batch, bytes } from './arbitraries.ts';
 import { bitFlips, forgeBatch, prefixes } from './frames.ts';
 import { BATCHES } from './samples.ts';

@@ -1,7 +1,7 @@
 /** The wire format does not change by accident: today's code writes and reads the committed bytes. */
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { decodeBatch } from '../../src/wire/batch.ts';
+import { decodeBatch } from '../../src/wire/batch/batch.ts';
 import { FRAME_TYPES } from '../../src/wire/frame.ts';
 import { PING, PONG } from '../../src/wire/liveness.ts';
 import { decodeSnapshot } from '../../src/wire/snapshot.ts';

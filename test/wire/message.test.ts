@@ -6,7 +6,7 @@ import { MAX_FRAME_BYTES, MAX_INTEGER } from '../../src/core/limits.ts';
 import type { Append, Message } from '../../src/core/messages.ts';
 import type { Configuration } from '../../src/core/types.ts';
 import { isScriptoriumError } from '../../src/errors.ts';
-import { encodeNoopBatch } from '../../src/wire/batch.ts';
+import { encodeNoopBatch } from '../../src/wire/batch/batch.ts';
 import { FRAME_HEADER_BYTES, FRAME_TYPES, finishFrame, startFrame } from '../../src/wire/frame.ts';
 import { decodeMessage, encodeMessage, framesBatches } from '../../src/wire/message.ts';
 import { message, messages } from './arbitraries.ts';

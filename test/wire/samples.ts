@@ -7,7 +7,7 @@ import {
   encodeNoopBatch,
   encodeSkipBatch,
   encodeSwapBatch,
-} from '../../src/wire/batch.ts';
+} from '../../src/wire/batch/batch.ts';
 import {
   type ClientReply,
   type ClientRequest,
@@ -16,7 +16,7 @@ import {
   encodeReply,
   encodeRequest,
 } from '../../src/wire/client-protocol.ts';
-import { EntryWriter } from '../../src/wire/entries.ts';
+import { EntryWriter } from '../../src/wire/batch/entries.ts';
 import { decodeHandshake, encodeHandshake, type Hello, type Refusal, type Welcome } from '../../src/wire/handshake.ts';
 import { decodeMessage, encodeMessage } from '../../src/wire/message.ts';
 import { encodeResults } from '../../src/wire/results.ts';

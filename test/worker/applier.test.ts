@@ -5,10 +5,10 @@ import type { Batch } from '../../src/core/types.ts';
 import type { ScriptoriumError } from '../../src/errors.ts';
 import { codeOf, namingOrder } from '../../src/machine/code.ts';
 import { MachineHost } from '../../src/machine/host.ts';
-import { encodeBatch, encodeSwapBatch } from '../../src/wire/batch.ts';
-import { encodeEntry } from '../../src/wire/entries.ts';
-import { Applier } from '../../src/worker/applier.ts';
-import { DeadlyEntries } from '../../src/worker/deadly-entries.ts';
+import { encodeBatch, encodeSwapBatch } from '../../src/wire/batch/batch.ts';
+import { encodeEntry } from '../../src/wire/batch/entries.ts';
+import { Applier } from '../../src/worker/apply/applier.ts';
+import { DeadlyEntries } from '../../src/worker/apply/poison-entries.ts';
 import { ManualClock } from '../manual-clock.ts';
 
 const RECORDER = new URL('../machine/machines/recorder.js', import.meta.url);

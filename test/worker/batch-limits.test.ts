@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Batch } from '../../src/core/types.ts';
-import { ENTRY_HEADER_BYTES } from '../../src/wire/entries.ts';
+import { ENTRY_HEADER_BYTES } from '../../src/wire/batch/entries.ts';
 import { encodeResults } from '../../src/wire/results.ts';
-import { proposalLimits } from '../../src/worker/batch-limits.ts';
-import { type Proposal, Proposals } from '../../src/worker/proposals.ts';
+import { proposalLimits } from '../../src/worker/proposals/batch-limits.ts';
+import { type Proposal, Proposals } from '../../src/worker/proposals/proposals.ts';
 
 test('limits of batches have defaults and bounds', () => {
   const { usualBatchBytes, maxBatchBytes, maxBatchesInFlight } = proposalLimits({ maxBatchesInFlight: undefined });

@@ -7,11 +7,11 @@ import type { WorkerEvent } from '../../src/core/effects.ts';
 import { type Message, type PeerKey, scribeKey, workerKey } from '../../src/core/messages.ts';
 import { type EntryId, ORIGIN } from '../../src/core/types.ts';
 import { MachineHost } from '../../src/machine/host.ts';
-import type { EntryWriter } from '../../src/wire/entries.ts';
-import { DeadlyEntries } from '../../src/worker/deadly-entries.ts';
+import type { EntryWriter } from '../../src/wire/batch/entries.ts';
+import { DeadlyEntries } from '../../src/worker/apply/poison-entries.ts';
 import { WorkerDriver } from '../../src/worker/driver.ts';
-import type { Settlement } from '../../src/worker/proposals.ts';
-import { WorkerRecord } from '../../src/worker/record.ts';
+import type { Settlement } from '../../src/worker/proposals/proposals.ts';
+import { WorkerRecord } from '../../src/worker/health/metrics.ts';
 import { ManualClock } from '../manual-clock.ts';
 
 const RECORDER = new URL('../machine/machines/recorder.js', import.meta.url);

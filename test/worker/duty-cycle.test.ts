@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DutyCycle } from '../../src/worker/duty-cycle.ts';
+import { DutyCycle } from '../../src/worker/snapshots/duty-cycle.ts';
 import { ManualClock } from '../manual-clock.ts';
 
 /** Uses 200 items that take 5 ms each. Returns how long that took by the clock, rests included. */

@@ -4,7 +4,7 @@ import { describe, test } from 'node:test';
 import { Calls } from '../../src/client/calls.ts';
 import type { Proposed } from '../../src/client/results.ts';
 import { encodeResults } from '../../src/wire/results.ts';
-import { ForwardingClients } from '../../src/worker/forwarding-clients.ts';
+import { ForwardingClients } from '../../src/worker/proposals/forwarding-clients.ts';
 import { CLUSTER, ScriptedWorker } from '../client/scripted-worker.ts';
 
 const NOTHING = encodeResults([{ failed: false, bytes: new Uint8Array(0) }]);

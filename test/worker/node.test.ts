@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
-import { addressOf } from '../../src/links/address.ts';
-import { createCluster, formatScribe } from '../../src/operator/cluster-file.ts';
+import { addressOf } from '../../src/net/address.ts';
+import { createCluster, formatScribe } from '../../src/operator/files/cluster-file.ts';
 import { ScribeNode } from '../../src/scribe/node.ts';
 import { WorkerNode } from '../../src/worker/node.ts';
-import { freePorts } from '../../stress/cluster/ports.ts';
-import { scratchDirectory } from '../../stress/cluster/scratch.ts';
+import { freePorts } from '../../src/tools/cluster/ports.ts';
+import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 
 const RECORDER = new URL('../machine/machines/recorder.js', import.meta.url);
 /** Far longer than the test may take. */

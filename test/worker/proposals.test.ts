@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Batch } from '../../src/core/types.ts';
 import { ScriptoriumError } from '../../src/errors.ts';
-import { encodeBatch } from '../../src/wire/batch.ts';
-import { type EntryWriter, encodeEntry } from '../../src/wire/entries.ts';
+import { encodeBatch } from '../../src/wire/batch/batch.ts';
+import { type EntryWriter, encodeEntry } from '../../src/wire/batch/entries.ts';
 import { encodeResults } from '../../src/wire/results.ts';
-import { Proposals, type Settlement } from '../../src/worker/proposals.ts';
+import { Proposals, type Settlement } from '../../src/worker/proposals/proposals.ts';
 
 const LIMITS = { usualBatchBytes: 1000, maxBatchBytes: 1000, stages: 3, maxBatchesInFlight: 8, maxQueuedBytes: 5000 };
 const command = new Uint8Array([1, 2, 3]);

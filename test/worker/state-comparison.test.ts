@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLog } from '../../src/base/log.ts';
-import { ANYBODY } from '../../src/client/observe.ts';
-import { StateComparison } from '../../src/worker/state-comparison.ts';
+import { ANYBODY } from '../../src/rpc/status-queries.ts';
+import { StateComparison } from '../../src/worker/health/state-comparison.ts';
 import { ScriptedWorker } from '../client/scripted-worker.ts';
 
 test('a status that makes no sense is logged, and the leader asks again', async (context) => {

@@ -1,10 +1,10 @@
 /** Looks at a running cluster, and says what is wrong with it. */
 import { pause } from '../../base/clock.ts';
-import { hostStatus } from '../../client/host.ts';
-import { ANYBODY, measureDisk } from '../../client/observe.ts';
-import type { DiskTimes } from '../../client/status.ts';
-import type { Access } from '../../links/security.ts';
-import { answered, type ClusterContacts, type ClusterStatus, ClusterWatch } from '../cluster-status.ts';
+import { hostStatus } from '../../status/process-status.ts';
+import { ANYBODY, measureDisk } from '../../rpc/status-queries.ts';
+import type { DiskTimes } from '../../status/status.ts';
+import type { Access } from '../../net/security.ts';
+import { answered, type ClusterContacts, type ClusterStatus, ClusterWatch } from '../monitor/cluster-status.ts';
 import { checkDisks, unmeasuredDisks } from './disks.ts';
 import { type Facts, foundAt } from './facts.ts';
 import { explain, type Finding, type Found } from './findings.ts';

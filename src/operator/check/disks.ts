@@ -1,7 +1,7 @@
 /** How fast and how safe the disks of the scribes are, and how much room they have. */
 import { formatBytes, formatMicros } from '../../base/format.ts';
 import { median } from '../../base/median.ts';
-import type { ScribeStatus } from '../../client/status.ts';
+import type { ScribeStatus } from '../../status/status.ts';
 import { type Facts, scribesIn } from './facts.ts';
 import type { Found } from './findings.ts';
 

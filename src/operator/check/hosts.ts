@@ -1,7 +1,7 @@
 /** Clocks, versions, descriptors and certificates of the servers. */
 import { formatSpan } from '../../base/format.ts';
 import { median } from '../../base/median.ts';
-import type { HostStatus } from '../../client/host.ts';
+import type { HostStatus } from '../../status/process-status.ts';
 import { type Facts, serversIn, titleOf } from './facts.ts';
 import type { Found } from './findings.ts';
 

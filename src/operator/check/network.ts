@@ -1,7 +1,7 @@
 /** Whether servers answer where they are looked for, and whether they reach one another. */
 import { formatCount, formatMicros } from '../../base/format.ts';
 import { scribeKey } from '../../core/messages.ts';
-import { answered, type SilentScribe } from '../cluster-status.ts';
+import { answered, type SilentScribe } from '../monitor/cluster-status.ts';
 import { type Facts, foundAt, idOf, keyOf, membersIn, scribesIn, serversIn, titleOf } from './facts.ts';
 import type { Found } from './findings.ts';
 

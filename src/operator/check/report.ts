@@ -4,10 +4,10 @@
  * can be guessed from it. For the same reasons there are no logs, but the events that the servers remember.
  */
 import { systemClock } from '../../base/clock.ts';
-import { hostStatus } from '../../client/host.ts';
-import type { WorkerStatus } from '../../client/status.ts';
-import type { ClusterFile } from '../cluster-file.ts';
-import { createFile } from '../directories.ts';
+import { hostStatus } from '../../status/process-status.ts';
+import type { WorkerStatus } from '../../status/status.ts';
+import type { ClusterFile } from '../files/cluster-file.ts';
+import { createFile } from '../files/directories.ts';
 import type { Verdict } from './check.ts';
 import { codeOf } from './facts.ts';
 

@@ -1,9 +1,9 @@
 /** Whether each scribe does its part. */
 import { formatCount, formatMicros } from '../../base/format.ts';
 import { median } from '../../base/median.ts';
-import { leaderAmong } from '../../client/observe.ts';
-import type { WorkerStatus } from '../../client/status.ts';
-import { FENCED, isFenced } from '../cluster-status.ts';
+import { leaderAmong } from '../../rpc/status-queries.ts';
+import type { WorkerStatus } from '../../status/status.ts';
+import { FENCED, isFenced } from '../monitor/cluster-status.ts';
 import { type Facts, scribesIn } from './facts.ts';
 import type { Found } from './findings.ts';
 

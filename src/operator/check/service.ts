@@ -1,8 +1,8 @@
 /** Whether the cluster serves its clients. */
 import { formatShare } from '../../base/format.ts';
-import { isFull } from '../../client/memory-full.ts';
-import { leaderAmong } from '../../client/observe.ts';
-import { describeDifference, findDifference } from '../../client/state-difference.ts';
+import { isFull } from '../../status/memory-full.ts';
+import { leaderAmong } from '../../rpc/status-queries.ts';
+import { describeDifference, findDifference } from '../../status/state-difference.ts';
 import { codeOf, type Facts } from './facts.ts';
 import type { Found } from './findings.ts';
 

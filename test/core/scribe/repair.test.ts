@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { beforeEach, describe, test } from 'node:test';
 import type { ScribeEffects, ScribeEvent, ScribeStart } from '../../../src/core/effects.ts';
 import type { Message, PeerKey } from '../../../src/core/messages.ts';
-import { ScribeMachine } from '../../../src/core/scribe/machine.ts';
+import { ScribeMachine } from '../../../src/core/scribe/core.ts';
 import type { Batch, EntryId } from '../../../src/core/types.ts';
 import { at, batch, configuration } from '../worker/bench.ts';
 

@@ -2,7 +2,7 @@
 import type { WorkerEffects, WorkerOptions } from '../../../src/core/effects.ts';
 import type { Message, PeerKey, ProbeReply, Read, ReadReply } from '../../../src/core/messages.ts';
 import { type Batch, type EntryId, ORIGIN } from '../../../src/core/types.ts';
-import { WorkerMachine } from '../../../src/core/worker/machine.ts';
+import { WorkerMachine } from '../../../src/core/worker/core.ts';
 
 const SCRIBES = ['a', 'b', 'c'] as const;
 export const at = (index: number, term: number): EntryId => ({ index, term });

@@ -1,6 +1,6 @@
 /** A scribe's machine on a log that stands still: what a reader asks, it answers as the real one does. */
 import type { Read, ReadReply } from '../../../src/core/messages.ts';
-import { ScribeMachine } from '../../../src/core/scribe/machine.ts';
+import { ScribeMachine } from '../../../src/core/scribe/core.ts';
 import { type Batch, type EntryId, lastIndex, ORIGIN } from '../../../src/core/types.ts';
 
 const READER = 'worker:w1';

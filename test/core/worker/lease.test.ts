@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { Message } from '../../../src/core/messages.ts';
-import { ScribeMachine } from '../../../src/core/scribe/machine.ts';
+import { ScribeMachine } from '../../../src/core/scribe/core.ts';
 import type { Term } from '../../../src/core/types.ts';
 import { at, Bench, configuration, sent } from './bench.ts';
 

@@ -4,7 +4,7 @@ import { describe, test } from 'node:test';
 import type { ScribeEvent, WorkerEffects } from '../../../src/core/effects.ts';
 import type { MembershipChange } from '../../../src/core/membership.ts';
 import type { Message } from '../../../src/core/messages.ts';
-import { ScribeMachine } from '../../../src/core/scribe/machine.ts';
+import { ScribeMachine } from '../../../src/core/scribe/core.ts';
 import type { Configuration } from '../../../src/core/types.ts';
 import { at, Bench, batch, configuration, sent } from './bench.ts';
 

@@ -4,12 +4,12 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Redis, type RedisOptions } from 'ioredis';
-import { splitAddress } from '../../../src/links/address.ts';
-import { Cluster } from '../../../stress/cluster/cluster.ts';
-import { runCommand } from '../../../stress/cluster/command.ts';
-import { freePorts } from '../../../stress/cluster/ports.ts';
-import { scratchDirectory } from '../../../stress/cluster/scratch.ts';
-import { until } from '../../../stress/cluster/until.ts';
+import { splitAddress } from '../../../src/net/address.ts';
+import { Cluster } from '../../../src/tools/cluster/cluster.ts';
+import { runCommand } from '../../../src/tools/cluster/command.ts';
+import { freePorts } from '../../../src/tools/cluster/ports.ts';
+import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
 import { RedisClient } from '../../harness/redis-client.ts';
 import { NEEDS_REDIS, roles, serverOf, startPlainServer, withEngine } from './servers.ts';
 

@@ -4,9 +4,9 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
-import { Cluster } from '../../../stress/cluster/cluster.ts';
-import { freePorts } from '../../../stress/cluster/ports.ts';
-import { until } from '../../../stress/cluster/until.ts';
+import { Cluster } from '../../../src/tools/cluster/cluster.ts';
+import { freePorts } from '../../../src/tools/cluster/ports.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
 import { NEEDS_REDIS, portOf, roles, SOURCES, withEngine } from './servers.ts';
 
 const STEPS = 20;

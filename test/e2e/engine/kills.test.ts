@@ -1,7 +1,7 @@
 /** kill -9 under load, of the leading worker, of its Redis server, of both, and of everything. A soak does it 52 times. */
 import { test } from 'node:test';
-import { Cluster } from '../../../stress/cluster/cluster.ts';
-import { until } from '../../../stress/cluster/until.ts';
+import { Cluster } from '../../../src/tools/cluster/cluster.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
 import { RedisClient } from '../../harness/redis-client.ts';
 import { NEEDS_REDIS, sameState, serverOf, withEngine } from './servers.ts';
 import { Witnesses } from './witnesses.ts';

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { test } from 'node:test';
-import { Cluster } from '../../../stress/cluster/cluster.ts';
-import { until } from '../../../stress/cluster/until.ts';
+import { Cluster } from '../../../src/tools/cluster/cluster.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
 import { RedisClient } from '../../harness/redis-client.ts';
 import { askOwnServer, NEEDS_REDIS, roles, sameState, serverOf, withEngine } from './servers.ts';
 

@@ -3,12 +3,12 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { splitAddress } from '../../../src/links/address.ts';
-import { Control } from '../../../src/redis/control.ts';
-import type { Cluster, ClusterOptions } from '../../../stress/cluster/cluster.ts';
-import { missing, runCommand } from '../../../stress/cluster/command.ts';
-import { scratchDirectory } from '../../../stress/cluster/scratch.ts';
-import { until } from '../../../stress/cluster/until.ts';
+import { splitAddress } from '../../../src/net/address.ts';
+import { Control } from '../../../src/redis/process/control.ts';
+import type { Cluster, ClusterOptions } from '../../../src/tools/cluster/cluster.ts';
+import { missing, runCommand } from '../../../src/tools/cluster/command.ts';
+import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
 
 /** The program under test. Another one, such as valkey-server, can be named in this variable. */
 export const REDIS_SERVER = process.env.REDIS_SERVER ?? 'redis-server';

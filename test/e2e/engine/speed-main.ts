@@ -5,10 +5,10 @@
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { median } from '../../../src/base/median.ts';
-import { Cluster } from '../../../stress/cluster/cluster.ts';
-import { runCommand } from '../../../stress/cluster/command.ts';
-import { freePorts } from '../../../stress/cluster/ports.ts';
-import { until } from '../../../stress/cluster/until.ts';
+import { Cluster } from '../../../src/tools/cluster/cluster.ts';
+import { runCommand } from '../../../src/tools/cluster/command.ts';
+import { freePorts } from '../../../src/tools/cluster/ports.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
 import { RedisClient } from '../../harness/redis-client.ts';
 import { portOf, roles, sameState, startPlainServer, withEngine } from './servers.ts';
 

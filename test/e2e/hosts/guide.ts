@@ -1,8 +1,8 @@
 /** Carries out the commands of docs/guides/several-hosts.md, each on the host where the guide has it run. */
 import { cpSync, mkdirSync, readFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
-import { type Finished, runCommand } from '../../../stress/cluster/command.ts';
-import { PROGRAM, ServerProcess } from '../../../stress/cluster/server-process.ts';
+import { type Finished, runCommand } from '../../../src/tools/cluster/command.ts';
+import { PROGRAM, ServerProcess } from '../../../src/tools/cluster/server-process.ts';
 import type { HostNumber, Network } from './network.ts';
 
 /** This file runs from dist/test/e2e/hosts. */

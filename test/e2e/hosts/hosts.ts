@@ -1,7 +1,7 @@
 /** The servers and the program of the guide, each on its host. */
 import { join } from 'node:path';
-import { ServerProcess } from '../../../stress/cluster/server-process.ts';
-import { until } from '../../../stress/cluster/until.ts';
+import { ServerProcess } from '../../../src/tools/cluster/server-process.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
 import { Guide } from './guide.ts';
 import type { HostNumber, Network } from './network.ts';
 
@@ -64,7 +64,7 @@ export class Hosts {
     this.#network.heal(HOSTS[id]!);
   }
 
-  /** Gives the hosts of these scribes other addresses, and starts the scribes there as docs/operations.md says. */
+  /** Gives the hosts of these scribes other addresses, and starts the scribes there as docs/operating/README.md says. */
   async move(...ids: readonly string[]): Promise<void> {
     for (const id of ids) {
       await this.#servers.get(id)!.stop();
@@ -128,7 +128,7 @@ export class Hosts {
 
   async #serve(id: string, [command]: readonly string[], more = ''): Promise<void> {
     const asked = `${command}${more}`;
-    // Where the own name leads to the own machine only, as docs/operations.md says.
+    // Where the own name leads to the own machine only, as docs/operating/README.md says.
     const everywhere = asked.replace(/--listen (10\S+):(\d+)/, '--listen 0.0.0.0:$2 --advertise $1:$2');
     this.#servers.set(id, await this.#guide.serve(HOSTS[id]!, this.#hasNames ? everywhere : asked));
   }

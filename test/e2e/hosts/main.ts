@@ -3,7 +3,7 @@
  * guide on hosts that are network namespaces. A program writes while hosts are cut off and move.
  */
 import assert from 'node:assert/strict';
-import { scratchDirectory } from '../../../stress/cluster/scratch.ts';
+import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { Hosts } from './hosts.ts';
 import { NAMINGS, Network } from './network.ts';
 

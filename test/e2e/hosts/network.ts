@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { endOnSignals } from '../../../stress/cluster/server-process.ts';
+import { endOnSignals } from '../../../src/tools/cluster/server-process.ts';
 
 /** How the hosts are called in commands: by address, or by a name that each host looks up in its `/etc/hosts`. */
 export const NAMINGS = ['IPv4', 'IPv6', 'names'] as const;

@@ -1,7 +1,7 @@
 /** Writes 30 GiB to a few keys, with the default settings, and watches how much of its disk a scribe takes. */
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { Cluster } from '../../../stress/cluster/cluster.ts';
+import { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { callers, command, connect, PATIENT } from './load.ts';
 
 const MEBIBYTE = 1024 * 1024;

@@ -1,11 +1,11 @@
 /** With ten million entries and 1 GiB of values: what a snapshot does to writes, and how soon a new worker is ready. */
 import assert from 'node:assert/strict';
-import { commandTarget } from '../../../bench/command-target.ts';
-import { runLoad } from '../../../bench/load.ts';
-import { keyValueWorkload } from '../../../bench/workload.ts';
+import { commandTarget } from '../../../src/tools/load/command-target.ts';
+import { runLoad } from '../../../src/tools/load/load.ts';
+import { keyValueWorkload } from '../../../src/tools/load/workload.ts';
 import { pause } from '../../../src/base/clock.ts';
-import { Cluster } from '../../../stress/cluster/cluster.ts';
-import { scriptorium } from '../../../stress/cluster/command.ts';
+import { Cluster } from '../../../src/tools/cluster/cluster.ts';
+import { scriptorium } from '../../../src/tools/cluster/command.ts';
 import { callers, command, connect, PATIENT } from './load.ts';
 
 const ENTRIES = 10_000_000;

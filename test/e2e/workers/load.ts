@@ -1,8 +1,8 @@
 /** What the measurements in this folder share. */
 import { median } from '../../../src/base/median.ts';
 import { Client } from '../../../src/client/client.ts';
-import { encodeCommand } from '../../../src/kv/entry-codec.ts';
-import type { Cluster } from '../../../stress/cluster/cluster.ts';
+import { encodeCommand } from '../../../src/kv/store/entry-codec.ts';
+import type { Cluster } from '../../../src/tools/cluster/cluster.ts';
 
 export const PATIENT = { deadlineMillis: 120_000 };
 

@@ -1,6 +1,6 @@
 /** 64 writers append to a named log each, always at the index that they expect. */
 import { NamedLogs } from '../../../src/logs.ts';
-import { Cluster } from '../../../stress/cluster/cluster.ts';
+import { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { callers, connect } from './load.ts';
 
 const WRITERS = 64;

@@ -1,7 +1,7 @@
 /** The only worker is killed under load, and one with another name and address is started. No call may fail or count twice. */
 import assert from 'node:assert/strict';
-import { Cluster } from '../../../stress/cluster/cluster.ts';
-import { until } from '../../../stress/cluster/until.ts';
+import { Cluster } from '../../../src/tools/cluster/cluster.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
 import { callers, command, connect, described, PATIENT } from './load.ts';
 
 const ROUNDS = 10;

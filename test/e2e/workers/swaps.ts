@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Cluster } from '../../../stress/cluster/cluster.ts';
-import { scriptorium } from '../../../stress/cluster/command.ts';
+import { Cluster } from '../../../src/tools/cluster/cluster.ts';
+import { scriptorium } from '../../../src/tools/cluster/command.ts';
 import { callers, connect, described, PATIENT } from './load.ts';
 
 const ROUNDS = 10;

@@ -7,10 +7,10 @@
 
 #include <memory>
 
-#include "../../../native/addon_values.h"
-#include "../../../native/file_fault.h"
-#include "../../../native/journal.h"
-#include "../../../native/offline_repair.h"
+#include "addon/addon_values.h"
+#include "testing/file_fault.h"
+#include "journal/journal.h"
+#include "tools/offline_repair.h"
 #include "stepped_queue.h"
 
 namespace scriptorium::sim {

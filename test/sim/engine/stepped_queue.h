@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "../../../native/file_fault.h"
+#include "testing/file_fault.h"
 
 namespace scriptorium::sim {
 

@@ -1,0 +1,54 @@
+# Rules for Prometheus: what needs a person. docs/operating/README.md says what to do.
+groups:
+  - name: scriptorium
+    rules:
+      - alert: ScriptoriumHasNoLeader
+        expr: sum(scriptorium_worker_leader) == 0 or absent(scriptorium_worker_leader)
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: No worker leads, so nothing is read or written. `scriptorium status` says why.
+      - alert: ScriptoriumServerNotReady
+        expr: scriptorium_ready * on(instance) group_left(role, id) scriptorium_info == 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: The {{ $labels.role }} {{ $labels.id }} cannot do its work. Its `/readyz` says why.
+      - alert: ScriptoriumScribeLost
+        expr: max(scriptorium_unreachable_addresses) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: Servers do not reach one another. One more failure may stop the cluster.
+      - alert: ScriptoriumDiskFillsUp
+        expr: >-
+          (scriptorium_scribe_free_bytes < 2 * 1024 ^ 3) * on(instance) group_left(id) scriptorium_info
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The disk of scribe {{ $labels.id }} has less than 2 GiB left.
+      - alert: ScriptoriumDiskIsDamaged
+        expr: >-
+          (increase(scriptorium_scribe_repaired_batches_total[1d]) > 0 or scriptorium_scribe_damaged_ranges > 0)
+          * on(instance) group_left(id) scriptorium_info
+        labels: { severity: warning }
+        annotations:
+          summary: The disk of scribe {{ $labels.id }} returned damaged data. Replace it soon.
+      - alert: ScriptoriumCertificateEnds
+        expr: >-
+          (scriptorium_certificate_expiry_timestamp_seconds - time() < 14 * 86400)
+          * on(instance) group_left(role, id) scriptorium_info
+        labels: { severity: warning }
+        annotations:
+          summary: The certificate of the {{ $labels.role }} {{ $labels.id }} ends in less than two weeks. Renew it.
+      - alert: ScriptoriumStateFillsMemory
+        expr: (scriptorium_worker_state_memory_ratio > 0.6) * on(instance) group_left(id) scriptorium_info
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The state needs most of the memory of worker {{ $labels.id }}. From 0.75 on, commands are refused.
+      - alert: ScriptoriumChangesLeadersOften
+        expr: sum(increase(scriptorium_worker_leaderships_total[15m])) > 5
+        labels: { severity: warning }
+        annotations:
+          summary: The leader changes again and again. The dashboard shows which links break.

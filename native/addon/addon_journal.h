@@ -1,0 +1,197 @@
+// The journal as a JavaScript object. With io_uring, the JavaScript thread writes the records, and the event loop
+// learns of completed writes. In the other write modes, engine threads write the records, and notify JavaScript through
+// a thread-safe function of Node-API. At most one call of this function is queued; one call can report many events.
+#ifndef SCRIPTORIUM_ADDON_JOURNAL_H_
+#define SCRIPTORIUM_ADDON_JOURNAL_H_
+
+#include <napi.h>
+
+#include <atomic>
+#include <mutex>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "addon/addon_loop.h"
+#include "addon/addon_promise.h"
+#include "addon/addon_values.h"
+#include "journal/journal.h"
+#include "journal/read_queue.h"
+
+namespace scriptorium::addon {
+
+class NativeJournal;
+void OnWake(Napi::Env env, Napi::Function, NativeJournal* journal, void*);
+using Wake = Napi::TypedThreadSafeFunction<NativeJournal, void, &OnWake>;
+
+// Call open() first and close() last. An open journal is never garbage-collected.
+class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private JournalListener {
+ public:
+  static Napi::Function Class(Napi::Env env) {
+    return DefineClass(
+        env, "NativeJournal",
+        {InstanceMethod<&NativeJournal::Open>("open"), InstanceMethod<&NativeJournal::Close>("close"),
+         InstanceMethod<&NativeJournal::Append>("append"), InstanceMethod<&NativeJournal::Flush>("flush"),
+         InstanceMethod<&NativeJournal::SealAndAppend>("sealAndAppend"),
+         InstanceMethod<&NativeJournal::Admits>("admits"),
+         InstanceMethod<&NativeJournal::SaveHardState>("saveHardState"),
+         InstanceMethod<&NativeJournal::TruncateSuffix>("truncateSuffix"),
+         InstanceMethod<&NativeJournal::TruncatePrefix>("truncatePrefix"),
+         InstanceMethod<&NativeJournal::SaveCommitHint>("saveCommitHint"), InstanceMethod<&NativeJournal::Read>("read"),
+         InstanceMethod<&NativeJournal::Group>("group"), InstanceMethod<&NativeJournal::Groups>("groups"),
+         InstanceMethod<&NativeJournal::Repair>("repair"), InstanceMethod<&NativeJournal::Damage>("damage"),
+         InstanceMethod<&NativeJournal::Stats>("stats")});
+  }
+
+  explicit NativeJournal(const Napi::CallbackInfo& info) : ObjectWrap(info) {
+    if (Status status = ReadOptions(info[0].As<Napi::Object>()); !status.ok()) {
+      Throw(info.Env(), status);
+      return;
+    }
+    on_durable_ = Napi::Persistent(info[1].As<Napi::Function>());
+    on_failure_ = Napi::Persistent(info[2].As<Napi::Function>());
+    on_damage_ = Napi::Persistent(info[3].As<Napi::Function>());
+    on_space_ = Napi::Persistent(info[4].As<Napi::Function>());
+    on_stranded_ = Napi::Persistent(info[5].As<Napi::Function>());
+  }
+
+  ~NativeJournal() override { ShutDown(); }
+
+  void Deliver(Napi::Env env);
+
+ private:
+  struct PendingRead {
+    Deferred deferred;
+    Napi::Reference<Napi::Uint8Array> bytes;
+  };
+  struct AnsweredRead {
+    PendingRead* read;
+    Status status;
+  };
+  Status ReadOptions(const Napi::Object& given);
+  Status ReadWriteOptions(const Napi::Object& given);
+
+  // The journal calls these listener methods from any thread, including the JavaScript thread.
+  void OnDurable(uint64_t ticket) override {
+    durable_ticket_.store(ticket, std::memory_order_release);
+    // If the JavaScript thread writes to the disk itself, the kernel wakes its event loop. Otherwise, wake it here.
+    if (std::this_thread::get_id() != thread_ || !driving_) WakeUp();
+  }
+  void OnFailure(const Status& status) override {
+    {
+      const std::lock_guard lock(mutex_);
+      failure_ = status;
+    }
+    WakeUp();
+  }
+  void OnDamage(const DamagedRange& range) override {
+    {
+      const std::lock_guard lock(mutex_);
+      damage_.push_back(range);
+    }
+    WakeUp();
+  }
+  void OnSpace() override {
+    space_changed_ = true;
+    stranded_ = true;  // Let JavaScript know if any records are waiting for disk space.
+    WakeUp();
+  }
+  void OnStranded() override {
+    stranded_ = true;
+    WakeUp();
+  }
+  void OnDriveable() override {
+    driveable_ = true;
+    WakeUp();
+  }
+  void WakeUp() {
+    if (!wake_waits_.exchange(true)) wake_.NonBlockingCall();
+  }
+  void Drive();
+
+  void DeliverReads(Napi::Env env);
+  void DeliverDamage(Napi::Env env);
+  void DeliverSpace(Napi::Env env);
+  // Keeps the Node.js process alive while a read or an append waits for its result.
+  void UpdateReference(Napi::Env env);
+
+  Napi::Value Open(const Napi::CallbackInfo& info);
+  Napi::Value Close(const Napi::CallbackInfo& info);
+  Napi::Value Append(const Napi::CallbackInfo& info);
+  Napi::Value SealAndAppend(const Napi::CallbackInfo& info);
+  Napi::Value Admits(const Napi::CallbackInfo& info);
+  Napi::Value Flush(const Napi::CallbackInfo& info);
+  Napi::Value SaveHardState(const Napi::CallbackInfo& info);
+  Napi::Value TruncateSuffix(const Napi::CallbackInfo& info);
+  Napi::Value TruncatePrefix(const Napi::CallbackInfo& info);
+  Napi::Value SaveCommitHint(const Napi::CallbackInfo& info);
+  using IndexTermCall = Result<uint64_t> (Journal::*)(uint64_t, IndexTerm);
+  Napi::Value SaveIndexTerm(const Napi::CallbackInfo& info, IndexTermCall call);
+  Napi::Value Read(const Napi::CallbackInfo& info);
+  Napi::Value Group(const Napi::CallbackInfo& info);
+  Napi::Value Groups(const Napi::CallbackInfo& info);
+  Napi::Value Repair(const Napi::CallbackInfo& info);
+  Napi::Value Damage(const Napi::CallbackInfo& info);
+  Napi::Value Stats(const Napi::CallbackInfo& info);
+
+  Napi::Value Ticket(Napi::Env env, const Result<uint64_t>& ticket);
+  bool CheckOpen(Napi::Env env) {
+    if (!usable_) Throw(env, Status(Code::kClosed, "the journal is not open"));
+    return usable_;
+  }
+  // Accepts a closed journal, so that JavaScript can still read its state.
+  bool CheckRecovered(Napi::Env env) {
+    if (!recovered_) Throw(env, Status(Code::kClosed, "the journal was never open"));
+    return recovered_;
+  }
+  void ShutDown() {
+    usable_ = false;
+    StopWatching();
+    if (reads_ != nullptr) reads_->Stop();
+    if (journal_ != nullptr) (void)journal_->Close();
+  }
+  void StopWatching() {
+    if (watch_ != nullptr) std::exchange(watch_, nullptr)->Stop();
+  }
+  static void OnEnvironmentEnd(void* self) { static_cast<NativeJournal*>(self)->ShutDown(); }
+  void LetGo(Napi::Env env) {
+    napi_remove_env_cleanup_hook(env, OnEnvironmentEnd, this);
+    wake_.Release();
+  }
+
+  OpenOptions options_;
+  Napi::FunctionReference on_durable_;
+  Napi::FunctionReference on_failure_;
+  Napi::FunctionReference on_damage_;
+  Napi::FunctionReference on_space_;
+  Napi::FunctionReference on_stranded_;
+  std::unique_ptr<Journal> journal_;
+  std::unique_ptr<ReadQueue> reads_;
+  bool opened_ = false;
+  bool recovered_ = false;
+  bool usable_ = false;
+  bool referenced_ = false;
+  uint64_t last_ticket_ = 0;
+  uint64_t delivered_ticket_ = 0;
+  bool failure_delivered_ = false;
+  size_t pending_reads_ = 0;
+
+  const std::thread::id thread_ = std::this_thread::get_id();
+  bool driving_ = false;  // True while the JavaScript thread writes blocks to disk in Drive().
+  LoopWatch* watch_ = nullptr;
+  std::atomic<bool> driveable_{false};
+  std::atomic<bool> space_changed_{false};
+  std::atomic<bool> stranded_{false};
+  bool lacked_space_ = false;  // True if the last report to JavaScript said that the disk is full.
+  Wake wake_;
+  std::atomic<bool> wake_waits_{false};
+  std::atomic<uint64_t> durable_ticket_{0};
+  std::mutex mutex_;
+  Status failure_;
+  std::vector<AnsweredRead> answered_;
+  std::vector<DamagedRange> damage_;  // Damaged ranges not yet reported to JavaScript.
+};
+
+}  // namespace scriptorium::addon
+
+#endif  // SCRIPTORIUM_ADDON_JOURNAL_H_

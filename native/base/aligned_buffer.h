@@ -1,0 +1,44 @@
+// A zeroed memory buffer with the alignment that O_DIRECT needs. Can use huge pages if aligned to 2 MiB or more.
+#ifndef SCRIPTORIUM_ALIGNED_BUFFER_H_
+#define SCRIPTORIUM_ALIGNED_BUFFER_H_
+
+#include <sys/mman.h>
+
+#include <cstdint>
+#include <cstdlib>
+#include <cstring>
+#include <memory>
+
+#include "base/little_endian.h"
+
+namespace scriptorium {
+
+inline constexpr uint32_t kMaxAlignment = 64 << 10;
+inline constexpr size_t kHugePageBytes = 2 << 20;
+
+class AlignedBuffer {
+ public:
+  AlignedBuffer() = default;
+  AlignedBuffer(size_t bytes, size_t alignment)
+      : size_(RoundUp(bytes, alignment)), data_(static_cast<uint8_t*>(std::aligned_alloc(alignment, size_))) {
+    if (data_ == nullptr) std::abort();
+    // Ask for huge pages before the memory is first used. Without huge pages, the buffer works but is slower.
+    if (alignment >= kHugePageBytes) (void)::madvise(data_.get(), size_, MADV_HUGEPAGE);
+    std::memset(data_.get(), 0, size_);
+  }
+
+  uint8_t* data() { return data_.get(); }
+  const uint8_t* data() const { return data_.get(); }
+  size_t size() const { return size_; }
+
+ private:
+  struct Free {
+    void operator()(uint8_t* bytes) const { std::free(bytes); }
+  };
+  size_t size_ = 0;
+  std::unique_ptr<uint8_t, Free> data_;
+};
+
+}  // namespace scriptorium
+
+#endif  // SCRIPTORIUM_ALIGNED_BUFFER_H_

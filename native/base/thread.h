@@ -1,0 +1,48 @@
+// A thread whose start can fail without an exception: systems limit the number of threads and their memory.
+#ifndef SCRIPTORIUM_THREAD_H_
+#define SCRIPTORIUM_THREAD_H_
+
+#include <pthread.h>
+
+#include <functional>
+#include <memory>
+#include <utility>
+
+#include "base/status.h"
+
+namespace scriptorium {
+
+class Thread {
+ public:
+  Thread() = default;
+  Thread(const Thread&) = delete;
+  Thread& operator=(const Thread&) = delete;
+
+  // Starts the thread. Returns RESOURCE_EXHAUSTED if the system refuses one. Call this once, and Join() afterwards.
+  Status Start(std::function<void()> work) {
+    auto given = std::make_unique<std::function<void()>>(std::move(work));
+    const int error = pthread_create(&thread_, nullptr, Run, given.get());
+    if (error != 0) return Status(Code::kExhausted, "the system gives this process no further thread");
+    (void)given.release();
+    started_ = true;
+    return Status();
+  }
+
+  void Join() {
+    if (std::exchange(started_, false)) pthread_join(thread_, nullptr);
+  }
+
+ private:
+  static void* Run(void* given) {
+    const std::unique_ptr<std::function<void()>> work(static_cast<std::function<void()>*>(given));
+    (*work)();
+    return nullptr;
+  }
+
+  pthread_t thread_{};
+  bool started_ = false;
+};
+
+}  // namespace scriptorium
+
+#endif  // SCRIPTORIUM_THREAD_H_

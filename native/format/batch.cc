@@ -1,0 +1,86 @@
+#include "format/batch.h"
+
+#include "base/crc32c.h"
+#include "base/little_endian.h"
+
+namespace scriptorium {
+namespace {
+
+Status Bad(const char* what) { return Status(Code::kBadBatch, std::string("batch refused: ") + what); }
+
+// Reads the header of a batch and checks all fields except the checksums. `bytes` must hold at least the header.
+Result<BatchHeader> ReadFields(std::span<const uint8_t> bytes) {
+  const uint8_t* at = bytes.data();
+  if (at[4] != kBatchVersion) return Bad("unknown version");
+  if (at[5] > kBatchLastKind) return Bad("unknown kind");
+  if (Load<uint16_t>(at + 6) != 0) return Bad("unknown flags");
+  BatchHeader header{};
+  header.kind = at[5];
+  header.group = Load<uint64_t>(at + 8);
+  header.term = Load<uint64_t>(at + 16);
+  header.first_index = Load<uint64_t>(at + 24);
+  header.timestamp_millis = Load<uint64_t>(at + 32);
+  header.count = Load<uint32_t>(at + 40);
+  header.body_bytes = Load<uint32_t>(at + 44);
+  header.body_crc = Load<uint32_t>(at + 48);
+  if (header.count == 0) return Bad("no entries");
+  if (header.first_index == 0) return Bad("indexes start at 1");
+  if (header.group > kMaxInteger || header.term > kMaxInteger || header.first_index > kMaxInteger - header.count) {
+    return Bad("group, term or index beyond 2^53");
+  }
+  if (header.bytes() > kMaxBatchBytes) return Bad("longer than 4 MiB");
+  // Each log entry takes at least 4 bytes, for its length. So the size of the batch body limits the number of entries.
+  if (header.body_bytes / 4 < header.count) return Bad("more entries than its body can hold");
+  if (header.bytes() > bytes.size()) return Bad("shorter than its header says");
+  return header;
+}
+
+}  // namespace
+
+Result<BatchHeader> ParseBatchHeader(std::span<const uint8_t> bytes) {
+  if (bytes.size() < kBatchHeaderBytes) return Bad("shorter than its header");
+  const uint8_t* at = bytes.data();
+  if (Load<uint32_t>(at) != kBatchMagic) return Bad("wrong magic");
+  if (Load<uint32_t>(at + 52) != Crc32c(at, 52)) return Bad("its header fails its checksum");
+  return ReadFields(bytes);
+}
+
+Result<BatchHeader> SealBatch(std::span<uint8_t> bytes) {
+  if (bytes.size() < kBatchHeaderBytes) return Bad("shorter than its header");
+  uint8_t* at = bytes.data();
+  if (Load<uint32_t>(at) != kBatchMagic) return Bad("wrong magic");
+  Result<BatchHeader> header = ReadFields(bytes);
+  if (!header.ok()) return header;
+  header.value().body_crc = Crc32c(at + kBatchHeaderBytes, header.value().body_bytes);
+  Store<uint32_t>(at + 48, header.value().body_crc);
+  Store<uint32_t>(at + 52, Crc32c(at, 52));
+  return header;
+}
+
+void WriteLostHeader(const BatchHeader& known, std::span<uint8_t> bytes) {
+  uint8_t* at = bytes.data();
+  std::memset(at, 0, kBatchHeaderBytes);
+  Store<uint32_t>(at, kBatchMagic);
+  at[4] = kBatchVersion;
+  at[5] = known.kind;
+  Store<uint64_t>(at + 8, known.group);
+  Store<uint64_t>(at + 16, known.term);
+  Store<uint64_t>(at + 24, known.first_index);
+  Store<uint64_t>(at + 32, kLostTime);
+  Store<uint32_t>(at + 40, known.count);
+  Store<uint32_t>(at + 44, known.body_bytes);
+  Store<uint32_t>(at + 48, ~Crc32c(at + kBatchHeaderBytes, known.body_bytes));
+  Store<uint32_t>(at + 52, Crc32c(at, 52));
+}
+
+Result<BatchHeader> ParseBatch(std::span<const uint8_t> bytes) {
+  Result<BatchHeader> header = ParseBatchHeader(bytes);
+  if (!header.ok()) return header;
+  if (header.value().bytes() != bytes.size()) return Bad("longer than its header says");
+  if (Crc32c(bytes.data() + kBatchHeaderBytes, header.value().body_bytes) != header.value().body_crc) {
+    return Bad("its body fails its checksum");
+  }
+  return header;
+}
+
+}  // namespace scriptorium

@@ -1,0 +1,60 @@
+// The header of a batch: a run of log entries that the leader encodes once, and that is sent and stored unchanged. The
+// engine checks each batch before storing it and after reading it, but never decodes the entries (docs/internals/disk-format.md).
+#ifndef SCRIPTORIUM_BATCH_H_
+#define SCRIPTORIUM_BATCH_H_
+
+#include <cstdint>
+#include <optional>
+#include <span>
+
+#include "base/status.h"
+
+namespace scriptorium {
+
+inline constexpr uint32_t kBatchMagic = 0x54414253;  // The letters "SBAT", which start every batch.
+inline constexpr uint8_t kBatchVersion = 1;
+inline constexpr size_t kBatchHeaderBytes = 56;
+inline constexpr size_t kMaxBatchBytes = 4 << 20;
+// Indexes, terms and groups become JavaScript numbers, which are exact only up to 2^53 - 1.
+inline constexpr uint64_t kMaxInteger = (uint64_t{1} << 53) - 1;
+
+inline constexpr uint8_t kBatchCommand = 1;
+inline constexpr uint8_t kBatchConfiguration = 2;
+inline constexpr uint8_t kBatchLastKind = 4;
+
+// This timestamp marks a batch whose content was lost through disk damage.
+inline constexpr uint64_t kLostTime = UINT64_MAX;
+
+struct BatchHeader {
+  uint8_t kind;
+  uint64_t group;
+  uint64_t term;
+  uint64_t first_index;
+  uint64_t timestamp_millis;
+  uint32_t count;
+  uint32_t body_bytes;
+  uint32_t body_crc;
+
+  uint64_t bytes() const { return kBatchHeaderBytes + uint64_t{body_bytes}; }
+  uint64_t last_index() const { return first_index + count - 1; }
+  bool lost() const { return timestamp_millis == kLostTime; }
+  // Checksum of the batch body as it is on disk now, even if the body is damaged.
+  uint32_t written_crc() const { return lost() ? ~body_crc : body_crc; }
+  std::optional<uint32_t> known_body_crc() const { return lost() ? std::nullopt : std::optional(body_crc); }
+};
+
+// Checks the batch header, and that the whole batch fits in `bytes`. Does not check the batch body.
+Result<BatchHeader> ParseBatchHeader(std::span<const uint8_t> bytes);
+
+// Checks that `bytes` holds exactly one valid batch. Also checks the checksum of the batch body.
+Result<BatchHeader> ParseBatch(std::span<const uint8_t> bytes);
+
+// Adds the checksums to the batch at the start of `bytes`. The caller must have filled in all other header fields.
+Result<BatchHeader> SealBatch(std::span<uint8_t> bytes);
+
+// Writes a header that marks a damaged batch as lost. The checksum is wrong on purpose, so readers reject the batch.
+void WriteLostHeader(const BatchHeader& known, std::span<uint8_t> bytes);
+
+}  // namespace scriptorium
+
+#endif  // SCRIPTORIUM_BATCH_H_

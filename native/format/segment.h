@@ -1,0 +1,90 @@
+// A segment is a file of fixed size. Its whole content is durable before the first block is written: zeros in a new
+// file, old data in a reused one (prior_content.h). So appending changes neither the file's length nor its extents, and
+// fdatasync waits only for data. Each segment starts with two identical headers, in case one is damaged.
+#ifndef SCRIPTORIUM_SEGMENT_H_
+#define SCRIPTORIUM_SEGMENT_H_
+
+#include <atomic>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "format/block.h"
+#include "io/file.h"
+#include "format/identity.h"
+#include "format/prior_content.h"
+
+namespace scriptorium {
+
+inline constexpr size_t kSegmentHeaderBytes = 4096;
+// Space at the end of a segment that is reserved for its trailer.
+inline constexpr size_t kSegmentFooterBytes = 4096;
+inline constexpr uint64_t kDefaultSegmentBytes = 64 << 20;
+inline constexpr uint64_t kMaxSegmentBytes = 1 << 30;
+// Minimum size of a segment, enough for headers at any alignment. The Node.js addon has a higher minimum.
+inline constexpr uint64_t kMinSegmentBytes = kMaxAlignment;
+
+inline constexpr char kPrepareName[] = "prepare.tmp";
+
+// From this format version on, segments begin with the state of all groups and end with a list of their records.
+inline constexpr uint32_t kSelfContainedVersion = 2;
+
+struct SegmentHeader {
+  uint32_t version = kFormatVersion;
+  Id128 cluster_id{};
+  Id128 storage_uuid{};
+  uint64_t number = 0;
+  uint64_t nonce = 0;
+  uint64_t segment_bytes = 0;
+  uint32_t alignment = 0;
+  uint64_t created_millis = 0;
+  bool used_before = false;  // True if the file was reused, so it may still contain data of an older segment.
+  uint32_t prior_crc = 0;    // Checksum of the table that tells old data from new in a reused file.
+
+  bool self_contained() const { return version >= kSelfContainedVersion; }
+  // New files reserve room for the table, too: positions of blocks must not depend on whether a file is used again.
+  uint32_t blocks_begin() const {
+    const uint64_t table_bytes = self_contained() ? PriorTableBytes(segment_bytes) : 0;
+    return static_cast<uint32_t>(RoundUp(2 * kSegmentHeaderBytes + table_bytes, alignment));
+  }
+  uint32_t blocks_end() const {
+    return static_cast<uint32_t>(RoundDown(segment_bytes - kSegmentFooterBytes, alignment));
+  }
+};
+
+// File names hold a number as exactly 16 lower-case hex digits. ParseNumberedName returns nothing for other names.
+std::string HexNumber(uint64_t number);
+std::optional<uint64_t> ParseNumberedName(const std::string& name, const std::string& prefix,
+                                          const std::string& suffix);
+std::string SegmentName(uint64_t number);
+std::optional<uint64_t> ParseSegmentName(const std::string& name);
+// Returns the numbers of the segments among these file names, in ascending order.
+std::vector<uint64_t> SegmentNumbers(const std::vector<std::string>& names);
+std::string JoinPath(const std::string& directory, const std::string& name);
+
+void EncodeSegmentHeader(const SegmentHeader& header, uint8_t* to);
+
+struct ReadSegmentHeader {
+  SegmentHeader header;
+  bool from_copy = false;      // The first header copy was damaged, so the second was used.
+  bool copies_differ = false;  // The two header copies differ, so one of them is damaged.
+};
+
+// Reads a segment's header. Errors: ROTTEN, NEWER_FORMAT, and WRONG_IDENTITY for a segment of another directory.
+Result<ReadSegmentHeader> LoadSegmentHeader(File& file, uint64_t number, const Identity& identity);
+
+// Loads the checksums of the data that the file contained before its reuse. Returns ROTTEN if they are damaged.
+Result<PriorContent> LoadPriorContent(File& file, const SegmentHeader& header);
+
+// Creates or replaces a file and reserves its disk space. If the disk is full, removes the file and returns NO_SPACE.
+Result<std::unique_ptr<File>> MakeRoom(FileSystem& files, const std::string& path, uint64_t bytes, bool direct);
+// Writes a new segment without blocks to a file, and syncs it. Stops with CLOSED if `*abandon` becomes true.
+Status FillSegment(File& file, const SegmentHeader& header, const std::atomic<bool>* abandon);
+// Creates the first segment of a directory. Returns NO_SPACE if the disk is full; the call may be repeated.
+Status PrepareSegment(FileSystem& files, const std::string& directory, const SegmentHeader& header, bool direct);
+
+}  // namespace scriptorium
+
+#endif  // SCRIPTORIUM_SEGMENT_H_

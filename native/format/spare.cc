@@ -1,0 +1,92 @@
+#include "format/spare.h"
+
+#include <algorithm>
+
+#include "base/crc32c.h"
+#include "format/sector_sums.h"
+
+namespace scriptorium {
+namespace {
+
+constexpr char kSparePrefix[] = "spare-";
+constexpr char kSpareSuffix[] = ".seg";
+constexpr size_t kReadChunkBytes = 256 << 10;
+
+// Copies the checksums at the end of a full segment file to `table`. Returns false if they are missing or invalid.
+bool FillFromSums(File& file, uint64_t spare, const SegmentHeader& next, uint8_t* table) {
+  Identity identity;
+  identity.cluster_id = next.cluster_id;
+  identity.storage_uuid = next.storage_uuid;
+  Result<ReadSegmentHeader> former = LoadSegmentHeader(file, spare, identity);
+  if (!former.ok() || former.value().header.segment_bytes != next.segment_bytes) return false;
+  // If new blocks will overwrite the file's old headers, compute all checksums again: none are stored for the headers.
+  if (former.value().header.blocks_begin() > next.blocks_begin()) return false;
+  Result<bool> loaded = LoadSectorSums(file, former.value().header, table);
+  return loaded.ok() && loaded.value();
+}
+
+// Fills `table` with a checksum for each sector of a spare file. Reads the whole file if it stores no checksums.
+Status NoteContent(File& file, uint64_t spare, const SegmentHeader& next, const std::atomic<bool>* abandon,
+                   uint8_t* table) {
+  if (FillFromSums(file, spare, next, table)) return Status();
+  AlignedBuffer chunk(kReadChunkBytes, kMaxAlignment);
+  for (uint64_t offset = 0; offset < next.segment_bytes; offset += chunk.size()) {
+    if (abandon->load(std::memory_order_relaxed)) return Status(Code::kClosed, "preparing a segment was abandoned");
+    const size_t count = std::min<uint64_t>(chunk.size(), next.segment_bytes - offset);
+    if (Status status = ReadFully(file, chunk.data(), count, offset); !status.ok()) return status;
+    NotePriorContent({chunk.data(), count}, offset, table);
+  }
+  return Status();
+}
+
+// Writes new headers and the checksums of the old data to the front of a file that was a segment, and syncs the file.
+Status Recycle(File& file, uint64_t spare, SegmentHeader* header, PriorContent* prior,
+               const std::atomic<bool>* abandon) {
+  const uint64_t table_bytes = PriorTableBytes(header->segment_bytes);
+  auto table = std::make_shared<AlignedBuffer>(table_bytes, kSectorBytes);
+  if (Status status = NoteContent(file, spare, *header, abandon, table->data()); !status.ok()) return status;
+  header->used_before = true;
+  header->prior_crc = Crc32c(table->data(), table_bytes);
+  // The front has two copies of the header, the checksums and padding.
+  AlignedBuffer front(header->blocks_begin(), kMaxAlignment);
+  EncodeSegmentHeader(*header, front.data());
+  EncodeSegmentHeader(*header, front.data() + kSegmentHeaderBytes);
+  std::memcpy(front.data() + 2 * kSegmentHeaderBytes, table->data(), table_bytes);
+  *prior = PriorContent(std::move(table));
+  Status status = WriteFully(file, front.data(), header->blocks_begin(), 0, header->alignment);
+  return status.ok() ? file.Sync() : status;
+}
+
+}  // namespace
+
+std::string SpareName(uint64_t number) { return kSparePrefix + HexNumber(number) + kSpareSuffix; }
+
+std::optional<uint64_t> ParseSpareName(const std::string& name) {
+  return ParseNumberedName(name, kSparePrefix, kSpareSuffix);
+}
+
+Status CheckSpare(FileSystem& files, const std::string& directory, uint64_t spare, uint64_t bytes, bool direct) {
+  const std::string path = JoinPath(directory, SpareName(spare));
+  Result<std::unique_ptr<File>> file = files.Open(path, OpenMode::kReadWrite, direct);
+  if (!file.ok()) return file.status();
+  Result<uint64_t> size = file.value()->Size();
+  if (!size.ok()) return size.status();
+  if (size.value() != bytes) return Status(Code::kBadOption, path + ": has another size");
+  return file.value()->Reuse(bytes);
+}
+
+Result<MadeSegment> UseSpare(FileSystem& files, const std::string& directory, uint64_t spare, SegmentHeader header,
+                             bool direct, const std::atomic<bool>* abandon) {
+  const std::string path = JoinPath(directory, SpareName(spare));
+  Result<std::unique_ptr<File>> file = files.Open(path, OpenMode::kReadWrite, direct);
+  if (!file.ok()) return file.status();
+  PriorContent prior;
+  Status status = spare >= kFirstNewSpare ? FillSegment(*file.value(), header, abandon)
+                                          : Recycle(*file.value(), spare, &header, &prior, abandon);
+  if (status.ok()) status = files.Rename(path, JoinPath(directory, SegmentName(header.number)));
+  if (status.ok()) status = files.SyncDirectory(directory);
+  if (!status.ok()) return status;
+  return MadeSegment{header, std::move(prior)};
+}
+
+}  // namespace scriptorium

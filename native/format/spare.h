@@ -1,0 +1,36 @@
+// Spare files: disk space for the next segments. Most were segments that are no longer needed. New headers with a new
+// random number make the old blocks in such a file invalid. Checksums of the old sectors show after a crash which
+// sectors were not overwritten yet.
+#ifndef SCRIPTORIUM_SPARE_H_
+#define SCRIPTORIUM_SPARE_H_
+
+#include <atomic>
+#include <cstdint>
+#include <optional>
+#include <string>
+
+#include "io/file.h"
+#include "format/segment.h"
+
+namespace scriptorium {
+
+// A spare file has the number of the segment that it was. Numbers from this one on are for files that were none.
+inline constexpr uint64_t kFirstNewSpare = uint64_t{1} << 63;
+
+std::string SpareName(uint64_t number);
+std::optional<uint64_t> ParseSpareName(const std::string& name);
+
+struct MadeSegment {
+  SegmentHeader header;
+  PriorContent prior;
+};
+
+// Returns OK if the spare file can become a segment of this size without more disk space.
+Status CheckSpare(FileSystem& files, const std::string& directory, uint64_t spare, uint64_t bytes, bool direct);
+// Makes spare file number `spare` a new segment. Stops and returns CLOSED if `*abandon` becomes true.
+Result<MadeSegment> UseSpare(FileSystem& files, const std::string& directory, uint64_t spare, SegmentHeader header,
+                             bool direct, const std::atomic<bool>* abandon);
+
+}  // namespace scriptorium
+
+#endif  // SCRIPTORIUM_SPARE_H_

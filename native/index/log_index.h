@@ -1,0 +1,164 @@
+// Keeps in memory where each batch of each Raft group's log is on disk. Each change takes two calls: Check… tells
+// whether a record is allowed, and Apply… changes the index after the record was appended. Between the two calls,
+// nothing else may change the same log. Recovery runs the same checks, so it accepts every record that was appended.
+//
+// During recovery, the index can have holes: log entries that must exist, but whose place on disk is not found yet.
+#ifndef SCRIPTORIUM_LOG_INDEX_H_
+#define SCRIPTORIUM_LOG_INDEX_H_
+
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <map>
+#include <memory>
+#include <optional>
+#include <unordered_map>
+#include <vector>
+
+#include "format/base_record.h"
+#include "format/batch.h"
+#include "format/block.h"
+#include "format/footer.h"
+#include "index/segment_use.h"
+
+namespace scriptorium {
+
+// Maximum number of Raft groups in a journal. It bounds the state of all groups, which each segment file must store.
+inline constexpr size_t kMaxGroups = 1 << 16;
+
+// The place of a batch on disk. The last index is not stored: the next batch's first index directly follows it.
+struct BatchEntry {
+  uint64_t first_index;
+  uint32_t segment;  // Segment number; 0 while recovery has not found the batch in any segment.
+  uint32_t offset;
+  uint32_t bytes;
+
+  bool hole() const { return segment == 0; }
+};
+
+// A range of indexes that is part of a log but cannot be read from this disk.
+struct DamagedRange {
+  uint64_t group;
+  uint64_t from;
+  uint64_t to;
+  Position at;  // Place of the damaged batch; segment 0 if the batch is missing from the disk.
+};
+
+class GroupLog {
+ public:
+  // `use` counts how many bytes of each segment are still needed. It is optional and must outlive this object.
+  explicit GroupLog(SegmentUse* use = nullptr) : use_(use) {}
+
+  Status CheckAppend(const BatchHeader& batch) const;
+  void ApplyAppend(const BatchHeader& batch, Position at);
+  // Refuses a state with a lower term than the stored one, or with another vote in the same term (R1).
+  Status CheckHardState(const HardState& state) const;
+  void ApplyHardState(const HardState& state) { hard_state_ = state; }
+  // Removes all entries from index `from` on. `from` must be the first index of a batch, or the index after the tail.
+  Status CheckTruncateSuffix(uint64_t from) const;
+  void ApplyTruncateSuffix(uint64_t from);
+  // Drops all entries up to and including `start` (R24). If the log ends before `start`, it becomes empty. If `start`
+  // lies inside a batch, the whole batch stays on disk, but the log begins after `start`.
+  Status CheckTruncatePrefix(IndexTerm start) const;
+  void ApplyTruncatePrefix(IndexTerm start);
+
+  // Checks a copy that compaction has made of a batch. It must match what the index knows about the original batch.
+  Status CheckMove(const BatchHeader& batch) const;
+  void ApplyMove(const BatchHeader& batch, Position at);
+
+  // Marks a batch as damaged. Returns false if it was already marked, or if it is no longer stored at position `at`.
+  // `body_crc` is the checksum that the batch's body had before the damage, if known.
+  bool MarkDamaged(uint64_t first_index, Position at, std::optional<uint32_t> body_crc);
+  bool Unreadable(size_t at) const {
+    return batches_[at].hole() || damaged_.find(batches_[at].first_index) != damaged_.end();
+  }
+  // Accepts another scribe's copy of a damaged or missing batch only if it has the original content.
+  Status CheckRepair(const BatchHeader& batch) const;
+  // Rebuilds the header of a stored batch from the index, without reading the disk.
+  BatchHeader Recall(uint64_t group, uint64_t first_index) const;
+  void VisitDamage(const std::function<void(size_t at)>& visit) const;
+
+  bool blank() const { return Base() == GroupBase(); }
+  GroupBase Base() const;
+  // Sets the initial state of a Raft group from `base`, which describes the log entries without their content.
+  void Adopt(const GroupBase& base);
+
+  // Stores a commit index that a leader sent, without checking it. Code that uses this index must check it (R17).
+  void ApplyCommitHint(IndexTerm hint) { commit_hint_ = hint; }
+
+  // Returns the position in batches() of the batch that contains `index`, which must be in (log_start, tail].
+  size_t Find(uint64_t index) const;
+  uint64_t TermAt(uint64_t index) const;
+
+  const IndexTerm& log_start() const { return log_start_; }
+  const IndexTerm& tail() const { return tail_; }
+  const IndexTerm& commit_hint() const { return commit_hint_; }
+  const HardState& hard_state() const { return hard_state_; }
+  const std::deque<BatchEntry>& batches() const { return batches_; }
+  const std::deque<TermRun>& term_runs() const { return term_runs_; }
+  const std::deque<uint64_t>& configurations() const { return configurations_; }
+  // Size of all batches that were found on the disk.
+  uint64_t bytes() const { return bytes_; }
+  uint64_t LastIndexOf(size_t at) const {
+    return at + 1 < batches_.size() ? batches_[at + 1].first_index - 1 : tail_.index;
+  }
+
+ private:
+  void Forget(const BatchEntry& entry) {
+    bytes_ -= entry.bytes;
+    if (use_ != nullptr) use_->Forget(entry.segment, entry.bytes);
+  }
+  void Keep(const BatchEntry& entry) {
+    bytes_ += entry.bytes;
+    if (use_ != nullptr) use_->Keep(entry.segment, entry.bytes);
+  }
+
+  SegmentUse* use_;
+  uint64_t bytes_ = 0;
+  IndexTerm log_start_;
+  IndexTerm tail_;
+  IndexTerm commit_hint_;
+  HardState hard_state_;
+  std::deque<BatchEntry> batches_;
+  std::deque<TermRun> term_runs_;
+  std::deque<uint64_t> configurations_;
+  // First index of each damaged batch → checksum that the batch's body had before the damage, if known.
+  std::map<uint64_t, std::optional<uint32_t>> damaged_;
+};
+
+class LogIndex {
+ public:
+  // Returns the log of a group, or an empty log if the group does not exist.
+  const GroupLog& Find(uint64_t group) const;
+  // Returns the log of a group, and creates the log if the group is new. Fails beyond kMaxGroups groups.
+  Result<GroupLog*> Make(uint64_t group);
+  // Checks a record read from disk, and updates the index. `block` is the position of the block that holds the record.
+  Status Replay(const Record& record, Position block);
+  Status Replay(const FooterEntry& entry, uint32_t segment);
+  // Checks that a Raft group's state equals `base`, the state saved in a segment. With `adopt`, loads `base` instead.
+  Status ReplayBase(uint64_t group, const GroupBase& base, bool adopt);
+  size_t CountBases() const;
+  // Encodes the state of all groups for the start of a new segment. The first record holds the number of groups.
+  std::vector<BasePayload> EncodeBases() const;
+  const std::map<uint64_t, GroupLog>& groups() const { return groups_; }
+  std::vector<DamagedRange> Damage() const;
+  const SegmentUse& use() const { return *use_; }
+
+ private:
+  Status ReplayBatch(const BatchHeader& batch, bool moved, Position at);
+  Status ReplaySmall(RecordType type, uint64_t group, std::span<const uint8_t> payload);
+
+  std::unique_ptr<SegmentUse> use_ = std::make_unique<SegmentUse>();  // Must not move: each GroupLog points to it.
+  std::map<uint64_t, GroupLog> groups_;
+  // A hash map, because every append looks up its group. The pointers stay valid, because groups are never removed.
+  std::unordered_map<uint64_t, GroupLog*> places_;
+};
+
+std::array<uint8_t, kHardStateBytes> EncodeHardState(const HardState& state);
+std::array<uint8_t, kTruncateSuffixBytes> EncodeTruncateSuffix(uint64_t from);
+// Encodes an index and its term as the payload of a record, for a prefix truncation or a leader's commit index.
+std::array<uint8_t, kTruncatePrefixBytes> EncodeIndexTerm(IndexTerm value);
+
+}  // namespace scriptorium
+
+#endif  // SCRIPTORIUM_LOG_INDEX_H_

@@ -1,0 +1,99 @@
+// The interface to the operating system: disks, locks, random numbers and the wall clock. Tests use a simulated disk
+// that fails (file_fault.h). A failed fsync is never retried, and a short read or write is never hidden. With O_DIRECT,
+// offsets, lengths and memory must be aligned to `Volume::alignment`.
+#ifndef SCRIPTORIUM_FILE_H_
+#define SCRIPTORIUM_FILE_H_
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "base/status.h"
+#include "io/write_queue.h"
+
+namespace scriptorium {
+
+class File {
+ public:
+  virtual ~File() = default;
+  // Returns the number of bytes read, which is smaller than `bytes` only at the end of the file.
+  virtual Result<size_t> ReadAt(uint8_t* to, size_t bytes, uint64_t offset) = 0;
+  // Returns the number of bytes written, which can be smaller than `bytes`.
+  virtual Result<size_t> WriteAt(const uint8_t* from, size_t bytes, uint64_t offset) = 0;
+  // DataSync() is like fdatasync(2), and Sync() is like fsync(2).
+  virtual Status DataSync() = 0;
+  virtual Status Sync() = 0;
+  // Reserves disk space for a new file, so that later writes can overwrite this space in place (in_place.h).
+  virtual Status Allocate(uint64_t bytes) = 0;
+  // Prepares an old file of the given length for reuse. If this fails, the caller must create a new file instead.
+  virtual Status Reuse(uint64_t) { return Status(); }
+  virtual Result<uint64_t> Size() = 0;
+  virtual const std::string& path() const = 0;
+  // The file descriptor of the kernel, or -1 for a file on a simulated disk.
+  virtual int descriptor() const { return -1; }
+};
+
+enum class OpenMode {
+  kRead,             // Open for reading. The file must exist.
+  kReadWrite,        // Open for reading and writing. The file must exist.
+  kCreateOrReplace,  // Open for reading and writing. Create a missing file, and empty an existing file.
+};
+
+struct Volume {
+  std::string file_system;    // Type of the file system: "ext4", "xfs", "tmpfs", …
+  bool direct = false;        // Whether files on this volume can be opened with O_DIRECT.
+  uint32_t alignment = 4096;  // Offsets, lengths and memory for O_DIRECT must be multiples of this number of bytes.
+  bool syncs_writes = false;  // True if a write with the flag RWF_DSYNC is durable as soon as the write returns.
+  bool forgets = false;       // True if a power cut erases all files, as on tmpfs.
+  std::string doubt;          // Reason why acknowledged data may be lost on this volume; empty if there is none.
+};
+
+class DirectoryLock {
+ public:
+  virtual ~DirectoryLock() = default;
+  // Returns an error if the directory was moved or replaced, or if another process has the lock (S56).
+  virtual Status CheckPlace() { return Status(); }
+};
+
+class FileSystem {
+ public:
+  virtual ~FileSystem() = default;
+  // Opens a regular file. Returns an error for anything else, such as a directory, a symbolic link or a FIFO.
+  virtual Result<std::unique_ptr<File>> Open(const std::string& path, OpenMode mode, bool direct) = 0;
+  // Lists the names in a directory, in any order. Omits "." and "..".
+  virtual Result<std::vector<std::string>> List(const std::string& directory) = 0;
+  // Creates one directory. Succeeds if the directory already exists.
+  virtual Status MakeDirectory(const std::string& directory) = 0;
+  virtual Status SyncDirectory(const std::string& directory) = 0;
+  virtual Status Rename(const std::string& from, const std::string& to) = 0;
+  virtual Status Remove(const std::string& path) = 0;
+  // Locks the file at `path` and its directory. If another process has the lock, returns LOCKED and the process id.
+  virtual Result<std::unique_ptr<DirectoryLock>> Lock(const std::string& path) = 0;
+  // Returns access to the files of a locked directory, which still works if the directory is moved. Valid while locked.
+  virtual FileSystem& Within(DirectoryLock&) { return *this; }
+  // Whether any process may still write to the file. Even a dead process can have writes in flight (late_writes.h).
+  virtual Result<bool> BeingWritten(const std::string&) { return false; }
+  virtual Result<Volume> Describe(const std::string& directory) = 0;
+  // Opens a queue for up to `depth` writes at a time. Returns an error if the system does not support the write mode.
+  virtual Result<std::unique_ptr<WriteQueue>> OpenQueue(WriteMode mode, uint32_t depth) = 0;
+  virtual uint64_t RandomNumber() = 0;
+  virtual uint64_t NowMillis() = 0;
+};
+
+// Tests whether the disk that holds `directory` supports direct I/O. Opens the file LOCK there, which must exist.
+Result<Volume> DescribeVolume(const std::string& directory);
+std::unique_ptr<WriteQueue> BlockingWriteQueue(WriteMode mode);
+Result<std::unique_ptr<WriteQueue>> RingWriteQueue(uint32_t depth);
+
+FileSystem& PosixFileSystem();
+
+// Writes all bytes, with several writes if needed. Fails if a partial write stops at an unaligned offset (S29).
+Status WriteFully(File& file, const uint8_t* from, size_t bytes, uint64_t offset, size_t alignment);
+Status ShortWrite(const File& file, uint64_t offset, size_t written, size_t wanted);
+Status ReadFully(File& file, uint8_t* to, size_t bytes, uint64_t offset);
+Status FromErrno(int error, const std::string& operation, const std::string& path);
+
+}  // namespace scriptorium
+
+#endif  // SCRIPTORIUM_FILE_H_

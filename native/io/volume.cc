@@ -1,0 +1,178 @@
+// Finds out what disk a directory is on. No test shows what a power cut loses, so only known file systems are trusted.
+#include <fcntl.h>
+#include <linux/fiemap.h>
+#include <linux/fs.h>
+#include <sys/ioctl.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/sysmacros.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <filesystem>
+#include <fstream>
+
+#include "io/descriptor.h"
+#include "io/file.h"
+#include "base/little_endian.h"
+#include "io/mount.h"
+
+namespace scriptorium {
+namespace {
+
+std::string FileSystemName(long type) {
+  switch (static_cast<uint32_t>(type)) {
+    case 0xEF53:
+      return "ext4";
+    case 0x58465342:
+      return "xfs";
+    case 0x9123683E:
+      return "btrfs";
+    case 0x01021994:
+      return "tmpfs";
+    case 0x858458F6:
+      return "ramfs";
+    case 0x794C7630:
+      return "overlay";
+    case 0x65735546:
+      return "fuse";
+    case 0x6969:
+      return "nfs";
+    case 0x2FC12FC1:
+      return "zfs";
+    case 0xF2F52010:
+      return "f2fs";
+    default: {
+      char text[16];
+      snprintf(text, sizeof text, "0x%x", static_cast<uint32_t>(type));
+      return text;
+    }
+  }
+}
+
+std::string FileSystemOf(const std::string& path) {
+  struct statfs info {};
+  return statfs(path.c_str(), &info) == 0 ? FileSystemName(info.f_type) : "";
+}
+
+bool IsMemory(const std::string& file_system) { return file_system == "tmpfs" || file_system == "ramfs"; }
+
+// Returns the alignment in bytes that direct I/O needs: 0 if direct I/O is impossible, nothing if it is unknown.
+std::optional<uint32_t> DirectAlignment(int descriptor) {
+  constexpr unsigned kDirectAlignmentMask = 0x2000;  // STATX_DIOALIGN, a name that old C headers lack.
+  std::array<uint8_t, 256> answer{};
+  if (syscall(SYS_statx, descriptor, "", AT_EMPTY_PATH, kDirectAlignmentMask, answer.data()) != 0) return std::nullopt;
+  if ((Load<uint32_t>(answer.data()) & kDirectAlignmentMask) == 0) return std::nullopt;
+  const auto memory = Load<uint32_t>(answer.data() + 0x98);
+  const auto offset = Load<uint32_t>(answer.data() + 0x9c);
+  return offset == 0 ? 0 : std::max(memory, offset);
+}
+
+// True if the file is on disk: yes on ext4, XFS, btrfs and f2fs, no on tmpfs and FUSE. Overlays ask the layer below.
+bool LiesOnDevice(int descriptor) {
+  fiemap extents{};
+  extents.fm_length = FIEMAP_MAX_OFFSET;
+  return ioctl(descriptor, FS_IOC_FIEMAP, &extents) == 0;
+}
+
+void Forgets(Volume* volume, std::string reason) {
+  volume->forgets = true;
+  volume->doubt = std::move(reason);
+}
+
+// Removes the backslashes before commas and colons in a mount option's path. Only some kernels add them.
+std::string Unescaped(const std::string& path) {
+  std::string plain;
+  for (size_t at = 0; at < path.size(); ++at) {
+    if (path[at] == '\\' && at + 1 < path.size()) ++at;
+    plain.push_back(path[at]);
+  }
+  return plain;
+}
+
+void DescribeOverlay(int descriptor, const std::optional<Mount>& mount, Volume* volume) {
+  // The mount option "volatile" turns off syncs. Newer kernels show this option as "fsync=volatile".
+  if (mount && (mount->Has("volatile") || mount->Has("fsync=volatile"))) {
+    Forgets(volume, "the overlay is mounted volatile: it never syncs");
+    return;
+  }
+  volume->syncs_writes = LiesOnDevice(descriptor);
+  if (volume->syncs_writes) return;
+  std::string upper = mount ? mount->Value("upperdir").value_or("") : "";
+  if (FileSystemOf(upper).empty()) upper = Unescaped(upper);
+  const std::string under = upper.empty() ? "" : FileSystemOf(upper);
+  const std::string named = upper.empty() ? "" : " (" + upper + ")";
+  if (IsMemory(under)) {
+    Forgets(volume, "the overlay lies on " + under + named + ", which is memory");
+  } else if (under.empty() || under == "overlay") {
+    // The directory below the overlay is in another mount namespace, so this process cannot check its file system.
+    Forgets(volume, "the overlay lies on no disk, as far as can be seen from here" + named);
+  }
+}
+
+// Returns the device number of the disk. btrfs reports a virtual number, so the mounted device is looked up instead.
+std::string DeviceOf(const Mount& mount) {
+  struct stat info {};
+  if (!mount.device.starts_with("0:") || stat(mount.source.c_str(), &info) != 0 || !S_ISBLK(info.st_mode)) {
+    return mount.device;
+  }
+  return std::to_string(major(info.st_rdev)) + ":" + std::to_string(minor(info.st_rdev));
+}
+
+// Returns a warning if a power cut may lose data. This is no error: the disk cache may have a battery, for example.
+std::string DoubtAbout(const Mount& mount) {
+  if (mount.Has("nobarrier") || mount.Has("barrier=0")) {
+    return mount.type + " is mounted without barriers: a power cut loses what the disk has in its cache";
+  }
+  const std::string device = "/sys/dev/block/" + DeviceOf(mount);
+  std::string backing;
+  std::ifstream file(device + "/loop/backing_file");
+  if (std::getline(file, backing) && IsMemory(FileSystemOf(backing))) {
+    return "the disk is a file in memory (" + backing + ")";
+  }
+  std::error_code error;
+  const std::string name = std::filesystem::read_symlink(device, error).filename();
+  if (name.starts_with("ram") || name.starts_with("zram")) return "the disk is memory (" + name + ")";
+  return "";
+}
+
+}  // namespace
+
+Result<Volume> DescribeVolume(const std::string& directory) {
+  Volume volume;
+  struct statfs info {};
+  if (statfs(directory.c_str(), &info) != 0) return FromErrno(errno, "describe", directory);
+  volume.file_system = FileSystemName(info.f_type);
+  // Recent kernels accept O_DIRECT on memory file systems, but there is no disk behind them.
+  if (IsMemory(volume.file_system)) {
+    Forgets(&volume, volume.file_system + " is memory");
+    return volume;
+  }
+  const std::string probe = directory + "/LOCK";
+  const int flags = O_RDONLY | O_NOFOLLOW | O_NONBLOCK;
+  const Descriptor plain = OpenDescriptor(AT_FDCWD, probe, flags);
+  if (plain.number() < 0) return FromErrno(errno, "open", probe);
+  const std::optional<Mount> mount = MountOf(plain.number());
+  if (mount) volume.doubt = DoubtAbout(*mount);
+  if (volume.file_system == "overlay") {
+    DescribeOverlay(plain.number(), mount, &volume);
+    if (volume.forgets) return volume;
+  } else {
+    // Only these file systems are known to sync a write that has the flag RWF_DSYNC. FUSE with io_uring does not.
+    volume.syncs_writes = volume.file_system == "ext4" || volume.file_system == "xfs" || volume.file_system == "btrfs";
+  }
+  const Descriptor direct = OpenDescriptor(AT_FDCWD, probe, flags | O_DIRECT);
+  if (direct.number() < 0) {
+    if (errno == EINVAL) return volume;
+    return FromErrno(errno, "open", probe);
+  }
+  const std::optional<uint32_t> alignment = DirectAlignment(direct.number());
+  volume.direct = alignment != 0;
+  volume.alignment = std::max<uint32_t>(volume.alignment, alignment.value_or(0));
+  return volume;
+}
+
+}  // namespace scriptorium

@@ -1,0 +1,336 @@
+#include "journal/journal.h"
+
+#include <algorithm>
+
+#include "base/crc32c.h"
+#include "recovery/late_writes.h"
+#include "format/witness.h"
+
+namespace scriptorium {
+
+Result<Volume> ChooseVolume(FileSystem& files, const std::string& directory, bool allow_buffered) {
+  Result<Volume> volume = files.Describe(directory);
+  if (!volume.ok()) return volume;
+  if (volume.value().direct && volume.value().alignment > kMaxAlignment) {
+    return Status(Code::kNoDirectIo, directory + ": direct I/O there needs an alignment of " +
+                                         std::to_string(volume.value().alignment) + " bytes; the limit is 65536");
+  }
+  if (volume.value().forgets && !allow_buffered) {
+    return Status(Code::kNoDirectIo,
+                  directory + ": " + volume.value().doubt + "; use a disk, or allow buffered writes");
+  }
+  if (!volume.value().direct && !allow_buffered) {
+    return Status(Code::kNoDirectIo, directory + ": " + volume.value().file_system +
+                                         " has no direct I/O; use a disk, or allow buffered writes");
+  }
+  return volume;
+}
+
+Result<LoadedIdentity> LoadIdentity(FileSystem& files, const std::string& directory) {
+  Result<std::vector<std::string>> names = files.List(directory);
+  if (!names.ok()) return names.status();
+  const auto has = [&](const char* name) {
+    return std::find(names.value().begin(), names.value().end(), name) != names.value().end();
+  };
+  if (!has(kIdentityName) && has(kFormattingName)) {
+    return Status(Code::kNotFormatted, directory + ": formatting was interrupted; format it again");
+  }
+  Result<LoadedIdentity> identity = Status(Code::kNotFormatted, directory + ": not a journal, it has no file IDENTITY");
+  if (has(kIdentityName)) identity = ReadIdentity(files, JoinPath(directory, kIdentityName));
+  if (identity.ok() || identity.status().lacking() || identity.status().code() == Code::kNewerFormat) return identity;
+  Result<std::optional<Witness>> witness = ReadWitness(files, directory);
+  if (!witness.ok()) return witness.status();
+  return witness.value() ? Result<LoadedIdentity>({witness.value()->identity, true}) : identity;
+}
+
+Status RestoreIdentity(FileSystem& files, const std::string& directory, const Identity& identity) {
+  const std::string temporary = JoinPath(directory, kPrepareName);
+  Status status = WriteIdentity(files, temporary, identity);
+  if (status.ok()) status = files.Rename(temporary, JoinPath(directory, kIdentityName));
+  return status.ok() ? files.SyncDirectory(directory) : status;
+}
+
+Result<std::unique_ptr<Journal>> Journal::Open(FileSystem& outside, const OpenOptions& options,
+                                               JournalListener& listener) {
+  Result<LoadedIdentity> loaded = LoadIdentity(outside, options.directory);
+  if (!loaded.ok()) return loaded.status();
+  const Identity& identity = loaded.value().identity;
+  if (Status status = CheckIdentity(identity, options.expected, options.directory); !status.ok()) return status;
+  Result<std::unique_ptr<DirectoryLock>> lock = outside.Lock(JoinPath(options.directory, kLockName));
+  if (!lock.ok()) return lock.status();
+  // From here on, open files relative to the locked directory: its path may be renamed or replaced meanwhile.
+  FileSystem& files = outside.Within(*lock.value());
+  if (Status status = AwaitLateWrites(files, options.directory); !status.ok()) return status;
+  Result<Volume> volume = ChooseVolume(files, options.directory, options.allow_buffered);
+  if (!volume.ok()) return volume.status();
+  RecoveryOptions recovery;
+  recovery.direct = volume.value().direct;
+  recovery.alignment = volume.value().alignment;
+  Result<Recovered> recovered = Recover(files, options.directory, identity, recovery);
+  if (!recovered.ok()) return recovered.status();
+  if (loaded.value().damaged) {
+    // Replace the damaged identity file. If disk space or memory is lacking, the journal's next opening tries again.
+    Status status = RestoreIdentity(files, options.directory, identity);
+    if (!status.ok() && !status.lacking()) return status;
+  }
+  Result<ChosenQueue> queue =
+      ChooseQueue(files, options.directory, volume.value(), options.write_mode, options.blocks_in_flight);
+  if (!queue.ok()) return queue.status();
+  const uint32_t segment = recovered.value().resume.segment;
+  std::unique_ptr<Journal> journal(new Journal(files, options, identity, volume.value(), std::move(lock.value()),
+                                               std::move(recovered.value()), std::move(queue.value()), listener));
+  if (Status status = journal->Begin(options, segment); !status.ok()) return status;
+  return journal;
+}
+
+// Creates a missing segment now, so that a full disk is reported here and not at the first append.
+Status Journal::Begin(const OpenOptions& options, uint32_t segment) {
+  if (Status status = NoteDurable(commit_->told_sequence()); !status.ok()) return status;
+  if (Status status = segments_->Start(); !status.ok()) return status;
+  if (Status status = commit_->StartThread(); !status.ok()) return status;
+  if (options.scrub_bytes_per_second > 0) {
+    if (Status status = scrubber_.Start(options.scrub_bytes_per_second); !status.ok()) return status;
+  }
+  // Write a block now. Its header says that the recovered blocks are durable, so a later recovery cannot drop them.
+  if (!NothingToWitness() && segments_->Exists(segment)) commit_->BeginSegment();
+  if (driven_by_ == DrivenBy::kNobody) return Status();
+  Status status = segments_->Ensure(segment);
+  if (status.code() == Code::kNoSpace) {
+    return Status(Code::kNoSpace, options.directory +
+                                      ": the last segment is full and there is no room for another one of " +
+                                      std::to_string(segment_bytes_) + " bytes; free space (" + status.message() + ")");
+  }
+  if (status.ok() && commit_->NearEnd()) (void)segments_->Ensure(uint64_t{segment} + 1);
+  return status;
+}
+
+Journal::Journal(FileSystem& files, const OpenOptions& options, Identity identity, Volume volume,
+                 std::unique_ptr<DirectoryLock> lock, Recovered recovered, ChosenQueue queue, JournalListener& listener)
+    : files_(files),
+      identity_(std::move(identity)),
+      volume_(std::move(volume)),
+      write_mode_(queue.mode),
+      blocks_in_flight_(queue.depth),
+      driven_by_(options.driven_by),
+      segment_bytes_(options.segment_bytes != 0 ? options.segment_bytes : recovered.segments.back().segment_bytes),
+      lock_(std::move(lock)),
+      report_(recovered.report),
+      listener_(listener),
+      index_(std::move(recovered.index)),
+      noted_(recovered.witnessed),
+      based_(recovered.based.begin(), recovered.based.end()),
+      released_(recovered.released) {
+  // Without an event descriptor the caller cannot wait for completed writes, so the journal needs its own thread.
+  if (driven_by_ == DrivenBy::kCaller && queue.queue->event_descriptor() < 0) driven_by_ = DrivenBy::kThread;
+  if (driven_by_ == DrivenBy::kThread) blocks_in_flight_ = 1;
+  segments_ = std::make_unique<SegmentStore>(
+      files,
+      SegmentStore::Options{options.directory, identity_, segment_bytes_, volume_, driven_by_ != DrivenBy::kNobody,
+                            options.max_spares, lock_.get()},
+      recovered.segments, recovered.dead, std::move(recovered.spares));
+  for (const Trailer& trailer : recovered.missing_trailers) segments_->Finish(trailer, nullptr);
+  if (released_ > 0) segments_->Release(released_);
+  commit_ = std::make_unique<GroupCommit>(
+      GroupCommit::Options{RoundUp(options.max_block_bytes, kMaxAlignment), options.max_pending_bytes, driven_by_,
+                           blocks_in_flight_, options.batching, options.window_bytes},
+      GroupCommit::Start{{recovered.resume, report_.last_sequence + 1, recovered.next_ordinal, recovered.progress},
+                         recovered.previous_crc,
+                         NothingToWitness(),
+                         report_.last_sequence - (report_.sealed ? 1 : 0)},
+      *segments_, std::move(queue.queue), [this] { return index_.EncodeBases(); }, listener, counters_);
+  segments_->OnIdle([this] { return NoteBegun() || Compact(); });
+  segments_->OnLost([this](const Status& status) { commit_->GiveUp(status); });
+  counters_.damaged = index_.Damage().size();
+}
+
+Journal::~Journal() { (void)Close(); }
+
+template <typename Check, typename Apply>
+Result<uint64_t> Journal::Take(RecordType type, uint64_t group, std::span<const uint8_t> payload, Check check,
+                               Apply apply) {
+  std::lock_guard lock(mutex_);
+  Result<GroupLog*> log = index_.Make(group);
+  if (!log.ok()) return log.status();
+  if (Status status = check(*log.value()); !status.ok()) return status;
+  Result<GroupCommit::Appended> appended = commit_->Append(type, group, payload);
+  if (!appended.ok()) return appended.status();
+  apply(*log.value(), appended.value().payload);
+  // If the record began a new segment, older segments may be unneeded: the new one repeats the state of all groups.
+  const bool begun = based_.insert(appended.value().payload.segment).second;
+  if (begun || type == RecordType::kTruncatePrefix || type == RecordType::kTruncateSuffix) ReleaseDead();
+  return appended.value().ticket;
+}
+
+Result<uint64_t> Journal::Append(std::span<const uint8_t> batch) {
+  Result<BatchHeader> parsed = ParseBatch(batch);
+  if (!parsed.ok()) return parsed.status();
+  return AppendParsed(parsed.value(), batch);
+}
+
+Result<uint64_t> Journal::SealAndAppend(std::span<uint8_t> batches) {
+  std::vector<BatchHeader> headers;
+  size_t record_bytes = 0;
+  for (std::span<uint8_t> rest = batches; !rest.empty(); rest = rest.subspan(headers.back().bytes())) {
+    Result<BatchHeader> sealed = SealBatch(rest);
+    if (!sealed.ok()) return sealed.status();
+    headers.push_back(sealed.value());
+    record_bytes += RecordBytes(sealed.value().bytes());
+  }
+  if (headers.empty()) return Status(Code::kBadBatch, "batch refused: none was given");
+  if (Status status = commit_->AdmitAll(headers.size(), record_bytes); !status.ok()) return status;
+  Result<uint64_t> ticket = 0;
+  for (const BatchHeader& header : headers) {
+    ticket = AppendParsed(header, batches.first(header.bytes()));
+    if (!ticket.ok()) return ticket;
+    batches = batches.subspan(header.bytes());
+  }
+  return ticket;
+}
+
+Status Journal::Admit(size_t batches, size_t bytes) {
+  if (batches == 0) return commit_->AdmitSmall();
+  // Each batch is stored with a record header and padding. These need space, too.
+  return commit_->AdmitAll(batches, bytes + batches * RecordBytes(1));
+}
+
+Result<uint64_t> Journal::AppendParsed(const BatchHeader& header, std::span<const uint8_t> batch) {
+  return Take(
+      RecordType::kBatch, header.group, batch, [&](const GroupLog& log) { return log.CheckAppend(header); },
+      [&](GroupLog& log, Position at) { log.ApplyAppend(header, at); });
+}
+
+Result<uint64_t> Journal::SaveHardState(uint64_t group, const HardState& state) {
+  return Take(
+      RecordType::kHardState, group, EncodeHardState(state),
+      [&](const GroupLog& log) { return log.CheckHardState(state); },
+      [&](GroupLog& log, Position) { log.ApplyHardState(state); });
+}
+
+Result<uint64_t> Journal::TruncateSuffix(uint64_t group, uint64_t from_index) {
+  return Take(
+      RecordType::kTruncateSuffix, group, EncodeTruncateSuffix(from_index),
+      [&](const GroupLog& log) { return log.CheckTruncateSuffix(from_index); },
+      [&](GroupLog& log, Position) { log.ApplyTruncateSuffix(from_index); });
+}
+
+Result<uint64_t> Journal::TruncatePrefix(uint64_t group, IndexTerm start) {
+  return Take(
+      RecordType::kTruncatePrefix, group, EncodeIndexTerm(start),
+      [&](const GroupLog& log) { return log.CheckTruncatePrefix(start); },
+      [&](GroupLog& log, Position) { log.ApplyTruncatePrefix(start); });
+}
+
+Result<uint64_t> Journal::SaveCommitHint(uint64_t group, IndexTerm hint) {
+  return Take(
+      RecordType::kCommitHint, group, EncodeIndexTerm(hint), [](const GroupLog&) { return Status(); },
+      [&](GroupLog& log, Position) { log.ApplyCommitHint(hint); });
+}
+
+Result<uint64_t> Journal::Repair(std::span<const uint8_t> batch) {
+  Result<BatchHeader> parsed = ParseBatch(batch);
+  if (!parsed.ok()) return parsed.status();
+  const BatchHeader& header = parsed.value();
+  Result<uint64_t> taken = Take(
+      RecordType::kMovedBatch, header.group, batch, [&](const GroupLog& log) { return log.CheckRepair(header); },
+      [&](GroupLog& log, Position at) { log.ApplyMove(header, at); });
+  if (taken.ok()) ++counters_.repaired;
+  return taken;
+}
+
+std::vector<DamagedRange> Journal::Damage() const {
+  std::lock_guard lock(mutex_);
+  return index_.Damage();
+}
+
+Result<ReadPlan> Journal::PlanRead(uint64_t group, uint64_t from_index, size_t max_bytes) const {
+  const Position durable_end = commit_->durable_end();
+  std::lock_guard lock(mutex_);
+  const GroupLog& log = index_.Find(group);
+  if (from_index <= log.log_start().index) {
+    return Status(Code::kRangeGone, "index " + std::to_string(from_index) + " is gone: the log starts after index " +
+                                        std::to_string(log.log_start().index));
+  }
+  ReadPlan plan;
+  if (from_index <= log.tail().index) {
+    for (size_t at = log.Find(from_index); at < log.batches().size(); ++at) {
+      const BatchEntry& entry = log.batches()[at];
+      if (log.Unreadable(at)) {
+        if (!plan.pieces.empty()) break;
+        return Status(Code::kRotten, "index " + std::to_string(entry.first_index) + " to " +
+                                         std::to_string(log.LastIndexOf(at)) + " of group " + std::to_string(group) +
+                                         " is damaged here; other scribes have it");
+      }
+      // Read only durable batches: a crash may still remove batches that are not durable yet (R6).
+      if (Position{entry.segment, entry.offset} >= durable_end) break;
+      if (!plan.pieces.empty() && plan.bytes + entry.bytes > max_bytes) break;
+      plan.pieces.push_back({group, entry.first_index, entry.segment, entry.offset, entry.bytes});
+      plan.bytes += entry.bytes;
+    }
+  }
+  if (plan.pieces.empty()) {
+    return Status(Code::kBeyondTail, "index " + std::to_string(from_index) + " is not there yet, or not yet durable");
+  }
+  return plan;
+}
+
+std::vector<uint64_t> Journal::Groups() const {
+  std::lock_guard lock(mutex_);
+  std::vector<uint64_t> groups;
+  for (const auto& [group, log] : index_.groups()) groups.push_back(group);
+  return groups;
+}
+
+Status Journal::Close() {
+  scrubber_.Stop();
+  // Stop the writer before the segment store's thread, because the writer may be waiting for that thread.
+  Status status = commit_->Close();
+  segments_->Stop();
+  if (lock_ != nullptr && status.ok()) status = NoteDurable(commit_->told_sequence());
+  lock_.reset();
+  return status;
+}
+
+// Saves the number of a new segment's first durable block in the WITNESS file. Returns true if the file was updated.
+bool Journal::NoteBegun() {
+  const uint64_t begun = commit_->begun_sequence();
+  return begun > noted_.value_or(0) && NoteDurable(begun).ok() && noted_ == begun;
+}
+
+// Saves the number of the last durable block in the WITNESS file. If the disk is full, the file keeps its older number.
+Status Journal::NoteDurable(uint64_t sequence) {
+  if (noted_ && sequence <= *noted_) return Status();
+  Status status = WriteWitness(files_, segments_->options().directory, identity_, sequence);
+  if (status.ok()) noted_ = sequence;
+  return status.lacking() ? Status() : status;
+}
+
+Status Journal::space() const {
+  const Status room = commit_->room();
+  return room.ok() ? segments_->space() : room;
+}
+
+JournalStats Journal::stats() const {
+  const Status lack = space();
+  return {counters_.blocks,
+          counters_.block_bytes,
+          counters_.records,
+          counters_.syncs,
+          counters_.last_durable_micros,
+          segments_->count(),
+          segment_bytes_,
+          volume_.alignment,
+          volume_.direct,
+          volume_.file_system,
+          volume_.doubt,
+          write_mode_,
+          blocks_in_flight_,
+          segments_->spares(),
+          !lack.ok(),
+          lack.code(),
+          counters_.damaged,
+          counters_.repaired,
+          counters_.scrubbed_bytes,
+          counters_.scrub_passes};
+}
+
+}  // namespace scriptorium

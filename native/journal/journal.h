@@ -1,0 +1,221 @@
+// A durable log in one directory: the logs of all groups of a scribe, in one append-only stream of records. This header
+// is the whole interface of the storage engine, which does not depend on Node. Any thread may make any call.
+//
+// Appending calls return a ticket number at once. A record is durable when the listener reports its ticket number or a
+// higher one. Reads return only durable bytes with a valid checksum.
+#ifndef SCRIPTORIUM_JOURNAL_H_
+#define SCRIPTORIUM_JOURNAL_H_
+
+#include <atomic>
+#include <deque>
+#include <memory>
+#include <mutex>
+#include <set>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "io/file.h"
+#include "write/group_commit.h"
+#include "format/identity.h"
+#include "index/log_index.h"
+#include "recovery/recovery.h"
+#include "journal/scrubber.h"
+#include "write/segment_store.h"
+#include "base/stats.h"
+#include "write/write_mode.h"
+
+namespace scriptorium {
+
+struct FormatOptions {
+  std::string directory;
+  Identity identity;  // Format() sets created_millis to the present time.
+  uint64_t segment_bytes = kDefaultSegmentBytes;
+  bool allow_buffered = false;
+  std::vector<std::vector<uint8_t>> genesis;  // Batches that the new journal contains from the start.
+  uint64_t hard_state_group = 0;
+  std::optional<HardState> hard_state;
+};
+
+struct OpenOptions {
+  std::string directory;
+  ExpectedIdentity expected;
+  uint64_t segment_bytes = 0;  // Size of new segments; 0 keeps the size of the newest segment.
+  size_t max_block_bytes = 1 << 20;
+  size_t max_pending_bytes = 64 << 20;
+  bool allow_buffered = false;
+  std::optional<WriteMode> write_mode;  // If empty, the journal uses the best write mode that works.
+  uint32_t blocks_in_flight = 4;        // Maximum number of concurrent block writes. Only io_uring can do more than 1.
+  std::shared_ptr<const BatchingPolicy> batching = std::make_shared<ImmediateBatching>();
+  size_t window_bytes = 8 << 20;        // Maximum size in bytes of the recent blocks that stay in memory for reads.
+  uint32_t max_spares = 2;              // Maximum number of unneeded segment files to keep for reuse.
+  uint64_t scrub_bytes_per_second = 0;  // Read rate of the background scrubber, which looks for damage; 0 disables it.
+  // With kCaller, the journal still uses its own thread if the write mode cannot signal completed writes.
+  DrivenBy driven_by = DrivenBy::kThread;
+};
+
+struct ReadPlan {
+  struct Piece {
+    uint64_t group;
+    uint64_t first_index;
+    uint32_t segment;
+    uint32_t offset;
+    uint32_t bytes;
+  };
+  size_t bytes = 0;
+  std::vector<Piece> pieces;
+};
+
+struct JournalStats {
+  uint64_t blocks, block_bytes, records, syncs, last_durable_micros, segments, segment_bytes;
+  uint32_t alignment;
+  bool direct_io;
+  std::string file_system;
+  std::string doubt;
+  WriteMode write_mode;
+  uint32_t blocks_in_flight;
+  uint64_t spare_segments;
+  bool no_space;  // True while a lack of disk space, descriptors or memory prevents disk writes.
+  Code lacks;     // Why disk writes fail: NO_SPACE (full disk), RESOURCE_EXHAUSTED (no descriptors or memory), or OK.
+  uint64_t damaged, repaired, scrubbed_bytes, scrub_passes;
+};
+
+class Journal {
+ public:
+  // Creates a durable journal in an empty or absent directory. If a crash interrupts Format, call it again.
+  static Status Format(FileSystem& files, const FormatOptions& options);
+
+  // Locks the directory, recovers its content and opens the journal. `listener` must outlive the journal.
+  static Result<std::unique_ptr<Journal>> Open(FileSystem& files, const OpenOptions& options,
+                                               JournalListener& listener);
+  ~Journal();
+
+  // The batch must directly follow the log's last entry, with no lower term. Returns NO_SPACE on a full disk.
+  Result<uint64_t> Append(std::span<const uint8_t> batch);
+  // Fills in the checksums of batches that are adjacent in memory, and appends the batches. Appends nothing if a batch
+  // is invalid or space is lacking. After any other error, the batches before the failed one stay appended.
+  Result<uint64_t> SealAndAppend(std::span<uint8_t> batches);
+  // Returns OK if `batches` batches of `bytes` bytes in total can be appended now. The next append of this size then
+  // succeeds even if the disk becomes full. With 0 batches, checks the space for terms, votes and truncations.
+  Status Admit(size_t batches, size_t bytes);
+  Result<uint64_t> SaveHardState(uint64_t group, const HardState& state);
+  Result<uint64_t> TruncateSuffix(uint64_t group, uint64_t from_index);
+  Result<uint64_t> TruncatePrefix(uint64_t group, IndexTerm start);
+  Result<uint64_t> SaveCommitHint(uint64_t group, IndexTerm hint);
+
+  // Replaces a damaged batch with an intact copy from another scribe. Returns BAD_OPTION for a copy of another batch.
+  Result<uint64_t> Repair(std::span<const uint8_t> batch);
+  std::vector<DamagedRange> Damage() const;
+
+  // Plans a read of whole batches, from the one with `from_index` on. Only the first batch may exceed `max_bytes`.
+  Result<ReadPlan> PlanRead(uint64_t group, uint64_t from_index, size_t max_bytes) const;
+  // Copies the planned batches to `to` (plan.bytes long) if all of them are still in memory. Else returns false.
+  bool ReadRecent(const ReadPlan& plan, uint8_t* to) const;
+  // Reads the planned batches from disk. Returns ROTTEN if one is damaged. After an error, do not use `to`.
+  Status Read(const ReadPlan& plan, uint8_t* to);
+
+  // Call this only if no scrubber thread runs.
+  size_t ScrubStep() { return scrubber_.Step(); }
+
+  // Holds the journal's mutex while `visit` runs. So `visit` must not call the journal: that would deadlock.
+  template <typename Visit>
+  void VisitGroup(uint64_t group, Visit visit) const {
+    std::lock_guard lock(mutex_);
+    visit(index_.Find(group));
+  }
+  std::vector<uint64_t> Groups() const;
+
+  // Starts block writes and handles completed ones, if the journal has no thread for this (see GroupCommit::Drive).
+  bool Drive(bool wait);
+  // Returns a descriptor that is readable when the caller must call Drive(), or -1 if there is none.
+  int event_descriptor() const { return driven_by_ == DrivenBy::kCaller ? commit_->event_descriptor() : -1; }
+  // Writes all appended records and unlocks the directory. Returns an error if the journal has failed. Idempotent.
+  Status Close();
+
+  const Identity& identity() const { return identity_; }
+  const RecoveryReport& report() const { return report_; }
+  // Returns an error with the cause while a lack of disk space, descriptors or memory prevents disk writes.
+  Status space() const;
+  // Returns NO_SPACE with the cause while appended records wait for disk space.
+  Status stranded() const { return commit_->stranded(); }
+  JournalStats stats() const;
+  // Returns how long the last block took to become durable. Faster than stats(), for use in each acknowledgement.
+  uint64_t last_durable_micros() const { return counters_.last_durable_micros.load(std::memory_order_relaxed); }
+
+ private:
+  Journal(FileSystem& files, const OpenOptions& options, Identity identity, Volume volume,
+          std::unique_ptr<DirectoryLock> lock, Recovered recovered, ChosenQueue queue, JournalListener& listener);
+
+  Status Begin(const OpenOptions& options, uint32_t segment);
+  bool NoteBegun();
+  Status NoteDurable(uint64_t sequence);
+  // True if the journal was empty, idle or closed when its last process ended. Its blocks are then known to be durable.
+  bool NothingToWitness() const { return report_.sealed || report_.blocks == 0; }
+  Result<uint64_t> AppendParsed(const BatchHeader& header, std::span<const uint8_t> batch);
+  template <typename Check, typename Apply>
+  Result<uint64_t> Take(RecordType type, uint64_t group, std::span<const uint8_t> payload, Check check, Apply apply);
+
+  // A batch that compaction has copied to the end of the journal. The old copy is used until the new one is durable.
+  struct MovedBatch {
+    BatchHeader batch;
+    Position from;
+    Position to;
+    bool damaged;
+  };
+
+  void ReleaseDead();
+  bool Compact();
+  bool SettleMoves();
+  uint32_t FindWorthwhile() const;
+  void FindStragglers();
+  bool LookForStragglers(uint32_t last, uint64_t* group, uint64_t* index);
+  ReadPlan PlanMoves(bool* damaged);
+  bool Move(const ReadPlan::Piece& piece, std::span<const uint8_t> bytes, bool damaged);
+  bool StandsAt(uint64_t group, uint64_t first_index, Position place) const;
+  Status ReadPlaces(const ReadPlan& plan, uint8_t* to);
+  struct PieceRead {
+    std::string path;
+    Status outcome;
+  };
+  Result<PieceRead> ReadPiece(const ReadPlan::Piece& piece, uint8_t* to);
+  Status ReadAlone(const ReadPlan::Piece& piece, uint8_t* to);
+  Status ReadRemains(const ReadPlan::Piece& piece, uint8_t* to);
+  void NoteDamage(const ReadPlan::Piece& piece, std::optional<uint32_t> body_crc);
+  Status PlanAgain(ReadPlan* plan) const;
+
+  FileSystem& files_;
+  Identity identity_;
+  Volume volume_;
+  WriteMode write_mode_;
+  uint32_t blocks_in_flight_;
+  DrivenBy driven_by_;
+  uint64_t segment_bytes_;
+  std::unique_ptr<DirectoryLock> lock_;
+  RecoveryReport report_;
+  JournalListener& listener_;
+  mutable std::mutex mutex_;  // Guards index_. Held during each append, so that index_ gets the records in disk order.
+  LogIndex index_;
+  std::optional<uint64_t> noted_;  // Sequence of the last block that is durable according to the WITNESS file.
+  std::set<uint64_t> based_;       // Segments that begin with the state of all groups.
+  uint64_t released_;              // Segments below this number are no longer needed.
+  std::deque<MovedBatch> moves_;
+  std::vector<ReadPlan::Piece> stragglers_;  // Batches that compaction will move. The last one is moved first.
+  Counters counters_;
+  std::unique_ptr<SegmentStore> segments_;
+  std::unique_ptr<GroupCommit> commit_;
+  Scrubber scrubber_{*this, counters_};
+};
+
+inline constexpr char kIdentityName[] = "IDENTITY";
+inline constexpr char kFormattingName[] = "FORMATTING";
+inline constexpr char kLockName[] = "LOCK";
+
+// Tests the disk that holds `directory` by opening the file LOCK there. Lock the directory first: this creates LOCK.
+// Without `allow_buffered`, returns NO_DIRECT_IO if direct I/O fails or a power cut erases all data, as on tmpfs.
+Result<Volume> ChooseVolume(FileSystem& files, const std::string& directory, bool allow_buffered);
+// Reads the identity of a formatted directory. If the file IDENTITY is lost, reads the copy in the file WITNESS.
+Result<LoadedIdentity> LoadIdentity(FileSystem& files, const std::string& directory);
+
+}  // namespace scriptorium
+
+#endif  // SCRIPTORIUM_JOURNAL_H_

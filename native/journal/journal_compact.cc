@@ -1,0 +1,179 @@
+// Compaction frees disk space. Segment files are deleted oldest first, so one old batch that is still needed keeps all
+// later segments on disk. Compaction copies such batches, even damaged ones, to the end of the journal. The old copy
+// stays in use until the new copy is durable. Each run frees more segments than it fills, so compaction ends.
+//
+// On a full disk, no new segment can be created. Compaction then copies only the batches of the oldest segment, and
+// only if they fit into the newest one.
+#include <algorithm>
+#include <thread>
+
+#include "journal/journal.h"
+
+namespace scriptorium {
+namespace {
+
+// Maximum number of bytes that compaction copies to the end of the journal in one step, to delay appends only briefly.
+constexpr size_t kMaxMovedBytes = 1 << 20;
+// Compaction runs only if it frees at least this many bytes of disk space for each byte that it copies.
+constexpr int64_t kWorthWhile = 4;
+// Maximum length of the list of batches that compaction will move. The limit keeps the list at a few megabytes.
+constexpr size_t kMaxStragglers = 1 << 16;
+// Compaction releases the journal's mutex after this many searched batches or finished moves, to let appends proceed.
+constexpr size_t kMaxLookedAt = 1 << 15;
+constexpr size_t kMaxSettled = 1 << 10;
+constexpr std::chrono::microseconds kTurnOfOthers{100};
+
+bool StandsBefore(const ReadPlan::Piece& a, const ReadPlan::Piece& b) {
+  return Position{a.segment, a.offset} < Position{b.segment, b.offset};
+}
+
+}  // namespace
+
+// Runs one step of compaction; returns false if there was nothing to do. Only the journal's background work calls this.
+bool Journal::Compact() {
+  {
+    std::lock_guard lock(mutex_);
+    if (SettleMoves()) return true;
+    if (!moves_.empty()) return false;
+  }
+  // On a full disk, empty only the oldest segment: one free segment is enough to continue.
+  if (!segments_->space().ok()) stragglers_.clear();
+  if (stragglers_.empty()) FindStragglers();
+  if (stragglers_.empty()) return false;
+  bool damaged = false;
+  const ReadPlan plan = PlanMoves(&damaged);
+  std::vector<uint8_t> bytes(plan.bytes);
+  const Status read = damaged ? ReadRemains(plan.pieces[0], bytes.data()) : ReadPlaces(plan, bytes.data());
+  // If a batch is damaged, the next step of compaction still copies it, so that the old segment can be deleted.
+  if (!read.ok()) return read.code() == Code::kRotten;
+  size_t offset = 0;
+  for (const ReadPlan::Piece& piece : plan.pieces) {
+    if (!Move(piece, std::span(bytes).subspan(offset, piece.bytes), damaged)) return offset > 0;
+    offset += piece.bytes;
+    stragglers_.pop_back();
+  }
+  return true;
+}
+
+// Makes the index point to the durable new copies of moved batches. Returns false if no new copy is durable yet.
+bool Journal::SettleMoves() {
+  size_t settled = 0;
+  const Position durable = commit_->durable_end();
+  for (; !moves_.empty() && moves_.front().to < durable && settled < kMaxSettled; moves_.pop_front()) {
+    const MovedBatch& move = moves_.front();
+    if (StandsAt(move.batch.group, move.batch.first_index, move.from)) {
+      GroupLog& log = *index_.Make(move.batch.group).value();
+      log.ApplyMove(move.batch, move.to);
+      if (move.damaged) log.MarkDamaged(move.batch.first_index, move.to, move.batch.known_body_crc());
+    }
+    ++settled;
+  }
+  if (settled > 0) ReleaseDead();
+  return settled > 0;
+}
+
+// Compaction should empty the returned segment and all older ones. Returns 0 if that would free too little disk space.
+uint32_t Journal::FindWorthwhile() const {
+  const auto& live = index_.use().live_bytes();
+  const uint32_t newest = commit_->durable_end().segment;
+  if (based_.empty() || live.empty() || live.begin()->first >= newest) return 0;
+  const uint32_t oldest = live.begin()->first;
+  if (!segments_->space().ok()) return 2 * live.begin()->second <= commit_->RoomForMoves() ? oldest : 0;
+  const int64_t room = static_cast<int64_t>(segment_bytes_) - static_cast<int64_t>(commit_->base_bytes());
+  int64_t best = 0;
+  uint32_t last = 0;
+  int64_t wanted = 0;
+  for (auto at = live.begin(); at != live.end() && at->first < newest;) {
+    const uint32_t segment = at->first;
+    wanted += static_cast<int64_t>(at->second);
+    // Segments are deleted oldest first. So emptying this one also frees the next ones, if they hold no needed batches.
+    const uint32_t next = ++at == live.end() ? newest : std::min(at->first, newest);
+    const int64_t gain = int64_t{next - oldest - 1} * room - kWorthWhile * wanted;
+    if (gain > best) {
+      best = gain;
+      last = segment;
+    }
+  }
+  return last;
+}
+
+void Journal::FindStragglers() {
+  uint32_t last;
+  {
+    std::lock_guard lock(mutex_);
+    last = FindWorthwhile();
+  }
+  if (last == 0) return;
+  uint64_t group = 0;
+  uint64_t index = 0;
+  while (LookForStragglers(last, &group, &index)) std::this_thread::sleep_for(kTurnOfOthers);
+  std::sort(stragglers_.begin(), stragglers_.end(), [](const auto& a, const auto& b) { return StandsBefore(b, a); });
+  if (stragglers_.size() > kMaxStragglers) stragglers_.erase(stragglers_.begin(), stragglers_.end() - kMaxStragglers);
+}
+
+// Finds batches to copy out of old segments before these are deleted. If it returns true, call it again to continue.
+bool Journal::LookForStragglers(uint32_t last, uint64_t* group, uint64_t* index) {
+  std::lock_guard lock(mutex_);
+  size_t looked_at = 0;
+  for (auto log = index_.groups().lower_bound(*group); log != index_.groups().end(); ++log, *index = 0) {
+    const std::deque<BatchEntry>& batches = log->second.batches();
+    const auto from = std::partition_point(batches.begin(), batches.end(),
+                                           [&](const BatchEntry& entry) { return entry.first_index < *index; });
+    for (auto at = from; at != batches.end(); ++at) {
+      if (++looked_at > kMaxLookedAt) {
+        *group = log->first;
+        *index = at->first_index;
+        return true;
+      }
+      if (at->hole() || at->segment > last) continue;
+      stragglers_.push_back({log->first, at->first_index, at->segment, at->offset, at->bytes});
+      if (stragglers_.size() < 2 * kMaxStragglers) continue;
+      std::nth_element(stragglers_.begin(), stragglers_.begin() + kMaxStragglers, stragglers_.end(), StandsBefore);
+      stragglers_.resize(kMaxStragglers);
+    }
+    ++looked_at;
+  }
+  return false;
+}
+
+ReadPlan Journal::PlanMoves(bool* damaged) {
+  std::lock_guard lock(mutex_);
+  const auto stands = [&](const ReadPlan::Piece& piece) {
+    return StandsAt(piece.group, piece.first_index, {piece.segment, piece.offset});
+  };
+  while (!stragglers_.empty() && !stands(stragglers_.back())) stragglers_.pop_back();
+  ReadPlan plan;
+  for (auto next = stragglers_.rbegin(); next != stragglers_.rend() && stands(*next) && !*damaged; ++next) {
+    const GroupLog& log = index_.Find(next->group);
+    const bool unreadable = log.Unreadable(log.Find(std::max(next->first_index, log.log_start().index + 1)));
+    if (!plan.pieces.empty() && (unreadable || plan.bytes + next->bytes > kMaxMovedBytes)) break;
+    plan.pieces.push_back(*next);
+    plan.bytes += next->bytes;
+    *damaged = unreadable;
+  }
+  return plan;
+}
+
+// Copies a batch to the end of the journal, unless it was truncated or moved meanwhile. Returns false on an error.
+bool Journal::Move(const ReadPlan::Piece& piece, std::span<const uint8_t> bytes, bool damaged) {
+  std::lock_guard lock(mutex_);
+  const Position from{piece.segment, piece.offset};
+  if (!StandsAt(piece.group, piece.first_index, from)) return true;
+  Result<BatchHeader> batch = ParseBatchHeader(bytes);
+  if (!batch.ok() || !index_.Find(piece.group).CheckMove(batch.value()).ok()) return false;
+  Result<GroupCommit::Appended> appended = commit_->Append(RecordType::kMovedBatch, piece.group, bytes);
+  if (!appended.ok()) return false;
+  based_.insert(appended.value().payload.segment);
+  moves_.push_back({batch.value(), from, appended.value().payload, damaged});
+  return true;
+}
+
+bool Journal::StandsAt(uint64_t group, uint64_t first_index, Position place) const {
+  const GroupLog& log = index_.Find(group);
+  const uint64_t inside = std::max(first_index, log.log_start().index + 1);
+  if (inside > log.tail().index) return false;
+  const BatchEntry& entry = log.batches()[log.Find(inside)];
+  return entry.first_index == first_index && Position{entry.segment, entry.offset} == place;
+}
+
+}  // namespace scriptorium

@@ -1,0 +1,154 @@
+// Reads batches back with few large aligned reads. Every batch is checked before its bytes leave the engine.
+#include <algorithm>
+
+#include "base/crc32c.h"
+#include "journal/journal.h"
+
+namespace scriptorium {
+namespace {
+
+// Two batches are read in one request if at most this many bytes lie between them: this is faster than two requests.
+constexpr uint32_t kJoinGapBytes = 64 << 10;
+constexpr uint32_t kMaxSpanBytes = 4 << 20;
+
+Status CheckStored(std::span<const uint8_t> bytes, const ReadPlan::Piece& piece, const std::string& path) {
+  Result<BatchHeader> batch = ParseBatch(bytes);
+  if (!batch.ok()) return Status::At(Code::kRotten, path, piece.offset, batch.status().message());
+  if (batch.value().group != piece.group || batch.value().first_index != piece.first_index) {
+    return Status::At(Code::kRotten, path, piece.offset, "another batch stands where this one was stored");
+  }
+  return Status();
+}
+
+}  // namespace
+
+// Batches in memory need no check: their checksums were verified when the batches were appended.
+bool Journal::ReadRecent(const ReadPlan& plan, uint8_t* to) const {
+  for (const ReadPlan::Piece& piece : plan.pieces) {
+    if (!commit_->window().Copy({piece.segment, piece.offset}, piece.bytes, to)) return false;
+    to += piece.bytes;
+  }
+  return true;
+}
+
+Status Journal::Read(const ReadPlan& plan, uint8_t* to) {
+  ReadPlan current = plan;
+  for (;;) {
+    const Status status = ReadPlaces(current, to);
+    // Read again if a segment was released meanwhile: its file may hold new data, and compaction has moved the batches.
+    const bool stale = std::any_of(current.pieces.begin(), current.pieces.end(),
+                                   [&](const ReadPlan::Piece& piece) { return segments_->Released(piece.segment); });
+    if (!stale) return status;
+    if (Status moved = PlanAgain(&current); !moved.ok()) return moved;
+  }
+}
+
+Status Journal::PlanAgain(ReadPlan* plan) const {
+  std::lock_guard lock(mutex_);
+  for (ReadPlan::Piece& piece : plan->pieces) {
+    const GroupLog& log = index_.Find(piece.group);
+    const uint64_t inside = std::max(piece.first_index, log.log_start().index + 1);
+    const BatchEntry* entry = inside > log.tail().index ? nullptr : &log.batches()[log.Find(inside)];
+    if (entry == nullptr || entry->first_index != piece.first_index || entry->bytes != piece.bytes || entry->hole()) {
+      return Status(Code::kRangeGone, "index " + std::to_string(piece.first_index) + " is gone");
+    }
+    piece.segment = entry->segment;
+    piece.offset = entry->offset;
+  }
+  return Status();
+}
+
+Status Journal::ReadPlaces(const ReadPlan& plan, uint8_t* to) {
+  const uint32_t alignment = std::max<uint32_t>(volume_.alignment, 4096);
+  AlignedBuffer buffer;
+  for (size_t at = 0; at < plan.pieces.size();) {
+    const ReadPlan::Piece& first = plan.pieces[at];
+    const auto begin = static_cast<uint32_t>(RoundDown(first.offset, alignment));
+    uint32_t end = first.offset + first.bytes;
+    size_t last = at + 1;
+    for (; last < plan.pieces.size(); ++last) {
+      const ReadPlan::Piece& next = plan.pieces[last];
+      const bool near = next.segment == first.segment && next.offset >= end && next.offset - end <= kJoinGapBytes;
+      if (!near || next.offset + next.bytes - begin > kMaxSpanBytes) break;
+      end = next.offset + next.bytes;
+    }
+    const size_t bytes = RoundUp(end - begin, alignment);
+    if (buffer.size() < bytes) buffer = AlignedBuffer(bytes, kMaxAlignment);
+    Result<std::shared_ptr<File>> file = segments_->OpenForReading(first.segment);
+    if (!file.ok()) return file.status();
+    const bool read = ReadFully(*file.value(), buffer.data(), bytes, begin).ok();
+    for (; at < last; ++at) {
+      const ReadPlan::Piece& piece = plan.pieces[at];
+      const std::span<const uint8_t> stored(buffer.data() + (piece.offset - begin), piece.bytes);
+      if (read && CheckStored(stored, piece, file.value()->path()).ok()) {
+        std::memcpy(to, stored.data(), stored.size());
+      } else if (Status status = ReadAlone(piece, to); !status.ok()) {
+        return status;
+      }
+      to += stored.size();
+    }
+  }
+  return Status();
+}
+
+// Bytes that the disk cannot read are zero in `to`, and the `outcome` of the result is the disk's error.
+Result<Journal::PieceRead> Journal::ReadPiece(const ReadPlan::Piece& piece, uint8_t* to) {
+  const uint32_t alignment = std::max<uint32_t>(volume_.alignment, 4096);
+  const uint64_t begin = RoundDown(piece.offset, alignment);
+  const size_t bytes = RoundUp(piece.offset + piece.bytes - begin, alignment);
+  AlignedBuffer buffer(bytes, kMaxAlignment);
+  Result<std::shared_ptr<File>> file = segments_->OpenForReading(piece.segment);
+  if (!file.ok()) return file.status();
+  Status outcome = ReadFully(*file.value(), buffer.data(), bytes, begin);
+  if (outcome.lacking()) return outcome;
+  std::memcpy(to, buffer.data() + (piece.offset - begin), piece.bytes);
+  return PieceRead{file.value()->path(), std::move(outcome)};
+}
+
+// Reads a batch a second time. One bad read proves nothing (S14); two bad reads in a row mean damage.
+Status Journal::ReadAlone(const ReadPlan::Piece& piece, uint8_t* to) {
+  Result<PieceRead> read = ReadPiece(piece, to);
+  if (!read.ok()) return read.status();
+  const auto& [path, outcome] = read.value();
+  if (!outcome.ok()) {
+    NoteDamage(piece, std::nullopt);
+    return Status::At(Code::kRotten, path, piece.offset, "the disk does not read it: " + outcome.message());
+  }
+  const std::span<const uint8_t> stored(to, piece.bytes);
+  const Status status = CheckStored(stored, piece, path);
+  if (status.ok()) return status;
+  std::optional<uint32_t> body_crc;
+  Result<BatchHeader> header = ParseBatchHeader(stored);
+  if (header.ok() && header.value().bytes() == piece.bytes && header.value().group == piece.group &&
+      header.value().first_index == piece.first_index) {
+    body_crc = header.value().known_body_crc();
+  }
+  NoteDamage(piece, body_crc);
+  return status;
+}
+
+// Reads the bytes of a damaged batch and rebuilds its header in memory, so that compaction can move the batch.
+Status Journal::ReadRemains(const ReadPlan::Piece& piece, uint8_t* to) {
+  if (Result<PieceRead> read = ReadPiece(piece, to); !read.ok()) return read.status();
+  const std::span<uint8_t> remains(to, piece.bytes);
+  std::lock_guard lock(mutex_);
+  if (StandsAt(piece.group, piece.first_index, {piece.segment, piece.offset})) {
+    WriteLostHeader(index_.Find(piece.group).Recall(piece.group, piece.first_index), remains);
+  }
+  return Status();
+}
+
+void Journal::NoteDamage(const ReadPlan::Piece& piece, std::optional<uint32_t> body_crc) {
+  DamagedRange range{piece.group, piece.first_index, 0, {piece.segment, piece.offset}};
+  {
+    std::lock_guard lock(mutex_);
+    Result<GroupLog*> log = index_.Make(piece.group);
+    if (!log.ok() || !log.value()->MarkDamaged(piece.first_index, range.at, body_crc)) return;
+    const uint64_t inside = std::max(piece.first_index, log.value()->log_start().index + 1);
+    range.to = log.value()->LastIndexOf(log.value()->Find(inside));
+  }
+  ++counters_.damaged;
+  listener_.OnDamage(range);
+}
+
+}  // namespace scriptorium

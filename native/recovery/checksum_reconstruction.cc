@@ -1,0 +1,177 @@
+#include "recovery/checksum_reconstruction.h"
+
+#include <array>
+
+#include "format/batch.h"
+#include "base/crc32c.h"
+#include "base/little_endian.h"
+
+namespace scriptorium {
+namespace {
+
+// A block's header names the newest durable block, at most 64 blocks older: no more than 64 are written at a time.
+constexpr uint64_t kMaxLag = 64;
+
+// Combines the checksums of two adjacent pieces of data. `second_bytes` is the length of the second piece.
+uint32_t JoinCrc(uint32_t first, uint32_t second, size_t second_bytes) {
+  static constexpr std::array<uint8_t, 4096> kZeros{};
+  uint32_t moved = first;
+  uint32_t zeros = 0;
+  for (size_t left = second_bytes; left > 0;) {
+    const size_t bytes = std::min(left, kZeros.size());
+    moved = Crc32c(kZeros.data(), bytes, moved);
+    zeros = Crc32c(kZeros.data(), bytes, zeros);
+    left -= bytes;
+  }
+  return second ^ moved ^ zeros;
+}
+
+// Calculates the checksum that a block would have if no batch body were damaged, from the checksums in batch headers.
+std::optional<uint32_t> BodyCrc(std::span<const uint8_t> block, const BlockHeader& header, uint64_t first_ordinal,
+                                std::vector<uint32_t>* damaged) {
+  uint32_t crc = 0;
+  size_t covered = kBlockHeaderBytes;
+  uint64_t ordinal = first_ordinal;
+  const Status walked = WalkRecords(block, header, [&](const Record& record) {
+    if (record.ordinal != ordinal++) return Status(Code::kRotten, "a record is out of order");
+    if (!HoldsBatch(record.type)) return Status();
+    Result<BatchHeader> batch = ParseBatchHeader(record.payload);
+    if (!batch.ok()) return batch.status();
+    if (batch.value().bytes() != record.payload.size()) return Status(Code::kRotten, "a batch has the wrong length");
+    const std::span<const uint8_t> body = record.payload.subspan(kBatchHeaderBytes);
+    if (Crc32c(body.data(), body.size()) == batch.value().written_crc()) return Status();
+    damaged->push_back(record.offset);
+    const size_t begin = record.offset + kBatchHeaderBytes;
+    crc = Crc32c(block.data() + covered, begin - covered, crc);
+    crc = JoinCrc(crc, batch.value().written_crc(), body.size());
+    covered = begin + body.size();
+    return Status();
+  });
+  if (!walked.ok()) return std::nullopt;
+  return Crc32c(block.data() + covered, kBlockHeaderBytes + header.body_bytes - covered, crc);
+}
+
+// What later blocks tell about a damaged block: whether it was durable, and the header of the next block, if valid.
+struct Witnesses {
+  bool durable = false;
+  std::optional<BlockHeader> next;
+};
+
+Result<Witnesses> FindWitnesses(SegmentScanner& scanner, uint32_t offset, uint64_t sequence) {
+  Witnesses found;
+  const SegmentHeader& segment = scanner.header();
+  for (uint32_t at = offset + segment.alignment; at < segment.blocks_end() && !found.durable; at += segment.alignment) {
+    BlockHeader block;
+    Result<bool> is_header = scanner.HeaderAt(at, &block);
+    if (!is_header.ok()) return is_header.status();
+    if (!is_header.value()) continue;
+    if (block.sequence == sequence + 1 && !found.next) found.next = block;
+    found.durable = block.durable_through >= sequence;
+  }
+  return found;
+}
+
+// Rebuilds a block's lost header from its records. `next_crc`: the lost header's checksum, which the next block stores.
+std::optional<BlockHeader> RebuildHeader(std::span<const uint8_t> bytes, uint32_t next_crc,
+                                         const ExpectedBlock& expected, uint32_t offset, const SegmentHeader& segment,
+                                         const PriorContent& prior, std::vector<uint32_t>* damaged) {
+  BlockHeader header;
+  header.sequence = expected.sequence;
+  header.nonce = segment.nonce;
+  header.offset = offset;
+  header.previous_crc = expected.previous_crc;
+  // Find the end of the records: they have consecutive numbers, and only padding follows the last one.
+  size_t end = kBlockHeaderBytes;
+  while (bytes.size() - end >= kRecordHeaderBytes &&
+         Load<uint64_t>(bytes.data() + end + 16) == expected.first_ordinal + header.record_count) {
+    const uint64_t record_bytes = RecordBytes(Load<uint32_t>(bytes.data() + end + 4));
+    if (record_bytes > bytes.size() - end) return std::nullopt;
+    end += record_bytes;
+    ++header.record_count;
+  }
+  header.body_bytes = static_cast<uint32_t>(end - kBlockHeaderBytes);
+  header.block_bytes = static_cast<uint32_t>(RoundUp(end, segment.alignment));
+  if (header.block_bytes > bytes.size()) return std::nullopt;
+  const std::span<const uint8_t> block = bytes.first(header.block_bytes);
+  if (!AllZero(block.data() + end, block.size() - end)) return std::nullopt;
+  const std::optional<uint32_t> body_crc = BodyCrc(block, header, expected.first_ordinal, damaged);
+  if (!body_crc) return std::nullopt;
+  header.body_crc = *body_crc;
+  header.same_sectors = prior.CountUnwritten(block.subspan(kSectorBytes), offset + static_cast<uint32_t>(kSectorBytes));
+  for (uint64_t lag = 1; lag <= std::min(kMaxLag, expected.sequence); ++lag) {
+    std::array<uint8_t, kBlockHeaderBytes> encoded{};
+    header.durable_through = expected.sequence - lag;
+    EncodeBlockHeader(&header, encoded.data());
+    if (header.header_crc == next_crc) return header;
+  }
+  return std::nullopt;
+}
+
+// Accepts a block with a valid header and an invalid body if checksums prove that only batch bodies are damaged.
+Result<std::optional<ProvenBlock>> ProveBody(SegmentScanner& scanner, const BlockHeader& header,
+                                             std::optional<uint64_t> first_ordinal) {
+  Result<std::span<const uint8_t>> block = scanner.View(header.offset, header.block_bytes);
+  if (!block.ok()) return block.status();
+  ProvenBlock proven;
+  proven.header = header;
+  const uint64_t ordinal = first_ordinal.value_or(Load<uint64_t>(block.value().data() + kBlockHeaderBytes + 16));
+  const std::optional<uint32_t> body_crc = BodyCrc(block.value(), header, ordinal, &proven.damaged);
+  if (body_crc != header.body_crc) return std::optional<ProvenBlock>();
+  proven.bytes.assign(block.value().begin(), block.value().end());
+  return std::optional<ProvenBlock>(std::move(proven));
+}
+
+// Returns a damaged block if checksums prove that only batch bodies are lost. If needed, first rebuilds the header.
+Result<std::optional<ProvenBlock>> Reconstruct(SegmentScanner& scanner, uint32_t offset, const ExpectedBlock& expected,
+                                               const PriorContent& prior, const std::optional<BlockHeader>& next) {
+  const std::optional<ProvenBlock> unproven;
+  Result<Found> found = scanner.BlockAt(offset);
+  if (!found.ok()) return found.status();
+  if (found.value().kind == Found::Kind::kDamagedBody) {
+    const BlockHeader& header = found.value().header;
+    const bool next_one = header.sequence == expected.sequence && header.previous_crc == expected.previous_crc;
+    return next_one ? ProveBody(scanner, header, expected.first_ordinal) : unproven;
+  }
+  if (found.value().kind != Found::Kind::kNothing || !next) return unproven;
+  const bool same_segment = next->nonce == scanner.header().nonce;
+  const uint32_t end = same_segment ? next->offset : scanner.header().blocks_end();
+  Result<std::span<const uint8_t>> bytes =
+      scanner.View(offset, std::min<uint32_t>(end - offset, static_cast<uint32_t>(kMaxBlockBytes)));
+  if (!bytes.ok()) return bytes.status();
+  ProvenBlock proven;
+  const std::optional<BlockHeader> header =
+      RebuildHeader(bytes.value(), next->previous_crc, expected, offset, scanner.header(), prior, &proven.damaged);
+  if (!header || (same_segment && offset + header->block_bytes != end)) return unproven;
+  proven.header = *header;
+  proven.rebuilt = true;
+  proven.bytes.assign(bytes.value().begin(), bytes.value().begin() + header->block_bytes);
+  return std::optional<ProvenBlock>(std::move(proven));
+}
+
+}  // namespace
+
+Result<std::optional<ProvenBlock>> ProveByItself(SegmentScanner& scanner, const BlockHeader& header) {
+  return ProveBody(scanner, header, std::nullopt);
+}
+
+Result<std::optional<ProvenBlock>> ProveBlock(SegmentScanner& scanner, uint32_t offset, const ExpectedBlock& expected,
+                                              const PriorContent& prior, const std::optional<BlockHeader>& successor) {
+  const std::optional<ProvenBlock> unproven;
+  if (offset >= scanner.header().blocks_end()) return unproven;
+  Result<Witnesses> witnesses = FindWitnesses(scanner, offset, expected.sequence);
+  if (!witnesses.ok()) return witnesses.status();
+  const bool follows = successor && successor->sequence == expected.sequence + 1;
+  // The next segment continues without this block, so an earlier recovery dropped the block as torn.
+  if (!witnesses.value().durable && successor && !follows) return unproven;
+  std::optional<BlockHeader> next = witnesses.value().next;
+  if (!next && follows) next = successor;
+  Result<std::optional<ProvenBlock>> proven = Reconstruct(scanner, offset, expected, prior, next);
+  if (!proven.ok() || !proven.value() || witnesses.value().durable) return proven;
+  const BlockHeader& header = proven.value()->header;
+  // A segment is begun only when all earlier blocks are durable. The next segment exists, so this block was durable.
+  if (follows && successor->previous_crc == header.header_crc) return proven;
+  if (prior.CountUnwritten(proven.value()->bytes, offset) > header.same_sectors) return unproven;
+  return proven;
+}
+
+}  // namespace scriptorium

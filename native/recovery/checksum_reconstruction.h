@@ -1,0 +1,41 @@
+// Proves the content of damaged blocks, so that one damaged batch does not make the whole journal unusable (R29).
+//
+// A batch's header stores the checksum of the batch's body. So if only the body is damaged, the block's checksum can be
+// calculated as if the body were intact. If the result equals the stored checksum, everything else in the block is
+// proven. A lost block header is rebuilt from the block's records, and proven by its checksum in the next block.
+#ifndef SCRIPTORIUM_SELF_PROOF_H_
+#define SCRIPTORIUM_SELF_PROOF_H_
+
+#include <optional>
+#include <vector>
+
+#include "format/prior_content.h"
+#include "recovery/segment_scanner.h"
+
+namespace scriptorium {
+
+// A damaged block. Checksums prove that all of its content is correct, except the bodies of some batches.
+struct ProvenBlock {
+  BlockHeader header;
+  bool rebuilt = false;  // The header was lost on disk and rebuilt from the records.
+  std::vector<uint8_t> bytes;
+  std::vector<uint32_t> damaged;  // Offsets, in the block, of the batches with damaged bodies.
+};
+
+struct ExpectedBlock {
+  uint64_t sequence;
+  uint64_t first_ordinal;
+  uint32_t previous_crc;
+};
+
+// Returns the damaged block at `offset` if checksums prove that only the content of batches is damaged. Returns nothing
+// if a crash may have left the block partly written. `successor`: first block of the next segment, if any.
+Result<std::optional<ProvenBlock>> ProveBlock(SegmentScanner& scanner, uint32_t offset, const ExpectedBlock& expected,
+                                              const PriorContent& prior, const std::optional<BlockHeader>& successor);
+
+// Returns the block of a valid `header` if only its batches are damaged. Works even if the previous block was deleted.
+Result<std::optional<ProvenBlock>> ProveByItself(SegmentScanner& scanner, const BlockHeader& header);
+
+}  // namespace scriptorium
+
+#endif  // SCRIPTORIUM_SELF_PROOF_H_

@@ -1,0 +1,41 @@
+#include "recovery/late_writes.h"
+
+#include <chrono>
+#include <thread>
+
+#include "format/segment.h"
+#include "format/spare.h"
+
+namespace scriptorium {
+namespace {
+
+constexpr int kLooks = 20;
+constexpr std::chrono::milliseconds kBetweenLooks{5};
+
+bool HoldsBlocks(const std::string& name) {
+  return ParseSegmentName(name) || ParseSpareName(name) || name == kPrepareName;
+}
+
+}  // namespace
+
+Status AwaitLateWrites(FileSystem& files, const std::string& directory) {
+  Result<std::vector<std::string>> names = files.List(directory);
+  if (!names.ok()) return names.status();
+  int looks = 0;
+  for (const std::string& name : names.value()) {
+    const std::string path = JoinPath(directory, name);
+    while (HoldsBlocks(name)) {
+      Result<bool> written = files.BeingWritten(path);
+      if (!written.ok()) return written.status();
+      if (!written.value()) break;
+      if (++looks == kLooks) {
+        return Status(Code::kStillWritten,
+                      path + ": writes of a process that is gone are still on their way to the disk");
+      }
+      std::this_thread::sleep_for(kBetweenLooks);
+    }
+  }
+  return Status();
+}
+
+}  // namespace scriptorium

@@ -1,0 +1,422 @@
+#include "recovery/recovery.h"
+
+#include <algorithm>
+
+#include "recovery/footer_walk.h"
+#include "base/little_endian.h"
+#include "recovery/segment_scanner.h"
+#include "recovery/segment_set.h"
+#include "recovery/segment_walk.h"
+#include "recovery/checksum_reconstruction.h"
+#include "format/witness.h"
+
+namespace scriptorium {
+namespace {
+
+// Read size for the list of records at a segment's end. With large batches the list is short and needs only one read.
+constexpr size_t kFooterWindowBytes = 64 << 10;
+
+class Recovery {
+ public:
+  Recovery(FileSystem& files, const std::string& directory, const Identity& identity, const RecoveryOptions& options)
+      : files_(files),
+        directory_(directory),
+        identity_(identity),
+        options_(options),
+        set_(files, directory, identity, options.direct) {}
+
+  Status Run() {
+    // Read the last durable block's number before the segments. Otherwise a block written in between would seem lost.
+    Result<std::optional<Witness>> witness = ReadWitness(files_, directory_);
+    if (!witness.ok()) return witness.status();
+    if (witness.value() && witness.value()->identity.storage_uuid == identity_.storage_uuid) {
+      result_.witnessed = witness.value()->sequence;
+    }
+    if (Status status = set_.List(); !status.ok()) return status;
+    if (Status status = FindStart(); !status.ok()) return status;
+    if (Status status = Walk(); !status.ok()) return status;
+    if (!options_.end_at) {
+      if (Status status = JudgeTail(); !status.ok()) return status;
+      if (Status status = HearWitness(); !status.ok()) return status;
+    }
+    if (Status status = CheckComplete(); !status.ok()) return status;
+    return options_.make_durable ? MakeDurable() : Status();
+  }
+
+  Recovered& result() { return result_; }
+
+ private:
+  Status FindStart();
+  Status Walk();
+  Result<bool> WalkByFooter(size_t at);
+  Status WalkBlocks(size_t at);
+  Result<bool> Continues(size_t at, SegmentScanner& scanner, uint32_t offset, Found* found);
+  Status Keep(size_t at, SegmentScanner& scanner, const Found& found, SegmentWalk* walk);
+  Result<std::optional<ProvenBlock>> Prove(size_t at, SegmentScanner& scanner, uint32_t offset);
+  void MarkDamaged(size_t at, const ProvenBlock& proven);
+  Status EndSegment(size_t at, const SegmentWalk& walk);
+  void MoveTo(size_t at, uint32_t offset);
+  Status CheckComplete();
+  Status JudgeTail();
+  Status HearWitness() const;
+  Status JudgeSegment(size_t at, uint32_t from, bool* untouched);
+  Status JudgePlace(SegmentScanner& scanner, const PriorContent& prior, uint32_t offset);
+  Status MakeDurable();
+
+  SegmentScanner Scanner(size_t at, size_t window_bytes = SegmentScanner::kWindowBytes) {
+    return SegmentScanner(*segments_[at].file, segments_[at].header, options_.alignment, window_bytes);
+  }
+  uint64_t NextSequence() const { return result_.report.last_sequence + 1; }
+
+  FileSystem& files_;
+  const std::string& directory_;
+  const Identity& identity_;
+  const RecoveryOptions& options_;
+  SegmentSet set_;
+  Recovered result_;
+  std::vector<OpenedSegment> segments_;  // Opened segments. A file is closed when all its blocks were read.
+  uint64_t start_ = 0;                   // Number of the first segment that is read.
+  size_t current_ = 0;                   // Position in segments_ of the segment with the last valid block.
+  uint32_t offset_ = 0;                  // Offset in the segment where the last valid block ends.
+  bool open_ = false;                    // True if the segment with the last valid block can take more blocks.
+};
+
+// Finds the first segment to read. This is segment 1, or else the oldest one that begins with the state of all groups.
+Status Recovery::FindStart() {
+  const std::vector<uint64_t>& numbers = set_.numbers();
+  result_.report.segments = numbers.size();
+  result_.spares = set_.spares();
+  result_.dead = set_.left_over();
+  start_ = numbers.front();
+  for (const uint64_t number : numbers) {
+    if (numbers.front() == 1) return Status();
+    Result<OpenedSegment> opened = set_.Open(number);
+    if (opened.ok() && opened.value().file != nullptr) {
+      SegmentScanner scanner(*opened.value().file, opened.value().header, options_.alignment);
+      LogIndex index;
+      Result<std::optional<SegmentProgress>> base = AdoptBase(scanner, &index);
+      if (!base.ok()) return base.status();
+      if (base.value()) {
+        result_.index = std::move(index);
+        result_.report.last_sequence = base.value()->first_sequence - 1;
+        result_.next_ordinal = base.value()->first_ordinal;
+        result_.previous_crc = base.value()->previous_crc;
+        start_ = number;
+        return Status();
+      }
+    } else if (!opened.ok() && opened.status().code() != Code::kRotten) {
+      return opened.status();
+    }
+    result_.dead.push_back(number);
+  }
+  return Status(Code::kRotten, set_.PathOf(numbers.front() - 1) + ": this segment is missing");
+}
+
+Status Recovery::Walk() {
+  for (const uint64_t number : set_.numbers()) {
+    if (number < start_) continue;
+    if (options_.end_at && number > options_.end_at->segment) break;
+    Result<OpenedSegment> opened = set_.Open(number);
+    if (!opened.ok()) return opened.status();
+    if (opened.value().file == nullptr) break;
+    if (opened.value().from_copy) ++result_.report.header_copies_used;
+    const size_t at = segments_.size();
+    result_.segments.push_back(opened.value().header);
+    segments_.push_back(std::move(opened.value()));
+    if (at == 0) MoveTo(0, segments_[0].header.blocks_begin());
+    if (options_.use_footers) {
+      Result<bool> held = WalkByFooter(at);
+      if (!held.ok()) return held.status();
+      if (held.value()) continue;
+    }
+    if (Status status = WalkBlocks(at); !status.ok()) return status;
+  }
+  return Status();
+}
+
+void Recovery::MoveTo(size_t at, uint32_t offset) {
+  for (size_t before = current_; before < at; ++before) segments_[before].file.reset();
+  current_ = at;
+  offset_ = offset;
+  result_.report.end = {static_cast<uint32_t>(segments_[at].header.number), offset};
+  result_.report.finished = false;
+}
+
+Result<bool> Recovery::WalkByFooter(size_t at) {
+  SegmentScanner scanner = Scanner(at, kFooterWindowBytes);
+  Trailer trailer;
+  Result<bool> has = ReadTrailer(scanner, &trailer);
+  if (!has.ok() || !has.value()) return has;
+  if (trailer.first_sequence != NextSequence() || trailer.previous_crc != result_.previous_crc ||
+      trailer.first_ordinal != result_.next_ordinal) {
+    return false;
+  }
+  Result<bool> holds = WalkFooter(scanner, trailer, [](const FooterEntry&) { return Status(); });
+  if (!holds.ok() || !holds.value()) return holds;
+  const uint64_t number = segments_[at].header.number;
+  RecoveryReport& report = result_.report;
+  Result<bool> applied = WalkFooter(scanner, trailer, [&](const FooterEntry& entry) {
+    if (HoldsBatch(entry.type)) ++report.batches;
+    if (entry.type == RecordType::kRelease && entry.payload.size() == kReleaseBytes) {
+      result_.released = std::max(result_.released, Load<uint64_t>(entry.payload.data()));
+    }
+    return result_.index.Replay(entry, static_cast<uint32_t>(number));
+  });
+  if (!applied.ok() || !applied.value()) {
+    return Status::At(Code::kRotten, scanner.file().path(), trailer.footer_offset,
+                      "the footer holds, but " + applied.status().message());
+  }
+  ++report.footers;
+  report.blocks += trailer.last_sequence - trailer.first_sequence + 1;
+  report.records += trailer.next_ordinal - trailer.first_ordinal;
+  report.bytes += trailer.footer_end - segments_[at].header.blocks_begin();
+  report.last_sequence = trailer.last_sequence;
+  report.sealed = true;
+  result_.next_ordinal = trailer.next_ordinal;
+  result_.previous_crc = trailer.last_crc;
+  result_.based.push_back(number);
+  open_ = false;
+  MoveTo(at, trailer.footer_end);
+  report.finished = true;
+  return true;
+}
+
+Status Recovery::WalkBlocks(size_t at) {
+  SegmentScanner scanner = Scanner(at);
+  SegmentWalk walk(segments_[at].header, NextSequence(), result_.next_ordinal, result_.previous_crc);
+  bool any = false;
+  const auto number = static_cast<uint32_t>(segments_[at].header.number);
+  for (uint32_t offset = segments_[at].header.blocks_begin(); options_.end_at != Position{number, offset};) {
+    Found found;
+    Result<bool> continues = Continues(at, scanner, offset, &found);
+    if (!continues.ok()) return continues.status();
+    std::optional<ProvenBlock> proven;
+    if (!continues.value()) {
+      Result<std::optional<ProvenBlock>> damaged = Prove(at, scanner, offset);
+      if (!damaged.ok()) return damaged.status();
+      if (!damaged.value()) break;
+      proven = std::move(damaged.value());
+      found = {Found::Kind::kBlock, proven->header, proven->bytes};
+    }
+    if (Status status = Keep(at, scanner, found, &walk); !status.ok()) return status;
+    if (proven) MarkDamaged(at, *proven);
+    offset += found.header.block_bytes;
+    MoveTo(at, offset);
+    any = true;
+  }
+  return any ? EndSegment(at, walk) : Status();
+}
+
+Result<bool> Recovery::Continues(size_t at, SegmentScanner& scanner, uint32_t offset, Found* found) {
+  for (int attempt = 0; attempt < 2; ++attempt) {
+    Result<Found> block = scanner.BlockAt(offset);
+    if (!block.ok()) return block.status();
+    *found = block.value();
+    if (found->kind == Found::Kind::kBlock || found->kind == Found::Kind::kEnd) break;
+    scanner.Forget();
+  }
+  if (found->kind != Found::Kind::kBlock) return false;
+  if (found->header.sequence == NextSequence() && found->header.previous_crc == result_.previous_crc) return true;
+  // In a valid journal, no block has a lower sequence number than the blocks of earlier segments.
+  if (found->header.sequence < NextSequence() && at > current_) {
+    return Status::At(Code::kRotten, scanner.file().path(), offset,
+                      "holds block " + std::to_string(found->header.sequence) + ", which another segment holds too");
+  }
+  return false;
+}
+
+Status Recovery::Keep(size_t at, SegmentScanner& scanner, const Found& found, SegmentWalk* walk) {
+  const Position block{static_cast<uint32_t>(segments_[at].header.number), found.header.offset};
+  RecoveryReport& report = result_.report;
+  bool sealed = true;
+  Status status = WalkRecords(found.block, found.header, [&](const Record& record) {
+    if (record.ordinal != result_.next_ordinal) return Status(Code::kRotten, "a record is out of order");
+    ++result_.next_ordinal;
+    ++report.records;
+    if (HoldsBatch(record.type)) ++report.batches;
+    // Some records only describe earlier records. A block that holds nothing else can be lost without harm.
+    sealed = sealed && (record.type == RecordType::kSeal || record.type == RecordType::kBase ||
+                        record.type == RecordType::kFooter);
+    return walk->Take(record, block, &result_.index);
+  });
+  if (!status.ok()) {
+    const Code code = status.code() == Code::kNewerFormat ? Code::kNewerFormat : Code::kRotten;
+    return Status::At(code, scanner.file().path(), found.header.offset,
+                      "block " + std::to_string(found.header.sequence) + " holds, but " + status.message());
+  }
+  walk->EndBlock(found.header);
+  ++report.blocks;
+  report.bytes += found.header.block_bytes;
+  report.last_sequence = found.header.sequence;
+  report.sealed = sealed;
+  result_.previous_crc = found.header.header_crc;
+  if (options_.on_block) options_.on_block({block.segment, found.header});
+  return Status();
+}
+
+Result<std::optional<ProvenBlock>> Recovery::Prove(size_t at, SegmentScanner& scanner, uint32_t offset) {
+  Result<PriorContent> prior = LoadPriorContent(*segments_[at].file, segments_[at].header);
+  if (!prior.ok()) return prior.status();
+  Result<std::optional<BlockHeader>> successor = set_.FirstBlockOf(segments_[at].header.number + 1, options_.alignment);
+  if (!successor.ok()) return successor.status();
+  const ExpectedBlock expected{NextSequence(), result_.next_ordinal, result_.previous_crc};
+  return ProveBlock(scanner, offset, expected, prior.value(), successor.value());
+}
+
+void Recovery::MarkDamaged(size_t at, const ProvenBlock& proven) {
+  ++result_.report.damaged_blocks;
+  if (proven.rebuilt) ++result_.report.rebuilt_blocks;
+  const auto number = static_cast<uint32_t>(segments_[at].header.number);
+  for (const uint32_t offset : proven.damaged) {
+    const BatchHeader batch = ParseBatchHeader(std::span(proven.bytes).subspan(offset)).value();
+    result_.index.Make(batch.group)
+        .value()
+        ->MarkDamaged(batch.first_index, {number, proven.header.offset + offset}, batch.known_body_crc());
+  }
+}
+
+Status Recovery::EndSegment(size_t at, const SegmentWalk& walk) {
+  open_ = walk.open();
+  result_.released = std::max(result_.released, walk.released());
+  result_.progress = walk.progress();
+  if (walk.based()) result_.based.push_back(segments_[at].header.number);
+  const std::optional<Trailer> finished = walk.Finished();
+  result_.report.finished = finished.has_value();
+  if (!finished) return Status();
+  SegmentScanner scanner = Scanner(at, kFooterWindowBytes);
+  Trailer trailer;
+  Result<bool> has = ReadTrailer(scanner, &trailer);
+  if (!has.ok()) return has.status();
+  if (!has.value()) result_.missing_trailers.push_back(*finished);
+  return Status();
+}
+
+Status Recovery::CheckComplete() {
+  const uint64_t lowest = set_.numbers().front();
+  if (start_ > 1 && result_.released < start_) {
+    if (start_ == lowest) return Status(Code::kRotten, set_.PathOf(start_ - 1) + ": this segment is missing");
+    return Status(Code::kRotten, set_.PathOf(lowest) + ": does not begin with a base that holds");
+  }
+  if (result_.released > set_.numbers().back()) {
+    return Status(Code::kRotten, directory_ + ": a release record says that no segment is needed");
+  }
+  for (const auto& [group, log] : result_.index.groups()) {
+    for (size_t at = 0; at < log.batches().size(); ++at) {
+      if (!log.batches()[at].hole()) continue;
+      return Status(Code::kRotten, directory_ + ": no segment has index " +
+                                       std::to_string(log.batches()[at].first_index) + " to " +
+                                       std::to_string(log.LastIndexOf(at)) + " of group " + std::to_string(group));
+    }
+  }
+  return Status();
+}
+
+// Decides whether data after the last valid block is only a torn write, and where the next block goes.
+Status Recovery::JudgeTail() {
+  result_.resume = result_.report.end;
+  Status uncertain;
+  for (size_t at = current_; at < segments_.size(); ++at) {
+    const SegmentHeader& header = segments_[at].header;
+    bool untouched = true;
+    const uint32_t end = result_.report.finished ? header.blocks_end() : offset_;
+    Status status = JudgeSegment(at, at == current_ ? end : header.blocks_begin(), &untouched);
+    // Do not return UNCERTAIN_TAIL yet: a later segment may prove that the invalid block was durable.
+    if (status.code() == Code::kUncertainTail) {
+      if (uncertain.ok()) uncertain = status;
+    } else if (!status.ok()) {
+      return status;
+    }
+    // Continue in the next segment if this one is full or ends with a torn write, which could be mistaken for new data.
+    const bool full = at == current_ && result_.report.blocks > 0 && !open_;
+    if (!untouched || full || !header.self_contained() || header.alignment < options_.alignment) {
+      result_.report.torn = result_.report.torn || !untouched;
+      result_.resume = {static_cast<uint32_t>(header.number + 1), 0};
+    } else if (result_.resume.segment == header.number && result_.resume.offset == 0) {
+      result_.resume.offset = header.blocks_begin();
+    }
+  }
+  return uncertain;
+}
+
+Status Recovery::HearWitness() const {
+  const RecoveryReport& report = result_.report;
+  if (report.last_sequence >= result_.witnessed.value_or(0)) return Status();
+  const std::string durable = "block " + std::to_string(*result_.witnessed) +
+                              " was durable, and the log ends with block " + std::to_string(report.last_sequence);
+  if (report.finished) return Status(Code::kRotten, set_.PathOf(report.end.segment + 1) + ": is missing: " + durable);
+  return Status::At(Code::kRotten, set_.PathOf(report.end.segment), report.end.offset,
+                    durable + "; a later segment is missing, or this is an older copy");
+}
+
+// Looks for data after the last valid block. Returns ROTTEN if this data proves that a durable block was lost.
+Status Recovery::JudgeSegment(size_t at, uint32_t from, bool* untouched) {
+  SegmentScanner scanner = Scanner(at);
+  const SegmentHeader& header = segments_[at].header;
+  Result<PriorContent> prior = LoadPriorContent(*segments_[at].file, header);
+  if (!prior.ok()) return prior.status();
+  const std::string& damaged_file = segments_[current_].file->path();
+  const uint64_t missing = NextSequence();
+  uint32_t written_end = from;
+  for (uint32_t offset = from; offset < header.blocks_end(); offset += header.alignment) {
+    BlockHeader block;
+    Result<bool> is_header = scanner.HeaderAt(offset, &block);
+    if (!is_header.ok()) return is_header.status();
+    // A later block alone does not prove that the missing one was durable: both may have been in flight together.
+    if (is_header.value() && block.durable_through >= missing) {
+      return Status::At(Code::kRotten, damaged_file, offset_,
+                        "block " + std::to_string(missing) + " was durable and does not hold; block " +
+                            std::to_string(block.sequence) + " bears witness");
+    }
+    if (is_header.value() && block.sequence > missing) ++result_.report.dropped_blocks;
+    Result<std::span<const uint8_t>> bytes = scanner.View(offset, header.alignment);
+    if (!bytes.ok()) return bytes.status();
+    if (!prior.value().AllUnwritten(bytes.value(), offset)) written_end = offset + header.alignment;
+  }
+  *untouched = written_end == from;
+  result_.report.torn_bytes += written_end - from;
+  return *untouched ? Status() : JudgePlace(scanner, prior.value(), from);
+}
+
+// Returns OK if the invalid block was written only in part, and UNCERTAIN_TAIL if it may have been acknowledged.
+Status Recovery::JudgePlace(SegmentScanner& scanner, const PriorContent& prior, uint32_t offset) {
+  if (offset >= scanner.header().blocks_end()) return Status();
+  Result<Found> found = scanner.BlockAt(offset);
+  if (!found.ok()) return found.status();
+  const Status uncertain =
+      Status::At(Code::kUncertainTail, scanner.file().path(), offset,
+                 "block " + std::to_string(NextSequence()) +
+                     " was written whole and fails its checksum; nothing tells whether it was acknowledged");
+  if (found.value().kind == Found::Kind::kNothing) {
+    Result<std::span<const uint8_t>> sector = scanner.View(offset, kSectorBytes);
+    if (!sector.ok()) return sector.status();
+    // A block header from before the file was reused shows that nothing was written here since.
+    BlockHeader earlier;
+    const bool old = ParseBlockHeader(sector.value().data(), &earlier) && earlier.nonce != scanner.header().nonce;
+    return old || prior.Unwritten(sector.value().data(), offset) ? Status() : uncertain;
+  }
+  Result<std::span<const uint8_t>> block = scanner.View(offset, found.value().header.block_bytes);
+  if (!block.ok()) return block.status();
+  const bool unwritten_sectors = prior.CountUnwritten(block.value(), offset) > found.value().header.same_sectors;
+  return found.value().kind == Found::Kind::kDamagedBody && unwritten_sectors ? Status() : uncertain;
+}
+
+Status Recovery::MakeDurable() {
+  // Earlier segments need no sync: the writer starts a segment only after all earlier blocks are durable.
+  for (size_t at = current_; at < segments_.size(); ++at) {
+    if (Status status = segments_[at].file->DataSync(); !status.ok()) return status;
+  }
+  return files_.SyncDirectory(directory_);
+}
+
+}  // namespace
+
+Result<Recovered> Recover(FileSystem& files, const std::string& directory, const Identity& identity,
+                          const RecoveryOptions& options, RecoveryReport* partial) {
+  Recovery recovery(files, directory, identity, options);
+  Status status = recovery.Run();
+  if (partial != nullptr) *partial = recovery.result().report;
+  if (!status.ok()) return status;
+  return std::move(recovery.result());
+}
+
+}  // namespace scriptorium

@@ -1,0 +1,103 @@
+// Finds out what a directory holds after a restart, from its bytes alone. Recovery never changes or deletes a file, so
+// a crash during recovery is harmless.
+//
+// Normal case. Recovery reads all blocks in order. It checks each block's place, its segment's nonce, the chain of
+// header checksums, and the checksums of header and body. Each record passes the same checks as when it was appended
+// (log_index.h). Finally, recovery calls fsync, so that a power failure cannot remove data that it has read (R30).
+//
+// Invalid blocks. Each block says which earlier blocks were durable. If the block with the next expected number, s, is
+// missing or invalid, there are three cases (R29):
+//   torn       Some sectors of s still have their old content, and no later block says that s was durable. So a crash
+//              interrupted the write, and s was never acknowledged. Recovery drops s and the later blocks, which were
+//              being written at the same time. The journal continues in the next unused segment, so that dropped data
+//              cannot return to the log.
+//   rotten     A later block says that s was durable, so the disk has lost or damaged s. If checksums still prove all
+//              of s except some batch bodies (self_proof.h), recovery keeps s and marks those batches as damaged.
+//              Otherwise recovery refuses the directory and names file and offset.
+//   uncertain  All sectors of s were written, but no later block says that s was durable. So s was damaged after the
+//              write, and may have been acknowledged. Recovery keeps s if its content is proven as above, and else
+//              refuses the directory.
+// An invalid block is read again before it is judged, because one bad read proves nothing.
+//
+// Full segments. A segment begins with the state of every Raft group in the journal at that time (the base). A full
+// segment ends with a list of its records (footer.h). If this list is valid, recovery reads only the list.
+//
+// Deleted segments. Compaction copies the needed entries of old segments to the end of the journal. The base of the
+// first remaining segment lists these entries without their content. Each listed entry must have a copy in a later
+// block, or be dropped by a later truncation. Otherwise a batch is lost, and recovery refuses the directory.
+//
+// The newest segments. If the newest segment is missing, empty or an old copy, the rest looks like a complete log. The
+// file WITNESS (witness.h) reveals the loss, because it names a later durable block.
+#ifndef SCRIPTORIUM_RECOVERY_H_
+#define SCRIPTORIUM_RECOVERY_H_
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "io/file.h"
+#include "index/log_index.h"
+#include "format/segment.h"
+#include "format/trailer.h"
+
+namespace scriptorium {
+
+struct RecoveryReport {
+  uint64_t segments = 0;
+  uint64_t blocks = 0;
+  uint64_t records = 0;
+  uint64_t batches = 0;
+  uint64_t bytes = 0;  // Total size of all valid blocks.
+  uint64_t last_sequence = 0;
+  Position end;                     // Segment and offset where the last valid block ends; both 0 if no segment exists.
+  bool finished = false;            // True if the last segment is full: it ends with a complete footer.
+  bool torn = false;                // True if data after the last valid block was dropped.
+  uint64_t torn_bytes = 0;          // Bytes from the end of the last valid block to the last byte written.
+  uint64_t dropped_blocks = 0;      // Number of blocks that were dropped because an earlier block is invalid.
+  bool sealed = false;              // True if the last block holds only internal records, so its loss is harmless.
+  uint64_t damaged_blocks = 0;      // Number of damaged blocks kept because checksums show which data is still intact.
+  uint64_t rebuilt_blocks = 0;      // Number of damaged blocks whose lost header was rebuilt from their records.
+  uint64_t header_copies_used = 0;  // Number of segments whose first header copy was damaged.
+  uint64_t footers = 0;             // Number of segments of which only the footer was read.
+};
+
+struct BlockSummary {
+  uint64_t segment;
+  BlockHeader header;
+};
+
+struct RecoveryOptions {
+  bool direct = true;
+  uint32_t alignment = 4096;
+  bool make_durable = true;
+  bool use_footers = true;
+  // Ignores all data after this position, to find out what would remain if it were removed (offline_repair.h).
+  std::optional<Position> end_at;
+  std::function<void(const BlockSummary&)> on_block;
+};
+
+struct Recovered {
+  RecoveryReport report;
+  LogIndex index;
+  std::vector<SegmentHeader> segments;    // All segments that are in use, in order and without gaps.
+  Position resume;                        // Position of the next block to write. Its segment may not exist yet.
+  SegmentProgress progress;               // State of the segment that gets the next block.
+  std::vector<uint64_t> based;            // Segments that begin with the state of all groups.
+  std::optional<uint64_t> witnessed;      // Last block that the WITNESS file calls durable.
+  uint64_t released = 0;                  // Segments below this number are no longer needed.
+  std::vector<Trailer> missing_trailers;  // Trailers that full segments lack. The journal writes them later.
+  std::vector<uint64_t> dead;             // Numbers of old segments that are no longer needed.
+  std::vector<uint64_t> spares;           // Numbers of spare files, which can become new segments.
+  uint32_t previous_crc = 0;
+  uint64_t next_ordinal = 1;
+};
+
+// Recovers a directory. `partial` is optional and receives the report even if recovery refuses the directory.
+Result<Recovered> Recover(FileSystem& files, const std::string& directory, const Identity& identity,
+                          const RecoveryOptions& options, RecoveryReport* partial = nullptr);
+
+}  // namespace scriptorium
+
+#endif  // SCRIPTORIUM_RECOVERY_H_

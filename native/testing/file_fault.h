@@ -1,0 +1,148 @@
+// A simulated disk in memory that fails on purpose, for tests. A test chooses by number which disk operation fails, and
+// how. A simulated crash can lose any sector or file name that is not synced. The disk is stricter than many real
+// disks, to find more bugs: a new file name needs a directory fsync, and direct reads and writes must be aligned.
+#ifndef SCRIPTORIUM_FILE_FAULT_H_
+#define SCRIPTORIUM_FILE_FAULT_H_
+
+#include <array>
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "format/block.h"
+#include "testing/disk_image.h"
+#include "io/file.h"
+
+namespace scriptorium {
+
+enum class Fault {
+  kNone,
+  kError,        // The operation fails with EIO. A write stores nothing, and an fsync makes nothing durable.
+  kNoSpace,      // Simulates a full disk: writes and fsyncs fail with ENOSPC, but a failed fsync may store some data.
+  kShort,        // Simulates a short read or write: only about half of the bytes are transferred, in whole 4 KiB pages.
+  kCrash,        // The power fails during the operation; some sectors may survive. All later operations fail.
+  kCrashBefore,  // The power fails before the operation has any effect.
+  kCrashAfter,   // The power fails after the operation, but before the caller gets the result.
+  // With each of the faults below, a read or write goes wrong, but the disk reports success.
+  kLost,         // The disk reports success for a write but stores nothing.
+  kMisdirected,  // A write goes to a wrong place in the file, or a read returns data from a wrong place.
+  kStale,        // Simulates outdated data: one read returns what the disk held before the last write.
+  kBitRot,       // Simulates bit rot: one stored bit of the data that is read or written flips and stays wrong.
+};
+
+// How much of the unsynced data survives a simulated crash.
+enum class Survival { kNothing, kEverything, kRandom };
+
+class FaultFileSystem final : public FileSystem {
+ public:
+  explicit FaultFileSystem(uint64_t seed, uint32_t alignment = 4096) : random_(seed), alignment_(alignment) {}
+
+  Result<std::unique_ptr<File>> Open(const std::string& path, OpenMode mode, bool direct) override;
+  Result<std::vector<std::string>> List(const std::string& directory) override;
+  Status MakeDirectory(const std::string& directory) override;
+  Status SyncDirectory(const std::string& directory) override;
+  Status Rename(const std::string& from, const std::string& to) override;
+  Status Remove(const std::string& path) override;
+  Result<std::unique_ptr<DirectoryLock>> Lock(const std::string& path) override;
+  Result<Volume> Describe(const std::string& directory) override;
+  // Opens a queue of simulated writes. The writes complete in random order. A write is durable once it has completed.
+  Result<std::unique_ptr<WriteQueue>> OpenQueue(WriteMode mode, uint32_t depth) override;
+  // Makes OpenQueue() return queues from `make`, for tests that decide when each write completes.
+  void UseQueues(std::function<std::unique_ptr<WriteQueue>()> make) { make_queue_ = std::move(make); }
+  static Status MakeDurable(File& file, uint64_t offset, size_t bytes);
+  uint64_t RandomNumber() override;
+  uint64_t NowMillis() override { return now_millis_; }
+  void SetNow(uint64_t millis) { now_millis_ = millis; }
+
+  // Makes disk operation number `operation` fail with `fault`. Operations are counted from 1; 0 means no failure.
+  void Plan(uint64_t operation, Fault fault);
+  // Simulates a full disk. No new file can reserve disk space, but writes to reserved space still succeed.
+  void SetFull(bool full);
+  // Makes disk operations `from` to `to` - 1 fail for lack of space, as on a full copy-on-write file system.
+  void FillBetween(uint64_t from, uint64_t to);
+  uint64_t operations() const;
+  // Describes disk operation number `operation` by action and kind of file, for example "write segment-".
+  std::string SiteOf(uint64_t operation) const;
+  bool crashed() const;
+
+  std::unique_ptr<FaultFileSystem> AfterCrash(Survival survival, uint64_t seed) const;
+  std::unique_ptr<FaultFileSystem> AfterRestart() const { return AfterCrash(Survival::kEverything, 0); }
+  DiskImage Image() const;
+  static std::unique_ptr<FaultFileSystem> FromImage(const DiskImage& image, uint64_t seed);
+
+  std::vector<uint8_t> Content(const std::string& path) const;
+  void SetContent(const std::string& path, std::vector<uint8_t> bytes);
+  void Erase(const std::string& path);
+  std::vector<std::string> Paths() const;
+
+ private:
+  friend class FaultFile;
+  friend class FaultQueue;
+  friend class FaultLock;
+  using Sector = std::array<uint8_t, kSectorBytes>;
+
+  struct Node {
+    PagedBytes durable;
+    uint64_t size = 0;                    // File length in bytes, including data that is not durable yet.
+    std::map<uint64_t, Sector> unsynced;  // Sector number → written data that is not durable yet.
+    PagedBytes previous;                  // Content of each sector before the last write to this sector.
+  };
+  using NodePointer = std::shared_ptr<Node>;
+  using Names = std::map<std::string, NodePointer>;
+  struct NameChange {
+    std::string path;
+    NodePointer node;          // The file that `path` names after this change; null if the file was removed.
+    std::string renamed_from;  // The old path if this change renames a file; otherwise empty.
+  };
+
+  // Counts a new disk operation and returns the fault to simulate for this operation, if any.
+  Fault Next(const char* operation, const std::string& path);
+  // True if this fault prevents a disk operation entirely. Do not call this for writes, which a crash can cut short.
+  static bool Prevents(Fault fault) {
+    return fault == Fault::kError || fault == Fault::kCrash || fault == Fault::kCrashBefore;
+  }
+  static Status Failed(Fault fault, const std::string& operation, const std::string& path);
+  // The simulated disk has done an operation. Returns OK, or an error if the test cuts the power before the reply.
+  static Status Done(Fault fault, const std::string& operation, const std::string& path) {
+    return fault == Fault::kCrashAfter ? Failed(fault, operation, path) : Status();
+  }
+  std::unique_ptr<File> NewFile(NodePointer node, const std::string& path, bool direct);
+  static void Apply(Names& names, const NameChange& change);
+  void Change(NameChange change);
+  static void Read(const Node& node, uint8_t* to, size_t bytes, uint64_t offset);
+  static void Write(Node& node, const uint8_t* from, size_t bytes, uint64_t offset);
+  static void FlipBit(Node& node, uint64_t bit);
+  // Simulates an fsync on a full disk. A random part of the unsynced sectors becomes durable, and the rest is lost.
+  void MakeSomeDurable(Node& node, uint64_t offset, size_t bytes);
+  static void MakeDurable(Node& node);
+  static void MakeDurable(Node& node, uint64_t offset, size_t bytes);
+
+  mutable std::mutex mutex_;
+  uint64_t random_;
+  uint32_t alignment_;
+  uint64_t operations_ = 0;
+  uint64_t planned_operation_ = 0;
+  Fault planned_fault_ = Fault::kNone;
+  uint64_t full_from_ = 0;
+  uint64_t full_to_ = 0;
+  bool crashed_ = false;
+  bool full_ = false;
+  uint64_t now_millis_ = 1'700'000'000'000;
+  std::vector<std::pair<const char*, std::string>> sites_;  // Action and path of each disk operation so far.
+  Names names_;                                             // All current file names, even if they are not durable yet.
+  Names durable_names_;
+  std::vector<NameChange> changes_;    // File creations, renames and removals not yet synced to disk, oldest first.
+  std::set<std::string> directories_;  // All directories. They survive every simulated crash.
+  std::set<std::string> locked_;
+  std::function<std::unique_ptr<WriteQueue>()> make_queue_;
+};
+
+uint64_t NextRandom(uint64_t* state);
+
+}  // namespace scriptorium
+
+#endif  // SCRIPTORIUM_FILE_FAULT_H_

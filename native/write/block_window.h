@@ -1,0 +1,41 @@
+// Keeps the newest durable blocks in memory, so that followers near the end of the log need no disk reads. Thread-safe.
+#ifndef SCRIPTORIUM_BLOCK_WINDOW_H_
+#define SCRIPTORIUM_BLOCK_WINDOW_H_
+
+#include <cstdint>
+#include <deque>
+#include <mutex>
+
+#include "write/block_stream.h"
+
+namespace scriptorium {
+
+class BlockWindow {
+ public:
+  explicit BlockWindow(size_t max_bytes) : max_bytes_(max_bytes) {}
+
+  // Returns a block that is no longer needed, so that the caller can reuse its buffer, or null.
+  BlockStream::Block Keep(BlockStream::Block block);
+  // Returns false if the data is not in memory.
+  bool Copy(Position from, size_t bytes, uint8_t* to) const;
+
+ private:
+  struct Kept {
+    Position begin;
+    uint32_t bytes;
+    BlockStream::Block block;
+    // If the data fills less than half of its buffer, this smaller copy is kept instead, to save memory. Else null.
+    std::unique_ptr<uint8_t[]> copy;
+    const uint8_t* data() const { return copy != nullptr ? copy.get() : block->data(); }
+    size_t memory() const { return copy != nullptr ? bytes : block->capacity(); }
+  };
+
+  const size_t max_bytes_;
+  mutable std::mutex mutex_;
+  std::deque<Kept> kept_;  // The recent blocks in memory, sorted by position.
+  size_t memory_ = 0;
+};
+
+}  // namespace scriptorium
+
+#endif  // SCRIPTORIUM_BLOCK_WINDOW_H_

@@ -1,0 +1,487 @@
+#include "write/group_commit.h"
+
+#include <algorithm>
+
+namespace scriptorium {
+namespace {
+
+using Clock = std::chrono::steady_clock;
+
+uint64_t MicrosSince(Clock::time_point start) {
+  return static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::microseconds>(Clock::now() - start).count());
+}
+
+}  // namespace
+
+GroupCommit::GroupCommit(const Options& options, const Start& start, SegmentStore& segments,
+                         std::unique_ptr<WriteQueue> queue, BaseSource base, JournalListener& listener,
+                         Counters& counters)
+    : options_(options),
+      segments_(segments),
+      listener_(listener),
+      counters_(counters),
+      stream_(options.max_block_bytes, start.stream, segments, std::move(base)),
+      sealed_(start.sealed),
+      queue_(std::move(queue)),
+      durable_sequence_(start.stream.next_sequence - 1),
+      previous_crc_(start.previous_crc),
+      segment_previous_crc_(start.stream.segment.previous_crc),
+      told_sequence_(start.told_sequence),
+      window_(options.window_bytes),
+      durable_end_(start.stream.position.Packed()) {
+  segments_.OnSpace([this] { listener_.OnSpace(); });
+  segments_.OnPrepared([this] { OnPrepared(); });
+}
+
+Status GroupCommit::StartThread() {
+  if (options_.driven_by == DrivenBy::kThread) return thread_.Start([this] { RunWriter(); });
+  if (options_.driven_by == DrivenBy::kCaller) return thread_.Start([this] { RunTimer(); });
+  return Status();
+}
+
+GroupCommit::~GroupCommit() { (void)Close(); }
+
+Result<GroupCommit::Appended> GroupCommit::Append(RecordType type, uint64_t group, std::span<const uint8_t> payload) {
+  Appended appended;
+  bool wake;
+  {
+    const std::lock_guard lock(mutex_);
+    const size_t record_bytes = RecordBytes(payload.size());
+    const bool promised = type == RecordType::kBatch && record_bytes <= promised_bytes_;
+    if (Status status = Admit(type, payload.size(), promised); !status.ok()) return status;
+    if (promised) promised_bytes_ -= record_bytes;
+    appended = stream_.Append(type, group, payload);
+    pending_bytes_ += appended.bytes;
+    if (type == RecordType::kRelease) releases_.emplace_back(appended.ticket, Load<uint64_t>(payload.data()));
+    if (type == RecordType::kMovedBatch) last_move_ = appended.ticket;
+    // Wake the background thread if it must write this record, or if it sleeps until the journal is used again.
+    wake = thread_waits_ && (sealed_ || options_.driven_by == DrivenBy::kThread);
+    if (wake) thread_waits_ = false;
+    sealed_ = false;
+  }
+  if (wake) work_.notify_one();
+  // Only the journal's user starts disk writes, by calling Drive(). Ask for a call if the journal itself adds a record.
+  const bool behind = type == RecordType::kMovedBatch || type == RecordType::kRelease;
+  if (behind && options_.driven_by == DrivenBy::kCaller) listener_.OnDriveable();
+  return appended;
+}
+
+Status GroupCommit::Admit(RecordType type, size_t payload_bytes, bool promised) {
+  // Always take votes and other small records. Their user asks AdmitSmall() before it causes more of them.
+  const bool is_limited = HoldsBatch(type) && !promised;
+  Status status = is_limited ? AdmitPending(RecordBytes(payload_bytes)) : AdmitAny(promised);
+  return status.ok() ? stream_.Admit(type, payload_bytes, promised) : status;
+}
+
+Status GroupCommit::AdmitAny(bool promised) const {
+  if (!failure_.ok()) return failure_;
+  if (closing_) return Status(Code::kClosed, "the journal was closed");
+  return promised ? Status() : room_.lack();
+}
+
+Status GroupCommit::AdmitPending(size_t record_bytes) const {
+  if (Status status = AdmitAny(false); !status.ok()) return status;
+  if (pending_bytes_ + record_bytes > options_.max_pending_bytes) {
+    return Status(Code::kOverloaded, "more than maxPendingBytes wait for the disk");
+  }
+  return Status();
+}
+
+Status GroupCommit::AdmitAll(size_t batches, size_t record_bytes) {
+  const std::lock_guard lock(mutex_);
+  promised_bytes_ = 0;
+  Status status = AdmitPending(record_bytes);
+  if (status.ok()) status = stream_.AdmitBatches(batches, record_bytes);
+  if (status.ok()) promised_bytes_ = record_bytes;
+  return status;
+}
+
+Status GroupCommit::AdmitSmall() {
+  const std::lock_guard lock(mutex_);
+  Status status = AdmitPending(0);
+  return status.ok() ? stream_.AdmitSmall() : status;
+}
+
+bool GroupCommit::NearEnd() const {
+  const std::lock_guard lock(mutex_);
+  return stream_.NearEnd();
+}
+
+// Appends a seal, which proves that earlier blocks were durable. A seal never begins a segment.
+void GroupCommit::AppendSeal() {
+  sealed_ = true;
+  if (!stream_.begun() || !segments_.Exists(stream_.open_segment())) return;
+  seal_sequence_ = stream_.open_sequence();
+  pending_bytes_ += stream_.Append(RecordType::kSeal, 0, {}).bytes;
+}
+
+void GroupCommit::BeginSegment() {
+  const std::lock_guard lock(mutex_);
+  pending_bytes_ += stream_.BeginSegment();
+}
+
+bool GroupCommit::Drive(bool wait) {
+  const std::lock_guard lock(disk_mutex_);
+  bool moved = WriteAgain() || SubmitWaiting();
+  while (Collect(wait && !moved)) {
+    moved = true;
+    SubmitWaiting();
+  }
+  return moved && (closing_ || !Stranded());
+}
+
+bool GroupCommit::SubmitWaiting() {
+  bool submitted = false;
+  InFlight next;
+  while (!failed_ && !lacking_ && in_flight_.size() < options_.depth && TakeNext(&next)) {
+    Submit(std::move(next));
+    submitted = true;
+  }
+  return submitted;
+}
+
+bool GroupCommit::TakeNext(InFlight* next) {
+  uint32_t segment;
+  {
+    const std::lock_guard lock(mutex_);
+    if (!failure_.ok() || stream_.empty()) return false;
+    segment = stream_.front_segment();
+  }
+  // No other thread can remove the oldest waiting block, because this thread holds disk_mutex_.
+  if (!EnterSegment(segment)) return false;
+  const std::lock_guard lock(mutex_);
+  if (!stream_.has_full_block() && !closing_) {
+    const Clock::time_point now = Clock::now();
+    if (!lingering_since_) lingering_since_ = now;
+    const auto age = std::chrono::duration_cast<BatchingPolicy::Micros>(now - *lingering_since_);
+    const BatchingPolicy::Micros delay = options_.batching->Delay(stream_.waiting_bytes(), age);
+    if (delay > BatchingPolicy::Micros(0)) {
+      linger_until_ = now + delay;
+      if (thread_waits_) work_.notify_one();
+      return false;
+    }
+  }
+  lingering_since_.reset();
+  next->block = stream_.Take();
+  next->only_seal = next->block->sequence() == seal_sequence_ && next->block->record_count() == 1;
+  next->done = false;
+  return true;
+}
+
+// Returns false if the file of `segment` is not ready, or if blocks of the previous segment are still in flight.
+bool GroupCommit::EnterSegment(uint32_t segment) {
+  if (segment_.file != nullptr && segment_.header.number == segment) return true;
+  if (!in_flight_.empty()) return false;
+  bool begins_to_wait;
+  {
+    const std::lock_guard lock(mutex_);
+    begins_to_wait = !std::exchange(waits_for_segment_, true);
+  }
+  if (options_.driven_by == DrivenBy::kCaller && !closing_ && !segments_.Prepared(segment)) {
+    if (begins_to_wait && !segments_.space().ok()) listener_.OnStranded();
+    return false;
+  }
+  Result<SegmentStore::Writable> opened = segments_.OpenForWriting(segment);
+  if (!opened.ok()) {
+    // If disk space or file descriptors are missing, try again later. But if the journal is closing, fail at once.
+    if (!opened.status().lacking() || closing_) {
+      Fail(opened.status());
+    } else if (begins_to_wait) {
+      listener_.OnStranded();
+    }
+    return false;
+  }
+  {
+    const std::lock_guard lock(mutex_);
+    waits_for_segment_ = false;
+  }
+  segment_ = std::move(opened.value());
+  return true;
+}
+
+void GroupCommit::Submit(InFlight next) {
+  BlockBuffer& block = *next.block;
+  if (block.position().offset == segment_.header.blocks_begin()) {
+    segment_previous_crc_ = previous_crc_;
+    sums_ = std::make_unique<SectorSums>(segment_.header.segment_bytes);
+  }
+  next.header = block.Finish(segment_.header.nonce, durable_sequence_, previous_crc_, segment_.prior, sums_.get());
+  next.submitted = Clock::now();
+  previous_crc_ = next.header.header_crc;
+  in_flight_.push_back(std::move(next));
+  ++in_flight_count_;
+  Write(in_flight_.back());
+}
+
+void GroupCommit::Write(const InFlight& block) {
+  const BlockHeader& header = block.header;
+  queue_->Submit(*segment_.file, block.block->data(), header.block_bytes, header.offset, segment_.header.alignment,
+                 header.sequence);
+}
+
+// Whether blocks must be written again because the disk was full. Returns false while a write is in progress.
+bool GroupCommit::Stranded() const {
+  return lacking_ && std::all_of(in_flight_.begin(), in_flight_.end(), [](const InFlight& b) { return b.done; });
+}
+
+// Writes all unacknowledged blocks again, even blocks without an error, because a failed flush can affect any block.
+bool GroupCommit::WriteAgain() {
+  if (failed_ || !Stranded()) return false;
+  {
+    const std::lock_guard lock(mutex_);
+    if (options_.driven_by != DrivenBy::kNobody && !closing_ && Clock::now() < room_.next_try()) return false;
+    writing_again_ = true;
+  }
+  for (InFlight& block : in_flight_) {
+    block.done = false;
+    Write(block);
+  }
+  return true;
+}
+
+// After the disk was full, blocks are written again. Returns true when all these writes have succeeded.
+bool GroupCommit::SettleRoom() {
+  if (completions_.empty() || !Stranded()) return false;
+  const Status lack = std::exchange(lack_, Status());
+  lacking_ = !lack.ok();
+  bool news;
+  bool again;
+  {
+    const std::lock_guard lock(mutex_);
+    news = room_.Tried(lack, Clock::now());
+    again = std::exchange(writing_again_, false);
+  }
+  if (lacking_ && closing_ && again) {
+    // The disk is still full while the journal closes. There is no later retry, so the journal fails.
+    Fail(lack);
+    return false;
+  }
+  work_.notify_one();
+  if (lacking_) segments_.GiveUpSpares();
+  if (news) listener_.OnSpace();
+  if (news && lacking_) listener_.OnStranded();
+  return !lacking_;
+}
+
+bool GroupCommit::Collect(bool wait) {
+  completions_.clear();
+  queue_->Reap(wait, &completions_);
+  for (const Completion& completion : completions_) {
+    if (completion.status.code() == Code::kNoSpace) {
+      lacking_ = true;
+      lack_ = completion.status;
+    } else if (!completion.status.ok()) {
+      Fail(completion.status);
+    }
+    for (InFlight& block : in_flight_) {
+      if (block.header.sequence == completion.tag) block.done = true;
+    }
+  }
+  if (!failed_ && (!lacking_ || SettleRoom())) Publish();
+  return !completions_.empty();
+}
+
+void GroupCommit::Publish() {
+  uint64_t ticket = 0;
+  size_t bytes = 0;
+  std::vector<BlockStream::Block> finished;
+  uint64_t last_ordinal = 0;
+  while (!in_flight_.empty() && in_flight_.front().done) {
+    InFlight block = std::move(in_flight_.front());
+    in_flight_.pop_front();
+    Count(block);
+    durable_sequence_ = block.header.sequence;
+    last_ordinal = block.block->last_ordinal();
+    if (!block.only_seal) {
+      ticket = last_ordinal;
+      told_sequence_ = block.header.sequence;
+    }
+    FinishSegment(block.header);
+    bytes += block.block->body_bytes();
+    const Position end{block.block->position().segment, block.header.offset + block.header.block_bytes};
+    if (BlockStream::Block unused = window_.Keep(std::move(block.block))) finished.push_back(std::move(unused));
+    durable_end_.store(end.Packed(), std::memory_order_release);
+  }
+  if (bytes == 0) return;
+  {
+    const std::lock_guard lock(mutex_);
+    pending_bytes_ -= bytes;
+    for (BlockStream::Block& block : finished) stream_.Recycle(std::move(block));
+    for (; !releases_.empty() && releases_.front().first <= last_ordinal; releases_.pop_front()) {
+      segments_.Release(releases_.front().second);
+    }
+    if (last_move_ != 0 && last_move_ <= last_ordinal) {
+      last_move_ = 0;
+      segments_.Wake();
+    }
+  }
+  in_flight_count_ = in_flight_.size();
+  if (ticket != 0) listener_.OnDurable(ticket);
+}
+
+// If `last` is the last block of a segment, writes a summary, so that the journal opens faster next time.
+void GroupCommit::FinishSegment(const BlockHeader& last) {
+  std::optional<Trailer> trailer;
+  {
+    const std::lock_guard lock(mutex_);
+    trailer = stream_.TakeTrailer(last.sequence);
+  }
+  if (!trailer) return;
+  trailer->nonce = last.nonce;
+  trailer->previous_crc = segment_previous_crc_;
+  trailer->last_crc = last.header_crc;
+  segments_.Finish(*trailer, std::move(sums_));
+}
+
+void GroupCommit::Count(const InFlight& block) {
+  counters_.last_durable_micros = MicrosSince(block.submitted);
+  segments_.Written();
+  ++counters_.syncs;
+  ++counters_.blocks;
+  counters_.block_bytes += block.header.block_bytes;
+  counters_.records += block.header.record_count;
+  const uint32_t begin = segment_.header.blocks_begin();
+  if (block.header.offset == begin) {
+    begun_sequence_ = block.header.sequence;
+    segments_.Wake();
+  }
+  if (block.header.offset - begin >= (segment_.header.blocks_end() - begin) / 4) {
+    segments_.PrepareAhead(uint64_t{segment_.header.number} + 1);
+  }
+}
+
+void GroupCommit::Fail(const Status& cause) {
+  if (failed_) return;
+  failed_ = true;
+  // Report a full disk as NO_SPACE, not as a failed journal. Otherwise an operator would suspect a broken disk.
+  const bool full = cause.code() == Code::kNoSpace || (cause.lacking() && in_flight_.empty());
+  const Status status = full ? cause : cause.As(Code::kJournalFailed);
+  {
+    // Store the failure before calling the listener, so that no record is accepted after the call.
+    const std::lock_guard lock(mutex_);
+    failure_ = status;
+    stream_.Clear();
+  }
+  work_.notify_one();
+  listener_.OnFailure(status);
+}
+
+void GroupCommit::GiveUp(const Status& cause) {
+  const std::lock_guard lock(disk_mutex_);
+  Fail(cause);
+}
+
+void GroupCommit::RunWriter() {
+  for (;;) {
+    if (Drive(true)) continue;
+    std::unique_lock lock(mutex_);
+    if (!failure_.ok()) return;
+    if (room_.lacking()) {
+      work_.wait_until(lock, room_.next_try(), [&] { return closing_.load(); });
+    } else if (!stream_.empty()) {
+      // Sleep only if the batching policy delays the block. Without a delay, the new records can be written at once.
+      if (lingering_since_) {
+        thread_waits_ = true;
+        work_.wait_until(lock, linger_until_);
+        thread_waits_ = false;
+      }
+      work_.wait(lock, [&] { return !waits_for_segment_ || closing_; });
+    } else if (closing_) {
+      if (sealed_) return;
+      AppendSeal();
+    } else if (IdleFor(lock) && stream_.empty() && !sealed_ && !closing_) {
+      AppendSeal();
+    }
+  }
+}
+
+// Writes delayed blocks, repeats writes that failed because the disk was full, and writes a seal after an idle time.
+void GroupCommit::RunTimer() {
+  std::unique_lock lock(mutex_);
+  while (!closing_ && failure_.ok()) {
+    bool due = false;
+    if (writing_again_) {
+      work_.wait(lock, [&] { return !writing_again_ || closing_ || !failure_.ok(); });
+    } else if (room_.lacking()) {
+      due = !work_.wait_until(lock, room_.next_try(), [&] { return writing_again_ || closing_; });
+    } else if (lingering_since_) {
+      thread_waits_ = true;
+      due = work_.wait_until(lock, linger_until_) == std::cv_status::timeout && lingering_since_.has_value();
+      thread_waits_ = false;
+    } else {
+      const uint64_t ordinal = stream_.next_ordinal();
+      due = IdleFor(lock) && stream_.next_ordinal() == ordinal && stream_.empty() && in_flight_count_ == 0 && !sealed_;
+      if (due) AppendSeal();
+    }
+    if (!due || closing_) continue;
+    lock.unlock();
+    Drive(false);
+    lock.lock();
+  }
+  if (!failure_.ok()) return;
+  lock.unlock();
+  // Wait for all writes before this thread ends. Otherwise the kernel can cancel them, for example on overlayfs.
+  const std::lock_guard disk(disk_mutex_);
+  AwaitWrites();
+}
+
+// Called when the file of the next segment is ready. Blocks that wait for this file can now be written.
+void GroupCommit::OnPrepared() {
+  if (options_.driven_by == DrivenBy::kCaller) return listener_.OnDriveable();
+  {
+    const std::lock_guard lock(mutex_);
+    waits_for_segment_ = false;
+  }
+  work_.notify_one();
+}
+
+// Waits for a new record. Returns true if no record arrives for a few milliseconds.
+bool GroupCommit::IdleFor(std::unique_lock<std::mutex>& lock) {
+  thread_waits_ = true;
+  bool idle = false;
+  if (sealed_) {
+    work_.wait(lock);
+  } else {
+    idle = work_.wait_for(lock, kSealAfter) == std::cv_status::timeout;
+  }
+  thread_waits_ = false;
+  return idle;
+}
+
+Status GroupCommit::Close() {
+  {
+    const std::lock_guard lock(mutex_);
+    closing_ = true;
+  }
+  work_.notify_one();
+  thread_.Join();
+  if (options_.driven_by != DrivenBy::kThread) {
+    while (Drive(true)) continue;
+    {
+      const std::lock_guard lock(mutex_);
+      if (failure_.ok() && !sealed_) AppendSeal();
+    }
+    while (Drive(true)) continue;
+  }
+  const std::lock_guard lock(disk_mutex_);
+  AwaitWrites();
+  segment_.file.reset();
+  return failure();
+}
+
+Status GroupCommit::room() const {
+  const std::lock_guard lock(mutex_);
+  return room_.lack();
+}
+
+Status GroupCommit::stranded() const {
+  const std::lock_guard lock(mutex_);
+  return waits_for_segment_ && !room_.lacking() ? segments_.space() : room_.lack();
+}
+
+Status GroupCommit::failure() const {
+  const std::lock_guard lock(mutex_);
+  return failure_;
+}
+
+}  // namespace scriptorium

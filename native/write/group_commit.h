@@ -1,0 +1,220 @@
+// Group commit: writes many records with one disk write, and acknowledges the records strictly in order.
+//
+// Normal operation. Records are added to the open block (block_stream.h). The open block is submitted when the disk can
+// take another block, unless the batching policy asks for a delay. Each record has a number, the ticket. When a block
+// and all earlier blocks are durable, the listener gets the ticket of the last record in the block.
+//
+// Threads. With `kThread`, a thread of the engine submits blocks and waits for the disk. With `kCaller`, the caller
+// calls Drive() after appending, and when the event descriptor signals a completed write. This saves two thread
+// switches per block, which take as long as half a write. The engine's thread then only handles timers.
+//
+// Order. Blocks can complete in any order, but the first block of a segment is submitted only when all earlier blocks
+// are durable. Recovery relies on this.
+//
+// Seals. Only a later block can prove that a block was durable. So if no record arrives for 5 ms, a block with one
+// empty record, the seal, is written. Closing the journal also writes a seal.
+//
+// Failures. After the first failed write or fsync, the content of the disk is unknown. So nothing more is written or
+// acknowledged (R30). Close() always waits for writes in flight, because the kernel still reads their memory.
+//
+// Full disk. Records are accepted only if disk space is reserved for them (segment_store.h). If the next segment cannot
+// be made all the same, for example without file descriptors, the records wait. They are dropped only if the journal is
+// closed before that. On a copy-on-write file system, a write can fail for lack of space although the segment exists.
+// Each sector of the blocks in flight then has its old or its new content. So all these blocks are written again, with
+// the same bytes to the same places. Until this succeeds, no record is acknowledged, and new records are refused,
+// except batches that AdmitAll() has promised to accept.
+#ifndef SCRIPTORIUM_GROUP_COMMIT_H_
+#define SCRIPTORIUM_GROUP_COMMIT_H_
+
+#include <algorithm>
+#include <atomic>
+#include <chrono>
+#include <condition_variable>
+#include <deque>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <span>
+#include <utility>
+#include <vector>
+
+#include "write/batching.h"
+#include "write/block_stream.h"
+#include "write/block_window.h"
+#include "write/segment_store.h"
+#include "write/space.h"
+#include "base/stats.h"
+#include "base/thread.h"
+#include "io/write_queue.h"
+
+namespace scriptorium {
+
+struct DamagedRange;
+
+// Receives the events of a journal, on any thread. The methods must not block and must not call the journal.
+class JournalListener {
+ public:
+  virtual ~JournalListener() = default;
+  // All records up to number `ticket` are durable.
+  virtual void OnDurable(uint64_t ticket) = 0;
+  // The journal has failed, so no more records will become durable. Called at most once.
+  virtual void OnFailure(const Status& status) = 0;
+  // The journal has blocks to write, so the user of the journal must call Drive().
+  virtual void OnDriveable() {}
+  // A damaged batch was found on disk. Called once for each damaged batch.
+  virtual void OnDamage(const DamagedRange&) {}
+  // The disk has become full, or has free space again.
+  virtual void OnSpace() {}
+  // The disk is full, so appended records cannot become durable until it has free space.
+  virtual void OnStranded() {}
+};
+
+enum class DrivenBy : uint8_t { kThread, kCaller, kNobody };
+
+class GroupCommit {
+ public:
+  struct Options {
+    size_t max_block_bytes;
+    size_t max_pending_bytes;  // If more bytes wait or are in flight, appending a batch returns OVERLOADED.
+    DrivenBy driven_by;
+    uint32_t depth;  // Maximum number of blocks in flight. Must be 1 with `kThread`, which waits for each write.
+    std::shared_ptr<const BatchingPolicy> batching;
+    size_t window_bytes;  // Maximum memory for recent blocks that are kept for reads, in bytes.
+  };
+  struct Start {
+    BlockStream::Start stream;
+    uint32_t previous_crc;
+    bool sealed;
+    uint64_t told_sequence;  // Number of the last block with data. Later blocks only prove that it was durable.
+  };
+  using Appended = BlockStream::Appended;
+
+  GroupCommit(const Options& options, const Start& start, SegmentStore& segments, std::unique_ptr<WriteQueue> queue,
+              BaseSource base, JournalListener& listener, Counters& counters);
+  ~GroupCommit();
+  // Starts the background thread, if the options ask for one. Must be called before the first append.
+  Status StartThread();
+
+  Result<Appended> Append(RecordType type, uint64_t group, std::span<const uint8_t> payload);
+  // On success, Append() refuses none of these batches for lack of space or memory until the next AdmitAll() call.
+  Status AdmitAll(size_t batches, size_t record_bytes);
+  Status AdmitSmall();
+  bool NearEnd() const;
+  uint64_t RoomForMoves() {
+    const std::lock_guard lock(mutex_);
+    return stream_.RoomForMoves();
+  }
+  size_t base_bytes() const {
+    const std::lock_guard lock(mutex_);
+    return stream_.base_bytes();
+  }
+  // Begins a segment. Its first block holds the state of all Raft groups, and says that all earlier blocks are durable.
+  void BeginSegment();
+  // Writes waiting blocks to disk. Call this only if no background thread does so. Returns false if there was nothing
+  // to do. With `wait`, if no write can be started, waits until one completes.
+  bool Drive(bool wait);
+  void GiveUp(const Status& cause);
+  // Writes all waiting records and ends the background thread. Returns the error if the journal has failed. Idempotent.
+  Status Close();
+
+  Position durable_end() const { return Position::Unpack(durable_end_.load(std::memory_order_acquire)); }
+  uint64_t told_sequence() const { return told_sequence_; }
+  // Number of the newest durable block that begins a segment. 0 if none was written since the journal was opened.
+  uint64_t begun_sequence() const { return begun_sequence_; }
+  Status failure() const;
+  // Returns NO_SPACE with the cause while the disk is too full for writes to an existing segment.
+  Status room() const;
+  // Returns NO_SPACE with the cause while appended records wait for free disk space.
+  Status stranded() const;
+  int event_descriptor() const { return queue_->event_descriptor(); }
+  const BlockWindow& window() const { return window_; }
+
+ private:
+  struct InFlight {
+    BlockStream::Block block;
+    BlockHeader header;
+    bool only_seal;
+    bool done;
+    std::chrono::steady_clock::time_point submitted;
+  };
+
+  Status Admit(RecordType type, size_t payload_bytes, bool promised);
+  Status AdmitAny(bool promised) const;
+  Status AdmitPending(size_t record_bytes) const;
+  void AppendSeal();
+  void RunWriter();
+  void RunTimer();
+  bool IdleFor(std::unique_lock<std::mutex>& lock);
+
+  bool SubmitWaiting();
+  bool TakeNext(InFlight* next);
+  bool EnterSegment(uint32_t segment);
+  void Submit(InFlight next);
+  void Write(const InFlight& block);
+  bool Stranded() const;
+  bool WriteAgain();
+  bool SettleRoom();
+  bool Collect(bool wait);
+  // Waits until no write is in progress. The caller must hold disk_mutex_.
+  void AwaitWrites() {
+    const auto under_way = [](const InFlight& block) { return !block.done; };
+    while (std::any_of(in_flight_.begin(), in_flight_.end(), under_way) && Collect(true)) continue;
+  }
+  void Publish();
+  void FinishSegment(const BlockHeader& last);
+  void Count(const InFlight& block);
+  void Fail(const Status& status);
+  void OnPrepared();
+
+  static constexpr std::chrono::milliseconds kSealAfter{5};
+
+  const Options options_;
+  SegmentStore& segments_;
+  JournalListener& listener_;
+  Counters& counters_;
+
+  // Fields for appending records, protected by mutex_.
+  mutable std::mutex mutex_;
+  std::condition_variable work_;
+  BlockStream stream_;
+  size_t pending_bytes_ = 0;
+  size_t promised_bytes_ = 0;       // Bytes that AdmitAll() promised to accept, minus the bytes appended since.
+  bool waits_for_segment_ = false;  // True while the next block waits for its segment file.
+  bool thread_waits_ = false;
+  Space room_;                  // Says whether blocks lack disk space, and when to write them again.
+  bool writing_again_ = false;  // True while blocks are written again because the disk was full.
+  std::atomic<bool> closing_{false};
+  bool sealed_;
+  uint64_t seal_sequence_ = 0;
+  // Number of a record that frees old segments → lowest segment to keep. Segments are freed once the record is durable.
+  std::deque<std::pair<uint64_t, uint64_t>> releases_;
+  uint64_t last_move_ = 0;  // Last record that moves a batch out of an old segment; 0 once the record is durable.
+  Status failure_;
+  std::optional<std::chrono::steady_clock::time_point> lingering_since_;
+  std::chrono::steady_clock::time_point linger_until_;
+
+  // Fields for writing blocks, protected by disk_mutex_. Always lock disk_mutex_ before mutex_.
+  std::mutex disk_mutex_;
+  std::deque<InFlight> in_flight_;  // Blocks in flight, oldest first. Must outlive `queue_`, which reads the blocks.
+  std::unique_ptr<WriteQueue> queue_;
+  std::vector<Completion> completions_;
+  SegmentStore::Writable segment_;
+  std::unique_ptr<SectorSums> sums_;  // Checksums of all sectors in the segment; null if a restart has lost some.
+  uint64_t durable_sequence_;
+  uint32_t previous_crc_;
+  uint32_t segment_previous_crc_;  // Header checksum of the last block in the previous segment.
+  std::atomic<uint64_t> told_sequence_;
+  std::atomic<uint64_t> begun_sequence_{0};
+  bool failed_ = false;
+  bool lacking_ = false;  // True while blocks must be written again because the disk was full.
+  Status lack_;           // Last NO_SPACE error of the blocks in flight; OK if there is none.
+  std::atomic<size_t> in_flight_count_{0};
+
+  BlockWindow window_;
+  std::atomic<uint64_t> durable_end_;
+  Thread thread_;
+};
+
+}  // namespace scriptorium
+
+#endif  // SCRIPTORIUM_GROUP_COMMIT_H_

@@ -1,0 +1,494 @@
+#include "write/segment_store.h"
+
+#include <algorithm>
+
+namespace scriptorium {
+
+SegmentStore::SegmentStore(FileSystem& files, Options options, const std::vector<SegmentHeader>& existing,
+                           const std::vector<uint64_t>& dead, std::vector<uint64_t> spares)
+    : files_(files), options_(std::move(options)), spares_(std::move(spares)) {
+  for (const uint64_t spare : spares_) next_new_spare_ = std::max(next_new_spare_, spare + 1);
+  for (const uint64_t number : dead) headers_[number] = SegmentHeader();
+  for (const SegmentHeader& header : existing) headers_[header.number] = header;
+}
+
+Status SegmentStore::Start() {
+  return options_.own_thread ? thread_.Start([this] { Run(); }) : Status();
+}
+
+SegmentStore::~SegmentStore() { Stop(); }
+
+Geometry SegmentStore::GeometryOf(uint64_t number) const {
+  std::lock_guard lock(mutex_);
+  const auto found = headers_.find(number);
+  SegmentHeader header;
+  header.segment_bytes = options_.segment_bytes;
+  header.alignment = options_.volume.alignment;
+  if (found != headers_.end()) header = found->second;
+  return {header.blocks_begin(), header.blocks_end(), header.alignment};
+}
+
+bool SegmentStore::Exists(uint64_t number) const {
+  std::lock_guard lock(mutex_);
+  return headers_.find(number) != headers_.end();
+}
+
+bool SegmentStore::AnyBelow(uint64_t number) const {
+  std::lock_guard lock(mutex_);
+  return !headers_.empty() && headers_.begin()->first < number;
+}
+
+Status SegmentStore::RoomFor(uint64_t number) {
+  std::unique_lock lock(mutex_);
+  for (;;) {
+    const uint64_t newest = headers_.rbegin()->first;
+    const bool is_reliable = !unfilled_ || !space_.lacking();
+    if (number <= newest + (is_reliable ? reserved_.size() : 0)) return Status();
+    // While space is lacking, the background thread or the writer tries again from time to time. Do not wait for it.
+    if (space_.lacking() && (options_.own_thread || !is_reliable)) return space_.lack();
+    if (reserving_) {
+      changed_.wait(lock);
+      continue;
+    }
+    const Status status = Reserve(lock);
+    NoteRoom(lock, status);
+    // Report only a lack of disk space, descriptors or memory. The writer reports other errors when it opens the
+    // segment.
+    if (!status.ok()) return status.lacking() ? status : Status();
+  }
+}
+
+Status SegmentStore::space() const {
+  std::lock_guard lock(mutex_);
+  return space_.lack();
+}
+
+void SegmentStore::OnSpace(std::function<void()> callback) {
+  std::lock_guard lock(mutex_);
+  on_space_ = std::move(callback);
+}
+
+Status SegmentStore::Ensure(uint64_t number) {
+  std::unique_lock lock(mutex_);
+  const auto exists = [&] { return headers_.find(number) != headers_.end(); };
+  // Only one segment is made at a time. Wait until the wanted segment exists or no other one is being made.
+  changed_.wait(lock, [&] { return exists() || !preparing_; });
+  if (exists()) return Status();
+  // Remember that this segment is needed: if the disk is full, the background thread keeps trying to create it.
+  wanted_ = std::max(wanted_, number);
+  return Prepare(lock, number);
+}
+
+// Detects segment files that were removed while the journal is open: they contain acknowledged data (S56).
+Status SegmentStore::CheckPresent() {
+  if (options_.lock != nullptr) {
+    if (Status status = options_.lock->CheckPlace(); !status.ok()) return status;
+  }
+  std::vector<uint64_t> expected;
+  {
+    std::lock_guard lock(mutex_);
+    for (const auto& [number, header] : headers_) expected.push_back(number);
+  }
+  Result<std::vector<std::string>> names = files_.List(options_.directory);
+  if (!names.ok()) return names.status();
+  const std::vector<uint64_t> present = SegmentNumbers(names.value());
+  std::lock_guard lock(mutex_);
+  for (const uint64_t number : expected) {
+    // Skip segments that were released meanwhile: their files may be deleted already.
+    if (number < released_ || headers_.find(number) == headers_.end()) continue;
+    if (!std::binary_search(present.begin(), present.end(), number)) {
+      return Status(Code::kIoError, PathOf(number) + ": was removed while the journal was open");
+    }
+  }
+  return Status();
+}
+
+Result<SegmentStore::Writable> SegmentStore::OpenForWriting(uint64_t number) {
+  if (Status status = Ensure(number); !status.ok()) return status;
+  Result<Writable> opened = Insist([&] { return OpenExisting(number); });
+  std::unique_lock lock(mutex_);
+  const bool lacking = opened.status().lacking();
+  if (lacking || unopened_ == number) {
+    // The background thread tries to open the segment again, and tells the writer when this succeeds.
+    unopened_ = lacking ? number : 0;
+    NoteRoom(lock, lacking ? opened.status() : Status());
+    Notify();
+  }
+  return opened;
+}
+
+Result<SegmentStore::Writable> SegmentStore::OpenExisting(uint64_t number) {
+  if (Status status = CheckPresent(); !status.ok()) return status;
+  SegmentHeader header;
+  std::optional<MadeSegment> made;
+  {
+    std::lock_guard lock(mutex_);
+    header = headers_[number];
+    if (made_ && made_->header.number == number) made.swap(made_);
+  }
+  Result<std::unique_ptr<File>> file = files_.Open(PathOf(number), OpenMode::kReadWrite, options_.volume.direct);
+  if (!file.ok()) return file.status();
+  if (made) return Writable{std::move(file.value()), header, std::move(made->prior)};
+  Result<PriorContent> prior = LoadPriorContent(*file.value(), header);
+  if (!prior.ok()) return prior.status();
+  return Writable{std::move(file.value()), header, std::move(prior.value())};
+}
+
+bool SegmentStore::Prepared(uint64_t number) {
+  if (!options_.own_thread) return true;
+  PrepareAhead(number);
+  std::lock_guard lock(mutex_);
+  if (headers_.find(number) != headers_.end()) return number != unopened_;
+  return !preparing_ && tried_ >= number && !space_.lacking();
+}
+
+void SegmentStore::OnPrepared(std::function<void()> callback) {
+  std::lock_guard lock(mutex_);
+  on_prepared_ = std::move(callback);
+}
+
+Result<std::shared_ptr<File>> SegmentStore::OpenForReading(uint64_t number) {
+  std::lock_guard lock(mutex_);
+  if (stopped_) return Status(Code::kClosed, "the journal was closed");
+  for (const auto& [open_number, file] : reading_) {
+    if (open_number == number) return file;
+  }
+  Result<std::unique_ptr<File>> opened = files_.Open(PathOf(number), OpenMode::kRead, options_.volume.direct);
+  if (opened.status().code() == Code::kExhausted && !reading_.empty()) {
+    reading_.clear();
+    opened = files_.Open(PathOf(number), OpenMode::kRead, options_.volume.direct);
+  }
+  if (!opened.ok()) return opened.status();
+  std::shared_ptr<File> file = std::move(opened.value());
+  reading_.emplace_back(number, file);
+  if (reading_.size() > kMaxReadingFiles) reading_.pop_front();
+  return file;
+}
+
+void SegmentStore::PrepareAhead(uint64_t number) {
+  if (!options_.own_thread) return;
+  std::lock_guard lock(mutex_);
+  if (number <= wanted_ || headers_.find(number) != headers_.end()) return;
+  wanted_ = number;
+  Notify();
+}
+
+void SegmentStore::Finish(const Trailer& trailer, std::unique_ptr<SectorSums> sums) {
+  std::lock_guard lock(mutex_);
+  finished_.push_back({trailer, std::move(sums)});
+  Notify();
+}
+
+void SegmentStore::Written() {
+  if (written_.load(std::memory_order_relaxed) || written_.exchange(true)) return;
+  std::lock_guard lock(mutex_);
+  look_at_ = Space::Clock::now() + kLookEvery;
+  Notify();
+}
+
+void SegmentStore::OnLost(std::function<void(const Status&)> callback) {
+  std::lock_guard lock(mutex_);
+  on_lost_ = std::move(callback);
+}
+
+void SegmentStore::GiveUpSpares() {
+  std::lock_guard lock(mutex_);
+  give_up_spares_ = true;
+  Notify();
+}
+
+void SegmentStore::Wake() {
+  std::lock_guard lock(mutex_);
+  Notify();
+}
+
+void SegmentStore::OnIdle(std::function<bool()> callback) {
+  std::lock_guard lock(mutex_);
+  on_idle_ = std::move(callback);
+  Notify();
+}
+
+void SegmentStore::Notify() {
+  ++notices_;
+  changed_.notify_all();
+}
+
+void SegmentStore::Release(uint64_t number) {
+  std::lock_guard lock(mutex_);
+  released_ = std::max(released_, number);
+  Notify();
+}
+
+bool SegmentStore::Released(uint64_t number) const {
+  std::lock_guard lock(mutex_);
+  return number < released_;
+}
+
+void SegmentStore::Stop() {
+  {
+    std::lock_guard lock(mutex_);
+    stopped_ = true;
+    Notify();
+  }
+  thread_.Join();
+  CloseReadingFiles();
+}
+
+bool SegmentStore::CloseReadingFiles() {
+  std::lock_guard lock(mutex_);
+  const bool any = !reading_.empty();
+  reading_.clear();
+  return any;
+}
+
+// Runs `attempt`. If file descriptors ran out, closes the files kept for later reads and tries once more.
+template <typename Attempt>
+std::invoke_result_t<Attempt> SegmentStore::Insist(Attempt attempt) {
+  auto result = attempt();
+  return result.status().code() == Code::kExhausted && CloseReadingFiles() ? attempt() : std::move(result);
+}
+
+uint64_t SegmentStore::count() const {
+  std::lock_guard lock(mutex_);
+  return headers_.size();
+}
+
+uint64_t SegmentStore::spares() const {
+  std::lock_guard lock(mutex_);
+  return spares_.size();
+}
+
+SegmentHeader SegmentStore::NewHeader(uint64_t number) {
+  SegmentHeader header;
+  header.cluster_id = options_.identity.cluster_id;
+  header.storage_uuid = options_.identity.storage_uuid;
+  header.number = number;
+  header.nonce = files_.RandomNumber();
+  header.segment_bytes = options_.segment_bytes;
+  header.alignment = options_.volume.alignment;
+  header.created_millis = files_.NowMillis();
+  return header;
+}
+
+// The functions below expect that the caller holds the mutex. They release it only for disk work and callbacks.
+
+// Reserves disk space for one more segment.
+Status SegmentStore::Reserve(std::unique_lock<std::mutex>& lock) {
+  reserving_ = true;
+  std::optional<uint64_t> spare;
+  if (!spares_.empty()) {
+    spare = spares_.back();
+    spares_.pop_back();
+  }
+  lock.unlock();
+  const Result<uint64_t> found = Insist([&] { return FindSpace(spare); });
+  lock.lock();
+  if (found.ok()) reserved_.push_back(found.value());
+  // After a lack of descriptors or memory, keep the spare file: it can still become a segment later.
+  if (spare && found.status().code() == Code::kExhausted) spares_.push_back(*spare);
+  reserving_ = false;
+  Notify();
+  return found.status();
+}
+
+// Returns the number of a spare file that can become a segment: `spare`, or else a new file.
+Result<uint64_t> SegmentStore::FindSpace(std::optional<uint64_t> spare) {
+  const std::string& directory = options_.directory;
+  const uint64_t bytes = options_.segment_bytes;
+  const bool direct = options_.volume.direct;
+  if (spare) {
+    const Status status = CheckSpare(files_, directory, *spare, bytes, direct);
+    if (status.ok()) return *spare;
+    if (status.code() == Code::kExhausted) return status;
+    // Delete this spare file instead of trying it again: it has the wrong size, or the disk cannot read it.
+    (void)files_.Remove(JoinPath(directory, SpareName(*spare)));
+  }
+  const uint64_t number = next_new_spare_++;
+  const Status status = MakeRoom(files_, JoinPath(directory, SpareName(number)), bytes, direct).status();
+  return status.ok() ? Result<uint64_t>(number) : status;
+}
+
+Status SegmentStore::Prepare(std::unique_lock<std::mutex>& lock, uint64_t number) {
+  preparing_ = true;
+  tried_ = std::max(tried_, number);
+  Status status = Make(lock, number);
+  // A spare file may be unreadable. Then try another file.
+  if (!status.ok() && !status.lacking() && !stopped_) status = Make(lock, number);
+  preparing_ = false;
+  Notify();
+  return status;
+}
+
+Status SegmentStore::Make(std::unique_lock<std::mutex>& lock, uint64_t number) {
+  changed_.wait(lock, [&] { return !reserving_; });
+  if (reserved_.empty()) {
+    if (Status status = Reserve(lock); !status.ok()) {
+      NoteRoom(lock, status);
+      return status;
+    }
+  }
+  const SegmentHeader header = NewHeader(number);
+  const uint64_t spare = reserved_.front();
+  lock.unlock();
+  Result<MadeSegment> made =
+      Insist([&] { return UseSpare(files_, options_.directory, spare, header, options_.volume.direct, &stopped_); });
+  const Code code = made.status().code();
+  const bool is_useless = !made.ok() && code != Code::kClosed && code != Code::kExhausted;
+  if (is_useless) (void)files_.Remove(JoinPath(options_.directory, SpareName(spare)));
+  lock.lock();
+  if (made.ok() || is_useless) reserved_.pop_front();
+  unfilled_ = made.status().lacking();
+  if (unfilled_) {
+    spares_.insert(spares_.end(), reserved_.begin(), reserved_.end());
+    reserved_.clear();
+  }
+  if (made.ok()) {
+    headers_[number] = made.value().header;
+    made_ = std::move(made.value());
+  }
+  NoteRoom(lock, made.status());
+  return made.status();
+}
+
+void SegmentStore::NoteRoom(std::unique_lock<std::mutex>& lock, const Status& tried) {
+  if (!space_.Tried(tried, Space::Clock::now()) || !on_space_) return;
+  const auto callback = on_space_;
+  lock.unlock();
+  callback();
+  lock.lock();
+}
+
+bool SegmentStore::DueToRetry() const {
+  return options_.own_thread && space_.lacking() && space_.next_try() <= Space::Clock::now();
+}
+
+bool SegmentStore::Work(std::unique_lock<std::mutex>& lock) {
+  if (unopened_ != 0 && DueToRetry()) {
+    TryToOpen(lock);
+  } else if ((wanted_ > tried_ || DueToRetry()) && !preparing_) {
+    // If space was lacking for a segment that nobody has asked this thread for, try to make the next one.
+    const uint64_t number = space_.lacking() ? std::max(wanted_, headers_.rbegin()->first + 1) : wanted_;
+    // Ignore errors here: the writer tries again when it needs the segment, and then reports the error.
+    if (headers_.find(number) == headers_.end()) (void)Prepare(lock, number);
+    tried_ = number;
+    if (!space_.lacking() || headers_.find(number) != headers_.end()) CallPrepared(lock);
+  } else if (!finished_.empty()) {
+    WriteTrailerOf(lock);
+  } else if (freed_ < released_) {
+    Free(lock);
+  } else if (spares_.size() > (give_up_spares_ ? 0 : options_.max_spares)) {
+    RemoveSpare(lock);
+  } else if (options_.own_thread && look_at_ <= Space::Clock::now()) {
+    Look(lock);
+  } else {
+    give_up_spares_ = false;
+    return false;
+  }
+  return true;
+}
+
+void SegmentStore::CallPrepared(std::unique_lock<std::mutex>& lock) {
+  const auto callback = on_prepared_;
+  lock.unlock();
+  if (callback) callback();
+  lock.lock();
+}
+
+void SegmentStore::TryToOpen(std::unique_lock<std::mutex>& lock) {
+  const std::string path = PathOf(unopened_);
+  lock.unlock();
+  const Status status = files_.Open(path, OpenMode::kReadWrite, options_.volume.direct).status();
+  lock.lock();
+  NoteRoom(lock, status.lacking() ? status : Status());
+  if (status.lacking()) return;
+  unopened_ = 0;
+  CallPrepared(lock);
+}
+
+void SegmentStore::Look(std::unique_lock<std::mutex>& lock) {
+  look_at_ = Space::Clock::time_point::max();
+  written_ = false;
+  const auto callback = on_lost_;
+  lock.unlock();
+  const Status status = CheckPresent();
+  if (!status.ok() && !status.lacking() && callback) callback(status);
+  lock.lock();
+}
+
+void SegmentStore::WriteTrailerOf(std::unique_lock<std::mutex>& lock) {
+  Finished finished = std::move(finished_.front());
+  finished_.pop_front();
+  const auto found = headers_.find(finished.trailer.number);
+  if (found == headers_.end() || !CanWriteTrailer(found->second, options_.volume.alignment)) return;
+  const SegmentHeader header = found->second;
+  lock.unlock();
+  Result<std::unique_ptr<File>> file = files_.Open(PathOf(header.number), OpenMode::kReadWrite, options_.volume.direct);
+  if (file.ok()) {
+    const bool sums = finished.sums != nullptr;
+    const Status status = sums ? finished.sums->Write(*file.value(), header, &finished.trailer) : Status();
+    if (status.ok()) (void)WriteTrailer(*file.value(), header, finished.trailer);
+  }
+  lock.lock();
+}
+
+void SegmentStore::Free(std::unique_lock<std::mutex>& lock) {
+  const uint64_t below = released_;
+  std::vector<uint64_t> numbers;
+  for (auto at = headers_.begin(); at != headers_.end() && at->first < below; at = headers_.erase(at)) {
+    numbers.push_back(at->first);
+  }
+  std::erase_if(reading_, [&](const auto& open) { return open.first < below; });
+  size_t room = options_.max_spares - std::min<size_t>(options_.max_spares, spares_.size());
+  lock.unlock();
+  std::vector<uint64_t> spares;
+  Status status;
+  for (const uint64_t number : numbers) {
+    const bool keep = spares.size() < room;
+    status = keep ? files_.Rename(PathOf(number), JoinPath(options_.directory, SpareName(number)))
+                  : files_.Remove(PathOf(number));
+    if (!status.ok()) break;
+    if (keep) spares.push_back(number);
+  }
+  if (status.ok()) status = files_.SyncDirectory(options_.directory);
+  lock.lock();
+  freed_ = below;
+  space_.Freed();
+  if (status.ok()) spares_.insert(spares_.begin(), spares.begin(), spares.end());
+}
+
+void SegmentStore::RemoveSpare(std::unique_lock<std::mutex>& lock) {
+  const std::string path = JoinPath(options_.directory, SpareName(spares_.back()));
+  spares_.pop_back();
+  lock.unlock();
+  (void)files_.Remove(path);
+  lock.lock();
+  space_.Freed();
+}
+
+bool SegmentStore::RunOnce() {
+  std::unique_lock lock(mutex_);
+  return Work(lock);
+}
+
+void SegmentStore::Run() {
+  std::unique_lock lock(mutex_);
+  while (!stopped_) {
+    const uint64_t noticed = notices_;
+    if (Work(lock)) continue;
+    const auto callback = on_idle_;
+    lock.unlock();
+    const bool more = callback && callback();
+    lock.lock();
+    if (more) continue;
+    const auto news = [&] { return stopped_ || notices_ != noticed; };
+    const auto next = space_.lacking() ? std::min(space_.next_try(), look_at_) : look_at_;
+    if (next == Space::Clock::time_point::max()) {
+      changed_.wait(lock, news);
+    } else {
+      changed_.wait_until(lock, next, news);
+    }
+  }
+  while (!finished_.empty()) WriteTrailerOf(lock);
+}
+
+}  // namespace scriptorium

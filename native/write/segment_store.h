@@ -1,0 +1,169 @@
+// Creates and deletes the segment files of an open journal. A background thread does most of this work, so that writes
+// need not wait for it. Errors in the thread do not stop the journal, because no acknowledged data depends on this
+// work. Some unneeded segments become spare files (spare.h). A spare file is not overwritten before its new name is
+// durable. Otherwise a crash could bring back the old name with the new content.
+//
+// A segment is made in two steps. First the store reserves disk space: it takes a spare file, or creates one. This is
+// quick, and shows whether the disk is full. If the thread is late, whoever appends batches does it instead, before
+// they take the room that is kept for votes (block_stream.h). Then the thread fills the file, which needs no more
+// space.
+#ifndef SCRIPTORIUM_SEGMENT_STORE_H_
+#define SCRIPTORIUM_SEGMENT_STORE_H_
+
+#include <atomic>
+#include <condition_variable>
+#include <deque>
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <type_traits>
+#include <vector>
+
+#include "io/file.h"
+#include "format/sector_sums.h"
+#include "format/segment.h"
+#include "write/space.h"
+#include "format/spare.h"
+#include "base/thread.h"
+#include "format/trailer.h"
+
+namespace scriptorium {
+
+// The byte range of a segment that can hold blocks.
+struct Geometry {
+  uint32_t begin;
+  uint32_t end;
+  uint32_t alignment;
+};
+
+class SegmentStore {
+ public:
+  struct Options {
+    std::string directory;
+    Identity identity;
+    uint64_t segment_bytes;
+    Volume volume;
+    bool own_thread;  // If false, there is no background thread, and the caller must call RunOnce().
+    uint32_t max_spares;
+    DirectoryLock* lock = nullptr;  // Used to detect that the directory was moved or replaced.
+  };
+
+  // `dead`: numbers of unneeded segments. `spares`: numbers of unused files that can become new segments.
+  SegmentStore(FileSystem& files, Options options, const std::vector<SegmentHeader>& existing,
+               const std::vector<uint64_t>& dead, std::vector<uint64_t> spares);
+  ~SegmentStore();
+  Status Start();
+
+  // Returns the block range of a segment, which need not exist yet.
+  Geometry GeometryOf(uint64_t number) const;
+  bool Exists(uint64_t number) const;
+  // Returns OK once disk space is reserved for all segments up to `number`, or an error if the disk is full.
+  Status RoomFor(uint64_t number);
+  // Returns OK, or why no new segment can be made. When this changes, OnSpace()'s callback is called, on any thread.
+  Status space() const;
+  void OnSpace(std::function<void()> callback);
+  bool AnyBelow(uint64_t number) const;
+  // Only the writer calls OpenForWriting(). It fails if a file that is still needed has disappeared from the directory.
+  struct Writable {
+    std::unique_ptr<File> file;
+    SegmentHeader header;
+    PriorContent prior;
+  };
+  Result<Writable> OpenForWriting(uint64_t number);
+  Status Ensure(uint64_t number);
+  // True if OpenForWriting() would not block. If false, wait for the callback of OnPrepared() and try again.
+  bool Prepared(uint64_t number);
+  void OnPrepared(std::function<void()> callback);
+  Result<std::shared_ptr<File>> OpenForReading(uint64_t number);
+  void PrepareAhead(uint64_t number);
+  // Call this when all blocks of a full segment are durable. Its trailer and the sector checksums are written later.
+  void Finish(const Trailer& trailer, std::unique_ptr<SectorSums> sums);
+  // Frees all segments below `number` in the background. The record that says they are unneeded must be durable.
+  void Release(uint64_t number);
+  // True if the segment is unneeded. Its file may already be reused for new data, so discard what was read from it.
+  bool Released(uint64_t number) const;
+  // Call this after writing a block. If the directory or a needed file is gone, OnLost's callback is called soon after.
+  void Written();
+  void OnLost(std::function<void(const Status&)> callback);
+  // Removes all spare files in the background. Call this when the disk has no room for blocks.
+  void GiveUpSpares();
+  // Wakes the background thread: new records are durable, so the callback set by OnIdle() may have work.
+  void Wake();
+  // Sets a callback that the idle background thread calls. The callback returns true if it may have more to do.
+  void OnIdle(std::function<bool()> callback);
+  // Does one piece of background work; returns false if there was none. Call this only if there is no thread.
+  bool RunOnce();
+  void Stop();
+
+  uint64_t count() const;
+  uint64_t spares() const;
+  const Options& options() const { return options_; }
+
+ private:
+  SegmentHeader NewHeader(uint64_t number);
+  Status CheckPresent();
+  Status Reserve(std::unique_lock<std::mutex>& lock);
+  Result<uint64_t> FindSpace(std::optional<uint64_t> spare);
+  Status Prepare(std::unique_lock<std::mutex>& lock, uint64_t number);
+  Status Make(std::unique_lock<std::mutex>& lock, uint64_t number);
+  bool Work(std::unique_lock<std::mutex>& lock);
+  bool DueToRetry() const;
+  void WriteTrailerOf(std::unique_lock<std::mutex>& lock);
+  void Free(std::unique_lock<std::mutex>& lock);
+  Result<Writable> OpenExisting(uint64_t number);
+  void TryToOpen(std::unique_lock<std::mutex>& lock);
+  void Look(std::unique_lock<std::mutex>& lock);
+  void NoteRoom(std::unique_lock<std::mutex>& lock, const Status& tried);
+  void CallPrepared(std::unique_lock<std::mutex>& lock);
+  bool CloseReadingFiles();
+  template <typename Attempt>
+  std::invoke_result_t<Attempt> Insist(Attempt attempt);
+  void RemoveSpare(std::unique_lock<std::mutex>& lock);
+  void Notify();
+  void Run();
+  std::string PathOf(uint64_t number) const { return JoinPath(options_.directory, SegmentName(number)); }
+
+  static constexpr size_t kMaxReadingFiles = 32;
+  static constexpr std::chrono::seconds kLookEvery{1};
+
+  FileSystem& files_;
+  const Options options_;
+  mutable std::mutex mutex_;
+  std::condition_variable changed_;
+  std::map<uint64_t, SegmentHeader> headers_;
+  std::optional<MadeSegment> made_;  // A new segment that the writer has not opened yet.
+  std::deque<std::pair<uint64_t, std::shared_ptr<File>>> reading_;
+  uint64_t wanted_ = 0;
+  uint64_t tried_ = 0;  // Highest segment number that the store has tried to make.
+  Space space_;
+  std::function<void()> on_prepared_;
+  std::function<void()> on_space_;
+  std::function<bool()> on_idle_;
+  uint64_t unopened_ = 0;  // Segment that could not be opened for lack of descriptors or memory; 0 if none.
+  std::function<void(const Status&)> on_lost_;
+  std::atomic<bool> written_{false};  // True if blocks were written since the last check that their files still exist.
+  Space::Clock::time_point look_at_ = Space::Clock::time_point::max();
+  uint64_t notices_ = 0;  // Counts calls of Notify(), so that the background thread misses none.
+  bool preparing_ = false;
+  bool reserving_ = false;         // True while a thread reserves disk space.
+  std::deque<uint64_t> reserved_;  // Numbers of the spare files that will be the next segments.
+  bool unfilled_ = false;  // True if the disk had no room for a reserved file. So it may have none for the others.
+  uint64_t next_new_spare_ = kFirstNewSpare;
+  struct Finished {
+    Trailer trailer;
+    std::unique_ptr<SectorSums> sums;
+  };
+  std::deque<Finished> finished_;  // Full segments whose trailer is not written yet.
+  uint64_t released_ = 0;          // Segments below this number are unneeded.
+  uint64_t freed_ = 0;             // The store tried to delete all segments below this number. It tries only once.
+  std::vector<uint64_t> spares_;   // Numbers of segment files that can be reused.
+  bool give_up_spares_ = false;
+  std::atomic<bool> stopped_{false};
+  Thread thread_;
+};
+
+}  // namespace scriptorium
+
+#endif  // SCRIPTORIUM_SEGMENT_STORE_H_

@@ -1,0 +1,38 @@
+#include "write/space.h"
+
+#include <algorithm>
+
+namespace scriptorium {
+namespace {
+
+constexpr uint64_t kReservedBlocks = 256;
+// Reserve at most 1/8 of a segment for terms, votes and truncations. Else small segments have no room for log entries.
+constexpr uint64_t kLargestShare = 8;
+
+}  // namespace
+
+bool Space::Tried(const Status& made, Clock::time_point now) {
+  const bool lacked = lacking();
+  if (made.lacking()) {
+    lack_ = made;
+    next_try_ = now + pause_;
+    pause_ = std::min<Clock::duration>(2 * pause_, kLongestPause);
+  } else if (made.ok()) {
+    lack_ = Status();
+    pause_ = kFirstPause;
+  } else if (lacking()) {
+    next_try_ = now + pause_;  // another error says nothing about the room, and must not be met again at once
+  }
+  return lacking() != lacked;
+}
+
+void Space::Freed() {
+  pause_ = kFirstPause;
+  next_try_ = Clock::time_point();
+}
+
+uint64_t ReservedBytes(uint64_t capacity, uint32_t alignment) {
+  return std::min(kReservedBlocks * alignment, capacity / kLargestShare);
+}
+
+}  // namespace scriptorium

@@ -1,0 +1,66 @@
+#include "write/write_mode.h"
+
+#include "base/aligned_buffer.h"
+#include "format/segment.h"
+
+namespace scriptorium {
+namespace {
+
+Result<ChosenQueue> Make(FileSystem& files, WriteMode mode, uint32_t depth) {
+  ChosenQueue chosen;
+  chosen.mode = mode;
+  chosen.depth = mode == WriteMode::kRing ? depth : 1;
+  Result<std::unique_ptr<WriteQueue>> queue = files.OpenQueue(mode, chosen.depth);
+  if (!queue.ok()) return queue.status();
+  chosen.queue = std::move(queue.value());
+  return chosen;
+}
+
+Status Try(WriteQueue& queue, File& scratch, uint32_t alignment) {
+  AlignedBuffer bytes(alignment, kMaxAlignment);
+  std::memset(bytes.data(), 0, bytes.size());
+  queue.Submit(scratch, bytes.data(), bytes.size(), 0, alignment, 0);
+  std::vector<Completion> completions;
+  queue.Reap(true, &completions);
+  if (completions.size() != 1) return Status(Code::kIoError, scratch.path() + ": a write did not complete");
+  return completions[0].status;
+}
+
+}  // namespace
+
+Status CheckSynced(const Volume& volume, WriteMode mode) {
+  if (mode == WriteMode::kSync || volume.syncs_writes || volume.forgets) return Status();
+  return Status(Code::kBadOption, std::string(WriteModeName(mode)) + " is not known to sync what it writes on " +
+                                      volume.file_system + "; fdatasync does");
+}
+
+Result<ChosenQueue> ChooseQueue(FileSystem& files, const std::string& directory, const Volume& volume,
+                                std::optional<WriteMode> wanted, uint32_t depth) {
+  // A write followed by fdatasync works everywhere and needs no test, so this mode is available even on a full disk.
+  const bool fit = volume.direct && volume.syncs_writes;
+  if (wanted == WriteMode::kSync || (!wanted && !fit)) return Make(files, WriteMode::kSync, depth);
+  if (wanted) {
+    if (Status status = CheckSynced(volume, *wanted); !status.ok()) {
+      return Status(status.code(), directory + ": " + status.message());
+    }
+  }
+  Result<std::unique_ptr<File>> scratch =
+      files.Open(JoinPath(directory, kPrepareName), OpenMode::kCreateOrReplace, volume.direct);
+  // Without free descriptors or memory, no write mode can be tested. Report that instead of choosing a slower mode.
+  if (!scratch.ok() && (wanted || scratch.status().code() == Code::kExhausted)) return scratch.status();
+  for (const WriteMode mode : {WriteMode::kRing, WriteMode::kDataSync}) {
+    if (!scratch.ok() || (wanted && mode != *wanted)) continue;
+    Result<ChosenQueue> chosen = Make(files, mode, depth);
+    const Status status =
+        chosen.ok() ? Try(*chosen.value().queue, *scratch.value(), volume.alignment) : chosen.status();
+    // A full disk refuses the test write only after the system has accepted the write mode. So the mode works.
+    if (status.ok() || (chosen.ok() && status.code() == Code::kNoSpace)) return chosen;
+    if (status.code() == Code::kExhausted) return status;
+    if (!wanted) continue;
+    const Code code = chosen.ok() ? status.code() : Code::kBadOption;
+    return Status(code, directory + ": " + WriteModeName(mode) + " does not work there: " + status.message());
+  }
+  return Make(files, WriteMode::kSync, depth);
+}
+
+}  // namespace scriptorium

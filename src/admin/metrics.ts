@@ -1,0 +1,181 @@
+/** What `/metrics` tells of a scribe and of a worker. All of it is counted anyway, and rendered only when it is asked for. */
+import { readdirSync } from 'node:fs';
+import { performance } from 'node:perf_hooks';
+import { systemClock } from '../base/clock.ts';
+import type { ScribeStatus, WorkerStatus } from '../status/status.ts';
+import type { ScribeRecord } from '../scribe/metrics.ts';
+import type { WorkerRecord } from '../worker/health/metrics.ts';
+import { STAGES } from '../worker/health/stages.ts';
+import { expositionOf, type Metric, type Sample } from './exposition.ts';
+
+type Value = Sample['value'] | readonly Sample[];
+
+const metric =
+  (type: Metric['type']) =>
+  (name: string, help: string, value: Value): Metric => ({
+    name,
+    type,
+    help,
+    samples: Array.isArray(value) ? value : [{ value: value as Sample['value'] }],
+  });
+const gauge = metric('gauge');
+const counter = metric('counter');
+const histogram = metric('histogram');
+
+function processMetrics(): readonly Metric[] {
+  const { user, system } = process.cpuUsage();
+  return [
+    counter('process_cpu_seconds_total', 'Processor time that the process has used.', (user + system) / 1e6),
+    gauge('process_resident_memory_bytes', 'Memory of the process.', process.memoryUsage.rss()),
+    gauge(
+      'process_start_time_seconds',
+      'When the process started, in seconds since 1970.',
+      systemClock.wallMillis() / 1000 - process.uptime(),
+    ),
+    gauge('process_open_fds', 'Open file descriptors.', readdirSync('/proc/self/fd').length),
+    counter(
+      'scriptorium_event_loop_busy_seconds_total',
+      'Time in which the event loop was busy. Near one second for each second, the server is at its limit.',
+      performance.eventLoopUtilization().active / 1000,
+    ),
+  ];
+}
+
+/** The certificate of a server, if it has one. */
+export interface Certificate {
+  readonly endsMillis: number;
+}
+
+interface Shared {
+  readonly role: 'scribe' | 'worker';
+  readonly id: string;
+  readonly isReady: boolean;
+  readonly certificate: Certificate | null;
+  readonly tailIndex: number;
+}
+
+function sharedMetrics(
+  status: ScribeStatus | WorkerStatus,
+  { role, id, isReady, certificate, tailIndex }: Shared,
+): readonly Metric[] {
+  const wanted = status.links?.wanted ?? [];
+  const unreachable = wanted.filter(({ state, failure }) => failure !== null && state !== 'up' && state !== 'covered');
+  return [
+    gauge('scriptorium_info', 'Always 1. The labels name the server.', [{ labels: { role, id }, value: 1 }]),
+    gauge('scriptorium_ready', '1 if the server can do its work, else 0.', isReady ? 1 : 0),
+    gauge(
+      'scriptorium_certificate_expiry_timestamp_seconds',
+      'When the certificate of the server ends, in seconds since 1970. Only with TLS.',
+      certificate === null ? [] : certificate.endsMillis / 1000,
+    ),
+    gauge('scriptorium_term', 'The highest election term that the server knows.', status.term),
+    gauge('scriptorium_tail_index', 'Index of the last log entry that the server has.', tailIndex),
+    gauge('scriptorium_commit_index', 'Index of the last log entry that it knows to be committed.', status.commitIndex),
+    gauge('scriptorium_links', 'Open links to scribes and workers.', status.links?.peers.length ?? 0),
+    gauge(
+      'scriptorium_unreachable_addresses',
+      'Addresses that the server tries in vain to connect to. Its status says why.',
+      unreachable.length,
+    ),
+    counter('scriptorium_link_refusals_total', 'Handshakes that failed.', status.links?.refusals ?? 0),
+    counter(
+      'scriptorium_link_violations_total',
+      'Links that were closed because the other server broke the protocol.',
+      status.links?.violations ?? 0,
+    ),
+  ];
+}
+
+export function scribeMetrics(status: ScribeStatus, record: ScribeRecord, certificate: Certificate | null): string {
+  const isReady = status.state === 'ok' && !status.noSpace;
+  return expositionOf([
+    ...sharedMetrics(status, {
+      role: 'scribe',
+      id: status.scribeId,
+      isReady,
+      certificate,
+      tailIndex: status.tail.index,
+    }),
+    gauge('scriptorium_scribe_durable_index', 'Index of the last log entry on its disk.', status.durableIndex),
+    gauge('scriptorium_scribe_log_bytes', 'Size of the log on its disk.', status.logBytes),
+    gauge(
+      'scriptorium_scribe_free_bytes',
+      'Free space in the file system of its disk.',
+      status.freeBytes === null ? [] : status.freeBytes,
+    ),
+    histogram(
+      'scriptorium_scribe_sync_duration_seconds',
+      'How long the disk took for a write and its fsync.',
+      record.syncs,
+    ),
+    counter('scriptorium_scribe_written_bytes_total', 'Bytes written to the journal.', status.written.bytes),
+    gauge(
+      'scriptorium_scribe_damaged_ranges',
+      'Parts of the log that the disk cannot read back.',
+      status.damaged.length,
+    ),
+    counter(
+      'scriptorium_scribe_repaired_batches_total',
+      'Damaged batches that other scribes replaced.',
+      status.repaired,
+    ),
+    gauge(
+      'scriptorium_scribe_snapshot_index',
+      'The last log entry that its newest snapshot covers, 0 without one.',
+      status.snapshot?.index ?? 0,
+    ),
+    ...processMetrics(),
+  ]);
+}
+
+export function workerMetrics(status: WorkerStatus, record: WorkerRecord, certificate: Certificate | null): string {
+  const { workerId: id, notReady, tailIndex, commitIndex, memory } = status;
+  const failures = [...record.proposals.failed].map(([outcome, value]) => ({ labels: { outcome }, value }));
+  return expositionOf([
+    ...sharedMetrics(status, { role: 'worker', id, isReady: notReady === null, certificate, tailIndex }),
+    gauge('scriptorium_worker_leader', '1 if the worker leads, else 0.', status.role === 'leader' ? 1 : 0),
+    gauge(
+      'scriptorium_worker_applied_index',
+      'Index of the last log entry that its state machine applied.',
+      status.appliedIndex,
+    ),
+    gauge(
+      'scriptorium_worker_scribe_lag_entries',
+      'Committed log entries that a scribe does not have on its disk, as the leader knows.',
+      status.scribes.flatMap(({ scribeId, durableIndex }) =>
+        // 0: this leader has not heard from the scribe yet.
+        durableIndex === 0 ? [] : { labels: { scribe: scribeId }, value: Math.max(0, commitIndex - durableIndex) },
+      ),
+    ),
+    gauge(
+      'scriptorium_worker_batches_in_flight',
+      'Batches sent by the leader and not yet committed.',
+      status.batchesInFlight,
+    ),
+    histogram(
+      'scriptorium_worker_stage_duration_seconds',
+      'How long batches spent in each stage while the worker led.',
+      STAGES.map((stage) => ({ labels: { stage }, value: record.stages.durations[stage] })),
+    ),
+    counter(
+      'scriptorium_worker_committed_entries_total',
+      'Log entries that it committed as leader.',
+      record.committedEntries,
+    ),
+    counter('scriptorium_worker_proposals_total', 'Proposals by outcome: `applied`, or the code of an error.', [
+      { labels: { outcome: 'applied' }, value: record.proposals.applied },
+      ...failures,
+    ]),
+    counter('scriptorium_worker_reads_total', 'Linearizable reads that its state machine was asked.', record.reads),
+    counter('scriptorium_worker_elections_total', 'Elections that the worker began.', record.elections),
+    counter('scriptorium_worker_leaderships_total', 'How often the worker became leader.', record.leaderships),
+    counter('scriptorium_worker_restarts_total', 'How often its state machine was built anew.', record.restarts),
+    gauge(
+      'scriptorium_worker_state_memory_ratio',
+      'Part of the memory for the state that the state needs. From 0.75 on, commands are refused.',
+      memory === null ? [] : memory.share,
+    ),
+    gauge('scriptorium_worker_sessions', 'Sessions of clients in the state.', status.sessions),
+    ...processMetrics(),
+  ]);
+}

@@ -1,0 +1,284 @@
+/** `certificate …`: makes, lists, renews and withdraws the certificates of a cluster, and replaces their authority. */
+import type { X509Certificate } from 'node:crypto';
+import { dirname, join } from 'node:path';
+import { ScriptoriumError } from '../../../errors.ts';
+import { Authority, holderOf, type IssuedCertificate } from '../../../operator/pki/authority.ts';
+import {
+  certificateAt,
+  certificatesBelow,
+  certify,
+  certifyCluster,
+  DEFAULT_DAYS,
+  distribute,
+  endsSoon,
+  endsWithin,
+  hostOf,
+  isDue,
+  renew,
+} from '../../../operator/pki/certificates.ts';
+import { readClusterFile } from '../../../operator/files/cluster-file.ts';
+import { answered, ClusterWatch } from '../../../operator/monitor/cluster-status.ts';
+import { type CertifiedRole, hostsIn } from '../../../tls/certified-name.ts';
+import { type Command, type CommandGroup, defineCommand } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { badOption, certificateHolder, hosts, identifier, integer, path, toggle } from '../../options/options.ts';
+import { formatTable, note, print, printJson } from '../../output.ts';
+import { cluster, json, readContacts } from '../../options/shared.ts';
+
+const group: CommandGroup = { name: 'certificate', summary: 'make and look after the certificates of a cluster' };
+
+/** An authority should be replaced when it has less than this left. */
+const YEAR_MILLIS = 365 * 24 * 3600 * 1000;
+
+const common = {
+  cluster,
+  ca: path({
+    description: 'Directory of the certificate authority; without it `ca` beside the cluster file.',
+    fallback: undefined,
+  }),
+  json,
+};
+
+interface Place {
+  readonly cluster: string;
+  readonly ca: string | undefined;
+}
+
+const authorityDirectory = ({ cluster: file, ca }: Place): string => ca ?? join(dirname(file), 'ca');
+const openAuthority = (place: Place): Promise<Authority> => Authority.open(authorityDirectory(place));
+
+const dayOf = (certificate: X509Certificate): string =>
+  new Date(Date.parse(certificate.validTo)).toISOString().slice(0, 10);
+
+const COPY = 'copy what has changed to the hosts that use it; servers and clients read it again by themselves';
+
+export function describeCertified(made: readonly string[], authority: string): void {
+  for (const directory of made) print(`made a certificate in ${directory}`);
+  print(`${join(authority, 'ca.key')} can make certificates for anybody: no server needs it, so leave it where it is`);
+}
+
+const initCertificates = defineCommand({
+  group,
+  name: 'init',
+  summary: 'make an authority, and certificates for the scribes and the operator, for a running cluster without',
+  options: common,
+  async run(settings) {
+    const authority = authorityDirectory(settings);
+    const file = await readClusterFile(settings.cluster);
+    const made = await certifyCluster(file, dirname(settings.cluster), authority, true);
+    if (settings.json) printJson({ made });
+    else {
+      describeCertified(made, authority);
+      print('Connections without certificates are accepted too until these steps are done:');
+      print('1. make certificates for the workers and clients, and copy the tls directories to their hosts');
+      print('2. restart the scribes one after the other, then the workers, then the clients');
+      print('3. `scriptorium certificate require`, and remove the file `optional` on the other hosts');
+    }
+    return EXIT.done;
+  },
+});
+
+/** Rejects with CHANGE_REFUSED if a server would not be reached any more. */
+async function assertAllHaveTls(cluster: string, { directory }: Authority): Promise<void> {
+  const { scribes, workers } = await new ClusterWatch().look(await readContacts({ cluster, tls: undefined }));
+  const plain = [
+    ...scribes.flatMap((scribe) =>
+      answered(scribe) && scribe.links.transport === 'tls' ? [] : `scribe ${scribe.scribeId ?? scribe.address}`,
+    ),
+    ...workers.flatMap(({ workerId, links }) => (links?.transport === 'tls' ? [] : `worker ${workerId}`)),
+  ];
+  if (plain.length === 0) return;
+  throw new ScriptoriumError(
+    'CHANGE_REFUSED',
+    `these servers do not run with certificates yet: ${plain.join(', ')}; restart them first, or give up on them by removing ` +
+      join(directory, 'optional'),
+  );
+}
+
+const requireCertificates = defineCommand({
+  group,
+  name: 'require',
+  summary: 'accept no more connections without certificates, once all servers and clients have some',
+  options: common,
+  async run(settings) {
+    const authority = await openAuthority(settings);
+    await assertAllHaveTls(settings.cluster, authority);
+    await authority.require();
+    await distribute(authority, dirname(settings.cluster));
+    if (settings.json) printJson({ required: true });
+    else
+      print(
+        'certificates are required where the file `optional` is gone: remove it from tls directories on other hosts',
+      );
+    return EXIT.done;
+  },
+});
+
+const SUMMARIES: Readonly<Record<CertifiedRole, string>> = {
+  scribe: 'make a certificate for a scribe, or a new one with a new key',
+  worker: 'the same for a worker',
+  client: 'the same for a program that reads and writes',
+  admin: 'the same for an operator, who may also change the cluster',
+};
+
+const makeCertificate = (role: CertifiedRole): Command =>
+  defineCommand({
+    group,
+    name: role,
+    summary: SUMMARIES[role],
+    operands: ['name'],
+    options: {
+      name: identifier({ description: `Name of the ${role}.`, fallback: undefined }),
+      ...common,
+      out: path({
+        description: 'Directory to make; without it NAME/tls beside the cluster file.',
+        fallback: undefined,
+      }),
+      host: hosts({
+        description: 'Host name or IP address at which Redis and HTTP clients reach the server; repeat for each.',
+      }),
+      days: integer({
+        description: 'How long it is valid.',
+        fallback: DEFAULT_DAYS,
+        minimum: 1,
+        maximum: 3650,
+        unit: 'days',
+      }),
+    },
+    async run(settings) {
+      const { name: id, days, host } = settings;
+      if (id === undefined) throw badOption('the name is needed');
+      const { clusterId, scribes } = await readClusterFile(settings.cluster);
+      const authority = await openAuthority(settings);
+      const directory = settings.out ?? join(dirname(settings.cluster), id, 'tls');
+      const before = await certificateAt(directory);
+      const member = role === 'scribe' ? scribes.find(({ scribeId }) => scribeId === id) : undefined;
+      const own = member === undefined ? [] : [hostOf(member.address)];
+      const known = host.length > 0 || before === null ? [...own, ...host] : hostsIn(before.certificate);
+      const order = { name: { clusterId, role, id }, hosts: [...new Set(known)], days };
+      const { certificate } = await certify(authority, directory, order);
+      if (settings.json) printJson({ directory, serial: certificate.serialNumber, ends: dayOf(certificate) });
+      else print(`made a certificate for ${role}/${id} in ${directory}, valid until ${dayOf(certificate)}`);
+      return EXIT.done;
+    },
+  });
+
+const stateOf = ({ isRevoked, hasEnded, isCurrent, certificate }: IssuedCertificate): string => {
+  if (isRevoked) return 'withdrawn';
+  if (hasEnded) return 'ended';
+  if (endsSoon(certificate)) return 'ends soon';
+  return isCurrent ? 'valid' : 'former authority';
+};
+
+const listCertificates = defineCommand({
+  group,
+  name: 'list',
+  summary: 'show the newest certificate of each holder, and when it ends',
+  options: common,
+  async run(settings) {
+    const authority = await openAuthority(settings);
+    const rows = (await authority.newest()).map((issued) => {
+      const { certificate, name } = issued;
+      const ends = dayOf(certificate);
+      return { holder: holderOf(name), ends, state: stateOf(issued), hosts: hostsIn(certificate) };
+    });
+    if (settings.json) printJson({ authorityEnds: dayOf(authority.certificate), certificates: rows });
+    else {
+      const cells = rows.map(({ holder, ends, state, hosts: names }) => [holder, ends, state, names.join(' ')]);
+      print(formatTable([['holder', 'ends', 'state', 'hosts'], ...cells]));
+      print(`the authority itself ends on ${dayOf(authority.certificate)}`);
+    }
+    return EXIT.done;
+  },
+});
+
+const renewCertificates = defineCommand({
+  group,
+  name: 'renew',
+  summary: 'renew the certificates beside the cluster file that have a third of their life left; for a timer',
+  options: { ...common, all: toggle({ description: 'Renew all, also those that are valid for long.' }) },
+  async run(settings) {
+    const root = dirname(settings.cluster);
+    const authority = await openAuthority(settings);
+    const renewed = [];
+    await distribute(authority, root);
+    for (const known of await certificatesBelow(root, authority)) {
+      const made = settings.all || (await isDue(known)) ? await renew(authority, known) : null;
+      if (made === null) continue;
+      const row = { holder: holderOf(made.name), directory: made.directory, ends: dayOf(made.certificate) };
+      renewed.push(row);
+      if (!settings.json) print(`renewed ${row.holder} in ${row.directory}, valid until ${row.ends}`);
+    }
+    if (settings.json) printJson({ renewed });
+    else print(renewed.length === 0 ? 'no certificate had to be renewed' : COPY);
+    for (const issued of await authority.newest())
+      if (['ends soon', 'former authority'].includes(stateOf(issued)))
+        note(
+          `${holderOf(issued.name)} ends on ${dayOf(issued.certificate)} and is not below ${root}: make it anew there`,
+        );
+    if (endsWithin(authority.certificate, YEAR_MILLIS))
+      note(`the authority ends on ${dayOf(authority.certificate)}: replace it with \`certificate replace-ca\``);
+    return EXIT.done;
+  },
+});
+
+const revokeCertificates = defineCommand({
+  group,
+  name: 'revoke',
+  summary: 'withdraw all certificates that somebody has',
+  operands: ['holder'],
+  options: { holder: certificateHolder({ description: 'Who, such as client/app.', fallback: undefined }), ...common },
+  async run(settings) {
+    const { holder } = settings;
+    if (holder === undefined) throw badOption('the holder is needed');
+    const authority = await openAuthority(settings);
+    const revoked = await authority.revoke(holder);
+    await distribute(authority, dirname(settings.cluster));
+    if (settings.json) printJson({ holder, revoked });
+    else {
+      const count = `${revoked} certificate${revoked === 1 ? '' : 's'}`;
+      print(`withdrew ${count} of ${holder}. It counts where the list of withdrawn certificates has arrived:`);
+      print(
+        `copy ${join(authority.directory, 'revoked')} to the tls directory of each scribe and worker on other hosts`,
+      );
+    }
+    return EXIT.done;
+  },
+});
+
+const replaceAuthority = defineCommand({
+  group,
+  name: 'replace-ca',
+  summary: 'make a new authority beside the present one; --finish removes the former',
+  options: {
+    ...common,
+    finish: toggle({ description: 'Trust the former authority no longer, once nobody has a certificate of it.' }),
+  },
+  async run(settings) {
+    const { clusterId } = await readClusterFile(settings.cluster);
+    const root = dirname(settings.cluster);
+    const present = await openAuthority(settings);
+    const certificates = await certificatesBelow(root, present);
+    const authority = settings.finish ? await present.dropFormer() : await present.replace(clusterId);
+    for (const { directory } of certificates) await distribute(authority, directory);
+    if (settings.json) printJson({ ends: dayOf(authority.certificate) });
+    else if (settings.finish) print(`the former authority is trusted no longer; ${COPY}`);
+    else {
+      print('made a new authority. Both are trusted until these steps are done:');
+      print('1. copy the tls directories to the hosts that use them, since every server must know both authorities');
+      print('2. `scriptorium certificate renew --all` makes all certificates anew; copy them again');
+      print('3. `scriptorium certificate replace-ca --finish` removes the former authority; copy once more');
+    }
+    return EXIT.done;
+  },
+});
+
+export const CERTIFICATE_COMMANDS: readonly Command[] = [
+  initCertificates,
+  requireCertificates,
+  ...(['scribe', 'worker', 'client', 'admin'] as const).map(makeCertificate),
+  listCertificates,
+  renewCertificates,
+  revokeCertificates,
+  replaceAuthority,
+];

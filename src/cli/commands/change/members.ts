@@ -1,0 +1,280 @@
+/** `members list | add | remove | replace | moved | quorums`: shows or changes the scribes of a running cluster. */
+
+import type { IndexedConfiguration } from '../../../status/status.ts';
+import { MAX_SCRIBES } from '../../../core/limits.ts';
+import type { MembershipChange } from '../../../core/membership.ts';
+import { membersOf, quorumsOf } from '../../../core/quorum.ts';
+import type { Voters } from '../../../core/types.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../../errors.ts';
+import type { Access } from '../../../net/security.ts';
+import { writeContacts } from '../../../operator/files/cluster-file.ts';
+import {
+  type Contacts,
+  describeMembers,
+  findLeader,
+  isChanging,
+  type Leader,
+  type Member,
+  movedScribe,
+  newcomerAt,
+  seeThrough,
+} from '../../../operator/control/members.ts';
+import { type CommandGroup, defineCommand } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { address, badOption, identifier, integer, parseScribe, path, type Settings, scribeList } from '../../options/options.ts';
+import { formatTable, note, print, printJson } from '../../output.ts';
+import { chosenQuorums, quorumChoice } from '../../options/quorum-options.ts';
+import { json, readContacts, tls, workers } from '../../options/shared.ts';
+
+const group: CommandGroup = { name: 'members', summary: 'list or change the scribes of a running cluster' };
+
+const whom = {
+  cluster: path({
+    description: 'Cluster file; changes note in it where the scribes are.',
+    fallback: './data/cluster.json',
+  }),
+  workers,
+  tls,
+};
+const waitSeconds = integer({
+  description: 'How long to wait until the change is over; it goes on without anybody waiting.',
+  fallback: 600,
+  minimum: 1,
+  maximum: 600,
+  unit: 's',
+});
+/** Scribes that have all moved look for the workers first. */
+const ELECTION_PATIENCE_MILLIS = 30_000;
+const newcomer = 'Where the newcomer listens, started with `scribe --join`';
+
+const contacts = ({ workers: named, ...settings }: Settings<typeof whom>): Promise<Contacts> =>
+  readContacts(settings, named);
+
+/** Returns a scribe's state. `another-disk`: the cluster configuration lists another storage uuid for the scribe. */
+const stateOf = ({ storageUuid, status }: Member): string => {
+  if (status === null) return 'unreachable';
+  return status.storageUuid === storageUuid ? status.state : 'another-disk';
+};
+
+const durableOf = (member: Member): number | null =>
+  member.status?.storageUuid === member.storageUuid ? member.status.durableIndex : null;
+
+function describeQuorums({ outgoing, target, ...now }: IndexedConfiguration): string {
+  const of = (voters: Voters): string => {
+    const { commit, vote } = quorumsOf(voters);
+    const how = voters.quorums === undefined ? 'by majorities' : 'by choice';
+    return `${commit} of ${voters.scribes.length} commit, ${vote} elect (${how})`;
+  };
+  if (outgoing !== undefined) return `quorums: ${of(outgoing)}, and ${of(now)}: both must agree`;
+  return `quorums: ${of(now)}${target === undefined ? '' : `; to come: ${of(target)}`}`;
+}
+
+async function show(access: Access, { status }: Leader, asJson: boolean): Promise<void> {
+  const { clusterId } = access;
+  const { configuration, workerId, commitIndex } = status;
+  const members = await describeMembers(access, configuration);
+  const changing = isChanging(configuration);
+  if (asJson) {
+    const rows = members.map((member) => {
+      const { scribeId, storageUuid, address, part } = member;
+      return { scribeId, storageUuid, address, part, state: stateOf(member), durableIndex: durableOf(member) };
+    });
+    printJson({
+      clusterId,
+      leader: workerId,
+      configurationIndex: configuration.index,
+      commitIndex,
+      changing,
+      quorums: { ...quorumsOf(configuration), chosen: configuration.quorums !== undefined },
+      members: rows,
+    });
+    return;
+  }
+  print(`cluster ${clusterId}: leader ${workerId}, commit ${commitIndex}${changing ? ', a change is under way' : ''}`);
+  print(describeQuorums(configuration));
+  const rows = members.map((member) => {
+    const { scribeId, part, address, storageUuid } = member;
+    return [scribeId, part, address, stateOf(member), durableOf(member) ?? '', storageUuid];
+  });
+  print(formatTable([['scribe', 'part', 'address', 'state', 'durable', 'disk'], ...rows]));
+  for (const member of members.filter((one) => stateOf(one) === 'another-disk'))
+    note(
+      `${member.scribeId}: the disk ${member.status?.storageUuid} answers there, which no vote counts; ` +
+        `\`members replace --scribe ${member.scribeId}\` lets it in where the old one is lost`,
+    );
+}
+
+async function carryOut(
+  settings: Settings<typeof whom> & { readonly waitSeconds: number; readonly json: boolean },
+  choose: (configuration: IndexedConfiguration, access: Access) => Promise<MembershipChange>,
+): Promise<number> {
+  const known = await contacts(settings);
+  const leader = await findLeader(known);
+  const change = await choose(leader.status.configuration, known);
+  const over = await seeThrough(known, { leader, change, deadlineMillis: settings.waitSeconds * 1000 });
+  await noteContacts(settings.cluster, over.status.configuration);
+  await show(known, over, settings.json);
+  return EXIT.done;
+}
+
+async function noteContacts(file: string, configuration: IndexedConfiguration): Promise<void> {
+  try {
+    await writeContacts(
+      file,
+      membersOf(configuration).map((member) => member.address),
+    );
+  } catch (error) {
+    note(`${file} could not be updated; workers look for scribes where it says: ${(error as Error).message}`);
+  }
+}
+
+const unreachableNewcomer = (where: string, id: string, cause: unknown): ScriptoriumError =>
+  new ScriptoriumError(
+    'UNREACHABLE',
+    `no scribe answers at ${where}: start it on a blank directory with ` +
+      `\`scriptorium scribe --dir DIRECTORY --join CLUSTER_FILE --id ${id} --listen ${where}\`, and try again`,
+    { cause },
+  );
+
+async function member(where: string, access: Access, configuration: IndexedConfiguration, id: string) {
+  try {
+    return await newcomerAt(where, access, configuration);
+  } catch (error) {
+    if (isScriptoriumError(error) && error.code === 'UNREACHABLE') throw unreachableNewcomer(where, id, error);
+    throw error;
+  }
+}
+
+const listMembers = defineCommand({
+  group,
+  name: 'list',
+  summary: 'show the scribes by the word of the leader, and what each of them says',
+  options: { ...whom, json },
+  async run(settings) {
+    const known = await contacts(settings);
+    await show(known, await findLeader(known), settings.json);
+    return EXIT.done;
+  },
+});
+
+const addMember = defineCommand({
+  group,
+  name: 'add',
+  summary: 'let one more scribe in',
+  options: {
+    ...whom,
+    newcomer: address({ description: `${newcomer}.`, fallback: undefined }),
+    ...quorumChoice,
+    waitSeconds,
+    json,
+  },
+  async run(settings) {
+    const { newcomer: where } = settings;
+    if (where === undefined)
+      throw badOption('--newcomer is needed: the address of a scribe started with `scribe --join`');
+    const quorums = chosenQuorums(settings);
+    return await carryOut(settings, async (configuration, access) => ({
+      kind: 'add',
+      member: await member(where, access, configuration, 'ID'),
+      ...(quorums === null ? {} : { quorums }),
+    }));
+  },
+});
+
+const removeMember = defineCommand({
+  group,
+  name: 'remove',
+  summary: 'take a scribe out, or call off that one joins',
+  options: {
+    ...whom,
+    scribe: identifier({ description: 'Who leaves.', fallback: undefined }),
+    ...quorumChoice,
+    waitSeconds,
+    json,
+  },
+  async run(settings) {
+    const { scribe } = settings;
+    if (scribe === undefined) throw badOption('--scribe is needed: who is to leave');
+    const quorums = chosenQuorums(settings);
+    return await carryOut(settings, async () => ({
+      kind: 'remove',
+      scribeId: scribe,
+      ...(quorums === null ? {} : { quorums }),
+    }));
+  },
+});
+
+const replaceMember = defineCommand({
+  group,
+  name: 'replace',
+  summary: "let a blank disk take a scribe's place",
+  options: {
+    ...whom,
+    scribe: identifier({ description: 'Whose disk is to go.', fallback: undefined }),
+    newcomer: address({
+      description: `${newcomer}; without it where the old one did.`,
+      fallback: undefined,
+    }),
+    waitSeconds,
+    json,
+  },
+  async run(settings) {
+    const { scribe } = settings;
+    if (scribe === undefined) throw badOption('--scribe is needed: whose disk is to go');
+    return await carryOut(settings, async (configuration, access) => {
+      const old = membersOf(configuration).find(({ scribeId }) => scribeId === scribe);
+      const where = settings.newcomer ?? old?.address;
+      if (where === undefined) throw badOption(`--scribe: no scribe is called ${scribe}; see \`members list\``);
+      const joining = await member(where, access, configuration, scribe);
+      if (joining.storageUuid === old?.storageUuid)
+        throw badOption(
+          `scribe ${scribe} runs on the disk that the configuration names; --newcomer says who takes its place, ` +
+            'and `members moved` where it is now',
+        );
+      return { kind: 'replace', scribeId: scribe, member: joining };
+    });
+  },
+});
+
+const moveMembers = defineCommand({
+  group,
+  name: 'moved',
+  summary: 'say where scribes are now, one or all of them',
+  options: {
+    ...whom,
+    scribe: scribeList({ description: 'A scribe that runs at another address, and this address; repeat for each.' }),
+    waitSeconds,
+    json,
+  },
+  async run(settings) {
+    if (settings.scribe.length === 0) throw badOption('--scribe id=host:port is needed: who has moved, and where to');
+    const access = await contacts(settings);
+    const moved = await Promise.all(settings.scribe.map((one) => movedScribe(parseScribe(one), access)));
+    // Workers that were started with this file look there for scribes, and no worker can lead before it finds them.
+    const places = new Set([...moved.map((member) => member.address), ...access.scribes]);
+    await writeContacts(settings.cluster, [...places].slice(0, MAX_SCRIBES));
+    const known = await contacts(settings);
+    let leader = await findLeader(known, ELECTION_PATIENCE_MILLIS);
+    for (const member of moved) {
+      const change = { kind: 'replace', scribeId: member.scribeId, member } as const;
+      leader = await seeThrough(known, { leader, change, deadlineMillis: settings.waitSeconds * 1000 });
+    }
+    await noteContacts(settings.cluster, leader.status.configuration);
+    await show(known, leader, settings.json);
+    return EXIT.done;
+  },
+});
+
+const setQuorums = defineCommand({
+  group,
+  name: 'quorums',
+  summary: 'say how many scribes commit and how many elect, or let majorities decide',
+  options: { ...whom, ...quorumChoice, waitSeconds, json },
+  async run(settings) {
+    const quorums = chosenQuorums(settings);
+    if (quorums === null) throw badOption('--commit-quorum with --vote-quorum is needed, or --majorities');
+    return await carryOut(settings, async () => ({ kind: 'quorums', quorums }));
+  },
+});
+
+export const MEMBERS_COMMANDS = [listMembers, addMember, removeMember, replaceMember, moveMembers, setQuorums];

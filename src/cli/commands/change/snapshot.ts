@@ -1,0 +1,61 @@
+/** `snapshot take | list | export`: snapshots of the state machine on the scribes, and backups of them in files. */
+import { exportSnapshot, findSnapshots, takeSnapshot } from '../../../operator/control/snapshots.ts';
+import { type CommandGroup, defineCommand } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { badOption, path } from '../../options/options.ts';
+import { formatBytes, formatTable, print, printJson } from '../../output.ts';
+import { cluster, json, readContacts, tls } from '../../options/shared.ts';
+
+const group: CommandGroup = { name: 'snapshot', summary: 'take, list or export snapshots of the state machine' };
+
+const takeSnapshotCommand = defineCommand({
+  group,
+  name: 'take',
+  summary: 'have a worker take a snapshot now; the scribes then drop the log before it',
+  options: { cluster, tls, json },
+  async run({ json: asJson, ...access }) {
+    const { id, machine, bytes } = await takeSnapshot(await readContacts(access));
+    if (asJson) printJson({ ...id, machine, bytes });
+    else print(`took a snapshot of ${machine} up to entry ${id.index}, ${formatBytes(bytes)}`);
+    return EXIT.done;
+  },
+});
+
+const listSnapshots = defineCommand({
+  group,
+  name: 'list',
+  summary: 'show the newest snapshot on each scribe',
+  options: { cluster, tls, json },
+  async run({ json: asJson, ...access }) {
+    const found = (await findSnapshots(await readContacts(access))).map(({ address, status }) => {
+      const { scribeId = null, snapshot = null } = status ?? {};
+      return { scribeId, address, snapshot };
+    });
+    if (asJson) printJson(found);
+    else {
+      const rows = found.map(({ scribeId, address, snapshot }) => {
+        if (scribeId === null) return ['?', address, 'unreachable'];
+        if (snapshot === null) return [scribeId, address, 'none'];
+        return [scribeId, address, snapshot.index, formatBytes(snapshot.bytes), snapshot.machine];
+      });
+      print(formatTable([['scribe', 'address', 'up to', 'size', 'machine'], ...rows]));
+    }
+    return EXIT.done;
+  },
+});
+
+const exportSnapshotCommand = defineCommand({
+  group,
+  name: 'export',
+  summary: 'write the newest snapshot to a file, from which `init --snapshot` makes a new cluster',
+  options: { cluster, tls, out: path({ description: 'File to write; it must not exist.', fallback: undefined }), json },
+  async run({ out, json: asJson, ...access }) {
+    if (out === undefined) throw badOption('--out is needed: the file to write');
+    const { id, machine, bytes } = await exportSnapshot(await readContacts(access), out);
+    if (asJson) printJson({ ...id, machine, bytes });
+    else print(`wrote the state of ${machine} up to entry ${id.index} to ${out}, ${formatBytes(bytes)}`);
+    return EXIT.done;
+  },
+});
+
+export const SNAPSHOT_COMMANDS = [takeSnapshotCommand, listSnapshots, exportSnapshotCommand];

@@ -1,0 +1,44 @@
+/** `swap`: replaces the state machine of a running cluster. */
+import { existsSync } from 'node:fs';
+import { KEY_VALUE_STORE } from '../../../kv/store/module.ts';
+import { NAMED_LOGS } from '../../../logs/module.ts';
+import { findLeader } from '../../../operator/control/members.ts';
+import { swapMachine } from '../../../operator/control/swap.ts';
+import { defineCommand } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { badOption, path } from '../../options/options.ts';
+import { print, printJson } from '../../output.ts';
+import { cluster, json, readContacts, tls, workers } from '../../options/shared.ts';
+
+const options = {
+  machine: path({
+    description: 'The new state-machine module. It must lie beside the old one on the host of each worker.',
+    fallback: undefined,
+  }),
+  cluster,
+  workers,
+  tls,
+  json,
+};
+
+export const swap = defineCommand({
+  name: 'swap',
+  summary: 'replace the state machine of all workers at one place in the log',
+  options,
+  async run({ machine, workers: named, json: asJson, ...access }) {
+    if (machine === undefined) throw badOption('--machine is needed');
+    if (!existsSync(machine)) throw badOption(`--machine: there is no file ${machine}`);
+    const contacts = await readContacts(access, named);
+    const { status } = await findLeader(contacts);
+    if (status.machine === KEY_VALUE_STORE.name || status.machine === NAMED_LOGS.name)
+      throw badOption(`--machine: these workers run the ${status.machine} of this program, which cannot be replaced`);
+    if (status.engine !== undefined)
+      throw badOption(
+        `--machine: these workers run ${status.machine}; to replace it, restart one worker after the other`,
+      );
+    const { id, machine: name } = await swapMachine(contacts, machine);
+    if (asJson) printJson({ machine: name, snapshotIndex: id.index });
+    else print(`the state machine is ${name} now; a snapshot of its state at entry ${id.index} is stored`);
+    return EXIT.done;
+  },
+});

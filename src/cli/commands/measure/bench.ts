@@ -1,0 +1,296 @@
+/** `bench`: measures writes, compared with the disk alone. Uses a running system or starts a temporary cluster. */
+import { access, constants, writeFile } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { dirname } from 'node:path';
+import { fileSystemOf } from '../../../tools/bench/environment.ts';
+import { isComplete } from '../../../tools/bench/findings.ts';
+import { intervalLogOf } from '../../../tools/bench/interval-log.ts';
+import { Unavailable } from '../../../tools/bench/subjects/store.ts';
+import { failedCalls } from '../../../tools/bench/report.ts';
+import { type BenchRun, runSteps, type Step } from '../../../tools/bench/run.ts';
+import { runPageOf } from '../../../tools/bench/run-page.ts';
+import { joinCluster, startOwnCluster } from '../../../tools/bench/target-cluster.ts';
+import { KEYS, keyValueWorkload } from '../../../tools/load/workload.ts';
+import { appendSubject } from '../../../tools/bench/subjects/append.ts';
+import { journalSubject } from '../../../tools/bench/subjects/journal.ts';
+import { keyValueSubject, UNOBSERVED } from '../../../tools/bench/subjects/kv.ts';
+import { OTHERS, type Other, openOther } from '../../../tools/bench/subjects/others.ts';
+import type { Subject } from '../../../tools/load/subject.ts';
+import { randomHex } from '../../../base/random.ts';
+import { checkCommands } from '../../../client/commands.ts';
+import { MAX_ENTRY_BYTES, MAX_SCRIBES } from '../../../core/limits.ts';
+import { isScriptoriumError } from '../../../errors.ts';
+import { splitAddress } from '../../../net/address.ts';
+import { cannotMake } from '../../../storage/file-errors.ts';
+import { describeRun } from '../../bench-table.ts';
+import { defineCommand } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { abortedWhenToldToStop } from '../../lifetime.ts';
+import {
+  address,
+  addresses,
+  badOption,
+  choice,
+  integer,
+  integers,
+  list,
+  path,
+  type Settings,
+  share,
+  toggle,
+} from '../../options/options.ts';
+import { formatCount, formatMicros, note, print, progressLine } from '../../output.ts';
+import { PROGRAM } from '../../program-file.ts';
+import { allowBuffered, transport } from '../../options/shared.ts';
+
+const options = {
+  workload: choice({
+    description: 'append: commands to a cluster; kv: SET through the Redis protocol; journal: the log alone.',
+    fallback: 'append',
+    choices: ['append', 'kv', 'journal'],
+  }),
+  workers: addresses({ description: 'Workers of a running cluster; without them a cluster is made and removed.' }),
+  tls: path({ description: 'For --workers: directory with tls.key, tls.crt and ca.crt.', fallback: undefined }),
+  redis: address({ description: 'For kv: a running worker or Redis to measure.', fallback: undefined }),
+  against: list({
+    placeholder: 'store',
+    rule: `one of ${OTHERS.join(', ')}`,
+    test: (name) => OTHERS.some((other) => other === name),
+  })({ description: `Measure other stores in turn with this one: ${OTHERS.join(', ')}.` }),
+  mode: choice({
+    description: 'Where the worker of an own cluster runs: in this process, or apart with this process its client.',
+    fallback: 'embedded',
+    choices: ['embedded', 'client'],
+  }),
+  outstanding: integers({
+    description: 'Calls in flight at any time; several numbers are measured in turn, as for the next two options.',
+    fallback: [1, 512],
+    minimum: 1,
+    maximum: 100_000,
+  }),
+  batch: integers({ description: 'Commands per call.', fallback: [1], minimum: 1, maximum: 10_000 }),
+  valueBytes: integers({
+    description: 'Size of each value written.',
+    fallback: [256],
+    minimum: 16,
+    maximum: MAX_ENTRY_BYTES - 1024,
+    unit: 'bytes',
+  }),
+  entropy: share({ description: 'Share of random bytes in each value.', fallback: 1 }),
+  rate: integer({
+    description: 'Writes due each second, however long the answers take; without it every caller waits for its answer.',
+    fallback: undefined,
+    minimum: 1,
+    maximum: 10_000_000,
+  }),
+  seconds: integer({
+    description: 'How long to measure each load.',
+    fallback: 10,
+    minimum: 1,
+    maximum: 86_400,
+    unit: 'seconds',
+  }),
+  warmupSeconds: integer({
+    description: 'The longest load before measuring; it ends when the throughput is steady.',
+    fallback: 3,
+    minimum: 0,
+    maximum: 3600,
+    unit: 'seconds',
+  }),
+  reader: toggle({ description: 'Also measure how long a write takes to reach a reader that follows the log.' }),
+  verify: choice({
+    description:
+      'Read everything back at the end; auto: what this command has started, after at most a minute of load.',
+    fallback: 'auto',
+    choices: ['auto', 'always', 'never'],
+  }),
+  dir: path({
+    description:
+      'The disk that is measured, and where an own cluster is put; without it the temporary directory, if that is a disk.',
+    fallback: undefined,
+  }),
+  scribes: integer({ description: 'Scribes of an own cluster.', fallback: 3, minimum: 1, maximum: MAX_SCRIBES }),
+  basePort: integer({
+    description: 'Base port of an own cluster.',
+    fallback: 7300,
+    minimum: 1,
+    maximum: 65_300,
+    unit: 'port',
+  }),
+  transport,
+  allowBuffered,
+  html: path({ description: 'Write a page with charts and findings to this file.', fallback: undefined }),
+  json: path({ description: 'Write the report to this file, for programs and `bench compare`.', fallback: undefined }),
+  hlog: path({
+    description: 'Write a HdrHistogram log to this file, with a histogram per second.',
+    fallback: undefined,
+  }),
+};
+
+type BenchSettings = Settings<typeof options>;
+
+/** Directory for temporary clusters: `tmpdir()`, or the current directory if `tmpdir()` is in memory (tmpfs). */
+export const defaultDiskDirectory = async (): Promise<string> =>
+  (await fileSystemOf(tmpdir())) === 'tmpfs' ? process.cwd() : tmpdir();
+
+const stepsOf = ({ outstanding, batch, valueBytes }: BenchSettings): Step[] =>
+  valueBytes.flatMap((bytes) =>
+    batch.flatMap((entries) => outstanding.map((calls) => ({ outstanding: calls, batch: entries, valueBytes: bytes }))),
+  );
+
+/** Whether the load runs on a system of somebody else. */
+const isJoined = ({ workers, redis }: BenchSettings): boolean => workers.length > 0 || redis !== undefined;
+
+/** Reading back is cheap while the log is short. It is impossible for entries in the log of somebody else. */
+function isVerified(settings: BenchSettings): boolean {
+  const { verify, seconds, warmupSeconds, workload } = settings;
+  if (verify !== 'auto') return verify === 'always';
+  return workload === 'kv' || (!isJoined(settings) && stepsOf(settings).length * (seconds + warmupSeconds) <= 60);
+}
+
+async function openSubject(settings: BenchSettings, parentDirectory: string): Promise<Subject> {
+  const { workload, workers, redis, scribes, basePort, transport: wanted } = settings;
+  const joined = isJoined(settings);
+  const verify = isVerified(settings);
+  const prefix = joined ? `bench:${randomHex(8)}:` : 'bench:';
+  if (workload === 'journal') return journalSubject({ parentDirectory, allowBuffered: settings.allowBuffered, verify });
+  if (redis !== undefined) {
+    const subject = await keyValueSubject({ ...splitAddress(redis), system: UNOBSERVED, prefix, verify });
+    note(`writing keys that begin with ${prefix}; they are removed afterwards`);
+    return subject;
+  }
+  if (workers.length > 0) {
+    const cluster = await joinCluster(workers, settings.tls);
+    note(`writing keys that begin with ${prefix}; they are removed afterwards, but stay in the log`);
+    return appendSubject({ cluster, mode: 'running cluster', prefix, verify });
+  }
+  const mode = workload === 'kv' ? 'client' : settings.mode;
+  const cluster = await startOwnCluster({
+    mode,
+    program: PROGRAM,
+    parentDirectory,
+    scribes,
+    basePort,
+    allowBuffered: settings.allowBuffered,
+    transport: wanted,
+  });
+  if (workload === 'append') return appendSubject({ cluster, mode, prefix, verify });
+  try {
+    const { host, port } = splitAddress(cluster.local!.workers[0]!.resp!);
+    return await keyValueSubject({ host, port, system: cluster, prefix, verify, onClose: () => cluster.close() });
+  } catch (error) {
+    await cluster.close();
+    throw error;
+  }
+}
+
+/** Opens the other stores. One that is not installed is named and left out. */
+async function openOthers(names: readonly string[], parentDirectory: string): Promise<Subject[]> {
+  const others: Subject[] = [];
+  for (const name of new Set(names)) {
+    try {
+      others.push(await openOther(name as Other, parentDirectory));
+    } catch (error) {
+      if (!(error instanceof Unavailable) && !isScriptoriumError(error)) {
+        await Promise.allSettled(others.map((other) => other.close()));
+        throw error;
+      }
+      note(`${name} is not measured: ${error.message}`);
+    }
+  }
+  return others;
+}
+
+/** Checks the options before the benchmark starts, so that an invalid option does not waste a long measurement. */
+async function check(settings: BenchSettings): Promise<void> {
+  const { workload, workers, redis, verify } = settings;
+  if (redis !== undefined && workload !== 'kv') throw badOption('--redis goes with --workload kv');
+  if (workers.length > 0 && workload !== 'append')
+    throw badOption(`--workers goes with --workload append${workload === 'kv' ? '; for kv give --redis' : ''}`);
+  if (settings.reader && (workload === 'kv' || workers.length > 0))
+    throw badOption('--reader needs a log of its own: it goes neither with --workload kv nor with --workers');
+  if (verify === 'always' && workers.length > 0)
+    throw badOption('--verify always needs an own cluster: it reads the whole log of the scribes');
+  for (const { batch, valueBytes, outstanding } of stepsOf(settings)) {
+    if (verify === 'always' && workload === 'kv' && batch * outstanding > KEYS)
+      throw badOption(`--verify always with --workload kv needs at most ${KEYS} commands in flight`);
+    try {
+      checkCommands(new Array<Uint8Array>(batch).fill(keyValueWorkload(valueBytes)(0)));
+    } catch (error) {
+      throw isScriptoriumError(error) ? badOption(`--batch with --value-bytes: ${error.message}`) : error;
+    }
+  }
+  for (const file of [settings.html, settings.json, settings.hlog])
+    if (file !== undefined) await writing(file, () => access(dirname(file), constants.W_OK));
+}
+
+async function writing(path: string, action: () => Promise<void>): Promise<void> {
+  try {
+    await action();
+  } catch (cause) {
+    throw cannotMake(path, cause);
+  }
+}
+
+/** Closes all, even if one cannot be closed. That error is thrown at the end. */
+async function closeAll(subjects: readonly Subject[]): Promise<void> {
+  const closed = await Promise.allSettled(subjects.map((subject) => subject.close()));
+  const failed = closed.find((outcome) => outcome.status === 'rejected');
+  if (failed !== undefined) throw failed.reason;
+}
+
+async function measureAll(settings: BenchSettings, signal: AbortSignal): Promise<BenchRun> {
+  const parentDirectory = settings.dir ?? (await defaultDiskDirectory());
+  const steps = stepsOf(settings);
+  const subject = await openSubject(settings, parentDirectory);
+  const progress = progressLine();
+  let others: Subject[] = [];
+  try {
+    others = await openOthers(settings.against, parentDirectory);
+    return await runSteps(subject, {
+      ...settings,
+      others,
+      steps,
+      rate: settings.rate ?? null,
+      // The disk of a system that somebody else runs is known only if it is named.
+      diskDirectory: isJoined(settings) ? (settings.dir ?? null) : parentDirectory,
+      signal,
+      onStep({ outstanding, batch, valueBytes }, number, mode) {
+        if (number > 1 || mode !== subject.mode) progress.end();
+        note(
+          `bench ${number}/${steps.length}: ${mode}, ${outstanding} outstanding, ${batch} per call, ${valueBytes} bytes each`,
+        );
+      },
+      onProgress: ({ lastSecond, failed }, second) =>
+        progress.update(
+          `${second}/${settings.seconds} s  ${formatCount(lastSecond?.acknowledged ?? 0)}/s  p50 ${formatMicros(lastSecond?.p50Micros ?? 0)}  p99 ${formatMicros(lastSecond?.p99Micros ?? 0)}  errors ${failed}`,
+        ),
+    });
+  } finally {
+    progress.end();
+    await closeAll([subject, ...others]);
+  }
+}
+
+async function writeReports(run: BenchRun, { html, json, hlog }: BenchSettings): Promise<void> {
+  if (html !== undefined) await writing(html, () => writeFile(html, runPageOf(run)));
+  if (json !== undefined) await writing(json, () => writeFile(json, `${JSON.stringify(run, null, 2)}\n`));
+  if (hlog !== undefined) await writing(hlog, () => writeFile(hlog, intervalLogOf(run)));
+}
+
+export const BENCH = { name: 'bench', summary: 'measure writes, compared with the disk alone' } as const;
+
+export const bench = defineCommand({
+  ...BENCH,
+  options,
+  async run(settings) {
+    await check(settings);
+    const signal = abortedWhenToldToStop();
+    const run = await measureAll(settings, signal);
+    print(describeRun(run));
+    await writeReports(run, settings);
+    if (signal.aborted) return EXIT.failed;
+    const isSound = run.steps.every(({ result }) => failedCalls(result) === 0 && result.acknowledged > 0);
+    return isSound && (run.readBack === null || isComplete(run.readBack)) ? EXIT.done : EXIT.foundWrong;
+  },
+});

@@ -1,0 +1,196 @@
+/** `tune`: finds how many calls in flight and commands per call suit this machine, on a temporary cluster. */
+import { rmSync } from 'node:fs';
+import { access, constants, readFile, statfs, writeFile } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { startOwnCluster } from '../../../tools/bench/target-cluster.ts';
+import { earlierPoints } from '../../../tools/tune/earlier-report.ts';
+import { type Goal, MAX_THROUGHPUT, parseGoal } from '../../../tools/tune/goal.ts';
+import { frontierOf, type Point } from '../../../tools/tune/load-choice.ts';
+import { pageOfTuning } from '../../../tools/tune/page.ts';
+import { clusterSubject, journalSubject, type Subject } from '../../../tools/tune/subject.ts';
+import { tune as findBest, type TuneReport } from '../../../tools/tune/tune.ts';
+import { codeOf, settingInWords, summaryOf, unitOf, workerCommandOf } from '../../../tools/tune/words.ts';
+import { ScriptoriumError } from '../../../errors.ts';
+import { cannotMake } from '../../../storage/file-errors.ts';
+import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
+import { defineCommand } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { abortedWhenToldToStop } from '../../lifetime.ts';
+import { badOption, integer, type Option, path, refuse, type Settings, toggle } from '../../options/options.ts';
+import { formatCount, formatMicros, formatTable, note, print, progressLine } from '../../output.ts';
+import { defaultDiskDirectory } from './bench.ts';
+import { PROGRAM } from '../../program-file.ts';
+import { allowBuffered, transport } from '../../options/shared.ts';
+
+const target: Option<Goal> = {
+  kind: 'single',
+  placeholder: 'goal',
+  description: `The most throughput that keeps a latency, such as 'p99<2ms', or ${MAX_THROUGHPUT} (default).`,
+  fallback: null,
+  parse: (given) => {
+    const goal = typeof given === 'string' ? parseGoal(given) : undefined;
+    return goal === undefined
+      ? refuse(given, `${MAX_THROUGHPUT}, or p50, p90, p99 or p99.9 with a time, like p99<2ms`)
+      : goal;
+  },
+};
+
+const MINUTES = { least: 0.05, most: 1440, usual: 5 };
+
+const minutes: Option<number> = {
+  kind: 'single',
+  placeholder: 'minutes',
+  description: `How long it takes, about (${MINUTES.least} to ${MINUTES.most}, default ${MINUTES.usual}).`,
+  fallback: MINUTES.usual,
+  parse: (given) => {
+    const value = Number(given);
+    return value >= MINUTES.least && value <= MINUTES.most
+      ? value
+      : refuse(given, `a number from ${MINUTES.least} to ${MINUTES.most}`);
+  },
+};
+
+const options = {
+  dir: path({
+    description: 'The disk that is measured; without it the temporary directory, if that is a disk.',
+    fallback: undefined,
+  }),
+  minutes,
+  journal: toggle({ description: 'Tune a program that embeds DurableLog, instead of a cluster.' }),
+  target,
+  valueBytes: integer({
+    description: 'Size of each value written.',
+    fallback: 256,
+    minimum: 16,
+    maximum: 64 * 1024,
+    unit: 'bytes',
+  }),
+  basePort: integer({
+    description: 'Base port of the cluster.',
+    fallback: 7300,
+    minimum: 1,
+    maximum: 65_300,
+    unit: 'port',
+  }),
+  transport,
+  allowBuffered,
+  resume: path({ description: 'Go on from a report of --json, also with another --target.', fallback: undefined }),
+  json: path({ description: 'Write the report to this file.', fallback: undefined }),
+  html: path({ description: 'Write the report as a page with charts to this file.', fallback: undefined }),
+};
+
+async function writing(file: string | undefined, action: (file: string) => Promise<void>): Promise<void> {
+  if (file === undefined) return;
+  try {
+    await action(file);
+  } catch (cause) {
+    throw cannotMake(file, cause);
+  }
+}
+
+function printReport(report: TuneReport): void {
+  const percentile = report.goal?.percentile ?? 'p50';
+  const figures = ({ throughput, latencyMicros }: Point): readonly string[] => [
+    `${formatCount(throughput)}/s`,
+    formatMicros(latencyMicros.p50),
+    formatMicros(latencyMicros.p99),
+  ];
+  const best = frontierOf(report.points, percentile);
+  const shown = report.points.filter((point) => best.includes(point) || point === report.choice.point);
+  const byThroughput = shown.toSorted((left, right) => left.throughput - right.throughput);
+  const loads = byThroughput.map((point) => [
+    point === report.choice.point ? '→' : '',
+    formatCount(point.outstanding),
+    formatCount(point.batch),
+    ...figures(point),
+  ]);
+  print('Loads that no other load beats in both throughput and latency:\n');
+  print(formatTable([['', 'calls in flight', `${unitOf(report)} per call`, 'throughput', 'p50', 'p99'], ...loads]));
+  const settings = report.settings.map(({ setting, point }) => [settingInWords(setting), ...figures(point)]);
+  if (settings.length > 0) {
+    print('\nOther settings, at the load →:\n');
+    print(formatTable([['', 'throughput', 'p50', 'p99'], ...settings]));
+  }
+  print(`\n${summaryOf(report).join('\n')}\n\n${codeOf(report)}`);
+  const command = workerCommandOf(report);
+  if (command !== null) print(`\n${command}`);
+}
+
+/** The logs and snapshots of three scribes take two thirds of this. Other programs may need the last of a disk. */
+const NEEDED_GIB = 3;
+
+async function checkSpace(directory: string): Promise<void> {
+  const disk = await statfs(directory).catch(() => null); // whoever makes the files says best what is wrong
+  if (disk === null || disk.bavail * disk.bsize >= NEEDED_GIB * 2 ** 30) return;
+  throw new ScriptoriumError('NO_SPACE', `${directory} has less than ${NEEDED_GIB} GiB free: nothing was measured`);
+}
+
+async function readEarlier({ resume, journal, valueBytes }: Settings<typeof options>): Promise<readonly Point[]> {
+  if (resume === undefined) return [];
+  const text = await readFile(resume, 'utf8').catch((error: Error) => {
+    throw badOption(`--resume: ${error.message}`);
+  });
+  return earlierPoints(text, { subject: journal ? 'journal' : 'cluster', valueBytes });
+}
+
+async function openSubject(settings: Settings<typeof options>): Promise<Subject> {
+  const parentDirectory = settings.dir ?? (await defaultDiskDirectory());
+  await checkSpace(parentDirectory);
+  if (settings.journal) {
+    const directory = await makeScratchDirectory(parentDirectory);
+    const remove = (): void => rmSync(directory, { recursive: true, force: true });
+    try {
+      const subject = await journalSubject(directory, settings.valueBytes, settings.allowBuffered);
+      return { ...subject, close: () => subject.close().finally(remove) };
+    } catch (error) {
+      remove();
+      throw error;
+    }
+  }
+  const cluster = await startOwnCluster({
+    ...settings,
+    mode: 'embedded',
+    program: PROGRAM,
+    parentDirectory,
+    scribes: 3,
+    snapshotLogBytes: 0,
+  });
+  return clusterSubject(cluster, settings.valueBytes);
+}
+
+export const tune = defineCommand({
+  name: 'tune',
+  summary: 'find the calls in flight and batch sizes that suit this machine and disk',
+  options,
+  async run(settings) {
+    const { json, html, target: goal, valueBytes } = settings;
+    for (const file of [json, html]) await writing(file, (path) => access(dirname(path), constants.W_OK));
+    const earlier = await readEarlier(settings);
+    const signal = abortedWhenToldToStop();
+    const subject = await openSubject(settings);
+    const progress = progressLine();
+    const failures: unknown[] = [];
+    try {
+      const seconds = Math.round(settings.minutes * 60);
+      note(`tune: keeps the disk and the processors busy for about ${seconds} s; Ctrl-C shows what is known by then`);
+      const report = await findBest({
+        subject,
+        goal,
+        valueBytes,
+        seconds,
+        earlier,
+        signal,
+        onProgress: progress.update,
+        onFailure: (error) => failures.push(error),
+      });
+      progress.end();
+      printReport(report);
+      await writing(json, (file) => writeFile(file, `${JSON.stringify(report, null, 2)}\n`));
+      await writing(html, (file) => writeFile(file, pageOfTuning(report)));
+      if (failures.length > 0) throw failures[0];
+      return signal.aborted ? EXIT.failed : EXIT.done;
+    } finally {
+      await subject.close();
+    }
+  },
+});

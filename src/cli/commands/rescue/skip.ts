@@ -1,0 +1,33 @@
+/** `skip`: has all workers skip a log entry that ends their state machines. */
+import { skipEntry } from '../../../operator/control/skip.ts';
+import { defineCommand } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { badOption, integer } from '../../options/options.ts';
+import { print, printJson } from '../../output.ts';
+import { cluster, json, readContacts, tls, workers } from '../../options/shared.ts';
+
+const options = {
+  index: integer({
+    description: 'Index of the entry, as errors and the logs of the workers name it.',
+    fallback: undefined,
+    minimum: 1,
+    maximum: Number.MAX_SAFE_INTEGER,
+  }),
+  cluster,
+  tls,
+  workers,
+  json,
+};
+
+export const skip = defineCommand({
+  name: 'skip',
+  summary: 'have all workers skip a log entry that ends their state machines',
+  options,
+  async run({ index, workers: named, json: asJson, ...access }) {
+    if (index === undefined) throw badOption('--index is needed');
+    await skipEntry(await readContacts(access, named), index);
+    if (asJson) printJson({ skipped: index });
+    else print(`all workers skip entry ${index}; its caller gets an error`);
+    return EXIT.done;
+  },
+});

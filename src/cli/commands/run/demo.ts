@@ -1,0 +1,135 @@
+/** `demo` (also `npm start`): writes to a cluster, kills its leader, and checks that no acknowledged entry is lost. */
+import { rm } from 'node:fs/promises';
+import { type Demonstration, demonstrate } from '../../../tools/bench/demonstration.ts';
+import { scribeStatus } from '../../../rpc/status-queries.ts';
+import { describeTransport } from '../../../links/links.ts';
+import { LocalCluster } from '../../../tools/cluster/local-cluster.ts';
+import { type DiskProbe, probeDisk } from '../../../storage/disk-probe.ts';
+import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
+import { defineCommand } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { abortedWhenToldToStop } from '../../lifetime.ts';
+import { integer } from '../../options/options.ts';
+import { formatCount, formatFailures, formatMicros, formatTable, note, print, progressLine } from '../../output.ts';
+import { defaultDiskDirectory } from '../measure/bench.ts';
+import { PROGRAM } from '../../program-file.ts';
+import { transport } from '../../options/shared.ts';
+
+const options = {
+  seconds: integer({ description: 'Length of the load.', fallback: 10, minimum: 2, maximum: 3600, unit: 'seconds' }),
+  outstanding: integer({ description: 'Calls in flight at any time.', fallback: 512, minimum: 1, maximum: 10_000 }),
+  valueBytes: integer({
+    description: 'Size of each value.',
+    fallback: 256,
+    minimum: 16,
+    maximum: 65_536,
+    unit: 'bytes',
+  }),
+  basePort: integer({ description: 'Base port.', fallback: 7400, minimum: 1, maximum: 65_300, unit: 'port' }),
+  transport,
+};
+
+/** Number of durable writes that tell how fast the disk is. */
+const PROBE_WRITES = 300;
+
+/** Measures durable writes of the smallest size, one at a time: what an application without group commit would get. */
+async function singleWrites(directory: string): Promise<DiskProbe['rows'][number] | undefined> {
+  const { rows } = await probeDisk(directory, PROBE_WRITES);
+  return rows
+    .filter(({ inFlight, failure }) => inFlight === 1 && failure === null)
+    .sort((a, b) => a.bytes - b.bytes)[0];
+}
+
+function latencyRows({ latencyMicros }: Demonstration['recorded']): (readonly string[])[] {
+  const { p50, p90, p99, p999, max } = latencyMicros;
+  const named = {
+    'latency p50': p50,
+    'latency p90': p90,
+    'latency p99': p99,
+    'latency p99.9': p999,
+    'latency max': max,
+  };
+  return Object.entries(named).map(([name, micros]) => [name, formatMicros(micros)]);
+}
+
+function printResult(
+  { recorded, leaderBefore, leaderAfter, readBack }: Demonstration,
+  disk: DiskProbe['rows'][number] | undefined,
+): void {
+  const ratio = (value: number, alone = 0): string => (alone > 0 ? `${(value / alone).toFixed(1)} ×` : '');
+  const { throughput, latencyMicros } = recorded;
+  const [median = [], ...latencies] = latencyRows(recorded);
+  print('');
+  print(
+    formatTable([
+      ['', '', 'to one durable write at a time'],
+      ['throughput', `${formatCount(throughput)} entries/s`, ratio(throughput, disk?.writesPerSecond)],
+      [...median, ratio(latencyMicros.p50, disk?.p50Micros)],
+      ...latencies,
+      [
+        'longest write gap',
+        formatMicros(recorded.longestGapMicros),
+        `leader ${leaderBefore} killed, ${leaderAfter} leads`,
+      ],
+      ['calls that failed', formatFailures(recorded.errors)],
+      ['acknowledged', formatCount(readBack.acknowledged)],
+      ['found on the scribes', formatCount(readBack.found)],
+      ...(readBack.inSnapshot === 0 ? [] : [['in a snapshot by now', formatCount(readBack.inSnapshot)]]),
+    ]),
+  );
+}
+
+export const demo = defineCommand({
+  name: 'demo',
+  summary: 'show a cluster take load, lose its leader and go on',
+  hidden: true,
+  options,
+  async run(settings) {
+    const { seconds, basePort } = settings;
+    const signal = abortedWhenToldToStop();
+    const directory = await makeScratchDirectory(await defaultDiskDirectory());
+    const progress = progressLine();
+    let cluster: LocalCluster | null = null;
+    try {
+      cluster = await LocalCluster.start({
+        program: PROGRAM,
+        directory,
+        host: '127.0.0.1',
+        basePort,
+        scribes: 3,
+        workers: 3,
+        // Allow buffered writes, so that the demo also runs on a file system without direct I/O.
+        allowBuffered: true,
+        flags: ['--transport', settings.transport, '--log-level', 'error'],
+      });
+      const told = await scribeStatus(cluster.scribes[0]!.address);
+      const writes = told?.directIo === true ? 'O_DIRECT' : 'buffered writes';
+      note(`3 scribes, 3 workers, ${writes} and fsync, in ${directory}`);
+      if (told !== null) note(`links use ${describeTransport(told.links)}`);
+      const disk = await singleWrites(directory);
+      const result = await demonstrate({
+        ...settings,
+        cluster,
+        signal,
+        onProgress: (recorder, second) => {
+          const p99 = recorder.lastSecond?.p99Micros ?? 0; // 0 if nothing was acknowledged
+          const tail = p99 === 0 ? '–' : formatMicros(p99);
+          progress.update(`${second}/${seconds} s  ${formatCount(recorder.acknowledged)} acknowledged  p99 ${tail}`);
+        },
+        onKill: (workerId, pid) => {
+          progress.end();
+          note(`kill -9 ${pid} (${workerId}, the leader)`);
+        },
+      });
+      progress.end();
+      printResult(result, disk);
+      const { acknowledged, found, inSnapshot } = result.readBack;
+      const lost = acknowledged - found - inSnapshot;
+      print(lost === 0 ? 'Nothing acknowledged was lost.' : `LOST: ${lost} acknowledged entries were not found.`);
+      return lost === 0 && acknowledged > 0 ? EXIT.done : EXIT.foundWrong;
+    } finally {
+      await cluster?.stop();
+      await rm(directory, { recursive: true, force: true });
+    }
+  },
+});

@@ -1,0 +1,126 @@
+/** `dev`: runs a whole cluster on this machine, with one process per server. When `dev` ends, all servers end. */
+
+import { systemClock } from '../../../base/clock.ts';
+import { awaitLeader, type Replay } from '../../../rpc/status-queries.ts';
+import { MAX_SCRIBES } from '../../../core/limits.ts';
+import { LocalCluster, MAX_LOCAL_WORKERS } from '../../../tools/cluster/local-cluster.ts';
+import { SERVICE_NAME } from '../../../redis/sentinel.ts';
+import { defineCommand } from '../../command.ts';
+import { checkEngineOptions, engineFlags, engineOptions } from '../../options/engine-options.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { toldToStop } from '../../lifetime.ts';
+import { machineOption } from '../../options/machine-option.ts';
+import { badOption, integer, path } from '../../options/options.ts';
+import { formatCount, formatTable, note, print, printJson, printWithoutWaiting } from '../../output.ts';
+import { electionTimeoutMillis, heartbeatMillis } from '../../options/timing-options.ts';
+import { PROGRAM } from '../../program-file.ts';
+import { allowBuffered, json, logLevel, transport } from '../../options/shared.ts';
+
+const REPLAY_NEWS_MILLIS = 2000;
+
+const options = {
+  dir: path({ description: 'Directory of the cluster; made when it is not there.', fallback: './data' }),
+  scribes: integer({
+    description: 'Scribes; without it as many as the directory has, or 3.',
+    fallback: undefined,
+    minimum: 1,
+    maximum: MAX_SCRIBES,
+  }),
+  workers: integer({ description: 'Workers.', fallback: 2, minimum: 1, maximum: MAX_LOCAL_WORKERS }),
+  basePort: integer({
+    description:
+      'Scribes listen on the ports above it, workers from 20 above on; without it what the directory has, or 7100.',
+    fallback: undefined,
+    minimum: 1,
+    maximum: 65_535 - 200,
+    unit: 'port',
+  }),
+  machine: machineOption,
+  ...engineOptions,
+  electionTimeoutMillis,
+  heartbeatMillis,
+  transport,
+  allowBuffered,
+  logLevel,
+  json,
+};
+
+function printReady(cluster: LocalCluster): void {
+  print(`cluster ${cluster.clusterId} is ready`);
+  print(
+    formatTable([
+      ['scribe', 'pid', 'address', 'admin', 'directory'],
+      ...cluster.scribes.map((it) => [it.id, it.pid, it.address, it.admin, it.dir]),
+    ]),
+  );
+  print(
+    formatTable([
+      ['worker', 'pid', 'clients', 'redis', 'admin'],
+      ...cluster.workers.map((it) => [it.id, it.pid, it.client, it.resp ?? '-', it.admin]),
+    ]),
+  );
+  const redisPort = cluster.workers[0]?.resp?.split(':').at(-1);
+  if (redisPort !== undefined) print(`\n  redis-cli -p ${redisPort} set greeting hello`);
+  const sentinels = cluster.workers.flatMap(({ sentinel }) => sentinel ?? []);
+  if (sentinels.length > 0) print(`  Sentinels for the name ${SERVICE_NAME}: ${sentinels.join(' ')}`);
+  print(`  npx scriptorium top --cluster ${cluster.clusterFile}`);
+  print(`  dashboard: http://${cluster.workers[0]?.admin}/`);
+}
+
+function tellReplay(): (replay: Replay) => void {
+  let told = systemClock.now();
+  return ({ appliedIndex, tailIndex }) => {
+    if (systemClock.now() - told < REPLAY_NEWS_MILLIS) return;
+    told = systemClock.now();
+    note(`replaying the log: ${formatCount(appliedIndex)} of ${formatCount(tailIndex)} entries applied`);
+  };
+}
+
+export const dev = defineCommand({
+  name: 'dev',
+  summary: 'run a whole cluster on this machine',
+  options,
+  async run(settings) {
+    printWithoutWaiting();
+    checkEngineOptions(settings);
+    if (settings.engine?.startsWith('unix:') === true)
+      throw badOption('--engine: each worker needs a server of its own; name the program');
+    const stopped = toldToStop();
+    const { dir, scribes, workers, basePort, allowBuffered: buffered } = settings;
+    const cluster = await LocalCluster.start({
+      program: PROGRAM,
+      directory: dir,
+      host: '127.0.0.1',
+      basePort,
+      scribes,
+      workers,
+      machine: settings.machine,
+      engineFlags: engineFlags(settings),
+      electionTimeoutMillis: settings.electionTimeoutMillis,
+      heartbeatMillis: settings.heartbeatMillis,
+      allowBuffered: buffered,
+      flags: ['--transport', settings.transport, '--log-level', settings.logLevel],
+    });
+    try {
+      const giveUp = new AbortController();
+      void stopped.then(() => giveUp.abort());
+      const serving = awaitLeader(
+        cluster.workers.map(({ client }) => client),
+        { signal: giveUp.signal, onReplay: tellReplay() },
+      );
+      if ((await Promise.race([serving, stopped])) !== undefined) {
+        if (settings.json)
+          printJson({ ready: true, clusterId: cluster.clusterId, scribes: cluster.scribes, workers: cluster.workers });
+        else printReady(cluster);
+        for (const member of cluster.members)
+          void member.exited.then(({ code, signal }) =>
+            note(`${member.id} (pid ${member.pid}) ended: ${signal ?? code}`),
+          );
+        await stopped;
+      }
+    } finally {
+      await cluster.stop();
+    }
+    return EXIT.done;
+  },
+});

@@ -1,0 +1,153 @@
+/** `scribe`: a server that stores one copy of the log. Runs until it is stopped or its journal fails. */
+
+import { existsSync } from 'node:fs';
+import { basename, dirname, join, resolve } from 'node:path';
+import { createLog } from '../../../base/log.ts';
+import { isScriptoriumError } from '../../../errors.ts';
+import { isAnyHost, splitAddress } from '../../../net/address.ts';
+import { describeTransport } from '../../../links/links.ts';
+import { reserveDescriptors } from '../../../net/descriptor-budget.ts';
+import { type ClusterFile, formatNewcomer, readClusterFile } from '../../../operator/files/cluster-file.ts';
+import { ScribeNode, type ScribeNodeOptions } from '../../../scribe/node.ts';
+import { startAdminServer } from '../../../admin/admin-server.ts';
+import { adminOfScribe } from '../../../admin/nodes.ts';
+import { defineCommand } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { lease } from '../../options/lease-option.ts';
+import { announce, orStop, serve } from '../../lifetime.ts';
+import { address, badOption, identifier, path } from '../../options/options.ts';
+import { printWithoutWaiting } from '../../output.ts';
+import { electionTimeoutMillis } from '../../options/timing-options.ts';
+import { securityOf, securityOptions } from '../../options/security-options.ts';
+import { allowBuffered, json, logLevel, reservedDescriptors, transport } from '../../options/shared.ts';
+import { writeOptions, writing } from '../../options/write-options.ts';
+
+const options = {
+  dir: path({ description: 'Directory made by `scriptorium init`, or by --join.', fallback: undefined }),
+  join: path({
+    description:
+      'Cluster file: a blank --dir becomes the home of the newcomer --id, which waits for `members add` or `members replace`.',
+    fallback: undefined,
+  }),
+  id: identifier({ description: 'Name of the newcomer, with --join.', fallback: undefined }),
+  listen: address({
+    description:
+      'Address to listen on, without certificates a loopback address; by default the one in the cluster file beside the directory.',
+    fallback: undefined,
+  }),
+  advertise: address({
+    description: 'Address where others reach it, when a proxy or a forwarded port stands before the one it listens on.',
+    fallback: undefined,
+  }),
+  admin: address({
+    description: 'Address for the dashboard, /metrics, /status, /livez and /readyz; none without it.',
+    fallback: undefined,
+  }),
+  ...securityOptions,
+  reservedDescriptors,
+  transport,
+  allowBuffered,
+  ...writeOptions,
+  electionTimeoutMillis,
+  maxLeaseMillis: lease('Longest lease promised to a leader'),
+  logLevel,
+  json,
+};
+
+interface Expected {
+  readonly clusterId: string;
+  readonly scribeId: string;
+  readonly address: string | undefined;
+}
+
+/** Looks up a scribe in the `cluster.json` next to its directory. The name of the directory is the scribe's id. */
+async function listed(directory: string): Promise<Expected | undefined> {
+  const full = resolve(directory);
+  const file = join(dirname(full), 'cluster.json');
+  if (!existsSync(file)) return undefined;
+  const { clusterId, scribes } = await readClusterFile(file);
+  const member = scribes.find(({ scribeId }) => scribeId === basename(full));
+  return member === undefined ? undefined : { clusterId, scribeId: member.scribeId, address: member.address };
+}
+
+const named = ({ clusterId, scribes }: ClusterFile, scribeId: string): Expected => ({
+  clusterId,
+  scribeId,
+  address: scribes.find((member) => member.scribeId === scribeId)?.address,
+});
+
+async function startNode(options: ScribeNodeOptions, newcomer: (() => Promise<void>) | null): Promise<ScribeNode> {
+  try {
+    return await ScribeNode.start(options);
+  } catch (error) {
+    if (newcomer === null || !isScriptoriumError(error) || error.code !== 'NOT_FORMATTED') throw error;
+    await newcomer();
+    return await ScribeNode.start(options);
+  }
+}
+
+export const scribe = defineCommand({
+  name: 'scribe',
+  summary: 'keep a copy of the log',
+  options,
+  async run(settings) {
+    printWithoutWaiting();
+    reserveDescriptors(settings.reservedDescriptors ?? null);
+    const { dir, admin, listen, join: clusterFile, id } = settings;
+    if (dir === undefined) throw badOption('--dir is needed');
+    if ((clusterFile === undefined) !== (id === undefined)) throw badOption('--join and --id go together');
+    const cluster = clusterFile === undefined ? null : await readClusterFile(clusterFile);
+    if (cluster === null && existsSync(join(dir, 'cluster.json')))
+      throw badOption(
+        `--dir: ${dir} is the directory of a whole cluster; name that of one scribe, such as ${join(dir, 'a')}`,
+      );
+    if (cluster === null && !existsSync(dir)) throw badOption(`--dir: there is no directory ${dir}`);
+    const expected = cluster === null || id === undefined ? await listed(dir) : named(cluster, id);
+    const newcomer =
+      cluster === null || id === undefined
+        ? null
+        : () => formatNewcomer(cluster, id, dir, { allowBuffered: settings.allowBuffered });
+    const listenAddress = listen ?? expected?.address;
+    if (listenAddress === undefined)
+      throw badOption(`--listen is needed: no cluster.json beside ${dir} names a scribe ${basename(resolve(dir))}`);
+    const log = createLog('scribe', settings.logLevel);
+    const security = await securityOf(settings, resolve(dir), {
+      log,
+      command: `scriptorium certificate scribe ${basename(resolve(dir))}`,
+    });
+    const nodeOptions = {
+      directory: dir,
+      // Refuse to start if the directory belongs to another scribe, for example after a wrong copy (R26).
+      ...(expected === undefined ? {} : { identity: { clusterId: expected.clusterId, scribeId: expected.scribeId } }),
+      ...splitAddress(listenAddress),
+      advertise: settings.advertise ?? (isAnyHost(splitAddress(listenAddress).host) ? expected?.address : undefined),
+      transport: settings.transport,
+      tls: security,
+      allowBuffered: settings.allowBuffered,
+      writing: writing(settings),
+      electionTimeoutMillis: settings.electionTimeoutMillis,
+      maxLeaseMillis: settings.maxLeaseMillis,
+      log,
+    };
+    const node = await startNode(nodeOptions, newcomer);
+    const starting =
+      admin === undefined
+        ? null
+        : startAdminServer({ ...splitAddress(admin), security, ...adminOfScribe(node, security) });
+    const side = starting === null ? null : await orStop(starting, () => node.stop());
+    const { scribeId, state, links } = node.status();
+    const waits = state === 'not-member' ? ', no member yet' : '';
+    announce(
+      { id: scribeId, pid: process.pid, address: node.address, dir, admin: side?.address ?? null },
+      settings.json,
+      `scribe ${scribeId} listens on ${node.address}${waits}`,
+    );
+    const transport = describeTransport(links);
+    log.info({ scribeId, address: node.address, transport, recovery: node.report }, 'scribe ready');
+    await serve(node.failed, async () => {
+      await side?.close();
+      await node.stop();
+    });
+    return EXIT.done;
+  },
+});

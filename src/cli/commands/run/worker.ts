@@ -1,0 +1,224 @@
+/** `worker`: a server that runs the state machine and can be elected leader. It stores nothing on disk. */
+import { dirname, join } from 'node:path';
+import { holdMemory } from '../../../addon/addon.ts';
+import { createLog } from '../../../base/log.ts';
+import { KEY_VALUE_STORE } from '../../../kv/store/module.ts';
+import { type RespServer, startRespServer } from '../../../kv/server/resp-server.ts';
+import { splitAddress } from '../../../net/address.ts';
+import { describeTransport } from '../../../links/links.ts';
+import { reserveDescriptors } from '../../../net/descriptor-budget.ts';
+import { contactsOf, readClusterFile } from '../../../operator/files/cluster-file.ts';
+import { type AdminServer, startAdminServer } from '../../../admin/admin-server.ts';
+import { adminOfWorker } from '../../../admin/nodes.ts';
+import { BATCH_BYTES, BATCHES_IN_FLIGHT } from '../../../worker/proposals/batch-limits.ts';
+import { WorkerNode } from '../../../worker/node.ts';
+import { defineCommand } from '../../command.ts';
+import { checkEngineOptions, engineOptions } from '../../options/engine-options.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { followFile } from '../../follow-file.ts';
+import { lease } from '../../options/lease-option.ts';
+import { announce, orStop, serve } from '../../lifetime.ts';
+import { machineAt, machineOption } from '../../options/machine-option.ts';
+import {
+  address,
+  addresses,
+  badOption,
+  clusterIdentifier,
+  identifier,
+  integer,
+  path,
+  type Settings,
+} from '../../options/options.ts';
+import { printWithoutWaiting } from '../../output.ts';
+import { electionTimeoutMillis, heartbeatMillis } from '../../options/timing-options.ts';
+import { securityOf, securityOptions } from '../../options/security-options.ts';
+import { json, logLevel, reservedDescriptors, transport } from '../../options/shared.ts';
+
+const options = {
+  id: identifier({ description: 'Name of this worker, for people.', fallback: undefined }),
+  cluster: path({ description: 'Cluster file: the cluster id and first contacts.', fallback: undefined }),
+  clusterId: clusterIdentifier({ description: 'Cluster id, where there is no cluster file.', fallback: undefined }),
+  scribes: addresses({ description: 'Scribes as first contacts, where there is no cluster file.' }),
+  listen: address({
+    description: 'Address for clients and other workers; without certificates a loopback address.',
+    fallback: undefined,
+  }),
+  advertise: address({
+    description: 'Address where others reach it, when a proxy or a forwarded port stands before the one it listens on.',
+    fallback: undefined,
+  }),
+  resp: address({ description: 'Address for Redis clients; none without it.', fallback: undefined }),
+  redisUsers: path({
+    description: "File with the users of Redis clients and their passwords, like Redis' aclfile.",
+    fallback: undefined,
+  }),
+  maxMemory: integer({
+    description:
+      'Memory that the keys of Redis clients may take; without it two fifths of the heap this process may have.',
+    fallback: undefined,
+    minimum: 1,
+    maximum: 1024 * 1024,
+    unit: 'MiB',
+  }),
+  admin: address({
+    description: 'Address for the dashboard, /metrics, /status, /livez and /readyz; none without it.',
+    fallback: undefined,
+  }),
+  machine: machineOption,
+  ...engineOptions,
+  sentinel: address({
+    description: 'Address for clients that ask a Redis Sentinel where the leader is; needs --engine.',
+    fallback: undefined,
+  }),
+  snapshotLogMib: integer({
+    description: 'Size of the log on a scribe at which a snapshot is taken and the log before it is dropped; 0: never.',
+    fallback: 256,
+    minimum: 0,
+    maximum: 1024 * 1024,
+    unit: 'MiB',
+  }),
+  maxBatchBytes: integer({
+    description:
+      'Largest batch of waiting commands when it leads; without it 128 KiB, and up to 1 MiB under a heavy load.',
+    fallback: undefined,
+    minimum: BATCH_BYTES.least,
+    maximum: BATCH_BYTES.most,
+    unit: 'bytes',
+  }),
+  maxBatchesInFlight: integer({
+    description: 'Batches on their way to the scribes at a time when it leads.',
+    fallback: BATCHES_IN_FLIGHT.usual,
+    minimum: BATCHES_IN_FLIGHT.least,
+    maximum: BATCHES_IN_FLIGHT.most,
+  }),
+  electionTimeoutMillis,
+  heartbeatMillis,
+  leaseMillis: lease('Lease asked of the scribes when it leads'),
+  ...securityOptions,
+  reservedDescriptors,
+  transport,
+  logLevel,
+  json,
+};
+
+async function contacts(
+  settings: Settings<typeof options>,
+): Promise<{ readonly clusterId: string; readonly scribes: readonly string[] }> {
+  const { cluster, clusterId, scribes } = settings;
+  if (cluster !== undefined) {
+    if (clusterId !== undefined || scribes.length > 0)
+      throw badOption('--cluster does not go with --cluster-id or --scribes');
+    const file = await readClusterFile(cluster);
+    return { clusterId: file.clusterId, scribes: contactsOf(file) };
+  }
+  if (clusterId === undefined || scribes.length === 0)
+    throw badOption('--cluster is needed, or --cluster-id with --scribes');
+  return { clusterId, scribes };
+}
+
+export const worker = defineCommand({
+  name: 'worker',
+  summary: 'run the state machine, lead or follow',
+  options,
+  async run(settings) {
+    printWithoutWaiting();
+    reserveDescriptors(settings.reservedDescriptors ?? null);
+    const { id, listen, resp, admin, machine } = settings;
+    if (id === undefined) throw badOption('--id is needed');
+    if (listen === undefined) throw badOption('--listen is needed');
+    if (splitAddress(listen).port === 0) throw badOption('--listen needs a fixed port: others find this worker by it');
+    if (resp !== undefined && machine !== undefined)
+      throw badOption('--resp serves the key-value store; it does not go with --machine');
+    checkEngineOptions(settings);
+    if (settings.engine === undefined && settings.sentinel !== undefined) throw badOption('--sentinel needs --engine');
+    if (settings.engine !== undefined && resp === undefined)
+      throw badOption('--engine needs --resp, the address for its clients');
+    if (settings.engine !== undefined && settings.maxMemory !== undefined)
+      throw badOption('--max-memory is for the key-value store; set `maxmemory` in the file of --engine-config');
+    const stateMachine = machine === undefined ? KEY_VALUE_STORE : machineAt('--machine', machine);
+    const log = createLog(`worker ${id}`, settings.logLevel);
+    holdMemory(); // makes connections close at once if this worker is killed, so that other servers notice (R9)
+    const known = await contacts(settings);
+    const { cluster } = settings;
+    const security = await securityOf(settings, cluster && join(dirname(cluster), id), {
+      log,
+      command: `scriptorium certificate worker ${id}`,
+    });
+    const engine =
+      settings.engine === undefined || resp === undefined
+        ? null
+        : await (await import('../../../redis/engine.ts')).RedisEngine.open({
+            clusterId: known.clusterId,
+            workerId: id,
+            workerAddress: settings.advertise ?? listen,
+            server: settings.engine,
+            config: settings.engineConfig,
+            users: settings.redisUsers,
+            timeoutMillis: settings.engineTimeoutMillis,
+            listen: resp,
+            sentinel: settings.sentinel,
+            security,
+            log,
+          });
+    const starting = WorkerNode.start({
+      workerId: id,
+      ...known,
+      ...splitAddress(listen),
+      advertise: settings.advertise,
+      machine: engine ?? stateMachine,
+      snapshotLogBytes: settings.snapshotLogMib * 1024 * 1024,
+      maxBatchBytes: settings.maxBatchBytes,
+      maxBatchesInFlight: settings.maxBatchesInFlight,
+      electionTimeoutMillis: settings.electionTimeoutMillis,
+      heartbeatMillis: settings.heartbeatMillis,
+      leaseMillis: settings.leaseMillis,
+      transport: settings.transport,
+      tls: security,
+      log,
+    });
+    const node = await orStop(starting, async () => await engine?.close());
+    const describe = () => node.status();
+    const unfollow = settings.cluster === undefined ? () => {} : followFile(settings.cluster, node, known);
+    let redis: RespServer | null = null;
+    let side: AdminServer | null = null;
+    const stop = async (): Promise<void> => {
+      unfollow();
+      await side?.close();
+      await (engine ?? redis)?.close();
+      await node.stop();
+    };
+    if (resp !== undefined && engine === null)
+      redis = await orStop(
+        startRespServer({
+          ...splitAddress(resp),
+          security,
+          service: node,
+          clock: node.loggedClock,
+          maxMemory: settings.maxMemory,
+          users: settings.redisUsers,
+          describe,
+          log,
+        }),
+        stop,
+      );
+    if (admin !== undefined)
+      side = await orStop(
+        startAdminServer({ ...splitAddress(admin), security, ...adminOfWorker(node, security) }),
+        stop,
+      );
+    announce(
+      {
+        id,
+        pid: process.pid,
+        client: node.address,
+        resp: (engine ?? redis)?.address ?? null,
+        admin: side?.address ?? null,
+      },
+      settings.json,
+      `worker ${id} listens on ${node.address}`,
+    );
+    log.info({ address: node.address, transport: describeTransport(node.status().links) }, 'worker ready');
+    await serve(node.failed, stop);
+    return EXIT.done;
+  },
+});

@@ -1,0 +1,64 @@
+/** `check`: says what is wrong with a running cluster, what it costs, and what to do. */
+import { ScriptoriumError } from '../../../errors.ts';
+import { checkCluster, type Verdict } from '../../../operator/check/check.ts';
+import type { Finding } from '../../../operator/check/findings.ts';
+import { writeReport } from '../../../operator/check/report.ts';
+import { answered } from '../../../operator/monitor/cluster-status.ts';
+import { defineCommand } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { path } from '../../options/options.ts';
+import { note, print, printable, printJson } from '../../output.ts';
+import { clusterContacts, contactsIn } from '../../options/cluster-contacts.ts';
+import { json } from '../../options/shared.ts';
+
+const options = {
+  ...clusterContacts,
+  report: path({
+    description: 'Write what a bug report needs into this new file: no keys, commands or state.',
+    fallback: undefined,
+  }),
+  json,
+};
+
+/** One line for all servers that have the same. */
+function linesOf(findings: readonly Finding[]): readonly string[] {
+  const places = new Map<string, string[]>();
+  for (const { severity, code, where, what, costs, remedy } of findings) {
+    const rest = `${what}. Cost: ${costs}. Remedy: ${remedy}.`;
+    const key = `${severity}: ${code}: \n: ${rest}`;
+    places.set(key, [...(places.get(key) ?? []), where]);
+  }
+  return [...places].map(([line, where]) => printable(line.replace('\n', () => where.join(', '))));
+}
+
+function printVerdict({ findings, unknown, cluster }: Verdict): void {
+  for (const line of linesOf(findings)) print(line);
+  const count = (servers: readonly unknown[], title: string): string =>
+    `${servers.length} ${title}${servers.length === 1 ? '' : 's'}`;
+  if (findings.length === 0)
+    print(`good: nothing is wrong with ${count(cluster.scribes, 'scribe')} and ${count(cluster.workers, 'worker')}`);
+  for (const what of unknown) print(`not known: ${what}`);
+}
+
+export const check = defineCommand({
+  name: 'check',
+  summary: 'say what is wrong with a running cluster, what it costs, and what to do',
+  options,
+  async run(settings) {
+    const { contacts, file } = await contactsIn(settings);
+    const verdict = await checkCluster(contacts);
+    const { findings, cluster } = verdict;
+    if (cluster.workers.length === 0 && !cluster.scribes.some(answered))
+      throw new ScriptoriumError(
+        'UNREACHABLE',
+        `nobody answers at ${cluster.brokenLinks.map(({ address }) => address).join(', ')}`,
+      );
+    if (settings.json) printJson(verdict);
+    else printVerdict(verdict);
+    if (settings.report !== undefined) {
+      await writeReport(settings.report, verdict, file);
+      note(`wrote ${settings.report}`);
+    }
+    return findings.length === 0 ? EXIT.done : EXIT.foundWrong;
+  },
+});

@@ -1,0 +1,99 @@
+/** `inspect`: shows the contents of a scribe's journal. Only reads files, so the scribe may be running. */
+import { type InspectReport, inspectDirectory } from '../../../storage/journal-inspect.ts';
+import { CLUSTER_GROUP, SNAPSHOT_GROUP } from '../../../storage/journal-types.ts';
+import { defineCommand } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { badOption, integer, path } from '../../options/options.ts';
+import { formatBytes, formatCount, formatTable, print, printJson } from '../../output.ts';
+import { json } from '../../options/shared.ts';
+
+const options = {
+  dir: path({ description: "A scribe's directory.", fallback: undefined }),
+  blocks: integer({ description: 'Newest blocks listed.', fallback: 10, minimum: 0, maximum: 100_000 }),
+  json,
+};
+
+/** What the logs of a scribe are for. */
+const NAMES: Readonly<Record<number, string>> = { [CLUSTER_GROUP]: '0 (entries)', [SNAPSHOT_GROUP]: '1 (snapshots)' };
+const MAX_LOGS = 20;
+
+export async function inspectJournal(directory: string, maxBlocks: number): Promise<InspectReport> {
+  const found = await inspectDirectory(directory, maxBlocks);
+  if (found.identity === null && found.failure !== null) throw found.failure.error;
+  return found;
+}
+
+/** Copies the error's code and message to a plain object, because `JSON.stringify` omits the message of an error. */
+export const tellFailure = (failure: InspectReport['failure']): object | null =>
+  failure === null ? null : { ...failure, error: { code: failure.error.code, message: failure.error.message } };
+
+function describeDamagedBlocks(
+  { damagedBlocks, rebuiltBlocks }: InspectReport['report'],
+  isLogDamaged: boolean,
+): string {
+  const counted = `${damagedBlocks} damaged blocks that prove what they held`;
+  if (isLogDamaged) return counted;
+  if (rebuiltBlocks > 0) return `${counted}, ${rebuiltBlocks} of them by the block behind alone`;
+  return `${counted}, repaired: no log needs what cannot be read of them`;
+}
+
+export function describeVerdict({ verdict, failure, report, damage }: InspectReport): string {
+  const blocks = report.damagedBlocks === 0 ? '' : `, ${describeDamagedBlocks(report, damage.length > 0)}`;
+  const damaged = `${blocks}${damage.length === 0 ? '' : `, ${damage.length} damaged batches that other scribes have`}`;
+  if (verdict === 'clean') return `clean${damaged}`;
+  if (verdict === 'torn')
+    return `torn: ${report.tornBytes} bytes after the end were never acknowledged and would be dropped${damaged}`;
+  return `refused: ${failure?.error.code}: ${failure?.error.message}`;
+}
+
+function printFound(found: InspectReport): void {
+  const { identity, segments, logs, blocks, report, damage } = found;
+  print(
+    formatTable([
+      ['scribe', identity?.scribeId ?? 'unknown'],
+      ['storage uuid', identity?.storageUuid ?? 'unknown'],
+      ['cluster', identity?.clusterId ?? 'unknown'],
+      ['blocks', formatCount(report.blocks)],
+      ['batches', formatCount(report.batches)],
+      ['bytes', formatCount(report.bytes)],
+      ['ends at', `segment ${report.endSegment}, offset ${report.endOffset}`],
+      ['verdict', describeVerdict(found)],
+    ]),
+  );
+  if (logs.length > 0) {
+    const logRows = logs
+      .slice(0, MAX_LOGS)
+      .map((it) => [NAMES[it.group] ?? it.group, it.logStart.index, it.tail.index, formatBytes(it.bytes)]);
+    print(`\n${formatTable([['log', 'after entry', 'to entry', 'size'], ...logRows])}`);
+    if (logs.length > MAX_LOGS) print(`and ${formatCount(logs.length - MAX_LOGS)} more logs`);
+  }
+  const segmentRows = segments.map((it) => [it.name, it.segmentBytes, new Date(it.createdMillis).toISOString()]);
+  print(`\n${formatTable([['segment', 'bytes', 'created'], ...segmentRows])}`);
+  if (damage.length > 0) {
+    const damageRows = damage.map((it) => [it.group, it.from, it.to, it.segment ?? 'nowhere', it.offset ?? '']);
+    print(`\n${formatTable([['damaged: group', 'from', 'to', 'segment', 'offset'], ...damageRows])}`);
+  }
+  if (blocks.length === 0) return;
+  const blockRows = blocks.map((it) => [
+    it.segment,
+    it.offset,
+    it.sequence,
+    it.durableThrough,
+    it.records,
+    it.blockBytes,
+  ]);
+  print(`\n${formatTable([['segment', 'offset', 'sequence', 'durable through', 'records', 'bytes'], ...blockRows])}`);
+}
+
+export const inspect = defineCommand({
+  name: 'inspect',
+  summary: "show what a scribe's directory holds",
+  options,
+  async run(settings) {
+    if (settings.dir === undefined) throw badOption('--dir is needed');
+    const found = await inspectJournal(settings.dir, settings.blocks);
+    if (settings.json) printJson({ ...found, failure: tellFailure(found.failure) });
+    else printFound(found);
+    return EXIT.done;
+  },
+});

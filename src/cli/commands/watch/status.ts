@@ -1,0 +1,184 @@
+/** `status`: shows what each server of a running cluster reports. */
+
+import { formatShare } from '../../../base/format.ts';
+import { isFull, memoryFull } from '../../../status/memory-full.ts';
+import { leaderAmong } from '../../../rpc/status-queries.ts';
+import { describeDifference, findDifference } from '../../../status/state-difference.ts';
+import type { ScribeStatus, WorkerStatus } from '../../../status/status.ts';
+import { ScriptoriumError } from '../../../errors.ts';
+import { describeTransport } from '../../../links/links.ts';
+import {
+  answered,
+  type BrokenLink,
+  type ClusterStatus,
+  ClusterWatch,
+  canStore,
+  FENCED,
+  isFenced,
+  type ScribeReport,
+} from '../../../operator/monitor/cluster-status.ts';
+import { defineCommand } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { formatBytes, formatTable, note, print, printable, printJson } from '../../output.ts';
+import { clusterContacts, contactsIn } from '../../options/cluster-contacts.ts';
+import { json } from '../../options/shared.ts';
+
+const DAY_MILLIS = 24 * 3600 * 1000;
+
+const options = { ...clusterContacts, json };
+
+function whatIsWrong({ leader, quorum, scribes, workers }: ClusterStatus): ScriptoriumError | null {
+  if (!quorum) {
+    const sound = scribes.filter((it) => answered(it) && canStore(it, leaderAmong(workers))).length;
+    const rest = 'nothing new can be written before others are back, or have room';
+    return new ScriptoriumError('NO_QUORUM', `only ${sound} of ${scribes.length} scribes can store: ${rest}`);
+  }
+  const memory = leaderAmong(workers)?.memory ?? null;
+  if (leader !== null) return isFull(memory) ? memoryFull(memory) : null;
+  const halted = workers.find(({ haltedAt }) => haltedAt !== null);
+  if (halted !== undefined)
+    return new ScriptoriumError('HALTED', `no scribe that answers can read entry ${halted.haltedAt}`);
+  const why = workers.length === 0 ? 'no worker answers: start one' : 'no worker leads at the moment';
+  return new ScriptoriumError('NO_LEADER', why);
+}
+
+/** Returns the state of a worker's read lease. `not held`: the leader asks for a lease, but no quorum grants it. */
+function leaseOf({ role, lease }: WorkerStatus): string {
+  if (lease.millis === 0) return 'off';
+  if (role !== 'leader') return 'on';
+  return lease.held ? 'held' : 'not held';
+}
+
+/** One line for each address and reason: several servers often fail for the same one. */
+function brokenLines(links: readonly BrokenLink[]): readonly string[] {
+  const tries = new Map<string, string[]>();
+  for (const { from, address, why } of links) {
+    const line = `${address}: ${why}`;
+    tries.set(line, [...(tries.get(line) ?? []), from ?? 'this command']);
+  }
+  return [...tries].map(([line, from]) => `not reached by ${from.join(', ')}: ${line}`);
+}
+
+const serversIn = ({ scribes, workers }: ClusterStatus) => [
+  ...scribes.filter(answered).map(({ scribeId, links, host }) => ({ id: scribeId, links, host })),
+  ...workers.map(({ workerId, links, host }) => ({ id: workerId, links, host })),
+];
+
+/** Says which library serves the links of which servers. */
+function describeLinks(status: ClusterStatus): string[] {
+  const ids = new Map<string, string[]>();
+  for (const { id, links } of serversIn(status)) {
+    if (links === null) continue;
+    const transport = describeTransport(links);
+    ids.set(transport, [...(ids.get(transport) ?? []), id]);
+  }
+  return [...ids].map(([transport, served]) => `links of ${served.join(', ')}: ${transport}`);
+}
+
+/** Says in how many days the certificates of which servers end, by the clocks of these servers. The first to end comes first. */
+function describeCertificates(status: ClusterStatus): string[] {
+  const ids = new Map<number, string[]>();
+  for (const { id, host } of serversIn(status)) {
+    if (host?.certificate == null) continue;
+    const days = Math.floor((host.certificate.endsMillis - host.wallMillis) / DAY_MILLIS);
+    ids.set(days, [...(ids.get(days) ?? []), id]);
+  }
+  return [...ids]
+    .toSorted(([one], [other]) => one - other)
+    .map(([days, holders]) => `certificates of ${holders.join(', ')}: ${daysLeft(days)}`);
+}
+
+const daysLeft = (days: number): string => (days < 0 ? 'ended' : `${days} day${days === 1 ? '' : 's'} left`);
+
+function stateOf(it: ScribeStatus, leader: WorkerStatus | null): string {
+  if (it.state !== 'ok') return it.state;
+  if (isFenced(it, leader)) return 'fenced';
+  if (!it.noSpace) return 'ok';
+  return it.lacks === 'RESOURCE_EXHAUSTED' ? 'no files' : 'no space';
+}
+
+function printStatus(status: ClusterStatus): void {
+  const leader = leaderAmong(status.workers);
+  const applied = status.appliedIndex === null ? '' : `, applied ${status.appliedIndex}`;
+  print(
+    `cluster ${status.clusterId ?? 'unknown'}: term ${status.term}, leader ${status.leader ?? 'none'}, commit ${status.commitIndex}${applied}`,
+  );
+  const scribeRow = (it: ScribeReport): (string | number)[] =>
+    answered(it)
+      ? [
+          it.scribeId,
+          it.address,
+          stateOf(it, leader),
+          it.term,
+          it.tail.index,
+          it.durableIndex,
+          it.commitIndex,
+          formatBytes(it.logBytes),
+          it.snapshot?.index ?? 'none',
+          it.maxLeaseMillis,
+        ]
+      : [it.scribeId ?? '?', it.address, it.state];
+  print(
+    formatTable([
+      ['scribe', 'address', 'state', 'term', 'tail', 'durable', 'commit', 'log', 'snapshot', 'lease ms'],
+      ...status.scribes.map(scribeRow),
+    ]),
+  );
+  const workerRow = (it: WorkerStatus): (string | number)[] => [
+    it.workerId,
+    it.role,
+    it.notReady?.split(':')[0] ?? 'ready',
+    it.term,
+    it.tailIndex,
+    it.commitIndex,
+    it.appliedIndex,
+    leaseOf(it),
+    it.memory === null ? '' : formatShare(it.memory.share),
+    it.machine,
+    it.code.slice(0, 6),
+  ];
+  const rows = [...status.workers.map(workerRow), ...status.unreachableWorkers.map((at) => [at, 'unreachable'])];
+  if (rows.length > 0)
+    print(
+      formatTable([
+        ['worker', 'role', 'state', 'term', 'tail', 'commit', 'applied', 'lease', 'memory', 'machine', 'code'],
+        ...rows,
+      ]),
+    );
+  for (const it of status.scribes.filter(answered))
+    if (isFenced(it, leader))
+      print(printable(`scribe ${it.scribeId}: ${FENCED}; give it a new one with \`members replace\``));
+  for (const line of brokenLines(status.brokenLinks)) print(printable(line));
+  for (const line of describeLinks(status)) print(line);
+  for (const line of describeCertificates(status)) print(line);
+  if (new Set(status.workers.map(({ code }) => code)).size > 1)
+    print('the workers run different state-machine code: their answers may differ until all run the same');
+}
+
+export const status = defineCommand({
+  name: 'status',
+  summary: 'show what the servers of a running cluster say',
+  options,
+  async run(settings) {
+    const { contacts, file } = await contactsIn(settings);
+    const recovered = file?.recovered;
+    const found = await new ClusterWatch().look(contacts);
+    if (found.workers.length === 0 && !found.scribes.some(answered))
+      throw new ScriptoriumError(
+        'UNREACHABLE',
+        `nobody answers: ${found.brokenLinks.map(({ address, why }) => `${address}: ${why}`).join('; ')}`,
+      );
+    if (settings.json) printJson(recovered === undefined ? found : { ...found, recovered });
+    else {
+      printStatus(found);
+      if (recovered !== undefined)
+        print(`recovered unsafely from cluster ${recovered.clusterId} at entry ${recovered.tail.index}`);
+    }
+    const wrong = whatIsWrong(found);
+    const difference = findDifference(found.workers);
+    if (difference !== null)
+      note(`${describeDifference(difference)}; see "When workers have different states" in docs/operating/README.md`);
+    if (wrong !== null) throw wrong;
+    return difference === null ? EXIT.done : EXIT.foundWrong;
+  },
+});

@@ -1,0 +1,79 @@
+/** `verify`: checks one scribe's directory for damage, or compares the committed logs of all scribes in a cluster. */
+import { ScriptoriumError } from '../../../errors.ts';
+import { contactsOf, readClusterFile } from '../../../operator/files/cluster-file.ts';
+import { compareLogs } from '../../../operator/control/compare-logs.ts';
+import { newestConfiguration } from '../../../operator/control/members.ts';
+import { defineCommand } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { badOption, path } from '../../options/options.ts';
+import { formatTable, print, printJson } from '../../output.ts';
+import { describeVerdict, inspectJournal } from './inspect.ts';
+import { type ClusterAccess, json, readAccess, tls } from '../../options/shared.ts';
+
+const options = {
+  dir: path({
+    description: "A scribe's directory: every block of it is read and checked, nothing is written.",
+    fallback: undefined,
+  }),
+  cluster: path({
+    description: "A running cluster's file: the scribes' committed logs are compared.",
+    fallback: undefined,
+  }),
+  tls,
+  json,
+};
+
+async function verifyDirectory(directory: string, asJson: boolean): Promise<boolean> {
+  const found = await inspectJournal(directory, 0);
+  const { verdict, report, failure, damage } = found;
+  const place = failure?.file === undefined ? {} : { file: failure.file, offset: failure.offset };
+  if (asJson)
+    printJson({
+      verdict,
+      code: failure?.error.code ?? null,
+      ...place,
+      damage,
+      damagedBlocks: report.damagedBlocks,
+      rebuiltBlocks: report.rebuiltBlocks,
+      batches: report.batches,
+      blocks: report.blocks,
+    });
+  else print(`${directory}: ${describeVerdict(found)} (${report.blocks} blocks, ${report.batches} batches read)`);
+  // Some damaged blocks are harmless. Report a fault only if log entries are lost or a block header had to be rebuilt.
+  return verdict !== 'refused' && damage.length === 0 && report.rebuiltBlocks === 0;
+}
+
+async function verifyCluster(settings: ClusterAccess, asJson: boolean): Promise<boolean> {
+  const cluster = await readClusterFile(settings.cluster);
+  const { clusterId } = cluster;
+  const access = await readAccess(settings);
+  const compared = await compareLogs(access, (await newestConfiguration(contactsOf(cluster), access)) ?? cluster);
+  if (compared.scribes.every(({ state }) => state === 'unreachable'))
+    throw new ScriptoriumError(
+      'UNREACHABLE',
+      `nobody answers at ${compared.scribes.map(({ address }) => address).join(', ')}: nothing was compared`,
+    );
+  if (asJson) printJson({ clusterId, ...compared });
+  else {
+    const rows = compared.scribes.map(({ address, state, through }) => [address, state, through]);
+    print(formatTable([['scribe', 'committed log', 'through'], ...rows]));
+    const { droppedIndex, commitIndex, sound } = compared;
+    const dropped =
+      droppedIndex === 0 ? '' : ` (entries 1 to ${droppedIndex} were dropped, since a snapshot replaces them)`;
+    print(`commit index ${commitIndex}: ${sound ? 'sound' : 'NOT sound'}${dropped}`);
+  }
+  return compared.sound;
+}
+
+export const verify = defineCommand({
+  name: 'verify',
+  summary: 'check a directory, or compare the logs of a running cluster',
+  options,
+  async run({ dir, cluster, tls: directory, json: asJson }) {
+    if (dir !== undefined && cluster !== undefined) throw badOption('--dir does not go with --cluster');
+    if (dir !== undefined) return (await verifyDirectory(dir, asJson)) ? EXIT.done : EXIT.foundWrong;
+    if (cluster !== undefined)
+      return (await verifyCluster({ cluster, tls: directory }, asJson)) ? EXIT.done : EXIT.foundWrong;
+    throw badOption('--dir or --cluster is needed');
+  },
+});

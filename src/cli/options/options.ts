@@ -1,0 +1,255 @@
+/** Command line options. Flag, environment variable, settings file key and help text come from one declaration. */
+import { isIP } from 'node:net';
+import { MAX_ID_LENGTH } from '../../core/limits.ts';
+import { ScriptoriumError } from '../../errors.ts';
+
+export interface Option<T> {
+  readonly kind: 'switch' | 'single' | 'list';
+  /** Placeholder for the option's value in the help text, such as `host:port`; empty for a switch. */
+  readonly placeholder: string;
+  readonly description: string;
+  readonly fallback: T;
+  parse(given: unknown): T;
+}
+
+export type Options = Readonly<Record<string, Option<unknown>>>;
+export type Settings<O extends Options> = { readonly [K in keyof O]: O[K] extends Option<infer T> ? T : never };
+
+/** Thrown when the value of an option is invalid. `parseOption` adds the name of the option to the message. */
+class RuleError extends Error {}
+
+export const refuse = (given: unknown, rule: string): never => {
+  throw new RuleError(`${JSON.stringify(given) ?? String(given)} is not ${rule}`);
+};
+
+export const badOption = (message: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', message);
+
+export function parseOption<T>(option: Option<T>, given: unknown, named: string): T {
+  try {
+    return option.parse(given);
+  } catch (error) {
+    if (error instanceof RuleError) throw badOption(`${named}: ${error.message}`);
+    throw error;
+  }
+}
+
+interface Wording<T> {
+  readonly description: string;
+  readonly fallback: T;
+}
+
+export function integer<T extends number | undefined = number>(
+  wording: Wording<T> & { readonly minimum: number; readonly maximum: number; readonly unit?: string },
+): Option<number | T> {
+  const { minimum, maximum, unit } = wording;
+  const rule = `a whole number from ${minimum} to ${maximum}`;
+  const shown = wording.fallback === undefined ? '' : `, default ${wording.fallback}`;
+  return {
+    kind: 'single',
+    placeholder: unit ?? 'number',
+    description: `${wording.description} (${minimum} to ${maximum}${unit === undefined ? '' : ` ${unit}`}${shown})`,
+    fallback: wording.fallback,
+    parse(given) {
+      const value = typeof given === 'string' && /^\d+$/.test(given) ? Number(given) : given;
+      if (typeof value !== 'number' || !Number.isSafeInteger(value)) return refuse(given, rule);
+      return value < minimum || value > maximum ? refuse(given, rule) : value;
+    },
+  };
+}
+
+/** Declares an option with several whole numbers. The user separates them by commas or repeats the flag. */
+export function integers(wording: {
+  readonly description: string;
+  readonly fallback: readonly number[];
+  readonly minimum: number;
+  readonly maximum: number;
+  readonly unit?: string;
+}): Option<readonly number[]> {
+  const { fallback, ...rest } = wording;
+  const each = integer({ ...rest, fallback: undefined });
+  return {
+    kind: 'list',
+    placeholder: `${each.placeholder},…`,
+    description: `${each.description.slice(0, -1)}, default ${fallback.join(',')})`,
+    fallback,
+    parse: (given) => itemsOf(given).map((item) => each.parse(item) as number),
+  };
+}
+
+/** Declares a share of something, from 0 to 1. */
+export function share(wording: Wording<number>): Option<number> {
+  return {
+    kind: 'single',
+    placeholder: 'share',
+    description: `${wording.description} (0 to 1, default ${wording.fallback})`,
+    fallback: wording.fallback,
+    parse(given) {
+      const value = typeof given === 'string' && /^[\d.]+$/.test(given) ? Number(given) : given;
+      return typeof value === 'number' && value >= 0 && value <= 1 ? value : refuse(given, 'a number from 0 to 1');
+    },
+  };
+}
+
+export function toggle(wording: { readonly description: string }): Option<boolean> {
+  return {
+    kind: 'switch',
+    placeholder: '',
+    description: wording.description,
+    fallback: false,
+    parse(given) {
+      if (given === true || given === 'true' || given === '1') return true;
+      if (given === false || given === 'false' || given === '0') return false;
+      return refuse(given, 'true or false');
+    },
+  };
+}
+
+export interface TextRule {
+  readonly placeholder: string;
+  readonly rule: string;
+  readonly test: (value: string) => boolean;
+}
+
+/** An address `host:port`. The host is a name, an IPv4 address, or an IPv6 address in brackets. Port 0: any port. */
+const ADDRESS: TextRule = {
+  placeholder: 'host:port',
+  rule: 'an address like 127.0.0.1:7101',
+  test: (value) => {
+    const port = /^(?:[\w.-]+|\[[\da-f:]+\]):(\d{1,5})$/i.exec(value)?.[1];
+    return port !== undefined && Number(port) <= 65535;
+  },
+};
+
+const IDENTIFIER: TextRule = {
+  placeholder: 'id',
+  rule: `an id of 1 to ${MAX_ID_LENGTH} letters, digits, ".", "_" or "-"`,
+  test: (value) => value.length <= MAX_ID_LENGTH && /^[\w.-]+$/.test(value),
+};
+
+const PATH: TextRule = {
+  placeholder: 'path',
+  rule: 'a path',
+  test: (value) => value !== '' && !value.includes('\0'),
+};
+
+/** A scribe's id and address. Port 0 (any free port) is invalid, because other servers must know the port. */
+const SCRIBE: TextRule = {
+  placeholder: 'id=host:port',
+  rule: 'a scribe like a=127.0.0.1:7101',
+  test: (value) => {
+    const split = value.indexOf('=');
+    const where = value.slice(split + 1);
+    return split > 0 && IDENTIFIER.test(value.slice(0, split)) && ADDRESS.test(where) && !/:0+$/.test(where);
+  },
+};
+
+const CLUSTER_ID: TextRule = {
+  placeholder: 'hex',
+  rule: 'a cluster id of 32 hex digits',
+  test: (value) => /^[\da-f]{32}$/.test(value),
+};
+
+const CUT: TextRule = {
+  placeholder: 'segment:offset',
+  rule: 'a place like segment-0000000000000001.log:139264',
+  test: (value) => /^segment-[\da-f]{16}\.log:\d{1,10}$/.test(value),
+};
+
+const PLAN: TextRule = {
+  placeholder: 'hex',
+  rule: 'a confirmation of 12 hex digits, as printed without it',
+  test: (value) => /^[\da-f]{12}$/.test(value),
+};
+
+const HOST: TextRule = {
+  placeholder: 'host',
+  rule: 'a host name or an IP address',
+  test: (value) => isIP(value) !== 0 || (value.length <= 253 && /^(?:\*\.)?[\w-]+(?:\.[\w-]+)*$/.test(value)),
+};
+
+const HOLDER: TextRule = {
+  placeholder: 'role/name',
+  rule: 'the holder of a certificate like client/app',
+  test: (value) => /^(?:scribe|worker|client|admin)\/[\w.-]+$/.test(value),
+};
+
+const checked = (rule: TextRule, given: unknown): string =>
+  typeof given === 'string' && rule.test(given) ? given : refuse(given, rule.rule);
+
+const withDefault = (wording: Wording<string | undefined>): string =>
+  wording.fallback === undefined ? wording.description : `${wording.description} (default ${wording.fallback})`;
+
+const text =
+  (rule: TextRule) =>
+  <T extends string | undefined>(wording: Wording<T>): Option<string | T> => ({
+    kind: 'single',
+    placeholder: rule.placeholder,
+    description: withDefault(wording),
+    fallback: wording.fallback,
+    parse: (given) => checked(rule, given),
+  });
+
+/** Splits what a list option was given: text with commas, or an array of such texts. */
+const itemsOf = (given: unknown): unknown[] =>
+  (Array.isArray(given) ? given : [given]).flatMap((item: unknown) =>
+    typeof item === 'string' ? item.split(',') : [item],
+  );
+
+/** Declares an option with several values. The user separates them by commas or repeats the flag. */
+export const list =
+  (rule: TextRule) =>
+  (wording: { readonly description: string }): Option<readonly string[]> => ({
+    kind: 'list',
+    placeholder: `${rule.placeholder},…`,
+    description: wording.description,
+    fallback: [],
+    parse: (given) => itemsOf(given).map((item) => checked(rule, item)),
+  });
+
+export const address = text(ADDRESS);
+export const identifier = text(IDENTIFIER);
+export const path = text(PATH);
+export const clusterIdentifier = text(CLUSTER_ID);
+export const cutPlace = text(CUT);
+export const planConfirmation = text(PLAN);
+export const certificateHolder = text(HOLDER);
+export const hosts = list(HOST);
+export const paths = list(PATH);
+export const addresses = list(ADDRESS);
+export const scribeList = list(SCRIBE);
+
+export function choice<const C extends string>(wording: Wording<C> & { readonly choices: readonly C[] }): Option<C> {
+  return {
+    kind: 'single',
+    placeholder: wording.choices.join('|'),
+    description: `${wording.description} (default ${wording.fallback})`,
+    fallback: wording.fallback,
+    parse: (given) =>
+      wording.choices.find((one) => one === given) ?? refuse(given, `one of ${wording.choices.join(', ')}`),
+  };
+}
+
+/** Declares an option with several of the named values, separated by commas or given with repeated flags. */
+export function choices<const C extends string>(wording: {
+  readonly description: string;
+  readonly choices: readonly C[];
+}): Option<readonly C[]> {
+  const named = wording.choices.join(', ');
+  const one = (given: unknown): C => wording.choices.find((name) => name === given) ?? refuse(given, `one of ${named}`);
+  return {
+    kind: 'list',
+    placeholder: 'name,…',
+    description: `${wording.description} (${named})`,
+    fallback: [],
+    parse: (given) =>
+      (Array.isArray(given) ? given : [given]).flatMap((item: unknown) =>
+        typeof item === 'string' ? item.split(',').map(one) : [one(item)],
+      ),
+  };
+}
+
+/** Reads one value of a `scribeList`. */
+export function parseScribe(text: string): { readonly scribeId: string; readonly address: string } {
+  const split = text.indexOf('=');
+  return { scribeId: text.slice(0, split), address: text.slice(split + 1) };
+}

@@ -1,0 +1,67 @@
+/** Command line options that several commands have. */
+import { existsSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { type Access, openSecurity } from '../../net/security.ts';
+import { contactsOf, readClusterFile } from '../../operator/files/cluster-file.ts';
+import type { Contacts } from '../../operator/control/members.ts';
+import { addresses, choice, integer, path, toggle } from './options.ts';
+
+export const transport = choice({
+  description: 'What serves links: uWebSockets.js, ws, or the first that loads.',
+  fallback: 'auto',
+  choices: ['auto', 'uws', 'ws'],
+});
+
+export const logLevel = choice({
+  description: 'Least severity logged, JSON lines on standard error.',
+  fallback: 'info',
+  choices: ['debug', 'info', 'warn', 'error', 'silent'],
+});
+
+export const reservedDescriptors = integer({
+  description:
+    'Descriptors that connections to this server never take, for its files and its own links; without it half of the limit (ulimit -n), 1024 at most',
+  minimum: 16,
+  maximum: 1_000_000,
+  fallback: undefined,
+});
+
+export const allowBuffered = toggle({
+  description: 'Go on where the file system has no O_DIRECT, with buffered writes and fdatasync.',
+});
+
+export const json = toggle({ description: 'Print JSON for scripts.' });
+
+export const cluster = path({ description: 'Cluster file.', fallback: './data/cluster.json' });
+
+export const workers = addresses({ description: 'Workers to ask, where the scribes of the file are all gone.' });
+
+export const tls = path({
+  description:
+    'Directory with tls.key, tls.crt and ca.crt; without it the directory `tls` beside the cluster file, if there is one.',
+  fallback: undefined,
+});
+
+/** Where certificates are: where the user says, or in `tls` beside a file or in a directory; null if there are none. */
+export function findCertificates(given: string | undefined, beside: string | undefined): string | null {
+  const usual = beside === undefined ? null : join(beside, 'tls');
+  return given ?? (usual !== null && existsSync(usual) ? usual : null);
+}
+
+export interface ClusterAccess {
+  readonly cluster: string;
+  readonly tls: string | undefined;
+}
+
+/** Returns the id of the cluster and the certificates to reach it with. They are used until this process ends. */
+export async function readAccess({ cluster: file, tls: given }: ClusterAccess): Promise<Access> {
+  const { clusterId } = await readClusterFile(file);
+  const directory = findCertificates(given, dirname(file));
+  return { clusterId, ...(directory !== null && { security: (await openSecurity(directory)).security }) };
+}
+
+/** Returns where the servers of a cluster may be found: the scribes in its file, and workers that the user named. */
+export async function readContacts(settings: ClusterAccess, named: readonly string[] = []): Promise<Contacts> {
+  const scribes = contactsOf(await readClusterFile(settings.cluster));
+  return { ...(await readAccess(settings)), scribes, workers: named };
+}

@@ -1,0 +1,67 @@
+/**
+ * Chooses the library that serves links. uWebSockets.js is faster, but it is only a server, and does not tell whose
+ * certificate a client has. So `ws` dials, and also listens where there are certificates.
+ */
+import { ScriptoriumError } from '../../errors.ts';
+import { LOOPBACK_ONLY, type Security } from '../../net/security.ts';
+import type { DialOptions, Transport } from './transport.ts';
+import { loadUws } from './uws.ts';
+import { dialWs, listenWs } from './ws.ts';
+
+/** `auto` uses uWebSockets.js if the library loads on this machine, and `ws` otherwise. */
+export type TransportChoice = 'auto' | 'uws' | 'ws';
+
+const ws: Transport = { name: 'ws', listen: listenWs, dial: dialWs };
+
+function whyNotLoaded(error: Error): string {
+  if ('code' in error && error.code === 'ERR_MODULE_NOT_FOUND')
+    return 'uWebSockets.js, which is faster, is not installed (npm install uWebSockets.js@npm:uwebsockets)';
+  return `uWebSockets.js, which is faster, does not load here: ${error.message.split('\n')[0]}`;
+}
+
+/**
+ * Loads the chosen WebSocket library. Rejects with BAD_OPTION if `choice` is `uws` and its binary does not load, or if
+ * there are certificates.
+ */
+export async function selectTransport(choice: TransportChoice, security: Security = LOOPBACK_ONLY): Promise<Transport> {
+  if (security.credentials !== null) return secureTransport(choice, security);
+  if (choice === 'ws') return ws;
+  const listen = await loadUws();
+  if (!(listen instanceof Error)) return { name: 'uws', listen, dial: dialWs };
+  if (choice === 'auto') return { ...ws, fallbackReason: whyNotLoaded(listen) };
+  throw new ScriptoriumError('BAD_OPTION', `transport uws: uWebSockets.js does not load here: ${listen.message}`, {
+    cause: listen,
+  });
+}
+
+function secureTransport(choice: TransportChoice, security: Security): Transport {
+  if (choice === 'uws')
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      'transport uws: uWebSockets.js does not tell whose certificate a client has',
+    );
+  const { credentials } = security;
+  return {
+    name: 'tls',
+    listen: (options) => listenWs(options, security),
+    dial: (options) =>
+      credentials?.isOptional === true ? dialEither(options, credentials) : dialWs(options, credentials),
+  };
+}
+
+/** A port without TLS may say nothing to a TLS handshake. */
+const SECURE_MILLIS = 1500;
+
+/** Tries a connection with TLS, and then one without, for peers that have no certificates yet. */
+function dialEither(options: DialOptions, credentials: Security['credentials']): () => void {
+  let isOver = false;
+  const dialPlain = (reason: string): void => {
+    if (isOver) return;
+    cancel = dialWs({ ...options, failed: (other) => options.failed(`with TLS: ${reason}; without: ${other}`) });
+  };
+  let cancel = dialWs({ ...options, failed: dialPlain }, credentials, SECURE_MILLIS);
+  return () => {
+    isOver = true;
+    cancel();
+  };
+}

@@ -1,0 +1,262 @@
+/** Accepts WebSocket connections with the library uWebSockets.js, which is faster than the library `ws`. */
+
+import type { TemplatedApp, us_listen_socket, WebSocket } from 'uWebSockets.js';
+import { createServer } from 'node:net';
+import { ScriptoriumError } from '../../errors.ts';
+import {
+  CLOSE_ABNORMAL,
+  CLOSE_GOING_AWAY,
+  CLOSE_TOO_BIG,
+  CLOSE_TRY_LATER,
+  CLOSE_UNSUPPORTED,
+  closeReason,
+} from './close-codes.ts';
+import { awaitLastWords } from './drain.ts';
+import { listen as listenTcp } from '../../net/listen.ts';
+import { type Link, type LinkHandlers, type Listener, type ListenOptions, MARK_BYTES } from './transport.ts';
+import { hasDescriptors, isHeardOut, UwsDoor } from './uws-limiter.ts';
+
+type Library = typeof import('uWebSockets.js');
+
+const IDLE_TIMEOUT_SECONDS = 16;
+const SEND_DROPPED = 2;
+const EXCLUSIVE_PORT = 1;
+/** The close reason that uWebSockets.js reports if a received frame is too large. The peer gets no close frame. */
+const TOO_BIG_REASON = 'Received too big message';
+const DESCRIPTORS_MILLIS = 500;
+const CLOSE_MILLIS = 4000;
+const CLOSE_LOOK_MILLIS = 10;
+
+interface UserData {
+  link?: UwsLink;
+}
+
+export async function loadUws(): Promise<((options: ListenOptions) => Promise<Listener>) | Error> {
+  try {
+    const module: Library & { default?: Library } = await import('uWebSockets.js');
+    const library = module.default ?? module;
+    return (options) => listen(library, options);
+  } catch (cause) {
+    return cause instanceof Error ? cause : new Error(String(cause));
+  }
+}
+
+class UwsLink implements Link {
+  readonly remote: string;
+  readonly certified = null;
+  #handlers: LinkHandlers | undefined;
+  readonly #maxOutboxBytes: number;
+  /** The connection's handle; undefined once closed, because uWebSockets.js throws if a closed handle is used. */
+  #socket: WebSocket<UserData> | undefined;
+  #closing = false;
+  #lastWords: { readonly code: number; readonly reason: string; said(): void } | null = null;
+  #closeCode: number | undefined;
+  #unmarkedBytes = 0;
+  /** Number of frames, pings and pongs received. Counts no bytes: uWebSockets.js reports only complete frames. */
+  #received = 0;
+
+  constructor(socket: WebSocket<UserData>, maxOutboxBytes: number) {
+    this.#socket = socket;
+    this.#maxOutboxBytes = maxOutboxBytes;
+    this.remote = Buffer.from(socket.getRemoteAddressAsText()).toString('latin1');
+  }
+
+  handOver(handlers: LinkHandlers): void {
+    this.#handlers = handlers;
+  }
+
+  get outboxBytes(): number {
+    return this.#socket?.getBufferedAmount() ?? 0;
+  }
+
+  get received(): number {
+    return this.#received;
+  }
+
+  send(frame: Uint8Array): boolean {
+    const socket = this.#socket;
+    if (socket === undefined || this.#closing) return false;
+    const fits = socket.getBufferedAmount() + frame.length <= this.#maxOutboxBytes;
+    if (fits && this.#put(socket, frame)) return true;
+    this.breakOff();
+    return false;
+  }
+
+  #put(socket: WebSocket<UserData>, frame: Uint8Array): boolean {
+    if (socket.send(frame, true) === SEND_DROPPED) return false;
+    this.#unmarkedBytes += frame.length;
+    if (this.#unmarkedBytes >= MARK_BYTES) {
+      this.#unmarkedBytes = 0;
+      socket.ping();
+    }
+    return true;
+  }
+
+  close(code: number, reason: string): void {
+    if (this.#closing) return;
+    this.#closing = true;
+    this.#closeCode = code;
+    // Closing runs the `closed` handler at once, but callers expect `close` to return first. So close the socket later.
+    queueMicrotask(() => {
+      if (this.#socket === undefined) return;
+      this.#lastWords = { code, reason: closeReason(reason), said: awaitLastWords(this, () => this.#socket?.close()) };
+      this.drained();
+    });
+  }
+
+  mark(): void {
+    this.#received += 1;
+    if (!this.#closing) this.#handlers?.partial?.();
+  }
+
+  message(message: ArrayBuffer, isBinary: boolean): void {
+    this.#received += 1;
+    if (this.#closing) return;
+    if (isBinary) this.#handlers?.message(Buffer.from(message));
+    else this.close(CLOSE_UNSUPPORTED, 'text frame');
+  }
+
+  /** Called when queued data was sent. Ends a closing link once its queue is empty, because `end` drops queued data. */
+  drained(): void {
+    if (this.#lastWords === null || this.outboxBytes > 0) return;
+    const { code, reason, said } = this.#lastWords;
+    said();
+    this.#lastWords = null;
+    this.#socket?.end(code, reason);
+  }
+
+  closed(code: number, reason: string): void {
+    this.#lastWords?.said();
+    this.#lastWords = null;
+    this.#socket = undefined;
+    this.#closing = true;
+    this.#handlers?.closed(this.#closeCode ?? (reason === TOO_BIG_REASON ? CLOSE_TOO_BIG : code), reason);
+  }
+
+  breakOff(): void {
+    this.#closing = true;
+    this.#closeCode ??= CLOSE_TRY_LATER;
+    queueMicrotask(() => this.#socket?.close());
+  }
+}
+
+async function listen(library: Library, options: ListenOptions): Promise<Listener> {
+  const links = new Set<UwsLink>();
+  const app = library.App();
+  route(app, options, links);
+  const wanted = options.port === 0 ? await freePort(options.host) : options.port;
+  let socket = await bind(app, options.host, wanted);
+  if (socket === false) {
+    app.close();
+    throw new ScriptoriumError(
+      'PORT_IN_USE',
+      `cannot listen on ${options.host}:${options.port}: the address is taken or not ours`,
+    );
+  }
+  const port = library.us_socket_local_port(socket as never);
+  const deafen = (): void => {
+    if (socket !== false) library.us_listen_socket_close(socket);
+    socket = false;
+  };
+  // If no file descriptor is free, uWebSockets.js retries `accept` in a busy loop. So close the port until one is free.
+  const watch = setInterval(() => {
+    if (!hasDescriptors()) deafen();
+    else if (socket === false)
+      void bind(app, options.host, port).then((again) => {
+        socket = again;
+        if (closed !== undefined) deafen();
+      });
+  }, DESCRIPTORS_MILLIS).unref();
+  let closed: Promise<void> | undefined;
+  return {
+    host: options.host,
+    port,
+    close: () => {
+      clearInterval(watch);
+      deafen();
+      closed ??= closeAll(app, links, port);
+      return closed;
+    },
+  };
+}
+
+function bind(app: TemplatedApp, host: string, port: number): Promise<us_listen_socket | false> {
+  return new Promise((resolve) => {
+    // Without the exclusive flag, a second process could listen on this port and receive half of the links.
+    const listenWithFlags = app.listen as unknown as (
+      host: string,
+      port: number,
+      flags: number,
+      done: (socket: us_listen_socket | false) => void,
+    ) => void;
+    listenWithFlags.call(app, host, port, EXCLUSIVE_PORT, resolve);
+  });
+}
+
+/** Finds a free port. If uWebSockets.js chose it, the port would lack SO_REUSEADDR and could not be reopened later. */
+async function freePort(host: string): Promise<number> {
+  const server = createServer();
+  const port = await listenTcp(server, host, 0);
+  await new Promise((resolve) => server.close(resolve));
+  return port;
+}
+
+function route(app: TemplatedApp, options: ListenOptions, links: Set<UwsLink>): void {
+  const door = new UwsDoor(options.maxConnections ?? Number.POSITIVE_INFINITY, links);
+  app.filter((connection, change) => door.passed(connection, Number(change)));
+  app.ws<UserData>('/', {
+    compression: 0,
+    maxPayloadLength: options.maxFrameBytes,
+    maxBackpressure: options.maxOutboxBytes,
+    idleTimeout: IDLE_TIMEOUT_SECONDS,
+    sendPingsAutomatically: true,
+    upgrade(response, request, context) {
+      door.asked();
+      // Refuse browsers, which send an Origin header: no web page may connect to a cluster.
+      if (request.getHeader('origin') !== '') {
+        response.writeStatus('403 Forbidden').end(undefined, true);
+        return;
+      }
+      const key = request.getHeader('sec-websocket-key');
+      response.upgrade<UserData>({}, key, '', '', context);
+    },
+    open(socket) {
+      door.linked();
+      const link = new UwsLink(socket, options.maxOutboxBytes);
+      socket.getUserData().link = link;
+      links.add(link);
+      link.handOver(options.accept(link));
+    },
+    message(socket, message, isBinary) {
+      socket.getUserData().link?.message(message, isBinary);
+    },
+    drain(socket) {
+      socket.getUserData().link?.drained();
+    },
+    ping(socket) {
+      socket.getUserData().link?.mark();
+    },
+    pong(socket) {
+      socket.getUserData().link?.mark();
+    },
+    close(socket, code, message) {
+      const link = socket.getUserData().link;
+      if (link === undefined) return;
+      links.delete(link);
+      options.closed?.(link);
+      link.closed(code === 0 ? CLOSE_ABNORMAL : code, closeReason(Buffer.from(message).toString('utf8')));
+    },
+  });
+  app.any('/*', (response) => {
+    door.asked();
+    response.writeStatus('426 Upgrade Required').end('this port speaks the Scriptorium protocol\n', true);
+  });
+}
+
+/** Waits until all links have sent their last data, because `app.close` drops data in flight. */
+async function closeAll(app: TemplatedApp, links: ReadonlySet<UwsLink>, port: number): Promise<void> {
+  for (const link of links) link.close(CLOSE_GOING_AWAY, 'closing');
+  for (let waited = 0; waited < CLOSE_MILLIS && !(links.size === 0 && isHeardOut(port)); waited += CLOSE_LOOK_MILLIS)
+    await new Promise((resolve) => setTimeout(resolve, CLOSE_LOOK_MILLIS));
+  app.close();
+}

@@ -1,0 +1,194 @@
+/** A port with a limited number of connections, and with TLS if the server has credentials. */
+import { createServer, type Server, type Socket } from 'node:net';
+import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls';
+import { type Log, silentLog } from '../base/log.ts';
+import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
+import type { CertifiedName } from '../tls/certified-name.ts';
+import type { Credentials } from '../tls/credentials.ts';
+import { explainTls } from '../tls/explain.ts';
+import { addressOf } from './address.ts';
+import { enterSocket, socketGate } from './connection-limiter.ts';
+import { listen } from './listen.ts';
+import type { Security } from './security.ts';
+
+export interface PortOptions {
+  readonly host: string;
+  /** Port to listen on; 0 picks a free one. */
+  readonly port: number;
+  readonly security: Security;
+  /** Whether a caller without a certificate is accepted over TLS. */
+  readonly isOpen?: boolean;
+  /** Maximum number of connections. Those that are not known yet make room for new ones. */
+  readonly places: number;
+  /** Whether to close connections that are still not known after 5 to 10 seconds. */
+  readonly hurries: boolean;
+  /** Called for each connection. `name`: whom its certificate names, or null if it has none. */
+  connected(socket: Socket, name: CertifiedName | null): void;
+  /** Called instead of closing a connection for which there is no place, if connections are plain. */
+  full?(socket: Socket): void;
+  /**
+   * Called when a TLS handshake has failed, and with a `socket` when it has succeeded with an unfit certificate. Whoever takes
+   * the socket must close it. Default: it is closed, and the reason is logged.
+   */
+  refused?(remote: string, error: ScriptoriumError, socket?: Socket): void;
+  readonly log?: Log;
+}
+
+export interface Port {
+  readonly host: string;
+  readonly port: number;
+  /** Marks a connection as known. It then keeps its place. */
+  know(socket: Socket): void;
+  /** Stops listening, and closes what is not known. Resolves when all connections have ended. */
+  close(): Promise<void>;
+}
+
+const HANDSHAKE_MILLIS = 5000;
+/**
+ * Maximum number of TLS handshakes at a time. Each takes processor time and memory, also when it fails, and this thread
+ * sends heartbeats too.
+ */
+const MAX_HANDSHAKES = 128;
+/** The first byte of a TLS handshake. No protocol of this project begins with it. */
+const TLS_HANDSHAKE = 0x16;
+/** These say that somebody went away during the handshake, such as a program that probes ports. */
+const LEFT: readonly (string | undefined)[] = ['ECONNRESET', 'ERR_TLS_HANDSHAKE_TIMEOUT'];
+
+/** Rejects with PORT_IN_USE or BAD_OPTION. */
+export async function openPort(options: PortOptions): Promise<Port> {
+  const { host, places, hurries, security } = options;
+  const gate = socketGate({ places, hurries });
+  const secure = security.credentials === null ? null : new SecurePort(security.credentials, options);
+  const server: Server = createServer({ allowHalfOpen: true }, (socket) => {
+    if (enterSocket(gate, socket)) {
+      if (secure === null) options.connected(socket, null);
+      else secure.accept(socket);
+    } else if (options.full === undefined || secure !== null) socket.destroy();
+    else options.full(socket);
+  });
+  const port = await listen(server, host, options.port);
+  return {
+    host,
+    port,
+    know: (socket) => gate.know(secure?.below(socket) ?? socket),
+    close: () =>
+      new Promise((resolve) => {
+        gate.close();
+        secure?.close();
+        server.close(() => resolve());
+      }),
+  };
+}
+
+class SecurePort {
+  readonly #credentials: Credentials;
+  readonly #options: PortOptions;
+  readonly #server: TlsServer;
+  readonly #handshakes = socketGate({ places: MAX_HANDSHAKES });
+  /** The TCP connections below those with TLS, by the address of the other side. */
+  readonly #below = new Map<string, Socket>();
+  /** Connections without TLS, which are accepted only while certificates are optional. */
+  readonly #plain = new Set<Socket>();
+  readonly close: () => void;
+
+  constructor(credentials: Credentials, options: PortOptions) {
+    this.#credentials = credentials;
+    this.#options = options;
+    this.#server = this.#serve();
+    this.close = credentials.onChange(() => {
+      this.#server.setSecureContext(credentials.settings);
+      if (!credentials.isOptional) for (const socket of this.#plain) socket.destroy();
+    });
+  }
+
+  below(socket: Socket): Socket | undefined {
+    return this.#below.get(remoteOf(socket));
+  }
+
+  accept(socket: Socket): void {
+    const remote = remoteOf(socket);
+    this.#below.set(remote, socket);
+    socket.once('close', () => this.#below.delete(remote));
+    socket.on('error', ignore);
+    enterSocket(this.#handshakes, socket);
+    if (!this.#credentials.isOptional) {
+      this.#shakeHands(socket);
+      return;
+    }
+    const leave = (): void => void socket.destroy();
+    socket.once('end', leave);
+    socket.setTimeout(HANDSHAKE_MILLIS, leave);
+    socket.once('data', (first: Buffer) => {
+      socket.off('end', leave);
+      socket.setTimeout(0, leave);
+      socket.pause();
+      socket.unshift(first);
+      if (first[0] === TLS_HANDSHAKE) this.#shakeHands(socket);
+      else this.#acceptPlain(socket);
+    });
+  }
+
+  /** A caller that stops sending can never finish its handshake. Half open, it would keep its place until the time-out. */
+  #shakeHands(socket: Socket): void {
+    socket.allowHalfOpen = false;
+    this.#server.emit('connection', socket);
+  }
+
+  #acceptPlain(socket: Socket): void {
+    this.#handshakes.leave(socket);
+    this.#plain.add(socket);
+    socket.once('close', () => this.#plain.delete(socket));
+    this.#options.connected(socket, null);
+    socket.resume();
+  }
+
+  #serve(): TlsServer {
+    const { isOpen = false, connected } = this.#options;
+    const server = createTlsServer({
+      ...this.#credentials.settings,
+      requestCert: true,
+      rejectUnauthorized: !isOpen,
+      handshakeTimeout: HANDSHAKE_MILLIS,
+    });
+    server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
+      const code = LEFT.includes(error.code) ? 'HANDSHAKE_FAILED' : 'BAD_CERTIFICATE';
+      this.#refused(remoteOf(socket), new ScriptoriumError(code, explainTls(error), { cause: error }));
+      socket.destroy(); // Node leaves it open after a timeout
+    });
+    server.on('secureConnection', (socket) => {
+      socket.on('error', ignore);
+      socket.allowHalfOpen = true; // as without TLS: a caller that has sent everything still gets its answers
+      const below = this.below(socket);
+      if (below !== undefined) this.#handshakes.leave(below);
+      // A resumed session counts as authorised even if the first one had no certificate.
+      // Node gives out the certificate with its issuers only once.
+      const certificate = socket.getPeerX509Certificate();
+      const isStranger = isOpen && (!socket.authorized || certificate === undefined);
+      let name: CertifiedName | null = null;
+      try {
+        if (!isStranger) name = this.#credentials.identify(socket, 'accepted', certificate);
+      } catch (error) {
+        if (!isScriptoriumError(error)) throw error;
+        this.#refused(remoteOf(socket), error, socket);
+        return;
+      }
+      connected(socket, name);
+    });
+    return server;
+  }
+
+  #refused(remote: string, error: ScriptoriumError, socket?: Socket): void {
+    const { refused, log = silentLog } = this.#options;
+    if (refused !== undefined) {
+      refused(remote, error, socket);
+      return;
+    }
+    log.debug({ remote, code: error.code, reason: error.message }, 'a connection was refused');
+    socket?.destroy();
+  }
+}
+
+const remoteOf = ({ remoteAddress = '', remotePort = 0 }: Socket): string => addressOf(remoteAddress, remotePort);
+
+/** The `close` event that follows reports a failed connection. */
+function ignore(): void {}

@@ -1,0 +1,185 @@
+/**
+ * Reads the commands that a cluster has applied, for programs that copy them elsewhere. A call that a client sent twice
+ * is in the log twice. The table of sessions tells which of them took effect, as it does for state machines.
+ */
+import { pause } from '../../base/clock.ts';
+import { followScribeLog } from '../../rpc/log-reader.ts';
+import { connectTo, furthestScribe, workerStatus } from '../../rpc/status-queries.ts';
+import { describeSnapshot, readSnapshot } from '../../rpc/snapshots.ts';
+import { type Batch, type EntryId, lastIndex, ORIGIN } from '../../core/types.ts';
+import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../errors.ts';
+import { type Access, openSecurity, type TlsOption } from '../../net/security.ts';
+import { CrashLocation } from '../../machine/crash-location.ts';
+import { Runner } from '../../machine/runner.ts';
+import { machineBatch } from '../../machine/tasks.ts';
+import type { Snapshot } from '../../wire/snapshot.ts';
+
+export interface CommittedCommand {
+  readonly index: number;
+  readonly term: number;
+  /** The leader's timestamp in milliseconds since 1970. It never decreases. */
+  readonly timestampMillis: number;
+  readonly command: Uint8Array;
+}
+
+export interface CommittedOptions {
+  readonly clusterId: string;
+  /** Certificates: a directory with `tls.key`, `tls.crt` and `ca.crt`. Default: connect without TLS. */
+  readonly tls?: TlsOption | undefined;
+  /** Scribes to read from, as `host:port`. If one fails, the next is asked. */
+  readonly scribes: readonly string[];
+  /** Index of the first entry that is wanted. Default: the first that the scribes still have. */
+  readonly from?: number;
+  /** Only commands that were logged at this time or later: a Date, or milliseconds since 1970. */
+  readonly since?: number | Date;
+  /** If true, waits for new commands until `signal` is aborted. Default false: ends at what is committed now. */
+  readonly live?: boolean;
+  readonly signal?: AbortSignal;
+}
+
+const RETRY_MILLIS = 200;
+const PASSING: readonly ErrorCode[] = ['UNREACHABLE', 'BEYOND_TAIL'];
+
+/**
+ * Yields each command that took effect, once and in order. To go on later, remember the last index and ask from the
+ * next one. Throws RANGE_GONE if commands from `from` or `since` on were dropped for a snapshot, BAD_OPTION, and
+ * UNREACHABLE if no scribe answers; a live read waits for scribes instead, once it has begun. A command that an
+ * operator had skipped is yielded too.
+ */
+export async function* committedCommands(options: CommittedOptions): AsyncGenerator<CommittedCommand, void, undefined> {
+  const { security, release } = await openSecurity(options.tls);
+  try {
+    yield* readCommands({ clusterId: options.clusterId, security }, options);
+  } finally {
+    release();
+  }
+}
+
+async function* readCommands(access: Access, options: CommittedOptions): AsyncGenerator<CommittedCommand, void> {
+  const { live = false, signal } = options;
+  const isOver = (): boolean => signal?.aborted === true;
+  const sinceMillis = Number(options.since ?? 0);
+  if (Number.isNaN(sinceMillis)) throw new ScriptoriumError('BAD_OPTION', `since: ${options.since} is no time`);
+  const first = await furthestScribe(access, options.scribes);
+  const { logStart, commitIndex, leader } = first.status;
+  // Scribes hear of a commit a heartbeat later. What was acknowledged before this call must be read.
+  const led = live || leader === null ? null : await workerStatus(leader.address, access);
+  const end = live ? Number.POSITIVE_INFINITY : Math.max(commitIndex, led?.commitIndex ?? 0);
+  const from = options.from ?? logStart.index + 1;
+  if (!Number.isSafeInteger(from) || from < 1) throw new ScriptoriumError('BAD_OPTION', `from: ${from} is no index`);
+  if (from <= logStart.index)
+    throw new ScriptoriumError(
+      'RANGE_GONE',
+      `the log starts after entry ${logStart.index}; a snapshot has replaced ${from}`,
+    );
+  const reader = new CommandReader(from, sinceMillis);
+  if (logStart.index > 0) {
+    const { timestampMillis } = await reader.restore(access, first.address, logStart);
+    const replaced = `a snapshot has replaced the log up to ${new Date(timestampMillis).toISOString()}`;
+    if (options.since !== undefined && sinceMillis <= timestampMillis)
+      throw new ScriptoriumError('RANGE_GONE', `${replaced}, so commands since ${options.since} are missing`);
+  }
+  if (end <= logStart.index) return;
+  let { address } = first;
+  while (!isOver()) {
+    try {
+      for await (const batch of followScribeLog({ ...access, address, after: reader.last }, signal)) {
+        for (const command of reader.apply(batch)) yield command;
+        if (lastIndex(batch) >= end) return;
+      }
+    } catch (error) {
+      if (isOver()) return;
+      // A scribe that has just started may lack what this reader has read from another one.
+      if (!isScriptoriumError(error) || !PASSING.includes(error.code)) throw error;
+      await pause(RETRY_MILLIS);
+      address = (await another(access, options, isOver)) ?? address;
+    }
+  }
+}
+
+/** The scribe to go on with. A live read waits until there is one; null if it is over before that. */
+async function another(access: Access, options: CommittedOptions, isOver: () => boolean): Promise<string | null> {
+  while (!isOver()) {
+    try {
+      return (await furthestScribe(access, options.scribes)).address;
+    } catch (error) {
+      if (options.live !== true) throw error;
+      await pause(RETRY_MILLIS);
+    }
+  }
+  return null;
+}
+
+/**
+ * Runs the code that workers run around a state machine. Its state machine only collects the commands that are wanted.
+ */
+class CommandReader {
+  readonly #from: number;
+  readonly #sinceMillis: number;
+  #commands: CommittedCommand[] = [];
+  #runner = this.#newRunner();
+  #last: EntryId = ORIGIN;
+  #runs = 0;
+
+  constructor(from: number, sinceMillis: number) {
+    this.#from = from;
+    this.#sinceMillis = sinceMillis;
+  }
+
+  get last(): EntryId {
+    return this.#last;
+  }
+
+  /** Reads as many blocks of the snapshot as it takes to know all sessions. Resolves with its description. */
+  async restore(access: Access, address: string, logStart: EntryId): Promise<Snapshot> {
+    const scribe = await connectTo(address, access);
+    try {
+      const snapshot = await describeSnapshot(scribe);
+      if (snapshot?.id.index !== logStart.index)
+        throw new ScriptoriumError(
+          'RANGE_GONE',
+          `the scribe at ${address} is just dropping a part of its log; try again`,
+        );
+      const blocks: Uint8Array[] = [];
+      for await (const block of readSnapshot(scribe, snapshot)) {
+        blocks.push(new Uint8Array(block));
+        const isPowerOfTwo = (blocks.length & (blocks.length - 1)) === 0;
+        if (!isPowerOfTwo && blocks.length < snapshot.blocks) continue;
+        if (!this.#knowsSessions(logStart.index, blocks)) continue;
+        this.#last = logStart;
+        return snapshot;
+      }
+      throw new ScriptoriumError('BAD_SNAPSHOT', `the snapshot of the scribe at ${address} cannot be read`);
+    } finally {
+      scribe.close();
+    }
+  }
+
+  apply(batch: Batch): readonly CommittedCommand[] {
+    this.#commands = [];
+    const { section, ...place } = machineBatch(batch, false);
+    const bytes = section ?? new Uint8Array(0);
+    const batches = [{ ...place, sectionBytes: section?.length ?? null }];
+    this.#runner.apply({ kind: 'apply', run: ++this.#runs, batches, bytes });
+    this.#last = { index: lastIndex(batch), term: batch.term };
+    return this.#commands;
+  }
+
+  #newRunner(): Runner {
+    const apply = (command: Uint8Array, place: Omit<CommittedCommand, 'command'>): undefined => {
+      if (place.index >= this.#from && place.timestampMillis >= this.#sinceMillis)
+        this.#commands.push({ ...place, command: new Uint8Array(command) });
+    };
+    return new Runner({ apply, read: () => new Uint8Array(0) }, new CrashLocation());
+  }
+
+  #knowsSessions(index: number, blocks: readonly Uint8Array[]): boolean {
+    this.#runner = this.#newRunner();
+    try {
+      this.#runner.restoreSessions(index, blocks);
+      return true;
+    } catch {
+      return false; // these blocks end within the sessions
+    }
+  }
+}

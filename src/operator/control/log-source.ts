@@ -1,0 +1,69 @@
+/** Reads what has happened in a cluster: its log, and the snapshot that stands for the start of the log if that was dropped. */
+import { readClusterLog } from '../../rpc/log-reader.ts';
+import { connectTo, furthestScribe } from '../../rpc/status-queries.ts';
+import { describeSnapshot, readSnapshot } from '../../rpc/snapshots.ts';
+import type { Batch } from '../../core/types.ts';
+import { ScriptoriumError } from '../../errors.ts';
+import type { Access } from '../../net/security.ts';
+import { decodeBatches } from '../../wire/batch/batch.ts';
+import type { SnapshotSource } from '../../wire/checked-blocks.ts';
+import { OfflineJournal } from '../offline/offline-journal.ts';
+import { StoppedScribe } from '../offline/stopped-scribe.ts';
+
+const READ_BYTES = 1024 * 1024;
+
+export interface History {
+  /** Null if the log has its first entry. */
+  readonly start: SnapshotSource | null;
+  /** Reads the log entries after `start`, in order. */
+  batches(): AsyncIterable<Batch>;
+}
+
+/**
+ * Passes the history of a scribe that is not running to `use`. The last entries may not have been committed. Rejects with
+ * ROTTEN if the start of the log was dropped and the snapshot cannot be read.
+ */
+export const withDirectoryHistory = <T>(
+  directory: string,
+  allowBuffered: boolean,
+  use: (history: History) => Promise<T>,
+): Promise<T> =>
+  OfflineJournal.withAll([directory], allowBuffered, async ([opened]) => {
+    const scribe = await StoppedScribe.of(opened!);
+    const { logStart } = scribe.log;
+    if (logStart.index === 0) return await use({ start: null, batches: () => readEntries(scribe, 0) });
+    const start = scribe.snapshots.find(({ snapshot }) => snapshot.id.index >= logStart.index);
+    if (start === undefined)
+      throw new ScriptoriumError('ROTTEN', `the snapshot up to entry ${logStart.index} is damaged in ${directory}`);
+    return await use({ start, batches: () => readEntries(scribe, start.snapshot.id.index) });
+  });
+
+async function* readEntries(scribe: StoppedScribe, after: number): AsyncGenerator<Batch, void> {
+  for (let next = after + 1; next <= scribe.log.tail.index; )
+    for (const batch of decodeBatches(await scribe.read(next, READ_BYTES))) {
+      yield batch;
+      next = batch.firstIndex + batch.count;
+    }
+}
+
+/**
+ * Passes the committed history of a running cluster to `use`, read from the scribe that knows most of it. If the scribe drops
+ * what was not read yet, reading fails with RANGE_GONE. Rejects with UNREACHABLE if no scribe answers at `addresses`.
+ */
+export async function withClusterHistory<T>(
+  access: Access,
+  addresses: readonly string[],
+  use: (history: History) => Promise<T>,
+): Promise<T> {
+  const { address, status } = await furthestScribe(access, addresses);
+  if (status.logStart.index === 0) return await use({ start: null, batches: () => readClusterLog(access, [address]) });
+  const connection = await connectTo(address, access);
+  try {
+    const snapshot = await describeSnapshot(connection);
+    if (snapshot === null) throw new ScriptoriumError('ROTTEN', `the scribe at ${address} has lost its snapshot`);
+    const start = { snapshot, blocks: () => readSnapshot(connection, snapshot) };
+    return await use({ start, batches: () => readClusterLog(access, [address], snapshot.id) });
+  } finally {
+    connection.close();
+  }
+}

@@ -1,0 +1,67 @@
+/** Has a running cluster take a snapshot, and finds the snapshots that its scribes have. */
+import { connectTo, scribeStatus } from '../../rpc/status-queries.ts';
+import { describeSnapshot, orderSnapshot, readSnapshot } from '../../rpc/snapshots.ts';
+import type { ScribeStatus } from '../../status/status.ts';
+import { membersOf } from '../../core/quorum.ts';
+import { ScriptoriumError } from '../../errors.ts';
+import type { Access } from '../../net/security.ts';
+import type { Snapshot } from '../../wire/snapshot.ts';
+import { type Contacts, findLeader, newestConfiguration } from './members.ts';
+import { writeSnapshotFile } from '../files/snapshot-file.ts';
+
+/**
+ * Resolves when a scribe has stored the snapshot. Asks the leader only if no other worker can take one, since that costs
+ * memory and time. Rejects like `findLeader`, and with SNAPSHOT_REFUSED if the state machine has no `snapshot`.
+ */
+export async function takeSnapshot(contacts: Contacts): Promise<Snapshot> {
+  const { address: leader, status } = await findLeader(contacts);
+  for (const { address } of status.workers) {
+    try {
+      return await takeOn(address, contacts);
+    } catch {
+      // ask the next one; the leader's error tells the reason
+    }
+  }
+  return await takeOn(leader, contacts);
+}
+
+async function takeOn(address: string, access: Access): Promise<Snapshot> {
+  const worker = await connectTo(address, access);
+  return await orderSnapshot(worker).finally(() => worker.close());
+}
+
+export interface SnapshotHolder {
+  readonly address: string;
+  /** Null if the scribe does not answer. */
+  readonly status: ScribeStatus | null;
+}
+
+/** Asks every scribe. Rejects with UNREACHABLE if none answers. */
+export async function findSnapshots(contacts: Contacts): Promise<readonly SnapshotHolder[]> {
+  const configuration = await newestConfiguration(contacts.scribes, contacts);
+  if (configuration === null)
+    throw new ScriptoriumError('UNREACHABLE', `no scribe answers at ${contacts.scribes.join(', ')}`);
+  return await Promise.all(
+    membersOf(configuration).map(async ({ address }) => ({ address, status: await scribeStatus(address, contacts) })),
+  );
+}
+
+/**
+ * Writes the newest snapshot on any scribe to a new file. Rejects like `findSnapshots` and `writeSnapshotFile`, and with
+ * SNAPSHOT_REFUSED if no scribe has one.
+ */
+export async function exportSnapshot(contacts: Contacts, path: string): Promise<Snapshot> {
+  const holders = await findSnapshots(contacts);
+  const indexOf = ({ status }: SnapshotHolder): number => status?.snapshot?.index ?? 0;
+  const newest = holders.reduce((best, one) => (indexOf(one) > indexOf(best) ? one : best));
+  const scribe = await connectTo(newest.address, contacts);
+  try {
+    const snapshot = await describeSnapshot(scribe);
+    if (snapshot === null)
+      throw new ScriptoriumError('SNAPSHOT_REFUSED', 'no scribe has a snapshot yet; `snapshot take` makes one');
+    await writeSnapshotFile(path, contacts.clusterId, { snapshot, blocks: () => readSnapshot(scribe, snapshot) });
+    return snapshot;
+  } finally {
+    scribe.close();
+  }
+}

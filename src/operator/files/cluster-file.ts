@@ -1,0 +1,243 @@
+/**
+ * The cluster file holds the cluster id and the initial scribes. `init` writes it once, so that every scribe starts
+ * with the same first log entry. Later, only the log defines the members. The file then serves to find the scribes.
+ */
+import { readFile } from 'node:fs/promises';
+import { systemClock } from '../../base/clock.ts';
+import { randomHex } from '../../base/random.ts';
+import { MAX_SCRIBES } from '../../core/limits.ts';
+import { whyNotQuorums } from '../../core/quorum.ts';
+import {
+  type Batch,
+  type EntryId,
+  FIRST_TERM,
+  type Quorums,
+  type ScribeId,
+  type ScribeMember,
+  type StorageUuid,
+} from '../../core/types.ts';
+import { ScriptoriumError } from '../../errors.ts';
+import { Journal } from '../../storage/journal.ts';
+import type { FormatOptions as JournalFormatOptions } from '../../storage/journal-types.ts';
+import { encodeConfigurationBatch } from '../../wire/batch/batch.ts';
+import { ADDRESS_PATTERN, HEX_128, ID_PATTERN } from '../../wire/fields.ts';
+import { createFile, makeDirectory, replaceFile } from './directories.ts';
+
+export interface ClusterFile {
+  readonly schema: 1;
+  readonly clusterId: string;
+  /** When the cluster was created, in milliseconds since 1970. The first log entry has the same timestamp. */
+  readonly createdMillis: number;
+  readonly scribes: readonly ScribeMember[];
+  /** Initial quorum sizes. If absent, every quorum is a majority. */
+  readonly quorums?: Quorums;
+  /** Set if an unsafe recovery made this cluster. Acknowledged entries of the old cluster may be missing. */
+  readonly recovered?: RecoveredFrom;
+  /** Set if the cluster began with a snapshot of another one. Each initial scribe needs this snapshot. */
+  readonly restored?: RestoredFrom;
+  /** Latest known scribe addresses, recorded by membership commands. `scribes` keeps the original addresses. */
+  readonly contacts?: readonly string[];
+}
+
+/** The log that this cluster was recovered from: the old cluster's id, the disk's uuid, and the last copied entry. */
+export interface RecoveredFrom {
+  readonly clusterId: string;
+  readonly storageUuid: StorageUuid;
+  readonly tail: EntryId;
+}
+
+/** The snapshot that this cluster began with: the old cluster's id, the last entry that it covers, and its digest. */
+export interface RestoredFrom {
+  readonly clusterId: string;
+  readonly id: EntryId;
+  readonly digest: string;
+}
+
+export type FormatOptions = Pick<JournalFormatOptions, 'segmentBytes' | 'allowBuffered'>;
+
+export function createCluster(
+  scribes: readonly Pick<ScribeMember, 'scribeId' | 'address'>[],
+  quorums: Quorums | null = null,
+): ClusterFile {
+  const members = scribes.map(({ scribeId, address }) => ({ scribeId, address, storageUuid: randomHex(16) }));
+  return parseCluster(
+    {
+      schema: 1,
+      clusterId: randomHex(16),
+      createdMillis: systemClock.wallMillis(),
+      scribes: members,
+      ...(quorums && { quorums }),
+    },
+    'the cluster',
+  );
+}
+
+export async function readClusterFile(path: string): Promise<ClusterFile> {
+  let text: string;
+  try {
+    text = await readFile(path, 'utf8');
+  } catch (cause) {
+    throw new ScriptoriumError('BAD_OPTION', `cannot read the cluster file ${path}: ${(cause as Error).message}`, {
+      cause,
+    });
+  }
+  let value: unknown;
+  try {
+    value = JSON.parse(text);
+  } catch (cause) {
+    throw new ScriptoriumError('BAD_OPTION', `${path} is not JSON: ${(cause as Error).message}`, { cause });
+  }
+  return parseCluster(value, path);
+}
+
+/** Write a new cluster file. An existing file is never replaced, because its cluster would be lost. */
+export const writeClusterFile = (path: string, file: ClusterFile): Promise<void> => createFile(path, print(file));
+
+const print = (file: ClusterFile): string => `${JSON.stringify(file, null, 2)}\n`;
+
+export const contactsOf = ({ contacts = [], scribes }: ClusterFile): readonly string[] => [
+  ...new Set([...contacts, ...scribes.map(({ address }) => address)]),
+];
+
+export async function writeContacts(path: string, contacts: readonly string[]): Promise<void> {
+  await replaceFile(path, print({ ...(await readClusterFile(path)), contacts }));
+}
+
+/** Formats a blank `directory` for a scribe that has no vote until a membership change adds it (R26). */
+export async function formatNewcomer(
+  { clusterId }: ClusterFile,
+  scribeId: ScribeId,
+  directory: string,
+  options: FormatOptions = {},
+): Promise<void> {
+  makeDirectory(directory);
+  await Journal.format({ directory, identity: { clusterId, scribeId, storageUuid: randomHex(16) }, ...options });
+}
+
+/** Format `directory` for an initial scribe of the cluster. Entry 1 of its log is the cluster configuration. */
+export async function formatScribe(
+  file: ClusterFile,
+  scribeId: ScribeId,
+  directory: string,
+  options: FormatOptions = {},
+): Promise<void> {
+  if (file.recovered !== undefined)
+    throw new ScriptoriumError('BAD_OPTION', 'the log of a recovered cluster is not made anew; use scribe --join');
+  if (file.restored !== undefined)
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      'the cluster began with a snapshot, and each of its first scribes needs it: init --snapshot',
+    );
+  const member = memberOf(file, scribeId);
+  makeDirectory(directory);
+  await Journal.format({
+    directory,
+    identity: { clusterId: file.clusterId, scribeId, storageUuid: member.storageUuid },
+    genesis: [genesis(file).bytes],
+    hardState: { group: 0, term: FIRST_TERM },
+    ...options,
+  });
+}
+
+/** The scribe with this id in the cluster file. Throws BAD_OPTION if there is none. */
+export function memberOf({ scribes }: ClusterFile, scribeId: ScribeId): ScribeMember {
+  const member = scribes.find((scribe) => scribe.scribeId === scribeId);
+  if (member !== undefined) return member;
+  const known = scribes.map((scribe) => scribe.scribeId).join(', ');
+  throw new ScriptoriumError('BAD_OPTION', `scribe ${scribeId} is not in the cluster file; it has ${known}`);
+}
+
+/**
+ * The first entry in the log of the cluster, which holds its members. After a restore, it follows the entries of the old
+ * cluster: state machines may rely on indexes that never come again.
+ */
+export const firstEntry = ({ restored }: ClusterFile): EntryId =>
+  restored === undefined
+    ? { index: 1, term: FIRST_TERM }
+    : { index: restored.id.index + 1, term: restored.id.term + 1 };
+
+const genesis = ({ createdMillis, scribes, quorums }: ClusterFile): Batch =>
+  encodeConfigurationBatch(
+    { term: FIRST_TERM, firstIndex: 1, timestampMillis: createdMillis },
+    quorums === undefined ? { scribes } : { scribes, quorums },
+  );
+
+function parseCluster(value: unknown, source: string): ClusterFile {
+  const bad = (rule: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', `${source}: ${rule}`);
+  if (typeof value !== 'object' || value === null) throw bad('must be a JSON object');
+  const { schema, clusterId, createdMillis, scribes, quorums, recovered, restored, contacts } = value as Partial<
+    Record<keyof ClusterFile, unknown>
+  >;
+  if (schema !== 1) throw bad(`schema is ${String(schema)}, this build reads 1`);
+  if (typeof clusterId !== 'string' || !HEX_128.test(clusterId)) throw bad('clusterId must be 32 hex digits');
+  if (!Number.isSafeInteger(createdMillis) || (createdMillis as number) < 0)
+    throw bad('createdMillis must be an integer');
+  if (!Array.isArray(scribes) || scribes.length === 0 || scribes.length > MAX_SCRIBES) {
+    throw bad(`scribes must be a list of 1 to ${MAX_SCRIBES}`);
+  }
+  const members = scribes.map((scribe: unknown, position) => parseMember(scribe, `scribes[${position}]`, bad));
+  for (const key of ['scribeId', 'storageUuid', 'address'] as const) {
+    const values = members.map((member) => member[key]);
+    const twice = values.find((candidate, position) => values.indexOf(candidate) !== position);
+    if (twice !== undefined) throw bad(`two scribes have the same ${key}, ${twice}`);
+  }
+  const file: ClusterFile = {
+    schema,
+    clusterId,
+    createdMillis: createdMillis as number,
+    scribes: members,
+    ...(quorums === undefined ? {} : { quorums: parseQuorums(quorums, members.length, bad) }),
+    ...(recovered === undefined ? {} : { recovered: parseRecovered(recovered, bad) }),
+    ...(restored === undefined ? {} : { restored: parseRestored(restored, bad) }),
+  };
+  if (contacts === undefined) return file;
+  if (!Array.isArray(contacts) || contacts.length > MAX_SCRIBES || !contacts.every(isAddress))
+    throw bad(`contacts must be a list of at most ${MAX_SCRIBES} addresses`);
+  return { ...file, contacts };
+}
+
+const isHex = (it: unknown): it is string => typeof it === 'string' && HEX_128.test(it);
+
+function parseEntryId(value: unknown): EntryId | null {
+  const { index, term } = (value ?? {}) as Partial<Record<keyof EntryId, unknown>>;
+  return Number.isSafeInteger(index) && Number.isSafeInteger(term)
+    ? { index: index as number, term: term as number }
+    : null;
+}
+
+function parseRecovered(value: unknown, bad: (rule: string) => ScriptoriumError): RecoveredFrom {
+  const { clusterId, storageUuid, ...rest } = (value ?? {}) as Partial<Record<keyof RecoveredFrom, unknown>>;
+  const tail = parseEntryId(rest.tail);
+  if (isHex(clusterId) && isHex(storageUuid) && tail !== null) return { clusterId, storageUuid, tail };
+  throw bad('recovered must have clusterId, storageUuid, and tail with index and term');
+}
+
+function parseRestored(value: unknown, bad: (rule: string) => ScriptoriumError): RestoredFrom {
+  const { clusterId, digest, ...rest } = (value ?? {}) as Partial<Record<keyof RestoredFrom, unknown>>;
+  const id = parseEntryId(rest.id);
+  if (isHex(clusterId) && typeof digest === 'string' && id !== null) return { clusterId, id, digest };
+  throw bad('restored must have clusterId, digest, and id with index and term');
+}
+
+function parseQuorums(value: unknown, scribes: number, bad: (rule: string) => ScriptoriumError): Quorums {
+  const { commit, vote } = (value ?? {}) as Partial<Record<keyof Quorums, unknown>>;
+  if (typeof commit !== 'number' || typeof vote !== 'number')
+    throw bad('quorums must have the numbers commit and vote');
+  const why = whyNotQuorums({ commit, vote }, scribes);
+  if (why !== null) throw bad(`quorums: ${why}`);
+  return { commit, vote };
+}
+
+const isAddress = (value: unknown): value is string => typeof value === 'string' && ADDRESS_PATTERN.test(value);
+
+function parseMember(value: unknown, place: string, bad: (rule: string) => ScriptoriumError): ScribeMember {
+  const { scribeId, storageUuid, address } = (value ?? {}) as Partial<Record<keyof ScribeMember, unknown>>;
+  if (typeof scribeId !== 'string' || !ID_PATTERN.test(scribeId))
+    throw bad(`${place}.scribeId must match ${ID_PATTERN.source}`);
+  // The scribe id is also the name of a directory, so it must not be `.` or `..`.
+  if (/^\.{1,2}$/.test(scribeId)) throw bad(`${place}.scribeId must not be ${scribeId}`);
+  if (typeof storageUuid !== 'string' || !HEX_128.test(storageUuid))
+    throw bad(`${place}.storageUuid must be 32 hex digits`);
+  if (typeof address !== 'string' || !ADDRESS_PATTERN.test(address)) throw bad(`${place}.address must be host:port`);
+  return { scribeId, storageUuid, address };
+}

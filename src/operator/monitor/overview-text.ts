@@ -1,0 +1,152 @@
+/** The figures of an overview as texts, so that the dashboard and `top` say the same in the same words. */
+import { formatBytes, formatCount, formatMicros, formatSpan } from '../../base/format.ts';
+import type { Charts } from './charts.ts';
+import type { Health, Overview } from './overview.ts';
+import { describeChange, type TimelineEvent } from './timeline.ts';
+
+export interface Figure {
+  readonly label: string;
+  readonly value: string;
+  readonly note: string;
+  readonly health: Health;
+  /** When it happened, for what happened once. */
+  readonly ageMillis: number | null;
+}
+
+export interface TextTable {
+  readonly title: string;
+  readonly head: readonly string[];
+  /** `why`: more about what is wrong, or nothing. */
+  readonly rows: readonly { readonly health: Health; readonly cells: readonly string[]; readonly why: string }[];
+}
+
+/** All that the dashboard shows. */
+export interface OverviewText {
+  readonly clusterId: string;
+  readonly health: Health;
+  readonly problems: readonly string[];
+  readonly figures: readonly Figure[];
+  readonly tables: readonly TextTable[];
+  readonly charts: Charts;
+  readonly events: readonly (TimelineEvent & { readonly ago: string })[];
+}
+
+const NONE = '–';
+const orNone = <T>(value: T | null, format: (value: T) => string): string => (value === null ? NONE : format(value));
+
+function leaderFigure({ leader, term }: Overview): Figure {
+  const label = 'Leader';
+  if (leader === null) return { label, value: 'none', note: 'no worker leads', health: 'bad', ageMillis: null };
+  const { change } = leader;
+  const note = change === null ? `term ${term}` : `for ${formatSpan(change.ageMillis)}`;
+  return { label, value: leader.id, note, health: 'good', ageMillis: change?.ageMillis ?? null };
+}
+
+function failoverFigure({ lastFailover, knownMillis }: Overview): Figure {
+  const label = 'Last failover';
+  if (lastFailover === null)
+    return { label, value: 'none', note: `in the last ${formatSpan(knownMillis)}`, health: 'good', ageMillis: null };
+  const { ageMillis } = lastFailover;
+  return {
+    label,
+    value: `${formatSpan(ageMillis)} ago`,
+    note: describeChange(lastFailover),
+    health: 'good',
+    ageMillis,
+  };
+}
+
+function scribesFigure({ scribes }: Overview): Figure {
+  const label = 'Scribes';
+  const wrong = scribes.filter(({ health }) => health !== 'good');
+  if (wrong.length === 0)
+    return { label, value: `all ${scribes.length} well`, note: 'none is slow', health: 'good', ageMillis: null };
+  const health = wrong.some((one) => one.health === 'bad') ? 'bad' : 'warning';
+  const value = wrong.map(({ id, state }) => `${id}: ${state}`).join(', ');
+  const note = `${scribes.length - wrong.length} of ${scribes.length} are well`;
+  return { label, value, note, health, ageMillis: null };
+}
+
+function writesFigure({ writes, batchesInFlight, maxBatchesInFlight, sessions }: Overview): readonly Figure[] {
+  const plain = { health: 'good', ageMillis: null } as const;
+  return [
+    {
+      ...plain,
+      label: 'Writes',
+      value: writes === null ? NONE : `${formatCount(writes.perSecond)}/s`,
+      note:
+        writes === null || writes.p50Micros === 0
+          ? 'none in the last seconds'
+          : `durable on a quorum in ${formatMicros(writes.p50Micros)}, 99 % in ${formatMicros(writes.p99Micros)}`,
+    },
+    {
+      ...plain,
+      label: 'Window',
+      value: `${batchesInFlight} of ${maxBatchesInFlight}`,
+      note: `batches in flight; sessions of clients: ${formatCount(sessions)}`,
+    },
+  ];
+}
+
+export function describeOverview(overview: Overview): OverviewText {
+  const { clusterId, health, problems, scribes, workers, charts, events } = overview;
+  return {
+    clusterId,
+    health,
+    problems,
+    figures: [leaderFigure(overview), failoverFigure(overview), scribesFigure(overview), ...writesFigure(overview)],
+    tables: [
+      {
+        title: 'Scribes',
+        head: [
+          'scribe',
+          'state',
+          'tail',
+          'behind',
+          'confirms in',
+          'disk p50',
+          'disk p99',
+          'log',
+          'free',
+          'snapshot',
+          'address',
+        ],
+        rows: scribes.map((it) => ({
+          health: it.health,
+          why: it.why,
+          cells: [
+            it.id,
+            it.state,
+            orNone(it.tailIndex, formatCount),
+            orNone(it.behindEntries, formatCount),
+            orNone(it.delayMicros, formatMicros),
+            orNone(it.p50Micros, formatMicros),
+            orNone(it.p99Micros, formatMicros),
+            orNone(it.logBytes, formatBytes),
+            orNone(it.freeBytes, formatBytes),
+            orNone(it.snapshotIndex, formatCount),
+            it.address,
+          ],
+        })),
+      },
+      {
+        title: 'Workers',
+        head: ['worker', 'role', 'state', 'applied', 'behind', 'memory'],
+        rows: workers.map((it) => ({
+          health: it.health,
+          why: it.why,
+          cells: [
+            it.id,
+            it.role,
+            it.state,
+            orNone(it.appliedIndex, formatCount),
+            orNone(it.behindEntries, formatCount),
+            it.memory || NONE,
+          ],
+        })),
+      },
+    ],
+    charts,
+    events: events.map((event) => ({ ...event, ago: formatSpan(event.ageMillis) })),
+  };
+}

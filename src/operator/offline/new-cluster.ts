@@ -1,0 +1,32 @@
+/** Creates a cluster on one machine: first a directory for each scribe, then the cluster file. */
+import { join } from 'node:path';
+import { type ClusterFile, type FormatOptions, formatScribe, writeClusterFile } from '../files/cluster-file.ts';
+import { emptyDirectory, makeDirectory } from '../files/directories.ts';
+import { formatFromSnapshot } from './restored-cluster.ts';
+import type { SnapshotFile } from '../files/snapshot-file.ts';
+
+/**
+ * The cluster begins with the snapshot in `backup`, if there is one. Rejects with NOT_EMPTY if a directory holds data. After
+ * any error, the directories formatted so far are emptied.
+ */
+export async function makeCluster(
+  directory: string,
+  cluster: ClusterFile,
+  options: FormatOptions,
+  backup: SnapshotFile | null = null,
+): Promise<void> {
+  makeDirectory(directory);
+  const formatted: string[] = [];
+  try {
+    for (const { scribeId } of cluster.scribes) {
+      const home = join(directory, scribeId);
+      if (backup === null) await formatScribe(cluster, scribeId, home, options);
+      else await formatFromSnapshot(cluster, scribeId, home, backup, options);
+      formatted.push(home);
+    }
+    await writeClusterFile(join(directory, 'cluster.json'), cluster);
+  } catch (error) {
+    for (const home of formatted) await emptyDirectory(home);
+    throw error;
+  }
+}

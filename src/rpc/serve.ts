@@ -1,0 +1,30 @@
+/** The server's end of a client's link: answers pings, and closes the link after a malformed request. */
+import { isScriptoriumError } from '../errors.ts';
+import { CLOSE_PROTOCOL_ERROR } from '../links/transport/close-codes.ts';
+import { whyForbidden } from '../links/permission.ts';
+import type { Link, LinkHandlers } from '../links/transport/transport.ts';
+import { type ClientRequest, decodeRequest, encodeReply } from '../wire/client-protocol.ts';
+import { livenessOf, PONG } from '../wire/liveness.ts';
+
+/** `handle` must not use the bytes of a request after it has returned. */
+export const answerRequests = (
+  link: Link,
+  handle: (request: ClientRequest) => void,
+  closed: () => void = () => {},
+): LinkHandlers => ({
+  message: (frame) => {
+    if (livenessOf(frame) === 'ping') {
+      link.send(PONG);
+      return;
+    }
+    try {
+      const request = decodeRequest(frame);
+      const refusal = whyForbidden(link.certified, request);
+      if (refusal === null) handle(request);
+      else link.send(encodeReply(refusal));
+    } catch (error) {
+      link.close(CLOSE_PROTOCOL_ERROR, isScriptoriumError(error) ? error.message : 'malformed request');
+    }
+  },
+  closed,
+});

@@ -1,0 +1,183 @@
+/** Observes a running cluster without changing it: asks servers for their status and waits for a leader. */
+
+import { pause, setPatientTimer, systemClock } from '../base/clock.ts';
+import { randomHex } from '../base/random.ts';
+import { ScriptoriumError } from '../errors.ts';
+import type { Access } from '../net/security.ts';
+import { selectTransport } from '../links/transport/select.ts';
+import { encodeRequest } from '../wire/client-protocol.ts';
+import { ANY_CLUSTER } from '../wire/handshake.ts';
+import { Connection } from './connection.ts';
+import type { DiskTimes, ScribeStatus, WorkerStatus } from '../status/status.ts';
+
+/** Milliseconds to wait for the status of a server. The time must suffice for four round trips between continents. */
+const ANSWER_MILLIS = 4000;
+const PATIENCE_MILLIS = 15_000;
+const LOOK_MILLIS = 10;
+
+/** To ask a server of whatever cluster. */
+export const ANYBODY: Access = { clusterId: ANY_CLUSTER };
+
+/** Connects to one server. Rejects with UNREACHABLE after 4 s, or with the error that the server sent. */
+export async function connectTo(address: string, { clusterId, security }: Access): Promise<Connection> {
+  const transport = await selectTransport('ws', security);
+  const identity = { role: 'client', id: 'observer', key: randomHex(16), address: null } as const;
+  const controller = new AbortController();
+  const cancel = setPatientTimer(systemClock, ANSWER_MILLIS, () => controller.abort());
+  try {
+    return await Connection.open({ transport, address, clusterId, identity }, controller.signal);
+  } finally {
+    cancel();
+  }
+}
+
+/** The clock of a server, compared with that of this machine. */
+export interface ClockReading {
+  /** How far the clock of the server is ahead, in milliseconds; negative if it is behind. */
+  readonly aheadMillis: number;
+  /** How wrong `aheadMillis` may be, because the answer was under way for some time. */
+  readonly withinMillis: number;
+}
+
+function readClock({ host }: ScribeStatus | WorkerStatus, askedMillis: number): ClockReading | null {
+  if (host === undefined) return null;
+  const answeredMillis = systemClock.wallMillis();
+  const withinMillis = Math.abs(answeredMillis - askedMillis) / 2;
+  return { aheadMillis: host.wallMillis - (askedMillis + answeredMillis) / 2, withinMillis };
+}
+
+/** Returns the status of one server. Rejects with UNREACHABLE after 4 s, or with the error that the server sent. */
+export async function askStatus(address: string, access: Access): Promise<ScribeStatus | WorkerStatus> {
+  return (await askStatusAndClock(address, access)).status;
+}
+
+/** The same, and what the clock of the server says; null if the server is too old to tell. */
+export async function askStatusAndClock(
+  address: string,
+  access: Access,
+): Promise<{ readonly status: ScribeStatus | WorkerStatus; readonly clock: ClockReading | null }> {
+  const connection = await connectTo(address, access);
+  const askedMillis = systemClock.wallMillis();
+  const status = await statusOver(connection).finally(() => connection.close());
+  return { status, clock: readClock(status, askedMillis) };
+}
+
+/** Returns the status of the server at the other end. If it gives none within 4 s, closes the connection and rejects. */
+export async function statusOver(connection: Connection): Promise<ScribeStatus | WorkerStatus> {
+  const cancel = setPatientTimer(systemClock, ANSWER_MILLIS, () => connection.close());
+  const answer = await connection.request((request) => encodeRequest({ kind: 'status', request })).finally(cancel);
+  if (answer.kind !== 'statusReply') throw new ScriptoriumError('UNREACHABLE', `${connection.address} tells no status`);
+  return answer.status as ScribeStatus | WorkerStatus;
+}
+
+/** How fast the disk of a scribe is now. Returns null if the scribe does not tell. It takes 1 s at most, even if the disk hangs. */
+export async function measureDisk(address: string, access: Access): Promise<DiskTimes | null> {
+  try {
+    const connection = await connectTo(address, access);
+    const cancel = setPatientTimer(systemClock, ANSWER_MILLIS, () => connection.close());
+    try {
+      const answer = await connection.request((request) => encodeRequest({ kind: 'measureDisk', request }));
+      const { p50Micros, maxMicros } = (answer.kind === 'statusReply' ? answer.status : {}) as Partial<DiskTimes>;
+      return typeof p50Micros === 'number' && typeof maxMicros === 'number' ? { p50Micros, maxMicros } : null;
+    } finally {
+      cancel();
+      connection.close();
+    }
+  } catch {
+    return null;
+  }
+}
+
+export const isScribe = (status: ScribeStatus | WorkerStatus): status is ScribeStatus => 'scribeId' in status;
+
+export async function scribeStatus(address: string, access: Access = ANYBODY): Promise<ScribeStatus | null> {
+  return await askStatus(address, access).then(
+    (status) => (isScribe(status) ? status : null),
+    () => null,
+  );
+}
+
+export async function workerStatus(address: string, access: Access = ANYBODY): Promise<WorkerStatus | null> {
+  return await askStatus(address, access).then(
+    (status) => (isScribe(status) ? null : status),
+    () => null,
+  );
+}
+
+export interface FoundScribe {
+  readonly address: string;
+  readonly status: ScribeStatus;
+}
+
+/** Returns the scribe that knows of most committed entries. Rejects with UNREACHABLE if none answers. */
+export async function furthestScribe(access: Access, addresses: readonly string[]): Promise<FoundScribe> {
+  const asked = await Promise.all(
+    addresses.map(async (address) => ({ address, status: await scribeStatus(address, access) })),
+  );
+  const found = asked.flatMap(({ address, status }) => (status === null ? [] : [{ address, status }]));
+  const [best] = found.toSorted((one, other) => other.status.commitIndex - one.status.commitIndex);
+  if (best === undefined) throw new ScriptoriumError('UNREACHABLE', `no scribe answers at ${addresses.join(', ')}`);
+  return best;
+}
+
+/** Returns the current leader: the worker with the highest term among those that report to be the leader. */
+export const leaderAmong = (workers: readonly WorkerStatus[]): WorkerStatus | null =>
+  workers.reduce<WorkerStatus | null>(
+    (best, worker) => (worker.role === 'leader' && worker.term > (best?.term ?? -1) ? worker : best),
+    null,
+  );
+
+/** How far the workers have read and applied the log. Each index is the highest that any worker has reported. */
+export interface Replay {
+  readonly appliedIndex: number;
+  /** Index of the last log entry that any worker knows. */
+  readonly tailIndex: number;
+}
+
+export interface AwaitLeaderOptions {
+  /** Default: workers of any cluster that needs no certificate. */
+  readonly access?: Access;
+  /** Abort to stop waiting; `awaitLeader` then rejects with ABORTED. */
+  readonly signal?: AbortSignal;
+  /** Milliseconds without any progress after which `awaitLeader` gives up; default 15000. */
+  readonly patienceMillis?: number;
+  /** Called whenever a worker has read or applied more of the log. */
+  readonly onReplay?: (replay: Replay) => void;
+}
+
+/**
+ * Wait for a leader that has applied all committed entries. The leader need not be listed in `workers`. Rejects with
+ * NO_LEADER if no worker reads or applies more of the log for `patienceMillis`.
+ */
+export async function awaitLeader(
+  workers: readonly string[],
+  { access, signal, patienceMillis = PATIENCE_MILLIS, onReplay }: AwaitLeaderOptions = {},
+): Promise<WorkerStatus> {
+  const known = new Set(workers);
+  let before: Replay = { appliedIndex: 0, tailIndex: 0 };
+  let end = systemClock.now() + patienceMillis;
+  let reasons = '';
+  while (systemClock.now() < end) {
+    if (signal?.aborted === true)
+      throw new ScriptoriumError('ABORTED', 'nobody waits for a leader any more', { outcome: 'not-executed' });
+    const statuses = (await Promise.all([...known].map((address) => workerStatus(address, access)))).filter(
+      (it) => it !== null,
+    );
+    const leader = leaderAmong(statuses);
+    if (leader !== null && leader.appliedIndex >= leader.commitIndex) return leader;
+    reasons = statuses.map(({ workerId, notReady }) => `; ${workerId}: ${notReady}`).join('');
+    for (const status of statuses) if (status.leader !== null) known.add(status.leader.address);
+    const appliedIndex = Math.max(0, ...statuses.map((status) => status.appliedIndex));
+    const tailIndex = Math.max(0, ...statuses.map((status) => status.tailIndex));
+    if (appliedIndex > before.appliedIndex || tailIndex > before.tailIndex) {
+      before = { appliedIndex, tailIndex };
+      end = systemClock.now() + patienceMillis;
+      onReplay?.(before);
+    }
+    await pause(LOOK_MILLIS);
+  }
+  throw new ScriptoriumError(
+    'NO_LEADER',
+    `no worker of ${workers.join(', ')} leads, and nothing has moved for ${patienceMillis / 1000} s${reasons}`,
+  );
+}

@@ -1,0 +1,67 @@
+/** What a scribe measures and remembers, for `/metrics`, `status` and the dashboard. */
+import { statfs } from 'node:fs/promises';
+import type { Clock } from '../base/clock.ts';
+import { Durations } from '../base/durations.ts';
+import type { Log } from '../base/log.ts';
+import { History } from '../status/event-history.ts';
+import type { ScribeMachine } from '../core/scribe/core.ts';
+import type { Index, WorkerIdentity } from '../core/types.ts';
+
+const LOOK_MILLIS = 5000;
+
+export class ScribeRecord {
+  readonly history: History;
+  /** How long the disk takes to make a group commit durable. */
+  readonly syncs = new Durations();
+  readonly directory: string;
+  readonly #clock: Pick<Clock, 'now' | 'setTimer'>;
+  #freeBytes: number | null = null;
+  #cancelLook: () => void = () => {};
+  #stopped = false;
+  #leader: WorkerIdentity | null = null;
+  #disbelieved: WorkerIdentity | null = null;
+  readonly #log: Log;
+
+  constructor(directory: string, clock: Pick<Clock, 'now' | 'setTimer'>, log: Log) {
+    this.directory = directory;
+    this.#log = log;
+    this.#clock = clock;
+    this.history = new History(clock);
+  }
+
+  /** Space on the disk for this process; null before the first answer. A disk that hangs must not block a status. */
+  get freeBytes(): number | null {
+    return this.#freeBytes;
+  }
+
+  async start(commitIndex: () => Index): Promise<void> {
+    this.history.sample(commitIndex, this.syncs);
+    await this.#lookAtDisk();
+  }
+
+  /** Notes a new leader, and a worker whose term is not believed. Called after each message, so it only compares. */
+  heard(machine: Pick<ScribeMachine, 'leader' | 'hardState' | 'disbelieved'>): void {
+    const { leader, disbelieved } = machine;
+    if (disbelieved !== this.#disbelieved && disbelieved !== null) {
+      const { workerId, address } = disbelieved;
+      this.#log.error({ workerId, address }, 'this worker names a term far ahead, and is not believed; is it sound?');
+      this.history.note('fault', { detail: `worker ${workerId} names a term far ahead` });
+    }
+    this.#disbelieved = disbelieved;
+    if (leader === this.#leader) return;
+    this.#leader = leader;
+    if (leader !== null) this.history.led(leader.workerId, machine.hardState.term);
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#cancelLook();
+    this.history.stop();
+  }
+
+  async #lookAtDisk(): Promise<void> {
+    const disk = await statfs(this.directory).catch(() => null);
+    this.#freeBytes = disk === null ? null : disk.bavail * disk.bsize;
+    if (!this.#stopped) this.#cancelLook = this.#clock.setTimer(LOOK_MILLIS, () => void this.#lookAtDisk());
+  }
+}

@@ -1,0 +1,40 @@
+/** What a server tells of its process and its machine. */
+import { readdirSync } from 'node:fs';
+import { systemClock } from '../base/clock.ts';
+import { VERSION } from '../base/version.ts';
+import { descriptorLimit } from '../net/descriptor-budget.ts';
+import type { Security } from '../net/security.ts';
+
+export interface HostStatus {
+  /** The version of Scriptorium, and that of Node. */
+  readonly version: string;
+  readonly node: string;
+  /** The clock of the machine when the server answered, in milliseconds since 1970. */
+  readonly wallMillis: number;
+  /** File descriptors that the process has open, and how many it may have (`ulimit -n`); null if the system does not tell. */
+  readonly descriptors: { readonly open: number; readonly limit: number } | null;
+  /** When the certificate of the server began and when it ends, in milliseconds since 1970; null without TLS. */
+  readonly certificate: { readonly startsMillis: number; readonly endsMillis: number } | null;
+}
+
+function descriptors(): HostStatus['descriptors'] {
+  const limit = descriptorLimit();
+  if (limit === Number.POSITIVE_INFINITY) return null;
+  try {
+    return { open: readdirSync('/proc/self/fd').length, limit };
+  } catch {
+    return { open: limit, limit }; // none is left to look with
+  }
+}
+
+export function hostStatus(security: Security | undefined): HostStatus {
+  const credentials = security?.credentials ?? null;
+  return {
+    version: VERSION,
+    node: process.versions.node,
+    wallMillis: systemClock.wallMillis(),
+    descriptors: descriptors(),
+    certificate:
+      credentials === null ? null : { startsMillis: credentials.startsMillis, endsMillis: credentials.endsMillis },
+  };
+}

@@ -1,0 +1,130 @@
+/** Status reports of scribes and workers. The command `status --json` and the HTTP path `/status` return them. */
+
+import type { Lack, Role } from '../core/effects.ts';
+import type { Configuration, EntryId, MemoryUse, Standing, StateDigest } from '../core/types.ts';
+import type { LinksStatus } from '../links/links.ts';
+import type { JournalStats } from '../storage/journal-types.ts';
+import type { Snapshot } from '../wire/snapshot.ts';
+import type { HistoryStatus } from './event-history.ts';
+import type { HostStatus } from './process-status.ts';
+
+/** Members and quorum sizes of the cluster. `index` is the log entry that holds them, or 0 if there is none. */
+export interface IndexedConfiguration extends Configuration {
+  readonly index: number;
+}
+
+export interface ScribeStatus {
+  readonly scribeId: string;
+  readonly storageUuid: string;
+  readonly address: string;
+  readonly term: number;
+  /** Worker id and client address of the leader whose entries this scribe accepts; null if there is none. */
+  readonly leader: { readonly workerId: string; readonly address: string } | null;
+  /** The workers that are connected to this scribe. */
+  readonly workers: readonly { readonly workerId: string; readonly address: string }[];
+  /** The last entry that was dropped from the start of the log; 0 and 0 if the log has its first entry. */
+  readonly logStart: EntryId;
+  readonly tail: EntryId;
+  readonly durableIndex: number;
+  /** Size of the log on this disk. A snapshot lets the scribe drop the entries that it covers. */
+  readonly logBytes: number;
+  /** Free space in the file system of this disk; null if the system did not tell yet. */
+  readonly freeBytes: number | null;
+  readonly commitIndex: number;
+  /** Membership of this scribe in the cluster. `failed`: the scribe does not take part, because its journal failed. */
+  readonly state: Standing | 'failed';
+  /** The newest configuration (members and quorum sizes) in this scribe's log. */
+  readonly configuration: IndexedConfiguration;
+  readonly directIo: boolean;
+  readonly writeMode: JournalStats['writeMode'];
+  /** What this scribe has written to its disk since it started: the bytes, and how often it waited for the disk's cache. */
+  readonly written: { readonly bytes: number; readonly syncs: number };
+  /** True if the scribe has no space for another log file. It refuses new entries now, or will do so soon. */
+  readonly noSpace: boolean;
+  /** Reason for `noSpace`: NO_SPACE (the disk is full), RESOURCE_EXHAUSTED (no file can be opened) or null. */
+  readonly lacks: JournalStats['lacks'];
+  /** Index ranges of log entries that the disk cannot read back. Other scribes provide the data to repair them. */
+  readonly damaged: readonly { readonly from: number; readonly to: number }[];
+  /** Number of damaged log batches repaired since this scribe started. */
+  readonly repaired: number;
+  /**
+   * The newest snapshot on this scribe, or null if it has none. It replaces the log entries up to `index`, of which the
+   * last has the term `term`. `machine`: name of the state machine that made it. `bytes`: its size.
+   */
+  readonly snapshot: (EntryId & Pick<Snapshot, 'machine' | 'bytes'>) | null;
+  readonly links: LinksStatus;
+  /** Milliseconds of silence after which a leader counts as lost (R8). A leader may ask for a longer time. */
+  readonly electionTimeoutMillis: number;
+  /** Longest lease that this scribe promises to a leader, in milliseconds (R22); 0: no leases. */
+  readonly maxLeaseMillis: number;
+  readonly history: HistoryStatus;
+  /** Absent from servers that are older than this field. */
+  readonly host?: HostStatus;
+  /** Why a power cut may take from this disk what was acknowledged, as far as the kernel tells; null if nothing is known. */
+  readonly doubt?: string | null;
+}
+
+/** How long small synced writes took on the disk of a scribe, one after the other. */
+export interface DiskTimes {
+  readonly p50Micros: number;
+  readonly maxMicros: number;
+}
+
+export interface FollowingScribe {
+  readonly scribeId: string;
+  /** The last entry that it has reported as durable. */
+  readonly durableIndex: number;
+  /** True if its disk has lost entries that it acknowledged, so that this leader no longer counts it. Older servers omit this. */
+  readonly isFenced?: boolean;
+  /** The median time in which it reported a batch as durable, for each interval of `history.activity`; 0 without any. */
+  readonly delaysMicros: readonly number[];
+}
+
+export interface WorkerStatus {
+  readonly workerId: string;
+  readonly incarnation: string;
+  readonly clusterId: string;
+  readonly machine: string;
+  /** Start of the SHA-256 of the state machine's file. Workers with different code may answer differently. */
+  readonly code: string;
+  /** The port for the clients of the worker's engine, and whether it asks for passwords. Absent with a state machine. */
+  readonly engine?: { readonly address: string; readonly hasUsers: boolean };
+  /** How much memory the state needs, as last measured; null until garbage was collected for the first time. */
+  readonly memory: MemoryUse | null;
+  /** The newest digests of the state, the oldest first. None if the state machine has no `digest`. */
+  readonly digests: readonly StateDigest[];
+  /** Number of clients' sessions in the state (C01). */
+  readonly sessions: number;
+  readonly role: Role;
+  readonly term: number;
+  /** True if this worker leads because the previous leader handed leadership over. */
+  readonly tookOver: boolean;
+  readonly leader: { readonly workerId: string; readonly address: string } | null;
+  /** Why this worker cannot serve calls now, as readable text; null if it can. */
+  readonly notReady: string | null;
+  /** Other workers that have a connection to this worker. On the leader, these are all other running workers. */
+  readonly workers: readonly { readonly workerId: string; readonly address: string }[];
+  readonly configuration: IndexedConfiguration;
+  /** Index of a log entry that this worker needs but no scribe can deliver (R31). Null unless the worker has halted. */
+  readonly haltedAt: number | null;
+  /** A committed entry that this leader's log lacks, as reported by the server `knownBy`; null if none is known. */
+  readonly missing: Lack | null;
+  readonly tailIndex: number;
+  readonly commitIndex: number;
+  readonly appliedIndex: number;
+  /** Timing as leader, in milliseconds: heartbeat interval, and silence after which this leader counts as lost (R8). */
+  readonly heartbeatMillis: number;
+  readonly electionTimeoutMillis: number;
+  /** Leader lease in milliseconds (R22); 0: no lease. `held`: the leader can now serve reads without asking scribes. */
+  readonly lease: { readonly millis: number; readonly held: boolean };
+  /** Network connections of this worker, and why other servers cannot be reached; null while the worker restarts. */
+  readonly links: LinksStatus | null;
+  /** Batches that this leader has sent and that are not committed yet, and how many there may be. */
+  readonly batchesInFlight: number;
+  readonly maxBatchesInFlight: number;
+  /** What this leader knows of each scribe; empty unless this worker leads. */
+  readonly scribes: readonly FollowingScribe[];
+  readonly history: HistoryStatus;
+  /** Absent from servers that are older than this field. */
+  readonly host?: HostStatus;
+}

@@ -1,0 +1,28 @@
+/**
+ * Limits the number of logs in one directory, because each segment file starts with the state of all logs. An emptied
+ * log still counts, because the directory must remember its next index. The limit is checked before an append joins a
+ * shared disk write, so only the append to the new log fails.
+ */
+import { ScriptoriumError } from '../errors.ts';
+
+/** Maximum number of logs in one directory; must equal `kMaxGroups` in native/index/log_index.h. */
+const MAX_LOGS = 65_536;
+
+export class LogPlaces {
+  #taken: number;
+
+  constructor(taken: number) {
+    this.#taken = taken;
+  }
+
+  take(group: number): ScriptoriumError | null {
+    if (this.#taken >= MAX_LOGS) {
+      return new ScriptoriumError(
+        'TOO_MANY_LOGS',
+        `no place for log ${group}: the directory has ${MAX_LOGS} logs; append to one that was emptied, or use another directory`,
+      );
+    }
+    this.#taken += 1;
+    return null;
+  }
+}

@@ -1,0 +1,73 @@
+/**
+ * The demonstration that `npm start` runs: writes for some seconds and kills the leader with SIGKILL halfway. Then it
+ * looks for every acknowledged entry on the scribes' disks. All printed figures come from the same run.
+ */
+import { setTimeout as delay } from 'node:timers/promises';
+import { Client } from '../../client/client.ts';
+import { awaitLeader } from '../../rpc/status-queries.ts';
+import { ScriptoriumError } from '../../errors.ts';
+import { readClusterFile } from '../../operator/files/cluster-file.ts';
+import type { LocalCluster } from '../cluster/local-cluster.ts';
+import { commandTarget } from '../load/command-target.ts';
+import { runLoad } from '../load/load.ts';
+import { Acknowledgements, type ReadBack } from '../load/readback.ts';
+import type { Recorded, Recorder } from '../load/recorder.ts';
+import { keyValueWorkload } from '../load/workload.ts';
+
+export interface DemonstrationOptions {
+  readonly cluster: LocalCluster;
+  readonly seconds: number;
+  readonly outstanding: number;
+  readonly valueBytes: number;
+  readonly onProgress: (recorder: Recorder, second: number) => void;
+  readonly onKill: (workerId: string, pid: number) => void;
+  readonly signal: AbortSignal;
+}
+
+export interface Demonstration {
+  readonly recorded: Recorded;
+  readonly leaderBefore: string;
+  readonly leaderAfter: string;
+  /** What a commit quorum of scribes still has of the acknowledged entries. */
+  readonly readBack: ReadBack;
+}
+
+export async function demonstrate(options: DemonstrationOptions): Promise<Demonstration> {
+  const { cluster, seconds, signal } = options;
+  const workers = cluster.workers.map(({ client }) => client);
+  const leader = await awaitLeader(workers, { signal });
+  const client = await Client.connect({ workers, clusterId: cluster.clusterId });
+  const acknowledgements = new Acknowledgements();
+  const command = keyValueWorkload(options.valueBytes);
+  try {
+    const onAcknowledged = acknowledgements.add.bind(acknowledgements);
+    const load = runLoad(commandTarget({ service: client, command, batch: 1, onAcknowledged }), {
+      outstanding: options.outstanding,
+      rate: null,
+      batch: 1,
+      seconds,
+      warmupSeconds: 0,
+      onProgress: options.onProgress,
+      signal,
+    });
+    const killed = delay((seconds * 1000) / 2, undefined, { signal }).then(
+      () => {
+        options.onKill(leader.workerId, cluster.member(leader.workerId).pid);
+        cluster.member(leader.workerId).kill('SIGKILL');
+      },
+      () => {}, // aborted: the load stops too, so kill no leader
+    );
+    const [recorded] = await Promise.all([load, killed]);
+    if (signal.aborted) throw new ScriptoriumError('ABORTED', 'told to stop before the demonstration was over');
+    const after = await awaitLeader(workers, { signal });
+    const readBack = await acknowledgements.readBack(await readClusterFile(cluster.clusterFile), command);
+    return {
+      recorded,
+      leaderBefore: leader.workerId,
+      leaderAfter: after.workerId,
+      readBack,
+    };
+  } finally {
+    await client.close();
+  }
+}

@@ -1,0 +1,48 @@
+/** Commands to a cluster, through a client or a worker in this process. */
+import { readClusterFile } from '../../../operator/files/cluster-file.ts';
+import { committedCommands } from '../../../operator/control/committed-commands.ts';
+import { commandTarget } from '../../load/command-target.ts';
+import type { TargetCluster } from '../target-cluster.ts';
+import { keyValueWorkload, removalOf } from '../../load/workload.ts';
+import type { Calls, Subject } from '../../load/subject.ts';
+import { Written } from './written.ts';
+
+export interface AppendOptions {
+  readonly cluster: TargetCluster;
+  readonly mode: string;
+  /** Beginning of every key. In a cluster of somebody else, no other key may begin like that. */
+  readonly prefix: string;
+  /** Whether to remember every acknowledged entry. Only for an own cluster. */
+  readonly verify: boolean;
+}
+
+export function appendSubject({ cluster, mode, prefix, verify }: AppendOptions): Subject {
+  const { service, local } = cluster;
+  const written = new Written();
+  return {
+    mode,
+    system: cluster,
+    target({ batch, valueBytes, entropy }: Calls) {
+      const command = keyValueWorkload(valueBytes, prefix, { entropy });
+      const onAcknowledged = written.begin(command);
+      return commandTarget({ service, command, batch, ...(verify ? { onAcknowledged } : {}) });
+    },
+    ...(local !== null && {
+      async *follow(signal: AbortSignal) {
+        const where = { clusterId: local.clusterId, scribes: local.scribes.map(({ address }) => address) };
+        for await (const { command } of committedCommands({ ...where, live: true, signal })) yield command;
+      },
+    }),
+    async readBack() {
+      if (!verify || local === null) return null;
+      return written.acknowledgements.readBack(await readClusterFile(local.clusterFile), written.command);
+    },
+    async close() {
+      try {
+        if (local === null && written.loads > 0) await service.propose(removalOf(prefix), { evenIfFull: true });
+      } finally {
+        await cluster.close();
+      }
+    },
+  };
+}

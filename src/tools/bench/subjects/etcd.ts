@@ -1,0 +1,112 @@
+/**
+ * A cluster of three etcd members on one disk, which takes the load as puts at its leader. The calls are gRPC, as those of
+ * etcd's own clients: its JSON gateway would make it look slower than it is. Two small messages are all that is needed of it.
+ */
+import { once } from 'node:events';
+import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node:http2';
+import { join } from 'node:path';
+import { ScriptoriumError } from '../../../errors.ts';
+import { freePorts } from '../../cluster/ports.ts';
+import { keyValueWorkload } from '../../load/workload.ts';
+import { type ForeignServer, startServer, whenStarted } from './foreign-server.ts';
+import { UNOBSERVED } from './kv.ts';
+import type { Calls, Subject } from '../../load/subject.ts';
+
+const MEMBERS = ['a', 'b', 'c'];
+/** Room for the largest calls of `bench`, and for a long load: etcd keeps every old value. */
+const LIMITS = ['--max-txn-ops=10000', `--max-request-bytes=${8 * 2 ** 20}`, `--quota-backend-bytes=${8 * 2 ** 30}`];
+
+/** A field of Protocol Buffers that holds bytes or a message. */
+function field(number: number, bytes: Buffer): Buffer {
+  const head = [(number << 3) | 2];
+  let rest = bytes.length;
+  for (; rest >= 128; rest >>>= 7) head.push((rest & 127) | 128);
+  return Buffer.concat([Buffer.from([...head, rest]), bytes]);
+}
+
+/** A PutRequest of etcd's rpc.proto, for the words of a SET. */
+const encodePut = ([, key, value]: readonly Buffer[]): Buffer => Buffer.concat([field(1, key!), field(2, value!)]);
+
+/** A TxnRequest without conditions: `success` holds a RequestOp for each put. */
+const encodeTransaction = (puts: readonly Buffer[]): Buffer =>
+  Buffer.concat(puts.map((put) => field(2, field(2, put))));
+
+function call(session: ClientHttp2Session, method: 'Put' | 'Txn', message: Buffer): Promise<void> {
+  const frame = Buffer.concat([Buffer.alloc(5), message]);
+  frame.writeUInt32BE(message.length, 1);
+  return new Promise((resolve, reject) => {
+    const fail = (why: unknown): void =>
+      reject(new ScriptoriumError('COMMAND_FAILED', `etcd: ${why}`, { outcome: 'unknown' }));
+    if (session.closed || session.destroyed) return fail('the connection is closed');
+    const path = `/etcdserverpb.KV/${method}`;
+    let ending: IncomingHttpHeaders = {};
+    const keep = (headers: IncomingHttpHeaders): void => {
+      ending = headers;
+    };
+    session
+      .request({ ':method': 'POST', ':path': path, 'content-type': 'application/grpc', te: 'trailers' })
+      .on('response', keep) // a refusal has no trailers
+      .on('trailers', keep)
+      .on('error', fail)
+      .on('close', () => (ending['grpc-status'] === '0' ? resolve() : fail(ending['grpc-message'] ?? 'no answer')))
+      .resume()
+      .end(frame);
+  });
+}
+
+/** Rejects unless the member at this URL leads. */
+async function leading(url: string): Promise<string> {
+  const response = await fetch(`${url}/v3/maintenance/status`, { method: 'POST', body: '{}' });
+  const { header, leader } = (await response.json()) as { header?: { member_id: string }; leader?: string };
+  if (leader === undefined || leader !== header?.member_id) throw new Error(`${url} does not lead`);
+  return url;
+}
+
+/** Closing it calls `remove`. `url` is that of the leader. */
+export async function startEtcd(directory: string, remove: () => Promise<void>): Promise<Subject & { url: string }> {
+  const urls = (await freePorts(2 * MEMBERS.length)).map((port) => `http://127.0.0.1:${port}`);
+  const members = MEMBERS.map((name, at) => ({ name, client: urls[2 * at]!, peer: urls[2 * at + 1]! }));
+  const servers: ForeignServer[] = [];
+  const stop = (): Promise<unknown> => Promise.all(servers.map((server) => server.stop()));
+  try {
+    for (const { name, client, peer } of members)
+      servers.push(
+        await startServer('etcd', [
+          `--name=${name}`,
+          `--data-dir=${join(directory, name)}`,
+          `--listen-client-urls=${client}`,
+          `--advertise-client-urls=${client}`,
+          `--listen-peer-urls=${peer}`,
+          `--initial-advertise-peer-urls=${peer}`,
+          `--initial-cluster=${members.map((member) => `${member.name}=${member.peer}`).join()}`,
+          ...LIMITS,
+        ]),
+      );
+    const url = await whenStarted(() => Promise.any(members.map(({ client }) => leading(client))));
+    const session = connect(url).on('error', () => {}); // each call fails by itself
+    await once(session, 'connect');
+    return {
+      url,
+      mode: 'etcd',
+      system: { ...UNOBSERVED, transport: 'gRPC', pids: [process.pid, ...servers.map(({ pid }) => pid)], directory },
+      target({ batch, valueBytes, entropy }: Calls) {
+        const put = keyValueWorkload(valueBytes, 'bench:', { entropy, encode: encodePut });
+        const puts = (first: number): Buffer[] => Array.from({ length: batch }, (_, at) => put(first + at));
+        return {
+          caller: () => (first: number) =>
+            batch === 1 ? call(session, 'Put', put(first)) : call(session, 'Txn', encodeTransaction(puts(first))),
+          acknowledged: () => {},
+        };
+      },
+      readBack: async () => null,
+      async close() {
+        session.destroy();
+        await stop();
+        await remove();
+      },
+    };
+  } catch (error) {
+    await stop();
+    throw error;
+  }
+}

@@ -1,0 +1,96 @@
+/** `DurableLog` alone on one disk, in this process: no network and no state machine. */
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { DurableLog } from '../../../journal.ts';
+import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
+import { keyValueWorkload } from '../../load/workload.ts';
+import type { Calls, Subject } from '../../load/subject.ts';
+import { Written } from './written.ts';
+
+/** Old entries are dropped this often if they are not read back, so that a long load does not fill the disk. */
+const TRIM_MILLIS = 50;
+
+export interface JournalOptions {
+  /** Where to create the temporary directory of the log. */
+  readonly parentDirectory: string;
+  readonly allowBuffered: boolean;
+  /** Whether to keep every entry and read it back. */
+  readonly verify: boolean;
+}
+
+export async function journalSubject({ parentDirectory, allowBuffered, verify }: JournalOptions): Promise<Subject> {
+  const directory = await makeScratchDirectory(parentDirectory);
+  const remove = (): Promise<void> => rm(directory, { recursive: true, force: true });
+  let log: DurableLog;
+  try {
+    log = await DurableLog.open({ directory: join(directory, 'log'), create: true, allowBuffered });
+  } catch (error) {
+    await remove();
+    throw error;
+  }
+  let trimming = Promise.resolve();
+  /** The last entry that the reader has, if there is one. */
+  let readIndex = Number.POSITIVE_INFINITY;
+  const trim = (): void => {
+    trimming = log.truncatePrefix(Math.min(log.lastIndex, readIndex));
+  };
+  const timer = verify ? undefined : setInterval(trim, TRIM_MILLIS);
+  const written = new Written();
+  const { directIo, writeMode } = log.stats();
+  return {
+    mode: 'DurableLog',
+    system: {
+      pids: [process.pid],
+      transport: 'none',
+      scribes: null,
+      directIo,
+      writeMode,
+      directory,
+      written: async () => {
+        const { syncs, blockBytes } = log.stats();
+        return { syncs, bytes: blockBytes };
+      },
+      stages: () => null,
+      resetStages: () => {},
+    },
+    target({ batch, valueBytes, entropy }: Calls) {
+      const command = keyValueWorkload(valueBytes, 'bench:', { entropy });
+      const onAcknowledged = written.begin(command);
+      return {
+        caller() {
+          const entries = Array.from({ length: batch }, () => command(0));
+          return (first: number) => {
+            for (let at = 0; at < batch; at += 1) command(first + at, entries[at]);
+            return log.appendBatch(entries);
+          };
+        },
+        acknowledged(index: number, first: number) {
+          if (verify) onAcknowledged(index, first, batch);
+        },
+      };
+    },
+    async *follow(signal) {
+      readIndex = 0;
+      for await (const { index, bytes } of log.read({ live: true, signal })) {
+        readIndex = index;
+        yield bytes;
+      }
+    },
+    async readBack() {
+      if (!verify) return null;
+      const { acknowledgements, command } = written;
+      let found = 0;
+      for await (const { index, bytes } of log.read()) {
+        const sequence = acknowledgements.sequenceAt(index);
+        if (sequence !== null && Buffer.compare(bytes, command(sequence)) === 0) found += 1;
+      }
+      return { of: 'entries', acknowledged: acknowledgements.count, found, inSnapshot: 0 };
+    },
+    async close() {
+      clearInterval(timer);
+      await trimming;
+      await log.close();
+      await remove();
+    },
+  };
+}

@@ -1,0 +1,136 @@
+/** SET commands through the Redis protocol, to a worker or to any Redis. */
+import type { MeasuredSystem } from '../../load/subject.ts';
+import { ScriptoriumError } from '../../../errors.ts';
+import { encodeRequest, RedisConnection, type Reply } from '../redis-connection.ts';
+import { KEYS, keyOf, keyValueWorkload, removalWords } from '../../load/workload.ts';
+import type { Calls, Subject } from '../../load/subject.ts';
+
+/** More callers than this share the connections, as in programs whose Redis client pipelines by itself. */
+const CONNECTIONS = 16;
+const SEQUENCE_DIGITS = 16;
+/** Values of 1 MiB would fill the memory if all keys were read at once. */
+const KEYS_AT_ONCE = 50;
+
+const isAsNew = (value: Reply, sequence: number): boolean =>
+  value !== null && Number(value.slice(0, SEQUENCE_DIGITS)) >= sequence;
+
+/** A system that shows nothing but its answers, such as a Redis that somebody else runs. */
+export const UNOBSERVED: MeasuredSystem = {
+  pids: [process.pid],
+  transport: 'redis protocol',
+  scribes: null,
+  directIo: null,
+  writeMode: null,
+  directory: null,
+  written: async () => null,
+  stages: () => null,
+  resetStages: () => {},
+};
+
+export interface KeyValueOptions {
+  readonly host: string;
+  readonly port: number;
+  readonly system: MeasuredSystem;
+  /** Beginning of every key. No key of somebody else may begin like that. */
+  readonly prefix: string;
+  /** Whether to read every key at the end. */
+  readonly verify: boolean;
+  /** Called after all keys are removed. */
+  readonly onClose?: () => Promise<void>;
+}
+
+export async function keyValueSubject(options: KeyValueOptions): Promise<Subject> {
+  const { host, port, system, prefix, verify } = options;
+  const connections: RedisConnection[] = [];
+  const connect = async (): Promise<RedisConnection> => {
+    const connection = await RedisConnection.open(host, port);
+    connections.push(connection);
+    return connection;
+  };
+  const disconnect = (): void => {
+    for (const connection of connections.splice(0)) connection.close();
+  };
+  let mode: string;
+  try {
+    mode = await describeServer(await connect());
+    for (let number = 0; number < CONNECTIONS; number += 1) await connect();
+  } catch (error) {
+    disconnect();
+    throw error;
+  }
+  const control = connections[0]!;
+  /** The highest acknowledged sequence number of each key. The last load counts, as it overwrites the others. */
+  let newest = new Float64Array(KEYS).fill(-1);
+  let hasWritten = false;
+  /** Writes in flight at a time. With more than there are keys, two can be on their way to one key, in any order. */
+  let inFlight = 0;
+  return {
+    mode,
+    system,
+    target({ batch, valueBytes, entropy }: Calls) {
+      const command = keyValueWorkload(valueBytes, prefix, { entropy, encode: encodeRequest });
+      newest = new Float64Array(KEYS).fill(-1);
+      hasWritten = true;
+      inFlight = 0;
+      return {
+        caller() {
+          const connection = connections[1 + ((inFlight / batch) % CONNECTIONS)]!;
+          inFlight += batch;
+          const bytes = command(0).length;
+          const requests = Buffer.alloc(batch * bytes);
+          const each = Array.from({ length: batch }, (_, at) => requests.subarray(at * bytes, (at + 1) * bytes));
+          for (const request of each) command(0).copy(request);
+          return (first: number) => {
+            for (let at = 0; at < batch; at += 1) command(first + at, each[at]);
+            return connection.send(requests, batch);
+          };
+        },
+        acknowledged(_: unknown, first: number) {
+          for (let sequence = first; sequence < first + batch; sequence += 1)
+            newest[sequence % KEYS] = Math.max(newest[sequence % KEYS]!, sequence);
+        },
+      };
+    },
+    /** A key may hold a newer value than the last acknowledged one, if an answer was lost. It is missing if older. */
+    async readBack() {
+      if (!verify || inFlight > KEYS) return null;
+      const keys = [...newest.keys()].filter((key) => newest[key]! >= 0);
+      let found = 0;
+      for (let at = 0; at < keys.length; at += KEYS_AT_ONCE) {
+        const some = keys.slice(at, at + KEYS_AT_ONCE);
+        const requests = some.map((key) => encodeRequest([Buffer.from('GET'), Buffer.from(keyOf(prefix, key))]));
+        const values = await control.send(Buffer.concat(requests), some.length);
+        found += some.filter((key, place) => isAsNew(values[place] ?? null, newest[key]!)).length;
+      }
+      return { of: 'keys', acknowledged: keys.length, found, inSnapshot: 0 };
+    },
+    async close() {
+      try {
+        // Writes without an answer would come after the removal. The server answers each connection in order.
+        const ping = encodeRequest([Buffer.from('PING')]);
+        await Promise.allSettled(connections.map((connection) => connection.send(ping)));
+        if (hasWritten) await control.send(encodeRequest(removalWords(prefix)));
+      } finally {
+        disconnect();
+        await options.onClose?.();
+      }
+    },
+  };
+}
+
+/** Names the server, and says what its acknowledgements are worth. */
+async function describeServer(control: RedisConnection): Promise<string> {
+  const [information = ''] = await control.send(encodeRequest([Buffer.from('INFO')]));
+  const field = (name: string): string | undefined => new RegExp(`^${name}:(.*)\r?$`, 'm').exec(information ?? '')?.[1];
+  if (field('scriptorium_cluster_id') !== undefined) return 'worker, Redis protocol';
+  const name = `Redis ${field('redis_version') ?? 'of an unknown version'}`;
+  if (field('aof_enabled')?.startsWith('1') !== true) return `${name}, not durable (appendonly no)`;
+  const [, fsync = 'unknown'] = await control
+    .send(encodeRequest(['CONFIG', 'GET', 'appendfsync'].map((word) => Buffer.from(word))))
+    .then((replies) => replies.filter((reply) => reply !== null))
+    .catch((error: unknown) => {
+      if (error instanceof ScriptoriumError && error.code === 'COMMAND_FAILED') return [];
+      throw error;
+    });
+  return `${name}, appendfsync ${fsync}`;
+}

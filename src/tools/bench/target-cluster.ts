@@ -1,0 +1,165 @@
+/**
+ * Provides the cluster for a benchmark: a new one in a temporary directory, or one that is already running. In mode
+ * `embedded` the worker runs inside the benchmark process; in mode `client` it runs in its own process.
+ */
+import type { MeasuredSystem } from '../load/subject.ts';
+import { rm } from 'node:fs/promises';
+import { Client } from '../../client/client.ts';
+import type { LogService } from '../../client/log-service.ts';
+import { ANYBODY, awaitLeader, scribeStatus } from '../../rpc/status-queries.ts';
+import type { ScribeStatus, WorkerStatus } from '../../status/status.ts';
+import { ScriptoriumError } from '../../errors.ts';
+import { KEY_VALUE_STORE } from '../../kv/store/module.ts';
+import { describeTransport } from '../../links/links.ts';
+import { type Access, openSecurity } from '../../net/security.ts';
+import { LocalCluster } from '../cluster/local-cluster.ts';
+import { type TimelineEvent, timelineOf } from '../../operator/monitor/timeline.ts';
+import { makeScratchDirectory } from '../../storage/scratch-directory.ts';
+import { WorkerNode } from '../../worker/node.ts';
+
+export type Mode = 'embedded' | 'client';
+
+const transportOf = ({ links }: WorkerStatus): string => describeTransport(links);
+
+export interface TargetCluster extends MeasuredSystem {
+  readonly service: LogService;
+  /** The processes of an own cluster; null for a cluster that somebody else runs. */
+  readonly local: LocalCluster | null;
+  close(): Promise<void>;
+}
+
+export interface OwnClusterOptions {
+  readonly mode: Mode;
+  /** Path of the `scriptorium` command-line script. */
+  readonly program: string;
+  /** Where to create the temporary directory. The benchmark measures the disk that holds it. */
+  readonly parentDirectory: string;
+  readonly scribes: number;
+  readonly basePort: number;
+  readonly allowBuffered: boolean;
+  readonly transport: 'auto' | 'uws' | 'ws';
+  /** For a worker in this process, as in `WorkerNode.start`. */
+  readonly snapshotLogBytes?: number;
+}
+
+const HOST = '127.0.0.1';
+
+const writtenBy = async (scribe: string, access?: Access): Promise<ScribeStatus['written'] | null> =>
+  (await scribeStatus(scribe, access))?.written ?? null;
+
+async function eventsOf(
+  scribes: readonly { readonly address: string }[],
+  access?: Access,
+): Promise<readonly TimelineEvent[]> {
+  const statuses = await Promise.all(scribes.map(({ address }) => scribeStatus(address, access)));
+  return timelineOf(statuses.flatMap((it) => (it === null ? [] : [{ by: it.scribeId, events: it.history.events }])));
+}
+
+/** The worker in the benchmark process listens this many ports above the base port. */
+const WORKER_PORT = 20;
+
+export async function startOwnCluster(options: OwnClusterOptions): Promise<TargetCluster> {
+  const { mode, program, parentDirectory, scribes, basePort, allowBuffered, transport } = options;
+  const directory = await makeScratchDirectory(parentDirectory);
+  const workers = mode === 'client' ? 1 : 0;
+  const flags = ['--transport', transport];
+  const closers: (() => Promise<unknown>)[] = [() => rm(directory, { recursive: true, force: true })];
+  const close = async (): Promise<void> => {
+    for (let closer = closers.pop(); closer !== undefined; closer = closers.pop()) await closer();
+  };
+  try {
+    const cluster = await LocalCluster.start({
+      program,
+      directory,
+      host: HOST,
+      basePort,
+      scribes,
+      workers,
+      allowBuffered,
+      flags,
+    });
+    closers.push(() => cluster.stop());
+    const pids = [process.pid, ...cluster.scribes.map(({ pid }) => pid), ...cluster.workers.map(({ pid }) => pid)];
+    const measured = await scribeStatus(cluster.scribes[0]!.address);
+    const shared = {
+      local: cluster,
+      pids,
+      directory,
+      scribes,
+      directIo: measured?.directIo === true,
+      writeMode: measured?.writeMode ?? null,
+      written: () => writtenBy(cluster.scribes[0]!.address),
+      events: () => eventsOf(cluster.scribes),
+      close,
+    };
+    if (mode === 'embedded') {
+      const node = await startWorkerHere(cluster, options);
+      closers.push(() => node.stop());
+      const leader = await awaitLeader([node.address]);
+      return {
+        ...shared,
+        service: node,
+        transport: transportOf(leader),
+        stages: () => node.record.stages.summary(),
+        resetStages: () => node.record.stages.reset(),
+      };
+    }
+    const addresses = cluster.workers.map((worker) => worker.client);
+    const leader = await awaitLeader(addresses);
+    const client = await Client.connect({ workers: addresses });
+    closers.push(() => client.close());
+    return { ...shared, service: client, transport: transportOf(leader), stages: () => null, resetStages: () => {} };
+  } catch (error) {
+    await close();
+    throw error;
+  }
+}
+
+const startWorkerHere = (
+  cluster: LocalCluster,
+  { basePort, transport, snapshotLogBytes }: OwnClusterOptions,
+): Promise<WorkerNode> =>
+  WorkerNode.start({
+    workerId: 'bench',
+    clusterId: cluster.clusterId,
+    scribes: cluster.scribes.map(({ address }) => address),
+    host: HOST,
+    port: basePort + WORKER_PORT,
+    machine: KEY_VALUE_STORE,
+    ...(snapshotLogBytes !== undefined && { snapshotLogBytes }),
+    transport,
+  });
+
+/**
+ * Connects to a running cluster through its workers. Rejects with BAD_OPTION if they do not run the key-value store:
+ * another state machine would misread the benchmark's commands, and these would stay in its log. `tls`: the directory with the
+ * certificates, if the cluster needs any. They are used until this process ends.
+ */
+export async function joinCluster(workers: readonly string[], tls?: string): Promise<TargetCluster> {
+  const access = { ...ANYBODY, security: (await openSecurity(tls)).security };
+  const leader = await awaitLeader(workers, { access });
+  if (leader.machine !== KEY_VALUE_STORE.name)
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      `these workers run ${leader.machine}, and the load is made of commands of the key-value store: nothing was written`,
+    );
+  const { scribes } = leader.configuration;
+  const address = scribes[0]?.address ?? '';
+  const scribe = await scribeStatus(address, { ...access, clusterId: leader.clusterId });
+  const client = await Client.connect({ workers, tls });
+  return {
+    service: client,
+    local: null,
+    pids: [process.pid],
+    transport: transportOf(leader),
+    scribes: scribes.length,
+    directIo: scribe?.directIo ?? null,
+    writeMode: scribe?.writeMode ?? null,
+    directory: null,
+    written: () => writtenBy(address, access),
+    events: () => eventsOf(scribes, access),
+    stages: () => null,
+    resetStages: () => {},
+    close: () => client.close(),
+  };
+}

@@ -1,0 +1,409 @@
+/**
+ * A cluster of real processes: scribes and workers started one by one through the command line, on ports and directories
+ * they keep over restarts. Restarts nothing by itself.
+ */
+import { rmSync } from 'node:fs';
+import { join, relative } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import type { ScribeStatus, WorkerStatus } from '../../status/status.ts';
+import { scriptorium } from './command.ts';
+import { type DiskCondition, LazyDisk, USUAL_SYNC_MILLIS } from './lazy-disk.ts';
+import { freePorts } from './ports.ts';
+import { type Cut, Relay } from './relay.ts';
+import { scratchDirectory } from './scratch.ts';
+import { ServerProcess } from './server-process.ts';
+import { ownersOf } from './socket-owners.ts';
+import { until } from './until.ts';
+import type { Pace } from './wire.ts';
+
+export interface ClusterOptions {
+  /** Default 3. */
+  readonly scribes?: number;
+  /** Default 3. */
+  readonly workers?: number;
+  /**
+   * Module of the state machine, or what writes it into the directory of the cluster and returns its path; without it the
+   * key-value store, with Redis ports.
+   */
+  readonly machine?: string | ((directory: string) => string);
+  /** Whether all servers have certificates. */
+  readonly tls?: boolean;
+  /** Further flags for `init`. */
+  readonly initFlags?: readonly string[];
+  /** Flags for Node itself in every worker. */
+  readonly workerNodeFlags?: readonly string[];
+  /** Further flags for every worker, and for every scribe. */
+  readonly workerFlags?: readonly string[];
+  readonly scribeFlags?: readonly string[];
+  /** Further flags for the worker with this id. */
+  flagsOf?(id: string): readonly string[];
+  /** The scribes are reached through relays, so that a worker can be cut off from them; with `all` the workers too. */
+  readonly relayed?: boolean | 'all';
+  /** The most descriptors each server may have (`ulimit -n`). */
+  readonly descriptors?: number;
+  /** What passing through these relays costs. */
+  readonly pace?: Pace;
+  /** The scribes' disks forget what was not synced when `losePower` says so. Needs what `noLazyDisk` asks for. */
+  readonly lazyDisk?: boolean;
+  /** What each server prints is added to a file of its name there. */
+  readonly logDirectory?: string;
+  /** The `scriptorium` script that the servers run. Default: the one beside this folder. */
+  readonly program?: string;
+}
+
+/** A server's place: what stays when its process is killed and started again. */
+interface Place {
+  readonly id: string;
+  /** `host:port` for links and clients. */
+  readonly address: string;
+  /** `host:port` of /status. */
+  readonly admin: string;
+  /** Where it listens behind its relay; without it, at its address. */
+  readonly behind?: string;
+}
+
+export interface ScribePlace extends Place {
+  /** May be changed before the scribe is started, to one on another disk. */
+  directory: string;
+}
+
+export interface WorkerPlace extends Place {
+  /** `host:port` for Redis clients. */
+  readonly redis: string;
+}
+
+/** Clients get many answers in this time, if servers give any. */
+const STALL_MILLIS = 250;
+
+const letter = (position: number): string => String.fromCharCode('a'.charCodeAt(0) + position);
+
+export class Cluster {
+  readonly directory: string;
+  /** Where modules of the state machine lie. */
+  readonly machineDirectory: string;
+  readonly scribes: ScribePlace[];
+  readonly workers: readonly WorkerPlace[];
+  readonly #options: ClusterOptions;
+  readonly #processes = new Map<string, ServerProcess>();
+  /** In front of scribes, by id. */
+  readonly #relays = new Map<string, Relay>();
+  readonly #workerRelays = new Map<string, Relay>();
+  readonly #remove: () => void;
+  readonly #machine: string | undefined;
+  #disk: LazyDisk | null = null;
+  #newcomers = 0;
+
+  private constructor(options: ClusterOptions, ports: readonly number[]) {
+    const scratch = scratchDirectory();
+    this.directory = options.lazyDisk === true ? join(scratch.path, 'lazy') : scratch.path;
+    this.machineDirectory = scratch.path;
+    this.#remove = scratch.remove;
+    this.#options = options;
+    this.#machine = typeof options.machine === 'function' ? options.machine(scratch.path) : options.machine;
+    const addresses = ports.map((port) => `127.0.0.1:${port}`);
+    const take = (): string => addresses.pop()!;
+    const isRelayed = options.relayed === true || options.relayed === 'all';
+    this.scribes = Array.from({ length: options.scribes ?? 3 }, (_, position) => {
+      const id = letter(position);
+      const place = { id, address: take(), admin: take(), directory: join(this.directory, id) };
+      return isRelayed ? { ...place, behind: take() } : place;
+    });
+    this.workers = Array.from({ length: options.workers ?? 3 }, (_, position) => {
+      const place = { id: `w${position + 1}`, address: take(), admin: take(), redis: take() };
+      return options.relayed === 'all' ? { ...place, behind: take() } : place;
+    });
+  }
+
+  /** Makes the directories and starts nothing. */
+  static async create(options: ClusterOptions = {}): Promise<Cluster> {
+    const ports = await freePorts(3 * (options.scribes ?? 3) + 4 * (options.workers ?? 3));
+    const cluster = new Cluster(options, ports);
+    if (options.lazyDisk === true)
+      cluster.#disk = await LazyDisk.mount(cluster.directory, join(cluster.machineDirectory, 'synced'));
+    const scribes = cluster.scribes.flatMap(({ id, address }) => ['--scribe', `${id}=${address}`]);
+    const { code, stderr } = await scriptorium(
+      'init',
+      '--dir',
+      cluster.directory,
+      ...scribes,
+      ...(options.tls === true ? ['--tls'] : []),
+      ...(options.initFlags ?? []),
+    );
+    if (code !== 0) throw new Error(`init: ${stderr}`);
+    if (options.tls === true) for (const { id } of cluster.workers) await cluster.certify('worker', id);
+    for (const { id, address, behind } of cluster.scribes)
+      if (behind !== undefined) cluster.#relays.set(id, await Relay.start(address, behind, options.pace));
+    for (const { id, address, behind } of cluster.workers)
+      if (behind !== undefined) cluster.#workerRelays.set(id, await Relay.start(address, behind, options.pace));
+    return cluster;
+  }
+
+  /** Resolves when a worker leads, and all others follow it. */
+  static async start(options: ClusterOptions = {}): Promise<Cluster> {
+    const cluster = await Cluster.create(options);
+    try {
+      await cluster.startAll();
+      await cluster.#agreedLeader();
+    } catch (error) {
+      await cluster.end();
+      throw error;
+    }
+    return cluster;
+  }
+
+  /** Calls `use` with a started cluster and ends it; when `use` fails, its error is followed by what the servers printed. */
+  static async with(options: ClusterOptions, use: (cluster: Cluster) => Promise<void>): Promise<void> {
+    const cluster = await Cluster.start(options);
+    try {
+      await use(cluster);
+    } catch (error) {
+      throw new Error(`${(error as Error).message}\n${cluster.output()}`, { cause: error });
+    } finally {
+      await cluster.end();
+    }
+  }
+
+  /** Makes a certificate, in the directory where a server of this name looks for it. Returns this directory. */
+  async certify(role: string, name: string): Promise<string> {
+    const { code, stderr } = await scriptorium('certificate', role, name, '--cluster', this.clusterFile);
+    if (code !== 0) throw new Error(`certificate: ${stderr}`);
+    return join(this.directory, name, 'tls');
+  }
+
+  get clusterFile(): string {
+    return join(this.directory, 'cluster.json');
+  }
+
+  /** How many scribes were started on a blank directory. */
+  get newcomers(): number {
+    return this.#newcomers;
+  }
+
+  async startAll(): Promise<void> {
+    await Promise.all(this.scribes.map(({ id }) => this.startScribe(id)));
+    await Promise.all(this.workers.map(({ id }) => this.startWorker(id)));
+  }
+
+  async startScribe(id: string): Promise<void> {
+    const { directory, address, behind, admin } = this.scribes.find((place) => place.id === id)!;
+    const flags = this.#options.scribeFlags ?? [];
+    const args = [
+      'scribe',
+      '--dir',
+      directory,
+      '--listen',
+      behind ?? address,
+      '--advertise',
+      address,
+      '--admin',
+      admin,
+      ...flags,
+    ];
+    await this.#start(id, args);
+  }
+
+  /** From its next start on it listens elsewhere: at `address`, or at a port that is free. No file is told. */
+  async moveScribe(id: string, address?: string): Promise<ScribePlace> {
+    const [port = 0] = address === undefined ? await freePorts(1) : [];
+    const at = this.scribes.findIndex((place) => place.id === id);
+    const place = { ...this.scribes[at]!, address: address ?? `127.0.0.1:${port}` };
+    this.scribes[at] = place;
+    return place;
+  }
+
+  /** Starts a scribe that no configuration names, on a blank directory: at the address of `like`, or at one of its own. */
+  async startNewcomer(id: string, like?: string): Promise<ScribePlace> {
+    const [port = 0, adminPort = 0, portBehind = 0] = await freePorts(3);
+    const old = this.scribes.find((place) => place.id === like);
+    const isRelayed = this.#relays.size > 0;
+    const behind = old?.behind ?? `127.0.0.1:${portBehind}`;
+    const address = old?.address ?? `127.0.0.1:${port}`;
+    this.#newcomers += 1;
+    const place: ScribePlace = {
+      id,
+      address,
+      admin: `127.0.0.1:${adminPort}`,
+      directory: join(this.directory, `${id}-${this.#newcomers}`),
+      ...(isRelayed ? { behind } : {}),
+    };
+    if (isRelayed && old === undefined) this.#relays.set(id, await Relay.start(address, behind, this.#options.pace));
+    const known = this.scribes.findIndex((one) => one.id === id);
+    this.scribes.splice(known < 0 ? this.scribes.length : known, known < 0 ? 0 : 1, place);
+    const where = ['--dir', place.directory, '--admin', place.admin, '--listen', isRelayed ? behind : address];
+    const joining = ['--advertise', address, '--join', this.clusterFile, '--id', id];
+    await this.#start(id, ['scribe', ...where, ...joining, ...(this.#options.scribeFlags ?? [])]);
+    return place;
+  }
+
+  /** Ends a scribe that the members have let go, and removes its directory. */
+  async forgetScribe(id: string): Promise<void> {
+    await this.process(id).killHard();
+    const [{ directory } = { directory: '' }] = this.scribes.splice(
+      this.scribes.findIndex((place) => place.id === id),
+      1,
+    );
+    rmSync(directory, { recursive: true });
+  }
+
+  async startWorker(id: string, nodeFlags = this.#options.workerNodeFlags ?? []): Promise<void> {
+    const { address, admin, redis, behind } = this.workers.find((place) => place.id === id)!;
+    const { workerFlags = [] } = this.#options;
+    const serving = this.#machine === undefined ? ['--resp', redis] : ['--machine', this.#machine];
+    const args = ['worker', '--cluster', this.clusterFile, '--id', id, '--listen', behind ?? address, '--admin', admin];
+    const advertised = behind === undefined ? [] : ['--advertise', address];
+    await this.#start(
+      id,
+      [...args, ...advertised, ...serving, ...workerFlags, ...(this.#options.flagsOf?.(id) ?? [])],
+      nodeFlags,
+    );
+  }
+
+  /** A second process under the id of a worker, at an address of its own. */
+  async startTwin(id: string): Promise<ServerProcess> {
+    const [port] = await freePorts(1);
+    const args = ['worker', '--cluster', this.clusterFile, '--id', id, '--listen', `127.0.0.1:${port}`];
+    const twin = await ServerProcess.start(args);
+    this.#processes.set(`${id} again`, twin);
+    return twin;
+  }
+
+  /** The process last started for this scribe or worker. */
+  process(id: string): ServerProcess {
+    const server = this.#processes.get(id);
+    if (server === undefined) throw new Error(`${id} was never started`);
+    return server;
+  }
+
+  /**
+   * Nothing passes between this worker and the scribes, which are relayed, until `heal`, or nothing in one direction; no
+   * connection is seen to close.
+   */
+  cutOff(id: string, cut: Cut = 'both'): void {
+    for (const relay of this.#relays.values()) relay.cutOff([this.process(id).pid], cut);
+  }
+
+  /**
+   * Cuts the network in two, until `heal`; no connection is seen to close. Clients reach both sides. Everybody must be
+   * relayed.
+   */
+  split(side: readonly string[]): void {
+    const everybody = [...this.scribes, ...this.workers].map(({ id }) => ({ id, pid: this.process(id).pid }));
+    const owners = ownersOf(everybody.map(({ pid }) => pid));
+    for (const [id, relay] of [...this.#relays, ...this.#workerRelays]) {
+      const others = everybody.filter((other) => side.includes(other.id) !== side.includes(id));
+      relay.cutOff(
+        others.map(({ pid }) => pid),
+        'both',
+        owners,
+      );
+    }
+  }
+
+  /** All that passes relays takes so long, until `heal`. */
+  slowDown(pace: Pace): void {
+    for (const relay of this.#allRelays()) relay.slowDown(pace);
+  }
+
+  /**
+   * The power of these scribes fails: what they had not synced is gone, but for a share of its sectors, and they are killed.
+   * Their disks hang for a moment before, so that somebody who acknowledges without an fsync is found out.
+   */
+  async losePower(ids: readonly string[], share: number): Promise<void> {
+    this.setDisks(ids, 'frozen');
+    await pause(STALL_MILLIS);
+    for (const disk of this.#disksOf(ids)) this.#disk?.cutPower(disk, share);
+    await Promise.all(ids.map((id) => this.process(id).killHard()));
+    this.setDisks(ids, 'good');
+  }
+
+  /** Sets how the disks of these scribes behave. Needs `lazyDisk`. */
+  setDisks(ids: readonly string[], condition: DiskCondition): void {
+    for (const disk of this.#disksOf(ids)) this.#disk?.setCondition(disk, condition);
+  }
+
+  /** Sets how long each fsync of each scribe takes; without a time, as long as at first. Needs `lazyDisk`. */
+  setSyncMillis(millis = USUAL_SYNC_MILLIS): void {
+    this.#disk?.setSyncMillis(millis);
+  }
+
+  /** Ends all connections that this process has to a relayed cluster. */
+  interrupt(): void {
+    for (const relay of this.#relays.values()) relay.interrupt(process.pid);
+  }
+
+  heal(): void {
+    for (const relay of this.#allRelays()) relay.heal();
+  }
+
+  isRunning(id: string): boolean {
+    return this.#processes.get(id)?.running === true;
+  }
+
+  /** What it says of itself; undefined when it does not answer. */
+  async workerStatus(id: string): Promise<WorkerStatus | undefined> {
+    return await this.#status<WorkerStatus>(this.workers.find((place) => place.id === id)!);
+  }
+
+  async scribeStatus(id: string): Promise<ScribeStatus | undefined> {
+    return await this.#status<ScribeStatus>(this.scribes.find((place) => place.id === id)!);
+  }
+
+  /** Waits for a worker, none of `except`, that leads and has applied what was committed before. */
+  async leader(except: readonly string[] = []): Promise<WorkerPlace> {
+    return await until('a leader', async () => {
+      const candidates = this.workers.filter(({ id }) => this.isRunning(id) && !except.includes(id));
+      const statuses = await Promise.all(candidates.map(({ id }) => this.workerStatus(id)));
+      const leading = statuses
+        .filter((status) => status?.role === 'leader' && status.appliedIndex >= status.commitIndex)
+        .toSorted((left, right) => right!.term - left!.term)[0];
+      return this.workers.find(({ id }) => id === leading?.workerId);
+    });
+  }
+
+  /** Workers that start together may both stand for election. The first leader then lasts only a moment. */
+  async #agreedLeader(): Promise<void> {
+    await until('a leader that all workers follow', async () => {
+      const leader = await this.leader();
+      const statuses = await Promise.all(this.workers.map(({ id }) => this.workerStatus(id)));
+      return statuses.every((it) => it?.leader?.workerId === leader.id && it.role !== 'candidate') || undefined;
+    });
+  }
+
+  /** What the servers printed, each under its name. */
+  output(): string {
+    const printed = [...this.#processes].filter(([, server]) => server.output !== '');
+    return printed.map(([id, server]) => `--- ${id}\n${server.output}`).join('\n');
+  }
+
+  /** Kills what still runs and removes the directory. */
+  async end(): Promise<void> {
+    await Promise.all([...this.#processes.values()].map((server) => server.killHard()));
+    for (const relay of this.#allRelays()) relay.close();
+    await this.#disk?.unmount();
+    this.#remove();
+  }
+
+  #disksOf(ids: readonly string[]): readonly string[] {
+    return this.scribes.filter(({ id }) => ids.includes(id)).map((place) => relative(this.directory, place.directory));
+  }
+
+  #allRelays(): readonly Relay[] {
+    return [...this.#relays.values(), ...this.#workerRelays.values()];
+  }
+
+  async #start(id: string, args: readonly string[], nodeFlags: readonly string[] = []): Promise<void> {
+    const { descriptors, program, logDirectory } = this.#options;
+    const logFile = logDirectory === undefined ? undefined : join(logDirectory, `${id}.log`);
+    this.#processes.set(id, await ServerProcess.start(args, { nodeFlags, descriptors, program, logFile }));
+  }
+
+  async #status<T>(place: Place): Promise<T | undefined> {
+    try {
+      // A frozen process takes the connection and says nothing.
+      const response = await fetch(`http://${place.admin}/status`, { signal: AbortSignal.timeout(1_000) });
+      return (await response.json()) as T;
+    } catch {
+      return undefined;
+    }
+  }
+}

@@ -1,0 +1,41 @@
+/** Measures commands to a cluster, through a client or a worker in this process. */
+import type { Applied, AppliedBatch, LogService } from '../../client/log-service.ts';
+import type { Target } from './load.ts';
+import type { Workload } from './workload.ts';
+
+export interface CommandTargetOptions {
+  readonly service: LogService;
+  /** Makes the commands. */
+  readonly command: Workload;
+  /** Number of commands in each call. */
+  readonly batch: number;
+  /** Called for every acknowledged call with the log index and the sequence number of its first command. */
+  readonly onAcknowledged?: (firstIndex: number, firstSequence: number, count: number) => void;
+}
+
+export function commandTarget(options: CommandTargetOptions): Target<Applied | AppliedBatch> {
+  const { service, command, batch, onAcknowledged } = options;
+  return {
+    caller() {
+      // The memory of the commands is reused for every call of this caller, because the load must not cost much itself.
+      const commands = Array.from({ length: batch }, () => command(0));
+      const [only] = commands;
+      return (first) => {
+        for (let at = 0; at < batch; at += 1) command(first + at, commands[at]);
+        return batch === 1 && only ? service.propose(only) : service.proposeBatch(commands);
+      };
+    },
+    acknowledged(answer, first) {
+      const index = firstIndexOf(answer);
+      onAcknowledged?.(index, first, batch);
+    },
+  };
+}
+
+/** Returns the log index of the first command. Throws the error of a command that failed. */
+function firstIndexOf(answer: Applied | AppliedBatch): number {
+  if ('index' in answer) return answer.index;
+  const failed = answer.results.find((result) => result instanceof Error);
+  if (failed !== undefined) throw failed;
+  return answer.firstIndex;
+}

@@ -1,0 +1,131 @@
+/**
+ * Checks acknowledged entries against the scribes' disks by reading every scribe's log again. An entry counts as found
+ * if a commit quorum holds exactly the sent bytes at the acknowledged index. The check is independent: it shares only
+ * the definition of a commit quorum with the code that acknowledges entries.
+ */
+
+import { pause } from '../../base/clock.ts';
+import { type LogReaderOptions, readScribeLog } from '../../rpc/log-reader.ts';
+import { scribeStatus } from '../../rpc/status-queries.ts';
+import { isCommitQuorum } from '../../core/quorum.ts';
+import { isScriptoriumError } from '../../errors.ts';
+import type { ClusterFile } from '../../operator/files/cluster-file.ts';
+import { batchBody } from '../../wire/batch/batch.ts';
+import { iterateEntries } from '../../wire/batch/entries.ts';
+
+/** What was found of the writes that a load was told are safe. */
+export interface ReadBack {
+  /** What was looked for: `entries`, or `keys` with their last acknowledged values. */
+  readonly of: 'entries' | 'keys';
+  readonly acknowledged: number;
+  readonly found: number;
+  /** Number of acknowledged entries that a snapshot has replaced in the log. They cannot be looked for. */
+  readonly inSnapshot: number;
+}
+
+const CHUNK_ENTRIES = 1 << 16;
+const ATTEMPTS = 20;
+const PAUSE_MILLIS = 500;
+
+/** A part of the log. A map of single entries would grow in steps that stop the load for a moment. */
+interface Chunk {
+  /** The sequence number of each acknowledged command; NaN for other entries. */
+  readonly sequences: Float64Array;
+  /** One bit for each scribe that holds the entry. */
+  readonly heldBy: Uint16Array;
+}
+
+export class Acknowledgements {
+  readonly #chunks = new Map<number, Chunk>();
+  #count = 0;
+
+  add(firstIndex: number, firstSequence: number, count: number): void {
+    for (let offset = 0; offset < count; offset += 1) {
+      const index = firstIndex + offset;
+      this.#chunkOf(index).sequences[index % CHUNK_ENTRIES] = firstSequence + offset;
+    }
+    this.#count += count;
+  }
+
+  /** Number of acknowledged entries. Two entries acknowledged at one index both count, because one must be lost. */
+  get count(): number {
+    return this.#count;
+  }
+
+  /** Returns the sequence number of the command that was acknowledged at this index; null if there is none. */
+  sequenceAt(index: number): number | null {
+    const sequence = this.#chunks.get(Math.floor(index / CHUNK_ENTRIES))?.sequences[index % CHUNK_ENTRIES];
+    return sequence === undefined || Number.isNaN(sequence) ? null : sequence;
+  }
+
+  /** Counts the acknowledged entries that a commit quorum of scribes holds. An unreachable scribe counts as empty. */
+  async countFound(cluster: ClusterFile, command: (sequence: number) => Uint8Array): Promise<number> {
+    return (await this.readBack(cluster, command)).found;
+  }
+
+  /** Looks for the acknowledged entries on all scribes. An unreachable scribe counts as empty. */
+  async readBack(cluster: ClusterFile, command: (sequence: number) => Uint8Array): Promise<ReadBack> {
+    const { clusterId, scribes } = cluster;
+    const starts = await Promise.all(
+      scribes.map(({ address }, bit) => this.#visit({ clusterId, address }, command, 1 << bit)),
+    );
+    const start = Math.max(...starts);
+    let found = 0;
+    let inSnapshot = 0;
+    for (const [number, { sequences, heldBy }] of this.#chunks) {
+      for (const [at, sequence] of sequences.entries()) {
+        if (Number.isNaN(sequence)) continue;
+        const isHeld = (uuid: string): boolean =>
+          (heldBy[at]! & (1 << scribes.findIndex(({ storageUuid }) => storageUuid === uuid))) !== 0;
+        if (number * CHUNK_ENTRIES + at <= start) inSnapshot += 1;
+        else if (isCommitQuorum(cluster, isHeld)) found += 1;
+      }
+    }
+    return { of: 'entries', acknowledged: this.count, found, inSnapshot };
+  }
+
+  #chunkOf(index: number): Chunk {
+    const number = Math.floor(index / CHUNK_ENTRIES);
+    let chunk = this.#chunks.get(number);
+    if (chunk === undefined) {
+      chunk = { sequences: new Float64Array(CHUNK_ENTRIES).fill(Number.NaN), heldBy: new Uint16Array(CHUNK_ENTRIES) };
+      this.#chunks.set(number, chunk);
+    }
+    return chunk;
+  }
+
+  /** Reads the log of one scribe and marks each acknowledged entry in it. Returns the last index before that log. */
+  async #visit(
+    scribe: { readonly clusterId: string; readonly address: string },
+    command: (sequence: number) => Uint8Array,
+    bit: number,
+  ): Promise<number> {
+    for (let attempt = 1; ; attempt += 1) {
+      const status = await scribeStatus(scribe.address, scribe);
+      if (status === null) return 0;
+      const isRead = await this.#read({ ...scribe, after: status.logStart }, command, bit);
+      if (isRead || attempt === ATTEMPTS) return status.logStart.index;
+      await pause(PAUSE_MILLIS);
+    }
+  }
+
+  /** Returns false if it is worth trying again: the log was just shortened, or a damaged part may be repaired soon. */
+  async #read(scribe: LogReaderOptions, command: (sequence: number) => Uint8Array, bit: number): Promise<boolean> {
+    try {
+      for await (const batch of readScribeLog(scribe)) {
+        if (batch.kind !== 'command') continue;
+        let index = batch.firstIndex;
+        for (const entry of iterateEntries(batchBody(batch.bytes))) {
+          const sequence = this.sequenceAt(index);
+          if (sequence !== null && Buffer.compare(entry, command(sequence)) === 0)
+            this.#chunkOf(index).heldBy[index % CHUNK_ENTRIES]! |= bit;
+          index += 1;
+        }
+      }
+    } catch (error) {
+      if (!isScriptoriumError(error) || !['UNREACHABLE', 'RANGE_GONE', 'ROTTEN'].includes(error.code)) throw error;
+      return error.code === 'UNREACHABLE';
+    }
+    return true;
+  }
+}

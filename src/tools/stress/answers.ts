@@ -1,0 +1,40 @@
+/** Reads what the key-value store has answered. Bytes that it can never answer are a verdict about the cluster, not an accident. */
+import { decodeAnswer } from '../../kv/store/entry-codec.ts';
+import { parseReply, type Reply } from './redis-reply.ts';
+
+const SHOWN_CHARACTERS = 80;
+
+/** The store gave an answer that no state of it gives. */
+export class WrongAnswer extends Error {}
+
+/** The reply in the result of a command. Throws WrongAnswer unless the result is exactly one reply. */
+export const replyToCommand = (result: Uint8Array): Reply => exactly(1, result, () => result)[0] as Reply;
+
+/** The replies in the answer to a query of `count` reads. Throws WrongAnswer unless there are exactly so many. */
+export const repliesToQuery = (answer: Uint8Array, count: number): Reply[] =>
+  exactly(count, answer, () => decodeAnswer(answer).replies);
+
+function exactly(count: number, answer: Uint8Array, replies: () => Uint8Array): Reply[] {
+  const wrong = (cause?: unknown): WrongAnswer => {
+    const shown = JSON.stringify(textOf(answer).slice(0, SHOWN_CHARACTERS));
+    return new WrongAnswer(
+      `the store answered ${shown}, which is not ${count === 1 ? 'one reply' : `${count} replies`}`,
+      { cause },
+    );
+  };
+  const found: Reply[] = [];
+  let rest: string;
+  try {
+    rest = textOf(replies());
+    for (let next = parseReply(rest, 0); next !== undefined; next = parseReply(rest, 0)) {
+      found.push(next.reply);
+      rest = rest.slice(next.end);
+    }
+  } catch (cause) {
+    throw wrong(cause);
+  }
+  if (found.length !== count || rest !== '') throw wrong();
+  return found;
+}
+
+const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1');

@@ -1,0 +1,218 @@
+/**
+ * Clients that move money between accounts all the time. A transfer is one transaction: it changes two balances and adds its
+ * number to a ledger. So the ledger says which transfers took effect, how often and in which order, and what every balance was
+ * after each: judge-bank.ts compares that with what the clients were told.
+ */
+import { EventEmitter, once } from 'node:events';
+import { setTimeout as pause } from 'node:timers/promises';
+import { Client, type ClientOptions } from '../../client/client.ts';
+import { isScriptoriumError } from '../../errors.ts';
+import { encodeQuery, encodeTransaction } from '../../kv/store/entry-codec.ts';
+import { repliesToQuery, replyToCommand, WrongAnswer } from './answers.ts';
+import type { Operation } from './linearizability/history.ts';
+import { Recorder } from './linearizability/recorder.ts';
+import type { Call } from './load.ts';
+import type { Random } from './random.ts';
+import type { Reply } from './redis-reply.ts';
+import type { Said } from './store-access.ts';
+
+export const ACCOUNTS = 5;
+const MAX_AMOUNT = 100;
+const MIN_DEADLINE_MILLIS = 50;
+const MAX_DEADLINE_MILLIS = 3_000;
+const FINAL_PATIENCE_MILLIS = 60_000;
+const BETWEEN_ATTEMPTS_MILLIS = 50;
+
+export type BankAction =
+  | {
+      readonly kind: 'transfer';
+      readonly id: number;
+      readonly from: number;
+      readonly to: number;
+      readonly amount: number;
+    }
+  | { readonly kind: 'balances' };
+
+export interface BankAnswer {
+  /** After a transfer those of its two accounts, else all of them. */
+  readonly balances: readonly number[];
+  /** Bytes of the ledger at that moment. */
+  readonly ledgerBytes: number;
+}
+
+export type BankOperation = Operation<BankAction, BankAnswer>;
+
+/** What happened to one bank. */
+export interface BankChapter {
+  readonly operations: readonly BankOperation[];
+  /** The numbers of the transfers that took effect, each followed by a comma. */
+  readonly ledger: string;
+}
+
+interface Bank {
+  readonly name: string;
+  readonly recorder: Recorder<BankAction, BankAnswer>;
+  /** Calls that have not ended. */
+  open: number;
+}
+
+const words = (...all: readonly string[]): Buffer[] => all.map((word) => Buffer.from(word));
+const account = (bank: string, number: number): string => `${bank}:${number}`;
+/** All keys that the bank of this name has in the store. */
+export const keysOfBank = (bank: string): string[] => [
+  ...Array.from({ length: ACCOUNTS }, (_, number) => account(bank, number)),
+  `${bank}:ledger`,
+];
+const numberIn = (reply: Reply | undefined): number => {
+  if (reply === null || reply === undefined) return 0;
+  const value = Number(reply);
+  if (!Number.isSafeInteger(value)) throw new WrongAnswer(`the bank answered ${JSON.stringify(reply)}`);
+  return value;
+};
+
+interface BankOptions {
+  /** Makes the keys differ from those of anybody else. */
+  readonly prefix: string;
+  /** Is told of each call that has ended. */
+  readonly observe: (call: Call) => void;
+}
+
+export class BankLoad {
+  readonly #clients: readonly Client[];
+  readonly #prefix: string;
+  readonly #random: Random;
+  readonly #observe: (call: Call) => void;
+  readonly #events = new EventEmitter();
+  #bank: Bank;
+  #running: Promise<unknown> = Promise.resolve();
+  #chapter = 0;
+  #serial = 0;
+  #stopped = false;
+  #failure: unknown;
+
+  private constructor(clients: readonly Client[], random: Random, { prefix, observe }: BankOptions) {
+    this.#prefix = prefix;
+    this.#clients = clients;
+    this.#random = random;
+    this.#observe = observe;
+    this.#bank = this.#newBank();
+  }
+
+  static async connect(where: ClientOptions, clients: number, random: Random, options: BankOptions): Promise<BankLoad> {
+    const connected = await Promise.all(Array.from({ length: clients }, () => Client.connect(where)));
+    return new BankLoad(connected, random, options);
+  }
+
+  start(): void {
+    this.#running = Promise.all(this.#clients.map((client, position) => this.#run(`teller${position}`, client)));
+    this.#running.catch((error: unknown) => {
+      this.#failure = error;
+      this.#events.emit('end');
+    });
+  }
+
+  /** Goes on with a new bank, and resolves to what happened to the old one. */
+  async closeChapter(): Promise<BankChapter> {
+    const old = this.#bank;
+    this.#bank = this.#newBank();
+    while (old.open > 0 && this.#failure === undefined) await once(this.#events, 'end');
+    if (this.#failure !== undefined) throw this.#failure;
+    const [client] = this.#clients as [Client];
+    const ledger = await this.#readLedger(old, client);
+    return { operations: old.recorder.history(), ledger };
+  }
+
+  /** Stops the clients, and resolves to what happened to the last bank. */
+  async finish(): Promise<BankChapter> {
+    this.#stopped = true;
+    await this.#running;
+    const chapter = await this.closeChapter();
+    await this.close();
+    return chapter;
+  }
+
+  async close(): Promise<void> {
+    this.#stopped = true;
+    await Promise.all(this.#clients.map((client) => client.close()));
+  }
+
+  #newBank(): Bank {
+    return { name: `bank:${this.#prefix}${this.#chapter++}`, recorder: new Recorder(), open: 0 };
+  }
+
+  async #run(name: string, client: Client): Promise<void> {
+    const random = this.#random.fork();
+    while (!this.#stopped) {
+      const from = random.integer(0, ACCOUNTS);
+      const to = (from + random.integer(1, ACCOUNTS)) % ACCOUNTS;
+      const amount = random.integer(1, MAX_AMOUNT);
+      const action: BankAction = random.chance(0.3)
+        ? { kind: 'balances' }
+        : { kind: 'transfer', id: ++this.#serial, from, to, amount };
+      await this.#perform(this.#bank, name, client, action, random.integer(MIN_DEADLINE_MILLIS, MAX_DEADLINE_MILLIS));
+    }
+  }
+
+  async #perform(bank: Bank, name: string, client: Client, action: BankAction, deadlineMillis: number): Promise<void> {
+    bank.open += 1;
+    const startMillis = performance.now();
+    const pending = bank.recorder.start(name, bank.name, action);
+    let said: Said;
+    try {
+      const answer =
+        action.kind === 'transfer'
+          ? await transfer(client, bank.name, action, deadlineMillis)
+          : await balances(client, bank.name, deadlineMillis);
+      bank.recorder.answered(pending, answer);
+      said = { kind: 'answered', result: null };
+    } catch (error) {
+      if (!isScriptoriumError(error) || error.outcome === 'executed') throw error;
+      bank.recorder.failed(pending, error.outcome);
+      said = { kind: error.outcome, why: error.code };
+    }
+    this.#observe({ isWrite: action.kind === 'transfer', startMillis, endMillis: performance.now(), said });
+    bank.open -= 1;
+    this.#events.emit('end');
+  }
+
+  async #readLedger({ name }: Bank, client: Client): Promise<string> {
+    const end = performance.now() + FINAL_PATIENCE_MILLIS;
+    for (;;) {
+      try {
+        const query = encodeQuery(0, [words('GET', `${name}:ledger`)]);
+        const [ledger] = repliesToQuery(await client.read(query, { deadlineMillis: MAX_DEADLINE_MILLIS }), 1);
+        return typeof ledger === 'string' ? ledger : '';
+      } catch (error) {
+        if (!isScriptoriumError(error) || performance.now() > end) throw error;
+        await pause(BETWEEN_ATTEMPTS_MILLIS);
+      }
+    }
+  }
+}
+
+async function transfer(
+  client: Client,
+  bank: string,
+  { id, from, to, amount }: BankAction & { readonly kind: 'transfer' },
+  deadlineMillis: number,
+): Promise<BankAnswer> {
+  const commands = [
+    words('INCRBY', account(bank, from), `${-amount}`),
+    words('INCRBY', account(bank, to), `${amount}`),
+    words('APPEND', `${bank}:ledger`, `${id},`),
+  ];
+  const { result } = await client.propose(encodeTransaction([], commands), { deadlineMillis });
+  const reply = replyToCommand(result);
+  if (!Array.isArray(reply) || reply.length !== commands.length)
+    throw new WrongAnswer(`a transfer was answered with ${JSON.stringify(reply)}`);
+  const [less, more, ledgerBytes] = reply.map(numberIn) as [number, number, number];
+  return { balances: [less, more], ledgerBytes };
+}
+
+async function balances(client: Client, bank: string, deadlineMillis: number): Promise<BankAnswer> {
+  const keys = Array.from({ length: ACCOUNTS }, (_, number) => account(bank, number));
+  const query = encodeQuery(0, [words('MGET', ...keys), words('STRLEN', `${bank}:ledger`)]);
+  const [all, ledgerBytes] = repliesToQuery(await client.read(query, { deadlineMillis }), 2);
+  if (!Array.isArray(all)) throw new WrongAnswer(`the balances were answered with ${JSON.stringify(all)}`);
+  return { balances: all.map(numberIn), ledgerBytes: numberIn(ledgerBytes) };
+}

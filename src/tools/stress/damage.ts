@@ -1,0 +1,68 @@
+/** Damages the files of a scribe, and brings the scribe back. */
+import { closeSync, fstatSync, openSync, readdirSync, readSync, writeSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Cluster } from '../cluster/cluster.ts';
+import { scriptorium } from '../cluster/command.ts';
+import { until } from '../cluster/until.ts';
+import type { Random } from './random.ts';
+
+const LOOK_BYTES = 4096;
+
+/** Changes a bit of a byte that is not zero: most of a new segment holds nothing yet. Looks until it has found one. */
+export function flipBit(directory: string, random: Random): void {
+  const names = readdirSync(directory).filter((name) => name.startsWith('segment-'));
+  while (!flipBitIn(join(directory, random.pick(names)), random));
+}
+
+/** Returns false if the file has only zeros where this has looked. */
+function flipBitIn(path: string, random: Random): boolean {
+  const file = openSync(path, 'r+');
+  try {
+    const start = LOOK_BYTES * random.integer(0, Math.max(1, Math.floor(fstatSync(file).size / LOOK_BYTES)));
+    const bytes = Buffer.alloc(LOOK_BYTES);
+    readSync(file, bytes, 0, LOOK_BYTES, start);
+    const used = [...bytes.keys()].filter((at) => bytes[at] !== 0);
+    if (used.length === 0) return false;
+    const at = random.pick(used);
+    bytes[at]! ^= 1 << random.integer(0, 8);
+    writeSync(file, bytes, at, 1, start + at);
+    return true;
+  } finally {
+    closeSync(file);
+  }
+}
+
+/** Gives a scribe a blank disk, as an operator would do it. */
+export async function replaceDisk(cluster: Cluster, id: string): Promise<void> {
+  await cluster.process(id).killHard();
+  await cluster.startNewcomer(id, id);
+  await until(`${id} to be replaced`, async () => {
+    const { code } = await scriptorium('members', 'replace', '--scribe', id, '--cluster', cluster.clusterFile);
+    return code === 0 ? true : undefined;
+  });
+}
+
+/** Resolves to false if the leader reports that the scribe lacks what it has acknowledged (S40), else when it has caught up. */
+async function isCounted(cluster: Cluster, id: string): Promise<boolean> {
+  const leader = await cluster.leader();
+  const commitIndex = (await cluster.workerStatus(leader.id))?.commitIndex ?? 0;
+  return await until(`${id} to catch up, or to be reported`, async () => {
+    const status = await cluster.scribeStatus(id);
+    if (status === undefined) return undefined;
+    const alarm = `"disk-went-back","scribeId":"${id}","storageUuid":"${status.storageUuid}"`;
+    if (cluster.workers.some((worker) => cluster.process(worker.id).output.includes(alarm))) return false;
+    return status.durableIndex > commitIndex ? true : undefined;
+  });
+}
+
+/** Starts a scribe again while clients write. It gets a blank disk if it refuses its own, or if the leader does. */
+export async function restartOrReplace(cluster: Cluster, id: string): Promise<'restarted' | 'replaced'> {
+  await cluster.process(id).killHard();
+  const hasStarted = await cluster.startScribe(id).then(
+    () => true,
+    () => false,
+  );
+  if (hasStarted && (await isCounted(cluster, id))) return 'restarted';
+  await replaceDisk(cluster, id);
+  return 'replaced';
+}

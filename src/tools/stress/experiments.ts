@@ -1,0 +1,136 @@
+/**
+ * Repeats what Jepsen did to another system that promises replicated, acknowledged writes, and counts the writes that are lost.
+ * An acknowledged write counts as found if a quorum of scribes holds exactly its bytes at its index when everything is over.
+ */
+import { commandTarget } from '../load/command-target.ts';
+import { runLoad } from '../load/load.ts';
+import { Acknowledgements } from '../load/readback.ts';
+import { keyValueWorkload } from '../load/workload.ts';
+import { Client } from '../../client/client.ts';
+import { readClusterFile } from '../../operator/files/cluster-file.ts';
+import { Cluster, type ClusterOptions } from '../cluster/cluster.ts';
+import { flipBit, restartOrReplace } from './damage.ts';
+import { whole } from './faults.ts';
+import { Random } from './random.ts';
+
+export interface Experiment {
+  readonly cluster: ClusterOptions;
+  /** What was done to the other system, and what became of its writes. */
+  readonly elsewhere: { readonly harm: string; readonly result: string; readonly source: string };
+  readonly harm: string;
+  /** Harms the cluster once. `place` counts from 0. */
+  strike(cluster: Cluster, random: Random, place: number): Promise<void>;
+}
+
+const MINORITY = ['d', 'e'];
+/** So often a scribe with a damaged disk also starts again, and reads what it has. */
+const PLACES_FOR_A_RESTART = 25;
+
+export const EXPERIMENTS = {
+  'power-loss': {
+    // After each cut, every worker applies the whole log again. More than one would only take longer.
+    cluster: { lazyDisk: true, workers: 1 },
+    elsewhere: {
+      harm: 'all servers lose what they had not synced',
+      result: '131,418 of 930,005 acknowledged messages lost',
+      source: 'https://jepsen.io/analyses/nats-2.12.1, as quoted by https://pub.dev/packages/rk_nats',
+    },
+    harm: 'all servers lose what they had not synced, or some sectors of it',
+    strike: async (cluster, random) => {
+      const workers = cluster.workers.map(({ id }) => id);
+      const scribes = cluster.scribes.map(({ id }) => id);
+      await cluster.losePower(scribes, random.pick([0, 0.5, 0.9]));
+      await Promise.all(workers.map((id) => cluster.process(id).killHard()));
+      await Promise.all([
+        ...scribes.map((id) => cluster.startScribe(id)),
+        ...workers.map((id) => cluster.startWorker(id)),
+      ]);
+    },
+  },
+  'bit-flip-minority': {
+    cluster: { scribes: 5 },
+    elsewhere: {
+      harm: 'single bits change in the data files of a minority of five servers',
+      result: '20,350 acknowledged records lost, 299,525 kept',
+      source: 'https://github.com/nats-io/nats-server/issues/7549, by the author of the report',
+    },
+    harm: 'single bits change in the files of two of five scribes, which also crash',
+    strike: async (cluster, random, place) => {
+      const id = random.pick(MINORITY);
+      flipBit(cluster.scribes.find((scribe) => scribe.id === id)!.directory, random);
+      if (place % PLACES_FOR_A_RESTART === PLACES_FOR_A_RESTART - 1) await restartOrReplace(cluster, id);
+    },
+  },
+} as const satisfies Readonly<Record<string, Experiment>>;
+
+export type ExperimentName = keyof typeof EXPERIMENTS;
+
+export interface ExperimentOptions {
+  /** The least number of writes to be acknowledged. */
+  readonly writes: number;
+  /** How often the cluster is harmed, evenly over the writes. */
+  readonly places: number;
+  readonly seed: number;
+  readonly signal: AbortSignal;
+  readonly onProgress: (acknowledged: number, places: number) => void;
+}
+
+export interface ExperimentResult {
+  readonly acknowledged: number;
+  readonly found: number;
+  readonly places: number;
+  readonly seconds: number;
+}
+
+const CALLS_IN_FLIGHT = 64;
+const BATCH = 20;
+const VALUE_BYTES = 16;
+const BETWEEN_LOOKS_MILLIS = 5;
+
+export async function runExperiment(name: ExperimentName, options: ExperimentOptions): Promise<ExperimentResult> {
+  const { writes, places, seed, signal, onProgress } = options;
+  const { cluster: shape, strike }: Experiment = EXPERIMENTS[name];
+  const start = performance.now();
+  const cluster = await Cluster.start({
+    ...shape,
+    initFlags: ['--segment-mebibytes', '16', '--allow-buffered'],
+    scribeFlags: ['--allow-buffered'],
+    workerFlags: ['--snapshot-log-mib', '0'], // the log is read from its beginning when everything is over
+  });
+  try {
+    await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
+    const acknowledgements = new Acknowledgements();
+    const command = keyValueWorkload(VALUE_BYTES);
+    let isLoaded = true; // calls that end later, while the logs are read, do not count
+    const onAcknowledged = (...acknowledged: Parameters<Acknowledgements['add']>): void => {
+      if (isLoaded) acknowledgements.add(...acknowledged);
+    };
+    const ending = new AbortController();
+    const load = runLoad(commandTarget({ service: client, command, batch: BATCH, onAcknowledged }), {
+      outstanding: CALLS_IN_FLIGHT,
+      rate: null,
+      batch: BATCH,
+      seconds: Number.MAX_SAFE_INTEGER,
+      warmupSeconds: 0,
+      signal: ending.signal,
+    });
+    const random = new Random(seed);
+    let struck = 0;
+    while ((acknowledgements.count < writes || struck < places) && !signal.aborted) {
+      if (struck < places && acknowledgements.count >= (writes * (struck + 1)) / (places + 1)) {
+        await strike(cluster, random, struck);
+        struck += 1;
+        onProgress(acknowledgements.count, struck);
+      } else await Promise.race([load, new Promise((resolve) => setTimeout(resolve, BETWEEN_LOOKS_MILLIS))]);
+    }
+    ending.abort();
+    await load;
+    isLoaded = false;
+    await whole(cluster);
+    const found = await acknowledgements.countFound(await readClusterFile(cluster.clusterFile), command);
+    const seconds = (performance.now() - start) / 1000;
+    return { acknowledged: acknowledgements.count, found, places: struck, seconds };
+  } finally {
+    await cluster.end();
+  }
+}

@@ -1,0 +1,216 @@
+/** The faults that a cluster can be tried under. Each harms it for a while, heals it, and says in words what it did. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { KEY_VALUE_STORE } from '../../kv/store/module.ts';
+import type { Cluster } from '../cluster/cluster.ts';
+import { scriptorium } from '../cluster/command.ts';
+import type { DiskCondition } from '../cluster/lazy-disk.ts';
+import { until } from '../cluster/until.ts';
+import { flipBit, replaceDisk, restartOrReplace } from './damage.ts';
+import type { Random } from './random.ts';
+
+export type Fault = (cluster: Cluster, random: Random) => Promise<string>;
+
+/** Of an operator's command. */
+const ATTEMPTS = 5;
+
+const idsOf = (places: readonly { readonly id: string }[]): string[] => places.map(({ id }) => id);
+const everyone = (cluster: Cluster): string[] => [...idsOf(cluster.scribes), ...idsOf(cluster.workers)];
+
+/** Half of the time the leader, otherwise anybody. */
+async function someone(cluster: Cluster, random: Random): Promise<string> {
+  const { id } = await cluster.leader();
+  return random.chance(0.5) ? id : random.pick(everyone(cluster));
+}
+
+const start = (cluster: Cluster, id: string): Promise<void> =>
+  idsOf(cluster.scribes).includes(id) ? cluster.startScribe(id) : cluster.startWorker(id);
+
+/** Waits a moment, and says how long it was. */
+async function hold(random: Random, from: number, to: number): Promise<string> {
+  const millis = random.integer(from, to);
+  await pause(millis);
+  return `${(millis / 1000).toFixed(1)} s`;
+}
+
+/** Keeps the disks of one, some or all scribes in a condition for a while. */
+async function troubleDisks(cluster: Cluster, random: Random, condition: DiskCondition): Promise<string> {
+  const scribes = idsOf(cluster.scribes);
+  const first = random.integer(0, scribes.length);
+  const ids = [...scribes, ...scribes].slice(first, first + random.integer(1, scribes.length + 1));
+  cluster.setDisks(ids, condition);
+  const time = await hold(random, 500, 3_000);
+  cluster.setDisks(ids, 'good');
+  return `${ids.join(' ')}, for ${time}`;
+}
+
+/** Runs an operator's command until it succeeds: a leader may be elected meanwhile, or a busy machine be too slow. */
+async function command(cluster: Cluster, ...args: readonly string[]): Promise<void> {
+  for (let attempt = 1; ; attempt += 1) {
+    const { code, stderr } = await scriptorium(...args, '--cluster', cluster.clusterFile);
+    if (code === 0) return;
+    if (attempt === ATTEMPTS) throw new Error(`scriptorium ${args.join(' ')}: ${stderr}`);
+  }
+}
+
+/** Writes the key-value store as a module of its own, whose bytes differ from all others: new code, as far as workers know. */
+export function writeMachine(directory: string, version = 1): string {
+  const path = join(directory, `store-${version}.mjs`);
+  writeFileSync(path, `export { default } from '${KEY_VALUE_STORE.module}'; // ${version}\n`);
+  return path;
+}
+
+export const FAULTS = {
+  kill: async (cluster, random) => {
+    const id = await someone(cluster, random);
+    await cluster.process(id).killHard();
+    const time = await hold(random, 0, 1_500);
+    await start(cluster, id);
+    return `${id}, started again after ${time}`;
+  },
+  'kill-all': async (cluster, random) => {
+    const [what, ids] = random.pick([
+      ['all scribes', idsOf(cluster.scribes)],
+      ['all workers', idsOf(cluster.workers)],
+      ['all servers', everyone(cluster)],
+    ] as const);
+    await Promise.all(ids.map((id) => cluster.process(id).killHard()));
+    await Promise.all(ids.map((id) => start(cluster, id)));
+    return `${what}, started again at once`;
+  },
+  pause: async (cluster, random) => {
+    const id = await someone(cluster, random);
+    cluster.process(id).kill('SIGSTOP');
+    const time = await hold(random, 200, 3_000);
+    cluster.process(id).kill('SIGCONT');
+    return `${id}, for ${time}`;
+  },
+  partition: async (cluster, random) => {
+    const { id } = await cluster.leader();
+    const scribes = idsOf(cluster.scribes);
+    const few = scribes.splice(random.integer(0, scribes.length), random.integer(0, Math.ceil(scribes.length / 2)));
+    cluster.split([id, ...few]);
+    const time = await hold(random, 500, 4_000);
+    cluster.heal();
+    return `${[id, ...few].join(', ')} cut off from the rest, for ${time}; ${id} led`;
+  },
+  'one-way': async (cluster, random) => {
+    const { id } = await cluster.leader();
+    const cut = random.pick(['to-server', 'from-server'] as const);
+    cluster.cutOff(id, cut);
+    const time = await hold(random, 500, 3_000);
+    cluster.heal();
+    const what = cut === 'to-server' ? `what ${id} says does not reach` : `${id} does not hear`;
+    return `${what} the scribes, for ${time}; it led`;
+  },
+  'slow-link': async (cluster, random) => {
+    const delayMillis = random.integer(5, 60);
+    const kibibytes = random.integer(200, 2_000);
+    cluster.slowDown({ delayMillis, bytesPerSecond: kibibytes * 1024 });
+    const time = await hold(random, 1_000, 4_000);
+    cluster.heal();
+    return `${delayMillis} ms and ${kibibytes} KiB/s each way between workers and scribes, for ${time}`;
+  },
+  clock: async (cluster, random) => {
+    const { id } = await cluster.leader();
+    const jump = (): true => process.kill(cluster.process(id).pid, 'SIGUSR2');
+    jump();
+    const time = await hold(random, 500, 2_000);
+    jump();
+    return `the wall clock of ${id}, the leader, an hour ahead, for ${time}`;
+  },
+  snapshot: async (cluster, random) => {
+    await command(cluster, 'snapshot', 'take');
+    const id = random.pick(idsOf(cluster.workers));
+    await cluster.process(id).killHard();
+    await cluster.startWorker(id);
+    return `taken; ${id} started again from it`;
+  },
+  swap: async (cluster, random) => {
+    const version = random.integer(2, 1_000_000);
+    await command(cluster, 'swap', '--machine', writeMachine(cluster.machineDirectory, version));
+    return `the state machine is store-${version}.mjs now`;
+  },
+  members: async (cluster, random) => {
+    const old = random.pick(idsOf(cluster.scribes));
+    const id = nextName(cluster);
+    const { address } = await cluster.startNewcomer(id);
+    await command(cluster, 'members', 'add', '--newcomer', address);
+    await command(cluster, 'members', 'remove', '--scribe', old);
+    await cluster.forgetScribe(old);
+    return `scribe ${id} let in, ${old} taken out`;
+  },
+  wipe: async (cluster, random) => {
+    const id = random.pick(idsOf(cluster.scribes));
+    await replaceDisk(cluster, id);
+    return `the disk of scribe ${id} lost, a blank one in its place`;
+  },
+  'bit-flip': async (cluster, random) => {
+    const { id, directory } = random.pick(cluster.scribes);
+    await cluster.process(id).killHard(); // a running scribe may delete the file meanwhile
+    flipBit(directory, random);
+    return `one bit changed in a file of scribe ${id}, which was ${await restartOrReplace(cluster, id)}`;
+  },
+  'slow-disk': async (cluster, random) => {
+    const millis = random.integer(10, 100);
+    cluster.setSyncMillis(millis);
+    const time = await hold(random, 1_000, 4_000);
+    cluster.setSyncMillis();
+    return `all scribes share a disk that takes ${millis} ms for each fsync, for ${time}`;
+  },
+  'frozen-disk': async (cluster, random) => `no fsync ends at ${await troubleDisks(cluster, random, 'frozen')}`,
+  'full-disk': async (cluster, random) => `no byte can be written at ${await troubleDisks(cluster, random, 'full')}`,
+  'lying-disk': async (cluster, random) => {
+    const id = random.pick(idsOf(cluster.scribes));
+    cluster.setDisks([id], 'lying');
+    const time = await hold(random, 500, 3_000);
+    await cluster.losePower([id], 0);
+    return `scribe ${id} lost ${time} of writes that its disk had called synced, and was ${await restartOrReplace(cluster, id)}`;
+  },
+  'torn-tail': async (cluster, random) => {
+    const id = random.pick(idsOf(cluster.scribes));
+    await cluster.losePower([id], 0.5);
+    await cluster.startScribe(id);
+    return `scribe ${id} lost its power: half of the sectors that it had not synced are gone`;
+  },
+  'power-loss': async (cluster, random) => {
+    const share = random.pick([0, 0, 0.5, 0.9]);
+    const workers = idsOf(cluster.workers);
+    await cluster.losePower(idsOf(cluster.scribes), share);
+    await Promise.all(workers.map((id) => cluster.process(id).killHard()));
+    await cluster.startAll();
+    return `all servers lost their power: ${Math.round(100 * (1 - share))} % of what was not synced is gone`;
+  },
+} as const satisfies Readonly<Record<string, Fault>>;
+
+export type FaultName = keyof typeof FAULTS;
+export const FAULT_NAMES = Object.keys(FAULTS) as FaultName[];
+
+/** Faults that need what not every machine allows (see `noLazyDisk`). They come only if they are named. */
+export const MOUNTING_FAULTS: readonly FaultName[] = [
+  'slow-disk',
+  'frozen-disk',
+  'full-disk',
+  'lying-disk',
+  'torn-tail',
+  'power-loss',
+];
+export const USUAL_FAULTS = FAULT_NAMES.filter((name) => !MOUNTING_FAULTS.includes(name));
+
+/** The first scribes are a, b and c; no name is used again. */
+const nextName = (cluster: Cluster): string => `s${cluster.newcomers + 1}`;
+
+/** Resolves when a worker leads and everybody has what it had committed: the next fault finds a whole cluster. */
+export async function whole(cluster: Cluster): Promise<void> {
+  const { id } = await cluster.leader();
+  const commitIndex = (await cluster.workerStatus(id))?.commitIndex ?? 0;
+  for (const scribe of idsOf(cluster.scribes))
+    await until(`${scribe} to catch up`, async () =>
+      ((await cluster.scribeStatus(scribe))?.durableIndex ?? 0) >= commitIndex ? true : undefined,
+    );
+  for (const worker of idsOf(cluster.workers))
+    await until(`${worker} to catch up`, async () =>
+      ((await cluster.workerStatus(worker))?.appliedIndex ?? 0) >= commitIndex ? true : undefined,
+    );
+}

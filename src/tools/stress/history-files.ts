@@ -1,0 +1,136 @@
+/**
+ * Writes histories to files while a run goes on: `history.jsonl`, and two histories in Jepsen's format (EDN), which other
+ * checkers read. docs/guides/stress.md describes all three.
+ */
+import { closeSync, openSync, writeSync } from 'node:fs';
+import { join } from 'node:path';
+import type { BankOperation } from './bank.ts';
+import { type Operation, REFUSED } from './linearizability/history.ts';
+
+const TYPE = { unknown: 'info', 'not-executed': 'fail' } as const;
+
+/** One call as Jepsen writes it: the function, its value when it begins, and when it has ended. */
+interface Entry {
+  readonly f: string;
+  readonly invoked: string;
+  readonly answered: string;
+  /** An answer that says that nothing was done counts as a failure. */
+  readonly isRefused?: boolean;
+}
+
+const text = (value: string): string => JSON.stringify(value);
+
+/** A register per key, as Knossos and Porcupine check it; null for a call on anything else. */
+function registerEntry({ key, action, ending }: Operation): Entry | null {
+  const pair = (value: string): string => `[${text(key)} ${value}]`;
+  const result = ending.kind === 'answered' ? ending.result : null;
+  switch (action.kind) {
+    case 'get':
+      return { f: 'read', invoked: pair('nil'), answered: pair(typeof result === 'string' ? text(result) : 'nil') };
+    case 'set':
+      return { f: 'write', invoked: pair(text(action.value)), answered: pair(text(action.value)) };
+    case 'delete':
+      return { f: 'write', invoked: pair('nil'), answered: pair('nil') };
+    case 'compareAndSet': {
+      const change = pair(`[${action.expected === undefined ? 'nil' : text(action.expected)} ${text(action.value)}]`);
+      return { f: 'cas', invoked: change, answered: change, isRefused: result === false };
+    }
+    default:
+      return null;
+  }
+}
+
+/** A list per key, as Elle checks it (list-append). */
+function listEntry({ key, action, ending }: Operation): Entry | null {
+  const transaction = (step: string): string => `[[${step}]]`;
+  if (action.kind === 'append') {
+    const step = transaction(`:append ${text(key)} ${action.text.slice(0, -1)}`);
+    return { f: 'txn', invoked: step, answered: step };
+  }
+  if (action.kind !== 'get') return null;
+  const found = ending.kind === 'answered' && typeof ending.result === 'string' ? ending.result : '';
+  const items = found.split(',').slice(0, -1).join(' ');
+  return {
+    f: 'txn',
+    invoked: transaction(`:r ${text(key)} nil`),
+    answered: transaction(`:r ${text(key)} [${items}]`),
+  };
+}
+
+/** A file in Jepsen's format. Numbers its events through all chapters. */
+class JepsenFile {
+  readonly #file: number;
+  readonly #entryOf: (operation: Operation) => Entry | null;
+  /** A client whose call was lost goes on as another process: Jepsen lets no process begin anything after that. */
+  readonly #processes = new Map<string, number>();
+  #nextProcess = 0;
+  #index = 0;
+
+  constructor(path: string, entryOf: (operation: Operation) => Entry | null) {
+    this.#file = openSync(path, 'w');
+    this.#entryOf = entryOf;
+  }
+
+  write(operations: readonly Operation[]): void {
+    const events = operations.flatMap((operation) => {
+      const entry = this.#entryOf(operation);
+      if (entry === null) return [];
+      const { startedAt, ending, client } = operation;
+      const endedAt = ending.kind === 'answered' ? ending.at : startedAt + 0.5;
+      const type = ending.kind === 'answered' ? (entry.isRefused === true ? 'fail' : 'ok') : TYPE[ending.kind];
+      return [
+        { at: startedAt, client, type: 'invoke', f: entry.f, value: entry.invoked },
+        { at: endedAt, client, type, f: entry.f, value: type === 'ok' ? entry.answered : entry.invoked },
+      ];
+    });
+    const lines = events
+      .toSorted((left, right) => left.at - right.at)
+      .map(({ client, type, f, value }) => {
+        const process = this.#processOf(client);
+        if (type === 'info') this.#processes.delete(client);
+        return `{:index ${this.#index++}, :process ${process}, :type :${type}, :f :${f}, :value ${value}}\n`;
+      });
+    writeSync(this.#file, lines.join(''));
+  }
+
+  close(): void {
+    closeSync(this.#file);
+  }
+
+  #processOf(client: string): number {
+    const known = this.#processes.get(client) ?? this.#nextProcess++;
+    this.#processes.set(client, known);
+    return known;
+  }
+}
+
+export class HistoryFiles {
+  readonly #lines: number;
+  readonly #registers: JepsenFile;
+  readonly #lists: JepsenFile;
+
+  constructor(directory: string) {
+    this.#lines = openSync(join(directory, 'history.jsonl'), 'w');
+    this.#registers = new JepsenFile(join(directory, 'registers.edn'), registerEntry);
+    this.#lists = new JepsenFile(join(directory, 'lists.edn'), listEntry);
+  }
+
+  write(chapter: number, operations: readonly Operation[], bank: readonly BankOperation[]): void {
+    const lines = [...operations, ...bank].map(({ client, key, action, startedAt, ending }) => {
+      const answer = ending.kind === 'answered' ? { endedAt: ending.at, result: resultOf(ending.result) } : {};
+      return `${JSON.stringify({ chapter, client, key, action, startedAt, ending: ending.kind, ...answer })}\n`;
+    });
+    writeSync(this.#lines, lines.join(''));
+    const keysOf = (kind: string): readonly Operation[] => operations.filter(({ key }) => key.startsWith(`${kind}:`));
+    this.#registers.write([...keysOf('register'), ...keysOf('kept')]);
+    this.#lists.write(keysOf('text'));
+  }
+
+  close(): void {
+    closeSync(this.#lines);
+    this.#registers.close();
+    this.#lists.close();
+  }
+}
+
+const resultOf = (result: unknown): unknown => (result === REFUSED ? { refused: true } : result);

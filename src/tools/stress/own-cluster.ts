@@ -1,0 +1,73 @@
+/** A cluster that is started for one run, and harmed once in each chapter. */
+import { mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { ANYBODY } from '../../rpc/status-queries.ts';
+import { ScriptoriumError } from '../../errors.ts';
+import { Cluster } from '../cluster/cluster.ts';
+import { FAULTS, type FaultName, MOUNTING_FAULTS, whole, writeMachine } from './faults.ts';
+import { Random } from './random.ts';
+import type { Target } from './target.ts';
+
+export interface OwnClusterOptions {
+  /** Decides which faults come, and in which order. */
+  readonly seed: number;
+  readonly faults: readonly FaultName[];
+  /** Gets a directory with what the servers print. */
+  readonly directory: string;
+  /** The `scriptorium` script that the servers run. Default: the one of this package. */
+  readonly program?: string;
+}
+
+async function startCluster({ directory, program, faults }: OwnClusterOptions): Promise<Cluster> {
+  const logDirectory = join(directory, 'logs');
+  mkdirSync(logDirectory, { recursive: true });
+  return await Cluster.start({
+    relayed: 'all',
+    lazyDisk: faults.some((name) => MOUNTING_FAULTS.includes(name)),
+    initFlags: ['--segment-mebibytes', '16', '--allow-buffered'],
+    scribeFlags: ['--allow-buffered'],
+    workerNodeFlags: ['--import', join(import.meta.dirname, '..', 'cluster', 'clock-jump.js')],
+    machine: (path) => writeMachine(path),
+    logDirectory,
+    ...(program === undefined ? {} : { program }),
+  });
+}
+
+/** Gives one fault after the other. All come once before any comes again. */
+function orderOf({ seed, faults }: OwnClusterOptions): () => FaultName {
+  const random = new Random(seed);
+  let left: FaultName[] = [];
+  return () => {
+    if (left.length === 0) left = [...faults];
+    return left.splice(random.integer(0, left.length), 1)[0]!;
+  };
+}
+
+/** Rejects with IO_ERROR if the cluster cannot be started. */
+export async function startOwnCluster(options: OwnClusterOptions): Promise<Target> {
+  const cluster = await startCluster(options).catch((cause: Error) => {
+    throw new ScriptoriumError('IO_ERROR', `the cluster did not start: ${cause.message}`, { cause });
+  });
+  const next = orderOf(options);
+  const pidsOf = (places: readonly { readonly id: string }[]): number[] =>
+    places.map(({ id }) => cluster.process(id).pid);
+  return {
+    clusterFile: cluster.clusterFile,
+    workers: cluster.workers.map(({ address }) => address),
+    access: ANYBODY,
+    tls: undefined,
+    prefix: '',
+    leastFaults: options.faults.length,
+    pids: () => ({ workers: pidsOf(cluster.workers), scribes: pidsOf(cluster.scribes) }),
+    chapter(timeline, served) {
+      const name = next();
+      const random = new Random(options.seed + timeline.faults.length + 1);
+      return timeline.during(
+        name,
+        () => FAULTS[name](cluster, random),
+        () => whole(cluster).then(served),
+      );
+    },
+    end: () => cluster.end(),
+  };
+}

@@ -1,0 +1,30 @@
+/** A cluster that somebody else runs, on any machines. A run must never harm it, or touch keys that are not its own. */
+import { setTimeout as pause } from 'node:timers/promises';
+import { randomHex } from '../../base/random.ts';
+import { ScriptoriumError } from '../../errors.ts';
+import { KEY_VALUE_STORE } from '../../kv/store/module.ts';
+import { type Contacts, findLeader } from '../../operator/control/members.ts';
+import type { Target } from './target.ts';
+
+const CHAPTER_MILLIS = 2_000;
+
+/** Rejects with BAD_OPTION if the workers have another state machine than the key-value store, which would misread the calls. */
+export async function joinCluster(clusterFile: string, contacts: Contacts, tls: string | undefined): Promise<Target> {
+  const { address, status } = await findLeader(contacts);
+  if (status.machine !== KEY_VALUE_STORE.name)
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      `these workers run ${status.machine}, and the calls are commands of the key-value store: nothing was written`,
+    );
+  return {
+    clusterFile,
+    workers: [address, ...status.workers.map((worker) => worker.address)],
+    access: contacts,
+    tls,
+    prefix: `stress-${randomHex(8)}:`,
+    leastFaults: 0,
+    pids: () => ({ workers: [], scribes: [] }),
+    chapter: (timeline, served) => timeline.watch(() => pause(CHAPTER_MILLIS).then(served)),
+    end: async () => {},
+  };
+}

@@ -1,0 +1,104 @@
+/**
+ * The key-value store as a client of the checker's model sees it. It says how a call ended exactly as the system said it: what
+ * it did not answer is unknown, never "no".
+ */
+import { Client } from '../../client/client.ts';
+import { isScriptoriumError } from '../../errors.ts';
+import { encodeCommand, encodeQuery } from '../../kv/store/entry-codec.ts';
+import { repliesToQuery, replyToCommand, WrongAnswer } from './answers.ts';
+import { type Action, REFUSED, type Result } from './linearizability/history.ts';
+import type { Reply } from './redis-reply.ts';
+
+const KEYS_AT_ONCE = 1000;
+
+/** How a call ended, with what was said about it. */
+export type Said =
+  | { readonly kind: 'answered'; readonly result: Result }
+  | { readonly kind: 'unknown' | 'not-executed'; readonly why: string };
+
+export interface StoreAccess {
+  /** Resolves when there is somebody to talk to. */
+  ready(): Promise<void>;
+  call(key: string, action: Action, deadlineMillis: number): Promise<Said>;
+  close(): Promise<void>;
+}
+
+/** A call as a command of Redis. */
+export function wordsOf(key: string, action: Action): readonly string[] {
+  switch (action.kind) {
+    case 'get':
+      return ['GET', key];
+    case 'set':
+      return ['SET', key, action.value];
+    case 'increment':
+      return ['INCRBY', key, String(action.by)];
+    case 'append':
+      return ['APPEND', key, action.text];
+    case 'delete':
+      return ['DEL', key];
+    case 'take':
+      return ['GETDEL', key];
+    case 'compareAndSet':
+      if (action.expected !== undefined) throw new Error('Redis compares with absence only');
+      return ['SETNX', key, action.value];
+  }
+}
+
+/** What a reply says in the words of the model. */
+export function interpret(action: Action, reply: Reply): Said {
+  if (reply instanceof Error) {
+    if (/^(TRYAGAIN|CLUSTERDOWN) /.test(reply.message)) return { kind: 'not-executed', why: reply.message };
+    if (reply.message.startsWith('UNKNOWN outcome')) return { kind: 'unknown', why: reply.message };
+    if (reply.message.startsWith('ERR value is not an integer')) return { kind: 'answered', result: REFUSED };
+    throw new WrongAnswer(`${action.kind} was answered with ${reply.message}`);
+  }
+  if (action.kind === 'set' && reply === 'OK') return { kind: 'answered', result: null };
+  if ((action.kind === 'get' || action.kind === 'take') && (reply === null || typeof reply === 'string'))
+    return { kind: 'answered', result: reply };
+  if (typeof reply !== 'number') throw new WrongAnswer(`${action.kind} was answered with ${JSON.stringify(reply)}`);
+  const isYesOrNo = action.kind === 'delete' || action.kind === 'compareAndSet';
+  return { kind: 'answered', result: isYesOrNo ? reply === 1 : reply };
+}
+
+/** The same for the answer to a query of one read. */
+export const interpretRead = (action: Action, answer: Uint8Array): Said =>
+  interpret(action, repliesToQuery(answer, 1)[0] as Reply);
+
+export class ClientAccess implements StoreAccess {
+  readonly #client: Promise<Client>;
+
+  /** `tls`: the directory with the certificates. */
+  constructor(addresses: readonly string[], tls?: string) {
+    this.#client = Client.connect({ workers: addresses, tls });
+  }
+
+  async ready(): Promise<void> {
+    await this.#client;
+  }
+
+  async call(key: string, action: Action, deadlineMillis: number): Promise<Said> {
+    const client = await this.#client;
+    const words = wordsOf(key, action).map((word) => Buffer.from(word, 'latin1'));
+    try {
+      if (action.kind === 'get')
+        return interpretRead(action, await client.read(encodeQuery(0, [words]), { deadlineMillis }));
+      return interpret(action, replyToCommand((await client.propose(encodeCommand(words), { deadlineMillis })).result));
+    } catch (error) {
+      if (!isScriptoriumError(error) || error.outcome === 'executed') throw error;
+      return { kind: error.outcome, why: error.code };
+    }
+  }
+
+  /** Removes keys that nobody will ask for again. If this fails, they only take memory. */
+  async remove(keys: readonly string[]): Promise<void> {
+    const client = await this.#client;
+    for (let at = 0; at < keys.length; at += KEYS_AT_ONCE) {
+      const words = ['DEL', ...keys.slice(at, at + KEYS_AT_ONCE)].map((word) => Buffer.from(word, 'latin1'));
+      await client.propose(encodeCommand(words), { evenIfFull: true }).catch(() => {});
+    }
+  }
+
+  async close(): Promise<void> {
+    await (await this.#client).close();
+  }
+}

@@ -1,0 +1,22 @@
+/** The cluster that a run writes to and judges: one of its own, or one that somebody else runs. */
+import type { Access } from '../../net/security.ts';
+import type { ServerPids } from './memory.ts';
+import type { FaultRecord, Timeline } from './timeline.ts';
+
+export interface Target {
+  readonly clusterFile: string;
+  /** Addresses. */
+  readonly workers: readonly string[];
+  readonly access: Access;
+  /** The directory with the certificates, if the cluster needs any. */
+  readonly tls: string | undefined;
+  /** Part of every key. No key of somebody else may have it. */
+  readonly prefix: string;
+  /** The run goes on until there were so many faults. */
+  readonly leastFaults: number;
+  /** Of the servers that run on this machine. */
+  pids(): ServerPids;
+  /** Lets a chapter pass, and resolves to its fault. `served` resolves when some more writes are acknowledged. */
+  chapter(timeline: Timeline, served: () => Promise<void>): Promise<FaultRecord | null>;
+  end(): Promise<void>;
+}

@@ -1,0 +1,116 @@
+/** What clients saw over the time of a run: how many calls were answered, how fast, and the longest gap of each fault. */
+import { OtherPrograms } from '../load/other-programs.ts';
+import { type Recorded, Recorder } from '../load/recorder.ts';
+import type { Call } from './load.ts';
+
+export interface FaultRecord {
+  readonly name: string;
+  /** What was done, in words. */
+  readonly description: string;
+  /** Seconds since the run began. */
+  readonly startSeconds: number;
+  readonly endSeconds: number;
+  /** When the cluster was whole again. */
+  readonly recoveredSeconds: number;
+  /** The longest time without an acknowledged write, from the beginning of the fault until the cluster was whole again. */
+  readonly longestGapMillis: number;
+}
+
+export interface CallCounts {
+  acknowledgedWrites: number;
+  answeredReads: number;
+  /** Calls whose outcome the clients were not told. */
+  unknown: number;
+  /** Calls that were promised to have no effect. */
+  notExecuted: number;
+}
+
+/** A time without an acknowledged write that is longer than this is an outage. */
+const OUTAGE_MILLIS = 250;
+
+export class Timeline {
+  readonly calls: CallCounts = { acknowledgedWrites: 0, answeredReads: 0, unknown: 0, notExecuted: 0 };
+  readonly faults: FaultRecord[] = [];
+  /** For each second, how busy the processors of this machine were, from 0 to 1. */
+  readonly busyShares: number[] = [];
+  /** Clients are told HALTED, and no write is acknowledged. */
+  isHalted = false;
+  readonly #startMillis = performance.now();
+  readonly #recorder = new Recorder(this.#startMillis);
+  #allPrograms = new OtherPrograms([]);
+  #lastWriteMillis = this.#startMillis;
+  #longestGapMillis = 0;
+  #longestGapEndMillis = 0;
+
+  get seconds(): number {
+    return (performance.now() - this.#startMillis) / 1000;
+  }
+
+  /** Is told of each call that has ended. */
+  readonly observe = ({ isWrite, startMillis, endMillis, said }: Call): void => {
+    this.#noteProcessors();
+    if (said.kind !== 'answered') {
+      this.calls[said.kind === 'unknown' ? 'unknown' : 'notExecuted'] += 1;
+      if (said.kind === 'unknown') this.#recorder.wait(startMillis, startMillis, endMillis);
+      this.#recorder.fail(said.why);
+      this.isHalted ||= said.why === 'HALTED';
+      return;
+    }
+    this.#recorder.acknowledge(1, startMillis, startMillis, endMillis);
+    this.calls[isWrite ? 'acknowledgedWrites' : 'answeredReads'] += 1;
+    if (!isWrite) return;
+    this.isHalted = false;
+    if (endMillis - this.#lastWriteMillis > this.#longestGapMillis) {
+      this.#longestGapMillis = endMillis - this.#lastWriteMillis;
+      this.#longestGapEndMillis = endMillis;
+    }
+    this.#lastWriteMillis = endMillis;
+  };
+
+  /** Runs a fault, and `recovery` after it. Resolves when writes are acknowledged again. */
+  async during(name: string, inject: () => Promise<string>, recovery: () => Promise<void>): Promise<FaultRecord> {
+    const startSeconds = this.seconds;
+    this.#longestGapMillis = 0;
+    const description = await inject();
+    const endSeconds = this.seconds;
+    await recovery();
+    const times = { startSeconds, endSeconds, recoveredSeconds: this.seconds };
+    const fault = { name, description, ...times, longestGapMillis: this.#longestGapMillis };
+    this.faults.push(fault);
+    return fault;
+  }
+
+  /** For faults that others make: notes the longest outage that ends before `time` does, if there is one. */
+  async watch(time: () => Promise<void>): Promise<FaultRecord | null> {
+    this.#longestGapMillis = 0;
+    await time();
+    const longestGapMillis = this.#longestGapMillis;
+    if (longestGapMillis <= OUTAGE_MILLIS) return null;
+    const endSeconds = (this.#longestGapEndMillis - this.#startMillis) / 1000;
+    const startSeconds = endSeconds - longestGapMillis / 1000;
+    const outage = {
+      name: 'outage',
+      description: 'no write was acknowledged',
+      startSeconds,
+      endSeconds,
+      recoveredSeconds: endSeconds,
+      longestGapMillis,
+    };
+    this.faults.push(outage);
+    return outage;
+  }
+
+  finish(): Recorded {
+    this.#recorder.end(performance.now());
+    return this.#recorder.finish();
+  }
+
+  /** Seconds in which no call has ended share one figure. */
+  #noteProcessors(): void {
+    const whole = Math.floor(this.seconds);
+    if (this.busyShares.length >= whole) return;
+    const share = Math.round(100 * this.#allPrograms.share) / 100;
+    while (this.busyShares.length < whole) this.busyShares.push(share);
+    this.#allPrograms = new OtherPrograms([]);
+  }
+}

@@ -1,0 +1,64 @@
+/**
+ * Reads from one worker, and must never turn to another. A `Client` goes to the leader, so it would rarely hear what a learner
+ * answers, or a leader that was replaced.
+ */
+import { setTimeout as pause } from 'node:timers/promises';
+import type { Connection } from '../../rpc/connection.ts';
+import { connectTo } from '../../rpc/status-queries.ts';
+import { isScriptoriumError } from '../../errors.ts';
+import { encodeQuery } from '../../kv/store/entry-codec.ts';
+import type { Access } from '../../net/security.ts';
+import { encodeRequest } from '../../wire/client-protocol.ts';
+import { WrongAnswer } from './answers.ts';
+import type { Action } from './linearizability/history.ts';
+import { interpretRead, type Said, type StoreAccess, wordsOf } from './store-access.ts';
+
+const AFTER_FAILURE_MILLIS = 20;
+
+export class WorkerReader implements StoreAccess {
+  readonly #address: string;
+  readonly #access: Access;
+  #connection: Connection | null = null;
+  #hasFailed = false;
+  #isClosed = false;
+
+  constructor(address: string, access: Access) {
+    this.#address = address;
+    this.#access = access;
+  }
+
+  /** Tries once to connect: the worker may be gone for good. */
+  async ready(): Promise<void> {
+    if (this.#hasFailed) await pause(AFTER_FAILURE_MILLIS);
+    if (this.#connection?.isOpen !== true)
+      this.#connection = await connectTo(this.#address, this.#access).catch(() => null);
+    if (this.#isClosed) this.#connection?.close();
+  }
+
+  async call(key: string, action: Action, deadlineMillis: number): Promise<Said> {
+    const said = await this.#read(key, action, deadlineMillis);
+    this.#hasFailed = said.kind !== 'answered';
+    return said;
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    this.#connection?.close();
+  }
+
+  async #read(key: string, action: Action, deadlineMillis: number): Promise<Said> {
+    if (this.#connection === null) return { kind: 'not-executed', why: 'UNREACHABLE' };
+    const query = encodeQuery(0, [wordsOf(key, action).map((word) => Buffer.from(word, 'latin1'))]);
+    try {
+      const answer = await this.#connection.request((request) =>
+        encodeRequest({ kind: 'query', request, deadlineMillis, query }),
+      );
+      if (answer.kind === 'failure') return { kind: 'not-executed', why: answer.code };
+      if (answer.kind !== 'queryReply') throw new WrongAnswer(`a query was answered with ${answer.kind}`);
+      return interpretRead(action, answer.result);
+    } catch (error) {
+      if (!isScriptoriumError(error)) throw error;
+      return { kind: 'not-executed', why: error.code };
+    }
+  }
+}

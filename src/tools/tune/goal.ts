@@ -1,0 +1,30 @@
+/** What a load is tuned for: the most throughput, or the most that keeps a latency. */
+import type { Latencies } from '../load/latencies.ts';
+
+export interface LatencyGoal {
+  readonly percentile: keyof Latencies;
+  /** The percentile must be below this many microseconds. */
+  readonly belowMicros: number;
+  /** The goal as the user wrote it, such as `p99<2ms`. */
+  readonly text: string;
+}
+
+/** Null: the most throughput. */
+export type Goal = LatencyGoal | null;
+
+export const MAX_THROUGHPUT = 'max-throughput';
+
+const PERCENTILES: Readonly<Record<string, keyof Latencies>> = { p50: 'p50', p90: 'p90', p99: 'p99', 'p99.9': 'p999' };
+const UNITS: Readonly<Record<string, number>> = { us: 1, µs: 1, ms: 1000, s: 1_000_000 };
+
+/** Parses `max-throughput`, or a latency such as `p99<2ms`. Returns undefined for any other text. */
+export function parseGoal(text: string): Goal | undefined {
+  if (text === MAX_THROUGHPUT) return null;
+  const [, name = '', figure = '', unit = ''] = /^(p[\d.]+) *< *(\d+(?:\.\d+)?) *(us|µs|ms|s)$/.exec(text) ?? [];
+  const percentile = PERCENTILES[name];
+  const belowMicros = Number(figure) * (UNITS[unit] ?? 0);
+  return percentile === undefined || belowMicros === 0 ? undefined : { percentile, belowMicros, text };
+}
+
+export const keeps = (goal: Goal, latencies: Latencies): boolean =>
+  goal === null || latencies[goal.percentile] < goal.belowMicros;

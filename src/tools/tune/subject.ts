@@ -1,0 +1,106 @@
+/** What can be tuned: a program that calls a cluster, or one that embeds the journal. */
+import type { MeasuredSystem } from '../load/subject.ts';
+import { join } from 'node:path';
+import { WorkerNode } from '../../worker/node.ts';
+import { commandTarget } from '../load/command-target.ts';
+import { openLog, openTrimmed } from '../bench/subjects/journal-store.ts';
+import type { Store } from '../bench/subjects/store.ts';
+import type { Target } from '../load/load.ts';
+import type { TargetCluster } from '../bench/target-cluster.ts';
+import { keyValueWorkload } from '../load/workload.ts';
+import { UNOBSERVED } from '../bench/subjects/kv.ts';
+import { LogDropper } from './log-dropper.ts';
+
+export interface Load {
+  /** Calls in flight. */
+  readonly outstanding: number;
+  /** Commands or entries per call. */
+  readonly batch: number;
+}
+
+/** A value for one option of a worker or of a DurableLog. */
+export interface Setting {
+  readonly option: 'maxBatchBytes' | 'maxBatchesInFlight' | 'maxBlockBytes' | 'blocksInFlight';
+  readonly value: number;
+}
+
+export interface Subject {
+  readonly kind: 'cluster' | 'journal';
+  readonly system: MeasuredSystem;
+  /** What to compare with the defaults. */
+  readonly settings: readonly Setting[];
+  /** Returns what to measure, after applying a setting; null: the defaults. All other options have their defaults. */
+  prepare(load: Load, setting: Setting | null): Promise<Target<unknown>>;
+  close(): Promise<void>;
+}
+
+const valuesOf = (option: Setting['option'], values: readonly number[]): readonly Setting[] =>
+  values.map((value) => ({ option, value }));
+const kibibytes = (...sizes: readonly number[]): readonly number[] => sizes.map((size) => size * 1024);
+
+/**
+ * When a scribe has written so much, the log is dropped. The window after that is faster than later ones. So this is
+ * less than any window under a heavy load writes, and all of them begin alike.
+ */
+const LOG_BYTES = 16 * 1024 * 1024;
+
+/**
+ * `cluster`: its worker must run in this process, so that the limits of its batches can change at any time. It must take no
+ * snapshots by itself: one takes half of the throughput of a small machine, so the log is dropped between measurements.
+ */
+export function clusterSubject(cluster: TargetCluster, valueBytes: number): Subject {
+  const { service } = cluster;
+  if (!(service instanceof WorkerNode)) throw new TypeError('the worker of the cluster is not in this process');
+  const command = keyValueWorkload(valueBytes);
+  const log = new LogDropper(service);
+  let writtenAtDrop = 0;
+  return {
+    kind: 'cluster',
+    system: cluster,
+    settings: [
+      ...valuesOf('maxBatchBytes', kibibytes(16, 128, 256, 1024)),
+      ...valuesOf('maxBatchesInFlight', [1, 2, 4, 8, 64]),
+    ],
+    async prepare({ batch }, setting) {
+      const written = (await cluster.written())?.bytes ?? 0;
+      if (written - writtenAtDrop > LOG_BYTES) {
+        await log.drop();
+        writtenAtDrop = written;
+      }
+      service.limitBatches(setting === null ? {} : { [setting.option]: setting.value });
+      return commandTarget({ service, command, batch });
+    },
+    close: () => cluster.close(),
+  };
+}
+
+/** `directory`: a log is made in it. It is opened again for each setting, so all of them write to the same files. */
+export async function journalSubject(directory: string, entryBytes: number, allowBuffered: boolean): Promise<Subject> {
+  const path = join(directory, 'log');
+  const log = await openLog(path, { allowBuffered });
+  const { directIo, writeMode } = log.stats();
+  await log.close();
+  let open: { readonly setting: Setting | null; readonly store: Store } | null = null;
+  const entry = Buffer.alloc(entryBytes, 'entry ');
+  return {
+    kind: 'journal',
+    system: { ...UNOBSERVED, transport: 'none', directIo, writeMode, directory },
+    settings: [...valuesOf('maxBlockBytes', kibibytes(64, 256, 4096)), ...valuesOf('blocksInFlight', [1, 2, 8, 16])],
+    async prepare({ batch }, setting) {
+      if (open?.setting !== setting) {
+        await open?.store.close();
+        open = {
+          setting,
+          store: await openTrimmed(path, { allowBuffered, ...(setting && { [setting.option]: setting.value }) }),
+        };
+      }
+      const { store } = open!;
+      const entries = new Array<Uint8Array>(batch).fill(entry);
+      return {
+        caller: () => (batch === 1 ? () => store.append(entry) : () => store.appendBatch(entries)),
+        acknowledged: () => {},
+      };
+    },
+    close: async () => await open?.store.close(),
+  };
+}

@@ -1,0 +1,256 @@
+/**
+ * Finds the load and the options that suit a machine and its disk. First sweeps over calls in flight and commands per call.
+ * Then compares the defaults with other values of each option, at the load that was chosen. All candidates take turns in
+ * short windows, so that a disturbance meets all of them alike.
+ */
+import { ScriptoriumError } from '../../errors.ts';
+import { type DiskAlone, measureDiskAlone } from '../bench/disk-alone.ts';
+import { describeEnvironment, type Environment } from '../bench/environment.ts';
+import { type Limit, limitOfStep } from '../bench/findings.ts';
+import { runLoad } from '../load/load.ts';
+import { OtherPrograms } from '../load/other-programs.ts';
+import { measureTarget } from '../bench/report.ts';
+import type { Goal } from './goal.ts';
+import { chooseLoad, contendersOf, isFarBeyond, isSameLoad, type LoadChoice, type Point } from './load-choice.ts';
+import { loadsFor } from './loads.ts';
+import { Series } from './series.ts';
+import type { Load, Setting, Subject } from './subject.ts';
+import { judge, type Verdict } from './verdict.ts';
+
+export const TUNE_SCHEMA = 1;
+
+export interface TuneOptions {
+  readonly subject: Subject;
+  readonly goal: Goal;
+  readonly valueBytes: number;
+  /** How long everything may take, about. */
+  readonly seconds: number;
+  /** Figures of an earlier measurement. These loads are measured again only if they come near the best. */
+  readonly earlier: readonly Point[];
+  /** Aborting ends the measurement and keeps the results so far. Before the first result, it rejects with ABORTED. */
+  readonly signal: AbortSignal;
+  onProgress(text: string): void;
+  /**
+   * Called if the subject fails, for example because its disk is full. That ends the measurement and keeps the results so far.
+   * Before the first result, `tune` rejects with the error.
+   */
+  onFailure(error: unknown): void;
+}
+
+export interface SettingResult {
+  /** Null: the defaults. */
+  readonly setting: Setting | null;
+  readonly point: Point;
+}
+
+export interface TuneReport {
+  readonly schema: number;
+  readonly subject: Subject['kind'];
+  /** Null: the most throughput. */
+  readonly goal: Goal;
+  readonly valueBytes: number;
+  readonly points: readonly Point[];
+  readonly choice: LoadChoice;
+  /** What each setting gave at the chosen load, the defaults first. */
+  readonly settings: readonly SettingResult[];
+  /** The best of these against the defaults, in pairs; null if the measurement ended before. */
+  readonly duel: { readonly setting: Setting; readonly verdict: Verdict } | null;
+  /** What the chosen load waits for most; null if nothing tells. */
+  readonly limit: Limit | null;
+  /** The disk alone, before and after the measurement; null where it was not measured. */
+  readonly diskAlone: { readonly before: DiskAlone | null; readonly after: DiskAlone | null };
+  /** Part of the processors' time that other programs used meanwhile, from 0 to 1. */
+  readonly othersShare: number;
+  /** How far the throughput at the chosen load differed from round to round, as a part of it. */
+  readonly spread: number;
+  /** False if the time was over before everything was measured once, or if the user ended the measurement. */
+  readonly isComplete: boolean;
+  readonly environment: Environment;
+}
+
+/** When each step ends, as a part of the time. */
+const WARMUP_UNTIL = 0.08;
+const SWEEP_UNTIL = 0.35;
+const CONTENDERS_UNTIL = 0.5;
+const SETTINGS_UNTIL = 0.68;
+
+/** Length of a window. It is shortened so that there are at least three rounds. */
+const LONGEST_WINDOW_SECONDS = 0.6;
+const SHORTEST_WINDOW_SECONDS = 0.02;
+const LEAST_ROUNDS = 3;
+/** Length of the load before each window, which does not count, as a part of the window. */
+const SETTLING_PART = 0.4;
+/** Length of the load that shows what limits the choice, as a part of the time. */
+const LIMIT_PART = 0.01;
+const DISK_SECONDS = 1;
+
+class Tuning {
+  readonly #options: TuneOptions;
+  readonly #failed = new AbortController();
+  readonly #signal: AbortSignal;
+  #start = 0;
+  #toldAt = -1;
+  /** False if a step did not get through its first round. */
+  #isComplete = true;
+
+  constructor(options: TuneOptions) {
+    this.#options = options;
+    this.#signal = AbortSignal.any([options.signal, this.#failed.signal]);
+  }
+
+  async run(): Promise<TuneReport> {
+    const { subject, goal, valueBytes, seconds } = this.#options;
+    const environment = await describeEnvironment(subject.system); // before the load raises the load average
+    const before = await this.#diskAlone();
+    this.#start = performance.now();
+    const others = new OtherPrograms(subject.system.pids);
+    this.#tell('warming up');
+    await this.#measure(new Series({ outstanding: 64, batch: 1 }), seconds * WARMUP_UNTIL, SHORTEST_WINDOW_SECONDS);
+    const loads = loadsFor(valueBytes);
+    const earlier = this.#options.earlier.filter((point) => loads.some((load) => isSameLoad(point, load)));
+    const sweep = loads
+      .filter((load) => !earlier.some((point) => isSameLoad(point, load)))
+      .map((load) => new Series(load));
+    const swept = (): readonly Point[] => [...earlier, ...pointsOf(sweep)];
+    await this.#takeTurns(sweep, SWEEP_UNTIL, ({ load, point }) => {
+      const isNew = load.batch === 1 && point === null; // show the whole curve for single commands
+      return isNew || !isFarBeyond(load, swept());
+    });
+    // The best of many was also lucky, so measure all that come near it again: only the new figures count. If they are
+    // lower, more loads come near.
+    const again = loads.map((load) => new Series(load));
+    const isContender = ({ load }: Series): boolean =>
+      contendersOf(latestPoints(swept(), again), goal).some((point) => isSameLoad(point, load));
+    if (swept().length > 0) await this.#takeTurns(again, CONTENDERS_UNTIL, isContender);
+    const points = latestPoints(swept(), again);
+    const isMeasuredAgain = (point: Point): boolean =>
+      again.some((series) => series.point !== null && isSameLoad(series.load, point));
+    const choice = chooseLoad(
+      contendersOf(points, goal).every(isMeasuredAgain) ? points.filter(isMeasuredAgain) : points,
+      goal,
+    );
+    if (choice === null && this.#failed.signal.aborted) throw this.#failed.signal.reason;
+    if (choice === null)
+      throw new ScriptoriumError('ABORTED', 'ended before anything was measured: there is no report');
+    const { outstanding, batch } = choice.point;
+    return {
+      schema: TUNE_SCHEMA,
+      subject: subject.kind,
+      goal,
+      valueBytes,
+      points,
+      choice,
+      limit: await this.#limitOf({ outstanding, batch }),
+      ...(await this.#compareSettings({ outstanding, batch })),
+      othersShare: others.share,
+      diskAlone: { before, after: await this.#diskAlone() },
+      spread: again.find(({ load }) => isSameLoad(load, choice.point))?.spread ?? 0,
+      isComplete: this.#isComplete,
+      environment,
+    };
+  }
+
+  async #diskAlone(): Promise<DiskAlone | null> {
+    const { directory } = this.#options.subject.system;
+    return directory === null ? null : await this.#attempt(() => measureDiskAlone(directory, DISK_SECONDS));
+  }
+
+  #limitOf(load: Load): Promise<Limit | null> {
+    const { subject, seconds, valueBytes } = this.#options;
+    const options = { ...load, mode: subject.kind, valueBytes, rate: null, warmupSeconds: 0, signal: this.#signal };
+    return this.#attempt(async () => {
+      const target = await subject.prepare(load, null);
+      return limitOfStep(await measureTarget(subject.system, target, { ...options, seconds: seconds * LIMIT_PART }));
+    });
+  }
+
+  /** Returns null if the measurement is over, or if `step` fails. A failure ends the measurement. */
+  async #attempt<T>(step: () => Promise<T>): Promise<T | null> {
+    if (this.#signal.aborted) return null;
+    try {
+      return await step();
+    } catch (error) {
+      if (this.#signal.aborted) return null;
+      this.#failed.abort(error);
+      this.#options.onFailure(error);
+      return null;
+    }
+  }
+
+  async #compareSettings(load: Load): Promise<Pick<TuneReport, 'settings' | 'duel'>> {
+    const defaults = new Series(load);
+    const fixed = this.#options.subject.settings.map((setting) => new Series(load, setting));
+    await this.#takeTurns([defaults, ...fixed], SETTINGS_UNTIL);
+    const settings = [defaults, ...fixed].flatMap(({ setting, point }) => (point === null ? [] : [{ setting, point }]));
+    const throughput = ({ point }: Series): number => point?.throughput ?? 0;
+    const best = fixed.toSorted((left, right) => throughput(right) - throughput(left))[0]?.setting ?? null;
+    if (best === null || this.#signal.aborted) return { settings, duel: null };
+    const pair = [new Series(load), new Series(load, best)] as const;
+    await this.#takeTurns(pair, 1);
+    const [before, after] = [pair[0].throughputs, pair[1].throughputs];
+    const ratios = after.map((throughput, round) => throughput / before[round]!).filter(Number.isFinite);
+    return { settings, duel: { setting: best, verdict: judge(ratios) } };
+  }
+
+  /**
+   * Measures all series in turn, until this part of the time is over. Each round goes the other way through them. Leaves out
+   * those that are not `worthwhile` when their turn comes.
+   */
+  async #takeTurns(
+    all: readonly Series[],
+    untilPart: number,
+    worthwhile: (series: Series) => boolean = () => true,
+  ): Promise<void> {
+    const end = this.#start + untilPart * this.#options.seconds * 1000;
+    const each = (end - performance.now()) / 1000 / all.filter(worthwhile).length / LEAST_ROUNDS;
+    const window = Math.min(LONGEST_WINDOW_SECONDS, Math.max(SHORTEST_WINDOW_SECONDS, each * (1 - SETTLING_PART)));
+    for (let round = 1; all.some(worthwhile); round += 1) {
+      for (const series of round % 2 === 1 ? all : all.toReversed()) {
+        const isOver = performance.now() >= end && all.some(({ point }) => point !== null);
+        if (isOver || this.#signal.aborted) {
+          this.#isComplete &&= round > 1;
+          return;
+        }
+        if (!worthwhile(series)) continue;
+        const { load, setting } = series;
+        const suffix = setting === null ? '' : `, ${setting.option} ${setting.value}`;
+        this.#tell(`round ${round}: ${load.outstanding} in flight, ${load.batch} per call${suffix}`);
+        await this.#measure(series, window * SETTLING_PART, window);
+      }
+    }
+  }
+
+  /** Adds a window to the series, unless the measurement is aborted meanwhile. */
+  async #measure(series: Series, warmupSeconds: number, seconds: number): Promise<void> {
+    const { subject } = this.#options;
+    const { load, setting } = series;
+    const signal = this.#signal;
+    let others = new OtherPrograms(subject.system.pids);
+    const onStart = (): void => {
+      others = new OtherPrograms(subject.system.pids);
+    };
+    const recorded = await this.#attempt(async () =>
+      runLoad(await subject.prepare(load, setting), { ...load, rate: null, warmupSeconds, seconds, onStart, signal }),
+    );
+    if (recorded !== null && !signal.aborted) series.add(recorded, others.share);
+  }
+
+  /** Reports the progress once a second. */
+  #tell(what: string): void {
+    const second = Math.floor((performance.now() - this.#start) / 1000);
+    if (second === this.#toldAt) return;
+    this.#toldAt = second;
+    this.#options.onProgress(`${second}/${this.#options.seconds} s  ${what}`);
+  }
+}
+
+const pointsOf = (all: readonly Series[]): readonly Point[] =>
+  all.flatMap(({ point }) => (point === null ? [] : [point]));
+
+/** The figures of `again`, and those of `first` for the loads that have no others. */
+function latestPoints(first: readonly Point[], again: readonly Series[]): readonly Point[] {
+  const latest = pointsOf(again);
+  return [...latest, ...first.filter((point) => !latest.some((other) => isSameLoad(point, other)))];
+}
+
+export const tune = (options: TuneOptions): Promise<TuneReport> => new Tuning(options).run();

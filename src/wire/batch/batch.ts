@@ -1,0 +1,236 @@
+/**
+ * Binary format of a batch of log entries. A batch is encoded once, and all links and disks carry the same bytes.
+ * Readers reject a batch with a wrong checksum or structure (BAD_BATCH, R29). All integers are little-endian.
+ *
+ *    0 u32 magic "SBAT"   4 u8 version = 1   5 u8 kind   6 u16 flags = 0
+ *    8 u64 group         16 u64 term        24 u64 firstIndex   32 u64 timestampMillis
+ *   40 u32 count ≥ 1     44 u32 bodyBytes   48 u32 CRC32C of the body   52 u32 CRC32C of bytes [0, 52)
+ *   56 body: exactly `count` entries, encoded as in entries.ts
+ */
+import { crc32c } from '../../addon/addon.ts';
+import { MAX_BATCH_BYTES, MAX_INTEGER } from '../../core/limits.ts';
+import type { Batch, BatchKind, Configuration, Index, Swap, Term } from '../../core/types.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
+import { ByteReader } from '../byte-reader.ts';
+import { ByteWriter } from '../byte-writer.ts';
+import { decodeConfiguration, encodeConfiguration } from '../configuration.ts';
+import { countEntries, ENTRY_HEADER_BYTES, type EntryWriter, encodeEntry } from './entries.ts';
+import { FRAME_ROOM_BYTES, offerRoom } from '../frame-headroom.ts';
+import { MAX_CODE_BYTES, readCode, writeCode } from './machine-code.ts';
+
+export const BATCH_HEADER_BYTES = 56;
+/** Bytes that an EntryWriter must leave free in front of its entries for `encodeBatchInPlace`. */
+export const BATCH_ROOM_BYTES = FRAME_ROOM_BYTES + BATCH_HEADER_BYTES;
+export const MAX_BODY_BYTES = MAX_BATCH_BYTES - BATCH_HEADER_BYTES;
+
+const MAGIC = 0x54414253;
+const VERSION = 1;
+const BODY_CRC_OFFSET = 48;
+const HEADER_CRC_OFFSET = 52;
+const TWO_32 = 2 ** 32;
+/** Kinds of batches. A batch header stores a position in this list, so add new kinds only at the end. */
+const KINDS: readonly BatchKind[] = ['noop', 'command', 'configuration', 'skip', 'swap'];
+const SKIP_BYTES = 8;
+const EMPTY_ENTRY = encodeEntry(new Uint8Array(0));
+
+export interface BatchHeader {
+  readonly kind: BatchKind;
+  /** Number of the log that the batch belongs to. Default 0, the only log that is sent over the network. */
+  readonly group?: number;
+  readonly term: Term;
+  readonly firstIndex: Index;
+  readonly timestampMillis: number;
+  readonly count: number;
+}
+
+/** Input of `encodeBatch`. `body` holds the encoded entries (see entries.ts), in one piece or several. */
+export interface BatchParts extends Omit<BatchHeader, 'group'> {
+  readonly body: Uint8Array | readonly Uint8Array[];
+}
+
+type BatchPlace = Pick<BatchParts, 'term' | 'firstIndex' | 'timestampMillis'>;
+
+/** Encodes a batch in a new buffer. Throws TOO_LARGE if the batch exceeds MAX_BATCH_BYTES. */
+export function encodeBatch(parts: BatchParts): Batch {
+  const pieces = parts.body instanceof Uint8Array ? [parts.body] : parts.body;
+  let bodyBytes = 0;
+  for (const piece of pieces) bodyBytes += piece.length;
+  checkBodyBytes(bodyBytes);
+  const bytes = Buffer.allocUnsafe(BATCH_HEADER_BYTES + bodyBytes);
+  let end = BATCH_HEADER_BYTES;
+  for (const piece of pieces) {
+    bytes.set(piece, end);
+    end += piece.length;
+  }
+  sealBatch(bytes, new DataView(bytes.buffer, bytes.byteOffset), parts);
+  const { kind, term, firstIndex, count, timestampMillis } = parts;
+  const batch: Batch = { kind, term, firstIndex, count, timestampMillis, bytes };
+  return kind === 'configuration' ? { ...batch, configuration: readLoggedConfiguration(batch) } : batch;
+}
+
+/** Puts a batch header before the entries in `writer` without copying them. BATCH_ROOM_BYTES must be free there. */
+export function encodeBatchInPlace(writer: EntryWriter, place: Omit<BatchHeader, 'group' | 'count'>): Batch {
+  const { count, section } = writer.take();
+  checkBodyBytes(section.length);
+  const start = section.byteOffset - BATCH_HEADER_BYTES;
+  const bytes = Buffer.from(section.buffer as ArrayBuffer, start, BATCH_HEADER_BYTES + section.length);
+  const header = { ...place, count };
+  sealBatch(bytes, new DataView(bytes.buffer, bytes.byteOffset), header);
+  offerRoom(bytes);
+  return { ...header, bytes };
+}
+
+function checkBodyBytes(bytes: number): void {
+  if (bytes <= MAX_BODY_BYTES) return;
+  throw new ScriptoriumError('TOO_LARGE', `a batch body of ${bytes} bytes; the limit is ${MAX_BODY_BYTES}`);
+}
+
+/** Writes the header and both checksums of a batch. `bytes` already holds the body. `view` covers the same memory. */
+function sealBatch(bytes: Uint8Array, view: DataView, header: BatchHeader): void {
+  writeBatchHeader(view, 0, bytes.length, header);
+  view.setUint32(BODY_CRC_OFFSET, crc32c(bytes, BATCH_HEADER_BYTES, bytes.length), true);
+  view.setUint32(HEADER_CRC_OFFSET, crc32c(bytes, 0, HEADER_CRC_OFFSET), true);
+}
+
+/** Writes a batch header without checksums. `byteLength`: of the whole batch. Throws a RangeError beyond 2^53 - 1. */
+export function writeBatchHeader(
+  view: DataView,
+  offset: number,
+  byteLength: number,
+  { kind, group = 0, term, firstIndex, timestampMillis, count }: BatchHeader,
+): void {
+  view.setUint32(offset, MAGIC, true);
+  view.setUint8(offset + 4, VERSION);
+  view.setUint8(offset + 5, KINDS.indexOf(kind));
+  view.setUint16(offset + 6, 0, true);
+  setInteger(view, offset + 8, group);
+  setInteger(view, offset + 16, term);
+  setInteger(view, offset + 24, firstIndex);
+  setInteger(view, offset + 32, timestampMillis);
+  view.setUint32(offset + 40, count, true);
+  view.setUint32(offset + 44, byteLength - BATCH_HEADER_BYTES, true);
+}
+
+function setInteger(view: DataView, offset: number, value: number): void {
+  if (!Number.isSafeInteger(value) || value < 0) throw new RangeError(`${value} is not in 0..2^53`);
+  view.setUint32(offset, value % TWO_32, true);
+  view.setUint32(offset + 4, Math.floor(value / TWO_32), true);
+}
+
+/** Encodes the no-op batch that a new leader appends first (R11): one empty entry. */
+export const encodeNoopBatch = (place: BatchPlace): Batch =>
+  encodeBatch({ ...place, kind: 'noop', count: 1, body: EMPTY_ENTRY });
+
+export const encodeConfigurationBatch = (place: BatchPlace, configuration: Configuration): Batch =>
+  encodeBatch({ ...place, kind: 'configuration', count: 1, body: encodeEntry(encodeConfiguration(configuration)) });
+
+/** Encodes the order to skip the entry at `index`. Its only entry holds this index as a u64. */
+export function encodeSkipBatch(place: BatchPlace, index: Index): Batch {
+  const writer = new ByteWriter(SKIP_BYTES);
+  writer.u64(index);
+  return { ...encodeBatch({ ...place, kind: 'skip', count: 1, body: encodeEntry(writer.written()) }), skipped: index };
+}
+
+/** Encodes the order to replace the state machine. Its only entry names both modules; see machine-code.ts. */
+export function encodeSwapBatch(place: BatchPlace, swap: Swap): Batch {
+  const writer = new ByteWriter(2 * MAX_CODE_BYTES);
+  writeCode(writer, swap.from);
+  writeCode(writer, swap.to);
+  return { ...encodeBatch({ ...place, kind: 'swap', count: 1, body: encodeEntry(writer.written()) }), swap };
+}
+
+export const batchBody = (batchBytes: Uint8Array): Uint8Array => batchBytes.subarray(BATCH_HEADER_BYTES);
+
+/** Decodes the batch at `offset`. The result contains views of `bytes`. Throws BAD_BATCH if the batch is invalid. */
+export function decodeBatch(bytes: Uint8Array, offset = 0): Batch {
+  if (bytes.length - offset < BATCH_HEADER_BYTES) throw badBatch('it ends inside its header');
+  const reader = new ByteReader(bytes.subarray(offset, offset + BATCH_HEADER_BYTES));
+  if (reader.u32() !== MAGIC) throw badBatch('its magic is wrong');
+  if (reader.u8() !== VERSION) throw badBatch('it is of another version');
+  const kind = KINDS[reader.u8()];
+  if (kind === undefined || reader.u16() !== 0) throw badBatch('its kind or flags are unknown');
+  if (integer(reader) !== 0) throw badBatch('it is of a group this build does not serve');
+  const term = integer(reader);
+  const firstIndex = integer(reader);
+  const timestampMillis = integer(reader);
+  const count = reader.u32();
+  const bodyBytes = reader.u32();
+  const bodyCrc = reader.u32();
+  if (crc32c(bytes, offset, offset + HEADER_CRC_OFFSET) !== reader.u32()) throw badBatch('its header is damaged');
+  if (bodyBytes > MAX_BODY_BYTES) throw badBatch('it is beyond the size limit');
+  const bodyStart = offset + BATCH_HEADER_BYTES;
+  const end = bodyStart + bodyBytes;
+  if (end > bytes.length) throw badBatch('it ends inside its body');
+  if (crc32c(bytes, bodyStart, end) !== bodyCrc) throw badBatch('its body is damaged');
+  const batch: Batch = { kind, term, firstIndex, count, timestampMillis, bytes: bytes.subarray(offset, end) };
+  checkSense(batch);
+  if (kind === 'skip') return { ...batch, skipped: readSkipped(batch) };
+  if (kind === 'swap') return { ...batch, swap: readSwap(batch) };
+  return kind === 'configuration' ? { ...batch, configuration: readLoggedConfiguration(batch) } : batch;
+}
+
+/** Reads a batch's first index and entry count. Verifies no checksum. Throws BAD_BATCH if no batch is at `offset`. */
+export function readBatchPlace(bytes: Uint8Array, offset: number): Pick<BatchHeader, 'firstIndex' | 'count'> {
+  if (bytes.length - offset < BATCH_HEADER_BYTES) throw badBatch('it ends inside its header');
+  const view = new DataView(bytes.buffer, bytes.byteOffset + offset, BATCH_HEADER_BYTES);
+  if (view.getUint32(0, true) !== MAGIC) throw badBatch('its magic is wrong');
+  return { firstIndex: view.getUint32(24, true) + view.getUint32(28, true) * TWO_32, count: view.getUint32(40, true) };
+}
+
+/** Decodes consecutive batches that together fill `bytes`. The results are views of `bytes`. Throws BAD_BATCH. */
+export function decodeBatches(bytes: Uint8Array): Batch[] {
+  const batches: Batch[] = [];
+  let offset = 0;
+  while (offset < bytes.length) {
+    const batch = decodeBatch(bytes, offset);
+    batches.push(batch);
+    offset += batch.bytes.length;
+  }
+  return batches;
+}
+
+/** Throws BAD_BATCH for impossible contents, such as no entries, even if the checksums are right (N05, N20). */
+function checkSense(batch: Batch): void {
+  if (batch.term === 0 || batch.firstIndex === 0) throw badBatch('its term or first index is 0');
+  if (batch.count === 0 || batch.firstIndex > MAX_INTEGER - batch.count) throw badBatch('its count is absurd');
+  if (countEntries(batchBody(batch.bytes)) !== batch.count) throw badBatch('its entries are not what it counts');
+  if (batch.kind !== 'command' && batch.count !== 1) throw badBatch('its kind holds exactly one entry');
+  if (batch.kind === 'noop' && batch.bytes.length !== BATCH_HEADER_BYTES + ENTRY_HEADER_BYTES) {
+    throw badBatch('a no-op that says something');
+  }
+}
+
+function readSkipped(batch: Batch): Index {
+  const reader = new ByteReader(batchBody(batch.bytes).subarray(ENTRY_HEADER_BYTES));
+  const skipped = integer(reader);
+  asBadBatch(() => reader.end());
+  if (skipped === 0 || skipped >= batch.firstIndex) throw badBatch('it skips no earlier entry');
+  return skipped;
+}
+
+function readSwap(batch: Batch): Swap {
+  const reader = new ByteReader(batchBody(batch.bytes).subarray(ENTRY_HEADER_BYTES));
+  return asBadBatch(() => {
+    const swap = { from: readCode(reader), to: readCode(reader) };
+    reader.end();
+    return swap;
+  });
+}
+
+function readLoggedConfiguration(batch: Batch): Configuration {
+  const entry = batchBody(batch.bytes).subarray(ENTRY_HEADER_BYTES);
+  return asBadBatch(() => decodeConfiguration(entry));
+}
+
+const integer = (reader: ByteReader): number => asBadBatch(() => reader.u64());
+
+function asBadBatch<T>(read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    if (isScriptoriumError(error)) throw badBatch(error.message);
+    throw error;
+  }
+}
+
+const badBatch = (why: string): ScriptoriumError => new ScriptoriumError('BAD_BATCH', `bad batch: ${why}`);

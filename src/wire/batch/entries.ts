@@ -1,0 +1,150 @@
+/**
+ * Entry section: the log entries of a request or batch, each as a u32 length (little-endian) and its bytes. If the
+ * highest bit of the length is set, the bytes begin with a session header, which numbers the call that the entry begins.
+ */
+import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
+import { ScriptoriumError } from '../../errors.ts';
+import { u32At } from '../byte-reader.ts';
+import {
+  countInCall,
+  readSessionHeader,
+  SESSION_HEADER_BYTES,
+  type SessionHeader,
+  writeSessionHeader,
+} from './session-header.ts';
+
+export const ENTRY_HEADER_BYTES = 4;
+const HAS_SESSION = 0x8000_0000;
+const MAX_SPARE_BYTES = 4096;
+const NO_BYTES = Buffer.alloc(0);
+
+/** Builds an entry section (an encoded list of entries) in a growing buffer. `take` returns it without copying. */
+export class EntryWriter {
+  readonly #initialBytes: number;
+  readonly #roomBytes: number;
+  #bytes = NO_BYTES;
+  #end: number;
+  #count = 0;
+
+  /** `initialBytes`: initial buffer size. `roomBytes`: bytes left free before the encoded entries, for a header. */
+  constructor(initialBytes = 4096, roomBytes = 0) {
+    this.#initialBytes = roomBytes + initialBytes;
+    this.#roomBytes = roomBytes;
+    this.#end = roomBytes;
+  }
+
+  get count(): number {
+    return this.#count;
+  }
+
+  get byteLength(): number {
+    return this.#end - this.#roomBytes;
+  }
+
+  /**
+   * Encodes one log entry at the end of the buffer. `session` belongs to the first entry of a call. Throws TOO_LARGE if
+   * the entry is longer than MAX_ENTRY_BYTES.
+   */
+  append(entry: Uint8Array, session: SessionHeader | null = null): void {
+    if (entry.length > MAX_ENTRY_BYTES) {
+      throw new ScriptoriumError('TOO_LARGE', `a command of ${entry.length} bytes; the limit is ${MAX_ENTRY_BYTES}`);
+    }
+    const head = session === null ? 0 : SESSION_HEADER_BYTES;
+    const start = this.#reserve(ENTRY_HEADER_BYTES + head + entry.length);
+    this.#bytes.writeUInt32LE(((session === null ? 0 : HAS_SESSION) | (head + entry.length)) >>> 0, start);
+    if (session !== null) writeSessionHeader(this.#bytes, start + ENTRY_HEADER_BYTES, session);
+    this.#bytes.set(entry, start + ENTRY_HEADER_BYTES + head);
+    this.#count += 1;
+  }
+
+  appendSection(section: Uint8Array, count: number): void {
+    const start = this.#reserve(section.length);
+    this.#bytes.set(section, start);
+    this.#count += count;
+  }
+
+  take(): { readonly count: number; readonly section: Uint8Array } {
+    // If the log entries fill less than half of a large buffer, copy them to a smaller one: they may be kept for long.
+    if (this.#bytes.length > Math.max(MAX_SPARE_BYTES, this.#end * 2)) this.#move(this.#end);
+    const taken = { count: this.#count, section: this.#bytes.subarray(this.#roomBytes, this.#end) };
+    this.#bytes = NO_BYTES;
+    this.#end = this.#roomBytes;
+    this.#count = 0;
+    return taken;
+  }
+
+  #reserve(length: number): number {
+    const start = this.#end;
+    const end = start + length;
+    if (end > this.#bytes.length) this.#move(Math.max(end, this.#bytes.length * 2, this.#initialBytes));
+    this.#end = end;
+    return start;
+  }
+
+  #move(size: number): void {
+    const moved = Buffer.allocUnsafe(size);
+    moved.set(this.#bytes.subarray(this.#roomBytes, this.#end), this.#roomBytes);
+    this.#bytes = moved;
+  }
+}
+
+export function encodeEntry(entry: Uint8Array): Uint8Array {
+  const writer = new EntryWriter(ENTRY_HEADER_BYTES + entry.length);
+  writer.append(entry);
+  return writer.take().section;
+}
+
+/** Counts the log entries in an encoded list. Returns -1 if the list is malformed or an entry is too large (N05). */
+export function countEntries(section: Uint8Array): number {
+  let offset = 0;
+  let count = 0;
+  /** Value of `count` after the last entry of the current call. */
+  let callEnd = 0;
+  while (offset < section.length) {
+    const length = entryLength(section, offset);
+    if (length < 0) return -1;
+    if (hasSessionHeader(section, offset)) {
+      const inCall = countInCall(section, offset + ENTRY_HEADER_BYTES);
+      if (inCall === 0 || count < callEnd) return -1;
+      callEnd = count + inCall;
+    }
+    offset += ENTRY_HEADER_BYTES + length;
+    count += 1;
+  }
+  return count < callEnd ? -1 : count;
+}
+
+/** The session header of the entry at `offset`; null if it has none. `countEntries` must have accepted the section. */
+export const sessionHeaderAt = (section: Uint8Array, offset: number): SessionHeader | null =>
+  hasSessionHeader(section, offset) ? readSessionHeader(section, offset + ENTRY_HEADER_BYTES) : null;
+
+const hasSessionHeader = (section: Uint8Array, offset: number): boolean => section[offset + 3]! >= 0x80;
+
+/** Offset of the command in the entry at `offset`, after the length and the session header. */
+export const commandStart = (section: Uint8Array, offset: number): number =>
+  offset + ENTRY_HEADER_BYTES + (hasSessionHeader(section, offset) ? SESSION_HEADER_BYTES : 0);
+
+/** Yields the commands of an entry section as views, without session headers. Throws BAD_BATCH if it is malformed. */
+export function* iterateEntries(section: Uint8Array): Generator<Uint8Array, void, undefined> {
+  let offset = 0;
+  while (offset < section.length) {
+    const length = entryLength(section, offset);
+    if (length < 0) throw new ScriptoriumError('BAD_BATCH', 'an entry leads past the end of its section');
+    const start = commandStart(section, offset);
+    offset += ENTRY_HEADER_BYTES + length;
+    yield section.subarray(start, offset);
+  }
+}
+
+/**
+ * Returns the length of the entry at `offset` with its session header, if any. Returns -1 if the entry is incomplete, or
+ * if its command is longer than MAX_ENTRY_BYTES.
+ */
+export function entryLength(section: Uint8Array, offset: number): number {
+  if (section.length - offset < ENTRY_HEADER_BYTES) return -1;
+  const word = u32At(section, offset);
+  const head = word >= HAS_SESSION ? SESSION_HEADER_BYTES : 0;
+  const length = word % HAS_SESSION;
+  const fits = length >= head && length <= MAX_ENTRY_BYTES + head;
+  return fits && length <= section.length - offset - ENTRY_HEADER_BYTES ? length : -1;
+}

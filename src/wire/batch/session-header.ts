@@ -1,0 +1,58 @@
+/**
+ * The session header stands before the first command of a call and numbers the call, so that a call that is sent twice
+ * takes effect once. Format, little-endian: `u48 session, u32 key, u48 sequence, u32 sequence - firstOpen, u32 count`.
+ */
+import { u32At } from '../byte-reader.ts';
+
+export const SESSION_HEADER_BYTES = 24;
+const TWO_32 = 2 ** 32;
+
+export interface SessionHeader {
+  /** Log index of the entry that opened the session. 0: this entry opens a new one. */
+  readonly session: number;
+  /** Random number of the client. It tells apart sessions with the same index in two clusters. */
+  readonly key: number;
+  /** Number of the call in its session, at least 1. */
+  readonly sequence: number;
+  /** Lowest number of a call that the client still waits for. Answers to earlier calls can be forgotten. */
+  readonly firstOpen: number;
+  /** Number of log entries of the call. */
+  readonly count: number;
+}
+
+export function writeSessionHeader(bytes: Buffer, offset: number, header: SessionHeader): void {
+  writeU48(bytes, offset, header.session);
+  bytes.writeUInt32LE(header.key, offset + 6);
+  writeU48(bytes, offset + 10, header.sequence);
+  bytes.writeUInt32LE(header.sequence - header.firstOpen, offset + 16);
+  bytes.writeUInt32LE(header.count, offset + 20);
+}
+
+/** Decodes the session header at `offset`, which must be complete and valid. */
+export function readSessionHeader(bytes: Uint8Array, offset: number): SessionHeader {
+  const sequence = u48At(bytes, offset + 10);
+  return {
+    session: u48At(bytes, offset),
+    key: u32At(bytes, offset + 6),
+    sequence,
+    firstOpen: sequence - u32At(bytes, offset + 16),
+    count: u32At(bytes, offset + 20),
+  };
+}
+
+/** Number of entries in the call of the session header at `offset`. 0 if the header has impossible numbers. */
+export function countInCall(bytes: Uint8Array, offset: number): number {
+  const count = u32At(bytes, offset + 20);
+  const isPossible = u48At(bytes, offset + 10) > u32At(bytes, offset + 16) && (count === 1 || u48At(bytes, offset) > 0);
+  return isPossible ? count : 0;
+}
+
+function writeU48(bytes: Buffer, offset: number, value: number): void {
+  bytes.writeUInt32LE(value % TWO_32, offset);
+  bytes.writeUInt16LE(Math.floor(value / TWO_32), offset + 4);
+}
+
+function u48At(bytes: Uint8Array, offset: number): number {
+  const high = bytes[offset + 4]! | (bytes[offset + 5]! << 8);
+  return high === 0 ? u32At(bytes, offset) : u32At(bytes, offset) + high * TWO_32;
+}

@@ -1,0 +1,82 @@
+/**
+ * What a worker counts and remembers, for `/metrics`, `status` and the dashboard. Counting is an addition in code that runs
+ * anyway. A crash of the state machine does not end the record.
+ */
+import type { Clock } from '../../base/clock.ts';
+import { History } from '../../status/event-history.ts';
+import type { Role } from '../../core/effects.ts';
+import type { AppendReply, PeerKey } from '../../core/messages.ts';
+import { type Batch, lastIndex, type Term } from '../../core/types.ts';
+import type { KnownLeader } from '../../core/worker/state.ts';
+import { Outcomes } from '../proposals/proposals.ts';
+import { ScribeDelays } from './scribe-delays.ts';
+import { Stages } from './stages.ts';
+
+interface Position {
+  readonly workerId: string;
+  readonly role: Role;
+  readonly term: Term;
+  readonly tookOver: boolean;
+  readonly leader: KnownLeader | null;
+}
+
+export class WorkerRecord {
+  readonly stages = new Stages();
+  readonly proposals = new Outcomes();
+  readonly delays = new ScribeDelays();
+  readonly history: History;
+  /** Log entries that this worker has committed as leader. */
+  committedEntries = 0;
+  /** Linearizable reads that were handed to the state machine. */
+  reads = 0;
+  elections = 0;
+  /** How often this worker has become leader. */
+  leaderships = 0;
+  /** How often the state machine was started again, after a crash or because the log that it needed was dropped. */
+  restarts = 0;
+
+  #role: Role = 'learner';
+  #term: Term = 0;
+
+  constructor(clock: Pick<Clock, 'now' | 'setTimer'>) {
+    this.history = new History(clock);
+  }
+
+  start(): void {
+    const { history, stages, delays } = this;
+    history.sample(
+      () => this.committedEntries,
+      stages.durations.quorum,
+      () => delays.sample(),
+    );
+  }
+
+  /** A batch that waited since `queuedSince` was encoded from `sealedAt` to `now`, and goes to the scribes. Times in ms. */
+  sent(batch: Batch, queuedSince: number, sealedAt: number, now: number): void {
+    this.stages.record('queue', (sealedAt - queuedSince) * 1000);
+    this.stages.record('encode', (now - sealedAt) * 1000);
+    this.delays.sent(lastIndex(batch), now);
+  }
+
+  /** A follower has answered. Only scribes write to a disk. */
+  heard(from: PeerKey, { fsyncMicros, durable }: AppendReply, now: number): void {
+    if (fsyncMicros === 0) return;
+    this.stages.record('fsync', fsyncMicros);
+    this.delays.heard(from, durable.index, now);
+  }
+
+  /** Notes elections and leaders. Called when the role, the term or the leader of this worker may have changed. */
+  changed({ workerId, role, term, tookOver, leader }: Position): void {
+    const isNews = role !== this.#role || term !== this.#term;
+    this.#role = role;
+    this.#term = term;
+    if (isNews) this.delays.forget();
+    if (isNews && role === 'candidate') {
+      this.elections += 1;
+      this.history.note('election', { term });
+    }
+    if (isNews && role === 'leader') this.leaderships += 1;
+    if (role === 'leader') this.history.led(workerId, term, tookOver ? 'handed over' : 'elected');
+    else if (leader !== null) this.history.led(leader.identity.workerId, leader.term);
+  }
+}

@@ -1,0 +1,47 @@
+/** Limits of the batches into which a leader puts proposals. `scriptorium tune` measures other values than the defaults. */
+import { availableParallelism } from 'node:os';
+import { ScriptoriumError } from '../../errors.ts';
+import type { ProposalLimits } from './proposals.ts';
+
+export interface BatchLimits {
+  /**
+   * Size in bytes up to which a leader puts waiting commands into one batch of the log: 4 KiB to 1 MiB. By default it follows
+   * the load: a third of what has no answer yet, or half on a machine with two processors or one, but at least 128 KiB.
+   * Commands that were proposed together stay together, also beyond this size.
+   */
+  readonly maxBatchBytes?: number | undefined;
+  /**
+   * Number of batches that a leader has on their way to the scribes at a time: 1 to 64, default 32. Beyond 8, only
+   * batches of `maxBatchBytes`, or by default of 128 KiB and more, leave. So a slow disk gets many, and a fast one gets no
+   * needlessly small ones. Once batches have grown to 1 MiB, only full ones leave while others are on their way.
+   */
+  readonly maxBatchesInFlight?: number | undefined;
+}
+
+export const BATCH_BYTES = { least: 4 * 1024, most: 1024 * 1024, usual: 128 * 1024 };
+export const BATCHES_IN_FLIGHT = { least: 1, most: 64, usual: 32 };
+const MAX_QUEUED_BYTES = 64 * 1024 * 1024;
+
+/** The leader, the scribes and the state machine can each work on a batch, if there is a processor for each. */
+const stagesOn = (processors: number): number => (processors >= 3 ? 3 : 2);
+
+/** Throws BAD_OPTION if a limit is out of bounds. */
+export const proposalLimits = (
+  { maxBatchBytes, maxBatchesInFlight }: BatchLimits,
+  processors = availableParallelism(),
+): ProposalLimits => ({
+  stages: stagesOn(processors),
+  usualBatchBytes: checked('maxBatchBytes', maxBatchBytes, BATCH_BYTES),
+  maxBatchBytes: maxBatchBytes ?? BATCH_BYTES.most,
+  maxBatchesInFlight: checked('maxBatchesInFlight', maxBatchesInFlight, BATCHES_IN_FLIGHT),
+  maxQueuedBytes: MAX_QUEUED_BYTES,
+});
+
+function checked(name: string, given: number | undefined, { least, most, usual }: typeof BATCH_BYTES): number {
+  const value = given ?? usual;
+  if (Number.isInteger(value) && value >= least && value <= most) return value;
+  throw new ScriptoriumError(
+    'BAD_OPTION',
+    `${name} is a whole number from ${least} to ${most}; it was given as ${value}`,
+  );
+}

@@ -1,0 +1,46 @@
+/** A proposal that a program makes by calling its own worker. The same object is proposed again after a refusal. */
+import type { Call } from '../../client/calls.ts';
+import { appendCall } from '../../client/proposer.ts';
+import type { Proposed } from '../../client/results.ts';
+import type { EntryWriter } from '../../wire/batch/entries.ts';
+import type { Proposal, Settlement } from './proposals.ts';
+
+export class OwnProposal implements Proposal {
+  readonly call: Call<Proposed>;
+  readonly commands: readonly Uint8Array[];
+  readonly bytes: number;
+  readonly #settled: (proposal: OwnProposal, settlement: Settlement) => void;
+
+  /** `settled` receives the result. It is shared by all proposals of a worker, to save a closure for each. */
+  constructor(
+    call: Call<Proposed>,
+    commands: readonly Uint8Array[],
+    bytes: number,
+    settled: (proposal: OwnProposal, settlement: Settlement) => void,
+  ) {
+    this.call = call;
+    this.commands = commands;
+    this.bytes = bytes;
+    this.#settled = settled;
+  }
+
+  get count(): number {
+    return this.commands.length;
+  }
+
+  get evenIfFull(): boolean {
+    return this.call.evenIfFull;
+  }
+
+  get patienceMillis(): number {
+    return this.call.remainingMillis / 2;
+  }
+
+  write(writer: EntryWriter): void {
+    appendCall(writer, this.call, this.commands);
+  }
+
+  settle(settlement: Settlement): void {
+    this.#settled(this, settlement);
+  }
+}

@@ -1,0 +1,22 @@
+/** Restores a new state machine from a snapshot on a scribe. */
+import type { Connection } from '../../rpc/connection.ts';
+import { readSnapshot } from '../../rpc/snapshots.ts';
+import { namingOrder } from '../../machine/code.ts';
+import type { Snapshot } from '../../wire/snapshot.ts';
+import type { StateHost } from '../apply/engine.ts';
+
+/**
+ * The blocks pass `through` on their way, which may count or delay them. Rejects like `MachineHost.swap` if the snapshot is
+ * of another state machine, and like `MachineHost.restore`.
+ */
+export async function restoreFrom(
+  scribe: Connection,
+  snapshot: Snapshot,
+  host: StateHost,
+  through: (blocks: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>,
+): Promise<void> {
+  const { code, machine } = snapshot;
+  if (code !== null) await host.swap({ from: host.code, to: code }, 0);
+  else if (machine !== '') await host.swap(namingOrder(machine), 0); // without a name, any that can read the state may go on
+  await host.restore(snapshot.id.index, through(readSnapshot(scribe, snapshot)));
+}

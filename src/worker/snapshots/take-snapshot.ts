@@ -1,0 +1,171 @@
+/** Works on a second copy of the state: stores a snapshot of it on the scribes, or tries other code on it. */
+import { createHash } from 'node:crypto';
+import { systemClock } from '../../base/clock.ts';
+import type { Connection } from '../../rpc/connection.ts';
+import { connectTo } from '../../rpc/status-queries.ts';
+import { describeSnapshot, SnapshotUpload } from '../../rpc/snapshots.ts';
+import type { MachineCode, SnapshotBase } from '../../core/types.ts';
+import { ScriptoriumError } from '../../errors.ts';
+import type { Access } from '../../net/security.ts';
+import type { MachineHostOptions } from '../../machine/host.ts';
+import type { Snapshot } from '../../wire/snapshot.ts';
+import type { DeadlyEntries } from '../apply/poison-entries.ts';
+import { type Demand, DutyCycle } from './duty-cycle.ts';
+import type { EngineHost, StateCopy } from '../apply/engine.ts';
+import { Shadow } from './shadow.ts';
+
+export interface SnapshotOrder {
+  readonly access: Access;
+  /** Addresses of the scribes that get the snapshot, as `host:port`. */
+  readonly scribes: readonly string[];
+  readonly machine: MachineHostOptions;
+  readonly deadly: DeadlyEntries;
+  /** The module that this worker was started with. */
+  readonly code: MachineCode;
+  /** Name of the state machine in `status`. */
+  readonly machineName: string;
+  /** Tells when to make room for other work. */
+  readonly demand: Demand;
+}
+
+/**
+ * Resolves when at least one scribe has stored the snapshot durably. The others get it later. Aborting `signal` ends the
+ * attempt. Rejects with SNAPSHOT_REFUSED if the state machine has no `snapshot`, with UNREACHABLE if no scribe answers, and
+ * with the last scribe's error if none could store it.
+ */
+export function takeSnapshot(order: SnapshotOrder, signal: AbortSignal): Promise<Snapshot> {
+  return withShadow(order, signal, async (shadow, scribes, newest) => {
+    if (newest !== null && newest.id.index === shadow.base?.id.index) return newest; // nothing has happened since
+    const { base, loggedCode: code } = shadow;
+    if (base === null) throw new ScriptoriumError('SNAPSHOT_REFUSED', 'the log is empty');
+    const described = { ...base, machine: code?.file ?? order.machineName, code };
+    return await store(scribes, described, shadow.blocks(), () => shadow.checkSkipped());
+  });
+}
+
+/** Like `takeSnapshot`, for a worker whose engine makes the copy of its state. */
+export async function takeEngineSnapshot(
+  engine: EngineHost,
+  order: Pick<SnapshotOrder, 'access' | 'scribes'>,
+  signal: AbortSignal,
+): Promise<Snapshot> {
+  const copy = await copyUnlessAborted(engine, signal);
+  let scribes: readonly Connection[] = [];
+  const end = (): void => {
+    copy.close();
+    for (const scribe of scribes) scribe.close();
+  };
+  signal.addEventListener('abort', end);
+  try {
+    scribes = await connectToAll(order);
+    signal.throwIfAborted();
+    const stored = await Promise.all(scribes.map((scribe) => describeSnapshot(scribe).catch(() => null)));
+    const covering = stored.find((snapshot) => snapshot !== null && snapshot.id.index >= copy.base.id.index);
+    return covering ?? (await store(scribes, { ...copy.base, machine: engine.machineName, code: null }, copy.blocks()));
+  } finally {
+    signal.removeEventListener('abort', end);
+    end();
+  }
+}
+
+/** A leader's copy waits for a commit, which may never come. */
+function copyUnlessAborted(engine: EngineHost, signal: AbortSignal): Promise<StateCopy> {
+  return new Promise((resolve, reject) => {
+    const abort = (): void => reject(signal.reason);
+    signal.addEventListener('abort', abort);
+    engine
+      .copy()
+      .then((copy) => (signal.aborted ? copy.close() : resolve(copy)), reject)
+      .finally(() => signal.removeEventListener('abort', abort));
+  });
+}
+
+/**
+ * Resolves if the state machine of another module takes over a copy of the state, and also applies the commands since the last
+ * snapshot without dying. Rejects with the reason if not, and like `takeSnapshot`.
+ */
+export async function trySwap(order: SnapshotOrder, to: MachineCode, signal: AbortSignal): Promise<void> {
+  const isSameAsBefore = await withShadow(order, signal, async (shadow, _, newest) => {
+    const [made, now] = [newest?.code?.hash, shadow.loggedCode?.hash];
+    await shadow.tryCode(to);
+    return made === now;
+  });
+  // The new code need only understand the snapshots of the code before it.
+  if (isSameAsBefore) await withShadow(order, signal, async () => {}, to);
+}
+
+/**
+ * Brings a second copy of the state machine up to date, and then calls `use` with it. With `code`, another module applies the
+ * commands since the last snapshot.
+ */
+async function withShadow<T>(
+  order: SnapshotOrder,
+  signal: AbortSignal,
+  use: (shadow: Shadow, scribes: readonly Connection[], newest: Snapshot | null) => Promise<T>,
+  code?: MachineCode,
+): Promise<T> {
+  const scribes = await connectToAll(order);
+  let shadow: Shadow | null = null;
+  const end = (): void => {
+    void shadow?.stop();
+    for (const scribe of scribes) scribe.close();
+  };
+  signal.addEventListener('abort', end);
+  try {
+    shadow = await Shadow.start(order.machine, order.deadly, new DutyCycle(systemClock, order.demand));
+    signal.throwIfAborted();
+    if (!shadow.canSnapshot) {
+      const message = `${order.machineName} has no \`snapshot\` and \`restore\`, so its state can only be built from the whole log`;
+      throw new ScriptoriumError('SNAPSHOT_REFUSED', message);
+    }
+    const newest = await shadow.restore(scribes);
+    if (code !== undefined) await shadow.tryCode(code);
+    await shadow.catchUp(order.access, order.scribes);
+    shadow.checkCode(order.code);
+    return await use(shadow, scribes, newest);
+  } finally {
+    signal.removeEventListener('abort', end);
+    await shadow?.stop();
+    for (const scribe of scribes) scribe.close();
+  }
+}
+
+async function connectToAll({
+  access,
+  scribes,
+}: Pick<SnapshotOrder, 'access' | 'scribes'>): Promise<readonly Connection[]> {
+  const attempts = await Promise.allSettled(scribes.map((address) => connectTo(address, access)));
+  const connected = attempts.flatMap((attempt) => (attempt.status === 'fulfilled' ? [attempt.value] : []));
+  if (connected.length > 0) return connected;
+  throw new ScriptoriumError('UNREACHABLE', `no scribe answers at ${scribes.join(', ')}`);
+}
+
+/** Sends each block to all scribes at once. A scribe that refuses one gets no more. `check` may throw before the end. */
+async function store(
+  scribes: readonly Connection[],
+  described: SnapshotBase & Pick<Snapshot, 'machine' | 'code'>,
+  content: AsyncIterable<Uint8Array>,
+  check = (): void => {},
+): Promise<Snapshot> {
+  let uploads = scribes.map((scribe) => new SnapshotUpload(scribe));
+  let failure: unknown = null;
+  const onAll = async (act: (upload: SnapshotUpload) => Promise<void>): Promise<void> => {
+    const outcomes = await Promise.allSettled(uploads.map(act));
+    for (const outcome of outcomes) if (outcome.status === 'rejected') failure = outcome.reason;
+    uploads = uploads.filter((_, position) => outcomes[position]?.status === 'fulfilled');
+    if (uploads.length === 0) throw failure;
+  };
+  const hash = createHash('sha256');
+  let blocks = 0;
+  let bytes = 0;
+  for await (const block of content) {
+    hash.update(block);
+    blocks += 1;
+    bytes += block.length;
+    await onAll((upload) => upload.block(block));
+  }
+  const snapshot = { ...described, blocks, bytes, digest: hash.digest('hex') };
+  check();
+  await onAll((upload) => upload.complete(snapshot));
+  return snapshot;
+}

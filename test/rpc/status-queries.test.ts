@@ -1,0 +1,58 @@
+/** Looking at a cluster from outside. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { systemClock } from '../../src/base/clock.ts';
+import { awaitLeader } from '../../src/rpc/status-queries.ts';
+import { freePorts } from '../../src/tools/cluster/ports.ts';
+import { ScriptedWorker } from '../client/scripted-worker.ts';
+
+test('whoever waits for a leader may stop waiting', async () => {
+  const [port] = await freePorts(1);
+  const controller = new AbortController();
+  const waiting = awaitLeader([`127.0.0.1:${port}`], { signal: controller.signal });
+  controller.abort();
+  await assert.rejects(waiting, { code: 'ABORTED', outcome: 'not-executed' });
+});
+
+/** A worker that reads its log again and takes two status requests for each entry; it leads at the last of them. */
+async function replayingWorker(entries: number): Promise<ScriptedWorker> {
+  const worker = await ScriptedWorker.start();
+  worker.welcomeAll();
+  const answerAll = async (asked = 0): Promise<void> => {
+    const { request, answer } = await worker.request();
+    const appliedIndex = Math.min(entries, Math.floor(asked / 2));
+    const status = {
+      leader: null,
+      role: appliedIndex === entries ? 'leader' : 'learner',
+      term: 1,
+      appliedIndex,
+      commitIndex: 0,
+      tailIndex: entries,
+    };
+    answer({ kind: 'statusReply', request: request.request, status });
+    return answerAll(asked + 1);
+  };
+  void answerAll();
+  return worker;
+}
+
+test('a worker that still reads its log is waited for, however long that takes', async () => {
+  await using worker = await replayingWorker(100);
+  const started = systemClock.now();
+  const seen: number[] = [];
+  const leader = await awaitLeader([worker.address], {
+    patienceMillis: 500,
+    onReplay: ({ appliedIndex }) => seen.push(appliedIndex),
+  });
+  assert.equal(leader.appliedIndex, 100);
+  assert.ok(systemClock.now() - started > 500, 'it took longer than nothing may move');
+  assert.deepEqual(
+    seen,
+    Array.from({ length: 100 }, (_, index) => index),
+  );
+});
+
+test('a worker that does not move is given up', async () => {
+  await using worker = await replayingWorker(Number.MAX_SAFE_INTEGER);
+  await assert.rejects(awaitLeader([worker.address], { patienceMillis: 0 }), { code: 'NO_LEADER' });
+});

@@ -1,0 +1,76 @@
+/**
+ * The machines of a copy of the compiled core with something changed in it: a known bug put in, or its private fields opened so
+ * that a checker can copy and compare states. The copy is the shipped code but for that; the shipped code has no switches.
+ */
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import type { Machines } from '../cores.ts';
+
+export interface Patch {
+  /** Under dist/src: a file of `COPIED`. */
+  readonly file: string;
+  readonly find: string;
+  readonly replace: string;
+}
+
+/** What the machines and their drivers are made of. Nothing of it imports anything else but the addon. */
+const COPIED = [
+  'core',
+  'errors.js',
+  'base/debounce.js',
+  'base/event-queue.js',
+  'base/wake-timer.js',
+  'machine/tasks.js',
+  'wire',
+  'scribe',
+  'worker',
+];
+const ADDON = new URL('../../../src/addon/addon.js', import.meta.url);
+
+/** Make the changes in a folder of their own and load what is there; call `remove` when done. */
+async function loadChanged(change: (folder: string) => void): Promise<{ machines: Machines; remove: () => void }> {
+  const folder = mkdtempSync(join(tmpdir(), 'scriptorium-core-'));
+  const remove = (): void => rmSync(folder, { recursive: true });
+  try {
+    for (const path of COPIED)
+      cpSync(new URL(`../../../src/${path}`, import.meta.url), join(folder, path), { recursive: true });
+    writeFileSync(join(folder, 'package.json'), '{"type":"module"}');
+    mkdirSync(join(folder, 'addon'));
+    writeFileSync(join(folder, 'addon', 'addon.js'), `export * from '${ADDON.href}';`);
+    change(folder);
+    const load = (file: string): Promise<unknown> => import(pathToFileURL(join(folder, file)).href);
+    const files = ['core/scribe/core.js', 'core/worker/core.js', 'scribe/driver.js', 'worker/driver.js'];
+    const loaded = await Promise.all(files.map(load));
+    return { machines: Object.assign({}, ...loaded) as Machines, remove };
+  } catch (error) {
+    remove();
+    throw error;
+  }
+}
+
+/** A patch that does not match exactly once is refused: no mutant silently becomes the original. */
+export function applyPatches(folder: string, patches: readonly Patch[]): void {
+  for (const { file, find, replace } of patches) {
+    const path = join(folder, file);
+    const parts = readFileSync(path, 'utf8').split(find);
+    if (parts.length !== 2) throw new Error(`${parts.length - 1} matches in ${file} of ${find}`);
+    writeFileSync(path, parts.join(replace));
+  }
+}
+
+export const loadPatched = (patches: readonly Patch[]): Promise<{ machines: Machines; remove: () => void }> =>
+  loadChanged((folder) => applyPatches(folder, patches));
+
+/** As `loadPatched`, with every private field `#name` made the public field `_name`. */
+export const loadOpened = (patches: readonly Patch[]): Promise<{ machines: Machines; remove: () => void }> =>
+  loadChanged((folder) => {
+    applyPatches(folder, patches);
+    for (const file of readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((name) =>
+      name.endsWith('.js'),
+    )) {
+      const path = join(folder, file);
+      writeFileSync(path, readFileSync(path, 'utf8').replace(/#(?=[a-z])/g, '_'));
+    }
+  });

@@ -1,0 +1,75 @@
+/**
+ * R8: a leader whose machine stands still for a while, again and again, as virtual machines and garbage collectors do, each time for
+ * less than the election time-out that was set for it. It must lead on in its term, though the scribes are set to less than its
+ * heartbeats are apart, and workers come anew and look for a leader at once.
+ */
+import { Clients } from '../clients.ts';
+import type { Machines } from '../cores.ts';
+import type { Mutant } from '../mutants/mutant.ts';
+import { calm, playScene, type Scene } from '../scene.ts';
+import { demand } from '../violation.ts';
+import type { World } from '../world.ts';
+
+const HEARTBEAT_MILLIS = 400;
+const TIMEOUT_MILLIS = 2000;
+const PAUSES = 8;
+/** What is left of the time-out behind a heartbeat, when two clocks differ by a tenth. */
+const LONGEST_PAUSE_MILLIS = 0.9 * (TIMEOUT_MILLIS - HEARTBEAT_MILLIS);
+
+const timing = {
+  heartbeatMillis: HEARTBEAT_MILLIS,
+  electionTimeoutMinMillis: TIMEOUT_MILLIS,
+  electionTimeoutMaxMillis: 2 * TIMEOUT_MILLIS,
+};
+const adapt = calm({ workers: 3, clients: 2, thinkMillis: 20, scribeTimeoutMillis: 150 }, timing);
+
+/** The outcome: operations done while it went on. */
+export const runPauses = (seed: number, machines: Machines): Scene<number> => playScene(seed, machines, adapt, play);
+
+function play(world: World): number {
+  for (const site of world.scribes) world.startScribe(site);
+  for (const site of world.workers) world.startWorker(site);
+  const pass = (millis: number): void => {
+    const end = world.schedule.now + millis;
+    while (world.schedule.runNext(end));
+  };
+  pass(3 * TIMEOUT_MILLIS);
+  const leader = world.leader;
+  demand(leader !== null, 'no-leader-in-quiet', () => 'three election time-outs');
+  const { term } = leader.machine;
+  const clients = new Clients(world);
+  const learners = world.workers.filter(({ process }) => process !== leader);
+  for (let pause = 0; pause < PAUSES; pause++) {
+    leader.pause();
+    const millis = world.random.integer(500, LONGEST_PAUSE_MILLIS);
+    pass(millis / 2);
+    const site = world.random.pick(learners);
+    world.stopWorker(site, false);
+    world.startWorker(site);
+    pass(millis / 2);
+    leader.resume();
+    pass(2 * HEARTBEAT_MILLIS);
+    const leads = world.leader === leader && leader.machine.term === term;
+    demand(leads, 'leader-lost-in-pause', () => `${leader.site} of term ${term} after a pause of ${millis} ms`);
+  }
+  clients.stop();
+  pass(TIMEOUT_MILLIS);
+  world.operations.judge(world.rules.ghost.nodes);
+  return world.operations.executed.length;
+}
+
+export const PAUSE_MUTANTS: readonly Mutant[] = [
+  {
+    name: 'a scribe counts a leader as live by its own settings alone',
+    rule: 'R8',
+    caughtBy: 'leader-lost-in-pause',
+    patches: [
+      {
+        file: 'core/scribe/heard-leader.js',
+        find: 'Math.max(this.#silenceMillis, Math.min(silenceMillis, MAX_SILENCE_MILLIS))',
+        replace: 'this.#silenceMillis',
+      },
+    ],
+    run: runPauses,
+  },
+];

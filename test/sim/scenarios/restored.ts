@@ -1,0 +1,247 @@
+/**
+ * S40 R31: more disks go back in time than a quorum bears, as after a restore of a whole site from its backups. What only they held is
+ * beyond what the protocol can keep; but a scribe that knows of it must say so before anything more is built on its absence. Two ways:
+ * those who know are there when the first leader is elected, and nothing is lost (`together`); or they come back under a leader that has
+ * acknowledged other entries meanwhile (`late`).
+ */
+import { Clients } from '../clients.ts';
+import { idOf, type LogNode } from '../log-tree.ts';
+import type { Machines } from '../cores.ts';
+import type { Mutant } from '../mutants/mutant.ts';
+import { calm, playScene, type Scene } from '../scene.ts';
+import type { ScribeSite } from '../scribe-host.ts';
+import { demand } from '../violation.ts';
+import type { World } from '../world.ts';
+
+export const WAYS = ['together', 'late'] as const;
+export type Way = (typeof WAYS)[number];
+
+/** For an election, a write, or word of what is missing. */
+const PATIENCE_MILLIS = 3000;
+
+/** The outcome: entries that a quorum lost. */
+export const runRestored = (seed: number, machines: Machines, way: Way): Scene<number> => {
+  const scribes = 3 + 2 * (seed % 2);
+  const adapt = calm({ workers: 3, scribes, clients: 4, thinkMillis: 3 }, { hearingMillis: 75 });
+  return playScene(seed, machines, adapt, (world) => new Restored(world).play(way));
+};
+
+class Restored {
+  readonly #world: World;
+  /** Those that lose what was committed last, and how to give each its newer disk back. */
+  readonly #lossy: readonly ScribeSite[];
+  readonly #rest: readonly ScribeSite[];
+  #clients: Clients | null = null;
+  #newest: LogNode;
+
+  constructor(world: World) {
+    this.#world = world;
+    const first = world.random.integer(0, world.scribes.length);
+    const turned = [...world.scribes.slice(first), ...world.scribes.slice(0, first)];
+    const quorum = Math.floor(turned.length / 2) + 1;
+    this.#lossy = turned.slice(0, quorum);
+    this.#rest = turned.slice(quorum);
+    this.#newest = world.rules.ghost.tip;
+  }
+
+  play(way: Way): number {
+    const world = this.#world;
+    this.#start(world.scribes);
+    this.#restartWorkers();
+    this.#serve();
+    const copies = this.#lossy.map(({ disk }) => disk.image.copy());
+    const copied = Math.max(...this.#lossy.map(({ disk }) => disk.image.tip?.lastIndex ?? 0));
+    // In every other seed what is lost was written in a term that the copies never saw.
+    if (world.random.chance(0.5)) this.#restartWorkers();
+    this.#serve();
+    this.#pass(world.random.integer(30, 200));
+    this.#rests(); // what is committed is known to everybody, and on every disk
+    this.#newest = world.rules.ghost.tip;
+    const lost = this.#newest.lastIndex - copied;
+    if (lost <= 0) return 0;
+    for (const site of world.workers) world.stopWorker(site, false);
+    const newer = this.#lossy.map(({ disk }) => disk.image.copy());
+    this.#putBack(this.#lossy, copies);
+    if (way === 'together') this.#loseNothing();
+    else {
+      world.rules.foreswear();
+      world.operations.forget();
+      this.#start(this.#lossy);
+      for (const site of world.workers) world.startWorker(site);
+      this.#serve(); // nobody there can know
+      this.#start(this.#rest);
+      this.#halts();
+      this.#decide(newer);
+    }
+    return lost;
+  }
+
+  #loseNothing(): void {
+    this.#start(this.#world.scribes);
+    for (const site of this.#world.workers) this.#world.startWorker(site);
+    this.#serve();
+    this.#rests();
+    this.#world.operations.judge(this.#world.rules.ghost.nodes);
+  }
+
+  /** The leader must hear of it and stop; and again when anybody is started anew. */
+  #halts(): void {
+    const { random, scribes, workers, operations } = this.#world;
+    for (let restarts = 0; ; restarts++) {
+      const isTold = this.#pass(PATIENCE_MILLIS, () => this.#isHalted());
+      demand(isTold, 'missing-not-told', () => `${idOf(this.#newest).index} was committed`);
+      this.#pass(100); // what was committed before is still applied, and answered
+      const before = operations.executed.length;
+      this.#pass(500);
+      const executed = operations.executed.length - before;
+      demand(executed === 0, 'executed-while-missing', () => `${executed} operations`);
+      this.#keepsWhatIsKnown();
+      if (restarts === 3) return;
+      const site = random.pick(scribes);
+      site.process?.crash(false);
+      this.#start([site]);
+      if (random.chance(0.5)) this.#restartWorkers();
+      else this.#world.stopWorker(random.pick(workers), false);
+      for (const worker of workers) this.#world.startWorker(worker);
+    }
+  }
+
+  /** Whoever leads has been told; or nobody can, since all workers have come to know what most scribes lack. */
+  #isHalted(): boolean {
+    const { leader, workers } = this.#world;
+    if (leader !== null) return leader.machine.lack !== null;
+    return workers.some(({ process }) => (process?.machine.lack ?? null) !== null);
+  }
+
+  /** Nobody who knew what was committed has let go of it. */
+  #keepsWhatIsKnown(): void {
+    for (const { disk, scribeId } of this.#rest) {
+      const keeps = disk.image.at(this.#newest.firstIndex) === this.#newest;
+      demand(keeps, 'known-committed-cut', () => `${scribeId} ends at ${idOf(disk.image.tip).index}`);
+    }
+  }
+
+  /** One side is stopped for good: who knows, or who forgot, but for as many newer disks as make a quorum with those who know. */
+  #decide(newer: readonly (() => void)[]): void {
+    const world = this.#world;
+    const forgets = world.random.chance(0.5);
+    for (const site of world.scribes) site.process?.crash(false);
+    if (forgets) this.#start(this.#lossy);
+    else {
+      const missing = this.#lossy.length - this.#rest.length;
+      this.#putBack(this.#lossy.slice(0, missing), newer);
+      this.#start([...this.#rest, ...this.#lossy.slice(0, missing)]);
+    }
+    this.#restartWorkers();
+    world.operations.forget();
+    this.#serve();
+    const tip = world.leader?.machine.tail.index ?? 0;
+    demand(forgets || tip > this.#newest.lastIndex, 'known-committed-cut', () => `the leader ends at ${tip}`);
+    if (!forgets) this.#keepsWhatIsKnown();
+  }
+
+  #putBack(sites: readonly ScribeSite[], copies: readonly (() => void)[]): void {
+    for (const { process } of this.#world.scribes) process?.crash(false);
+    for (const [at, { scribeId, storageUuid }] of sites.entries()) {
+      this.#world.trace(() => `${scribeId} is put on another copy of its disk`);
+      copies[at]?.();
+      this.#world.rules.ghost.forget(storageUuid);
+    }
+  }
+
+  #start(sites: readonly ScribeSite[]): void {
+    for (const site of sites) this.#world.startScribe(site);
+  }
+
+  #restartWorkers(): void {
+    for (const site of this.#world.workers) {
+      this.#world.stopWorker(site, false);
+      this.#world.startWorker(site);
+    }
+  }
+
+  /** Clients write, and some writes are acknowledged. */
+  #serve(): void {
+    const { operations } = this.#world;
+    this.#clients ??= new Clients(this.#world);
+    const before = operations.executed.length;
+    const isServed = this.#pass(PATIENCE_MILLIS, () => operations.executed.length > before + 5);
+    demand(isServed, 'no-write-after-heal', () => `${operations.executed.length - before} operations`);
+  }
+
+  /** Clients stop, and everything under way comes to its end. */
+  #rests(): void {
+    this.#clients?.stop();
+    this.#clients = null;
+    this.#pass(1500);
+  }
+
+  #pass(millis: number, done = (): boolean => false): boolean {
+    const end = this.#world.schedule.now + millis;
+    while (!done() && this.#world.schedule.runNext(end));
+    return done();
+  }
+}
+
+const mutant = (way: Way, rest: Omit<Mutant, 'run' | 'rule'> & { readonly rule?: string }): Mutant => ({
+  rule: 'R31',
+  ...rest,
+  run: (seed, machines) => runRestored(seed, machines, way),
+});
+
+export const RESTORED_MUTANTS: readonly Mutant[] = [
+  mutant('together', {
+    name: 'a worker that knows nothing is elected by the first quorum that answers',
+    caughtBy: 'leader-lacks-committed',
+    patches: [{ file: 'core/worker/election.js', find: 'options.hearingMillis > 0', replace: 'false' }],
+  }),
+  mutant('late', {
+    name: 'a scribe cuts off what it knows to be committed',
+    caughtBy: 'known-committed-cut',
+    patches: [
+      {
+        file: 'core/scribe/core.js',
+        find: `this.#object(leader);
+                return 0;`,
+        replace: 'this.#object(leader);',
+      },
+    ],
+  }),
+  mutant('late', {
+    name: 'a scribe that knows more to be committed than its leader does not object',
+    caughtBy: 'missing-not-told',
+    patches: [
+      {
+        file: 'core/scribe/core.js',
+        find: '#object({ key, identity, term }) {',
+        replace: '#object({ key, identity, term }) {\n        return;',
+      },
+    ],
+  }),
+  mutant('late', {
+    name: 'a worker that knows of no leader asks for the very next term',
+    rule: 'R2',
+    caughtBy: 'two-votes-in-a-term',
+    patches: [{ file: 'core/worker/election.js', find: 'leader === null ?', replace: 'false ?' }],
+  }),
+  mutant('late', {
+    name: 'a leader goes on committing when a scribe has objected',
+    caughtBy: 'executed-while-missing',
+    patches: [
+      {
+        file: 'core/worker/leadership.js',
+        find: 'return !this.#transfer.underWay && !this.#isHalted;',
+        replace: 'return true;',
+      },
+      {
+        file: 'core/worker/leadership.js',
+        find: `#commitDurable() {
+        if (this.#isHalted)
+            return;`,
+        replace: '#commitDurable() {',
+      },
+      // The driver refuses proposals then as well, and hides the bug: with several batches on their way, none waits.
+      { file: 'worker/driver.js', find: "=== 'leader' && this.#machine.lack === null", replace: "=== 'leader'" },
+    ],
+  }),
+];

@@ -1,0 +1,19 @@
+/** Three scribes in a temporary directory, and a worker in the process of the test. */
+import { tmpdir } from 'node:os';
+import { type OwnClusterOptions, startOwnCluster, type TargetCluster } from '../../../src/tools/bench/target-cluster.ts';
+import { PROGRAM } from '../../../src/cli/program-file.ts';
+import { freeBasePort } from '../../cli/program.ts';
+
+export const startEmbeddedCluster = async (
+  options: Pick<OwnClusterOptions, 'snapshotLogBytes'> = {},
+): Promise<TargetCluster> =>
+  await startOwnCluster({
+    mode: 'embedded',
+    program: PROGRAM,
+    parentDirectory: tmpdir(),
+    scribes: 3,
+    basePort: await freeBasePort(),
+    allowBuffered: true,
+    transport: 'auto',
+    ...options,
+  });

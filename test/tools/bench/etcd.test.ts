@@ -1,0 +1,37 @@
+/** etcd has what the load has put, and a call that it does not answer is a failure. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { startEtcd } from '../../../src/tools/bench/subjects/etcd.ts';
+import { missing } from '../../../src/tools/cluster/command.ts';
+import { temporary } from '../../cli/program.ts';
+import { SOAK_MINUTES } from '../../native/programs.ts';
+
+const base64 = (text: string): string => Buffer.from(text).toString('base64');
+
+test('etcd stores single puts and batches', {
+  skip: SOAK_MINUTES === 0 ? 'runs in npm run soak' : missing('etcd'),
+}, async () => {
+  const folder = temporary();
+  const etcd = await startEtcd(folder.path, async () => folder.remove());
+  const put = (first: number, batch: number, valueBytes: number): Promise<unknown> =>
+    etcd.target({ batch, valueBytes, entropy: 0 }).caller()(first, performance.now());
+  try {
+    await put(0, 1, 20_000);
+    await put(1, 2, 16);
+    await assert.rejects(put(3, 10, 1_000_000), { code: 'COMMAND_FAILED' }); // more than a request may have
+    const range = JSON.stringify({ key: base64('bench:'), range_end: base64('bench;') });
+    const response = await fetch(`${etcd.url}/v3/kv/range`, { method: 'POST', body: range });
+    const { kvs } = (await response.json()) as { kvs: { key: string; value: string }[] };
+    assert.deepEqual(
+      kvs.map(({ key, value }) => [key, value]),
+      [
+        ['bench:0000', '0000000000000000'.padEnd(20_000, '.')],
+        ['bench:0001', '0000000000000001'],
+        ['bench:0002', '0000000000000002'],
+      ].map((pair) => pair.map(base64)),
+    );
+  } finally {
+    await etcd.close();
+  }
+  await assert.rejects(put(0, 1, 16), { code: 'COMMAND_FAILED' });
+});

@@ -1,0 +1,46 @@
+/** The stores that are measured beside the log: they take its load, leave nothing behind, or say why they cannot. */
+import assert from 'node:assert/strict';
+import { readdirSync } from 'node:fs';
+import { after, test } from 'node:test';
+import { Unavailable } from '../../../src/tools/bench/subjects/store.ts';
+import { ratiosOf, rowsOf } from '../../../src/tools/bench/run-table.ts';
+import { openOther } from '../../../src/tools/bench/subjects/others.ts';
+import { temporary } from '../../cli/program.ts';
+import { madeUpRun, madeUpStep } from './made-up-run.ts';
+
+const folder = temporary();
+after(() => folder.remove());
+
+for (const name of ['lmdb', 'level'] as const)
+  test(`${name} takes single entries and batches, and its files are removed`, async () => {
+    const subject = await openOther(name, folder.path);
+    for (const batch of [1, 10]) {
+      const target = subject.target({ batch, valueBytes: 64, entropy: 1 });
+      await target.caller()(0, performance.now());
+    }
+    await subject.close();
+    assert.deepEqual(readdirSync(folder.path), []);
+  });
+
+test('a store that is not installed is unavailable, and nothing else', async () => {
+  const { PATH } = process.env;
+  process.env.PATH = folder.path;
+  try {
+    await assert.rejects(openOther('redis', folder.path), Unavailable);
+  } finally {
+    process.env.PATH = PATH;
+  }
+  assert.deepEqual(readdirSync(folder.path), []);
+});
+
+test('each store stands below the load that it shares, with a ratio', () => {
+  const one = { outstanding: 1, callsPerSecond: 100, millis: [1] };
+  const many = { outstanding: 64, callsPerSecond: 300, millis: [1] };
+  const other = madeUpStep({ ...many, callsPerSecond: 100 });
+  const run = { ...madeUpRun(one, many), others: [{ ...other, load: { ...other.load, mode: 'lmdb' } }] };
+  assert.deepEqual(
+    rowsOf(run).map(([name]) => name),
+    ['disk alone', '1 at a time', 'disk alone', '64 at once', '  lmdb'],
+  );
+  assert.deepEqual(ratiosOf(run), ['64 at once: writes/s are 3.00 × lmdb']);
+});

@@ -1,0 +1,50 @@
+/** The latency to a reader counts from when a call was due, and hides no call that the reader did not get. */
+import type { Follow } from '../../../src/tools/load/subject.ts';
+import assert from 'node:assert/strict';
+import { after, test } from 'node:test';
+import { Reader } from '../../../src/tools/bench/reader.ts';
+import { journalSubject } from '../../../src/tools/bench/subjects/journal.ts';
+import { temporary } from '../../cli/program.ts';
+
+const folder = temporary();
+after(() => folder.remove());
+
+const CALLS = { batch: 3, valueBytes: 64, entropy: 1 };
+const MINUTE_MILLIS = 60_000;
+
+/** Makes two calls to a journal. The first was due before the measurement, the second a minute before it was made. */
+async function measureTwoCalls(change: (follow: Follow) => Follow) {
+  const subject = await journalSubject({ parentDirectory: folder.path, allowBuffered: true, verify: false });
+  const reader = new Reader(change(subject.follow!));
+  try {
+    const call = reader.watch(subject.target(CALLS), CALLS).caller();
+    const now = performance.now();
+    reader.start(now - 2 * MINUTE_MILLIS);
+    await call(0, now - 5 * MINUTE_MILLIS);
+    await call(CALLS.batch, now - MINUTE_MILLIS);
+    return await reader.finish(new AbortController().signal);
+  } finally {
+    await reader.close();
+    await subject.close();
+  }
+}
+
+test('a call counts from when it was due, and one of the warm-up does not count', async () => {
+  const { latencyMicros, unseen, error } = await measureTwoCalls((follow) => follow);
+  assert.deepEqual([unseen, error, Math.round(latencyMicros.max / 1000 / MINUTE_MILLIS)], [0, null, 1]);
+});
+
+test('a reader that fails before the last entry of a call has not seen that call', async () => {
+  const { unseen, error } = await measureTwoCalls(
+    (follow) =>
+      async function* () {
+        const ending = new AbortController();
+        let count = 0;
+        for await (const entry of follow(ending.signal)) {
+          yield entry;
+          if (++count === 2 * CALLS.batch - 1) ending.abort();
+        }
+      },
+  );
+  assert.deepEqual([unseen, error], [1, 'ABORTED']);
+});

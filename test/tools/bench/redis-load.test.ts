@@ -1,0 +1,88 @@
+/** The load through the Redis protocol: it finds what it has written, misses what is gone, and leaves nothing behind. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { type AddressInfo, createServer, type Socket } from 'node:net';
+import { after, before, test } from 'node:test';
+import { encodeRequest, RedisConnection } from '../../../src/tools/bench/redis-connection.ts';
+import { keyValueSubject, UNOBSERVED } from '../../../src/tools/bench/subjects/kv.ts';
+import { silentLog } from '../../../src/base/log.ts';
+import type { WorkerStatus } from '../../../src/status/status.ts';
+import createKeyValueStore from '../../../src/kv/store/machine.ts';
+import { type RespServer, startRespServer } from '../../../src/kv/server/resp-server.ts';
+import { OrderedLog } from '../../kv/ordered-log.ts';
+
+const words = (text: string): Buffer => encodeRequest(text.split(' ').map((word) => Buffer.from(word)));
+
+let server: RespServer;
+let control: RedisConnection;
+
+before(async () => {
+  const log = new OrderedLog(createKeyValueStore());
+  const status: Partial<WorkerStatus> = { clusterId: 'ab', leader: null };
+  server = await startRespServer({
+    port: 0,
+    service: log,
+    describe: () => status as WorkerStatus,
+    clock: { now: () => log.clockMillis, aheadMillis: 0 },
+    log: silentLog,
+  });
+  control = await RedisConnection.open('127.0.0.1', server.port);
+});
+after(async () => {
+  control.close();
+  await server.close();
+});
+
+test('a key that lost its last value is missed, and all keys are removed', async () => {
+  const options = { host: '127.0.0.1', port: server.port, system: UNOBSERVED, prefix: 'bench:', verify: true };
+  const subject = await keyValueSubject(options);
+  const target = subject.target({ batch: 10, valueBytes: 64, entropy: 0.5 });
+  const call = target.caller();
+  for (const first of [0, 10, 20]) target.acknowledged(await call(first, performance.now()), first);
+  assert.deepEqual(await subject.readBack(), { of: 'keys', acknowledged: 30, found: 30, inSnapshot: 0 });
+  await control.send(words('DEL bench:0007'));
+  await control.send(words('SET bench:0008 0000000000000001'));
+  assert.equal((await subject.readBack())?.found, 28);
+  await control.send(words('SET somebody else'));
+  await subject.close();
+  assert.deepEqual(await control.send(words('DBSIZE')), ['1']);
+});
+
+/** Answers every request with the same bytes, in pieces. */
+async function answering(pieces: readonly string[]): Promise<{ readonly port: number; close(): void }> {
+  const sockets: Socket[] = [];
+  const fake = createServer((socket) => {
+    sockets.push(socket);
+    socket.setNoDelay(true).on('data', async () => {
+      for (const piece of pieces) await new Promise((resolve) => socket.write(piece, resolve));
+      if (pieces.length === 0) socket.destroy();
+    });
+  }).listen(0, '127.0.0.1');
+  await once(fake, 'listening');
+  const close = (): void => {
+    for (const socket of sockets) socket.destroy();
+    fake.close();
+  };
+  return { port: (fake.address() as AddressInfo).port, close };
+}
+
+test('replies are understood however they are cut', async () => {
+  const fake = await answering(['*2\r\n$', '5\r\nhe', 'llo\r', '\n$-1\r\n+O', 'K\r\n']);
+  const connection = await RedisConnection.open('127.0.0.1', fake.port);
+  assert.deepEqual(await connection.send(words('ANY'), 2), [null, 'hello', null, 'OK']);
+  connection.close();
+  fake.close();
+});
+
+test('errors and lost connections are failures with a code', async () => {
+  for (const [pieces, code] of [
+    [['-ERR no\r\n'], 'COMMAND_FAILED'],
+    [[], 'CONNECTION_LOST'],
+  ] as const) {
+    const fake = await answering(pieces);
+    const connection = await RedisConnection.open('127.0.0.1', fake.port);
+    await assert.rejects(connection.send(words('ANY')), { code });
+    connection.close();
+    fake.close();
+  }
+});

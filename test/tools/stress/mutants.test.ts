@@ -1,0 +1,43 @@
+/** A cluster with a known bug is found out under faults: a verdict of "valid" would prove little otherwise. */
+import assert from 'node:assert/strict';
+import { mkdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { noLazyDisk } from '../../../src/tools/cluster/lazy-disk.ts';
+import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
+import { MOUNTING_FAULTS } from '../../../src/tools/stress/faults.ts';
+import { startOwnCluster } from '../../../src/tools/stress/own-cluster.ts';
+import { runStress } from '../../../src/tools/stress/run.ts';
+import { SOAK_MINUTES } from '../../native/programs.ts';
+import { buildMutant, SERVER_MUTANTS, type ServerMutant } from './mutants.ts';
+
+/** Chance decides whether a bug shows. */
+const SECONDS = 600;
+
+const whyNot = ({ faults }: ServerMutant): string | false => {
+  if (SOAK_MINUTES === 0) return 'runs in npm run soak';
+  return faults.some((name) => MOUNTING_FAULTS.includes(name)) && (noLazyDisk() ?? false);
+};
+
+test('each patch matches the code', () => {
+  for (const { file, find } of SERVER_MUTANTS.flatMap(({ patches }) => patches))
+    assert.equal(readFileSync(new URL(`../../../src/${file}`, import.meta.url), 'utf8').split(find).length, 2, find);
+});
+
+for (const mutant of SERVER_MUTANTS)
+  test(`found: ${mutant.name}`, { skip: whyNot(mutant) }, async (context) => {
+    const scratch = scratchDirectory();
+    const built = buildMutant(mutant);
+    try {
+      const directory = join(scratch.path, 'results');
+      mkdirSync(directory);
+      const { program } = built;
+      const target = await startOwnCluster({ seed: 1, faults: mutant.faults, directory, program });
+      const result = await runStress(target, { seconds: SECONDS, seed: 1, directory });
+      context.diagnostic(`after ${result.faults.length} faults: ${result.report}`);
+      assert.equal(result.verdict, 'invalid', result.report);
+    } finally {
+      built.remove();
+      scratch.remove();
+    }
+  });

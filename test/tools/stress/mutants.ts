@@ -1,0 +1,129 @@
+/** Known bugs in a copy of the compiled program, for a cluster that is tried under faults. The shipped code has no switches. */
+import { cpSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import type { FaultName } from '../../../src/tools/stress/faults.ts';
+import { EVERY_MUTANT } from '../../sim/mutants/every-mutant.ts';
+import { applyPatches, type Patch } from '../../sim/mutants/patched-core.ts';
+
+export interface ServerMutant {
+  readonly name: string;
+  readonly patches: readonly Patch[];
+  /** Faults under which it shows. */
+  readonly faults: readonly FaultName[];
+}
+
+/** A bug that the simulator must find too. */
+const known = (name: string, ...faults: readonly FaultName[]): ServerMutant => ({
+  name,
+  patches: EVERY_MUTANT.find((mutant) => mutant.name === name)!.patches,
+  faults,
+});
+
+/** A bug that is tried here only. */
+const patched = (name: string, patch: Patch, ...faults: readonly FaultName[]): ServerMutant => ({
+  name,
+  patches: [patch],
+  faults,
+});
+
+export const SERVER_MUTANTS: readonly ServerMutant[] = [
+  known('the leader counts itself', 'partition'),
+  known('acknowledge before fsync', 'power-loss'),
+  known('a proposal that may still be committed is called not executed', 'kill', 'partition'),
+  known('a read is answered before the state machine has applied what the read must see', 'kill'),
+  known('reads are served without asking the scribes', 'partition', 'one-way'),
+  known('reads are confirmed by answers given before they arrived', 'partition'),
+  patched(
+    'a learner serves reads without asking the leader',
+    {
+      file: 'core/worker/asked-reads.js',
+      find: 'const { leader } = this.#state;',
+      replace: 'return this.#state.readable(request, this.#state.commit);\nconst { leader } = this.#state;',
+    },
+    'partition',
+  ),
+  patched(
+    'a learner that has lost the leader serves reads from what it has',
+    {
+      file: 'core/worker/asked-reads.js',
+      find: 'this.#state.refuseRead(request);\n            return;',
+      replace: 'this.#state.readable(request, this.#state.commit);\n            return;',
+    },
+    'partition',
+    'kill',
+  ),
+  patched(
+    'a leader commits what it has sent as soon as any scribe answers',
+    {
+      file: 'core/worker/leadership.js',
+      find: 'state.advanceCommit(durable);',
+      replace: 'state.advanceCommit(state.log.tail.index);',
+    },
+    'partition',
+  ),
+  patched(
+    'a scribe reports a write as durable when it has handed it to the disk',
+    {
+      file: 'scribe/driver.js',
+      find: 'this.#written++;',
+      replace: "this.#written++;\nthis.step({ kind: 'durable', write: this.#written, fsyncMicros: 0 });",
+    },
+    'power-loss',
+  ),
+  patched(
+    'all proposals of a batch get the results of the first',
+    { file: 'worker/proposals/proposals.js', find: 'results: parts[position]', replace: 'results: parts[0]' },
+    'kill',
+  ),
+  patched(
+    'reads that run together get the answers of each other',
+    { file: 'worker/apply/applier.js', find: 'ready[position];', replace: 'ready[answers.length - 1 - position];' },
+    'kill',
+  ),
+  patched(
+    'a call that is sent again takes effect again',
+    {
+      file: 'machine/sessions.js',
+      find: 'if (answer !== undefined)\n            return answer.count',
+      replace: 'if (false)\n            return answer.count',
+    },
+    'kill',
+    'partition',
+  ),
+  patched(
+    'a worker that starts from a snapshot forgets the sessions',
+    {
+      file: 'machine/runner.js',
+      find: 'this.#sessions.restore(pieces);',
+      replace: 'new Sessions().restore(pieces);',
+    },
+    'snapshot',
+  ),
+  patched(
+    'a snapshot lacks the entries before its end',
+    {
+      file: 'worker/snapshots/shadow.js',
+      find: 'this.#base = baseAfter(batch, this.#base);\n        }\n        await this.#apply();',
+      replace: 'this.#base = baseAfter(batch, this.#base);\n        }\n        this.#waiting = [];',
+    },
+    'snapshot',
+    'kill-all',
+  ),
+  patched(
+    'new code starts without the state of the old',
+    { file: 'machine/runner.js', find: 'if (this.#appliedIndex > 0) {', replace: 'if (false) {' },
+    'swap',
+  ),
+];
+
+/**
+ * Makes the copy and returns its `scriptorium` script. It lies beside dist/src, where everything that it imports from outside
+ * is found by the same paths.
+ */
+export function buildMutant({ patches }: ServerMutant): { readonly program: string; remove(): void } {
+  const built = join(import.meta.dirname, '..', '..', '..');
+  const folder = join(built, `mutant-${process.pid}`);
+  cpSync(join(built, 'src'), folder, { recursive: true });
+  applyPatches(folder, patches);
+  return { program: join(folder, 'cli', 'main.js'), remove: () => rmSync(folder, { recursive: true }) };
+}

@@ -1,0 +1,36 @@
+/** `stress --running` and `bench --workers` work on a cluster that others run and harm, and leave the keys of its users as they were. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { Client } from '../../../src/client/client.ts';
+import { decodeAnswer, encodeCommand, encodeQuery } from '../../../src/kv/store/entry-codec.ts';
+import { Cluster } from '../../../src/tools/cluster/cluster.ts';
+import { scriptorium } from '../../../src/tools/cluster/command.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
+
+const words = (...all: readonly string[]): Buffer[] => all.map((word) => Buffer.from(word));
+
+test('a cluster with certificates that loses its leader is valid, can be measured, and has only the keys of its users afterwards', () =>
+  Cluster.with({ tls: true, workers: 2 }, async (cluster) => {
+    const workers = cluster.workers.map(({ address }) => address);
+    await using client = await Client.connect({ workers, tls: join(cluster.directory, 'tls') });
+    const read = async (...command: readonly string[]): Promise<string> =>
+      Buffer.from(decodeAnswer(await client.read(encodeQuery(0, [words(...command)]))).replies).toString();
+    await client.propose(encodeCommand(words('SET', 'bank:0:0', 'mine')));
+
+    const out = join(cluster.directory, 'results');
+    const running = scriptorium('stress', '--running', cluster.clusterFile, '--seconds', '1', '--out', out);
+    await until('keys of the run', async () => ((await read('DBSIZE')) === ':1\r\n' ? undefined : true));
+    await cluster.process((await cluster.leader()).id).killHard();
+    const { code, stdout, stderr } = await running;
+
+    assert.equal(code, 0, stdout + stderr);
+    assert.match(readFileSync(join(out, 'history.jsonl'), 'utf8'), /"client":"watcher1",.*"ending":"answered"/);
+    const tls = join(cluster.directory, 'tls');
+    const load = ['--outstanding', '4', '--seconds', '1', '--warmup-seconds', '0'];
+    const measured = await scriptorium('bench', '--workers', workers.join(), '--tls', tls, ...load);
+    assert.equal(measured.code, 0, measured.stderr);
+    assert.match(measured.stdout, /^syncs, bytes /m, 'the scribes were asked too');
+    assert.deepEqual([await read('DBSIZE'), await read('GET', 'bank:0:0')], [':1\r\n', '$4\r\nmine\r\n']);
+  }));

@@ -1,0 +1,73 @@
+/** `scriptorium stress`, short: a cluster under two faults keeps its promises, and everything that the run promises to write is there. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { scriptorium } from '../../../src/tools/cluster/command.ts';
+import { noLazyDisk } from '../../../src/tools/cluster/lazy-disk.ts';
+import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
+import { FAULT_NAMES } from '../../../src/tools/stress/faults.ts';
+import { SOAK_MINUTES } from '../../native/programs.ts';
+
+const DISK_FAULTS = ['bit-flip', 'slow-disk', 'frozen-disk', 'full-disk', 'lying-disk'];
+
+test('P23: all servers killed at once, and a cut link: valid, with histories, logs and a report', async (context) => {
+  const scratch = scratchDirectory();
+  context.after(() => scratch.remove());
+  const out = join(scratch.path, 'results');
+  const args = ['--seconds', '1', '--seed', '7', '--faults', 'kill-all,partition', '--out', out];
+  const { code, stdout, stderr } = await scriptorium('stress', ...args);
+  assert.equal(code, 0, stdout + stderr);
+  assert.match(stdout, /kill-all: all servers.*\nfaults +2\nvalid\n$/s);
+
+  const text = (name: string): string => readFileSync(join(out, name), 'utf8');
+  const lines = text('history.jsonl')
+    .trimEnd()
+    .split('\n')
+    .map((line) => JSON.parse(line));
+  const timeline = JSON.parse(text('timeline.json'));
+  const isWrite = ({ action, ending }: { action: { kind: string }; ending: string }): boolean =>
+    !['get', 'balances'].includes(action.kind) && ending === 'answered';
+  assert.equal(lines.filter(isWrite).length, timeline.calls.acknowledgedWrites);
+  assert.match(text('registers.edn'), /^\{:index 0, :process 0, :type :invoke, :f :\w+, :value \["/);
+  assert.match(text('lists.edn'), /:type :ok, :f :txn, :value \[\[:append "text:0:\d" \d+\]\]/);
+  assert.match(text('report.html'), /Valid: nothing acknowledged was lost/);
+  assert.match(
+    text('report.html'),
+    /99 % \(p99\) at most .* after 00:\d\d \(.*Writes wait then for .* What would help: /s,
+  );
+  assert.ok(timeline.memory.length === 2 && timeline.memory[0].workerBytes > 2 ** 20);
+  assert.match(text('logs/w1.log'), /follows a leader|leads/);
+});
+
+test('disks that change a bit, are slow, freeze, fill up or lie: valid', {
+  skip: noLazyDisk() ?? false,
+}, async (context) => {
+  const scratch = scratchDirectory();
+  context.after(() => scratch.remove());
+  const args = [
+    '--seconds',
+    '1',
+    '--seed',
+    '7',
+    '--faults',
+    DISK_FAULTS.join(),
+    '--out',
+    join(scratch.path, 'results'),
+  ];
+  const { code, stdout, stderr } = await scriptorium('stress', ...args);
+  assert.equal(code, 0, stdout + stderr);
+  for (const fault of DISK_FAULTS) assert.ok(stdout.includes(`${fault}: `), stdout);
+});
+
+test('a soak under all usual faults, and under cuts of the power: valid', {
+  skip: SOAK_MINUTES === 0 ? 'runs in npm run soak' : (noLazyDisk() ?? false),
+}, async (context) => {
+  const scratch = scratchDirectory();
+  context.after(() => scratch.remove());
+  const out = join(scratch.path, 'results');
+  const args = ['--minutes', String(SOAK_MINUTES), '--faults', FAULT_NAMES.join(), '--out', out];
+  const { code, stdout, stderr } = await scriptorium('stress', ...args);
+  context.diagnostic(stderr);
+  assert.equal(code, 0, stdout + stderr);
+});

@@ -1,0 +1,26 @@
+/** Outages that others cause are found in the answers of the clients. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { Timeline } from '../../../src/tools/stress/timeline.ts';
+
+test('the longest time without a write is an outage once, and reads do not end it', async () => {
+  const timeline = new Timeline();
+  const start = performance.now();
+  const answered = (isWrite: boolean, millis: number): void =>
+    timeline.observe({
+      isWrite,
+      startMillis: start,
+      endMillis: start + millis,
+      said: { kind: 'answered', result: null },
+    });
+  answered(true, 1000);
+  const outage = await timeline.watch(async () => {
+    answered(false, 2000);
+    answered(true, 4000);
+    answered(true, 4010);
+  });
+  assert.equal(Math.round(outage?.longestGapMillis ?? 0), 3000);
+  assert.equal(Math.round((outage?.endSeconds ?? 0) - (outage?.startSeconds ?? 0)), 3);
+  assert.equal(await timeline.watch(async () => answered(true, 4020)), null);
+  assert.deepEqual(timeline.faults, [outage]);
+});

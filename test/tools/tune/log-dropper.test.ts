@@ -1,0 +1,34 @@
+/** `tune` keeps the disk of its cluster from filling up without taking real snapshots. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import { LogDropper } from '../../../src/tools/tune/log-dropper.ts';
+import { keyValueWorkload } from '../../../src/tools/load/workload.ts';
+import { scribeStatus } from '../../../src/rpc/status-queries.ts';
+import type { WorkerNode } from '../../../src/worker/node.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
+import { startEmbeddedCluster } from '../bench/embedded-cluster.ts';
+
+test('all scribes drop their whole log again and again, and writes go on', { timeout: 60_000 }, async (context) => {
+  const cluster = await startEmbeddedCluster({ snapshotLogBytes: 0 });
+  context.after(() => cluster.close());
+  const worker = cluster.service as WorkerNode;
+  const snapshots = context.mock.method(worker, 'takeSnapshot');
+  const log = new LogDropper(worker);
+  const command = keyValueWorkload(256);
+  for (let round = 0; round < 3; round += 1) {
+    const { index } = await worker.propose(command(round));
+    await log.drop();
+    if (round === 0) continue; // a real snapshot ends at the last commit that the scribes know of
+    for (const { address } of cluster.local!.scribes)
+      await until(`${address} to drop its log`, async () =>
+        (await scribeStatus(address))?.logStart.index === index ? true : undefined,
+      );
+  }
+  // With a command in flight, a real snapshot would begin by restoring the one without content, and fail.
+  const inFlight = worker.propose(command(3));
+  await setImmediate();
+  assert.ok(worker.status().tailIndex > worker.status().appliedIndex);
+  await Promise.all([log.drop(), inFlight]);
+  assert.equal(snapshots.mock.callCount(), 1);
+});

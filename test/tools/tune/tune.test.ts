@@ -1,0 +1,106 @@
+/** What `tune` concludes from figures: made-up ones, so that the right answer is known. */
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import { diskInWords } from '../../../src/tools/tune/disk-words.ts';
+import { median, rangeOfMedian } from '../../../src/tools/tune/figures.ts';
+import { type Goal, keeps, parseGoal } from '../../../src/tools/tune/goal.ts';
+import { chooseLoad, contendersOf, frontierOf, isFarBeyond, type Point } from '../../../src/tools/tune/load-choice.ts';
+import { loadsFor } from '../../../src/tools/tune/loads.ts';
+import { judge } from '../../../src/tools/tune/verdict.ts';
+
+/** A load whose percentiles are all `millis`, but the median, which is half of it. */
+function point(outstanding: number, batch: number, throughput: number, millis: number): Point {
+  const micros = millis * 1000;
+  const latencyMicros = { p50: micros / 2, p90: micros, p99: micros, p999: micros, p9999: micros, max: micros };
+  return { outstanding, batch, throughput, latencyMicros };
+}
+
+const SINGLE = [point(1, 1, 1000, 1), point(8, 1, 7000, 1.2), point(64, 1, 39_000, 2), point(128, 1, 40_000, 4)];
+const GROUPED = [point(8, 64, 100_000, 6), point(16, 64, 104_000, 12), point(32, 64, 105_000, 24)];
+
+describe('tune', () => {
+  test('reads what to tune for', () => {
+    assert.equal(parseGoal('max-throughput'), null);
+    assert.deepEqual(parseGoal('p99<2ms'), { percentile: 'p99', belowMicros: 2000, text: 'p99<2ms' });
+    assert.deepEqual(parseGoal('p99.9 < 1.5 s'), { percentile: 'p999', belowMicros: 1_500_000, text: 'p99.9 < 1.5 s' });
+    for (const text of ['', 'p98<2ms', 'p99<0ms', 'p99<2', 'p99>2ms', 'toString<1ms', 'fast'])
+      assert.equal(parseGoal(text), undefined, text);
+  });
+
+  test('chooses the fewest commands in flight that reach 95 % of the best throughput', () => {
+    assert.equal(chooseLoad(SINGLE, null)?.point, SINGLE[2]);
+    const choice = chooseLoad([...SINGLE, ...GROUPED], null);
+    assert.deepEqual([choice?.point, choice?.best, choice?.isKept], [GROUPED[0], GROUPED[2], true]);
+    assert.equal(chooseLoad([], null), null);
+  });
+
+  test('chooses the most throughput that keeps a latency, or says that none does', () => {
+    const choose = (text: string) => chooseLoad([...SINGLE, ...GROUPED], parseGoal(text) as Goal);
+    assert.equal(choose('p99<3ms')?.point, SINGLE[2]);
+    assert.equal(choose('p50<3ms')?.point, SINGLE[2]);
+    assert.equal(choose('p50<4ms')?.point, GROUPED[0]);
+    assert.deepEqual([choose('p99<1ms')?.point, choose('p99<1ms')?.isKept], [SINGLE[0], false]);
+    assert.equal(keeps(parseGoal('p99<1ms') as Goal, SINGLE[0]!.latencyMicros), false);
+  });
+
+  test('measures again what may turn out to be the best', () => {
+    assert.deepEqual(contendersOf([...SINGLE, ...GROUPED], null), GROUPED);
+    // A load that just misses the latency may keep it the next time; one with half the throughput cannot win.
+    assert.deepEqual(contendersOf([...SINGLE, ...GROUPED], parseGoal('p99<1.9ms') as Goal), [SINGLE[1], SINGLE[2]]);
+    assert.deepEqual(contendersOf(SINGLE, parseGoal('p99<0.1ms') as Goal), [SINGLE[0]]);
+    assert.deepEqual(contendersOf([], null), []);
+  });
+
+  test('measures loads far beyond the best one of their row only once', () => {
+    const all = [...SINGLE, ...GROUPED];
+    assert.deepEqual(
+      [64, 256, 512].map((outstanding) => isFarBeyond({ outstanding, batch: 1 }, all)),
+      [false, false, true],
+    );
+    assert.equal(isFarBeyond({ outstanding: 4096, batch: 8 }, all), false);
+  });
+
+  test('shows only loads that no other beats in both throughput and latency', () => {
+    const beaten = point(4096, 1, 90_000, 50);
+    assert.deepEqual(frontierOf([beaten, ...GROUPED, ...SINGLE], 'p99'), [...SINGLE, ...GROUPED]);
+  });
+
+  test('tries only loads that fit into the memory of a worker', () => {
+    const small = loadsFor(256);
+    for (const outstanding of [1, 2, 4096]) assert.ok(small.some((load) => load.outstanding === outstanding));
+    for (const valueBytes of [16, 256, 65_536, 524_288])
+      for (const { outstanding, batch } of loadsFor(valueBytes))
+        assert.ok(outstanding === 1 || outstanding * batch * valueBytes <= 16 * 1024 * 1024);
+  });
+
+  test('says when its figures and those of the disk alone disagree', () => {
+    const disk = (p50: number) =>
+      ({ measuredWith: 'fio', writesPerSecond: 1e6 / p50, latencyMicros: { p50, p99: p50 } }) as const;
+    const said = (before: number, after: number) =>
+      diskInWords({ points: SINGLE, diskAlone: { before: disk(before), after: disk(after) } }).join();
+    assert.match(said(250, 300), /a single call takes 2\.0 times as long/);
+    assert.match(said(250, 900), /shared or throttled/);
+    assert.match(said(2000, 2000), /The two disagree/);
+  });
+
+  test('knows how far a median can be trusted', () => {
+    assert.equal(median([3, 1, 2]), 2);
+    assert.equal(median([4, 1, 2, 3]), 2.5);
+    assert.deepEqual(rangeOfMedian([1, 2, 3, 4, 5]).most, Number.POSITIVE_INFINITY);
+    assert.deepEqual(rangeOfMedian([1, 2, 3, 4, 5, 6]), { median: 3.5, least: 1, most: 6 });
+    // 20 tosses of a coin show 5 heads or fewer, or as few tails, in 4.1 % of all cases: textbooks give the 6th and 15th.
+    const twenty = Array.from({ length: 20 }, (_, at) => at + 1);
+    assert.deepEqual(rangeOfMedian(twenty), { median: 10.5, least: 6, most: 15 });
+  });
+
+  test('says that defaults are behind only if that is clear', () => {
+    const times = (count: number, ratios: readonly number[]): number[] =>
+      Array.from({ length: count }, (_, at) => ratios[at % ratios.length]!);
+    assert.equal(judge(times(12, [1.2, 1.1, 1.3])).kind, 'behind');
+    assert.equal(judge(times(12, [1.02, 0.99, 1.04])).kind, 'level');
+    assert.equal(judge(times(12, [0.8, 0.9])).kind, 'level');
+    assert.equal(judge(times(12, [0.7, 1.5, 1.1])).kind, 'unsure');
+    assert.equal(judge([1.2, 1.2, 1.2]).kind, 'unsure', 'three rounds prove nothing');
+    assert.equal(judge([]).kind, 'unsure');
+  });
+});
