@@ -120,7 +120,9 @@ async function buildSimulatedEngine() {
   const config = readFileSync(join(ROOT, 'build', 'config.gypi'), 'utf8').replace(/^#.*$/gm, '');
   const { nodedir } = JSON.parse(config).variables;
   const objects = join(ROOT, 'build', 'Release', 'obj.target', 'scriptorium', 'native');
-  const shared = readdirSync(objects, { recursive: true }).filter((name) => /\.o$/.test(name) && !/^addon\/addon(_journal|_loop)?\.o$/.test(name));
+  const shared = readdirSync(objects, { recursive: true }).filter(
+    (name) => /\.o$/.test(name) && !/^addon\/addon(_journal|_loop)?\.o$/.test(name),
+  );
   const disk = ['file_fault.cc', 'file_fault_io.cc'].map((name) => join(ROOT, 'native', 'testing', name));
   const compiler = [process.env.CXX, 'g++', 'clang++'].find((name) => name !== undefined && isInstalled(name));
   mkdirSync(dirname(SIM_ENGINE), { recursive: true });
@@ -136,7 +138,9 @@ async function buildSimulatedEngine() {
     '-shared',
     '-pthread',
     ...['NAPI_VERSION=8', 'NAPI_DISABLE_CPP_EXCEPTIONS'].map((name) => `-D${name}`),
-    ...[join(ROOT, 'native'), join(nodedir, 'include', 'node'), join(ROOT, 'node_modules', 'node-addon-api')].map((folder) => `-I${folder}`),
+    ...[join(ROOT, 'native'), join(nodedir, 'include', 'node'), join(ROOT, 'node_modules', 'node-addon-api')].map(
+      (folder) => `-I${folder}`,
+    ),
     ...own.filter((path) => path.endsWith('.cc')),
     ...disk,
     ...shared.map((name) => join(objects, name)),

@@ -48,12 +48,12 @@ export async function runLong(what, command, args, progress = () => '') {
     stream.setEncoding('utf8').on('data', (text) => {
       printed += text;
     });
-  const news = setInterval(() => say(`${what}: ${progress(printed)}${seconds()}`), PROGRESS_MILLIS);
+  const ticker = setInterval(() => say(`${what}: ${progress(printed)}${seconds()}`), PROGRESS_MILLIS);
   const result = await new Promise((resolve) => {
     child.once('error', (error) => resolve(error.message));
     child.once('close', (code, signal) => resolve(code ?? signal));
   });
-  clearInterval(news);
+  clearInterval(ticker);
   if (result !== 0) {
     process.stderr.write(`${printed}\n`);
     throw new StepError(`${what} failed: ${command} ${args.join(' ')} ended with ${result}`);

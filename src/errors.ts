@@ -46,7 +46,7 @@ export const ERRORS = {
     false,
     'The deadline passed before an answer came; the command may still take effect.',
   ),
-  DEADLINE_PASSED: row(
+  DEADLINE_BEFORE_SEND: row(
     'not-executed',
     false,
     'The deadline had passed, or the call was aborted, before anything was sent.',
@@ -134,7 +134,7 @@ export const ERRORS = {
     'Another process has this directory open, named by pid, or a killed one still writes to it after two minutes.',
   ),
   NEWER_FORMAT: row('not-executed', false, 'The directory was written by a newer format; upgrade this program.'),
-  ROTTEN: row('not-executed', false, 'A record that was durable fails its checksum; file and offset are named.'),
+  CORRUPT: row('not-executed', false, 'A record that was durable fails its checksum; file and offset are named.'),
   UNCERTAIN_TAIL: row(
     'not-executed',
     false,

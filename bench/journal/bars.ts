@@ -3,9 +3,9 @@
  * the machine. `first` is the original promise, `goal` the current target, and `moonshot` more than anyone expects.
  */
 import { classicLevel, lmdb, sqlite } from '../../src/tools/bench/subjects/database-stores.ts';
+import { durableLog } from '../../src/tools/bench/subjects/journal-store.ts';
 import { DISK_MODES } from './disk.ts';
 import { groupedFile } from './file-stores.ts';
-import { durableLog } from '../../src/tools/bench/subjects/journal-store.ts';
 import { ENGINE, GROUPS_ROW, MANY_GROUPS, ONE_GROUP } from './rows.ts';
 
 export interface Bar {

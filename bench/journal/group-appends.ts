@@ -51,7 +51,7 @@ export async function measureGroups(parent: string, groups: number, seconds: num
       timestampMillis: 0,
       count: 1,
     });
-    const ticket = journal.sealAndAppend(batch);
+    const ticket = journal.finishAndAppend(batch);
     return new Promise((resolve) => waiting.push({ ticket, resolve }));
   };
   try {

@@ -10,11 +10,11 @@ import { parseArgs } from 'node:util';
 import { describeEnvironment, fileSystemOf } from '../../src/tools/bench/environment.ts';
 import { buildEngineProgram, buildSqlite } from '../../src/tools/bench/subjects/build.ts';
 import { openLog } from '../../src/tools/bench/subjects/journal-store.ts';
+import { Unavailable } from '../../src/tools/bench/subjects/store.ts';
 import { measureOpening } from './opening.ts';
 import { pageOf } from './page.ts';
 import { Figures, JOURNAL_REPORT_SCHEMA, type JournalReport, ratiosOf, rowsOf, tableOf } from './report.ts';
 import { ROWS, runAlone } from './rows.ts';
-import { Unavailable } from '../../src/tools/bench/subjects/store.ts';
 
 const { values } = parseArgs({
   options: {
@@ -68,7 +68,7 @@ async function probe(): Promise<Pick<JournalReport, 'environment' | 'writeMode'>
 try {
   // Build before any measurement starts. If a build fails, the row that needs it reports the error later.
   await Promise.allSettled([buildEngineProgram(), buildSqlite()]);
-  const surroundings = await probe();
+  const environment = await probe();
   const figures = new Figures();
   for (let round = 1; round <= rounds; round += 1) {
     say(`round ${round} of ${rounds}`);
@@ -81,7 +81,7 @@ try {
     schema: JOURNAL_REPORT_SCHEMA,
     rounds,
     seconds,
-    ...surroundings,
+    ...environment,
     rows: measured,
     bars: ratiosOf(measured),
     opening: opening === null ? null : { ...opening, journalBytes: openingBytes },

@@ -5,12 +5,12 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { buildEngineProgram } from '../../src/tools/bench/subjects/build.ts';
 import { classicLevel, lmdb, sqlite } from '../../src/tools/bench/subjects/database-stores.ts';
+import { durableLog, openLog, openTrimmed } from '../../src/tools/bench/subjects/journal-store.ts';
+import type { Store, StoreKind } from '../../src/tools/bench/subjects/store.ts';
 import { DISK_MODES, type DiskFigures, measureMode } from './disk.ts';
 import { groupedFile, plainFile } from './file-stores.ts';
 import { type GroupFigures, measureGroups } from './group-appends.ts';
-import { durableLog, openLog, openTrimmed } from '../../src/tools/bench/subjects/journal-store.ts';
 import { appenders, batches, depthOne, manyLogs } from './loads.ts';
-import type { Store, StoreKind } from '../../src/tools/bench/subjects/store.ts';
 
 export type Unit = 'µs' | '/s' | 'MB/s';
 

@@ -8,10 +8,10 @@
 #include "addon/addon_journal.h"
 #include "addon/addon_task.h"
 #include "addon/addon_values.h"
-#include "base/crc32c.h"
 #include "addon/memory_holder.h"
-#include "tools/probe_disk.h"
 #include "addon/tcp_counts.h"
+#include "base/crc32c.h"
+#include "tools/probe_disk.h"
 
 namespace scriptorium::addon {
 namespace {

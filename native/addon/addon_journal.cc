@@ -112,9 +112,9 @@ void NativeJournal::Deliver(Napi::Env env) {
   }
   DeliverDamage(env);
   if (usable_ && !env.IsExceptionPending() && space_changed_.exchange(false)) DeliverSpace(env);
-  if (usable_ && !env.IsExceptionPending() && stranded_.exchange(false)) {
-    const Status stranded = journal_->stranded();
-    if (!stranded.ok()) on_stranded_.Call({ToError(env, stranded).Value()});
+  if (usable_ && !env.IsExceptionPending() && blocked_on_space_.exchange(false)) {
+    const Status blocked_on_space = journal_->blocked_on_space();
+    if (!blocked_on_space.ok()) on_blocked_on_space_.Call({ToError(env, blocked_on_space).Value()});
   }
   UpdateReference(env);
 }
@@ -211,7 +211,7 @@ Napi::Value NativeJournal::Open(const Napi::CallbackInfo& info) {
         }
         recovered_ = true;
         usable_ = true;
-        if (space_changed_ || stranded_) WakeUp();
+        if (space_changed_ || blocked_on_space_) WakeUp();
         Napi::Object answer = Napi::Object::New(env);
         answer["identity"] = ToObject(env, journal_->identity());
         answer["report"] = ToObject(env, journal_->report());
@@ -252,7 +252,7 @@ Napi::Value NativeJournal::Append(const Napi::CallbackInfo& info) {
 }
 
 // Adds checksums to the batches in the first `length` bytes, then appends the batches.
-Napi::Value NativeJournal::SealAndAppend(const Napi::CallbackInfo& info) {
+Napi::Value NativeJournal::FinishAndAppend(const Napi::CallbackInfo& info) {
   if (!CheckOpen(info.Env())) return info.Env().Undefined();
   if (!info[0].IsTypedArray() || info[0].As<Napi::TypedArray>().TypedArrayType() != napi_uint8_array) {
     return Throw(info.Env(), BadArgument("batches must be a Uint8Array"));
@@ -261,7 +261,7 @@ Napi::Value NativeJournal::SealAndAppend(const Napi::CallbackInfo& info) {
   Result<uint64_t> length = ToInteger(info[1], "length");
   if (!length.ok()) return Throw(info.Env(), length.status());
   if (length.value() > array.ByteLength()) return Throw(info.Env(), BadArgument("length must lie within batches"));
-  return Ticket(info.Env(), journal_->SealAndAppend(std::span(array.Data(), length.value())));
+  return Ticket(info.Env(), journal_->FinishAndAppend(std::span(array.Data(), length.value())));
 }
 
 Napi::Value NativeJournal::Admits(const Napi::CallbackInfo& info) {
@@ -271,7 +271,7 @@ Napi::Value NativeJournal::Admits(const Napi::CallbackInfo& info) {
   Result<uint64_t> bytes = ToInteger(info[1], "bytes");
   if (!bytes.ok()) return Throw(info.Env(), bytes.status());
   const Status status = journal_->Admit(batches.value(), bytes.value());
-  const bool later = status.lacking() || status.code() == Code::kOverloaded;
+  const bool later = status.is_short() || status.code() == Code::kOverloaded;
   if (!status.ok() && !later) return Throw(info.Env(), status);
   return Napi::Boolean::New(info.Env(), status.ok());
 }
@@ -390,12 +390,12 @@ Napi::Value NativeJournal::Stats(const Napi::CallbackInfo& info) {
   object["alignment"] = ToNumber(env, stats.alignment);
   object["directIo"] = Napi::Boolean::New(env, stats.direct_io);
   object["fileSystem"] = Napi::String::New(env, stats.file_system);
-  object["doubt"] = StringOrNull(env, stats.doubt);
+  object["durabilityWarning"] = StringOrNull(env, stats.durability_warning);
   object["writeMode"] = Napi::String::New(env, WriteModeName(stats.write_mode));
   object["blocksInFlight"] = ToNumber(env, stats.blocks_in_flight);
   object["spareSegments"] = ToNumber(env, stats.spare_segments);
   object["noSpace"] = Napi::Boolean::New(env, stats.no_space);
-  object["lacks"] = stats.no_space ? Napi::String::New(env, CodeName(stats.lacks)) : env.Null();
+  object["shortage"] = stats.no_space ? Napi::String::New(env, CodeName(stats.shortage)) : env.Null();
   object["damaged"] = ToNumber(env, stats.damaged);
   object["repaired"] = ToNumber(env, stats.repaired);
   object["scrubbedBytes"] = ToNumber(env, stats.scrubbed_bytes);

@@ -32,7 +32,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
         env, "NativeJournal",
         {InstanceMethod<&NativeJournal::Open>("open"), InstanceMethod<&NativeJournal::Close>("close"),
          InstanceMethod<&NativeJournal::Append>("append"), InstanceMethod<&NativeJournal::Flush>("flush"),
-         InstanceMethod<&NativeJournal::SealAndAppend>("sealAndAppend"),
+         InstanceMethod<&NativeJournal::FinishAndAppend>("finishAndAppend"),
          InstanceMethod<&NativeJournal::Admits>("admits"),
          InstanceMethod<&NativeJournal::SaveHardState>("saveHardState"),
          InstanceMethod<&NativeJournal::TruncateSuffix>("truncateSuffix"),
@@ -52,7 +52,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
     on_failure_ = Napi::Persistent(info[2].As<Napi::Function>());
     on_damage_ = Napi::Persistent(info[3].As<Napi::Function>());
     on_space_ = Napi::Persistent(info[4].As<Napi::Function>());
-    on_stranded_ = Napi::Persistent(info[5].As<Napi::Function>());
+    on_blocked_on_space_ = Napi::Persistent(info[5].As<Napi::Function>());
   }
 
   ~NativeJournal() override { ShutDown(); }
@@ -93,11 +93,11 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   }
   void OnSpace() override {
     space_changed_ = true;
-    stranded_ = true;  // Let JavaScript know if any records are waiting for disk space.
+    blocked_on_space_ = true;  // Let JavaScript know if any records are waiting for disk space.
     WakeUp();
   }
-  void OnStranded() override {
-    stranded_ = true;
+  void OnBlockedOnSpace() override {
+    blocked_on_space_ = true;
     WakeUp();
   }
   void OnDriveable() override {
@@ -118,7 +118,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   Napi::Value Open(const Napi::CallbackInfo& info);
   Napi::Value Close(const Napi::CallbackInfo& info);
   Napi::Value Append(const Napi::CallbackInfo& info);
-  Napi::Value SealAndAppend(const Napi::CallbackInfo& info);
+  Napi::Value FinishAndAppend(const Napi::CallbackInfo& info);
   Napi::Value Admits(const Napi::CallbackInfo& info);
   Napi::Value Flush(const Napi::CallbackInfo& info);
   Napi::Value SaveHardState(const Napi::CallbackInfo& info);
@@ -164,7 +164,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   Napi::FunctionReference on_failure_;
   Napi::FunctionReference on_damage_;
   Napi::FunctionReference on_space_;
-  Napi::FunctionReference on_stranded_;
+  Napi::FunctionReference on_blocked_on_space_;
   std::unique_ptr<Journal> journal_;
   std::unique_ptr<ReadQueue> reads_;
   bool opened_ = false;
@@ -181,7 +181,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   LoopWatch* watch_ = nullptr;
   std::atomic<bool> driveable_{false};
   std::atomic<bool> space_changed_{false};
-  std::atomic<bool> stranded_{false};
+  std::atomic<bool> blocked_on_space_{false};
   bool lacked_space_ = false;  // True if the last report to JavaScript said that the disk is full.
   Wake wake_;
   std::atomic<bool> wake_waits_{false};

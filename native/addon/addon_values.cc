@@ -248,7 +248,7 @@ Napi::Object ToObject(Napi::Env env, const Cut& cut) {
     keeps[at] = kept;
   }
   object["keeps"] = keeps;
-  const BehindEnd& loses = cut.loses;
+  const TrailingData& loses = cut.loses;
   Napi::Array ranges = Napi::Array::New(env);
   for (const auto& [group, range] : loses.lost) {
     Napi::Object lost = Napi::Object::New(env);
@@ -303,7 +303,7 @@ Napi::Object ToObject(Napi::Env env, const DiskProbe& probe) {
   }
   Napi::Object object = Napi::Object::New(env);
   object["fileSystem"] = Napi::String::New(env, probe.volume.file_system);
-  object["doubt"] = StringOrNull(env, probe.volume.doubt);
+  object["durabilityWarning"] = StringOrNull(env, probe.volume.durability_warning);
   object["directIo"] = Napi::Boolean::New(env, probe.volume.direct);
   object["alignment"] = ToNumber(env, probe.volume.alignment);
   object["rows"] = rows;

@@ -7,8 +7,8 @@
 #include <span>
 #include <string>
 
-#include "tools/inspect.h"
 #include "journal/journal.h"
+#include "tools/inspect.h"
 #include "tools/offline_repair.h"
 #include "tools/probe_disk.h"
 

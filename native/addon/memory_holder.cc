@@ -40,7 +40,7 @@ constexpr bool kSupported = false;
 
 constexpr size_t kStackBytes = 64 << 10;
 // Frees the memory of a killed process late: freeing takes CPU time, which the election of a new leader needs first.
-constexpr timespec kPatience = {0, 250'000'000};
+constexpr timespec kTimeout = {0, 250'000'000};
 constexpr int kNicest = 19;
 
 // Main function of the child process. `argument`: read end of a pipe that closes when the parent process dies.
@@ -55,7 +55,7 @@ int Hold(void* argument) {
   }
   char nothing;
   Call(SYS_read, reading, reinterpret_cast<long>(&nothing), 1);
-  Call(SYS_nanosleep, reinterpret_cast<long>(&kPatience));
+  Call(SYS_nanosleep, reinterpret_cast<long>(&kTimeout));
   Call(SYS_exit_group, 0);
   return 0;
 }

@@ -23,7 +23,7 @@ enum class Code : uint8_t {
   kLocked,
   kStillWritten,  // The kernel still writes data of a killed process to this directory. Try again later.
   kNewerFormat,
-  kRotten,
+  kCorrupt,
   kUncertainTail,
   kNoDirectIo,
   kNoSpace,
@@ -61,8 +61,8 @@ constexpr const char* CodeName(Code code) {
       return "STILL_WRITTEN";
     case Code::kNewerFormat:
       return "NEWER_FORMAT";
-    case Code::kRotten:
-      return "ROTTEN";
+    case Code::kCorrupt:
+      return "CORRUPT";
     case Code::kUncertainTail:
       return "UNCERTAIN_TAIL";
     case Code::kNoDirectIo:
@@ -100,7 +100,7 @@ class [[nodiscard]] Status {
   bool ok() const { return code_ == Code::kOk; }
   Code code() const { return code_; }
   // True if a resource ran out that may become available again: disk space, descriptors, memory or threads.
-  bool lacking() const { return code_ == Code::kNoSpace || code_ == Code::kExhausted; }
+  bool is_short() const { return code_ == Code::kNoSpace || code_ == Code::kExhausted; }
   const std::string& message() const { return message_; }
   // The file and offset of the problem; empty if the problem has no position.
   const std::string& file() const { return file_; }

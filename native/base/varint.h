@@ -34,10 +34,10 @@ class VarintReader {
     ok_ = false;
     return 0;
   }
-  // Reads a number that must not exceed `most`, so that the caller can add it to others without overflow.
-  uint64_t NextUpTo(uint64_t most) {
+  // Reads a number that must not exceed `max`, so that the caller can add it to others without overflow.
+  uint64_t NextUpTo(uint64_t max) {
     const uint64_t value = Next();
-    if (value <= most) return value;
+    if (value <= max) return value;
     ok_ = false;
     return 0;
   }

@@ -11,8 +11,8 @@
 #include <deque>
 
 #include "base/crc32c.h"
-#include "journal/journal.h"
 #include "base/little_endian.h"
+#include "journal/journal.h"
 
 using namespace scriptorium;
 using Clock = std::chrono::steady_clock;

@@ -10,7 +10,7 @@ namespace {
 constexpr uint8_t kHead = 0;
 constexpr uint8_t kGroup = 1;
 
-Status RottenBase(const char* what) { return Status(Code::kRotten, std::string("a base record ") + what); }
+Status CorruptBase(const char* what) { return Status(Code::kCorrupt, std::string("a base record ") + what); }
 
 void Put(std::vector<uint8_t>* to, IndexTerm value) {
   PutVarint(to, value.index);
@@ -63,7 +63,7 @@ std::vector<uint8_t> EncodeGroupBase(const GroupBase& base) {
 }
 
 Result<GroupBase> DecodeGroupBase(std::span<const uint8_t> payload) {
-  if (payload.empty() || payload[0] != kGroup) return RottenBase("is of no known kind");
+  if (payload.empty() || payload[0] != kGroup) return CorruptBase("is of no known kind");
   VarintReader reader(payload.subspan(1));
   GroupBase base;
   base.log_start = NextIndexTerm(&reader);
@@ -80,7 +80,7 @@ Result<GroupBase> DecodeGroupBase(std::span<const uint8_t> payload) {
   for (uint64_t run = 0; run < runs && reader.ok(); ++run) {
     const uint64_t term_step = reader.NextUpTo(kMaxInteger - last.term);
     const uint64_t index_step = reader.NextUpTo(kMaxInteger - last.first_index);
-    if (run > 0 && (term_step == 0 || index_step == 0)) return RottenBase("has term runs out of order");
+    if (run > 0 && (term_step == 0 || index_step == 0)) return CorruptBase("has term runs out of order");
     last = {last.term + term_step, last.first_index + index_step};
     base.term_runs.push_back(last);
   }
@@ -88,12 +88,12 @@ Result<GroupBase> DecodeGroupBase(std::span<const uint8_t> payload) {
   uint64_t previous = 0;
   for (uint64_t at = 0; at < configurations && reader.ok(); ++at) {
     const uint64_t step = reader.NextUpTo(kMaxInteger - previous);
-    if (step == 0) return RottenBase("has configurations out of order");
+    if (step == 0) return CorruptBase("has configurations out of order");
     previous += step;
     base.configurations.push_back(previous);
   }
-  if (!reader.done()) return RottenBase("has the wrong length");
-  if (!Possible(base)) return RottenBase("tells of a log that cannot be");
+  if (!reader.done()) return CorruptBase("has the wrong length");
+  if (!Possible(base)) return CorruptBase("tells of a log that cannot be");
   return base;
 }
 
@@ -106,11 +106,11 @@ std::vector<uint8_t> EncodeBaseHead(const BaseHead& head) {
 bool IsBaseHead(std::span<const uint8_t> payload) { return !payload.empty() && payload[0] == kHead; }
 
 Result<BaseHead> DecodeBaseHead(std::span<const uint8_t> payload) {
-  if (!IsBaseHead(payload)) return RottenBase("is not the head where one must stand");
+  if (!IsBaseHead(payload)) return CorruptBase("is not the head where one must stand");
   VarintReader reader(payload.subspan(1));
   BaseHead head;
   head.groups = reader.Next();
-  if (!reader.done()) return RottenBase("has the wrong length");
+  if (!reader.done()) return CorruptBase("has the wrong length");
   return head;
 }
 

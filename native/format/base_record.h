@@ -42,7 +42,7 @@ struct GroupBase {
 };
 
 std::vector<uint8_t> EncodeGroupBase(const GroupBase& base);
-// Returns ROTTEN if the base record is invalid.
+// Returns CORRUPT if the base record is invalid.
 Result<GroupBase> DecodeGroupBase(std::span<const uint8_t> payload);
 
 struct BaseHead {

@@ -45,7 +45,7 @@ Result<BatchHeader> ParseBatchHeader(std::span<const uint8_t> bytes) {
   return ReadFields(bytes);
 }
 
-Result<BatchHeader> SealBatch(std::span<uint8_t> bytes) {
+Result<BatchHeader> FinishBatch(std::span<uint8_t> bytes) {
   if (bytes.size() < kBatchHeaderBytes) return Bad("shorter than its header");
   uint8_t* at = bytes.data();
   if (Load<uint32_t>(at) != kBatchMagic) return Bad("wrong magic");

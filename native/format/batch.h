@@ -1,5 +1,6 @@
 // The header of a batch: a run of log entries that the leader encodes once, and that is sent and stored unchanged. The
-// engine checks each batch before storing it and after reading it, but never decodes the entries (docs/internals/disk-format.md).
+// engine checks each batch before storing it and after reading it, but never decodes the entries
+// (docs/internals/disk-format.md).
 #ifndef SCRIPTORIUM_BATCH_H_
 #define SCRIPTORIUM_BATCH_H_
 
@@ -50,7 +51,7 @@ Result<BatchHeader> ParseBatchHeader(std::span<const uint8_t> bytes);
 Result<BatchHeader> ParseBatch(std::span<const uint8_t> bytes);
 
 // Adds the checksums to the batch at the start of `bytes`. The caller must have filled in all other header fields.
-Result<BatchHeader> SealBatch(std::span<uint8_t> bytes);
+Result<BatchHeader> FinishBatch(std::span<uint8_t> bytes);
 
 // Writes a header that marks a damaged batch as lost. The checksum is wrong on purpose, so readers reject the batch.
 void WriteLostHeader(const BatchHeader& known, std::span<uint8_t> bytes);

@@ -51,14 +51,14 @@ void EncodeBlockHeader(BlockHeader* header, uint8_t* to) {
 Status WalkRecords(std::span<const uint8_t> block, const BlockHeader& header,
                    const std::function<Status(const Record&)>& visit) {
   const uint64_t end = kBlockHeaderBytes + uint64_t{header.body_bytes};
-  if (end > block.size()) return Status(Code::kRotten, "records reach past their block");
+  if (end > block.size()) return Status(Code::kCorrupt, "records reach past their block");
   uint64_t at = kBlockHeaderBytes;
   for (uint32_t number = 0; number < header.record_count; ++number) {
-    if (end - at < kRecordHeaderBytes) return Status(Code::kRotten, "a record header reaches past its block");
+    if (end - at < kRecordHeaderBytes) return Status(Code::kCorrupt, "a record header reaches past its block");
     const uint8_t* bytes = block.data() + at;
     const uint64_t payload_bytes = Load<uint32_t>(bytes + 4);
     if (end - at - kRecordHeaderBytes < RoundUp(payload_bytes, 8)) {
-      return Status(Code::kRotten, "a record reaches past its block");
+      return Status(Code::kCorrupt, "a record reaches past its block");
     }
     const auto type = static_cast<RecordType>(bytes[0]);
     switch (type) {
@@ -85,7 +85,7 @@ Status WalkRecords(std::span<const uint8_t> block, const BlockHeader& header,
     if (Status status = visit(record); !status.ok()) return status;
     at += RecordBytes(payload_bytes);
   }
-  if (at != end) return Status(Code::kRotten, "records do not fill their block");
+  if (at != end) return Status(Code::kCorrupt, "records do not fill their block");
   return Status();
 }
 

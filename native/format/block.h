@@ -1,7 +1,7 @@
-// Blocks and records on disk (docs/internals/disk-format.md). The block header holds the position of the block and a random
-// number of the segment, so a block is valid only in its own place. The header also holds the checksum of the previous
-// block's header, and says which blocks were durable when this block was submitted. Recovery uses this to tell an
-// unfinished write from damaged data (R29).
+// Blocks and records on disk (docs/internals/disk-format.md). The block header holds the position of the block and a
+// random number of the segment, so a block is valid only in its own place. The header also holds the checksum of the
+// previous block's header, and says which blocks were durable when this block was submitted. Recovery uses this to tell
+// an unfinished write from damaged data (R29).
 #ifndef SCRIPTORIUM_BLOCK_H_
 #define SCRIPTORIUM_BLOCK_H_
 

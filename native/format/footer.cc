@@ -15,7 +15,7 @@ constexpr size_t kMaxChunkBytes = kMaxFooterBlockBytes - kMaxAlignment - kMaxPre
 // The first byte of a footer entry holds the record type in its low 4 bits and the kind of batch in its high 4 bits.
 constexpr int kKindShift = 4;
 
-Status RottenFooter(const char* what) { return Status(Code::kRotten, std::string("a footer ") + what); }
+Status CorruptFooter(const char* what) { return Status(Code::kCorrupt, std::string("a footer ") + what); }
 
 }  // namespace
 
@@ -91,22 +91,22 @@ Status FooterReader::Read(std::span<const uint8_t> payload, const std::function<
       const uint64_t bytes = reader.NextUpTo(kMaxBatchBytes);
       if (!reader.ok() || kind > kBatchLastKind || bytes < kBatchHeaderBytes || batch.count == 0 ||
           batch.first_index == 0 || batch.first_index > kMaxInteger - batch.count || batch.group > kMaxInteger) {
-        return RottenFooter("names a batch that cannot be");
+        return CorruptFooter("names a batch that cannot be");
       }
       if (bytes > end_ - next_offset_ - gap || next_offset_ + gap < begin_) {
-        return RottenFooter("points outside its segment");
+        return CorruptFooter("points outside its segment");
       }
       batch.body_bytes = static_cast<uint32_t>(bytes - kBatchHeaderBytes);
       entry.offset = next_offset_ + static_cast<uint32_t>(gap);
       next_offset_ = entry.offset + static_cast<uint32_t>(bytes);
     } else {
-      if (kind != 0) return RottenFooter("holds an entry of no known kind");
+      if (kind != 0) return CorruptFooter("holds an entry of no known kind");
       entry.payload = reader.Bytes(reader.Next());
     }
     if (!reader.ok()) break;
     if (Status status = visit(entry); !status.ok()) return status;
   }
-  return reader.done() ? Status() : RottenFooter("ends in the middle of an entry");
+  return reader.done() ? Status() : CorruptFooter("ends in the middle of an entry");
 }
 
 }  // namespace scriptorium

@@ -41,17 +41,18 @@ std::array<uint8_t, kIdentityBytes> EncodeIdentity(const Identity& identity) {
 
 Result<Identity> DecodeIdentity(std::span<const uint8_t> bytes, const std::string& path) {
   if (bytes.size() != kIdentityBytes) {
-    return Status::At(Code::kRotten, path, 0, "is " + std::to_string(bytes.size()) + " bytes long instead of 128");
+    return Status::At(Code::kCorrupt, path, 0, "is " + std::to_string(bytes.size()) + " bytes long instead of 128");
   }
   const uint8_t* at = bytes.data();
-  if (Load<uint64_t>(at) != kIdentityMagic) return Status::At(Code::kRotten, path, 0, "is not an identity file");
-  if (Load<uint32_t>(at + 124) != Crc32c(at, 124)) return Status::At(Code::kRotten, path, 0, "fails its checksum");
+  if (Load<uint64_t>(at) != kIdentityMagic) return Status::At(Code::kCorrupt, path, 0, "is not an identity file");
+  if (Load<uint32_t>(at + 124) != Crc32c(at, 124)) return Status::At(Code::kCorrupt, path, 0, "fails its checksum");
   if (const auto version = Load<uint32_t>(at + 8); version > kFormatVersion) {
     return Status(Code::kNewerFormat, path + ": written by format " + std::to_string(version) +
                                           ", this build reads up to " + std::to_string(kFormatVersion));
   }
   const auto id_bytes = Load<uint32_t>(at + 12);
-  if (id_bytes == 0 || id_bytes > kMaxScribeIdBytes) return Status::At(Code::kRotten, path, 12, "bad scribe id length");
+  if (id_bytes == 0 || id_bytes > kMaxScribeIdBytes)
+    return Status::At(Code::kCorrupt, path, 12, "bad scribe id length");
   Identity identity;
   std::memcpy(identity.cluster_id.data(), at + 16, 16);
   std::memcpy(identity.storage_uuid.data(), at + 32, 16);
@@ -69,7 +70,7 @@ Result<LoadedIdentity> ReadIdentity(FileSystem& files, const std::string& path) 
   if (!read.ok()) return read.status();
   Result<Identity> identity = DecodeIdentity({bytes.data(), read.value()}, path);
   if (identity.ok()) return LoadedIdentity{identity.value(), false};
-  for (size_t bit = 0; identity.status().code() == Code::kRotten && bit < 8 * read.value(); ++bit) {
+  for (size_t bit = 0; identity.status().code() == Code::kCorrupt && bit < 8 * read.value(); ++bit) {
     const auto turn = [&] { bytes[bit / 8] ^= static_cast<uint8_t>(1 << bit % 8); };
     turn();
     Result<Identity> mended = DecodeIdentity({bytes.data(), read.value()}, path);

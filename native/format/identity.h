@@ -36,7 +36,7 @@ struct ExpectedIdentity {
 };
 
 std::array<uint8_t, kIdentityBytes> EncodeIdentity(const Identity& identity);
-// Decodes an identity file. Returns NEWER_FORMAT if a newer version wrote the file, and ROTTEN if it is damaged.
+// Decodes an identity file. Returns NEWER_FORMAT if a newer version wrote the file, and CORRUPT if it is damaged.
 Result<Identity> DecodeIdentity(std::span<const uint8_t> bytes, const std::string& path);
 
 struct LoadedIdentity {

@@ -115,7 +115,7 @@ Result<ReadSegmentHeader> LoadSegmentHeader(File& file, uint64_t number, const I
                                           ", this build reads up to " + std::to_string(kFormatVersion));
   }
   if (verdict == HeaderVerdict::kBad) {
-    return Status::At(Code::kRotten, file.path(), 0, "neither copy of the segment header is valid");
+    return Status::At(Code::kCorrupt, file.path(), 0, "neither copy of the segment header is valid");
   }
   const SegmentHeader& header = result.header;
   if (header.cluster_id != identity.cluster_id) {
@@ -127,7 +127,8 @@ Result<ReadSegmentHeader> LoadSegmentHeader(File& file, uint64_t number, const I
                                             ", the directory to storage " + ToHex(identity.storage_uuid));
   }
   if (header.number != number) {
-    return Status::At(Code::kRotten, file.path(), 48, "is segment " + std::to_string(header.number) + " by its header");
+    return Status::At(Code::kCorrupt, file.path(), 48,
+                      "is segment " + std::to_string(header.number) + " by its header");
   }
   return result;
 }
@@ -142,12 +143,12 @@ Result<PriorContent> LoadPriorContent(File& file, const SegmentHeader& header) {
   auto table = std::make_shared<AlignedBuffer>(table_bytes, kSectorBytes);
   std::memcpy(table->data(), bytes.data() + 2 * kSegmentHeaderBytes, table_bytes);
   if (Crc32c(table->data(), table_bytes) != header.prior_crc) {
-    return Status::At(Code::kRotten, file.path(), 2 * kSegmentHeaderBytes, "the table of prior content does not hold");
+    return Status::At(Code::kCorrupt, file.path(), 2 * kSegmentHeaderBytes, "the table of prior content does not hold");
   }
   return PriorContent(std::move(table));
 }
 
-Result<std::unique_ptr<File>> MakeRoom(FileSystem& files, const std::string& path, uint64_t bytes, bool direct) {
+Result<std::unique_ptr<File>> EnsureSpace(FileSystem& files, const std::string& path, uint64_t bytes, bool direct) {
   Result<std::unique_ptr<File>> file = files.Open(path, OpenMode::kCreateOrReplace, direct);
   if (!file.ok()) return file;
   Status status = file.value()->Allocate(bytes);
@@ -175,13 +176,13 @@ Status FillSegment(File& file, const SegmentHeader& header, const std::atomic<bo
 
 Status PrepareSegment(FileSystem& files, const std::string& directory, const SegmentHeader& header, bool direct) {
   const std::string temporary = JoinPath(directory, kPrepareName);
-  Result<std::unique_ptr<File>> file = MakeRoom(files, temporary, header.segment_bytes, direct);
+  Result<std::unique_ptr<File>> file = EnsureSpace(files, temporary, header.segment_bytes, direct);
   if (!file.ok()) return file.status();
   Status status = FillSegment(*file.value(), header, nullptr);
   if (status.ok()) status = files.Rename(temporary, JoinPath(directory, SegmentName(header.number)));
   if (status.ok()) status = files.SyncDirectory(directory);
   // Free the space of an unfinished file. After the renaming there is none: the next attempt replaces the segment.
-  if (status.lacking()) (void)files.Remove(temporary);
+  if (status.is_short()) (void)files.Remove(temporary);
   return status;
 }
 

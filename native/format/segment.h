@@ -12,9 +12,9 @@
 #include <vector>
 
 #include "format/block.h"
-#include "io/file.h"
 #include "format/identity.h"
 #include "format/prior_content.h"
+#include "io/file.h"
 
 namespace scriptorium {
 
@@ -72,14 +72,14 @@ struct ReadSegmentHeader {
   bool copies_differ = false;  // The two header copies differ, so one of them is damaged.
 };
 
-// Reads a segment's header. Errors: ROTTEN, NEWER_FORMAT, and WRONG_IDENTITY for a segment of another directory.
+// Reads a segment's header. Errors: CORRUPT, NEWER_FORMAT, and WRONG_IDENTITY for a segment of another directory.
 Result<ReadSegmentHeader> LoadSegmentHeader(File& file, uint64_t number, const Identity& identity);
 
-// Loads the checksums of the data that the file contained before its reuse. Returns ROTTEN if they are damaged.
+// Loads the checksums of the data that the file contained before its reuse. Returns CORRUPT if they are damaged.
 Result<PriorContent> LoadPriorContent(File& file, const SegmentHeader& header);
 
 // Creates or replaces a file and reserves its disk space. If the disk is full, removes the file and returns NO_SPACE.
-Result<std::unique_ptr<File>> MakeRoom(FileSystem& files, const std::string& path, uint64_t bytes, bool direct);
+Result<std::unique_ptr<File>> EnsureSpace(FileSystem& files, const std::string& path, uint64_t bytes, bool direct);
 // Writes a new segment without blocks to a file, and syncs it. Stops with CLOSED if `*abandon` becomes true.
 Status FillSegment(File& file, const SegmentHeader& header, const std::atomic<bool>* abandon);
 // Creates the first segment of a directory. Returns NO_SPACE if the disk is full; the call may be repeated.

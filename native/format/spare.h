@@ -9,8 +9,8 @@
 #include <optional>
 #include <string>
 
-#include "io/file.h"
 #include "format/segment.h"
+#include "io/file.h"
 
 namespace scriptorium {
 

@@ -21,7 +21,7 @@ struct Slots {
   size_t next = 0;
 };
 
-Slots Look(File& file) {
+Slots Inspect(File& file) {
   Slots found;
   for (size_t slot = 0; slot < std::size(kWitnessSlots); ++slot) {
     std::array<uint8_t, kWitnessSlotBytes> bytes{};
@@ -73,15 +73,15 @@ std::optional<Witness> DecodeWitness(std::span<const uint8_t> slot) {
 
 Result<std::optional<Witness>> ReadWitness(FileSystem& files, const std::string& directory) {
   Result<std::unique_ptr<File>> file = files.Open(JoinPath(directory, kWitnessName), OpenMode::kRead, false);
-  if (file.status().lacking()) return file.status();
-  return file.ok() ? Look(*file.value()).last : std::optional<Witness>();
+  if (file.status().is_short()) return file.status();
+  return file.ok() ? Inspect(*file.value()).last : std::optional<Witness>();
 }
 
 Status WriteWitness(FileSystem& files, const std::string& directory, const Identity& identity, uint64_t sequence) {
   Witness witness{identity, sequence, 1};
   Result<std::unique_ptr<File>> file = files.Open(JoinPath(directory, kWitnessName), OpenMode::kReadWrite, false);
-  if (file.status().lacking()) return file.status();
-  const Slots found = file.ok() ? Look(*file.value()) : Slots();
+  if (file.status().is_short()) return file.status();
+  const Slots found = file.ok() ? Inspect(*file.value()) : Slots();
   if (!found.last) return Replace(files, directory, witness);
   witness.generation = found.last->generation + 1;
   std::array<uint8_t, kWitnessSlotBytes> bytes;

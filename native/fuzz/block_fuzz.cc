@@ -1,7 +1,7 @@
 // A block and its records, taken into an index as recovery does. First byte: odd for sealed checksums.
 #include "format/block.h"
-#include "index/log_index.h"
 #include "fuzz/fuzz.h"
+#include "index/log_index.h"
 
 using namespace scriptorium;
 using namespace scriptorium::fuzz;

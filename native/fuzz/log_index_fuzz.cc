@@ -1,6 +1,6 @@
 // Any sequence of records, as recovery would meet them; what the index says afterwards must hang together.
-#include "index/log_index.h"
 #include "fuzz/fuzz.h"
+#include "index/log_index.h"
 
 using namespace scriptorium;
 using namespace scriptorium::fuzz;

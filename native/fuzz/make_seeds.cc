@@ -4,8 +4,8 @@
 
 #include "format/base_record.h"
 #include "format/footer.h"
-#include "test/support/fixture.h"
 #include "format/trailer.h"
+#include "test/support/fixture.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;

@@ -1,8 +1,8 @@
 // The recovery of a small directory that was changed anywhere. The input is a list of changes to a healthy directory of
 // several segments: bytes put somewhere, ranges zeroed, copied or cut off, and blocks given checksums that hold.
-#include "tools/inspect.h"
-#include "test/support/fixture.h"
 #include "fuzz/fuzz.h"
+#include "test/support/fixture.h"
+#include "tools/inspect.h"
 
 using namespace scriptorium;
 using namespace scriptorium::fuzz;

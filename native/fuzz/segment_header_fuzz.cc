@@ -1,7 +1,7 @@
 // The two headers of a segment file. First byte: bit 0 seals the first, bit 1 the second.
-#include "testing/file_fault.h"
 #include "format/segment.h"
 #include "fuzz/fuzz.h"
+#include "testing/file_fault.h"
 
 using namespace scriptorium;
 using namespace scriptorium::fuzz;

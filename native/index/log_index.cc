@@ -228,17 +228,17 @@ uint64_t GroupLog::TermAt(uint64_t index) const {
 
 const GroupLog& LogIndex::Find(uint64_t group) const {
   static const GroupLog& empty = *new GroupLog();  // Never free this object: threads may still use it at process exit.
-  const auto found = places_.find(group);
-  return found == places_.end() ? empty : *found->second;
+  const auto found = locations_.find(group);
+  return found == locations_.end() ? empty : *found->second;
 }
 
 Result<GroupLog*> LogIndex::Make(uint64_t group) {
-  const auto found = places_.find(group);
-  if (found != places_.end()) return found->second;
+  const auto found = locations_.find(group);
+  if (found != locations_.end()) return found->second;
   if (group > kMaxInteger) return Status(Code::kBadOption, "group beyond 2^53");
   if (groups_.size() >= kMaxGroups) return Status(Code::kBadOption, "more than 65536 groups in one directory");
   GroupLog* made = &groups_.emplace(group, GroupLog(use_.get())).first->second;
-  places_.emplace(group, made);
+  locations_.emplace(group, made);
   return made;
 }
 
@@ -249,7 +249,7 @@ Status LogIndex::Replay(const Record& record, Position block) {
   Result<BatchHeader> batch = ParseBatchHeader(record.payload);
   if (!batch.ok()) return batch.status();
   if (batch.value().bytes() != record.payload.size() || batch.value().group != record.group) {
-    return Status(Code::kRotten, "a record has the wrong length for its type");
+    return Status(Code::kCorrupt, "a record has the wrong length for its type");
   }
   return ReplayBatch(batch.value(), record.type == RecordType::kMovedBatch,
                      {block.segment, block.offset + record.offset});
@@ -283,7 +283,7 @@ Status LogIndex::ReplayBase(uint64_t group, const GroupBase& base, bool adopt) {
     if (adopt) log.value()->Adopt(base);
     return Status();
   }
-  return Status(Code::kRotten, "the base of group " + Number(group) + " is not what the records before it come to");
+  return Status(Code::kCorrupt, "the base of group " + Number(group) + " is not what the records before it come to");
 }
 
 std::vector<DamagedRange> LogIndex::Damage() const {
@@ -313,7 +313,7 @@ std::vector<BasePayload> LogIndex::EncodeBases() const {
 Status LogIndex::ReplaySmall(RecordType type, uint64_t group, std::span<const uint8_t> payload) {
   const uint8_t* bytes = payload.data();
   const size_t size = payload.size();
-  const Status wrong_size(Code::kRotten, "a record has the wrong length for its type");
+  const Status wrong_size(Code::kCorrupt, "a record has the wrong length for its type");
   // Seal, footer and release records describe the journal and not a single group, so this index ignores them.
   if (type == RecordType::kSeal || type == RecordType::kFooter || type == RecordType::kRelease) return Status();
   Result<GroupLog*> made = Make(group);
@@ -348,7 +348,7 @@ Status LogIndex::ReplaySmall(RecordType type, uint64_t group, std::span<const ui
       return Status();
     }
     default:
-      return Status(Code::kRotten, "a record of type " + Number(static_cast<uint64_t>(type)) + " stands out of place");
+      return Status(Code::kCorrupt, "a record of type " + Number(static_cast<uint64_t>(type)) + " stands out of place");
   }
 }
 

@@ -151,7 +151,7 @@ class LogIndex {
   std::unique_ptr<SegmentUse> use_ = std::make_unique<SegmentUse>();  // Must not move: each GroupLog points to it.
   std::map<uint64_t, GroupLog> groups_;
   // A hash map, because every append looks up its group. The pointers stay valid, because groups are never removed.
-  std::unordered_map<uint64_t, GroupLog*> places_;
+  std::unordered_map<uint64_t, GroupLog*> locations_;
 };
 
 std::array<uint8_t, kHardStateBytes> EncodeHardState(const HardState& state);

@@ -46,7 +46,7 @@ struct Volume {
   uint32_t alignment = 4096;  // Offsets, lengths and memory for O_DIRECT must be multiples of this number of bytes.
   bool syncs_writes = false;  // True if a write with the flag RWF_DSYNC is durable as soon as the write returns.
   bool forgets = false;       // True if a power cut erases all files, as on tmpfs.
-  std::string doubt;          // Reason why acknowledged data may be lost on this volume; empty if there is none.
+  std::string durability_warning;  // Reason why acknowledged data may be lost on this volume; empty if there is none.
 };
 
 class DirectoryLock {

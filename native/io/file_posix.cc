@@ -13,9 +13,9 @@
 #include <cstdlib>
 #include <cstring>
 
+#include "base/little_endian.h"
 #include "io/descriptor.h"
 #include "io/in_place.h"
-#include "base/little_endian.h"
 
 namespace scriptorium {
 namespace {
@@ -94,7 +94,7 @@ class PosixFileSystemImplementation final : public FileSystem {
     Descriptor descriptor = OpenDescriptor(place.directory, place.name, flags, 0640);
     struct stat info {};
     if (descriptor.number() < 0) {
-      if (errno == ELOOP) return Status(Code::kRotten, path + ": is a symbolic link, not a file of the journal");
+      if (errno == ELOOP) return Status(Code::kCorrupt, path + ": is a symbolic link, not a file of the journal");
       const int error = errno;
       // errno does not reliably say that `path` is a directory or a device, so check the file type.
       const bool found = fstatat(place.directory, place.name.c_str(), &info, AT_SYMLINK_NOFOLLOW) == 0;
@@ -169,7 +169,7 @@ class PosixFileSystemImplementation final : public FileSystem {
     const Descriptor descriptor = OpenDescriptor(place.directory, place.name, O_RDONLY | O_NOFOLLOW | O_NONBLOCK);
     if (descriptor.number() < 0) {
       Status status = FromErrno(errno, "open", path);
-      return status.lacking() ? Result<bool>(status) : false;
+      return status.is_short() ? Result<bool>(status) : false;
     }
     return flock(descriptor.number(), LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK;
   }
@@ -215,7 +215,7 @@ class PosixFileSystemImplementation final : public FileSystem {
   const std::string path_;
 
   static Status NotAFile(const std::string& path) {
-    return Status(Code::kRotten, path + ": not a regular file, so not one of the journal");
+    return Status(Code::kCorrupt, path + ": not a regular file, so not one of the journal");
   }
 };
 

@@ -15,9 +15,9 @@
 #include <filesystem>
 #include <fstream>
 
+#include "base/little_endian.h"
 #include "io/descriptor.h"
 #include "io/file.h"
-#include "base/little_endian.h"
 #include "io/mount.h"
 
 namespace scriptorium {
@@ -80,7 +80,7 @@ bool LiesOnDevice(int descriptor) {
 
 void Forgets(Volume* volume, std::string reason) {
   volume->forgets = true;
-  volume->doubt = std::move(reason);
+  volume->durability_warning = std::move(reason);
 }
 
 // Removes the backslashes before commas and colons in a mount option's path. Only some kernels add them.
@@ -123,7 +123,7 @@ std::string DeviceOf(const Mount& mount) {
 }
 
 // Returns a warning if a power cut may lose data. This is no error: the disk cache may have a battery, for example.
-std::string DoubtAbout(const Mount& mount) {
+std::string WarnAbout(const Mount& mount) {
   if (mount.Has("nobarrier") || mount.Has("barrier=0")) {
     return mount.type + " is mounted without barriers: a power cut loses what the disk has in its cache";
   }
@@ -156,7 +156,7 @@ Result<Volume> DescribeVolume(const std::string& directory) {
   const Descriptor plain = OpenDescriptor(AT_FDCWD, probe, flags);
   if (plain.number() < 0) return FromErrno(errno, "open", probe);
   const std::optional<Mount> mount = MountOf(plain.number());
-  if (mount) volume.doubt = DoubtAbout(*mount);
+  if (mount) volume.durability_warning = WarnAbout(*mount);
   if (volume.file_system == "overlay") {
     DescribeOverlay(plain.number(), mount, &volume);
     if (volume.forgets) return volume;

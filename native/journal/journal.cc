@@ -3,8 +3,8 @@
 #include <algorithm>
 
 #include "base/crc32c.h"
-#include "recovery/late_writes.h"
 #include "format/witness.h"
+#include "recovery/late_writes.h"
 
 namespace scriptorium {
 
@@ -17,7 +17,7 @@ Result<Volume> ChooseVolume(FileSystem& files, const std::string& directory, boo
   }
   if (volume.value().forgets && !allow_buffered) {
     return Status(Code::kNoDirectIo,
-                  directory + ": " + volume.value().doubt + "; use a disk, or allow buffered writes");
+                  directory + ": " + volume.value().durability_warning + "; use a disk, or allow buffered writes");
   }
   if (!volume.value().direct && !allow_buffered) {
     return Status(Code::kNoDirectIo, directory + ": " + volume.value().file_system +
@@ -37,7 +37,7 @@ Result<LoadedIdentity> LoadIdentity(FileSystem& files, const std::string& direct
   }
   Result<LoadedIdentity> identity = Status(Code::kNotFormatted, directory + ": not a journal, it has no file IDENTITY");
   if (has(kIdentityName)) identity = ReadIdentity(files, JoinPath(directory, kIdentityName));
-  if (identity.ok() || identity.status().lacking() || identity.status().code() == Code::kNewerFormat) return identity;
+  if (identity.ok() || identity.status().is_short() || identity.status().code() == Code::kNewerFormat) return identity;
   Result<std::optional<Witness>> witness = ReadWitness(files, directory);
   if (!witness.ok()) return witness.status();
   return witness.value() ? Result<LoadedIdentity>({witness.value()->identity, true}) : identity;
@@ -71,7 +71,7 @@ Result<std::unique_ptr<Journal>> Journal::Open(FileSystem& outside, const OpenOp
   if (loaded.value().damaged) {
     // Replace the damaged identity file. If disk space or memory is lacking, the journal's next opening tries again.
     Status status = RestoreIdentity(files, options.directory, identity);
-    if (!status.ok() && !status.lacking()) return status;
+    if (!status.ok() && !status.is_short()) return status;
   }
   Result<ChosenQueue> queue =
       ChooseQueue(files, options.directory, volume.value(), options.write_mode, options.blocks_in_flight);
@@ -167,11 +167,11 @@ Result<uint64_t> Journal::Append(std::span<const uint8_t> batch) {
   return AppendParsed(parsed.value(), batch);
 }
 
-Result<uint64_t> Journal::SealAndAppend(std::span<uint8_t> batches) {
+Result<uint64_t> Journal::FinishAndAppend(std::span<uint8_t> batches) {
   std::vector<BatchHeader> headers;
   size_t record_bytes = 0;
   for (std::span<uint8_t> rest = batches; !rest.empty(); rest = rest.subspan(headers.back().bytes())) {
-    Result<BatchHeader> sealed = SealBatch(rest);
+    Result<BatchHeader> sealed = FinishBatch(rest);
     if (!sealed.ok()) return sealed.status();
     headers.push_back(sealed.value());
     record_bytes += RecordBytes(sealed.value().bytes());
@@ -256,9 +256,9 @@ Result<ReadPlan> Journal::PlanRead(uint64_t group, uint64_t from_index, size_t m
       const BatchEntry& entry = log.batches()[at];
       if (log.Unreadable(at)) {
         if (!plan.pieces.empty()) break;
-        return Status(Code::kRotten, "index " + std::to_string(entry.first_index) + " to " +
-                                         std::to_string(log.LastIndexOf(at)) + " of group " + std::to_string(group) +
-                                         " is damaged here; other scribes have it");
+        return Status(Code::kCorrupt, "index " + std::to_string(entry.first_index) + " to " +
+                                          std::to_string(log.LastIndexOf(at)) + " of group " + std::to_string(group) +
+                                          " is damaged here; other scribes have it");
       }
       // Read only durable batches: a crash may still remove batches that are not durable yet (R6).
       if (Position{entry.segment, entry.offset} >= durable_end) break;
@@ -301,16 +301,16 @@ Status Journal::NoteDurable(uint64_t sequence) {
   if (noted_ && sequence <= *noted_) return Status();
   Status status = WriteWitness(files_, segments_->options().directory, identity_, sequence);
   if (status.ok()) noted_ = sequence;
-  return status.lacking() ? Status() : status;
+  return status.is_short() ? Status() : status;
 }
 
 Status Journal::space() const {
-  const Status room = commit_->room();
-  return room.ok() ? segments_->space() : room;
+  const Status free_space = commit_->free_space();
+  return free_space.ok() ? segments_->space() : free_space;
 }
 
 JournalStats Journal::stats() const {
-  const Status lack = space();
+  const Status shortage = space();
   return {counters_.blocks,
           counters_.block_bytes,
           counters_.records,
@@ -321,12 +321,12 @@ JournalStats Journal::stats() const {
           volume_.alignment,
           volume_.direct,
           volume_.file_system,
-          volume_.doubt,
+          volume_.durability_warning,
           write_mode_,
           blocks_in_flight_,
           segments_->spares(),
-          !lack.ok(),
-          lack.code(),
+          !shortage.ok(),
+          shortage.code(),
           counters_.damaged,
           counters_.repaired,
           counters_.scrubbed_bytes,

@@ -15,14 +15,14 @@
 #include <string>
 #include <vector>
 
-#include "io/file.h"
-#include "write/group_commit.h"
+#include "base/stats.h"
 #include "format/identity.h"
 #include "index/log_index.h"
-#include "recovery/recovery.h"
+#include "io/file.h"
 #include "journal/scrubber.h"
+#include "recovery/recovery.h"
+#include "write/group_commit.h"
 #include "write/segment_store.h"
-#include "base/stats.h"
 #include "write/write_mode.h"
 
 namespace scriptorium {
@@ -71,12 +71,12 @@ struct JournalStats {
   uint32_t alignment;
   bool direct_io;
   std::string file_system;
-  std::string doubt;
+  std::string durability_warning;
   WriteMode write_mode;
   uint32_t blocks_in_flight;
   uint64_t spare_segments;
   bool no_space;  // True while a lack of disk space, descriptors or memory prevents disk writes.
-  Code lacks;     // Why disk writes fail: NO_SPACE (full disk), RESOURCE_EXHAUSTED (no descriptors or memory), or OK.
+  Code shortage;  // Why disk writes fail: NO_SPACE (full disk), RESOURCE_EXHAUSTED (no descriptors or memory), or OK.
   uint64_t damaged, repaired, scrubbed_bytes, scrub_passes;
 };
 
@@ -94,7 +94,7 @@ class Journal {
   Result<uint64_t> Append(std::span<const uint8_t> batch);
   // Fills in the checksums of batches that are adjacent in memory, and appends the batches. Appends nothing if a batch
   // is invalid or space is lacking. After any other error, the batches before the failed one stay appended.
-  Result<uint64_t> SealAndAppend(std::span<uint8_t> batches);
+  Result<uint64_t> FinishAndAppend(std::span<uint8_t> batches);
   // Returns OK if `batches` batches of `bytes` bytes in total can be appended now. The next append of this size then
   // succeeds even if the disk becomes full. With 0 batches, checks the space for terms, votes and truncations.
   Status Admit(size_t batches, size_t bytes);
@@ -111,7 +111,7 @@ class Journal {
   Result<ReadPlan> PlanRead(uint64_t group, uint64_t from_index, size_t max_bytes) const;
   // Copies the planned batches to `to` (plan.bytes long) if all of them are still in memory. Else returns false.
   bool ReadRecent(const ReadPlan& plan, uint8_t* to) const;
-  // Reads the planned batches from disk. Returns ROTTEN if one is damaged. After an error, do not use `to`.
+  // Reads the planned batches from disk. Returns CORRUPT if one is damaged. After an error, do not use `to`.
   Status Read(const ReadPlan& plan, uint8_t* to);
 
   // Call this only if no scrubber thread runs.
@@ -137,7 +137,7 @@ class Journal {
   // Returns an error with the cause while a lack of disk space, descriptors or memory prevents disk writes.
   Status space() const;
   // Returns NO_SPACE with the cause while appended records wait for disk space.
-  Status stranded() const { return commit_->stranded(); }
+  Status blocked_on_space() const { return commit_->blocked_on_space(); }
   JournalStats stats() const;
   // Returns how long the last block took to become durable. Faster than stats(), for use in each acknowledgement.
   uint64_t last_durable_micros() const { return counters_.last_durable_micros.load(std::memory_order_relaxed); }
@@ -168,11 +168,11 @@ class Journal {
   bool SettleMoves();
   uint32_t FindWorthwhile() const;
   void FindStragglers();
-  bool LookForStragglers(uint32_t last, uint64_t* group, uint64_t* index);
+  bool ScanForStragglers(uint32_t last, uint64_t* group, uint64_t* index);
   ReadPlan PlanMoves(bool* damaged);
   bool Move(const ReadPlan::Piece& piece, std::span<const uint8_t> bytes, bool damaged);
   bool StandsAt(uint64_t group, uint64_t first_index, Position place) const;
-  Status ReadPlaces(const ReadPlan& plan, uint8_t* to);
+  Status ReadLocations(const ReadPlan& plan, uint8_t* to);
   struct PieceRead {
     std::string path;
     Status outcome;

@@ -19,7 +19,7 @@ constexpr int64_t kWorthWhile = 4;
 // Maximum length of the list of batches that compaction will move. The limit keeps the list at a few megabytes.
 constexpr size_t kMaxStragglers = 1 << 16;
 // Compaction releases the journal's mutex after this many searched batches or finished moves, to let appends proceed.
-constexpr size_t kMaxLookedAt = 1 << 15;
+constexpr size_t kMaxScanned = 1 << 15;
 constexpr size_t kMaxSettled = 1 << 10;
 constexpr std::chrono::microseconds kTurnOfOthers{100};
 
@@ -43,9 +43,9 @@ bool Journal::Compact() {
   bool damaged = false;
   const ReadPlan plan = PlanMoves(&damaged);
   std::vector<uint8_t> bytes(plan.bytes);
-  const Status read = damaged ? ReadRemains(plan.pieces[0], bytes.data()) : ReadPlaces(plan, bytes.data());
+  const Status read = damaged ? ReadRemains(plan.pieces[0], bytes.data()) : ReadLocations(plan, bytes.data());
   // If a batch is damaged, the next step of compaction still copies it, so that the old segment can be deleted.
-  if (!read.ok()) return read.code() == Code::kRotten;
+  if (!read.ok()) return read.code() == Code::kCorrupt;
   size_t offset = 0;
   for (const ReadPlan::Piece& piece : plan.pieces) {
     if (!Move(piece, std::span(bytes).subspan(offset, piece.bytes), damaged)) return offset > 0;
@@ -78,8 +78,8 @@ uint32_t Journal::FindWorthwhile() const {
   const uint32_t newest = commit_->durable_end().segment;
   if (based_.empty() || live.empty() || live.begin()->first >= newest) return 0;
   const uint32_t oldest = live.begin()->first;
-  if (!segments_->space().ok()) return 2 * live.begin()->second <= commit_->RoomForMoves() ? oldest : 0;
-  const int64_t room = static_cast<int64_t>(segment_bytes_) - static_cast<int64_t>(commit_->base_bytes());
+  if (!segments_->space().ok()) return 2 * live.begin()->second <= commit_->SpaceForMoves() ? oldest : 0;
+  const int64_t free_space = static_cast<int64_t>(segment_bytes_) - static_cast<int64_t>(commit_->base_bytes());
   int64_t best = 0;
   uint32_t last = 0;
   int64_t wanted = 0;
@@ -88,7 +88,7 @@ uint32_t Journal::FindWorthwhile() const {
     wanted += static_cast<int64_t>(at->second);
     // Segments are deleted oldest first. So emptying this one also frees the next ones, if they hold no needed batches.
     const uint32_t next = ++at == live.end() ? newest : std::min(at->first, newest);
-    const int64_t gain = int64_t{next - oldest - 1} * room - kWorthWhile * wanted;
+    const int64_t gain = int64_t{next - oldest - 1} * free_space - kWorthWhile * wanted;
     if (gain > best) {
       best = gain;
       last = segment;
@@ -106,21 +106,21 @@ void Journal::FindStragglers() {
   if (last == 0) return;
   uint64_t group = 0;
   uint64_t index = 0;
-  while (LookForStragglers(last, &group, &index)) std::this_thread::sleep_for(kTurnOfOthers);
+  while (ScanForStragglers(last, &group, &index)) std::this_thread::sleep_for(kTurnOfOthers);
   std::sort(stragglers_.begin(), stragglers_.end(), [](const auto& a, const auto& b) { return StandsBefore(b, a); });
   if (stragglers_.size() > kMaxStragglers) stragglers_.erase(stragglers_.begin(), stragglers_.end() - kMaxStragglers);
 }
 
 // Finds batches to copy out of old segments before these are deleted. If it returns true, call it again to continue.
-bool Journal::LookForStragglers(uint32_t last, uint64_t* group, uint64_t* index) {
+bool Journal::ScanForStragglers(uint32_t last, uint64_t* group, uint64_t* index) {
   std::lock_guard lock(mutex_);
-  size_t looked_at = 0;
+  size_t scanned = 0;
   for (auto log = index_.groups().lower_bound(*group); log != index_.groups().end(); ++log, *index = 0) {
     const std::deque<BatchEntry>& batches = log->second.batches();
     const auto from = std::partition_point(batches.begin(), batches.end(),
                                            [&](const BatchEntry& entry) { return entry.first_index < *index; });
     for (auto at = from; at != batches.end(); ++at) {
-      if (++looked_at > kMaxLookedAt) {
+      if (++scanned > kMaxScanned) {
         *group = log->first;
         *index = at->first_index;
         return true;
@@ -131,7 +131,7 @@ bool Journal::LookForStragglers(uint32_t last, uint64_t* group, uint64_t* index)
       std::nth_element(stragglers_.begin(), stragglers_.begin() + kMaxStragglers, stragglers_.end(), StandsBefore);
       stragglers_.resize(kMaxStragglers);
     }
-    ++looked_at;
+    ++scanned;
   }
   return false;
 }

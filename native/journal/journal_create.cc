@@ -2,8 +2,8 @@
 // durable. So an interrupted creation can be repeated, but a journal that lost its identity is never overwritten.
 #include <algorithm>
 
-#include "journal/journal.h"
 #include "format/witness.h"
+#include "journal/journal.h"
 
 namespace scriptorium {
 namespace {

@@ -13,9 +13,9 @@ constexpr uint32_t kMaxSpanBytes = 4 << 20;
 
 Status CheckStored(std::span<const uint8_t> bytes, const ReadPlan::Piece& piece, const std::string& path) {
   Result<BatchHeader> batch = ParseBatch(bytes);
-  if (!batch.ok()) return Status::At(Code::kRotten, path, piece.offset, batch.status().message());
+  if (!batch.ok()) return Status::At(Code::kCorrupt, path, piece.offset, batch.status().message());
   if (batch.value().group != piece.group || batch.value().first_index != piece.first_index) {
-    return Status::At(Code::kRotten, path, piece.offset, "another batch stands where this one was stored");
+    return Status::At(Code::kCorrupt, path, piece.offset, "another batch stands where this one was stored");
   }
   return Status();
 }
@@ -34,7 +34,7 @@ bool Journal::ReadRecent(const ReadPlan& plan, uint8_t* to) const {
 Status Journal::Read(const ReadPlan& plan, uint8_t* to) {
   ReadPlan current = plan;
   for (;;) {
-    const Status status = ReadPlaces(current, to);
+    const Status status = ReadLocations(current, to);
     // Read again if a segment was released meanwhile: its file may hold new data, and compaction has moved the batches.
     const bool stale = std::any_of(current.pieces.begin(), current.pieces.end(),
                                    [&](const ReadPlan::Piece& piece) { return segments_->Released(piece.segment); });
@@ -58,7 +58,7 @@ Status Journal::PlanAgain(ReadPlan* plan) const {
   return Status();
 }
 
-Status Journal::ReadPlaces(const ReadPlan& plan, uint8_t* to) {
+Status Journal::ReadLocations(const ReadPlan& plan, uint8_t* to) {
   const uint32_t alignment = std::max<uint32_t>(volume_.alignment, 4096);
   AlignedBuffer buffer;
   for (size_t at = 0; at < plan.pieces.size();) {
@@ -100,7 +100,7 @@ Result<Journal::PieceRead> Journal::ReadPiece(const ReadPlan::Piece& piece, uint
   Result<std::shared_ptr<File>> file = segments_->OpenForReading(piece.segment);
   if (!file.ok()) return file.status();
   Status outcome = ReadFully(*file.value(), buffer.data(), bytes, begin);
-  if (outcome.lacking()) return outcome;
+  if (outcome.is_short()) return outcome;
   std::memcpy(to, buffer.data() + (piece.offset - begin), piece.bytes);
   return PieceRead{file.value()->path(), std::move(outcome)};
 }
@@ -112,7 +112,7 @@ Status Journal::ReadAlone(const ReadPlan::Piece& piece, uint8_t* to) {
   const auto& [path, outcome] = read.value();
   if (!outcome.ok()) {
     NoteDamage(piece, std::nullopt);
-    return Status::At(Code::kRotten, path, piece.offset, "the disk does not read it: " + outcome.message());
+    return Status::At(Code::kCorrupt, path, piece.offset, "the disk does not read it: " + outcome.message());
   }
   const std::span<const uint8_t> stored(to, piece.bytes);
   const Status status = CheckStored(stored, piece, path);

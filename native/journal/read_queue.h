@@ -7,8 +7,8 @@
 #include <functional>
 #include <mutex>
 
-#include "journal/journal.h"
 #include "base/thread.h"
+#include "journal/journal.h"
 
 namespace scriptorium {
 

@@ -2,9 +2,9 @@
 
 #include <array>
 
-#include "format/batch.h"
 #include "base/crc32c.h"
 #include "base/little_endian.h"
+#include "format/batch.h"
 
 namespace scriptorium {
 namespace {
@@ -33,11 +33,11 @@ std::optional<uint32_t> BodyCrc(std::span<const uint8_t> block, const BlockHeade
   size_t covered = kBlockHeaderBytes;
   uint64_t ordinal = first_ordinal;
   const Status walked = WalkRecords(block, header, [&](const Record& record) {
-    if (record.ordinal != ordinal++) return Status(Code::kRotten, "a record is out of order");
+    if (record.ordinal != ordinal++) return Status(Code::kCorrupt, "a record is out of order");
     if (!HoldsBatch(record.type)) return Status();
     Result<BatchHeader> batch = ParseBatchHeader(record.payload);
     if (!batch.ok()) return batch.status();
-    if (batch.value().bytes() != record.payload.size()) return Status(Code::kRotten, "a batch has the wrong length");
+    if (batch.value().bytes() != record.payload.size()) return Status(Code::kCorrupt, "a batch has the wrong length");
     const std::span<const uint8_t> body = record.payload.subspan(kBatchHeaderBytes);
     if (Crc32c(body.data(), body.size()) == batch.value().written_crc()) return Status();
     damaged->push_back(record.offset);

@@ -3,8 +3,8 @@
 // A batch's header stores the checksum of the batch's body. So if only the body is damaged, the block's checksum can be
 // calculated as if the body were intact. If the result equals the stored checksum, everything else in the block is
 // proven. A lost block header is rebuilt from the block's records, and proven by its checksum in the next block.
-#ifndef SCRIPTORIUM_SELF_PROOF_H_
-#define SCRIPTORIUM_SELF_PROOF_H_
+#ifndef SCRIPTORIUM_CHECKSUM_RECONSTRUCTION_H_
+#define SCRIPTORIUM_CHECKSUM_RECONSTRUCTION_H_
 
 #include <optional>
 #include <vector>
@@ -38,4 +38,4 @@ Result<std::optional<ProvenBlock>> ProveByItself(SegmentScanner& scanner, const 
 
 }  // namespace scriptorium
 
-#endif  // SCRIPTORIUM_SELF_PROOF_H_
+#endif  // SCRIPTORIUM_CHECKSUM_RECONSTRUCTION_H_

@@ -25,7 +25,7 @@ Result<bool> WalkFooter(SegmentScanner& scanner, const Trailer& trailer,
     const bool follows = header.sequence == last.sequence + 1 && header.previous_crc == last.header_crc;
     if (records > 0 && !follows) return false;
     const Status walked = WalkRecords(found.value().block, header, [&](const Record& record) {
-      if (record.type != RecordType::kFooter) return Status(Code::kRotten, "a footer block holds something else");
+      if (record.type != RecordType::kFooter) return Status(Code::kCorrupt, "a footer block holds something else");
       ++records;
       return reader.Read(record.payload, [&](const FooterEntry& entry) {
         visited = visit(entry);

@@ -5,8 +5,8 @@
 #include <functional>
 
 #include "format/footer.h"
-#include "recovery/segment_scanner.h"
 #include "format/trailer.h"
+#include "recovery/segment_scanner.h"
 
 namespace scriptorium {
 

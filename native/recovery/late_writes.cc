@@ -9,8 +9,8 @@
 namespace scriptorium {
 namespace {
 
-constexpr int kLooks = 20;
-constexpr std::chrono::milliseconds kBetweenLooks{5};
+constexpr int kPolls = 20;
+constexpr std::chrono::milliseconds kBetweenPolls{5};
 
 bool HoldsBlocks(const std::string& name) {
   return ParseSegmentName(name) || ParseSpareName(name) || name == kPrepareName;
@@ -21,18 +21,18 @@ bool HoldsBlocks(const std::string& name) {
 Status AwaitLateWrites(FileSystem& files, const std::string& directory) {
   Result<std::vector<std::string>> names = files.List(directory);
   if (!names.ok()) return names.status();
-  int looks = 0;
+  int polls = 0;
   for (const std::string& name : names.value()) {
     const std::string path = JoinPath(directory, name);
     while (HoldsBlocks(name)) {
       Result<bool> written = files.BeingWritten(path);
       if (!written.ok()) return written.status();
       if (!written.value()) break;
-      if (++looks == kLooks) {
+      if (++polls == kPolls) {
         return Status(Code::kStillWritten,
                       path + ": writes of a process that is gone are still on their way to the disk");
       }
-      std::this_thread::sleep_for(kBetweenLooks);
+      std::this_thread::sleep_for(kBetweenPolls);
     }
   }
   return Status();

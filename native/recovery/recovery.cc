@@ -2,13 +2,13 @@
 
 #include <algorithm>
 
-#include "recovery/footer_walk.h"
 #include "base/little_endian.h"
+#include "format/witness.h"
+#include "recovery/checksum_reconstruction.h"
+#include "recovery/footer_walk.h"
 #include "recovery/segment_scanner.h"
 #include "recovery/segment_set.h"
 #include "recovery/segment_walk.h"
-#include "recovery/checksum_reconstruction.h"
-#include "format/witness.h"
 
 namespace scriptorium {
 namespace {
@@ -104,12 +104,12 @@ Status Recovery::FindStart() {
         start_ = number;
         return Status();
       }
-    } else if (!opened.ok() && opened.status().code() != Code::kRotten) {
+    } else if (!opened.ok() && opened.status().code() != Code::kCorrupt) {
       return opened.status();
     }
     result_.dead.push_back(number);
   }
-  return Status(Code::kRotten, set_.PathOf(numbers.front() - 1) + ": this segment is missing");
+  return Status(Code::kCorrupt, set_.PathOf(numbers.front() - 1) + ": this segment is missing");
 }
 
 Status Recovery::Walk() {
@@ -163,7 +163,7 @@ Result<bool> Recovery::WalkByFooter(size_t at) {
     return result_.index.Replay(entry, static_cast<uint32_t>(number));
   });
   if (!applied.ok() || !applied.value()) {
-    return Status::At(Code::kRotten, scanner.file().path(), trailer.footer_offset,
+    return Status::At(Code::kCorrupt, scanner.file().path(), trailer.footer_offset,
                       "the footer holds, but " + applied.status().message());
   }
   ++report.footers;
@@ -219,7 +219,7 @@ Result<bool> Recovery::Continues(size_t at, SegmentScanner& scanner, uint32_t of
   if (found->header.sequence == NextSequence() && found->header.previous_crc == result_.previous_crc) return true;
   // In a valid journal, no block has a lower sequence number than the blocks of earlier segments.
   if (found->header.sequence < NextSequence() && at > current_) {
-    return Status::At(Code::kRotten, scanner.file().path(), offset,
+    return Status::At(Code::kCorrupt, scanner.file().path(), offset,
                       "holds block " + std::to_string(found->header.sequence) + ", which another segment holds too");
   }
   return false;
@@ -230,7 +230,7 @@ Status Recovery::Keep(size_t at, SegmentScanner& scanner, const Found& found, Se
   RecoveryReport& report = result_.report;
   bool sealed = true;
   Status status = WalkRecords(found.block, found.header, [&](const Record& record) {
-    if (record.ordinal != result_.next_ordinal) return Status(Code::kRotten, "a record is out of order");
+    if (record.ordinal != result_.next_ordinal) return Status(Code::kCorrupt, "a record is out of order");
     ++result_.next_ordinal;
     ++report.records;
     if (HoldsBatch(record.type)) ++report.batches;
@@ -240,7 +240,7 @@ Status Recovery::Keep(size_t at, SegmentScanner& scanner, const Found& found, Se
     return walk->Take(record, block, &result_.index);
   });
   if (!status.ok()) {
-    const Code code = status.code() == Code::kNewerFormat ? Code::kNewerFormat : Code::kRotten;
+    const Code code = status.code() == Code::kNewerFormat ? Code::kNewerFormat : Code::kCorrupt;
     return Status::At(code, scanner.file().path(), found.header.offset,
                       "block " + std::to_string(found.header.sequence) + " holds, but " + status.message());
   }
@@ -294,18 +294,18 @@ Status Recovery::EndSegment(size_t at, const SegmentWalk& walk) {
 Status Recovery::CheckComplete() {
   const uint64_t lowest = set_.numbers().front();
   if (start_ > 1 && result_.released < start_) {
-    if (start_ == lowest) return Status(Code::kRotten, set_.PathOf(start_ - 1) + ": this segment is missing");
-    return Status(Code::kRotten, set_.PathOf(lowest) + ": does not begin with a base that holds");
+    if (start_ == lowest) return Status(Code::kCorrupt, set_.PathOf(start_ - 1) + ": this segment is missing");
+    return Status(Code::kCorrupt, set_.PathOf(lowest) + ": does not begin with a base that holds");
   }
   if (result_.released > set_.numbers().back()) {
-    return Status(Code::kRotten, directory_ + ": a release record says that no segment is needed");
+    return Status(Code::kCorrupt, directory_ + ": a release record says that no segment is needed");
   }
   for (const auto& [group, log] : result_.index.groups()) {
     for (size_t at = 0; at < log.batches().size(); ++at) {
       if (!log.batches()[at].hole()) continue;
-      return Status(Code::kRotten, directory_ + ": no segment has index " +
-                                       std::to_string(log.batches()[at].first_index) + " to " +
-                                       std::to_string(log.LastIndexOf(at)) + " of group " + std::to_string(group));
+      return Status(Code::kCorrupt, directory_ + ": no segment has index " +
+                                        std::to_string(log.batches()[at].first_index) + " to " +
+                                        std::to_string(log.LastIndexOf(at)) + " of group " + std::to_string(group));
     }
   }
   return Status();
@@ -343,12 +343,12 @@ Status Recovery::HearWitness() const {
   if (report.last_sequence >= result_.witnessed.value_or(0)) return Status();
   const std::string durable = "block " + std::to_string(*result_.witnessed) +
                               " was durable, and the log ends with block " + std::to_string(report.last_sequence);
-  if (report.finished) return Status(Code::kRotten, set_.PathOf(report.end.segment + 1) + ": is missing: " + durable);
-  return Status::At(Code::kRotten, set_.PathOf(report.end.segment), report.end.offset,
+  if (report.finished) return Status(Code::kCorrupt, set_.PathOf(report.end.segment + 1) + ": is missing: " + durable);
+  return Status::At(Code::kCorrupt, set_.PathOf(report.end.segment), report.end.offset,
                     durable + "; a later segment is missing, or this is an older copy");
 }
 
-// Looks for data after the last valid block. Returns ROTTEN if this data proves that a durable block was lost.
+// Looks for data after the last valid block. Returns CORRUPT if this data proves that a durable block was lost.
 Status Recovery::JudgeSegment(size_t at, uint32_t from, bool* untouched) {
   SegmentScanner scanner = Scanner(at);
   const SegmentHeader& header = segments_[at].header;
@@ -363,7 +363,7 @@ Status Recovery::JudgeSegment(size_t at, uint32_t from, bool* untouched) {
     if (!is_header.ok()) return is_header.status();
     // A later block alone does not prove that the missing one was durable: both may have been in flight together.
     if (is_header.value() && block.durable_through >= missing) {
-      return Status::At(Code::kRotten, damaged_file, offset_,
+      return Status::At(Code::kCorrupt, damaged_file, offset_,
                         "block " + std::to_string(missing) + " was durable and does not hold; block " +
                             std::to_string(block.sequence) + " bears witness");
     }

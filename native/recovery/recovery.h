@@ -11,7 +11,7 @@
 //              interrupted the write, and s was never acknowledged. Recovery drops s and the later blocks, which were
 //              being written at the same time. The journal continues in the next unused segment, so that dropped data
 //              cannot return to the log.
-//   rotten     A later block says that s was durable, so the disk has lost or damaged s. If checksums still prove all
+//   corrupt     A later block says that s was durable, so the disk has lost or damaged s. If checksums still prove all
 //              of s except some batch bodies (self_proof.h), recovery keeps s and marks those batches as damaged.
 //              Otherwise recovery refuses the directory and names file and offset.
 //   uncertain  All sectors of s were written, but no later block says that s was durable. So s was damaged after the
@@ -37,10 +37,10 @@
 #include <string>
 #include <vector>
 
-#include "io/file.h"
-#include "index/log_index.h"
 #include "format/segment.h"
 #include "format/trailer.h"
+#include "index/log_index.h"
+#include "io/file.h"
 
 namespace scriptorium {
 

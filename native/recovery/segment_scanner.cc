@@ -33,7 +33,7 @@ Result<bool> SegmentScanner::HeaderAt(uint32_t offset, BlockHeader* header) {
 Result<std::span<const uint8_t>> SegmentScanner::View(uint32_t offset, uint32_t bytes) {
   const uint64_t end = uint64_t{offset} + bytes;
   if (end > header_.segment_bytes || bytes > kMaxBlockBytes) {
-    return Status::At(Code::kRotten, file_.path(), offset, "a length reaches past the end of the segment");
+    return Status::At(Code::kCorrupt, file_.path(), offset, "a length reaches past the end of the segment");
   }
   if (offset < window_offset_ || end > window_offset_ + window_bytes_) {
     const uint64_t begin = RoundDown(offset, alignment_);

@@ -7,8 +7,8 @@
 #include <span>
 
 #include "format/block.h"
-#include "io/file.h"
 #include "format/segment.h"
+#include "io/file.h"
 
 namespace scriptorium {
 

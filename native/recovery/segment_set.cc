@@ -2,8 +2,8 @@
 
 #include <algorithm>
 
-#include "recovery/segment_scanner.h"
 #include "format/spare.h"
+#include "recovery/segment_scanner.h"
 
 namespace scriptorium {
 
@@ -15,9 +15,9 @@ Status SegmentSet::List() {
     if (const auto number = ParseSpareName(name)) spares_.push_back(*number);
   }
   std::sort(spares_.begin(), spares_.end());
-  if (numbers_.empty()) return Status(Code::kRotten, PathOf(1) + ": this segment is missing");
+  if (numbers_.empty()) return Status(Code::kCorrupt, PathOf(1) + ": this segment is missing");
   if (numbers_.back() > UINT32_MAX || numbers_.front() == 0) {
-    return Status(Code::kRotten, directory_ + ": a segment number that cannot be");
+    return Status(Code::kCorrupt, directory_ + ": a segment number that cannot be");
   }
   size_t first = numbers_.size() - 1;
   while (first > 0 && numbers_[first - 1] + 1 == numbers_[first]) --first;
@@ -34,12 +34,12 @@ Result<OpenedSegment> SegmentSet::Open(uint64_t number) const {
   if (!size.ok()) return size.status();
   if (size.value() == 0 && number == numbers_.back() && number > 1) return OpenedSegment();
   if (size.value() < kMinSegmentBytes) {
-    return Status::At(Code::kRotten, path, size.value(), "the file ends here, shorter than any segment");
+    return Status::At(Code::kCorrupt, path, size.value(), "the file ends here, shorter than any segment");
   }
   Result<ReadSegmentHeader> header = LoadSegmentHeader(*file.value(), number, identity_);
   if (!header.ok()) return header.status();
   if (size.value() < header.value().header.segment_bytes) {
-    return Status::At(Code::kRotten, path, size.value(),
+    return Status::At(Code::kCorrupt, path, size.value(),
                       "the file ends here, but its header says " + std::to_string(header.value().header.segment_bytes));
   }
   return OpenedSegment{header.value().header, std::move(file.value()), header.value().from_copy};
@@ -49,7 +49,7 @@ Result<std::optional<BlockHeader>> SegmentSet::FirstBlockOf(uint64_t number, uin
   const std::optional<BlockHeader> none;
   if (number > numbers_.back()) return none;
   Result<OpenedSegment> opened = Open(number);
-  if (!opened.ok() && opened.status().code() != Code::kRotten) return opened.status();
+  if (!opened.ok() && opened.status().code() != Code::kCorrupt) return opened.status();
   if (!opened.ok() || opened.value().file == nullptr) return none;
   SegmentScanner scanner(*opened.value().file, opened.value().header, alignment, alignment);
   BlockHeader header;

@@ -7,8 +7,8 @@
 #include <string>
 #include <vector>
 
-#include "io/file.h"
 #include "format/segment.h"
+#include "io/file.h"
 
 namespace scriptorium {
 
@@ -23,7 +23,7 @@ class SegmentSet {
   SegmentSet(FileSystem& files, const std::string& directory, const Identity& identity, bool direct)
       : files_(files), directory_(directory), identity_(identity), direct_(direct) {}
 
-  // Lists the segment files of the directory. Returns ROTTEN if there is none.
+  // Lists the segment files of the directory. Returns CORRUPT if there is none.
   Status List();
   // Segments before a gap in the numbers are unused. Of 1, 2, 5 and 6, numbers() has 5 and 6, left_over() has 1 and 2.
   const std::vector<uint64_t>& numbers() const { return numbers_; }

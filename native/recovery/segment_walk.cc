@@ -1,7 +1,7 @@
 #include "recovery/segment_walk.h"
 
-#include "recovery/segment_scanner.h"
 #include "recovery/checksum_reconstruction.h"
+#include "recovery/segment_scanner.h"
 
 namespace scriptorium {
 
@@ -14,12 +14,12 @@ Status SegmentWalk::Take(const Record& record, Position block, LogIndex* index) 
     footer_.emplace_back(record.payload.begin(), record.payload.end());
     return Status();
   } else if (record.type == RecordType::kFooter || record.type == RecordType::kBase || !footer_.empty()) {
-    return Status(Code::kRotten, "a record stands out of place");
+    return Status(Code::kCorrupt, "a record stands out of place");
   } else if (Status status = index->Replay(record, block); !status.ok()) {
     return status;
   }
   if (record.type == RecordType::kRelease) {
-    if (record.payload.size() != kReleaseBytes) return Status(Code::kRotten, "a release has the wrong length");
+    if (record.payload.size() != kReleaseBytes) return Status(Code::kCorrupt, "a release has the wrong length");
     released_ = std::max(released_, Load<uint64_t>(record.payload.data()));
   }
   progress_.footer.Note(record.type, record.group, record.payload, block.offset + record.offset);
@@ -27,12 +27,12 @@ Status SegmentWalk::Take(const Record& record, Position block, LogIndex* index) 
 }
 
 Status SegmentWalk::TakeBase(const Record& record, LogIndex* index) {
-  if (record.type != RecordType::kBase) return Status(Code::kRotten, "a record stands before the end of the base");
+  if (record.type != RecordType::kBase) return Status(Code::kCorrupt, "a record stands before the end of the base");
   if (base_ == Base::kNone) {
     Result<BaseHead> head = DecodeBaseHead(record.payload);
     if (!head.ok()) return head.status();
     if (head.value().groups != index->CountBases()) {
-      return Status(Code::kRotten, "the base has not as many groups as the records before it came to");
+      return Status(Code::kCorrupt, "the base has not as many groups as the records before it came to");
     }
     base_groups_left_ = head.value().groups;
     base_ = Base::kPart;
@@ -95,7 +95,7 @@ Result<std::optional<SegmentProgress>> AdoptBase(SegmentScanner& scanner, LogInd
       if (left == 0) return Status();
       if (next_ordinal == 0) start.first_ordinal = next_ordinal = record.ordinal;
       if (record.type != RecordType::kBase || record.ordinal != next_ordinal++) {
-        return Status(Code::kRotten, "not a base record");
+        return Status(Code::kCorrupt, "not a base record");
       }
       --left;
       if (!head) {
@@ -105,7 +105,7 @@ Result<std::optional<SegmentProgress>> AdoptBase(SegmentScanner& scanner, LogInd
       head = false;
       Result<BaseHead> read = DecodeBaseHead(record.payload);
       if (!read.ok()) return read.status();
-      if (read.value().groups > kMaxGroups) return Status(Code::kRotten, "more groups than there can be");
+      if (read.value().groups > kMaxGroups) return Status(Code::kCorrupt, "more groups than there can be");
       left = read.value().groups;
       return Status();
     });

@@ -7,9 +7,9 @@
 #include <vector>
 
 #include "format/footer.h"
-#include "index/log_index.h"
 #include "format/segment.h"
 #include "format/trailer.h"
+#include "index/log_index.h"
 
 namespace scriptorium {
 

@@ -157,7 +157,7 @@ TEST("S03: each of the two segment headers is refused for any flipped bit, and t
     CHECK_OK(one_bad.status());
     CHECK(one_bad.value().from_copy);
     bytes[kSegmentHeaderBytes + bit / 8] ^= static_cast<uint8_t>(1 << (bit % 8));
-    CHECK_CODE(load(bytes).status(), Code::kRotten);
+    CHECK_CODE(load(bytes).status(), Code::kCorrupt);
   }
 }
 

@@ -1,11 +1,11 @@
 // Base records, footers, trailers and tables of prior content as bytes: what goes in comes out, and no other bytes are
 // taken for them. And what the kernel says of a mount, which is text.
+#include "base/varint.h"
 #include "format/footer.h"
-#include "index/log_index.h"
-#include "io/mount.h"
 #include "format/prior_content.h"
 #include "format/trailer.h"
-#include "base/varint.h"
+#include "index/log_index.h"
+#include "io/mount.h"
 #include "test/support/check.h"
 #include "test/support/fixture.h"
 
@@ -110,7 +110,7 @@ TEST("S51: a group's base comes back as it was, up to the largest index, and cut
   CHECK_OK(decoded.status());
   CHECK(decoded.value() == base);
   for (size_t cut = 0; cut < bytes.size(); ++cut) {
-    CHECK_CODE(DecodeGroupBase(std::span<const uint8_t>(bytes).first(cut)).status(), Code::kRotten);
+    CHECK_CODE(DecodeGroupBase(std::span<const uint8_t>(bytes).first(cut)).status(), Code::kCorrupt);
   }
   // Whatever is decoded can be encoded to the same bytes: nothing else was let through.
   uint64_t random = 1;
@@ -127,14 +127,14 @@ TEST("S51: a group's base comes back as it was, up to the largest index, and cut
   huge.resize(huge.size() - 2);
   PutVarint(&huge, uint64_t{1} << 60);
   huge.push_back(0);
-  CHECK_CODE(DecodeGroupBase(huge).status(), Code::kRotten);
+  CHECK_CODE(DecodeGroupBase(huge).status(), Code::kCorrupt);
 }
 
 TEST("a base that no sequence of records can lead to is refused") {
   const auto refused = [](void (*change)(GroupBase*)) {
     GroupBase base = SomeBase();
     change(&base);
-    CHECK_CODE(DecodeGroupBase(EncodeGroupBase(base)).status(), Code::kRotten);
+    CHECK_CODE(DecodeGroupBase(EncodeGroupBase(base)).status(), Code::kCorrupt);
   };
   refused([](GroupBase* base) { base->log_start.index = uint64_t{1} << 53; });
   refused([](GroupBase* base) { base->tail.term = 8; });
@@ -158,8 +158,8 @@ TEST("a base gives the same state as the records it stands for, and holes where 
   log.ApplyTruncatePrefix({3, 1});
   LogIndex other;
   CHECK_OK(other.ReplayBase(3, log.Base(), true));
-  CHECK_CODE(other.ReplayBase(3, SomeBase(), true), Code::kRotten);
-  CHECK_CODE(other.ReplayBase(3, SomeBase(), false), Code::kRotten);
+  CHECK_CODE(other.ReplayBase(3, SomeBase(), true), Code::kCorrupt);
+  CHECK_CODE(other.ReplayBase(3, SomeBase(), false), Code::kCorrupt);
   GroupLog& copy = *other.Make(3).value();
   CHECK(copy.Base() == log.Base());
   CHECK_EQUAL(copy.batches().size(), 1U);

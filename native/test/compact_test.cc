@@ -121,25 +121,25 @@ TEST("S46 S53: a batch that rotted keeps no segments either; it stays damaged wh
   logs.LeaveStragglers(12);
   // One in its body, the other in its header.
   constexpr uint64_t kDamaged[] = {2, 5};
-  const size_t places[] = {70, 34};
+  const size_t locations[] = {70, 34};
   for (int which = 0; which < 2; ++which) {
     const ReadPlan::Piece piece = logs.PlaceOf(kDamaged[which]);
     const std::string path = JoinPath(kDirectory, SegmentName(piece.segment));
     Bytes bytes = logs.disk.Content(path);
-    bytes[piece.offset + places[which]] ^= 0x10;
+    bytes[piece.offset + locations[which]] ^= 0x10;
     logs.disk.SetContent(path, bytes);
   }
   logs.DropBusy();
   CHECK(logs.journal->stats().segments <= 3);
   CHECK_EQUAL(logs.listener.damage.size(), 2U);
   for (int round = 0; round < 2; ++round) {
-    for (const uint64_t group : kDamaged) CHECK_CODE(logs.Read(group), Code::kRotten);
+    for (const uint64_t group : kDamaged) CHECK_CODE(logs.Read(group), Code::kCorrupt);
     CHECK_EQUAL(logs.journal->Damage().size(), 2U);
     CHECK_OK(logs.Read(3));
     logs.Reopen();
   }
   for (const uint64_t group : kDamaged) {
-    CHECK_CODE(logs.Read(group), Code::kRotten);
+    CHECK_CODE(logs.Read(group), Code::kCorrupt);
     CHECK_OK(logs.journal->Repair(Fixture::Quiet(group)).status());
     logs.Finish();
     CHECK_OK(logs.Read(group));

@@ -4,8 +4,8 @@
 
 #include <set>
 
-#include "tools/inspect.h"
 #include "test/support/workload.h"
+#include "tools/inspect.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;
@@ -158,16 +158,16 @@ TEST(
     for (const WriteMode mode : {WriteMode::kSync, WriteMode::kRing}) {
       FaultFileSystem disk(seed);
       TraceFileSystem traced(disk);
-      LifeOptions options;
+      WorkloadOptions options;
       options.mode = mode;
       options.rounds = 14;
       options.extra_bytes = static_cast<uint32_t>(seed * 517 % 4096);
-      Life life(
+      Workload workload(
           traced, [&traced] { return traced.trace().operations.size(); }, options);
-      CHECK_OK(life.Run());
+      CHECK_OK(workload.Run());
       enumeration.SetSeed(seed);
       const uint64_t before = enumeration.counts().images;
-      enumeration.Try({.files = {}, .directories = {kDirectory}}, traced.trace(), life.history(), 0);
+      enumeration.Try({.files = {}, .directories = {kDirectory}}, traced.trace(), workload.history(), 0);
       std::printf("# %s, seed %lu: %zu operations, %lu images\n", WriteModeName(mode), seed,
                   traced.trace().operations.size(), enumeration.counts().images - before);
       std::fflush(stdout);

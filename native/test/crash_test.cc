@@ -29,10 +29,10 @@ const std::vector<Image> kImages = [] {
 // Runs the script once without faults and says how many operations it took.
 uint64_t CountOperations(WriteMode mode) {
   FaultFileSystem disk(42);
-  Life life(disk, LifeOptions{.mode = mode});
-  CHECK_OK(life.Run());
+  Workload workload(disk, WorkloadOptions{.mode = mode});
+  CHECK_OK(workload.Run());
   // The life went through all stages of a segment's: the quiet batch was moved out of the first one, which was let go.
-  life.journal()->VisitGroup(9, [](const GroupLog& log) { CHECK(log.batches().at(0).segment > 1); });
+  workload.journal()->VisitGroup(9, [](const GroupLog& log) { CHECK(log.batches().at(0).segment > 1); });
   const std::vector<std::string> paths = disk.Paths();
   CHECK(std::find(paths.begin(), paths.end(), JoinPath(kDirectory, SegmentName(1))) == paths.end());
   return disk.operations();
@@ -48,11 +48,11 @@ TEST(
     for (uint64_t operation = 1; operation <= operations; operation += Stride()) {
       FaultFileSystem disk(42);
       disk.Plan(operation, Fault::kCrash);
-      Life life(disk, LifeOptions{.mode = mode});
-      CHECK(!life.Run().ok());
+      Workload workload(disk, WorkloadOptions{.mode = mode});
+      CHECK(!workload.Run().ok());
       for (const Image& image : kImages) {
         const auto after = disk.AfterCrash(image.survival, image.seed * operation);
-        Verify(*after, life.history(), true);
+        Verify(*after, workload.history(), true);
       }
     }
     std::printf("# %s: %lu images of %lu operations\n", WriteModeName(mode), images_recovered, operations);
@@ -66,9 +66,9 @@ TEST("S47: crashes during recovery and just after it, at any operation, lose not
     for (uint64_t operation = 5; operation <= operations; operation += Stride() * (mode == WriteMode::kRing ? 3 : 1)) {
       FaultFileSystem disk(42);
       disk.Plan(operation, Fault::kCrash);
-      Life life(disk, LifeOptions{.mode = mode});
-      CHECK(!life.Run().ok());
-      if (!life.history().formatted()) continue;
+      Workload workload(disk, WorkloadOptions{.mode = mode});
+      CHECK(!workload.Run().ok());
+      if (!workload.history().formatted()) continue;
       for (const Image& image : {kImages.back(), kImages[kImages.size() - 2]}) {
         const auto once = disk.AfterCrash(image.survival, image.seed * operation);
         const auto undisturbed = once->AfterRestart();
@@ -80,7 +80,7 @@ TEST("S47: crashes during recovery and just after it, at any operation, lose not
           Recorder ignored;
           (void)Journal::Open(*again, TinyOpen(), ignored);
           const auto after = again->AfterCrash(Survival::kRandom, nested * 31 + operation);
-          Verify(*after, life.history(), false);
+          Verify(*after, workload.history(), false);
         }
       }
     }

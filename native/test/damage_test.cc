@@ -102,7 +102,7 @@ TEST("S07 S08 R29: the last block of a segment without a footer is judged by the
   healthy.disk->SetContent(kFirst, Patched(whole, at + 4096, Bytes(4096)));
   CheckLoses(healthy, 1);
   healthy.disk->SetContent(kFirst, Flipped(whole, 8 * (at + 70)));
-  CheckRefused(*healthy.disk, Code::kRotten, kFirst, at);
+  CheckRefused(*healthy.disk, Code::kCorrupt, kFirst, at);
   // What was dropped stays so, whatever becomes of it.
   for (const uint8_t filler : {uint8_t{0xff}, uint8_t{0x01}}) {
     Bytes changed = whole;
@@ -112,9 +112,9 @@ TEST("S07 S08 R29: the last block of a segment without a footer is judged by the
     CHECK_OK(again.status());
     CHECK_EQUAL(Describe(*again.value()), holds);
   }
-  const Healthy first_life = Make(4, false);
+  const Healthy first_run = Make(4, false);
   Bytes changed = whole;
-  const Bytes before = first_life.disk->Content(kFirst);
+  const Bytes before = first_run.disk->Content(kFirst);
   std::copy_n(before.begin() + dropped.header.offset, dropped.header.block_bytes,
               changed.begin() + dropped.header.offset);
   healthy.disk->SetContent(kFirst, Flipped(changed, 8 * (size_t{dropped.header.offset} + 2000)));
@@ -141,7 +141,7 @@ TEST("S08 S09 R29: a flipped bit of a block that later ones bear witness to cost
       } else if (bit / 8 >= batch + kBatchHeaderBytes && bit / 8 < end) {
         CheckLoses(healthy, 1);
       } else {
-        CheckRefused(*healthy.disk, Code::kRotten, PathOf(block), block.header.offset);
+        CheckRefused(*healthy.disk, Code::kCorrupt, PathOf(block), block.header.offset);
       }
     }
     healthy.disk->SetContent(PathOf(block), whole);
@@ -158,14 +158,14 @@ TEST("S10: a sector of zeros inside a block that was durable is never taken for 
     if (damaged == whole) continue;
     healthy.disk->SetContent(PathOf(block), damaged);
     if (sector == 0) {
-      CheckRefused(*healthy.disk, Code::kRotten, PathOf(block), block.header.offset);
+      CheckRefused(*healthy.disk, Code::kCorrupt, PathOf(block), block.header.offset);
     } else {
       CheckLoses(healthy, 1);
     }
   }
 }
 
-TEST("S12 S13: a block in another's place, and an older block where a newer one was written, are rotten") {
+TEST("S12 S13: a block in another's place, and an older block where a newer one was written, are corrupt") {
   const Healthy healthy = Make(4, true);
   const BlockSummary& second = healthy.blocks[1];
   const BlockSummary& third = healthy.blocks[2];
@@ -173,9 +173,9 @@ TEST("S12 S13: a block in another's place, and an older block where a newer one 
   const Bytes block(whole.begin() + third.header.offset,
                     whole.begin() + third.header.offset + third.header.block_bytes);
   healthy.disk->SetContent(kFirst, Patched(whole, second.header.offset, block));
-  CheckRefused(*healthy.disk, Code::kRotten, kFirst, second.header.offset);
+  CheckRefused(*healthy.disk, Code::kCorrupt, kFirst, second.header.offset);
   healthy.disk->SetContent(kFirst, Patched(whole, second.header.offset, Bytes(second.header.block_bytes)));
-  CheckRefused(*healthy.disk, Code::kRotten, kFirst, second.header.offset);
+  CheckRefused(*healthy.disk, Code::kCorrupt, kFirst, second.header.offset);
 }
 
 TEST("S12 S13: damage in a full segment, opened by its footer, is found by whoever reads it, and by inspection") {
@@ -194,7 +194,7 @@ TEST("S12 S13: damage in a full segment, opened by its footer, is found by whoev
     CHECK_OK(plan.status());
     Bytes bytes(plan.value().bytes);
     const Status status = journal.value()->Read(plan.value(), bytes.data());
-    CHECK_CODE(status, Code::kRotten);
+    CHECK_CODE(status, Code::kCorrupt);
     CHECK_EQUAL(status.file(), kFirst);
     const Inspection inspection = InspectDirectory(*healthy.disk, kDirectory, 10);
     CHECK_OK(inspection.verdict);
@@ -222,7 +222,7 @@ TEST("S15 S16 S17 S18: lengths and absences of segment files") {
   const Bytes second = healthy.disk->Content(kSecond);
   for (const size_t bytes : {size_t{0}, size_t{100}, size_t{4096}, size_t{40000}, first.size() - 1}) {
     healthy.disk->SetContent(kFirst, Bytes(first.begin(), first.begin() + static_cast<ptrdiff_t>(bytes)));
-    CheckRefused(*healthy.disk, Code::kRotten, kFirst, bytes);
+    CheckRefused(*healthy.disk, Code::kCorrupt, kFirst, bytes);
   }
   Bytes longer = first;
   longer.resize(first.size() + 5000, 0xaa);
@@ -231,7 +231,7 @@ TEST("S15 S16 S17 S18: lengths and absences of segment files") {
   healthy.disk->SetContent(kFirst, first);
   healthy.disk->Erase(kSecond);
   const Status missing = Open(*healthy.disk).status();
-  CHECK_CODE(missing, Code::kRotten);
+  CHECK_CODE(missing, Code::kCorrupt);
   CHECK_EQUAL(missing.message(), kSecond + ": this segment is missing");
   healthy.disk->SetContent(kSecond, second);
   healthy.disk->Erase(kFirst);
@@ -321,7 +321,7 @@ TEST("S14 S26 R29: a batch that does not hold when it is read is never handed ou
   healthy.disk->SetContent(kFirst, Flipped(healthy.disk->Content(kFirst), 8 * (size_t{offset} + 500)));
   Bytes bytes(plan.value().bytes);
   const Status status = journal.value()->Read(plan.value(), bytes.data());
-  CHECK_CODE(status, Code::kRotten);
+  CHECK_CODE(status, Code::kCorrupt);
   CHECK_EQUAL(status.file(), kFirst);
   CHECK_EQUAL(status.offset(), offset);
 }

@@ -3,8 +3,8 @@
 // kind, so that none is forgotten; and a disk that lies is never believed.
 #include <set>
 
-#include "tools/inspect.h"
 #include "test/support/verify.h"
+#include "tools/inspect.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;
@@ -60,38 +60,38 @@ constexpr NamedFault kFailures[] = {{"EIO", Fault::kError},
                                     {"crash after", Fault::kCrashAfter}};
 
 // The sites of an undisturbed life, by number of operation.
-std::vector<std::string> SitesOf(const LifeOptions& options) {
+std::vector<std::string> SitesOf(const WorkloadOptions& options) {
   FaultFileSystem disk(42);
-  Life life(disk, options);
-  CHECK_OK(life.Run());
+  Workload workload(disk, options);
+  CHECK_OK(workload.Run());
   std::vector<std::string> sites;
   for (uint64_t operation = 1; operation <= disk.operations(); ++operation) sites.push_back(disk.SiteOf(operation));
   return sites;
 }
 
 // What the caller may be told when one operation failed, and that nothing was acknowledged after it.
-void CheckTold(Life& life, const Status& status, Fault fault, const std::string& site) {
+void CheckTold(Workload& workload, const Status& status, Fault fault, const std::string& site) {
   const bool power = fault == Fault::kCrashBefore || fault == Fault::kCrashAfter;
-  if (fault == Fault::kNoSpace && life.journal() != nullptr) {
+  if (fault == Fault::kNoSpace && workload.journal() != nullptr) {
     // A full disk ends nothing, wherever it is met.
     CHECK_OK(status);
-    CHECK_EQUAL(life.failures(), 0);
-    if (site == "allocate spare-") CHECK_EQUAL(life.refusals(), 1);
+    CHECK_EQUAL(workload.failures(), 0);
+    if (site == "allocate spare-") CHECK_EQUAL(workload.refusals(), 1);
   }
-  if (life.journal() != nullptr && life.failures() > 0) {
+  if (workload.journal() != nullptr && workload.failures() > 0) {
     CHECK(!status.ok());
-    CHECK_EQUAL(life.failures(), 1);
-    const Code code = life.failure().code();
-    CHECK_CODE(life.failure(), Code::kJournalFailed);
-    const uint64_t durable = life.durable();
-    CHECK_CODE(life.journal()->SaveHardState(0, {1000, {}}).status(), code);
+    CHECK_EQUAL(workload.failures(), 1);
+    const Code code = workload.failure().code();
+    CHECK_CODE(workload.failure(), Code::kJournalFailed);
+    const uint64_t durable = workload.durable();
+    CHECK_CODE(workload.journal()->SaveHardState(0, {1000, {}}).status(), code);
     // What was in flight is collected, and not acknowledged.
-    while (life.journal()->Drive(true)) continue;
-    CHECK_CODE(life.journal()->Close(), code);
-    CHECK_EQUAL(life.durable(), durable);
+    while (workload.journal()->Drive(true)) continue;
+    CHECK_CODE(workload.journal()->Close(), code);
+    CHECK_EQUAL(workload.durable(), durable);
   } else if (!status.ok()) {
     CHECK(status.code() == Code::kIoError || (fault == Fault::kNoSpace && status.code() == Code::kNoSpace) ||
-          (fault == Fault::kShort && status.code() == Code::kRotten));
+          (fault == Fault::kShort && status.code() == Code::kCorrupt));
   } else {
     // Space is not needed everywhere and a short transfer is gone on with; that the power went shows.
     CHECK(!power);
@@ -99,7 +99,7 @@ void CheckTold(Life& life, const Status& status, Fault fault, const std::string&
 }
 
 // What Describe says of a batch that is read and does not hold, or is known to be lost.
-constexpr char kRottenPlace[] = " at offset ";
+constexpr char kCorruptPlace[] = " at offset ";
 
 }  // namespace
 
@@ -115,16 +115,16 @@ TEST(
       for (uint64_t operation = 1; operation <= sites.size(); operation += Stride()) {
         FaultFileSystem disk(42);
         disk.Plan(operation, fault);
-        Life life(disk, LifeOptions{.mode = mode});
-        const Status status = life.Run();
+        Workload workload(disk, WorkloadOptions{.mode = mode});
+        const Status status = workload.Run();
         CHECK(disk.operations() >= operation);
         CHECK_EQUAL(disk.SiteOf(operation), sites[operation - 1]);
         ++tried[sites[operation - 1]][name];
-        stopped += life.failures();
-        CheckTold(life, status, fault, sites[operation - 1]);
+        stopped += workload.failures();
+        CheckTold(workload, status, fault, sites[operation - 1]);
         for (const Survival survival : {Survival::kNothing, Survival::kEverything, Survival::kRandom}) {
           const auto after = disk.AfterCrash(survival, 3 * operation);
-          Verify(*after, life.history(), true);
+          Verify(*after, workload.history(), true);
         }
       }
     }
@@ -143,9 +143,9 @@ TEST(
 }
 
 // The life on a disk that copies all that is written, and is full for so many operations from the one given.
-Status LiveThroughFull(FaultFileSystem& disk, Life& life, uint64_t from, uint64_t count) {
+Status LiveThroughFull(FaultFileSystem& disk, Workload& workload, uint64_t from, uint64_t count) {
   disk.FillBetween(from, from + count);
-  const Status status = life.Run();
+  const Status status = workload.Run();
   CHECK(status.ok() || status.code() == Code::kNoSpace);
   return status;
 }
@@ -160,21 +160,21 @@ TEST(
     for (uint64_t from = 1; from <= operations; from += Stride()) {
       for (const uint64_t count : {uint64_t{2}, uint64_t{15}}) {
         FaultFileSystem disk(from);
-        Life life(disk, LifeOptions{.mode = mode});
-        const Status status = LiveThroughFull(disk, life, from, count);
+        Workload workload(disk, WorkloadOptions{.mode = mode});
+        const Status status = LiveThroughFull(disk, workload, from, count);
         // Only formatting, opening and closing cannot wait.
-        if (life.failures() > 0) CHECK_CODE(life.journal()->Close(), Code::kNoSpace);
+        if (workload.failures() > 0) CHECK_CODE(workload.journal()->Close(), Code::kNoSpace);
         given_up += status.ok() ? 0 : 1;
-        refusals += life.refusals();
-        Verify(*disk.AfterCrash(Survival::kRandom, from), life.history(), true);
+        refusals += workload.refusals();
+        Verify(*disk.AfterCrash(Survival::kRandom, from), workload.history(), true);
       }
       FaultFileSystem disk(from);
       disk.Plan(from + 2 + from % 9, Fault::kCrash);
-      Life life(disk, LifeOptions{.mode = mode});
+      Workload workload(disk, WorkloadOptions{.mode = mode});
       disk.FillBetween(from, from + 15);
-      (void)life.Run();
+      (void)workload.Run();
       for (const Survival survival : {Survival::kNothing, Survival::kEverything, Survival::kRandom}) {
-        Verify(*disk.AfterCrash(survival, from), life.history(), true);
+        Verify(*disk.AfterCrash(survival, from), workload.history(), true);
       }
     }
   }
@@ -186,14 +186,14 @@ TEST("S12 S13 S39: a write that is lost or goes astray, at any operation, is not
   int noticed = 0;
   int unwitnessed = 0;
   for (const WriteMode mode : kModes) {
-    const LifeOptions options{.mode = mode, .reopens = false};
+    const WorkloadOptions options{.mode = mode, .reopens = false};
     const uint64_t operations = SitesOf(options).size();
     for (const Fault fault : {Fault::kLost, Fault::kMisdirected}) {
       for (uint64_t operation = 1; operation <= operations; operation += Stride()) {
         FaultFileSystem disk(42);
         disk.Plan(operation, fault);
-        Life life(disk, options);
-        (void)life.Run();
+        Workload workload(disk, options);
+        (void)workload.Run();
         const auto after = disk.AfterRestart();
         Recorder recorder;
         Result<std::unique_ptr<Journal>> opened = Journal::Open(*after, TinyOpen(), recorder);
@@ -203,10 +203,10 @@ TEST("S12 S13 S39: a write that is lost or goes astray, at any operation, is not
         // Damage that opening by a footer does not see is met by whoever reads.
         if (!opened.ok() || !opened.value()->Damage().empty()) continue;
         const std::string holds = Describe(*opened.value());
-        if (holds.find(kRottenPlace) != std::string::npos) continue;
-        CHECK(life.history().Knows(holds));
+        if (holds.find(kCorruptPlace) != std::string::npos) continue;
+        CHECK(workload.history().Knows(holds));
         // Only the very last block can vanish with nobody to tell (S39), when no seal bears witness to it.
-        if (life.history().states().back() == holds || !life.history().formatted()) continue;
+        if (workload.history().states().back() == holds || !workload.history().formatted()) continue;
         CHECK(!opened.value()->report().sealed);
         ++unwitnessed;
       }
@@ -219,19 +219,19 @@ TEST("S12 S13 S39: a write that is lost or goes astray, at any operation, is not
 
 TEST("S09 S12: a bit that turns while it is written or read, at any operation, never gives a wrong record") {
   for (const WriteMode mode : kModes) {
-    const LifeOptions options{.mode = mode, .reopens = false};
+    const WorkloadOptions options{.mode = mode, .reopens = false};
     const uint64_t operations = SitesOf(options).size();
     for (uint64_t operation = 1; operation <= operations; operation += Stride()) {
       FaultFileSystem disk(operation);
       disk.Plan(operation, Fault::kBitRot);
-      Life life(disk, options);
-      (void)life.Run();
+      Workload workload(disk, options);
+      (void)workload.Run();
       const auto after = disk.AfterRestart();
       Recorder recorder;
       Result<std::unique_ptr<Journal>> opened = Journal::Open(*after, TinyOpen(), recorder);
       if (!opened.ok()) continue;
       const std::string holds = Describe(*opened.value());
-      CHECK(life.history().Knows(holds) || holds.find(kRottenPlace) != std::string::npos ||
+      CHECK(workload.history().Knows(holds) || holds.find(kCorruptPlace) != std::string::npos ||
             !opened.value()->Damage().empty());
     }
   }
@@ -243,8 +243,8 @@ TEST(
   int disturbed = 0;
   for (const WriteMode mode : kModes) {
     FaultFileSystem disk(42);
-    Life life(disk, LifeOptions{.mode = mode});
-    CHECK_OK(life.Run());
+    Workload workload(disk, WorkloadOptions{.mode = mode});
+    CHECK_OK(workload.Run());
     const DiskImage image = disk.Image();
     const auto undisturbed = FaultFileSystem::FromImage(image, 1);
     Recorder recorder;
@@ -257,7 +257,7 @@ TEST(
         Recorder ignored;
         Result<std::unique_ptr<Journal>> opened = Journal::Open(*once, TinyOpen(), ignored);
         if (opened.ok()) {
-          life.history().Check(UINT64_MAX, Describe(*opened.value()));
+          workload.history().Check(UINT64_MAX, Describe(*opened.value()));
           continue;
         }
         ++disturbed;

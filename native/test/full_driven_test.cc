@@ -40,15 +40,16 @@ Bytes Batches(const Journal& journal, int count) {
   return all;
 }
 
-// More than a segment holds, in one go. `lack` comes after the space for it was reserved, so it is taken all the same.
+// More than a segment holds, in one go. `shortage` comes after the space for it was reserved, so it is taken all the
+// same.
 constexpr int kTooMany = 150;
 
-template <typename Lack>
-uint64_t AppendTooMuch(Journal& journal, Lack lack) {
+template <typename Shortage>
+uint64_t AppendTooMuch(Journal& journal, Shortage shortage) {
   Bytes batches = Batches(journal, kTooMany);
   CHECK_OK(journal.Admit(kTooMany, batches.size()));
-  lack();
-  const Result<uint64_t> last = journal.SealAndAppend(batches);
+  shortage();
+  const Result<uint64_t> last = journal.FinishAndAppend(batches);
   CHECK_OK(last.status());
   return last.value();
 }
@@ -76,7 +77,7 @@ TEST("S27: what was taken and finds no room after all waits, and is durable when
       CHECK(journal->stats().no_space);
       Bytes one = Batches(*journal, 1);
       CHECK_CODE(journal->Append(one).status(), Code::kNoSpace);
-      CHECK_CODE(journal->SealAndAppend(one).status(), Code::kNoSpace);
+      CHECK_CODE(journal->FinishAndAppend(one).status(), Code::kNoSpace);
       CHECK_CODE(journal->SaveHardState(0, {2, {}}).status(), Code::kNoSpace);
       CHECK(durable.durable < last);
       disk.SetFull(false);
@@ -174,12 +175,12 @@ TEST("S27: a full disk keeps room for votes and for whatever frees space, howeve
     const auto keep = [&](const Result<uint64_t>& ticket) {
       CHECK_OK(ticket.status());
       if (journal->event_descriptor() >= 0) journal->Drive(false);
-      CHECK_OK(journal->stranded());
+      CHECK_OK(journal->blocked_on_space());
       DriveUntil(*journal, durable, ticket.value());
     };
-    disk.gate().Shut();
+    disk.latch().Shut();
     keep(journal->Append(Batches(*journal, 1)));
-    DriveUntil(*journal, [&] { return disk.gate().holds(); });
+    DriveUntil(*journal, [&] { return disk.latch().holds(); });
     disk.SetFull(true);
     Result<uint64_t> ticket = journal->Append(Batches(*journal, 1));
     for (; ticket.ok(); ticket = journal->Append(Batches(*journal, 1))) {
@@ -188,22 +189,22 @@ TEST("S27: a full disk keeps room for votes and for whatever frees space, howeve
     }
     CHECK_CODE(ticket.status(), Code::kNoSpace);
     Bytes many = Batches(*journal, kTooMany);
-    CHECK_CODE(journal->SealAndAppend(many).status(), Code::kNoSpace);
+    CHECK_CODE(journal->FinishAndAppend(many).status(), Code::kNoSpace);
     const uint64_t tail = TailOf(*journal);
     for (uint64_t term = 2; term < 12; ++term) keep(journal->SaveHardState(0, {term, Incarnation(1)}));
     keep(journal->TruncateSuffix(0, tail));
     keep(journal->SaveCommitHint(0, {tail - 1, 1}));
     keep(journal->TruncatePrefix(0, {tail - 1, 1}));
-    disk.gate().Open();
+    disk.latch().Open();
     CHECK_OK(journal->Close());
     // After a restart, the thread is stuck while it looks for space again.
-    disk.gate().Shut();
+    disk.latch().Shut();
     durable.durable = 0;
     journal = MustOpen(disk, scratch, setting, durable);
-    DriveUntil(*journal, [&] { return disk.gate().holds(); });
+    DriveUntil(*journal, [&] { return disk.latch().holds(); });
     CHECK_CODE(journal->Append(Batches(*journal, 1)).status(), Code::kNoSpace);
     keep(journal->SaveHardState(0, {12, Incarnation(1)}));
-    disk.gate().Open();
+    disk.latch().Open();
     CHECK_OK(journal->Close());
   }
 }
@@ -218,15 +219,15 @@ TEST(
     const auto journal = MustOpen(disk, scratch, setting, durable);
     // Once with the next segment still to be made, once with it there and to be opened.
     for (int round = 0; round < 2; ++round) {
-      const int news = durable.spaces;
+      const int changed = durable.spaces;
       const uint64_t last = AppendTooMuch(*journal, [&] { disk.SetExhausted(true); });
-      DriveUntil(*journal, [&] { return durable.spaces > news; });
-      CHECK(journal->stats().lacks == Code::kExhausted);
+      DriveUntil(*journal, [&] { return durable.spaces > changed; });
+      CHECK(journal->stats().shortage == Code::kExhausted);
       CHECK_CODE(Journal::Open(disk, Options(scratch, setting.mode, setting.driven_by), durable).status(),
                  Code::kExhausted);
       disk.SetExhausted(false);
       DriveUntil(*journal, durable, last);
-      CHECK(journal->stats().lacks == Code::kOk);
+      CHECK(journal->stats().shortage == Code::kOk);
       // What was written last asked for the segment after its own, the third.
       DriveUntil(*journal, [&] { return journal->stats().segments >= 3; });
     }
@@ -250,25 +251,25 @@ TEST(
     DriveUntil(*journal, durable, journal->Append(Batches(*journal, 1)).value());
     disk.SetFull(true);
     Result<uint64_t> last = journal->Append(Batches(*journal, 1));
-    int news = 0;
+    int changed = 0;
     // The thread that makes the next segment may find out first, and then nothing is taken.
     while (last.status().code() == Code::kNoSpace) {
       disk.SetFull(false);
-      news += 2;
-      DriveUntil(*journal, [&] { return durable.spaces == news; });
+      changed += 2;
+      DriveUntil(*journal, [&] { return durable.spaces == changed; });
       disk.SetFull(true);
       last = journal->Append(Batches(*journal, 1));
     }
     CHECK_OK(last.status());
-    DriveUntil(*journal, [&] { return durable.spaces == news + 1; });
+    DriveUntil(*journal, [&] { return durable.spaces == changed + 1; });
     CHECK(journal->stats().no_space);
-    CHECK_CODE(journal->stranded(), Code::kNoSpace);
+    CHECK_CODE(journal->blocked_on_space(), Code::kNoSpace);
     CHECK_CODE(journal->Append(Batches(*journal, 1)).status(), Code::kNoSpace);
     CHECK_CODE(journal->SaveHardState(0, {2, {}}).status(), Code::kNoSpace);
     CHECK(durable.durable < last.value());
     disk.SetFull(false);
     DriveUntil(*journal, durable, last.value());
-    DriveUntil(*journal, [&] { return durable.spaces == news + 2; });
+    DriveUntil(*journal, [&] { return durable.spaces == changed + 2; });
     const Result<uint64_t> vote = journal->SaveHardState(0, {2, {}});
     CHECK_OK(vote.status());
     DriveUntil(*journal, durable, vote.value());

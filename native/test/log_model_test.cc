@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <map>
 
-#include "testing/file_fault.h"
 #include "index/log_index.h"
 #include "test/support/check.h"
+#include "testing/file_fault.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;
@@ -79,7 +79,9 @@ class Lived {
  private:
   uint64_t Below(uint64_t bound) { return NextRandom(&random_) % bound; }
   Slot& At(uint64_t index) { return slots_[index - start_.index - 1]; }
-  Position NewPlace() { return {1 + static_cast<uint32_t>(++places_ / 100), static_cast<uint32_t>(places_ * 64)}; }
+  Position NewPlace() {
+    return {1 + static_cast<uint32_t>(++locations_ / 100), static_cast<uint32_t>(locations_ * 64)};
+  }
   // Any batch of the log; null if there is none.
   Slot* Any() { return slots_.empty() ? nullptr : &slots_[Below(slots_.size())]; }
   template <typename Change>
@@ -140,11 +142,11 @@ class Lived {
     const Slot* slot = Any();
     if (slot == nullptr || slot->at.segment == 0) return;
     const BatchHeader batch = slot->batch;
-    const bool news = !slot->damaged;
+    const bool changed = !slot->damaged;
     CHECK(!log_.MarkDamaged(batch.first_index, {slot->at.segment, slot->at.offset + 1}, std::nullopt));
     const auto crc = Below(2) == 0 ? std::nullopt : std::optional(batch.body_crc);
-    CHECK_EQUAL(log_.MarkDamaged(batch.first_index, slot->at, crc), news);
-    if (news) known_[batch.first_index] = crc.has_value();
+    CHECK_EQUAL(log_.MarkDamaged(batch.first_index, slot->at, crc), changed);
+    if (changed) known_[batch.first_index] = crc.has_value();
     Each(batch, [](Slot& each) { each.damaged = true; });
   }
 
@@ -203,7 +205,7 @@ class Lived {
   }
 
   uint64_t random_;
-  uint64_t places_ = 0;
+  uint64_t locations_ = 0;
   uint64_t unreadable_ = 0;
   uint64_t holes_ = 0;
   GroupLog log_;

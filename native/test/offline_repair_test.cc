@@ -50,7 +50,7 @@ void CheckGoesOn(FaultFileSystem& disk, uint32_t next_index) {
 }
 
 // A full segment whose footer cannot be used, so that it is walked, with a block that proves nothing.
-Healthy MakeRottenInTheMiddle() {
+Healthy MakeCorruptInTheMiddle() {
   Healthy made = Make(16, true);
   Bytes first = made.disk->Content(kFirst);
   std::fill(first.end() - static_cast<ptrdiff_t>(kSegmentFooterBytes), first.end(), uint8_t{0});
@@ -135,13 +135,13 @@ TEST("S07: what a cut would lose is told: batches by index, and whether votes ar
   CHECK_EQUAL(plan.cut->loses.lost.at(3).to, 8U);
 }
 
-TEST("S08 S01: a rotten block is cut off with all that follows it, and whole segments are renamed, not removed") {
-  const Healthy healthy = MakeRottenInTheMiddle();
+TEST("S08 S01: a corrupt block is cut off with all that follows it, and whole segments are renamed, not removed") {
+  const Healthy healthy = MakeCorruptInTheMiddle();
   const Bytes first = healthy.disk->Content(kFirst);
   const Bytes second = healthy.disk->Content(kSecond);
   const Bytes third = healthy.disk->Content(kThird);
   const RepairPlan plan = Plan(*healthy.disk);
-  CHECK_CODE(plan.inspection.verdict, Code::kRotten);
+  CHECK_CODE(plan.inspection.verdict, Code::kCorrupt);
   CHECK(plan.cut && plan.cut->at == PlaceOf(healthy.blocks[3]));
   CHECK_EQUAL(plan.cut->loses.lost.at(0).to, 16U);
   Result<Repaired> repaired = RepairDirectory(*healthy.disk, kDirectory, plan.cut->at);
@@ -194,7 +194,7 @@ TEST("S01: nothing is to be cut where nothing would be kept, or what is kept wou
   const Healthy gap = Make(16, true);
   gap.disk->Erase(kSecond);
   const RepairPlan missing = Plan(*gap.disk);
-  CHECK_CODE(missing.inspection.verdict, Code::kRotten);
+  CHECK_CODE(missing.inspection.verdict, Code::kCorrupt);
   CHECK(!missing.cut);
   CHECK_CODE(RepairDirectory(*gap.disk, kDirectory, Position{1, 20480}).status(), Code::kBadOption);
 }
@@ -272,7 +272,7 @@ TEST("S21 S06 S07: in a segment that is used again, torn is still told from unce
 }
 
 TEST("S46 S20: a crash at any operation of a cut leaves a directory that is refused or the one that was asked for") {
-  const Healthy healthy = MakeRottenInTheMiddle();
+  const Healthy healthy = MakeCorruptInTheMiddle();
   const DiskImage image = healthy.disk->Image();
   const Position at = Plan(*healthy.disk).cut->at;
   const auto whole = FaultFileSystem::FromImage(image, 1);

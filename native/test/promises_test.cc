@@ -72,7 +72,7 @@ TEST("S22: no bit of a block with a vote turns the vote into an older one, seale
       if (journal.ok()) {
         CHECK_EQUAL(HardStateOf(*journal.value()), VoteText(2, 2));
       } else {
-        CHECK_CODE(journal.status(), closed ? Code::kRotten : Code::kUncertainTail);
+        CHECK_CODE(journal.status(), closed ? Code::kCorrupt : Code::kUncertainTail);
         ++refused;
       }
     }
@@ -92,7 +92,7 @@ TEST("S22: a vote of which nothing arrived was never given, and one that was sea
   CHECK_EQUAL(HardStateOf(*journal.value()), VoteText(1, 1));
   const Healthy sealed = MakeVoted(true);
   lose(sealed);
-  CHECK_CODE(Open(*sealed.disk).status(), Code::kRotten);
+  CHECK_CODE(Open(*sealed.disk).status(), Code::kCorrupt);
 }
 
 TEST("S23: a crash at any operation after a vote was acknowledged, and any sectors it leaves, keeps the vote") {
@@ -235,8 +235,8 @@ TEST("S18: a record that releases every segment is refused, and one that release
     std::array<uint8_t, kReleaseBytes> payload;
     Store<uint64_t>(payload.data(), needed);
     const Bytes bytes = ReplaceVote(healthy, RecordType::kRelease, payload);
-    CHECK_CODE(Open(*healthy.disk).status(), needed == 1 ? Code::kOk : Code::kRotten);
-    CHECK_CODE(InspectDirectory(*healthy.disk, kDirectory, 0).verdict, needed == 1 ? Code::kOk : Code::kRotten);
+    CHECK_CODE(Open(*healthy.disk).status(), needed == 1 ? Code::kOk : Code::kCorrupt);
+    CHECK_CODE(InspectDirectory(*healthy.disk, kDirectory, 0).verdict, needed == 1 ? Code::kOk : Code::kCorrupt);
     if (needed > 1) CHECK(healthy.disk->Content(kFirst) == bytes);
   }
 }

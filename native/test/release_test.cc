@@ -1,10 +1,10 @@
 // Segments that come and go: opened by their footers, let go when nothing in them lives, used again under a new nonce.
-#include "tools/inspect.h"
 #include "format/sector_sums.h"
 #include "format/spare.h"
 #include "format/witness.h"
 #include "test/support/check.h"
 #include "test/support/fixture.h"
+#include "tools/inspect.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;
@@ -123,7 +123,7 @@ TEST("S18 S49: what holds nothing that lives is let go; what is missing without 
   // The same files missing, and nothing that says they may be.
   before->Erase(JoinPath(kDirectory, SegmentName(1)));
   const Status missing = Journal::Open(*before, TinyOpen(), ignored).status();
-  CHECK_CODE(missing, Code::kRotten);
+  CHECK_CODE(missing, Code::kCorrupt);
   CHECK_EQUAL(missing.message(), JoinPath(kDirectory, SegmentName(1)) + ": this segment is missing");
 }
 
@@ -168,18 +168,18 @@ TEST("S21 S06: a segment that is used again shows a torn write as torn, and no b
     CHECK_EQUAL(opened->report().torn, kept > 0);
   }
   // Nothing of it arrived, and what the earlier life left there had rotted before the file was used again.
-  Bytes rotten = whole;
-  std::copy(old.begin() + last.header.offset, old.end(), rotten.begin() + last.header.offset);
+  Bytes corrupt = whole;
+  std::copy(old.begin() + last.header.offset, old.end(), corrupt.begin() + last.header.offset);
   BlockHeader left;
-  CHECK(ParseBlockHeader(&rotten[last.header.offset], &left));
-  rotten.at(last.header.offset + 300) ^= 1;
-  stopped->SetContent(path, rotten);
+  CHECK(ParseBlockHeader(&corrupt[last.header.offset], &left));
+  corrupt.at(last.header.offset + 300) ^= 1;
+  stopped->SetContent(path, corrupt);
   CHECK_EQUAL(Describe(*MustOpen(*stopped)), before);
   // One byte of the table changed: what is torn cannot be told any more, so nothing is guessed.
   Bytes bytes = whole;
   bytes.at(8192 + 400) ^= 1;
   stopped->SetContent(path, bytes);
-  CHECK_CODE(Journal::Open(*stopped, TinyOpen(), ignored).status(), Code::kRotten);
+  CHECK_CODE(Journal::Open(*stopped, TinyOpen(), ignored).status(), Code::kCorrupt);
 }
 
 TEST("S21: the sums behind a footer are those of what lies in the segment, and count for nothing once they changed") {
@@ -243,7 +243,7 @@ TEST("S09 S18: where a journal starts, a batch that rotted beside the base costs
   // Nothing vouches for what is no batch.
   damaged.at(first.header.offset + 64 + 30) ^= 1;
   disk.SetContent(path, damaged);
-  CHECK_CODE(Journal::Open(disk, TinyOpen(), ignored).status(), Code::kRotten);
+  CHECK_CODE(Journal::Open(disk, TinyOpen(), ignored).status(), Code::kCorrupt);
 }
 
 TEST(

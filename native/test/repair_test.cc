@@ -111,7 +111,7 @@ TEST("S09 S53: scrubbing finds a batch that rotted, tells of it once, and what s
     CHECK_EQUAL(journal.Damage().size(), size_t{1});
     CHECK_EQUAL(journal.stats().damaged, uint64_t{1});
     CHECK(Read(journal, 1).value() == Joined(1, 2));
-    CHECK_CODE(Read(journal, 3).status(), Code::kRotten);
+    CHECK_CODE(Read(journal, 3).status(), Code::kCorrupt);
     CHECK(Read(journal, 4).value() == Joined(4, kBatches));
   }
 }
@@ -120,7 +120,7 @@ TEST("S09 S11: a damaged batch is replaced by the same batch from elsewhere, als
   auto opened = Make();
   Journal& journal = *opened->journal;
   Damage(*opened, 3, 500);
-  CHECK_CODE(Read(journal, 3).status(), Code::kRotten);
+  CHECK_CODE(Read(journal, 3).status(), Code::kCorrupt);
   CHECK_OK(journal.Repair(BatchAt(3)).status());
   CHECK(journal.Damage().empty());
   // Shown to nobody before it is durable.
@@ -137,7 +137,7 @@ TEST("R29: repair takes no other batch than the one that stood there, and none w
   Journal& journal = *opened->journal;
   CHECK_CODE(journal.Repair(BatchAt(3)).status(), Code::kBadOption);
   Damage(*opened, 3, 500);
-  CHECK_CODE(Read(journal, 3).status(), Code::kRotten);
+  CHECK_CODE(Read(journal, 3).status(), Code::kCorrupt);
   CHECK_CODE(journal.Repair(BatchAt(3, 2)).status(), Code::kBadOption);
   CHECK_CODE(journal.Repair(BatchAt(4)).status(), Code::kBadOption);
   CHECK_CODE(journal.Repair(BatchAt(kBatches + 1)).status(), Code::kBadOption);
@@ -176,7 +176,7 @@ TEST("R24: damage goes with the part of the log that is cut") {
   Journal& journal = *opened->journal;
   for (const uint64_t index : {2, 5}) {
     Damage(*opened, index, 500);
-    CHECK_CODE(Read(journal, index).status(), Code::kRotten);
+    CHECK_CODE(Read(journal, index).status(), Code::kCorrupt);
   }
   CHECK_EQUAL(journal.Damage().size(), size_t{2});
   CHECK_OK(journal.TruncateSuffix(0, 5).status());

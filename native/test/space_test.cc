@@ -68,16 +68,16 @@ TEST("a full disk is tried again after pauses that double up to a bound, and at 
   const Status full(Code::kNoSpace, "full");
   const Space::Clock::time_point now{std::chrono::hours(1)};
   Space space;
-  CHECK(!space.lacking());
+  CHECK(!space.is_short());
   CHECK(!space.Tried(Status(Code::kIoError, "another failure"), now));
-  CHECK(!space.lacking());
+  CHECK(!space.is_short());
   CHECK(space.Tried(full, now));
-  CHECK_CODE(space.lack(), Code::kNoSpace);
+  CHECK_CODE(space.shortage(), Code::kNoSpace);
   CHECK(space.next_try() == now + Space::kFirstPause);
   CHECK(!space.Tried(full, now));
   CHECK(space.next_try() == now + 2 * Space::kFirstPause);
   CHECK(!space.Tried(Status(Code::kIoError, "another failure"), now));
-  CHECK(space.lacking());
+  CHECK(space.is_short());
   CHECK(space.next_try() == now + 4 * Space::kFirstPause);  // no failure is met again at once
   for (int tries = 0; tries < 20; ++tries) CHECK(!space.Tried(full, now));
   CHECK(space.next_try() == now + Space::kLongestPause);
@@ -86,7 +86,7 @@ TEST("a full disk is tried again after pauses that double up to a bound, and at 
   CHECK(!space.Tried(full, now));
   CHECK(space.next_try() == now + Space::kFirstPause);
   CHECK(space.Tried(Status(), now));
-  CHECK(!space.lacking());
+  CHECK(!space.is_short());
   CHECK(!space.Tried(Status(), now));
 }
 
@@ -111,7 +111,7 @@ TEST("S27: a full disk refuses batches and nothing else, keeps what it has, and 
   Bytes several = MakeBatch(0, 1, tail + 1, 1, kEntryBytes);
   const Bytes second = MakeBatch(7, 1, 1, 1, kEntryBytes);
   several.insert(several.end(), second.begin(), second.end());
-  CHECK_CODE(full.journal->SealAndAppend(several).status(), Code::kNoSpace);
+  CHECK_CODE(full.journal->FinishAndAppend(several).status(), Code::kNoSpace);
   CHECK_CODE(full.journal->Admit(2, several.size()), Code::kNoSpace);
   // What could never be stored is refused as ever.
   CHECK_CODE(full.Append(kSegment - 8192), Code::kTooLarge);
@@ -136,7 +136,7 @@ TEST("S27: a full disk refuses batches and nothing else, keeps what it has, and 
   CHECK_EQUAL(full.recorder.spaces, 2);
   CHECK(!full.journal->stats().no_space);
   several = second;
-  CHECK_OK(full.journal->SealAndAppend(several).status());
+  CHECK_OK(full.journal->FinishAndAppend(several).status());
   for (int batch = 0; batch < 120; ++batch) CHECK_OK(full.Append());
   const std::string after = Describe(*full.journal);
   CHECK_OK(full.journal->Close());
@@ -242,19 +242,19 @@ TEST("S27 S46: a disk that is full from any moment on loses nothing acknowledged
     FaultFileSystem memory(42);
     FullDisk disk(memory);
     disk.FillAt(from == 0 ? INT32_MAX : from);
-    Life life(disk, [&memory] { return memory.operations(); });
-    const Status status = life.Run();
+    Workload workload(disk, [&memory] { return memory.operations(); });
+    const Status status = workload.Run();
     if (from == 0) asked = disk.asked();
     // Formatting needs the first segment; later on all that cannot be had is left out.
     if (from == 1) {
       CHECK_CODE(status, Code::kNoSpace);
     } else {
       CHECK_OK(status);
-      CHECK_EQUAL(life.failures(), 0);
-      refusals += life.refusals();
+      CHECK_EQUAL(workload.failures(), 0);
+      refusals += workload.refusals();
     }
     for (const Survival survival : {Survival::kNothing, Survival::kEverything, Survival::kRandom}) {
-      Verify(*memory.AfterCrash(survival, static_cast<uint64_t>(from)), life.history(), true);
+      Verify(*memory.AfterCrash(survival, static_cast<uint64_t>(from)), workload.history(), true);
     }
   }
   std::printf("# space was asked for %d times, and something refused %d times\n", asked, refusals);

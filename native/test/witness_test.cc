@@ -2,8 +2,8 @@
 // and what can be had from elsewhere is.
 #include "format/witness.h"
 
-#include "tools/offline_repair.h"
 #include "test/support/healthy.h"
+#include "tools/offline_repair.h"
 
 using namespace scriptorium;
 using namespace scriptorium::test;
@@ -32,7 +32,7 @@ void CheckMissed(const Healthy& healthy, const Damage& damage) {
   const auto disk = FaultFileSystem::FromImage(healthy.disk->Image(), 4);
   damage(*disk);
   const Status status = Open(*disk).status();
-  CHECK_CODE(status, Code::kRotten);
+  CHECK_CODE(status, Code::kCorrupt);
   CHECK_EQUAL(InspectDirectory(*disk, kDirectory, 0).verdict.message(), status.message());
   Result<RepairPlan> plan = PlanRepair(*disk, kDirectory);
   CHECK_OK(plan.status());
@@ -69,7 +69,7 @@ TEST("S17 S18: the newest segments are missed when they are gone, emptied, or ca
     });
     const auto disk = FaultFileSystem::FromImage(healthy.disk->Image(), 5);
     for (uint64_t number = 1; number <= newest; ++number) disk->Erase(JoinPath(kDirectory, SegmentName(number)));
-    CHECK_CODE(Open(*disk).status(), Code::kRotten);
+    CHECK_CODE(Open(*disk).status(), Code::kCorrupt);
   }
 }
 

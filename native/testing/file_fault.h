@@ -14,8 +14,8 @@
 #include <vector>
 
 #include "format/block.h"
-#include "testing/disk_image.h"
 #include "io/file.h"
+#include "testing/disk_image.h"
 
 namespace scriptorium {
 

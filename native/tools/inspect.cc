@@ -84,7 +84,7 @@ Inspection InspectDirectory(FileSystem& files, const std::string& directory, siz
   };
   Result<Recovered> recovered = Recover(files, directory, identity, options, &inspection.report);
   inspection.blocks.assign(newest.begin(), newest.end());
-  if (recovered.status().code() == Code::kRotten) {
+  if (recovered.status().code() == Code::kCorrupt) {
     options.use_footers = true;
     options.on_block = nullptr;
     RecoveryReport report;

@@ -4,10 +4,10 @@
 #include <cstring>
 
 #include "base/crc32c.h"
-#include "journal/journal.h"
-#include "recovery/late_writes.h"
 #include "base/little_endian.h"
 #include "format/witness.h"
+#include "journal/journal.h"
+#include "recovery/late_writes.h"
 
 namespace scriptorium {
 namespace {
@@ -48,8 +48,8 @@ Result<std::optional<Cut>> PlanCut(FileSystem& files, const std::string& directo
   cut.last_sequence = kept.value().report.last_sequence;
   for (const auto& [group, log] : kept.value().index.groups()) cut.keeps.push_back({group, log.tail()});
   // No blocks follow the footer that ends a full segment, so look for lost data from the next segment on.
-  const Position behind_end = refused.finished ? Position{refused.end.segment + 1, 0} : refused.end;
-  Result<BehindEnd> behind = LookBehindEnd(files, directory, identity, volume, behind_end);
+  const Position trailing_data = refused.finished ? Position{refused.end.segment + 1, 0} : refused.end;
+  Result<TrailingData> behind = ScanTrailingData(files, directory, identity, volume, trailing_data);
   if (!behind.ok()) return behind.status();
   cut.loses = std::move(behind.value());
   return std::optional<Cut>(std::move(cut));
@@ -208,7 +208,7 @@ Result<RepairPlan> PlanRepair(FileSystem& files, const std::string& directory) {
   if (!headers.ok()) return headers.status();
   plan.headers = std::move(headers.value());
   const Code verdict = plan.inspection.verdict.code();
-  if (verdict != Code::kRotten && verdict != Code::kUncertainTail) return plan;
+  if (verdict != Code::kCorrupt && verdict != Code::kUncertainTail) return plan;
   Result<Volume> volume = files.Describe(directory);
   if (!volume.ok()) return volume.status();
   Result<std::optional<Cut>> cut = PlanCut(files, directory, identity, volume.value());

@@ -10,8 +10,8 @@
 #include <string>
 #include <vector>
 
-#include "tools/trailing_data.h"
 #include "tools/inspect.h"
+#include "tools/trailing_data.h"
 
 namespace scriptorium {
 
@@ -24,7 +24,7 @@ struct Cut {
     IndexTerm tail;
   };
   std::vector<Kept> keeps;
-  BehindEnd loses;
+  TrailingData loses;
 };
 
 struct RepairPlan {

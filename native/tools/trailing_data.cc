@@ -8,15 +8,15 @@
 namespace scriptorium {
 namespace {
 
-void NoteBatch(const BatchHeader& batch, BehindEnd* behind) {
+void NoteBatch(const BatchHeader& batch, TrailingData* behind) {
   const uint64_t last = batch.last_index();
-  const auto [at, fresh] = behind->lost.try_emplace(batch.group, BehindEnd::Range{batch.first_index, last});
+  const auto [at, fresh] = behind->lost.try_emplace(batch.group, TrailingData::Range{batch.first_index, last});
   if (fresh) return;
   at->second.from = std::min(at->second.from, batch.first_index);
   at->second.to = std::max(at->second.to, last);
 }
 
-void NoteBlock(std::span<const uint8_t> block, const BlockHeader& header, BehindEnd* behind) {
+void NoteBlock(std::span<const uint8_t> block, const BlockHeader& header, TrailingData* behind) {
   ++behind->blocks;
   (void)WalkRecords(block, header, [&](const Record& record) {
     if (record.type == RecordType::kHardState) behind->votes = true;
@@ -27,11 +27,11 @@ void NoteBlock(std::span<const uint8_t> block, const BlockHeader& header, Behind
   });
 }
 
-Status LookThrough(SegmentScanner& scanner, uint32_t from, BehindEnd* behind) {
+Status ScanSegment(SegmentScanner& scanner, uint32_t from, TrailingData* behind) {
   const SegmentHeader& header = scanner.header();
   // Do not count old data in a reused segment file. If the checksums that identify old data are damaged, count it too.
   Result<PriorContent> loaded = LoadPriorContent(scanner.file(), header);
-  if (!loaded.ok() && loaded.status().code() != Code::kRotten) return loaded.status();
+  if (!loaded.ok() && loaded.status().code() != Code::kCorrupt) return loaded.status();
   const PriorContent prior = loaded.ok() ? loaded.value() : PriorContent();
   uint32_t written_end = from;
   uint32_t block_end = from;
@@ -56,11 +56,11 @@ Status LookThrough(SegmentScanner& scanner, uint32_t from, BehindEnd* behind) {
 
 }  // namespace
 
-Result<BehindEnd> LookBehindEnd(FileSystem& files, const std::string& directory, const Identity& identity,
-                                const Volume& volume, Position end) {
+Result<TrailingData> ScanTrailingData(FileSystem& files, const std::string& directory, const Identity& identity,
+                                      const Volume& volume, Position end) {
   Result<std::vector<std::string>> names = files.List(directory);
   if (!names.ok()) return names.status();
-  BehindEnd behind;
+  TrailingData behind;
   for (const uint64_t number : SegmentNumbers(names.value())) {
     if (number < end.segment) continue;
     const std::string path = JoinPath(directory, SegmentName(number));
@@ -68,14 +68,14 @@ Result<BehindEnd> LookBehindEnd(FileSystem& files, const std::string& directory,
     if (!file.ok()) return file.status();
     Result<uint64_t> size = file.value()->Size();
     if (!size.ok()) return size.status();
-    Result<ReadSegmentHeader> header = Status(Code::kRotten, path);
+    Result<ReadSegmentHeader> header = Status(Code::kCorrupt, path);
     if (size.value() >= kMinSegmentBytes) header = LoadSegmentHeader(*file.value(), number, identity);
     if (header.ok() && header.value().header.segment_bytes <= size.value()) {
       SegmentScanner scanner(*file.value(), header.value().header, volume.alignment);
       const uint32_t begin = header.value().header.blocks_begin();
       const uint32_t from = number == end.segment ? std::max(end.offset, begin) : begin;
-      if (Status status = LookThrough(scanner, from, &behind); !status.ok()) return status;
-    } else if (header.ok() || header.status().code() == Code::kRotten) {
+      if (Status status = ScanSegment(scanner, from, &behind); !status.ok()) return status;
+    } else if (header.ok() || header.status().code() == Code::kCorrupt) {
       // This segment file has no valid header, so a repair would cut off the whole file.
       behind.bytes += size.value();
       behind.segments.push_back(number);

@@ -1,18 +1,18 @@
 // Lists the data after the last valid block of a journal that cannot be opened. A repair would cut off this data.
 // Damaged records are missing from the list, and listed records may never have been acknowledged.
-#ifndef SCRIPTORIUM_BEHIND_END_H_
-#define SCRIPTORIUM_BEHIND_END_H_
+#ifndef SCRIPTORIUM_TRAILING_DATA_H_
+#define SCRIPTORIUM_TRAILING_DATA_H_
 
 #include <cstdint>
 #include <map>
 #include <vector>
 
-#include "io/file.h"
 #include "format/segment.h"
+#include "io/file.h"
 
 namespace scriptorium {
 
-struct BehindEnd {
+struct TrailingData {
   struct Range {
     uint64_t from;
     uint64_t to;
@@ -24,9 +24,9 @@ struct BehindEnd {
   std::vector<uint64_t> segments;
 };
 
-Result<BehindEnd> LookBehindEnd(FileSystem& files, const std::string& directory, const Identity& identity,
-                                const Volume& volume, Position end);
+Result<TrailingData> ScanTrailingData(FileSystem& files, const std::string& directory, const Identity& identity,
+                                      const Volume& volume, Position end);
 
 }  // namespace scriptorium
 
-#endif  // SCRIPTORIUM_BEHIND_END_H_
+#endif  // SCRIPTORIUM_TRAILING_DATA_H_

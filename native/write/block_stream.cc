@@ -10,7 +10,7 @@ namespace {
 
 size_t BlockBytesFor(size_t payload_bytes) { return kBlockHeaderBytes + RecordBytes(payload_bytes); }
 
-uint64_t RoomToFinish(const FooterBuilder& footer, size_t records, size_t payload_bytes, const Geometry& geometry) {
+uint64_t SpaceToFinish(const FooterBuilder& footer, size_t records, size_t payload_bytes, const Geometry& geometry) {
   return footer.SpaceWith(records, payload_bytes, geometry.alignment) +
          SectorSumsBytes(geometry.end, geometry.alignment);
 }
@@ -19,8 +19,8 @@ uint64_t SealBytes(const Geometry& geometry) { return RoundUp(BlockBytesFor(0), 
 
 uint64_t Reserve(const FooterBuilder& footer, RecordType type, size_t payload_bytes, const Geometry& geometry) {
   // Every record but a seal must leave room for a seal: an empty record, appended once when the journal becomes idle.
-  if (type == RecordType::kSeal) return RoomToFinish(footer, 1, 0, geometry);
-  return RoomToFinish(footer, 2, HoldsBatch(type) ? 0 : payload_bytes, geometry) + SealBytes(geometry);
+  if (type == RecordType::kSeal) return SpaceToFinish(footer, 1, 0, geometry);
+  return SpaceToFinish(footer, 2, HoldsBatch(type) ? 0 : payload_bytes, geometry) + SealBytes(geometry);
 }
 
 }  // namespace
@@ -37,11 +37,11 @@ BlockStream::BlockStream(size_t max_block_bytes, const Start& start, SegmentStor
 
 Status BlockStream::Admit(RecordType type, size_t payload_bytes, bool promised) {
   if (!promised) {
-    if (Status status = RoomAtHand(); !status.ok()) return status;
+    if (Status status = SpaceLeft(); !status.ok()) return status;
   }
-  const int64_t room = begun_ ? RoomBehind(type, payload_bytes) : -1;
-  if (room >= (promised ? 0 : ReserveFrom(type))) return Status();
-  if (room >= 0) return segments_.RoomFor(Next());
+  const int64_t free_space = begun_ ? SpaceBehind(type, payload_bytes) : -1;
+  if (free_space >= (promised ? 0 : ReserveFrom(type))) return Status();
+  if (free_space >= 0) return segments_.SpaceFor(Next());
   const Geometry fresh = segments_.GeometryOf(Next());
   uint64_t base_bytes = kBlockHeaderBytes;
   uint64_t blocks = 2;
@@ -57,25 +57,25 @@ Status BlockStream::Admit(RecordType type, size_t payload_bytes, bool promised) 
   if (promised) return Status();
   // A batch that takes the reserve of the next segment needs the one after it as well.
   const bool takes_reserve = HoldsBatch(type) && needed + ReservedBytes(capacity, fresh.alignment) > capacity;
-  return segments_.RoomFor(Next() + (takes_reserve ? 1 : 0));
+  return segments_.SpaceFor(Next() + (takes_reserve ? 1 : 0));
 }
 
 Status BlockStream::AdmitBatches(size_t batches, size_t record_bytes) {
-  if (Status status = RoomAtHand(); !status.ok()) return status;
+  if (Status status = SpaceLeft(); !status.ok()) return status;
   // Allow for half-empty blocks: a block ends early if the next record does not fit.
   const size_t blocks = 2 + 2 * record_bytes / max_block_bytes_;
   const uint64_t needed = record_bytes + blocks * (kBlockHeaderBytes + geometry_.alignment) +
-                          RoomToFinish(segment_.footer, batches + 1, 0, geometry_) + SealBytes(geometry_);
+                          SpaceToFinish(segment_.footer, batches + 1, 0, geometry_) + SealBytes(geometry_);
   const uint64_t from = open_->position().offset + (open_->empty() ? 0 : open_->block_bytes());
   if (begun_ && from + needed + static_cast<uint64_t>(BatchReserve()) <= geometry_.end) return Status();
   // Count on half of each further segment, because a batch that does not fit at the end of one begins the next one.
   const Geometry fresh = segments_.GeometryOf(Next());
-  return segments_.RoomFor(Next() + needed / ((fresh.end - fresh.begin) / 2));
+  return segments_.SpaceFor(Next() + needed / ((fresh.end - fresh.begin) / 2));
 }
 
 bool BlockStream::NearEnd() const {
   const size_t large = std::min<size_t>(kMaxBatchBytes, (geometry_.end - geometry_.begin) / 4);
-  return begun_ && RoomBehind(RecordType::kBatch, large) < BatchReserve();
+  return begun_ && SpaceBehind(RecordType::kBatch, large) < BatchReserve();
 }
 
 BlockStream::Appended BlockStream::Append(RecordType type, uint64_t group, std::span<const uint8_t> payload) {
@@ -98,7 +98,7 @@ size_t BlockStream::BeginSegment() {
 }
 
 BlockStream::Appended BlockStream::Place(RecordType type, uint64_t group, std::span<const uint8_t> payload) {
-  MakeRoom(payload.size());
+  EnsureSpace(payload.size());
   Appended appended;
   appended.ticket = next_ordinal_++;
   const uint32_t offset = open_->Append(type, group, appended.ticket, payload);
@@ -109,10 +109,10 @@ BlockStream::Appended BlockStream::Place(RecordType type, uint64_t group, std::s
 }
 
 // Returns NO_SPACE if the file of the current segment cannot be created because the disk is full.
-Status BlockStream::RoomAtHand() {
+Status BlockStream::SpaceLeft() {
   const uint32_t segment = open_->position().segment;
   at_hand_ = at_hand_ || segments_.Exists(segment);
-  return at_hand_ ? Status() : segments_.RoomFor(segment);
+  return at_hand_ ? Status() : segments_.SpaceFor(segment);
 }
 
 int64_t BlockStream::BatchReserve() const {
@@ -126,14 +126,14 @@ int64_t BlockStream::ReserveFrom(RecordType type) const {
   return type == RecordType::kMovedBatch ? BatchReserve() / 2 : BatchReserve();
 }
 
-uint64_t BlockStream::RoomForMoves() {
-  if (!begun_ || !RoomAtHand().ok()) return 0;
-  const int64_t room = RoomBehind(RecordType::kMovedBatch, 0) - ReserveFrom(RecordType::kMovedBatch);
-  return static_cast<uint64_t>(std::max<int64_t>(room, 0));
+uint64_t BlockStream::SpaceForMoves() {
+  if (!begun_ || !SpaceLeft().ok()) return 0;
+  const int64_t free_space = SpaceBehind(RecordType::kMovedBatch, 0) - ReserveFrom(RecordType::kMovedBatch);
+  return static_cast<uint64_t>(std::max<int64_t>(free_space, 0));
 }
 
 // Returns the bytes left in the segment after a new record and the footer. Negative if the record does not fit.
-int64_t BlockStream::RoomBehind(RecordType type, size_t payload_bytes) const {
+int64_t BlockStream::SpaceBehind(RecordType type, size_t payload_bytes) const {
   uint64_t end = open_->position().offset;
   if (open_->Fits(payload_bytes)) {
     end += RoundUp(kBlockHeaderBytes + open_->body_bytes() + RecordBytes(payload_bytes), geometry_.alignment);
@@ -168,7 +168,7 @@ void BlockStream::FinishSegment() {
   at_hand_ = false;
 }
 
-void BlockStream::MakeRoom(size_t payload_bytes) {
+void BlockStream::EnsureSpace(size_t payload_bytes) {
   if (open_->Fits(payload_bytes)) return;
   if (open_->empty()) {
     Block unused = std::move(open_);

@@ -19,8 +19,8 @@
 #include "format/base_record.h"
 #include "format/block.h"
 #include "format/footer.h"
-#include "write/segment_store.h"
 #include "format/trailer.h"
+#include "write/segment_store.h"
 
 namespace scriptorium {
 
@@ -52,7 +52,7 @@ class BlockStream {
   Status AdmitBatches(size_t batches, size_t record_bytes);
   Status AdmitSmall() { return Admit(RecordType::kCommitHint, size_t{kFewBlocks} * geometry_.alignment, false); }
   // Returns how many bytes of batches can be moved from older segments to the current segment.
-  uint64_t RoomForMoves();
+  uint64_t SpaceForMoves();
   // Size of the Raft group states in this segment. 0 (unknown) if the segment began before the journal was opened.
   size_t base_bytes() const { return base_bytes_; }
   bool NearEnd() const;
@@ -79,15 +79,15 @@ class BlockStream {
 
  private:
   Appended Place(RecordType type, uint64_t group, std::span<const uint8_t> payload);
-  int64_t RoomBehind(RecordType type, size_t payload_bytes) const;
-  bool FitsSegment(RecordType type, size_t payload_bytes) const { return RoomBehind(type, payload_bytes) >= 0; }
+  int64_t SpaceBehind(RecordType type, size_t payload_bytes) const;
+  bool FitsSegment(RecordType type, size_t payload_bytes) const { return SpaceBehind(type, payload_bytes) >= 0; }
   int64_t BatchReserve() const;
   int64_t ReserveFrom(RecordType type) const;
-  Status RoomAtHand();
+  Status SpaceLeft();
   // Number of the first segment that has no record yet.
   uint64_t Next() const { return uint64_t{open_->position().segment} + (begun_ ? 1 : 0); }
   void FinishSegment();
-  void MakeRoom(size_t payload_bytes);
+  void EnsureSpace(size_t payload_bytes);
   void CloseBlock(size_t next_payload_bytes);
   void OpenBlock(Position position, uint64_t sequence, size_t payload_bytes);
 

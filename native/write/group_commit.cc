@@ -76,7 +76,7 @@ Status GroupCommit::Admit(RecordType type, size_t payload_bytes, bool promised) 
 Status GroupCommit::AdmitAny(bool promised) const {
   if (!failure_.ok()) return failure_;
   if (closing_) return Status(Code::kClosed, "the journal was closed");
-  return promised ? Status() : room_.lack();
+  return promised ? Status() : space_.shortage();
 }
 
 Status GroupCommit::AdmitPending(size_t record_bytes) const {
@@ -127,13 +127,13 @@ bool GroupCommit::Drive(bool wait) {
     moved = true;
     SubmitWaiting();
   }
-  return moved && (closing_ || !Stranded());
+  return moved && (closing_ || !BlockedOnSpace());
 }
 
 bool GroupCommit::SubmitWaiting() {
   bool submitted = false;
   InFlight next;
-  while (!failed_ && !lacking_ && in_flight_.size() < options_.depth && TakeNext(&next)) {
+  while (!failed_ && !is_short_ && in_flight_.size() < options_.depth && TakeNext(&next)) {
     Submit(std::move(next));
     submitted = true;
   }
@@ -178,16 +178,16 @@ bool GroupCommit::EnterSegment(uint32_t segment) {
     begins_to_wait = !std::exchange(waits_for_segment_, true);
   }
   if (options_.driven_by == DrivenBy::kCaller && !closing_ && !segments_.Prepared(segment)) {
-    if (begins_to_wait && !segments_.space().ok()) listener_.OnStranded();
+    if (begins_to_wait && !segments_.space().ok()) listener_.OnBlockedOnSpace();
     return false;
   }
   Result<SegmentStore::Writable> opened = segments_.OpenForWriting(segment);
   if (!opened.ok()) {
     // If disk space or file descriptors are missing, try again later. But if the journal is closing, fail at once.
-    if (!opened.status().lacking() || closing_) {
+    if (!opened.status().is_short() || closing_) {
       Fail(opened.status());
     } else if (begins_to_wait) {
-      listener_.OnStranded();
+      listener_.OnBlockedOnSpace();
     }
     return false;
   }
@@ -220,16 +220,16 @@ void GroupCommit::Write(const InFlight& block) {
 }
 
 // Whether blocks must be written again because the disk was full. Returns false while a write is in progress.
-bool GroupCommit::Stranded() const {
-  return lacking_ && std::all_of(in_flight_.begin(), in_flight_.end(), [](const InFlight& b) { return b.done; });
+bool GroupCommit::BlockedOnSpace() const {
+  return is_short_ && std::all_of(in_flight_.begin(), in_flight_.end(), [](const InFlight& b) { return b.done; });
 }
 
 // Writes all unacknowledged blocks again, even blocks without an error, because a failed flush can affect any block.
 bool GroupCommit::WriteAgain() {
-  if (failed_ || !Stranded()) return false;
+  if (failed_ || !BlockedOnSpace()) return false;
   {
     const std::lock_guard lock(mutex_);
-    if (options_.driven_by != DrivenBy::kNobody && !closing_ && Clock::now() < room_.next_try()) return false;
+    if (options_.driven_by != DrivenBy::kNobody && !closing_ && Clock::now() < space_.next_try()) return false;
     writing_again_ = true;
   }
   for (InFlight& block : in_flight_) {
@@ -240,27 +240,27 @@ bool GroupCommit::WriteAgain() {
 }
 
 // After the disk was full, blocks are written again. Returns true when all these writes have succeeded.
-bool GroupCommit::SettleRoom() {
-  if (completions_.empty() || !Stranded()) return false;
-  const Status lack = std::exchange(lack_, Status());
-  lacking_ = !lack.ok();
-  bool news;
+bool GroupCommit::SettleSpace() {
+  if (completions_.empty() || !BlockedOnSpace()) return false;
+  const Status shortage = std::exchange(shortage_, Status());
+  is_short_ = !shortage.ok();
+  bool changed;
   bool again;
   {
     const std::lock_guard lock(mutex_);
-    news = room_.Tried(lack, Clock::now());
+    changed = space_.Tried(shortage, Clock::now());
     again = std::exchange(writing_again_, false);
   }
-  if (lacking_ && closing_ && again) {
+  if (is_short_ && closing_ && again) {
     // The disk is still full while the journal closes. There is no later retry, so the journal fails.
-    Fail(lack);
+    Fail(shortage);
     return false;
   }
   work_.notify_one();
-  if (lacking_) segments_.GiveUpSpares();
-  if (news) listener_.OnSpace();
-  if (news && lacking_) listener_.OnStranded();
-  return !lacking_;
+  if (is_short_) segments_.GiveUpSpares();
+  if (changed) listener_.OnSpace();
+  if (changed && is_short_) listener_.OnBlockedOnSpace();
+  return !is_short_;
 }
 
 bool GroupCommit::Collect(bool wait) {
@@ -268,8 +268,8 @@ bool GroupCommit::Collect(bool wait) {
   queue_->Reap(wait, &completions_);
   for (const Completion& completion : completions_) {
     if (completion.status.code() == Code::kNoSpace) {
-      lacking_ = true;
-      lack_ = completion.status;
+      is_short_ = true;
+      shortage_ = completion.status;
     } else if (!completion.status.ok()) {
       Fail(completion.status);
     }
@@ -277,7 +277,7 @@ bool GroupCommit::Collect(bool wait) {
       if (block.header.sequence == completion.tag) block.done = true;
     }
   }
-  if (!failed_ && (!lacking_ || SettleRoom())) Publish();
+  if (!failed_ && (!is_short_ || SettleSpace())) Publish();
   return !completions_.empty();
 }
 
@@ -354,7 +354,7 @@ void GroupCommit::Fail(const Status& cause) {
   if (failed_) return;
   failed_ = true;
   // Report a full disk as NO_SPACE, not as a failed journal. Otherwise an operator would suspect a broken disk.
-  const bool full = cause.code() == Code::kNoSpace || (cause.lacking() && in_flight_.empty());
+  const bool full = cause.code() == Code::kNoSpace || (cause.is_short() && in_flight_.empty());
   const Status status = full ? cause : cause.As(Code::kJournalFailed);
   {
     // Store the failure before calling the listener, so that no record is accepted after the call.
@@ -376,8 +376,8 @@ void GroupCommit::RunWriter() {
     if (Drive(true)) continue;
     std::unique_lock lock(mutex_);
     if (!failure_.ok()) return;
-    if (room_.lacking()) {
-      work_.wait_until(lock, room_.next_try(), [&] { return closing_.load(); });
+    if (space_.is_short()) {
+      work_.wait_until(lock, space_.next_try(), [&] { return closing_.load(); });
     } else if (!stream_.empty()) {
       // Sleep only if the batching policy delays the block. Without a delay, the new records can be written at once.
       if (lingering_since_) {
@@ -402,8 +402,8 @@ void GroupCommit::RunTimer() {
     bool due = false;
     if (writing_again_) {
       work_.wait(lock, [&] { return !writing_again_ || closing_ || !failure_.ok(); });
-    } else if (room_.lacking()) {
-      due = !work_.wait_until(lock, room_.next_try(), [&] { return writing_again_ || closing_; });
+    } else if (space_.is_short()) {
+      due = !work_.wait_until(lock, space_.next_try(), [&] { return writing_again_ || closing_; });
     } else if (lingering_since_) {
       thread_waits_ = true;
       due = work_.wait_until(lock, linger_until_) == std::cv_status::timeout && lingering_since_.has_value();
@@ -469,14 +469,14 @@ Status GroupCommit::Close() {
   return failure();
 }
 
-Status GroupCommit::room() const {
+Status GroupCommit::free_space() const {
   const std::lock_guard lock(mutex_);
-  return room_.lack();
+  return space_.shortage();
 }
 
-Status GroupCommit::stranded() const {
+Status GroupCommit::blocked_on_space() const {
   const std::lock_guard lock(mutex_);
-  return waits_for_segment_ && !room_.lacking() ? segments_.space() : room_.lack();
+  return waits_for_segment_ && !space_.is_short() ? segments_.space() : space_.shortage();
 }
 
 Status GroupCommit::failure() const {

@@ -38,14 +38,14 @@
 #include <utility>
 #include <vector>
 
+#include "base/stats.h"
+#include "base/thread.h"
+#include "io/write_queue.h"
 #include "write/batching.h"
 #include "write/block_stream.h"
 #include "write/block_window.h"
 #include "write/segment_store.h"
 #include "write/space.h"
-#include "base/stats.h"
-#include "base/thread.h"
-#include "io/write_queue.h"
 
 namespace scriptorium {
 
@@ -66,7 +66,7 @@ class JournalListener {
   // The disk has become full, or has free space again.
   virtual void OnSpace() {}
   // The disk is full, so appended records cannot become durable until it has free space.
-  virtual void OnStranded() {}
+  virtual void OnBlockedOnSpace() {}
 };
 
 enum class DrivenBy : uint8_t { kThread, kCaller, kNobody };
@@ -100,9 +100,9 @@ class GroupCommit {
   Status AdmitAll(size_t batches, size_t record_bytes);
   Status AdmitSmall();
   bool NearEnd() const;
-  uint64_t RoomForMoves() {
+  uint64_t SpaceForMoves() {
     const std::lock_guard lock(mutex_);
-    return stream_.RoomForMoves();
+    return stream_.SpaceForMoves();
   }
   size_t base_bytes() const {
     const std::lock_guard lock(mutex_);
@@ -123,9 +123,9 @@ class GroupCommit {
   uint64_t begun_sequence() const { return begun_sequence_; }
   Status failure() const;
   // Returns NO_SPACE with the cause while the disk is too full for writes to an existing segment.
-  Status room() const;
+  Status free_space() const;
   // Returns NO_SPACE with the cause while appended records wait for free disk space.
-  Status stranded() const;
+  Status blocked_on_space() const;
   int event_descriptor() const { return queue_->event_descriptor(); }
   const BlockWindow& window() const { return window_; }
 
@@ -151,9 +151,9 @@ class GroupCommit {
   bool EnterSegment(uint32_t segment);
   void Submit(InFlight next);
   void Write(const InFlight& block);
-  bool Stranded() const;
+  bool BlockedOnSpace() const;
   bool WriteAgain();
-  bool SettleRoom();
+  bool SettleSpace();
   bool Collect(bool wait);
   // Waits until no write is in progress. The caller must hold disk_mutex_.
   void AwaitWrites() {
@@ -181,7 +181,7 @@ class GroupCommit {
   size_t promised_bytes_ = 0;       // Bytes that AdmitAll() promised to accept, minus the bytes appended since.
   bool waits_for_segment_ = false;  // True while the next block waits for its segment file.
   bool thread_waits_ = false;
-  Space room_;                  // Says whether blocks lack disk space, and when to write them again.
+  Space space_;                 // Says whether blocks lack disk space, and when to write them again.
   bool writing_again_ = false;  // True while blocks are written again because the disk was full.
   std::atomic<bool> closing_{false};
   bool sealed_;
@@ -206,8 +206,8 @@ class GroupCommit {
   std::atomic<uint64_t> told_sequence_;
   std::atomic<uint64_t> begun_sequence_{0};
   bool failed_ = false;
-  bool lacking_ = false;  // True while blocks must be written again because the disk was full.
-  Status lack_;           // Last NO_SPACE error of the blocks in flight; OK if there is none.
+  bool is_short_ = false;  // True while blocks must be written again because the disk was full.
+  Status shortage_;        // Last NO_SPACE error of the blocks in flight; OK if there is none.
   std::atomic<size_t> in_flight_count_{0};
 
   BlockWindow window_;

@@ -38,29 +38,29 @@ bool SegmentStore::AnyBelow(uint64_t number) const {
   return !headers_.empty() && headers_.begin()->first < number;
 }
 
-Status SegmentStore::RoomFor(uint64_t number) {
+Status SegmentStore::SpaceFor(uint64_t number) {
   std::unique_lock lock(mutex_);
   for (;;) {
     const uint64_t newest = headers_.rbegin()->first;
-    const bool is_reliable = !unfilled_ || !space_.lacking();
+    const bool is_reliable = !unfilled_ || !space_.is_short();
     if (number <= newest + (is_reliable ? reserved_.size() : 0)) return Status();
     // While space is lacking, the background thread or the writer tries again from time to time. Do not wait for it.
-    if (space_.lacking() && (options_.own_thread || !is_reliable)) return space_.lack();
+    if (space_.is_short() && (options_.own_thread || !is_reliable)) return space_.shortage();
     if (reserving_) {
       changed_.wait(lock);
       continue;
     }
     const Status status = Reserve(lock);
-    NoteRoom(lock, status);
+    NoteSpace(lock, status);
     // Report only a lack of disk space, descriptors or memory. The writer reports other errors when it opens the
     // segment.
-    if (!status.ok()) return status.lacking() ? status : Status();
+    if (!status.ok()) return status.is_short() ? status : Status();
   }
 }
 
 Status SegmentStore::space() const {
   std::lock_guard lock(mutex_);
-  return space_.lack();
+  return space_.shortage();
 }
 
 void SegmentStore::OnSpace(std::function<void()> callback) {
@@ -105,13 +105,13 @@ Status SegmentStore::CheckPresent() {
 
 Result<SegmentStore::Writable> SegmentStore::OpenForWriting(uint64_t number) {
   if (Status status = Ensure(number); !status.ok()) return status;
-  Result<Writable> opened = Insist([&] { return OpenExisting(number); });
+  Result<Writable> opened = Retry([&] { return OpenExisting(number); });
   std::unique_lock lock(mutex_);
-  const bool lacking = opened.status().lacking();
-  if (lacking || unopened_ == number) {
+  const bool is_short = opened.status().is_short();
+  if (is_short || unopened_ == number) {
     // The background thread tries to open the segment again, and tells the writer when this succeeds.
-    unopened_ = lacking ? number : 0;
-    NoteRoom(lock, lacking ? opened.status() : Status());
+    unopened_ = is_short ? number : 0;
+    NoteSpace(lock, is_short ? opened.status() : Status());
     Notify();
   }
   return opened;
@@ -139,7 +139,7 @@ bool SegmentStore::Prepared(uint64_t number) {
   PrepareAhead(number);
   std::lock_guard lock(mutex_);
   if (headers_.find(number) != headers_.end()) return number != unopened_;
-  return !preparing_ && tried_ >= number && !space_.lacking();
+  return !preparing_ && tried_ >= number && !space_.is_short();
 }
 
 void SegmentStore::OnPrepared(std::function<void()> callback) {
@@ -182,7 +182,7 @@ void SegmentStore::Finish(const Trailer& trailer, std::unique_ptr<SectorSums> su
 void SegmentStore::Written() {
   if (written_.load(std::memory_order_relaxed) || written_.exchange(true)) return;
   std::lock_guard lock(mutex_);
-  look_at_ = Space::Clock::now() + kLookEvery;
+  next_poll_ = Space::Clock::now() + kPollEvery;
   Notify();
 }
 
@@ -243,7 +243,7 @@ bool SegmentStore::CloseReadingFiles() {
 
 // Runs `attempt`. If file descriptors ran out, closes the files kept for later reads and tries once more.
 template <typename Attempt>
-std::invoke_result_t<Attempt> SegmentStore::Insist(Attempt attempt) {
+std::invoke_result_t<Attempt> SegmentStore::Retry(Attempt attempt) {
   auto result = attempt();
   return result.status().code() == Code::kExhausted && CloseReadingFiles() ? attempt() : std::move(result);
 }
@@ -281,7 +281,7 @@ Status SegmentStore::Reserve(std::unique_lock<std::mutex>& lock) {
     spares_.pop_back();
   }
   lock.unlock();
-  const Result<uint64_t> found = Insist([&] { return FindSpace(spare); });
+  const Result<uint64_t> found = Retry([&] { return FindSpace(spare); });
   lock.lock();
   if (found.ok()) reserved_.push_back(found.value());
   // After a lack of descriptors or memory, keep the spare file: it can still become a segment later.
@@ -304,7 +304,7 @@ Result<uint64_t> SegmentStore::FindSpace(std::optional<uint64_t> spare) {
     (void)files_.Remove(JoinPath(directory, SpareName(*spare)));
   }
   const uint64_t number = next_new_spare_++;
-  const Status status = MakeRoom(files_, JoinPath(directory, SpareName(number)), bytes, direct).status();
+  const Status status = EnsureSpace(files_, JoinPath(directory, SpareName(number)), bytes, direct).status();
   return status.ok() ? Result<uint64_t>(number) : status;
 }
 
@@ -313,7 +313,7 @@ Status SegmentStore::Prepare(std::unique_lock<std::mutex>& lock, uint64_t number
   tried_ = std::max(tried_, number);
   Status status = Make(lock, number);
   // A spare file may be unreadable. Then try another file.
-  if (!status.ok() && !status.lacking() && !stopped_) status = Make(lock, number);
+  if (!status.ok() && !status.is_short() && !stopped_) status = Make(lock, number);
   preparing_ = false;
   Notify();
   return status;
@@ -323,7 +323,7 @@ Status SegmentStore::Make(std::unique_lock<std::mutex>& lock, uint64_t number) {
   changed_.wait(lock, [&] { return !reserving_; });
   if (reserved_.empty()) {
     if (Status status = Reserve(lock); !status.ok()) {
-      NoteRoom(lock, status);
+      NoteSpace(lock, status);
       return status;
     }
   }
@@ -331,13 +331,13 @@ Status SegmentStore::Make(std::unique_lock<std::mutex>& lock, uint64_t number) {
   const uint64_t spare = reserved_.front();
   lock.unlock();
   Result<MadeSegment> made =
-      Insist([&] { return UseSpare(files_, options_.directory, spare, header, options_.volume.direct, &stopped_); });
+      Retry([&] { return UseSpare(files_, options_.directory, spare, header, options_.volume.direct, &stopped_); });
   const Code code = made.status().code();
   const bool is_useless = !made.ok() && code != Code::kClosed && code != Code::kExhausted;
   if (is_useless) (void)files_.Remove(JoinPath(options_.directory, SpareName(spare)));
   lock.lock();
   if (made.ok() || is_useless) reserved_.pop_front();
-  unfilled_ = made.status().lacking();
+  unfilled_ = made.status().is_short();
   if (unfilled_) {
     spares_.insert(spares_.end(), reserved_.begin(), reserved_.end());
     reserved_.clear();
@@ -346,11 +346,11 @@ Status SegmentStore::Make(std::unique_lock<std::mutex>& lock, uint64_t number) {
     headers_[number] = made.value().header;
     made_ = std::move(made.value());
   }
-  NoteRoom(lock, made.status());
+  NoteSpace(lock, made.status());
   return made.status();
 }
 
-void SegmentStore::NoteRoom(std::unique_lock<std::mutex>& lock, const Status& tried) {
+void SegmentStore::NoteSpace(std::unique_lock<std::mutex>& lock, const Status& tried) {
   if (!space_.Tried(tried, Space::Clock::now()) || !on_space_) return;
   const auto callback = on_space_;
   lock.unlock();
@@ -359,7 +359,7 @@ void SegmentStore::NoteRoom(std::unique_lock<std::mutex>& lock, const Status& tr
 }
 
 bool SegmentStore::DueToRetry() const {
-  return options_.own_thread && space_.lacking() && space_.next_try() <= Space::Clock::now();
+  return options_.own_thread && space_.is_short() && space_.next_try() <= Space::Clock::now();
 }
 
 bool SegmentStore::Work(std::unique_lock<std::mutex>& lock) {
@@ -367,19 +367,19 @@ bool SegmentStore::Work(std::unique_lock<std::mutex>& lock) {
     TryToOpen(lock);
   } else if ((wanted_ > tried_ || DueToRetry()) && !preparing_) {
     // If space was lacking for a segment that nobody has asked this thread for, try to make the next one.
-    const uint64_t number = space_.lacking() ? std::max(wanted_, headers_.rbegin()->first + 1) : wanted_;
+    const uint64_t number = space_.is_short() ? std::max(wanted_, headers_.rbegin()->first + 1) : wanted_;
     // Ignore errors here: the writer tries again when it needs the segment, and then reports the error.
     if (headers_.find(number) == headers_.end()) (void)Prepare(lock, number);
     tried_ = number;
-    if (!space_.lacking() || headers_.find(number) != headers_.end()) CallPrepared(lock);
+    if (!space_.is_short() || headers_.find(number) != headers_.end()) CallPrepared(lock);
   } else if (!finished_.empty()) {
     WriteTrailerOf(lock);
   } else if (freed_ < released_) {
     Free(lock);
   } else if (spares_.size() > (give_up_spares_ ? 0 : options_.max_spares)) {
     RemoveSpare(lock);
-  } else if (options_.own_thread && look_at_ <= Space::Clock::now()) {
-    Look(lock);
+  } else if (options_.own_thread && next_poll_ <= Space::Clock::now()) {
+    Inspect(lock);
   } else {
     give_up_spares_ = false;
     return false;
@@ -399,19 +399,19 @@ void SegmentStore::TryToOpen(std::unique_lock<std::mutex>& lock) {
   lock.unlock();
   const Status status = files_.Open(path, OpenMode::kReadWrite, options_.volume.direct).status();
   lock.lock();
-  NoteRoom(lock, status.lacking() ? status : Status());
-  if (status.lacking()) return;
+  NoteSpace(lock, status.is_short() ? status : Status());
+  if (status.is_short()) return;
   unopened_ = 0;
   CallPrepared(lock);
 }
 
-void SegmentStore::Look(std::unique_lock<std::mutex>& lock) {
-  look_at_ = Space::Clock::time_point::max();
+void SegmentStore::Inspect(std::unique_lock<std::mutex>& lock) {
+  next_poll_ = Space::Clock::time_point::max();
   written_ = false;
   const auto callback = on_lost_;
   lock.unlock();
   const Status status = CheckPresent();
-  if (!status.ok() && !status.lacking() && callback) callback(status);
+  if (!status.ok() && !status.is_short() && callback) callback(status);
   lock.lock();
 }
 
@@ -438,12 +438,12 @@ void SegmentStore::Free(std::unique_lock<std::mutex>& lock) {
     numbers.push_back(at->first);
   }
   std::erase_if(reading_, [&](const auto& open) { return open.first < below; });
-  size_t room = options_.max_spares - std::min<size_t>(options_.max_spares, spares_.size());
+  size_t free_space = options_.max_spares - std::min<size_t>(options_.max_spares, spares_.size());
   lock.unlock();
   std::vector<uint64_t> spares;
   Status status;
   for (const uint64_t number : numbers) {
-    const bool keep = spares.size() < room;
+    const bool keep = spares.size() < free_space;
     status = keep ? files_.Rename(PathOf(number), JoinPath(options_.directory, SpareName(number)))
                   : files_.Remove(PathOf(number));
     if (!status.ok()) break;
@@ -480,12 +480,12 @@ void SegmentStore::Run() {
     const bool more = callback && callback();
     lock.lock();
     if (more) continue;
-    const auto news = [&] { return stopped_ || notices_ != noticed; };
-    const auto next = space_.lacking() ? std::min(space_.next_try(), look_at_) : look_at_;
+    const auto changed = [&] { return stopped_ || notices_ != noticed; };
+    const auto next = space_.is_short() ? std::min(space_.next_try(), next_poll_) : next_poll_;
     if (next == Space::Clock::time_point::max()) {
-      changed_.wait(lock, news);
+      changed_.wait(lock, changed);
     } else {
-      changed_.wait_until(lock, next, news);
+      changed_.wait_until(lock, next, changed);
     }
   }
   while (!finished_.empty()) WriteTrailerOf(lock);

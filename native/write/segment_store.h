@@ -21,13 +21,13 @@
 #include <type_traits>
 #include <vector>
 
-#include "io/file.h"
+#include "base/thread.h"
 #include "format/sector_sums.h"
 #include "format/segment.h"
-#include "write/space.h"
 #include "format/spare.h"
-#include "base/thread.h"
 #include "format/trailer.h"
+#include "io/file.h"
+#include "write/space.h"
 
 namespace scriptorium {
 
@@ -60,7 +60,7 @@ class SegmentStore {
   Geometry GeometryOf(uint64_t number) const;
   bool Exists(uint64_t number) const;
   // Returns OK once disk space is reserved for all segments up to `number`, or an error if the disk is full.
-  Status RoomFor(uint64_t number);
+  Status SpaceFor(uint64_t number);
   // Returns OK, or why no new segment can be made. When this changes, OnSpace()'s callback is called, on any thread.
   Status space() const;
   void OnSpace(std::function<void()> callback);
@@ -114,19 +114,19 @@ class SegmentStore {
   void Free(std::unique_lock<std::mutex>& lock);
   Result<Writable> OpenExisting(uint64_t number);
   void TryToOpen(std::unique_lock<std::mutex>& lock);
-  void Look(std::unique_lock<std::mutex>& lock);
-  void NoteRoom(std::unique_lock<std::mutex>& lock, const Status& tried);
+  void Inspect(std::unique_lock<std::mutex>& lock);
+  void NoteSpace(std::unique_lock<std::mutex>& lock, const Status& tried);
   void CallPrepared(std::unique_lock<std::mutex>& lock);
   bool CloseReadingFiles();
   template <typename Attempt>
-  std::invoke_result_t<Attempt> Insist(Attempt attempt);
+  std::invoke_result_t<Attempt> Retry(Attempt attempt);
   void RemoveSpare(std::unique_lock<std::mutex>& lock);
   void Notify();
   void Run();
   std::string PathOf(uint64_t number) const { return JoinPath(options_.directory, SegmentName(number)); }
 
   static constexpr size_t kMaxReadingFiles = 32;
-  static constexpr std::chrono::seconds kLookEvery{1};
+  static constexpr std::chrono::seconds kPollEvery{1};
 
   FileSystem& files_;
   const Options options_;
@@ -144,7 +144,7 @@ class SegmentStore {
   uint64_t unopened_ = 0;  // Segment that could not be opened for lack of descriptors or memory; 0 if none.
   std::function<void(const Status&)> on_lost_;
   std::atomic<bool> written_{false};  // True if blocks were written since the last check that their files still exist.
-  Space::Clock::time_point look_at_ = Space::Clock::time_point::max();
+  Space::Clock::time_point next_poll_ = Space::Clock::time_point::max();
   uint64_t notices_ = 0;  // Counts calls of Notify(), so that the background thread misses none.
   bool preparing_ = false;
   bool reserving_ = false;         // True while a thread reserves disk space.

@@ -12,18 +12,18 @@ constexpr uint64_t kLargestShare = 8;
 }  // namespace
 
 bool Space::Tried(const Status& made, Clock::time_point now) {
-  const bool lacked = lacking();
-  if (made.lacking()) {
-    lack_ = made;
+  const bool lacked = is_short();
+  if (made.is_short()) {
+    shortage_ = made;
     next_try_ = now + pause_;
     pause_ = std::min<Clock::duration>(2 * pause_, kLongestPause);
   } else if (made.ok()) {
-    lack_ = Status();
+    shortage_ = Status();
     pause_ = kFirstPause;
-  } else if (lacking()) {
+  } else if (is_short()) {
     next_try_ = now + pause_;  // another error says nothing about the room, and must not be met again at once
   }
-  return lacking() != lacked;
+  return is_short() != lacked;
 }
 
 void Space::Freed() {

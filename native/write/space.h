@@ -14,20 +14,21 @@ class Space {
  public:
   using Clock = std::chrono::steady_clock;
 
-  // Stores whether a disk write lacked space, memory or descriptors. Returns true on a change. Other errors only delay the next try.
+  // Stores whether a disk write lacked space, memory or descriptors. Returns true on a change. Other errors only delay
+  // the next try.
   bool Tried(const Status& made, Clock::time_point now);
   void Freed();
 
   // Returns NO_SPACE or RESOURCE_EXHAUSTED with the cause while resources are missing, else OK.
-  const Status& lack() const { return lack_; }
-  bool lacking() const { return !lack_.ok(); }
+  const Status& shortage() const { return shortage_; }
+  bool is_short() const { return !shortage_.ok(); }
   Clock::time_point next_try() const { return next_try_; }
 
   static constexpr std::chrono::milliseconds kFirstPause{100};
   static constexpr std::chrono::milliseconds kLongestPause{5000};
 
  private:
-  Status lack_;
+  Status shortage_;
   Clock::duration pause_ = kFirstPause;
   Clock::time_point next_try_;
 };

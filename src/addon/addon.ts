@@ -26,7 +26,7 @@ export interface NativeError extends Error {
 export interface NativeJournal {
   open(): Promise<{ readonly identity: JournalIdentity; readonly report: RecoveryReport }>;
   append(batch: Uint8Array): number;
-  sealAndAppend(batches: Uint8Array, length: number): number;
+  finishAndAppend(batches: Uint8Array, length: number): number;
   admits(batches: number, bytes: number): boolean;
   flush(): void;
   saveHardState(group: number, term: number, votedFor: string | null): number;
@@ -59,7 +59,7 @@ export interface NativeRepairPlan extends NativeInspection {
 
 export interface NativeDiskProbe {
   readonly fileSystem: string;
-  readonly doubt: string | null;
+  readonly durabilityWarning: string | null;
   readonly directIo: boolean;
   readonly alignment: number;
   readonly rows: readonly {
@@ -90,8 +90,8 @@ interface Addon {
     onDurable: (ticket: number, micros: number) => void,
     onFailure: (error: NativeError) => void,
     onDamage: (range: DamagedRange) => void,
-    onSpace: (lack: NativeError | null) => void,
-    onStranded: (lack: NativeError) => void,
+    onSpace: (shortage: NativeError | null) => void,
+    onBlockedOnSpace: (shortage: NativeError) => void,
   ) => NativeJournal;
   crc32c(bytes: Uint8Array, start?: number, end?: number): number;
   format(options: object): Promise<void>;

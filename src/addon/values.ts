@@ -89,15 +89,15 @@ export interface JournalStats {
   readonly directIo: boolean;
   readonly fileSystem: string;
   /** Why this disk may lose acknowledged data, for example a mount without write barriers. Usually null. */
-  readonly doubt: string | null;
+  readonly durabilityWarning: string | null;
   readonly writeMode: 'io_uring' | 'dsync' | 'fdatasync';
   /** Maximum number of group commits that may be written to the disk at the same time. */
   readonly blocksInFlight: number;
   readonly spareSegments: number;
-  /** True if there is no room for another segment file. Writes fail, now or soon, with the error code in `lacks`. */
+  /** True if there is no room for another segment file. Writes fail, now or soon, with the error code in `shortage`. */
   readonly noSpace: boolean;
   /** Why there is no room: the disk is full, or file descriptors or memory ran out. Null while there is room. */
-  readonly lacks: 'NO_SPACE' | 'RESOURCE_EXHAUSTED' | null;
+  readonly shortage: 'NO_SPACE' | 'RESOURCE_EXHAUSTED' | null;
   /** Number of damaged batches found when opening, reading or scrubbing. */
   readonly damaged: number;
   readonly repaired: number;

@@ -7,8 +7,8 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import { isIP, type Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { addressOf, isLoopback } from '../net/address.ts';
+import { descriptorBudget } from '../net/descriptor-budget.ts';
 import { checkHost } from '../net/listen.ts';
-import { placesFor } from '../net/descriptor-budget.ts';
 import { openPort } from '../net/port.ts';
 import { LOOPBACK_ONLY, type Security } from '../net/security.ts';
 import { type Dashboard, makeDashboard } from '../web/dashboard.ts';
@@ -60,12 +60,12 @@ const page = ({ html, policy }: Dashboard): Answer => ({
 
 let dashboard: Dashboard | null = null;
 
-async function answer(request: IncomingMessage, options: AdminOptions, isStranger: boolean): Promise<Answer> {
+async function answer(request: IncomingMessage, options: AdminOptions, isUnauthenticated: boolean): Promise<Answer> {
   if (request.method !== 'GET' && request.method !== 'HEAD') return plain(405, 'only GET');
   const path = request.url?.split('?')[0];
   if (path === '/livez') return plain(200, 'ok');
   if (path === '/readyz') return readiness(options.whyNotReady());
-  if (isStranger) return plain(403, 'this needs a certificate of the cluster');
+  if (isUnauthenticated) return plain(403, 'this needs a certificate of the cluster');
   if (!isOwnName(request)) return plain(421, 'use `localhost` or an IP address');
   switch (path) {
     case '/status':
@@ -108,11 +108,11 @@ export async function startAdminServer(options: AdminOptions): Promise<AdminServ
   const { host } = options;
   const security = isLoopback(host) ? LOOPBACK_ONLY : (options.security ?? LOOPBACK_ONLY);
   checkHost(host, 'the admin server', security);
-  const strangers = new WeakSet<Socket>();
+  const unauthenticated = new WeakSet<Socket>();
   const server = createServer({ maxHeaderSize: MAX_HEADER_BYTES }, (request, response) => {
-    port.know(request.socket);
+    port.admit(request.socket);
     request.resume();
-    void answer(request, options, strangers.has(request.socket))
+    void answer(request, options, unauthenticated.has(request.socket))
       .catch((error: unknown) => plain(500, `${error}`))
       .then((found) => reply(response, found, request.method !== 'HEAD'));
   });
@@ -121,10 +121,10 @@ export async function startAdminServer(options: AdminOptions): Promise<AdminServ
     port: options.port,
     security,
     isOpen: true,
-    places: placesFor('admin', MAX_CONNECTIONS),
-    hurries: true,
+    capacity: descriptorBudget('admin', MAX_CONNECTIONS),
+    hasLoginTimeout: true,
     connected: (socket, name) => {
-      if (name === null && socket instanceof TLSSocket) strangers.add(socket);
+      if (name === null && socket instanceof TLSSocket) unauthenticated.add(socket);
       server.emit('connection', socket);
     },
   });

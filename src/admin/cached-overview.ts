@@ -9,15 +9,15 @@ const ANSWER_MILLIS = 800;
 const FRESH_MILLIS = 900;
 
 /** `contacts` returns the servers that are known now. */
-export function sharedLook(contacts: () => ClusterContacts): () => Promise<OverviewText> {
+export function cachedOverview(contacts: () => ClusterContacts): () => Promise<OverviewText> {
   const watch = new ClusterWatch(ANSWER_MILLIS);
   let newest: Promise<OverviewText> | null = null;
   let askedAt = 0;
-  const look = async (): Promise<OverviewText> => describeOverview(overviewOf(await watch.look(contacts())));
+  const poll = async (): Promise<OverviewText> => describeOverview(overviewOf(await watch.poll(contacts())));
   return () => {
     if (newest === null || systemClock.now() - askedAt > FRESH_MILLIS) {
       askedAt = systemClock.now();
-      newest = look();
+      newest = poll();
     }
     return newest;
   };

@@ -2,9 +2,9 @@
 import { readdirSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
 import { systemClock } from '../base/clock.ts';
+import type { ScribeMetrics } from '../scribe/metrics.ts';
 import type { ScribeStatus, WorkerStatus } from '../status/status.ts';
-import type { ScribeRecord } from '../scribe/metrics.ts';
-import type { WorkerRecord } from '../worker/health/metrics.ts';
+import type { WorkerMetrics } from '../worker/health/metrics.ts';
 import { STAGES } from '../worker/health/stages.ts';
 import { expositionOf, type Metric, type Sample } from './exposition.ts';
 
@@ -86,7 +86,7 @@ function sharedMetrics(
   ];
 }
 
-export function scribeMetrics(status: ScribeStatus, record: ScribeRecord, certificate: Certificate | null): string {
+export function scribeMetrics(status: ScribeStatus, metrics: ScribeMetrics, certificate: Certificate | null): string {
   const isReady = status.state === 'ok' && !status.noSpace;
   return expositionOf([
     ...sharedMetrics(status, {
@@ -106,7 +106,7 @@ export function scribeMetrics(status: ScribeStatus, record: ScribeRecord, certif
     histogram(
       'scriptorium_scribe_sync_duration_seconds',
       'How long the disk took for a write and its fsync.',
-      record.syncs,
+      metrics.syncs,
     ),
     counter('scriptorium_scribe_written_bytes_total', 'Bytes written to the journal.', status.written.bytes),
     gauge(
@@ -128,9 +128,9 @@ export function scribeMetrics(status: ScribeStatus, record: ScribeRecord, certif
   ]);
 }
 
-export function workerMetrics(status: WorkerStatus, record: WorkerRecord, certificate: Certificate | null): string {
+export function workerMetrics(status: WorkerStatus, metrics: WorkerMetrics, certificate: Certificate | null): string {
   const { workerId: id, notReady, tailIndex, commitIndex, memory } = status;
-  const failures = [...record.proposals.failed].map(([outcome, value]) => ({ labels: { outcome }, value }));
+  const failures = [...metrics.proposals.failed].map(([outcome, value]) => ({ labels: { outcome }, value }));
   return expositionOf([
     ...sharedMetrics(status, { role: 'worker', id, isReady: notReady === null, certificate, tailIndex }),
     gauge('scriptorium_worker_leader', '1 if the worker leads, else 0.', status.role === 'leader' ? 1 : 0),
@@ -155,21 +155,21 @@ export function workerMetrics(status: WorkerStatus, record: WorkerRecord, certif
     histogram(
       'scriptorium_worker_stage_duration_seconds',
       'How long batches spent in each stage while the worker led.',
-      STAGES.map((stage) => ({ labels: { stage }, value: record.stages.durations[stage] })),
+      STAGES.map((stage) => ({ labels: { stage }, value: metrics.stages.durations[stage] })),
     ),
     counter(
       'scriptorium_worker_committed_entries_total',
       'Log entries that it committed as leader.',
-      record.committedEntries,
+      metrics.committedEntries,
     ),
     counter('scriptorium_worker_proposals_total', 'Proposals by outcome: `applied`, or the code of an error.', [
-      { labels: { outcome: 'applied' }, value: record.proposals.applied },
+      { labels: { outcome: 'applied' }, value: metrics.proposals.applied },
       ...failures,
     ]),
-    counter('scriptorium_worker_reads_total', 'Linearizable reads that its state machine was asked.', record.reads),
-    counter('scriptorium_worker_elections_total', 'Elections that the worker began.', record.elections),
-    counter('scriptorium_worker_leaderships_total', 'How often the worker became leader.', record.leaderships),
-    counter('scriptorium_worker_restarts_total', 'How often its state machine was built anew.', record.restarts),
+    counter('scriptorium_worker_reads_total', 'Linearizable reads that its state machine was asked.', metrics.reads),
+    counter('scriptorium_worker_elections_total', 'Elections that the worker began.', metrics.elections),
+    counter('scriptorium_worker_leaderships_total', 'How often the worker became leader.', metrics.leaderships),
+    counter('scriptorium_worker_restarts_total', 'How often its state machine was built anew.', metrics.restarts),
     gauge(
       'scriptorium_worker_state_memory_ratio',
       'Part of the memory for the state that the state needs. From 0.75 on, commands are refused.',

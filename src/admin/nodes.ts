@@ -1,12 +1,13 @@
 /** What the admin server of a worker or a scribe answers. */
-import type { ScribeStatus } from '../status/status.ts';
+
 import { membersOf } from '../core/quorum.ts';
 import type { Security } from '../net/security.ts';
 import type { ScribeNode } from '../scribe/node.ts';
+import type { ScribeStatus } from '../status/status.ts';
 import type { WorkerNode } from '../worker/node.ts';
 import type { AdminOptions } from './admin-server.ts';
+import { cachedOverview } from './cached-overview.ts';
 import { scribeMetrics, workerMetrics } from './metrics.ts';
-import { sharedLook } from './cached-overview.ts';
 
 type Answers = Omit<AdminOptions, 'host' | 'port' | 'security'>;
 
@@ -16,8 +17,8 @@ const addressesOf = (servers: readonly { readonly address: string }[]): readonly
 export const adminOfWorker = (node: WorkerNode, security: Security): Answers => ({
   whyNotReady: () => node.whyNotReady(),
   status: () => node.status(),
-  metrics: () => workerMetrics(node.status(), node.record, security.credentials),
-  cluster: sharedLook(() => {
+  metrics: () => workerMetrics(node.status(), node.metrics, security.credentials),
+  cluster: cachedOverview(() => {
     const { clusterId, configuration, workers } = node.status();
     return {
       access: { clusterId, security },
@@ -33,8 +34,8 @@ const whyNotReady = ({ state, noSpace }: ScribeStatus): string | null =>
 export const adminOfScribe = (node: ScribeNode, security: Security): Answers => ({
   whyNotReady: () => whyNotReady(node.status()),
   status: () => node.status(),
-  metrics: () => scribeMetrics(node.status(), node.record, security.credentials),
-  cluster: sharedLook(() => {
+  metrics: () => scribeMetrics(node.status(), node.metrics, security.credentials),
+  cluster: cachedOverview(() => {
     const { address, configuration, workers } = node.status();
     const scribes = [address, ...addressesOf(membersOf(configuration))];
     return { access: { clusterId: node.clusterId, security }, scribes, workers: addressesOf(workers) };

@@ -41,7 +41,7 @@ export const systemClock: Clock = {
 const LONGEST_TURN_MILLIS = 50;
 
 /** Timeout for a peer's answer. It is extended while this process is too busy to read an answer that has arrived. */
-export function setPatientTimer(
+export function setStallAwareTimeout(
   clock: Pick<Clock, 'setTimer' | 'soon'>,
   millis: number,
   callback: () => void,

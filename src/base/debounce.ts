@@ -2,16 +2,16 @@
  * Decides when to report a changed value to the operator: after the new value has lasted for a second. If the value
  * keeps changing, each message doubles this delay, up to a minute. Ten minutes without a message reset it.
  */
-const LEAST_MILLIS = 1000;
-const MOST_MILLIS = 60_000;
+const MIN_MILLIS = 1000;
+const MAX_MILLIS = 60_000;
 const FORGET_MILLIS = 600_000;
 
-export class News<T> {
+export class Debounce<T> {
   #told: T;
   #seen: T;
   #since = 0;
   #toldAt = Number.NEGATIVE_INFINITY;
-  #patience = LEAST_MILLIS;
+  #timeout = MIN_MILLIS;
 
   /** `told` is what operators expect at startup, such as "no error". Nothing is reported until the value differs. */
   constructor(told: T) {
@@ -19,12 +19,12 @@ export class News<T> {
     this.#seen = told;
   }
 
-  isNews(value: T, now: number, isUrgent = false): boolean {
+  shouldReport(value: T, now: number, isUrgent = false): boolean {
     if (value !== this.#seen) this.#since = now;
     this.#seen = value;
-    if (value === this.#told || now - this.#since < (isUrgent ? LEAST_MILLIS : this.#patience)) return false;
+    if (value === this.#told || now - this.#since < (isUrgent ? MIN_MILLIS : this.#timeout)) return false;
     const isFlapping = now - this.#toldAt < FORGET_MILLIS;
-    this.#patience = isFlapping ? Math.min(MOST_MILLIS, 2 * this.#patience) : LEAST_MILLIS;
+    this.#timeout = isFlapping ? Math.min(MAX_MILLIS, 2 * this.#timeout) : MIN_MILLIS;
     this.#toldAt = now;
     this.#told = value;
     return true;

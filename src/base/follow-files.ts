@@ -4,7 +4,7 @@
  */
 import { stat } from 'node:fs/promises';
 
-const LOOK_MILLIS = 500;
+const POLL_MILLIS = 500;
 
 /** A text that changes whenever one of the files does, and when one comes or goes. */
 export async function timesOf(paths: readonly string[]): Promise<string> {
@@ -20,7 +20,7 @@ export function followFiles(paths: readonly string[], seen: string, changed: () 
   let last = seen;
   let isOver = false;
   let timer: NodeJS.Timeout;
-  const look = async (): Promise<void> => {
+  const poll = async (): Promise<void> => {
     const now = await timesOf(paths);
     if (now !== last && !isOver)
       await changed().then(
@@ -30,7 +30,7 @@ export function followFiles(paths: readonly string[], seen: string, changed: () 
     if (!isOver) later();
   };
   const later = (): void => {
-    timer = setTimeout(() => void look(), LOOK_MILLIS).unref();
+    timer = setTimeout(() => void poll(), POLL_MILLIS).unref();
   };
   later();
   return () => {

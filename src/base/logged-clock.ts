@@ -3,7 +3,7 @@
  * runs slower. It ignores a far jump ahead while the cluster runs, because keys would expire too early and be lost.
  */
 import type { Clock } from './clock.ts';
-import type { Log } from './log.ts';
+import type { Logger } from './log.ts';
 
 /** A system clock that is ahead of the log's timestamps by at most this many milliseconds is always trusted. */
 const LEAP_MILLIS = 60_000;
@@ -18,21 +18,21 @@ const SAMPLE_MILLIS = 5000;
 const JITTER = 0.05;
 
 /** A timestamp from the log, and the monotonic time (`Clock.now`) at which it was current. */
-interface Moment {
+interface Reading {
   readonly logged: number;
   readonly at: number;
 }
 
 export class LoggedClock {
   readonly #clock: Clock;
-  readonly #log: Log;
-  #latest: Moment | null = null;
-  #sample: Moment | null = null;
+  readonly #log: Logger;
+  #latest: Reading | null = null;
+  #sample: Reading | null = null;
   /** True once this process has seen the timestamp of a new entry. After a start, old entries are replayed first. */
   #isLive = false;
   #refusing = false;
 
-  constructor(clock: Clock, log: Log) {
+  constructor(clock: Clock, log: Logger) {
     this.#clock = clock;
     this.#log = log;
   }
@@ -77,7 +77,7 @@ export class LoggedClock {
     return refused && logged >= FIRST_CREDIBLE_MILLIS ? 0 : Math.floor(logged) - this.#clock.wallMillis();
   }
 
-  #read(): Moment & { readonly refused: boolean } {
+  #read(): Reading & { readonly refused: boolean } {
     const at = this.#clock.now();
     const wall = this.#clock.wallMillis();
     if (this.#latest === null) return { logged: wall, at, refused: false };

@@ -1,24 +1,24 @@
 /** Looks at something again and again. The next look comes some time after the last one has ended. */
 import { systemClock } from './clock.ts';
-import type { Log } from './log.ts';
+import type { Logger } from './log.ts';
 
 /** For a look that may fail without harm, as over a peer's status that makes no sense. */
 export const warnIn =
-  (log: Log) =>
+  (log: Logger) =>
   (error: unknown): void =>
     log.warn({ error: String(error) }, 'a periodic check failed');
 
-export class RepeatedLook {
+export class PeriodicTask {
   readonly #millis: number;
-  readonly #look: () => Promise<void>;
+  readonly #poll: () => Promise<void>;
   readonly #failed: (error: unknown) => void;
   #cancel: () => void = () => {};
   #isStopped = false;
 
   /** The first look comes after `millis`. If one rejects, `failed` is called, and the looks go on. */
-  constructor(millis: number, look: () => Promise<void>, failed: (error: unknown) => void) {
+  constructor(millis: number, poll: () => Promise<void>, failed: (error: unknown) => void) {
     this.#millis = millis;
-    this.#look = look;
+    this.#poll = poll;
     this.#failed = failed;
     this.#later();
   }
@@ -30,7 +30,7 @@ export class RepeatedLook {
 
   #later(): void {
     this.#cancel = systemClock.setTimer(this.#millis, async () => {
-      await this.#look().catch(this.#failed);
+      await this.#poll().catch(this.#failed);
       if (!this.#isStopped) this.#later();
     });
   }

@@ -1,7 +1,7 @@
 /** Prints the result of a benchmark in a few lines that fit a terminal. */
 import { foundOf, lateCallsOf, limitOf, unseenOf } from '../tools/bench/findings.ts';
 import type { BenchRun } from '../tools/bench/run.ts';
-import { HEAD, legendOf, ratiosOf, rowsOf, surroundingsOf } from '../tools/bench/run-table.ts';
+import { environmentOf, HEAD, legendOf, ratiosOf, rowsOf } from '../tools/bench/run-table.ts';
 import { formatFailures, formatFigures, formatTable } from './output.ts';
 
 /** Returns at most 12 lines for two steps. */
@@ -19,7 +19,7 @@ export function describeRun(run: BenchRun): string {
     ...steps.flatMap(lateCallsOf).map((sentence) => ['late calls', sentence]),
     ...steps.flatMap(unseenOf).map((sentence) => ['reader', sentence]),
     ['writes', `${formatFailures(failures)} failed${readBack === null ? '' : `; ${foundOf(readBack)}`}`],
-    ...surroundingsOf(first),
+    ...environmentOf(first),
   ].filter(([, text]) => text !== '');
   return `${formatFigures([HEAD, ...rowsOf(run)])}\n\n${formatTable(lines)}`;
 }

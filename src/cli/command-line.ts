@@ -14,7 +14,7 @@ function watchOutput(): void {
   process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     if (error.code === 'EPIPE') return;
     note(`scriptorium: IO_ERROR: standard output: ${error.message}`);
-    process.exit(EXIT.surroundings);
+    process.exit(EXIT.environment);
   });
 }
 

@@ -13,17 +13,17 @@ export function followFile(
 ): () => void {
   let { scribes } = known;
   let cancel = (): void => {};
-  const look = async (): Promise<void> => {
+  const poll = async (): Promise<void> => {
     if (node.whyNotReady() === null) return;
     const file = await readClusterFile(path).catch(() => null); // if the file is unreadable, keep the known addresses
     if (file === null || file.clusterId !== known.clusterId || isDeepStrictEqual(contactsOf(file), scribes)) return;
     scribes = contactsOf(file);
-    node.lookAt(scribes);
+    node.setScribeAddresses(scribes);
   };
   const later = (): void => {
     cancel = systemClock.setTimer(READ_AGAIN_MILLIS, () => {
       later();
-      void look();
+      void poll();
     });
   };
   later();

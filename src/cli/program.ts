@@ -2,8 +2,8 @@
 import { Command as CommanderCommand, CommanderError, Option as CommanderOption } from 'commander';
 import { type Command, type CommandGroup, tableOf } from './command.ts';
 import { badOption, type Options } from './options/options.ts';
-import { print } from './output.ts';
 import { dashed, resolveSettings } from './options/settings.ts';
+import { print } from './output.ts';
 
 const EXIT_CODES = `
 Exit codes: 0 done, 1 failed, 2 wrong usage, 3 refused data (damage, identity, lock), 4 surroundings (port, disk, network),

@@ -91,7 +91,7 @@ export class Call<T> {
     this.#convert = convert;
   }
 
-  /** Applies the caller's deadline and abort signal. Throws BAD_OPTION or DEADLINE_PASSED. */
+  /** Applies the caller's deadline and abort signal. Throws BAD_OPTION or DEADLINE_BEFORE_SEND. */
   expect(options: ProposeOptions): void {
     const deadlineMillis = checkedDeadlineMillis(options);
     this.evenIfFull = options.evenIfFull === true;
@@ -205,7 +205,7 @@ export class Call<T> {
     this.reject(
       mayTakeEffect
         ? new ScriptoriumError(sentCode, `${why} before an answer came; the command may still take effect`, { cause })
-        : new ScriptoriumError('DEADLINE_PASSED', `${why} before the command could be sent${known}`, {
+        : new ScriptoriumError('DEADLINE_BEFORE_SEND', `${why} before the command could be sent${known}`, {
             cause: cause ?? refusal ?? undefined,
           }),
     );
@@ -315,7 +315,7 @@ function checkedDeadlineMillis({ deadlineMillis = DEFAULT_DEADLINE_MILLIS, signa
   }
   if (deadlineMillis === 0 || signal?.aborted === true) {
     throw new ScriptoriumError(
-      'DEADLINE_PASSED',
+      'DEADLINE_BEFORE_SEND',
       'the deadline had passed, or the call was aborted, before anything was sent',
     );
   }

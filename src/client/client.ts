@@ -6,22 +6,22 @@
 import { randomHex } from '../base/random.ts';
 import type { MembershipChange } from '../core/membership.ts';
 import { type ErrorCode, ScriptoriumError } from '../errors.ts';
-import { openSecurity, type TlsOption } from '../net/security.ts';
 import { selectTransport, type TransportChoice } from '../links/transport/select.ts';
 import type { Transport } from '../links/transport/transport.ts';
-import { type ClientRequest, encodeRequest } from '../wire/client-protocol.ts';
+import { openSecurity, type TlsOption } from '../net/security.ts';
+import { type Answer, type Connection, DEFAULT_RESPONSE_TIMEOUT_MILLIS } from '../rpc/connection.ts';
+import type { WorkerStatus } from '../status/status.ts';
 import { EntryWriter } from '../wire/batch/entries.ts';
+import { type ClientRequest, encodeRequest } from '../wire/client-protocol.ts';
 import { ANY_CLUSTER } from '../wire/handshake.ts';
 import { splitResults } from '../wire/results.ts';
 import { Backoff, type Call, Calls } from './calls.ts';
 import { checkChange, checkQuery } from './commands.ts';
-import { type Answer, type Connection, DEFAULT_SILENCE_MILLIS } from '../rpc/connection.ts';
 import { LeaderFinder } from './leader-finder.ts';
 import type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from './log-service.ts';
 import { checkClusterId, checkContacts } from './names.ts';
 import { appendCall, Proposer } from './proposer.ts';
 import type { Proposed } from './results.ts';
-import type { WorkerStatus } from '../status/status.ts';
 
 export interface ClientOptions {
   /** Workers to contact first, as `host:port`; at least one. The client finds the leader from any of them. */
@@ -29,7 +29,7 @@ export interface ClientOptions {
   /** Default true: learn up to 32 other workers, in case all of `workers` are gone. False: learn only the leader. */
   readonly discover?: boolean;
   /** A worker that owes an answer is lost after this silence, plus 3 round trips: 100 to 60000 ms, default 400. */
-  readonly silenceMillis?: number;
+  readonly responseTimeoutMillis?: number;
   /** Cluster id, 32 lower-case hex digits. Workers of other clusters are refused. Default: accept any cluster. */
   readonly clusterId?: string;
   /** WebSocket library for incoming connections. A client has none, so there is no need to set this option. */
@@ -52,8 +52,8 @@ const MAX_FRAME_FILL_BYTES = 256 * 1024;
 /** Error codes after which the client tries another worker, which may know the leader or reach more scribes. */
 const ASKS_WRONG_ONE: ReadonlySet<ErrorCode> = new Set(['NOT_LEADER', 'NO_LEADER', 'NO_QUORUM', 'HALTED']);
 const CHANGE_DEADLINE_MILLIS = 60_000;
-const MIN_SILENCE_MILLIS = 100;
-const MAX_SILENCE_MILLIS = 60_000;
+const MIN_RESPONSE_TIMEOUT_MILLIS = 100;
+const MAX_RESPONSE_TIMEOUT_MILLIS = 60_000;
 
 export class Client implements LogService {
   readonly #calls = new Calls();
@@ -70,7 +70,7 @@ export class Client implements LogService {
       transport,
       clusterId: options.clusterId ?? ANY_CLUSTER,
       discover: options.discover ?? true,
-      silenceMillis: checkSilence(options.silenceMillis),
+      responseTimeoutMillis: checkResponseTimeout(options.responseTimeoutMillis),
       identity: { role: 'client', id: 'client', key: randomHex(16), address: null },
     });
   }
@@ -93,7 +93,7 @@ export class Client implements LogService {
 
   /**
    * Resolves when this caller has a session, which the first call opens through a quorum. At the deadline, rejects with
-   * NO_QUORUM if too few scribes could be reached, else with DEADLINE_PASSED.
+   * NO_QUORUM if too few scribes could be reached, else with DEADLINE_BEFORE_SEND.
    */
   async ready(options?: CallOptions): Promise<void> {
     this.#checkOpen();
@@ -129,8 +129,8 @@ export class Client implements LogService {
    */
   async changeMembers(change: MembershipChange, options: CallOptions = {}): Promise<void> {
     checkChange(change);
-    const patient = { deadlineMillis: CHANGE_DEADLINE_MILLIS, ...options };
-    const answer = await this.#ask(patient, 'once', (request) => ({ kind: 'changeMembers', request, change }));
+    const withDeadline = { deadlineMillis: CHANGE_DEADLINE_MILLIS, ...options };
+    const answer = await this.#ask(withDeadline, 'once', (request) => ({ kind: 'changeMembers', request, change }));
     if (answer.kind !== 'membersChanged') throw mismatch('a change of the members', answer);
   }
 
@@ -244,10 +244,11 @@ export class Client implements LogService {
   }
 }
 
-function checkSilence(millis = DEFAULT_SILENCE_MILLIS): number {
-  if (Number.isFinite(millis) && millis >= MIN_SILENCE_MILLIS && millis <= MAX_SILENCE_MILLIS) return millis;
-  const rule = `a number of milliseconds, ${MIN_SILENCE_MILLIS} to ${MAX_SILENCE_MILLIS}`;
-  throw new ScriptoriumError('BAD_OPTION', `silenceMillis is ${millis}; give ${rule}`);
+function checkResponseTimeout(millis = DEFAULT_RESPONSE_TIMEOUT_MILLIS): number {
+  if (Number.isFinite(millis) && millis >= MIN_RESPONSE_TIMEOUT_MILLIS && millis <= MAX_RESPONSE_TIMEOUT_MILLIS)
+    return millis;
+  const rule = `a number of milliseconds, ${MIN_RESPONSE_TIMEOUT_MILLIS} to ${MAX_RESPONSE_TIMEOUT_MILLIS}`;
+  throw new ScriptoriumError('BAD_OPTION', `responseTimeoutMillis is ${millis}; give ${rule}`);
 }
 
 function proposalOf(frame: readonly Outgoing[]): (request: number) => ClientRequest {

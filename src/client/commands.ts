@@ -4,9 +4,9 @@ import { MAX_ENTRY_BYTES } from '../core/limits.ts';
 import type { MembershipChange } from '../core/membership.ts';
 import { ScriptoriumError } from '../errors.ts';
 import { MAX_BODY_BYTES } from '../wire/batch/batch.ts';
-import { decodeRequest, encodeRequest, MAX_QUERY_BYTES } from '../wire/client-protocol.ts';
 import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
 import { SESSION_HEADER_BYTES } from '../wire/batch/session-header.ts';
+import { decodeRequest, encodeRequest, MAX_QUERY_BYTES } from '../wire/client-protocol.ts';
 
 /** Checks the commands of a call and returns their encoded size in bytes. Throws BAD_OPTION or TOO_LARGE. */
 export function checkCommands(commands: readonly Uint8Array[]): number {

@@ -1,10 +1,10 @@
 /** Dials addresses a few milliseconds apart and uses the first that answers. So a server that hangs costs no time. */
-import { setPatientTimer, systemClock } from '../base/clock.ts';
+import { setStallAwareTimeout, systemClock } from '../base/clock.ts';
 import { DIAL_MILLIS } from '../rpc/connection.ts';
 
 const HEAD_START_MILLIS = 10;
 
-export interface Patience {
+export interface Timeouts {
   /** Milliseconds to wait for the first address before trying the second as well; default 10. */
   readonly headStartMillis?: number;
   /** Milliseconds after which an attempt to connect is given up; default 10000. */
@@ -16,7 +16,7 @@ export function firstToAnswer<T>(
   addresses: readonly string[],
   open: (address: string, signal: AbortSignal) => Promise<T>,
   late: (connection: T) => void,
-  { headStartMillis = HEAD_START_MILLIS, dialMillis = DIAL_MILLIS }: Patience = {},
+  { headStartMillis = HEAD_START_MILLIS, dialMillis = DIAL_MILLIS }: Timeouts = {},
 ): Promise<T> {
   return new Promise((resolve, reject) => {
     let dialled = 0;
@@ -35,8 +35,8 @@ export function firstToAnswer<T>(
       if (over || address === undefined) return;
       const controller = new AbortController();
       dialled += 1;
-      const cancelDial = setPatientTimer(systemClock, dialMillis, () => controller.abort());
-      cancelNext = setPatientTimer(systemClock, dialled === 1 ? headStartMillis : HEAD_START_MILLIS, dialNext);
+      const cancelDial = setStallAwareTimeout(systemClock, dialMillis, () => controller.abort());
+      cancelNext = setStallAwareTimeout(systemClock, dialled === 1 ? headStartMillis : HEAD_START_MILLIS, dialNext);
       open(address, controller.signal).then(
         (connection) => {
           cancelDial();

@@ -2,7 +2,7 @@
 
 import { systemClock } from '../base/clock.ts';
 import { ScriptoriumError } from '../errors.ts';
-import { Connection, type ConnectionOptions, DEFAULT_SILENCE_MILLIS, DIAL_MILLIS } from '../rpc/connection.ts';
+import { Connection, type ConnectionOptions, DEFAULT_RESPONSE_TIMEOUT_MILLIS, DIAL_MILLIS } from '../rpc/connection.ts';
 import { firstToAnswer } from './first-to-answer.ts';
 import { KnownWorkers } from './known-workers.ts';
 import { Spares } from './spares.ts';
@@ -80,7 +80,10 @@ export class LeaderFinder {
 
   /** Milliseconds to wait for an answer of a leader that may be busy, before trying other workers. */
   get #busyMillis(): number {
-    return (this.#options.silenceMillis ?? DEFAULT_SILENCE_MILLIS) + DIAL_ROUND_TRIPS * this.#roundTripMillis;
+    return (
+      (this.#options.responseTimeoutMillis ?? DEFAULT_RESPONSE_TIMEOUT_MILLIS) +
+      DIAL_ROUND_TRIPS * this.#roundTripMillis
+    );
   }
 
   /** Another connection opened first, so keep this one as a spare. Its worker is alive: do not treat it as failed. */
@@ -154,8 +157,8 @@ export class LeaderFinder {
 
   #learn(addresses: readonly string[]): void {
     if (!this.#options.discover) return;
-    const news = addresses.filter((address) => this.#known.learn(address));
-    if (news.length > 0 && this.#connected !== null) this.#spares.standBy(this.#connected.address);
+    const added = addresses.filter((address) => this.#known.learn(address));
+    if (added.length > 0 && this.#connected !== null) this.#spares.standBy(this.#connected.address);
   }
 
   #lost(address: string): void {

@@ -3,7 +3,7 @@
 export interface CallOptions {
   /**
    * Milliseconds to wait for the answer: 1 to 600000, default 5000. After that, the call rejects with
-   * DEADLINE_EXCEEDED, or with DEADLINE_PASSED if nothing was sent. 0 rejects at once. Other values cause BAD_OPTION.
+   * DEADLINE_EXCEEDED, or with DEADLINE_BEFORE_SEND if nothing was sent. 0 rejects at once. Other values cause BAD_OPTION.
    */
   readonly deadlineMillis?: number;
   /** Signal to stop waiting. A command that was already sent may still take effect (ABORTED, outcome `unknown`). */

@@ -154,7 +154,7 @@ export function appendCall(writer: EntryWriter, call: Call<Proposed>, commands: 
 /** True if opening a session may succeed later. It never reaches the state machine, so its death does not matter. */
 const isPassing = (error: unknown): boolean =>
   isScriptoriumError(error) &&
-  ['DEADLINE_EXCEEDED', 'DEADLINE_PASSED', 'NO_QUORUM', 'STATE_MACHINE_FAILED'].includes(error.code);
+  ['DEADLINE_EXCEEDED', 'DEADLINE_BEFORE_SEND', 'NO_QUORUM', 'STATE_MACHINE_FAILED'].includes(error.code);
 
 /** No session could be opened, so the calls that waited for it were never sent. */
 const notExecuted = (error: unknown): unknown =>

@@ -1,5 +1,5 @@
 /** Spare connections of a client: any worker may lead next, and opening a connection takes longer than an election. */
-import { setPatientTimer, systemClock } from '../base/clock.ts';
+import { setStallAwareTimeout, systemClock } from '../base/clock.ts';
 import { random } from '../base/random.ts';
 import { type Connection, DIAL_MILLIS } from '../rpc/connection.ts';
 import type { KnownWorkers } from './known-workers.ts';
@@ -79,7 +79,7 @@ export class Spares {
   }
 
   #openLater(millis: number): void {
-    if (this.#closed || this.#room <= 0 || this.#missing.length === 0) return;
+    if (this.#closed || this.#space <= 0 || this.#missing.length === 0) return;
     this.#cancelOpening ??= systemClock.setTimer(millis, () => {
       this.#cancelOpening = null;
       this.#openMissing();
@@ -92,21 +92,21 @@ export class Spares {
     return known.filter((it) => it !== this.#used && !this.#spares.has(it) && !this.#dialling.has(it));
   }
 
-  get #room(): number {
+  get #space(): number {
     return MAX_SPARES - this.#spares.size - this.#dialling.size;
   }
 
   #openMissing(): void {
     const missing = this.#missing;
-    const room = Math.min(this.#room, missing.length);
-    for (let count = 0; count < room; count++)
+    const space = Math.min(this.#space, missing.length);
+    for (let count = 0; count < space; count++)
       void this.#dial(missing[(this.#turn + count) % missing.length] as string);
-    this.#turn += room;
+    this.#turn += space;
   }
 
   async #dial(address: string): Promise<void> {
     const dialling = new AbortController();
-    const cancelDialling = setPatientTimer(systemClock, DIAL_MILLIS, () => dialling.abort());
+    const cancelDialling = setStallAwareTimeout(systemClock, DIAL_MILLIS, () => dialling.abort());
     this.#dialling.set(address, dialling);
     const opened = await this.#open(address, dialling.signal).catch(() => null);
     cancelDialling();

@@ -107,13 +107,13 @@ export type WorkerEvent =
 export type Role = 'learner' | 'candidate' | 'leader';
 
 /** A committed entry that is missing from the leader's log (R31). */
-export interface Lack extends EntryId {
+export interface MissingEntry extends EntryId {
   /** Id of the scribe or worker whose data shows that the leader's log lacks a committed entry. */
   readonly knownBy: string;
 }
 
 /** A problem that an operator must look into. A worker raises the same alarm only once. */
-export type Alarm = DiskAlarm | ({ readonly kind: 'lacks-committed' } & Lack);
+export type Alarm = DiskAlarm | ({ readonly kind: 'lacks-committed' } & MissingEntry);
 
 export interface DiskAlarm {
   /** `disk-went-back`: a disk has lost entries that it acknowledged, so the leader stops counting it (R26).

@@ -26,7 +26,7 @@ export const MAX_ID_LENGTH = 64;
 export const MAX_TERM_LEAP = 2 ** 32;
 
 /** Highest election timeout that can be set, in milliseconds. A leader that is silent for this long may be replaced. */
-export const MAX_SILENCE_MILLIS = 60_000;
+export const MAX_LEADER_TIMEOUT_MILLIS = 60_000;
 
 /** Maximum number of catch-up reads that a worker runs at once, and that a scribe serves at once for one peer. */
 export const MAX_CATCH_UP_READS = 4;

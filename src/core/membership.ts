@@ -2,7 +2,7 @@
  * Membership changes (Raft §6), as pure functions from one configuration to the next. Each step is one log entry. An
  * entry takes effect when it is appended. The next one is appended only after the entry before it is committed.
  *
- *   {voters}  →  {voters, target}            newcomers get the log but no vote; this step is skipped without newcomers
+ *   {voters}  →  {voters, target}            non-voters get the log but no vote; this step is skipped without non-voters
  *             →  {target, outgoing: voters}  joint configuration: every decision needs a quorum of both sets
  *             →  {target}
  *
@@ -92,7 +92,7 @@ export function planChange(configuration: Configuration, change: MembershipChang
   }
   if (isDone(now, change)) return { kind: 'same' };
   if (typeof goal === 'string') return refused(goal);
-  return { kind: 'append', configuration: newcomers(now, goal) ? { ...now, target: goal } : joint(now, goal) };
+  return { kind: 'append', configuration: nonVoters(now, goal) ? { ...now, target: goal } : joint(now, goal) };
 }
 
 export function nextStep(
@@ -111,7 +111,7 @@ const joint = (outgoing: Voters, goal: Voters): Configuration => ({ ...goal, out
 const holds = (set: readonly ScribeMember[], storageUuid: StorageUuid): boolean =>
   set.some((member) => member.storageUuid === storageUuid);
 
-const newcomers = ({ scribes }: Voters, goal: Voters): boolean =>
+const nonVoters = ({ scribes }: Voters, goal: Voters): boolean =>
   goal.scribes.some((member) => !holds(scribes, member.storageUuid));
 
 const isJoining = ({ scribes, target }: Configuration, scribeId: ScribeId): boolean =>

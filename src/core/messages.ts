@@ -84,7 +84,7 @@ export interface Append {
   /** Lease request: vote for nobody else for this many milliseconds (R22). 0: no lease. */
   readonly leaseMillis: number;
   /** After this message, the leader counts as live for this many milliseconds, while its link is up (R8). */
-  readonly silenceMillis: number;
+  readonly leaderTimeoutMillis: number;
 }
 
 export interface AppendReply {
@@ -143,7 +143,7 @@ export interface Fetch {
   /** Storage uuid of the scribe to read from. */
   readonly source: string;
   readonly upTo: EntryId;
-  readonly silenceMillis: number;
+  readonly leaderTimeoutMillis: number;
 }
 
 /** The newest configuration. Any worker may send it to a removed scribe, to say that it is no longer a member (R27). */

@@ -58,7 +58,7 @@ export const votersOf = (configuration: Configuration): readonly ScribeMember[] 
     ? configuration.scribes
     : distinct(sets(configuration).flatMap(({ scribes }) => scribes));
 
-/** All scribes that receive the log: the voters, and the newcomers that are catching up to become voters. */
+/** All scribes that receive the log: the voters, and the non-voters that are catching up to become voters. */
 export const membersOf = (configuration: Configuration): readonly ScribeMember[] =>
   configuration.target === undefined
     ? votersOf(configuration)
@@ -68,7 +68,7 @@ export const isVoter = (configuration: Configuration, storageUuid: StorageUuid):
   votersOf(configuration).some((scribe) => scribe.storageUuid === storageUuid);
 
 /** True if the scribe is catching up to become a voter. No decision relies on such a scribe: its disk may be empty. */
-export const isNewcomer = (configuration: Configuration, storageUuid: StorageUuid): boolean =>
+export const isNonVoter = (configuration: Configuration, storageUuid: StorageUuid): boolean =>
   configuration.target?.scribes.some((scribe) => scribe.storageUuid === storageUuid) === true &&
   !isVoter(configuration, storageUuid);
 

@@ -2,24 +2,24 @@
 
 import { ScriptoriumError } from '../errors.ts';
 import type { ScribeOptions, WorkerOptions } from './effects.ts';
-import { MAX_SILENCE_MILLIS } from './limits.ts';
+import { MAX_LEADER_TIMEOUT_MILLIS } from './limits.ts';
 import { FIRST_TERM, type Term } from './types.ts';
 
 const MEBIBYTE = 1024 * 1024;
 
 /** The allowed range of a setting in milliseconds. Both bounds are included. */
 interface Bounds {
-  readonly least: number;
-  readonly most: number;
+  readonly min: number;
+  readonly max: number;
 }
 
 /** Default time that a silent leader counts as live. A crash closes the leader's links and is noticed sooner (R9). */
 export const ELECTION_TIMEOUT_MILLIS = 300;
-export const ELECTION_TIMEOUT_BOUNDS: Bounds = { least: 100, most: MAX_SILENCE_MILLIS };
-export const HEARTBEAT_BOUNDS: Bounds = { least: 10, most: MAX_SILENCE_MILLIS / 3 };
+export const ELECTION_TIMEOUT_BOUNDS: Bounds = { min: 100, max: MAX_LEADER_TIMEOUT_MILLIS };
+export const HEARTBEAT_BOUNDS: Bounds = { min: 10, max: MAX_LEADER_TIMEOUT_MILLIS / 3 };
 /** An election timeout spans 5 heartbeats by default and at least 3, so that one may be late and one may be lost. */
 const HEARTBEATS = 5;
-const LEAST_HEARTBEATS = 3;
+const MIN_HEARTBEATS = 3;
 
 /** The longest lease that any scribe can grant. A restarted scribe waits this long before it votes (R10). */
 export const MAX_LEASE_MILLIS = 300;
@@ -51,9 +51,9 @@ export function scribeTiming(settings: ScribeTiming, term: Term): ScribeOptions 
 /** Checks a worker's timing options. Throws BAD_OPTION if one is out of bounds or does not fit the others. */
 export function workerTiming(settings: WorkerTiming): WorkerOptions {
   const electionTimeoutMinMillis = electionTimeout(settings.electionTimeoutMillis);
-  const usual = Math.floor(electionTimeoutMinMillis / HEARTBEATS);
-  const heartbeatMillis = inBounds('heartbeatMillis', settings.heartbeatMillis ?? usual, HEARTBEAT_BOUNDS);
-  if (heartbeatMillis * LEAST_HEARTBEATS > electionTimeoutMinMillis) {
+  const typical = Math.floor(electionTimeoutMinMillis / HEARTBEATS);
+  const heartbeatMillis = inBounds('heartbeatMillis', settings.heartbeatMillis ?? typical, HEARTBEAT_BOUNDS);
+  if (heartbeatMillis * MIN_HEARTBEATS > electionTimeoutMinMillis) {
     const rule = `heartbeatMillis is at most a third of electionTimeoutMillis (${electionTimeoutMinMillis})`;
     throw bad(rule, heartbeatMillis);
   }
@@ -77,16 +77,16 @@ export function workerTiming(settings: WorkerTiming): WorkerOptions {
 const electionTimeout = (millis = ELECTION_TIMEOUT_MILLIS): number =>
   inBounds('electionTimeoutMillis', millis, ELECTION_TIMEOUT_BOUNDS);
 
-const isWithin = (millis: number, { least, most }: Bounds): boolean =>
-  Number.isInteger(millis) && millis >= least && millis <= most;
+const isWithin = (millis: number, { min, max }: Bounds): boolean =>
+  Number.isInteger(millis) && millis >= min && millis <= max;
 
 function inBounds(name: string, millis: number, bounds: Bounds): number {
   if (isWithin(millis, bounds)) return millis;
-  throw bad(`${name} is a whole number from ${bounds.least} to ${bounds.most}`, millis);
+  throw bad(`${name} is a whole number from ${bounds.min} to ${bounds.max}`, millis);
 }
 
 function lease(name: string, millis = 0): number {
-  if (millis === 0 || isWithin(millis, { least: MIN_LEASE_MILLIS, most: MAX_LEASE_MILLIS })) return millis;
+  if (millis === 0 || isWithin(millis, { min: MIN_LEASE_MILLIS, max: MAX_LEASE_MILLIS })) return millis;
   throw bad(`${name} is 0, or a whole number from ${MIN_LEASE_MILLIS} to ${MAX_LEASE_MILLIS}`, millis);
 }
 

@@ -50,7 +50,7 @@ export interface Swap {
 export const ANY_HASH = '0'.repeat(32);
 
 /** Whether an order only says which state machine the log is for, and replaces nothing. */
-export const isNamingOrder = ({ from }: Swap): boolean => from.hash === ANY_HASH;
+export const isNamingCommand = ({ from }: Swap): boolean => from.hash === ANY_HASH;
 
 /** How much memory the state of a state machine needs, without garbage. */
 export interface MemoryUse {

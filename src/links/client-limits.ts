@@ -9,7 +9,7 @@ const HOLDER_SHARE = 3 / 4;
 /** Maximum number of unsent bytes on the links of all clients together. */
 const MAX_OUTBOXES_BYTES = 512 * 1024 * 1024;
 
-type ClientLink = Pick<Link, 'certified' | 'outboxBytes' | 'breakOff'>;
+type ClientLink = Pick<Link, 'certified' | 'outboxBytes' | 'abort'>;
 
 export class ClientLimits {
   readonly #maxLinks: number;
@@ -43,7 +43,7 @@ export class ClientLimits {
     if (bytes <= MAX_OUTBOXES_BYTES) return;
     for (const link of [...this.#links].sort((one, other) => other.outboxBytes - one.outboxBytes)) {
       bytes -= link.outboxBytes;
-      link.breakOff();
+      link.abort();
       if (bytes <= MAX_OUTBOXES_BYTES) return;
     }
   }

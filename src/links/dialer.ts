@@ -57,10 +57,10 @@ export class Dialer {
   ended(reason: string): boolean {
     if (this.#stopped) return false;
     if (this.#state === 'up' && this.#clock.now() - this.#upAt >= SETTLED_MILLIS) this.#failures = 0;
-    const isNews = reason !== this.#lastFailure;
+    const shouldReport = reason !== this.#lastFailure;
     this.#lastFailure = reason;
     this.#dialLater();
-    return isNews;
+    return shouldReport;
   }
 
   /** Called when the peer `by` has connected to this node. No second link is needed, so dialling stops for now. */

@@ -1,6 +1,6 @@
 /** The handshake for both sides of a link. It must end within 5 seconds (N11). A refusal tells the other side why. */
 
-import { type Clock, setPatientTimer } from '../base/clock.ts';
+import { type Clock, setStallAwareTimeout } from '../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import {
   acceptAnswer,
@@ -70,7 +70,7 @@ class Handshake implements LinkHandlers {
     this.#link = link;
     this.#side = side;
     this.#first = first;
-    this.#cancelDeadline = setPatientTimer(side.clock, HANDSHAKE_MILLIS, () => {
+    this.#cancelDeadline = setStallAwareTimeout(side.clock, HANDSHAKE_MILLIS, () => {
       this.#refuse(new ScriptoriumError('HANDSHAKE_FAILED', `no handshake within ${HANDSHAKE_MILLIS} ms`));
     });
   }
@@ -86,7 +86,7 @@ class Handshake implements LinkHandlers {
       return;
     }
     this.#cancelDeadline();
-    this.#link.handOver(admission.handlers);
+    this.#link.setHandlers(admission.handlers);
     admission.begin();
   }
 

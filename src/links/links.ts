@@ -1,36 +1,36 @@
 /** All links of one node, at most one to each peer. Malformed input closes a link. `send` may lose a message (R15). */
 
 import type { Clock } from '../base/clock.ts';
-import type { Log } from '../base/log.ts';
+import type { Logger } from '../base/log.ts';
 import type { Peer } from '../core/effects.ts';
 import { MAX_FRAME_BYTES } from '../core/limits.ts';
 import { type Message, type PeerKey, scribeKey, workerKey } from '../core/messages.ts';
 import type { WorkerIdentity } from '../core/types.ts';
 import { ScriptoriumError } from '../errors.ts';
+import { addressOf, isAnyHost } from '../net/address.ts';
+import { ConnectionLimiter } from '../net/connection-limiter.ts';
+import { descriptorBudget } from '../net/descriptor-budget.ts';
+import { checkHost } from '../net/listen.ts';
+import { LOOPBACK_ONLY, type Security } from '../net/security.ts';
 import type { LinkIdentity } from '../wire/handshake.ts';
 import { encodeMessage } from '../wire/message.ts';
-import { addressOf, isAnyHost } from '../net/address.ts';
 import { ClientLimits } from './client-limits.ts';
-import { CLOSE_GOING_AWAY, CLOSE_NORMAL, CLOSE_TRY_LATER } from './transport/close-codes.ts';
 import { Dialer, type WantedState } from './dialer.ts';
-import { Gate } from '../net/connection-limiter.ts';
+import { findDuplicate } from './duplicate-worker.ts';
 import { type Admission, acceptHandshake, dialHandshake, type HandshakeSide } from './handshaking.ts';
-import type { LineStatus } from './tcp-statistics.ts';
-import { checkHost } from '../net/listen.ts';
 import type { PeerRole } from './peer-kinds.ts';
 import { PeerLink, SWEEP_MILLIS } from './peer-link.ts';
 import { checkCaller, checkServer, LOG_READER } from './permission.ts';
-import { placesFor } from '../net/descriptor-budget.ts';
 import { RateLimitedLog } from './rate-limited-log.ts';
-import { LOOPBACK_ONLY, type Security } from '../net/security.ts';
+import type { TcpStatus } from './tcp-statistics.ts';
+import { CLOSE_GOING_AWAY, CLOSE_NORMAL, CLOSE_TRY_LATER } from './transport/close-codes.ts';
 import type { Link, LinkHandlers, Listener, Transport } from './transport/transport.ts';
-import { twinOf } from './duplicate-worker.ts';
 
 /** Maximum number of unsent bytes on one link: eight frames of maximum size. A link with more is closed. */
 const MAX_OUTBOX_BYTES = 8 * MAX_FRAME_BYTES;
 const MAX_ACCEPTED_LINKS = 1024;
 /** Connections may exceed the maximum number of links by this share, to leave room for unfinished handshakes. */
-const STRANGERS_SHARE = 1 / 8;
+const UNAUTHENTICATED_SHARE = 1 / 8;
 const CLOSE_REPLACED = 4000;
 
 export interface LinksHandlers {
@@ -52,7 +52,7 @@ export interface LinksOptions {
   readonly clusterId: string;
   /** The identity that this node sends in handshakes. The port in its address may be 0 until the node listens. */
   readonly identity: LinkIdentity & { readonly role: PeerRole };
-  readonly log: Log;
+  readonly log: Logger;
   readonly clock: Clock;
   /** True to copy received log batches. Needed if batches are used after the message handler has returned. */
   readonly copyFrames: boolean;
@@ -63,13 +63,13 @@ export interface LinksStatus {
   /** The library that serves this node's links. */
   readonly transport: Transport['name'];
   /** Why this is `ws` although uWebSockets.js is faster; null if uWebSockets.js serves, or if `ws` was asked for. */
-  readonly fallbackReason: string | null;
+  readonly uwsUnavailableReason: string | null;
   readonly peers: readonly {
     readonly key: PeerKey;
     readonly remote: string;
     readonly outboxBytes: number;
     /** Of the last one or two minutes; null if this side cannot tell. The side that has dialled can. */
-    readonly line: LineStatus | null;
+    readonly line: TcpStatus | null;
   }[];
   readonly wanted: readonly {
     readonly address: string;
@@ -87,7 +87,7 @@ export interface LinksStatus {
 /** Names the library that serves a node's links, and says why it is not the fastest. `links`: null before it listens. */
 export function describeTransport(links: LinksStatus | null): string {
   if (links === null) return 'unknown';
-  return links.fallbackReason ? `${links.transport}, because ${links.fallbackReason}` : links.transport;
+  return links.uwsUnavailableReason ? `${links.transport}, because ${links.uwsUnavailableReason}` : links.transport;
 }
 
 export class Links {
@@ -95,18 +95,18 @@ export class Links {
   #identity: LinksOptions['identity'];
   readonly #peers = new Map<PeerKey, PeerLink>();
   readonly #wanted = new Map<string, Dialer>();
-  readonly #maxConnections = placesFor('links', MAX_ACCEPTED_LINKS * (1 + STRANGERS_SHARE));
-  readonly #maxLinks = Math.floor(this.#maxConnections / (1 + STRANGERS_SHARE));
+  readonly #maxConnections = descriptorBudget('links', MAX_ACCEPTED_LINKS * (1 + UNAUTHENTICATED_SHARE));
+  readonly #maxLinks = Math.floor(this.#maxConnections / (1 + UNAUTHENTICATED_SHARE));
   readonly #accepted = new Set<Link>();
-  readonly #gate = new Gate<Link>({
-    places: this.#maxLinks,
-    turnOut: (link) => link.breakOff(),
+  readonly #limiter = new ConnectionLimiter<Link>({
+    capacity: this.#maxLinks,
+    evict: (link) => link.abort(),
   });
   readonly #clients = new ClientLimits(this.#maxLinks);
   #listener: Listener | undefined;
   #cancelSweep: () => void;
   #closed = false;
-  readonly #seldom: RateLimitedLog;
+  readonly #rateLimitedLog: RateLimitedLog;
   #refusals = 0;
   #violations = 0;
   /** A leader sends the same message to several peers, so the last encoded frame is kept and reused. */
@@ -116,7 +116,7 @@ export class Links {
   constructor(options: LinksOptions) {
     this.#options = options;
     this.#identity = options.identity;
-    this.#seldom = new RateLimitedLog(options.clock);
+    this.#rateLimitedLog = new RateLimitedLog(options.clock);
     this.#cancelSweep = this.#sweepLater();
   }
 
@@ -134,7 +134,7 @@ export class Links {
       accept: (link) => this.#accept(link),
       closed: (link) => {
         this.#accepted.delete(link);
-        this.#gate.leave(link);
+        this.#limiter.leave(link);
         this.#clients.leave(link);
       },
       refused: (remote, error) => this.#refused(remote, error),
@@ -189,7 +189,7 @@ export class Links {
   status(): LinksStatus {
     return {
       transport: this.#options.transport.name,
-      fallbackReason: this.#options.transport.fallbackReason ?? null,
+      uwsUnavailableReason: this.#options.transport.uwsUnavailableReason ?? null,
       peers: [...this.#peers.values()].map(({ key, link, line }) => ({
         key,
         remote: link.remote,
@@ -220,7 +220,7 @@ export class Links {
   }
 
   #accept(link: Link): LinkHandlers {
-    if (this.#closed || !this.#gate.enter(link)) {
+    if (this.#closed || !this.#limiter.enter(link)) {
       link.close(CLOSE_TRY_LATER, 'too many links');
       return { message: () => undefined, closed: () => undefined };
     }
@@ -229,7 +229,7 @@ export class Links {
       ...this.#side(link.remote),
       admit: (_link, { identity }) => {
         const admission = this.#admit(link, identity);
-        this.#gate.know(link);
+        this.#limiter.admit(link);
         return admission;
       },
     });
@@ -240,7 +240,7 @@ export class Links {
     const isReader = other.role === 'worker' && other.id === LOG_READER;
     if (isReader && this.#identity.role === 'worker')
       throw new ScriptoriumError('HANDSHAKE_FAILED', 'a worker has no log to read; ask a scribe');
-    if (isReader || other.role === 'client') this.#clients.enter(link, this.#gate.size);
+    if (isReader || other.role === 'client') this.#clients.enter(link, this.#limiter.size);
     if (other.role !== 'client') return this.#admitPeer(link, other, null);
     const handlers = this.#options.handlers.client(link, other);
     if (handlers === undefined) {
@@ -283,11 +283,12 @@ export class Links {
     if (this.#closed) return;
     this.#refusals += 1;
     const why = `${error.code}: ${error.message}`;
-    const isNews = wanted === undefined ? this.#seldom.isNews(`${hostOf(remote)} ${why}`) : wanted.ended(why);
+    const shouldReport =
+      wanted === undefined ? this.#rateLimitedLog.shouldReport(`${hostOf(remote)} ${why}`) : wanted.ended(why);
     const fields = { remote, code: error.code, reason: error.message };
     // Log no warning if a connection ends before the handshake: cancelled clients and port probes cause this, too.
     if (wanted === undefined && error.code === 'HANDSHAKE_FAILED') this.#options.log.debug(fields, 'no handshake');
-    else if (isNews) this.#options.log.warn(fields, 'no handshake');
+    else if (shouldReport) this.#options.log.warn(fields, 'no handshake');
   }
 
   #admitPeer(link: Link, other: LinkIdentity, wanted: Dialer | null): { readonly handlers: PeerLink; begin(): void } {
@@ -304,7 +305,7 @@ export class Links {
       moving: (from) => handlers.moving?.(from.key),
       violated: (from, { code, message }) => {
         this.#violations += 1;
-        if (this.#seldom.isNews(`${from.key} ${code}: ${message}`))
+        if (this.#rateLimitedLog.shouldReport(`${from.key} ${code}: ${message}`))
           log.warn({ peer: from.key, remote: link.remote, code, reason: message }, 'protocol violation');
       },
       ended: (from, code, reason) => this.#ended(from, code, reason),
@@ -325,27 +326,27 @@ export class Links {
     }
     this.#peers.set(peer.key, peer);
     older?.close(CLOSE_REPLACED, 'a newer link took its place');
-    this.#warnOfTwin(peer.peer);
+    this.#warnOfDuplicate(peer.peer);
     this.#options.handlers.linkUp(peer.key, peer.peer);
   }
 
-  /** True if `newcomer` runs on a copy of the directory of `older`. The copy must not replace that scribe (R26). */
-  #isCopy(newcomer: PeerLink, older: PeerLink): boolean {
-    if (newcomer.peer.role !== 'scribe' || newcomer.listensAt === older.listensAt || !older.isAlive) return false;
-    const { scribeId, storageUuid } = newcomer.peer;
-    const fields = { scribeId, storageUuid, addresses: [older.listensAt, newcomer.listensAt] };
-    if (this.#seldom.isNews(`copy ${storageUuid} ${newcomer.listensAt}`))
+  /** True if `nonVoter` runs on a copy of the directory of `older`. The copy must not replace that scribe (R26). */
+  #isCopy(nonVoter: PeerLink, older: PeerLink): boolean {
+    if (nonVoter.peer.role !== 'scribe' || nonVoter.listensAt === older.listensAt || !older.isAlive) return false;
+    const { scribeId, storageUuid } = nonVoter.peer;
+    const fields = { scribeId, storageUuid, addresses: [older.listensAt, nonVoter.listensAt] };
+    if (this.#rateLimitedLog.shouldReport(`copy ${storageUuid} ${nonVoter.listensAt}`))
       this.#options.log.error(fields, 'two scribes run on copies of one directory; the second is not served');
     return true;
   }
 
-  #warnOfTwin(newcomer: Peer): void {
-    if (newcomer.role !== 'worker') return;
+  #warnOfDuplicate(nonVoter: Peer): void {
+    if (nonVoter.role !== 'worker') return;
     const own = identifyPeer(this.#identity).peer;
-    const twin = twinOf(newcomer.identity, [own, ...[...this.#peers.values()].map(({ peer }) => peer)]);
-    if (twin === null) return;
-    const { workerId, address } = newcomer.identity;
-    this.#options.log.error({ workerId, addresses: [twin.address, address] }, 'two workers run under one id');
+    const duplicate = findDuplicate(nonVoter.identity, [own, ...[...this.#peers.values()].map(({ peer }) => peer)]);
+    if (duplicate === null) return;
+    const { workerId, address } = nonVoter.identity;
+    this.#options.log.error({ workerId, addresses: [duplicate.address, address] }, 'two workers run under one id');
   }
 
   /**

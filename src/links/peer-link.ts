@@ -6,11 +6,11 @@ import type { Append, Message, PeerKey } from '../core/messages.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import { livenessOf, PING, PONG } from '../wire/liveness.ts';
 import { decodeMessage, framesBatches } from '../wire/message.ts';
-import { CLOSE_POLICY, CLOSE_PROTOCOL_ERROR } from './transport/close-codes.ts';
 import type { Dialer } from './dialer.ts';
-import { Line } from './tcp-statistics.ts';
 import { kindsBetween, type PeerRole } from './peer-kinds.ts';
 import { LOG_READER, READING } from './permission.ts';
+import { TcpStatistics } from './tcp-statistics.ts';
+import { CLOSE_POLICY, CLOSE_PROTOCOL_ERROR } from './transport/close-codes.ts';
 import { keptFrame, type Link, type LinkHandlers } from './transport/transport.ts';
 
 /** Milliseconds between checks for silent peers. Checks are counted, not time, because this process may have paused. */
@@ -18,7 +18,7 @@ export const SWEEP_MILLIS = 500;
 const PING_AFTER_SWEEPS = 2;
 const FRESH_SWEEPS = 2;
 /** One minute. */
-const LINE_SWEEPS = 120;
+const TCP_STATISTICS_SWEEPS = 120;
 const DIALLER_GIVES_UP_SWEEPS = 8;
 const ACCEPTOR_GIVES_UP_SWEEPS = 16;
 /** Interval in milliseconds at which a large message that is still arriving counts as a heartbeat of the leader. */
@@ -48,7 +48,7 @@ export class PeerLink implements LinkHandlers {
   readonly link: Link;
   readonly wanted: Dialer | null;
   readonly listensAt: string | null;
-  readonly line: Line;
+  readonly line: TcpStatistics;
   readonly #options: PeerLinkOptions;
   readonly #allowed: ReadonlySet<Message['kind']>;
   /** Number of half-second checks since the peer's last complete message arrived. */
@@ -69,7 +69,7 @@ export class PeerLink implements LinkHandlers {
     this.link = options.link;
     this.wanted = options.wanted;
     this.listensAt = options.listensAt;
-    this.line = new Line(() => options.link.counts?.() ?? null);
+    this.line = new TcpStatistics(() => options.link.counts?.() ?? null);
     this.#options = options;
     const { peer, ownRole } = options;
     const onlyReads =
@@ -133,7 +133,7 @@ export class PeerLink implements LinkHandlers {
 
   sweep(): void {
     this.#sweeps += 1;
-    if (this.#sweeps % LINE_SWEEPS === 0) this.line.nextInterval();
+    if (this.#sweeps % TCP_STATISTICS_SWEEPS === 0) this.line.nextInterval();
     this.#quietSweeps += 1;
     const { received } = this.link;
     this.#silentSweeps = received === this.#received ? this.#silentSweeps + 1 : 0;

@@ -14,7 +14,7 @@ export class RateLimitedLog {
     this.#since = clock.now();
   }
 
-  isNews(what: string): boolean {
+  shouldReport(what: string): boolean {
     const now = this.#clock.now();
     if (now - this.#since >= FORGET_MILLIS) {
       this.#told.clear();

@@ -1,7 +1,7 @@
 /** Tells how many packets a TCP connection has lost lately. Without this, the losses of last month would hide those of today. */
 import type { TcpCounts } from '../base/tcp-counts.ts';
 
-export interface LineStatus {
+export interface TcpStatus {
   /** How long the kernel waits for an answer of the other machine, or of a proxy in between. */
   readonly roundTripMicros: number;
   /** Packets in both directions, and how many of them were lost or late. */
@@ -21,7 +21,7 @@ const totalsOf = ({ sentPackets, receivedPackets, resentPackets, latePackets }: 
 
 const NOTHING: Totals = { packets: 0, lostPackets: 0 };
 
-export class Line {
+export class TcpStatistics {
   readonly #read: () => TcpCounts | null;
   #before = NOTHING;
   #latest = NOTHING;
@@ -37,7 +37,7 @@ export class Line {
     if (counts !== null) this.#latest = totalsOf(counts);
   }
 
-  status(): LineStatus | null {
+  status(): TcpStatus | null {
     const counts = this.#read();
     if (counts === null) return null;
     const { packets, lostPackets } = totalsOf(counts);

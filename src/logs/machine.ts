@@ -3,7 +3,7 @@ import type { StateMachine } from '../machine/contract.ts';
 import { ByteReader } from '../wire/byte-reader.ts';
 import { ByteWriter } from '../wire/byte-writer.ts';
 import { decodeCommand, encodeAnswers, NAME, NAME_OR_NOTHING, writeCursor } from './operations.ts';
-import { MAX_PLACES, QUERY } from './queries.ts';
+import { MAX_WATCHED_LOGS, QUERY } from './queries.ts';
 import { LogTable } from './table.ts';
 
 /** A page of records ends with the one that reaches this size, so it has less than 3 MiB. */
@@ -26,8 +26,8 @@ function answer(table: LogTable, query: ByteReader, length: number): Uint8Array 
   switch (kind) {
     case QUERY.read:
       return read(table, query);
-    case QUERY.news:
-      return news(table, query, length);
+    case QUERY.tails:
+      return tails(table, query, length);
     case QUERY.status:
       return status(table, query);
     case QUERY.list:
@@ -45,10 +45,10 @@ function read(table: LogTable, query: ByteReader): Uint8Array {
   return Buffer.concat([head.written(), ...records.read(from, query.u32(), PAGE_BYTES)]);
 }
 
-function news(table: LogTable, query: ByteReader, length: number): Uint8Array {
+function tails(table: LogTable, query: ByteReader, length: number): Uint8Array {
   const found: number[] = [];
   while (query.offset < length) {
-    if (found.length === MAX_PLACES) throw new Error(`a query for news has at most ${MAX_PLACES} logs`);
+    if (found.length === MAX_WATCHED_LOGS) throw new Error(`a query for news has at most ${MAX_WATCHED_LOGS} logs`);
     found.push(table.at(query.ascii(NAME)).records.nextIndex === query.u64() ? 0 : 1);
   }
   return Uint8Array.from(found);

@@ -1,7 +1,6 @@
 /** One named log, as its writers and readers see it. */
 import { types } from 'node:util';
 import { ScriptoriumError } from '../errors.ts';
-import { type News, nullIfPassing } from './tail-watcher.ts';
 import { type Cursor, NAME, OPERATION } from './operations.ts';
 import {
   decodePage,
@@ -13,6 +12,7 @@ import {
   type Page,
 } from './queries.ts';
 import type { Sender } from './sender.ts';
+import { nullIfPassing, type TailWatcher } from './tail-watcher.ts';
 
 export interface AppendOptions {
   /** Appends only if the first record gets this index. Else rejects with INDEX_TAKEN and `nextIndex` in the error. */
@@ -33,7 +33,7 @@ export interface ReadOptions {
 /** The way to the cluster that all logs of one client share. */
 export interface Access {
   readonly sender: Sender;
-  readonly news: News;
+  readonly tails: TailWatcher;
   read(query: Uint8Array): Promise<Uint8Array>;
 }
 
@@ -136,7 +136,7 @@ export class NamedLog {
         start = { from: page.end, sinceMillis: start.sinceMillis }; // `since` may be in the future
       }
       if (page === null || page.end === page.nextIndex)
-        await this.#access.news.wait({ log: this.name, nextIndex: start.from }, options.signal);
+        await this.#access.tails.wait({ log: this.name, nextIndex: start.from }, options.signal);
     }
   }
 

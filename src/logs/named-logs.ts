@@ -1,10 +1,10 @@
 /** The named logs of a cluster. Its workers run the state machine `NAMED_LOGS`. */
 import type { LogService } from '../client/log-service.ts';
 import { type Access, checkName, NamedLog } from './named-log.ts';
-import { News } from './tail-watcher.ts';
 import { OPERATION } from './operations.ts';
 import { decodeNames, encodeList } from './queries.ts';
 import { type LogsOptions, Sender } from './sender.ts';
+import { TailWatcher } from './tail-watcher.ts';
 
 export class NamedLogs {
   readonly #access: Access;
@@ -12,7 +12,7 @@ export class NamedLogs {
   /** `service` is a `Client` or a `WorkerNode`. */
   constructor(service: LogService, options: LogsOptions = {}) {
     const read = (query: Uint8Array): Promise<Uint8Array> => service.read(query, options);
-    this.#access = { sender: new Sender(service, options), news: new News(read), read };
+    this.#access = { sender: new Sender(service, options), tails: new TailWatcher(read), read };
   }
 
   /**

@@ -15,8 +15,8 @@ import { ByteWriter } from '../wire/byte-writer.ts';
 import { NAME, readCursor } from './operations.ts';
 
 /** Maximum number of logs in a query for news. */
-export const MAX_PLACES = 1000;
-export const QUERY = { read: 1, news: 2, status: 3, list: 4 } as const;
+export const MAX_WATCHED_LOGS = 1000;
+export const QUERY = { read: 1, tails: 2, status: 3, list: 4 } as const;
 
 export interface ReadQuery {
   readonly log: string;
@@ -26,7 +26,7 @@ export interface ReadQuery {
 }
 
 /** How far somebody has read a log. */
-export interface Place {
+export interface LogPosition {
   readonly log: string;
   readonly nextIndex: number;
 }
@@ -79,10 +79,10 @@ export function decodePage(answer: Uint8Array): Page {
   return { firstIndex, nextIndex, records, end };
 }
 
-export function encodeNews(places: readonly Place[]): Uint8Array {
+export function encodeTailQuery(positions: readonly LogPosition[]): Uint8Array {
   const writer = new ByteWriter(1024);
-  writer.u8(QUERY.news);
-  for (const { log, nextIndex } of places) {
+  writer.u8(QUERY.tails);
+  for (const { log, nextIndex } of positions) {
     writer.ascii(log);
     writer.u64(nextIndex);
   }

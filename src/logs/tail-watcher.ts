@@ -1,19 +1,19 @@
 /** Waits for new records. All who wait do so until the same moments, so that one query asks for many logs. */
 import { pause, systemClock } from '../base/clock.ts';
 import { type ErrorCode, isScriptoriumError } from '../errors.ts';
-import { encodeNews, MAX_PLACES, type Place } from './queries.ts';
+import { encodeTailQuery, type LogPosition, MAX_WATCHED_LOGS } from './queries.ts';
 
 /** Each pause is twice as long as the one before, from the first to the longest. */
 const PAUSE_MILLIS = { first: 8, longest: 256 };
-const DEADLINES: readonly ErrorCode[] = ['DEADLINE_PASSED', 'DEADLINE_EXCEEDED'];
+const DEADLINES: readonly ErrorCode[] = ['DEADLINE_BEFORE_SEND', 'DEADLINE_EXCEEDED'];
 
 interface Question {
-  readonly place: Place;
-  resolve(hasNews: boolean): void;
+  readonly place: LogPosition;
+  resolve(hasGrown: boolean): void;
   reject(error: unknown): void;
 }
 
-export class News {
+export class TailWatcher {
   readonly #read: (query: Uint8Array) => Promise<Uint8Array>;
   #asking: Question[] = [];
 
@@ -22,7 +22,7 @@ export class News {
   }
 
   /** Resolves when the next index of the log is not that of `place`, or at an abort. Outlives a time without a leader. */
-  async wait(place: Place, signal: AbortSignal | undefined): Promise<void> {
+  async wait(place: LogPosition, signal: AbortSignal | undefined): Promise<void> {
     let millis = PAUSE_MILLIS.first;
     while (signal?.aborted !== true) {
       await pause(millis - (systemClock.now() % millis));
@@ -31,7 +31,7 @@ export class News {
     }
   }
 
-  #ask(place: Place): Promise<boolean> {
+  #ask(place: LogPosition): Promise<boolean> {
     return new Promise((resolve, reject) => {
       if (this.#asking.length === 0) systemClock.soon(() => this.#send());
       this.#asking.push({ place, resolve, reject });
@@ -41,9 +41,9 @@ export class News {
   #send(): void {
     const asked = this.#asking;
     this.#asking = [];
-    for (let start = 0; start < asked.length; start += MAX_PLACES) {
-      const questions = asked.slice(start, start + MAX_PLACES);
-      this.#read(encodeNews(questions.map(({ place }) => place))).then(
+    for (let start = 0; start < asked.length; start += MAX_WATCHED_LOGS) {
+      const questions = asked.slice(start, start + MAX_WATCHED_LOGS);
+      this.#read(encodeTailQuery(questions.map(({ place }) => place))).then(
         (answer) => {
           for (const [position, { resolve }] of questions.entries()) resolve(answer[position] === 1);
         },

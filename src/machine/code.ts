@@ -21,7 +21,7 @@ export const isSameCode = (one: MachineCode, other: MachineCode): boolean => one
  * An entry that only says which state machine the log is for, so that no worker with another one applies it. The first leader
  * writes it. The file behind the name may change, for example with another version of this package.
  */
-export function namingOrder(name: string): Swap {
+export function namingCommand(name: string): Swap {
   // In the log, the name must be what it is here, and it must not look like a way through directories.
   const plain = [...name.replaceAll(/[\p{C}/\\]/gu, '-')].slice(0, 60).join('');
   const machine = { file: /^\.*$/.test(plain) ? `(${plain})` : plain, hash: ANY_HASH };

@@ -6,7 +6,7 @@ import { createHash } from 'node:crypto';
 import { ScriptoriumError } from '../errors.ts';
 
 /** The worker gives up if the state machine crashes this many times in a row and applies no new log entry meanwhile. */
-const MAX_DEATHS_IN_VAIN = 3;
+const MAX_CRASHES_IN_VAIN = 3;
 const MAX_FATAL_QUERIES = 1024;
 
 export class CrashHistory {
@@ -37,13 +37,13 @@ export class CrashHistory {
     return this.#lastAt;
   }
 
-  /** Call this when the worker has stopped before the deadly entry, or will skip it. */
+  /** Call this when the worker has stopped before the poison entry, or will skip it. */
   forgive(): void {
     this.#inVain = 0;
   }
 
   get areInVain(): boolean {
-    return this.#inVain >= MAX_DEATHS_IN_VAIN;
+    return this.#inVain >= MAX_CRASHES_IN_VAIN;
   }
 
   refusal(query: Uint8Array): ScriptoriumError | null {

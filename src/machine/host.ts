@@ -57,15 +57,15 @@ interface Run {
 
 export class MachineHost {
   readonly #options: MachineHostOptions;
-  readonly #deaths: CrashHistory;
-  #whereabouts = new CrashLocation();
+  readonly #crashes: CrashHistory;
+  #crashLocation = new CrashLocation();
   #gauge = new MemoryGauge();
   #digests: readonly StateDigest[] = [];
   #nextRun = 1;
   readonly #thread: MachineThread;
   readonly #runWatchdog: Watchdog;
   readonly #loadWatchdog: Watchdog;
-  readonly #deathListeners: ((error: ScriptoriumError) => void)[] = [];
+  readonly #crashListeners: ((error: ScriptoriumError) => void)[] = [];
   /** Unanswered calls to the state machine's thread, in order. Calls wait here while the state machine is loading. */
   readonly #pending = new Set<Run>();
   #loading = true;
@@ -78,18 +78,18 @@ export class MachineHost {
   #handedIndex = 0;
   #appliedIndex = 0;
 
-  private constructor(options: MachineHostOptions, deaths: CrashHistory) {
+  private constructor(options: MachineHostOptions, crashes: CrashHistory) {
     const { resourceLimits, runDeadlineMillis = 10_000 } = options;
     if (!(runDeadlineMillis >= 100 && runDeadlineMillis <= 600_000)) {
       throw new ScriptoriumError('BAD_OPTION', `runDeadlineMillis is ${runDeadlineMillis}; 100 to 600000 is allowed`);
     }
     this.#options = options;
-    this.#deaths = deaths;
+    this.#crashes = crashes;
     this.#thread = new MachineThread({
       ...(resourceLimits === undefined ? {} : { resourceLimits }),
       died: (cause) => this.#died(cause),
     });
-    const place = (): string => JSON.stringify(this.#whereabouts.now);
+    const place = (): string => JSON.stringify(this.#crashLocation.now);
     const watchdog = (what: string, deadlineMillis: number): Watchdog =>
       new Watchdog(deadlineMillis, place, () => {
         if (this.#gauge.isCollecting) return this.#runWatchdog.progress(true);
@@ -100,8 +100,8 @@ export class MachineHost {
   }
 
   /** Rejects with BAD_OPTION if the module exports no state machine, and with STATE_MACHINE_FAILED if loading fails. */
-  static async start(options: MachineHostOptions, deaths = new CrashHistory()): Promise<MachineHost> {
-    const host = new MachineHost(options, deaths);
+  static async start(options: MachineHostOptions, crashes = new CrashHistory()): Promise<MachineHost> {
+    const host = new MachineHost(options, crashes);
     await host.#load();
     if (host.#closed !== null) throw host.#closed;
     return host;
@@ -167,8 +167,8 @@ export class MachineHost {
   }
 
   /** Registers a listener that is called whenever the thread dies. By then, all unanswered calls have been rejected. */
-  onDeath(listener: (error: ScriptoriumError) => void): void {
-    this.#deathListeners.push(listener);
+  onCrash(listener: (error: ScriptoriumError) => void): void {
+    this.#crashListeners.push(listener);
   }
 
   /** Applies the batches after those of the last call. Returns the encoded results of each; null if it has none. */
@@ -190,7 +190,7 @@ export class MachineHost {
     return answer.then((value) => {
       const outcome = value as ApplyOutcome;
       this.#appliedIndex = next - 1;
-      this.#deaths.applied(this.#appliedIndex);
+      this.#crashes.applied(this.#appliedIndex);
       if (outcome.digest !== null) this.#digests = [...this.#digests, outcome.digest].slice(-KEPT_DIGESTS);
       return unpack(outcome);
     });
@@ -202,7 +202,7 @@ export class MachineHost {
    * gets STATE_MACHINE_FAILED and is not run again. Other queries in that call get NO_LEADER, so that clients retry.
    */
   async read(queries: readonly Uint8Array[]): Promise<readonly (Uint8Array | ScriptoriumError)[]> {
-    const refusals = queries.map((query) => this.#deaths.refusal(query));
+    const refusals = queries.map((query) => this.#crashes.refusal(query));
     const answers = await this.#ask(queries.filter((_, position) => refusals[position] === null));
     const replies: (Uint8Array | ScriptoriumError)[] = [];
     let answered = 0;
@@ -258,7 +258,7 @@ export class MachineHost {
       feed.close();
     }
     this.#appliedIndex = index;
-    this.#deaths.applied(index);
+    this.#crashes.applied(index);
   }
 
   /**
@@ -268,9 +268,9 @@ export class MachineHost {
    * log before was written for another module than this worker has. Rejects with STATE_MACHINE_FAILED if the new state
    * machine does not take the state, which ends the thread.
    */
-  async swap(order: Swap, index: number): Promise<void> {
-    const { from, to } = order;
-    if (!this.#runningCode.obeys(order, index)) return;
+  async swap(command: Swap, index: number): Promise<void> {
+    const { from, to } = command;
+    if (!this.#runningCode.obeys(command, index)) return;
     if (!isSameCode(from, to)) {
       // The query makes Node load the file, even if it has loaded one of this name before.
       const module = `${findCode(this.#options.module, to).href}?${index}-${to.hash}`;
@@ -303,7 +303,7 @@ export class MachineHost {
     } catch (error) {
       if (!(isScriptoriumError(error) && error.code === 'STATE_MACHINE_FAILED')) throw error;
       const harmless = new ScriptoriumError('NO_LEADER', `the query was not asked: ${error.message}`, { cause: error });
-      return queries.map((query) => (this.#deaths.refusal(query) === null ? harmless : error));
+      return queries.map((query) => (this.#crashes.refusal(query) === null ? harmless : error));
     }
   }
 
@@ -352,7 +352,7 @@ export class MachineHost {
     this.#loadWatchdog.progress(true);
     const { module, options, isBackground = false } = this.#options;
     try {
-      const shared = { whereabouts: this.#whereabouts.memory, gauge: this.#gauge.memory };
+      const shared = { crashLocation: this.#crashLocation.memory, gauge: this.#gauge.memory };
       const loaded = await this.#thread.run({ kind: 'load', module: module.href, options, isBackground, ...shared });
       const { refusal, canSnapshot } = loaded as LoadOutcome;
       if (refusal !== null) return await this.#cannotLoad('BAD_OPTION', refusal);
@@ -392,13 +392,13 @@ export class MachineHost {
       this.#loading = true;
       queueMicrotask(() => void this.#load()); // reload the state machine in a new thread, once the dead one is gone
     }
-    for (const listener of this.#deathListeners) listener(error);
+    for (const listener of this.#crashListeners) listener(error);
   }
 
   /** Adds the crash to the crash history. Returns where the thread died, as text for the error message. */
   #notePlace(cause: unknown): string {
-    const place = this.#whereabouts.now;
-    this.#whereabouts = new CrashLocation(); // new memory: a dying thread may still write to the old
+    const place = this.#crashLocation.now;
+    this.#crashLocation = new CrashLocation(); // new memory: a dying thread may still write to the old
     this.#gauge = new MemoryGauge();
     const tasks = [...this.#pending].map(({ task }) => task);
     // Queries may run while a module is loaded, but the swap is what can go wrong.
@@ -406,11 +406,11 @@ export class MachineHost {
     const task = swap ?? tasks.find((one) => one.kind !== 'load' && one.run === place?.run);
     const query = task?.kind === 'read' ? task.queries[place?.at ?? 0] : undefined;
     if (query !== undefined) {
-      this.#deaths.ofQuery(query);
+      this.#crashes.ofQuery(query);
       return 'over a query';
     }
     const at = task?.kind === 'swap' ? task.index : task?.kind === 'apply' ? (place?.at ?? 0) : 0;
-    if (!(cause instanceof SourceFailed)) this.#deaths.ofLog(at === 0 ? null : at);
+    if (!(cause instanceof SourceFailed)) this.#crashes.ofLog(at === 0 ? null : at);
     if (task === undefined) return `after index ${this.#appliedIndex}`;
     return task.kind === 'apply' ? `at index ${place?.at}` : `in ${task.kind}`;
   }

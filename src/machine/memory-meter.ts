@@ -13,13 +13,13 @@ import type { MemoryGauge } from './memory-gauge.ts';
 
 const MEBIBYTE = 1024 * 1024;
 /** Even a small task counts as this many bytes of commands. */
-const LEAST_TASK_BYTES = 4096;
+const MIN_TASK_BYTES = 4096;
 /** Asking for the size of the heap takes a microsecond, so it is done only after so many bytes of commands. */
-const LOOK_BYTES = 64 * 1024;
+const SAMPLE_BYTES = 64 * 1024;
 /** Reading the profile takes 50 microseconds, so it is done only when the memory in use has changed by this part. */
 const STEP = 1 / 64;
 /** After so many looks it is read anyway, because it grows with each collection. */
-const MAX_LOOKS = 256;
+const MAX_SAMPLES = 256;
 /** When the pages of the heap take this part of it for the first time, the thread may die before the next collection. */
 const NEARLY_ALL = 7 / 8;
 
@@ -39,9 +39,9 @@ export class MemoryMeter {
   readonly #processBytes = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
   #profiler = startProfiler();
   #appliedBytes = 0;
-  #looks = 0;
+  #samples = 0;
   #usedBytes = 0;
-  /** The size of the pages at which `look` collected garbage last; 0 after much of the heap was given back. */
+  /** The size of the pages at which `sample` collected garbage last; 0 after much of the heap was given back. */
   #collectedAt = 0;
 
   constructor(gauge: MemoryGauge) {
@@ -50,13 +50,13 @@ export class MemoryMeter {
 
   /** Call this after each task with the size of its commands; 0 for queries, which also make garbage. */
   worked(bytes: number): void {
-    this.#appliedBytes += Math.max(bytes, LEAST_TASK_BYTES);
-    if (this.#appliedBytes < LOOK_BYTES) return;
+    this.#appliedBytes += Math.max(bytes, MIN_TASK_BYTES);
+    if (this.#appliedBytes < SAMPLE_BYTES) return;
     this.#appliedBytes = 0;
-    this.look();
+    this.sample();
   }
 
-  look(): void {
+  sample(): void {
     const { objects, pages, outside } = readNow();
     const isMuchMore = pages > this.#collectedAt + 2 * STEP * this.#heapBytes;
     if (pages > NEARLY_ALL * this.#heapBytes && isMuchMore) {
@@ -65,8 +65,8 @@ export class MemoryMeter {
       return;
     }
     const usedBytes = objects + outside;
-    if (++this.#looks < MAX_LOOKS && Math.abs(usedBytes - this.#usedBytes) < STEP * this.#heapBytes) return;
-    this.#looks = 0;
+    if (++this.#samples < MAX_SAMPLES && Math.abs(usedBytes - this.#usedBytes) < STEP * this.#heapBytes) return;
+    this.#samples = 0;
     this.#usedBytes = usedBytes;
     const { statistics } = this.#profiler.stop();
     this.#profiler = startProfiler();

@@ -18,15 +18,15 @@ export class ResultWriter {
   #bytes = Buffer.allocUnsafeSlow(INITIAL_BYTES);
   #view = new DataView(this.#bytes.buffer);
   #length = 0;
-  #room = Number.POSITIVE_INFINITY;
+  #space = Number.POSITIVE_INFINITY;
 
   get byteLength(): number {
     return this.#length;
   }
 
   /** Limits the total bytes of all results recorded from now on. A result that does not fit is replaced by an error. */
-  allow(room: number): void {
-    this.#room = room;
+  allow(space: number): void {
+    this.#space = space;
   }
 
   cut(byteLength: number): void {
@@ -59,12 +59,12 @@ export class ResultWriter {
   repeat({ firstIndex, results }: KeptAnswer, count: number): void {
     const index = Buffer.alloc(INDEX_BYTES);
     index.writeBigUInt64LE(BigInt(firstIndex));
-    if (results === null || results.length > this.#room) {
+    if (results === null || results.length > this.#space) {
       this.#append(RESULT_STATUS.repeated | RESULT_STATUS.failed, index);
       for (let command = 1; command < count; command++) this.#append(RESULT_STATUS.failed, EMPTY);
       return;
     }
-    this.#room -= results.length;
+    this.#space -= results.length;
     const firstEnd = HEADER_BYTES + u32At(results, 1);
     const first = Buffer.concat([index, results.subarray(HEADER_BYTES, firstEnd)]);
     this.#append(RESULT_STATUS.repeated | (results[0] as number), first);
@@ -93,9 +93,9 @@ export class ResultWriter {
   }
 
   #write(failed: 0 | 1, bytes: Uint8Array): void {
-    if (bytes.byteLength > this.#room) this.#append(1, EMPTY);
+    if (bytes.byteLength > this.#space) this.#append(1, EMPTY);
     else {
-      this.#room -= bytes.byteLength;
+      this.#space -= bytes.byteLength;
       this.#append(failed, bytes);
     }
   }

@@ -6,8 +6,8 @@ import { assert } from '../core/assert.ts';
 import { MAX_BATCH_RESULTS_BYTES } from '../core/limits.ts';
 import type { StateDigest } from '../core/types.ts';
 import { commandStart, ENTRY_HEADER_BYTES, entryLength, sessionHeaderAt } from '../wire/batch/entries.ts';
-import { encodeResults } from '../wire/results.ts';
 import type { SessionHeader } from '../wire/batch/session-header.ts';
+import { encodeResults } from '../wire/results.ts';
 import type { EntryContext, StateMachine } from './contract.ts';
 import type { CrashLocation } from './crash-location.ts';
 import { Entry } from './entry.ts';
@@ -30,16 +30,16 @@ const SKIPPED = 'this command was not applied: it ended the state machine, and a
 
 export class Runner {
   #machine: StateMachine;
-  readonly #whereabouts: CrashLocation;
+  readonly #crashLocation: CrashLocation;
   readonly #results = new ResultWriter();
   readonly #sessions = new Sessions();
   #appliedIndex = 0;
   /** The span of DIGEST_MILLIS in which the last batch was written; null before the first one. */
   #span: number | null = null;
 
-  constructor(machine: StateMachine, whereabouts: CrashLocation) {
+  constructor(machine: StateMachine, crashLocation: CrashLocation) {
     this.#machine = machine;
-    this.#whereabouts = whereabouts;
+    this.#crashLocation = crashLocation;
   }
 
   get sessions(): number {
@@ -66,7 +66,7 @@ export class Runner {
       this.#appliedIndex += batch.count;
       if (batch === digestAfter) digest = { index: this.#appliedIndex, digest: this.#digest() };
     }
-    this.#whereabouts.end();
+    this.#crashLocation.end();
     return { bytes: this.#results.take(), sectionBytes, digest };
   }
 
@@ -76,10 +76,10 @@ export class Runner {
     let count = 0;
     for (const query of queries) {
       if (this.#results.byteLength >= ENOUGH_ANSWER_BYTES) break;
-      this.#whereabouts.begin(run, count++);
+      this.#crashLocation.begin(run, count++);
       this.#read(query);
     }
-    this.#whereabouts.end();
+    this.#crashLocation.end();
     return { bytes: this.#results.take(), count };
   }
 
@@ -184,7 +184,7 @@ export class Runner {
   }
 
   #apply(run: number, command: Uint8Array, context: EntryContext): void {
-    this.#whereabouts.begin(run, context.index);
+    this.#crashLocation.begin(run, context.index);
     let result: unknown;
     try {
       result = this.#machine.apply(command, context);

@@ -1,7 +1,7 @@
 /** Which module runs a state machine, and which orders in the log to replace it are obeyed. Every worker decides alike. */
-import { isNamingOrder, type MachineCode, type Swap } from '../core/types.ts';
+import { isNamingCommand, type MachineCode, type Swap } from '../core/types.ts';
 import { ScriptoriumError } from '../errors.ts';
-import { isSameCode, namingOrder } from './code.ts';
+import { isSameCode, namingCommand } from './code.ts';
 
 export class RunningCode {
   /** The module that the worker was started with. */
@@ -36,13 +36,13 @@ export class RunningCode {
    * Returns false for an order in the entry `index` that all workers ignore, because another order came first. Throws
    * CODE_MISSING if the log before was written for another module than this worker has.
    */
-  obeys(order: Swap, index: number): boolean {
-    const { from } = order;
-    if (isNamingOrder(order)) {
+  obeys(command: Swap, index: number): boolean {
+    const { from } = command;
+    if (isNamingCommand(command)) {
       // A second leader may have written a name before it knew of the first one. It says nothing.
       const wasNamed = this.isNamed;
       this.#isNamed = true;
-      if (wasNamed || from.file === namingOrder(this.name).from.file) return false;
+      if (wasNamed || from.file === namingCommand(this.name).from.file) return false;
       const message = `the log is for the state machine "${from.file}", and this worker runs "${this.name}"`;
       throw new ScriptoriumError('CODE_MISSING', `${message}; start it with the right --machine or --engine`);
     }

@@ -2,9 +2,10 @@
  * The session table. It knows which calls have taken effect, so that a call that a client sends again is not applied a
  * second time and gets its first answer (C01). Every worker has the same table, because only log entries change it.
  */
+
+import type { SessionHeader } from '../wire/batch/session-header.ts';
 import { ByteReader } from '../wire/byte-reader.ts';
 import { ByteWriter } from '../wire/byte-writer.ts';
-import type { SessionHeader } from '../wire/batch/session-header.ts';
 import type { PieceReader } from './snapshot-format.ts';
 
 /** Maximum number of sessions. */

@@ -44,7 +44,7 @@ export interface LoadTask {
   /** True if the thread is to get less processor time than others. */
   readonly isBackground: boolean;
   /** Shared memory where the thread records which command or query it is working on. */
-  readonly whereabouts: SharedArrayBuffer;
+  readonly crashLocation: SharedArrayBuffer;
   /** Shared memory where the thread shows how much memory the state needs. */
   readonly gauge: SharedArrayBuffer;
 }

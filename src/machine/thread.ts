@@ -16,7 +16,7 @@ import type { LoadOutcome, LoadTask, RestoreTask, SnapshotOutcome, SnapshotTask,
 const METHODS = ['apply', 'read', 'snapshot', 'restore', 'digest'] as const;
 
 let runner: Runner | null = null;
-let whereabouts = new CrashLocation();
+let crashLocation = new CrashLocation();
 let meter: MemoryMeter | null = null;
 let gauge = new MemoryGauge();
 /** The last snapshot that was begun. Null if an entry was applied since then. */
@@ -40,7 +40,7 @@ function nextBlock(machine: Runner, { run, firstRun }: SnapshotTask): unknown {
   if (run === firstRun) snapshot = { firstRun, blocks: machine.snapshot() };
   if (snapshot?.firstRun !== firstRun)
     return { failure: 'a later call of apply or snapshot ended it' } satisfies SnapshotOutcome;
-  whereabouts.begin(run, 0);
+  crashLocation.begin(run, 0);
   try {
     const { done, value: block } = snapshot.blocks.next();
     if (done === true) return { block: null } satisfies SnapshotOutcome;
@@ -48,15 +48,15 @@ function nextBlock(machine: Runner, { run, firstRun }: SnapshotTask): unknown {
   } catch (error) {
     return { failure: textOf(error) } satisfies SnapshotOutcome;
   } finally {
-    whereabouts.end();
+    crashLocation.end();
   }
 }
 
 function restore(machine: Runner, { run, index, source }: RestoreTask): void {
-  whereabouts.begin(run, 0);
+  crashLocation.begin(run, 0);
   machine.restore(index, receiveBlocks(source));
-  meter?.look();
-  whereabouts.end();
+  meter?.sample();
+  crashLocation.end();
 }
 
 async function load(task: LoadTask): Promise<LoadOutcome> {
@@ -65,10 +65,10 @@ async function load(task: LoadTask): Promise<LoadOutcome> {
   const machine = await create(module, options);
   if (typeof machine === 'string') return { refusal: machine, canSnapshot: false };
   forbidLateWork();
-  whereabouts = new CrashLocation(task.whereabouts);
+  crashLocation = new CrashLocation(task.crashLocation);
   gauge = new MemoryGauge(task.gauge);
   meter = new MemoryMeter(gauge);
-  runner = new Runner(machine, whereabouts);
+  runner = new Runner(machine, crashLocation);
   return { refusal: null, canSnapshot: machine.snapshot !== undefined };
 }
 

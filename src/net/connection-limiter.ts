@@ -4,53 +4,53 @@
  */
 import type { Socket } from 'node:net';
 
-export interface GateOptions<T> {
+export interface ConnectionLimiterOptions<T> {
   /** Maximum number of simultaneous connections. */
-  readonly places: number;
+  readonly capacity: number;
   /** Whether to close connections whose peers have not identified themselves after 5 to 10 seconds; default false. */
-  readonly hurries?: boolean;
+  readonly hasLoginTimeout?: boolean;
   /** The host that a connection comes from. Default: all come from one. */
   sourceOf?(guest: T): string;
-  turnOut(guest: T): void;
+  evict(guest: T): void;
 }
 
 /** Milliseconds between two checks for unidentified connections. A connection that fails two checks is closed. */
-const LOOK_MILLIS = 5000;
+const POLL_MILLIS = 5000;
 
-export class Gate<T> {
-  readonly #options: GateOptions<T>;
+export class ConnectionLimiter<T> {
+  readonly #options: ConnectionLimiterOptions<T>;
   /** Each with its source, the oldest first. */
-  readonly #strangers = new Map<T, string>();
-  readonly #strangersFrom = new Map<string, number>();
+  readonly #unauthenticated = new Map<T, string>();
+  readonly #unauthenticatedByHost = new Map<string, number>();
   readonly #known = new Set<T>();
   /** Unidentified connections that the last check found. The next check closes those that are still unidentified. */
   #old: ReadonlySet<T> = new Set();
-  #look: NodeJS.Timeout | null = null;
+  #poll: NodeJS.Timeout | null = null;
 
-  constructor(options: GateOptions<T>) {
+  constructor(options: ConnectionLimiterOptions<T>) {
     this.#options = options;
   }
 
   get size(): number {
-    return this.#strangers.size + this.#known.size;
+    return this.#unauthenticated.size + this.#known.size;
   }
 
   /** Registers a connection. Returns false if too many peers are connected already; the caller must then close it. */
   enter(guest: T): boolean {
-    if (this.size >= this.#options.places) {
+    if (this.size >= this.#options.capacity) {
       const first = this.#firstToGo();
       if (first === undefined) return false;
-      this.#turnOut(first);
+      this.#evict(first);
     }
     const source = this.#options.sourceOf?.(guest) ?? '';
-    this.#strangers.set(guest, source);
-    this.#strangersFrom.set(source, (this.#strangersFrom.get(source) ?? 0) + 1);
-    if (this.#options.hurries === true) this.#lookLater();
+    this.#unauthenticated.set(guest, source);
+    this.#unauthenticatedByHost.set(source, (this.#unauthenticatedByHost.get(source) ?? 0) + 1);
+    if (this.#options.hasLoginTimeout === true) this.#schedulePoll();
     return true;
   }
 
   /** Marks a connection as identified, so that it is not closed to make room for others. */
-  know(guest: T): void {
+  admit(guest: T): void {
     if (this.#forget(guest)) this.#known.add(guest);
   }
 
@@ -61,53 +61,55 @@ export class Gate<T> {
 
   /** Closes the connections whose peers have not identified themselves. */
   close(): void {
-    if (this.#look !== null) clearTimeout(this.#look);
-    this.#look = null;
-    for (const guest of this.#strangers.keys()) this.#turnOut(guest);
+    if (this.#poll !== null) clearTimeout(this.#poll);
+    this.#poll = null;
+    for (const guest of this.#unauthenticated.keys()) this.#evict(guest);
   }
 
   #firstToGo(): T | undefined {
-    let most = 0;
+    let max = 0;
     let source = '';
-    for (const [from, count] of this.#strangersFrom) if (count > most) [source, most] = [from, count];
-    for (const [guest, from] of this.#strangers) if (from === source) return guest;
+    for (const [from, count] of this.#unauthenticatedByHost) if (count > max) [source, max] = [from, count];
+    for (const [guest, from] of this.#unauthenticated) if (from === source) return guest;
     return undefined;
   }
 
-  #turnOut(guest: T): void {
+  #evict(guest: T): void {
     this.#forget(guest);
-    this.#options.turnOut(guest);
+    this.#options.evict(guest);
   }
 
-  #forget(stranger: T): boolean {
-    const source = this.#strangers.get(stranger);
+  #forget(anonymous: T): boolean {
+    const source = this.#unauthenticated.get(anonymous);
     if (source === undefined) return false;
-    this.#strangers.delete(stranger);
-    const count = this.#strangersFrom.get(source)! - 1;
-    if (count > 0) this.#strangersFrom.set(source, count);
-    else this.#strangersFrom.delete(source);
+    this.#unauthenticated.delete(anonymous);
+    const count = this.#unauthenticatedByHost.get(source)! - 1;
+    if (count > 0) this.#unauthenticatedByHost.set(source, count);
+    else this.#unauthenticatedByHost.delete(source);
     return true;
   }
 
-  #lookLater(): void {
-    this.#look ??= setTimeout(() => {
-      this.#look = null;
-      for (const guest of this.#strangers.keys()) if (this.#old.has(guest)) this.#turnOut(guest);
-      this.#old = new Set(this.#strangers.keys());
-      if (this.#strangers.size > 0) this.#lookLater();
-    }, LOOK_MILLIS).unref();
+  #schedulePoll(): void {
+    this.#poll ??= setTimeout(() => {
+      this.#poll = null;
+      for (const guest of this.#unauthenticated.keys()) if (this.#old.has(guest)) this.#evict(guest);
+      this.#old = new Set(this.#unauthenticated.keys());
+      if (this.#unauthenticated.size > 0) this.#schedulePoll();
+    }, POLL_MILLIS).unref();
   }
 }
 
 /** Limits the connections to a Node.js server. Pass each new socket to `enterSocket` at once. */
-export const socketGate = (options: Pick<GateOptions<Socket>, 'places' | 'hurries'>): Gate<Socket> =>
-  new Gate({
+export const socketLimiter = (
+  options: Pick<ConnectionLimiterOptions<Socket>, 'capacity' | 'hasLoginTimeout'>,
+): ConnectionLimiter<Socket> =>
+  new ConnectionLimiter({
     ...options,
     sourceOf: ({ remoteAddress = '' }) => remoteAddress,
-    turnOut: (socket) => socket.destroy(),
+    evict: (socket) => socket.destroy(),
   });
 
-export function enterSocket(gate: Gate<Socket>, socket: Socket): boolean {
-  socket.once('close', () => gate.leave(socket));
-  return gate.enter(socket);
+export function enterSocket(limiter: ConnectionLimiter<Socket>, socket: Socket): boolean {
+  socket.once('close', () => limiter.leave(socket));
+  return limiter.enter(socket);
 }

@@ -6,7 +6,7 @@ const SHARES = { links: 1 / 2, redis: 3 / 8, admin: 1 / 8 } as const;
 
 /** By default, half of all file descriptors are reserved for files and outgoing links, but at most this many. */
 const MAX_RESERVE = 1024;
-const MIN_PLACES = 4;
+const MIN_CONNECTIONS = 4;
 
 let reserve: number | null = null;
 
@@ -16,10 +16,10 @@ export function reserveDescriptors(count: number | null): void {
 }
 
 /** Returns how many connections a port may have at a time: `wanted`, or fewer if file descriptors are short. */
-export function placesFor(port: keyof typeof SHARES, wanted: number): number {
+export function descriptorBudget(port: keyof typeof SHARES, wanted: number): number {
   const limit = descriptorLimit();
   const free = limit - (reserve ?? Math.min(MAX_RESERVE, limit / 2));
-  return Math.min(wanted, Math.max(MIN_PLACES, Math.floor(free * SHARES[port])));
+  return Math.min(wanted, Math.max(MIN_CONNECTIONS, Math.floor(free * SHARES[port])));
 }
 
 /** The most file descriptors that this process may have; infinity if the system does not tell. */

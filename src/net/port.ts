@@ -1,13 +1,13 @@
 /** A port with a limited number of connections, and with TLS if the server has credentials. */
 import { createServer, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls';
-import { type Log, silentLog } from '../base/log.ts';
+import { type Logger, silentLogger } from '../base/log.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import type { CertifiedName } from '../tls/certified-name.ts';
 import type { Credentials } from '../tls/credentials.ts';
 import { explainTls } from '../tls/explain.ts';
 import { addressOf } from './address.ts';
-import { enterSocket, socketGate } from './connection-limiter.ts';
+import { enterSocket, socketLimiter } from './connection-limiter.ts';
 import { listen } from './listen.ts';
 import type { Security } from './security.ts';
 
@@ -19,9 +19,9 @@ export interface PortOptions {
   /** Whether a caller without a certificate is accepted over TLS. */
   readonly isOpen?: boolean;
   /** Maximum number of connections. Those that are not known yet make room for new ones. */
-  readonly places: number;
+  readonly capacity: number;
   /** Whether to close connections that are still not known after 5 to 10 seconds. */
-  readonly hurries: boolean;
+  readonly hasLoginTimeout: boolean;
   /** Called for each connection. `name`: whom its certificate names, or null if it has none. */
   connected(socket: Socket, name: CertifiedName | null): void;
   /** Called instead of closing a connection for which there is no place, if connections are plain. */
@@ -31,14 +31,14 @@ export interface PortOptions {
    * the socket must close it. Default: it is closed, and the reason is logged.
    */
   refused?(remote: string, error: ScriptoriumError, socket?: Socket): void;
-  readonly log?: Log;
+  readonly log?: Logger;
 }
 
 export interface Port {
   readonly host: string;
   readonly port: number;
   /** Marks a connection as known. It then keeps its place. */
-  know(socket: Socket): void;
+  admit(socket: Socket): void;
   /** Stops listening, and closes what is not known. Resolves when all connections have ended. */
   close(): Promise<void>;
 }
@@ -56,11 +56,11 @@ const LEFT: readonly (string | undefined)[] = ['ECONNRESET', 'ERR_TLS_HANDSHAKE_
 
 /** Rejects with PORT_IN_USE or BAD_OPTION. */
 export async function openPort(options: PortOptions): Promise<Port> {
-  const { host, places, hurries, security } = options;
-  const gate = socketGate({ places, hurries });
+  const { host, capacity, hasLoginTimeout, security } = options;
+  const limiter = socketLimiter({ capacity, hasLoginTimeout });
   const secure = security.credentials === null ? null : new SecurePort(security.credentials, options);
   const server: Server = createServer({ allowHalfOpen: true }, (socket) => {
-    if (enterSocket(gate, socket)) {
+    if (enterSocket(limiter, socket)) {
       if (secure === null) options.connected(socket, null);
       else secure.accept(socket);
     } else if (options.full === undefined || secure !== null) socket.destroy();
@@ -70,10 +70,10 @@ export async function openPort(options: PortOptions): Promise<Port> {
   return {
     host,
     port,
-    know: (socket) => gate.know(secure?.below(socket) ?? socket),
+    admit: (socket) => limiter.admit(secure?.below(socket) ?? socket),
     close: () =>
       new Promise((resolve) => {
-        gate.close();
+        limiter.close();
         secure?.close();
         server.close(() => resolve());
       }),
@@ -84,7 +84,7 @@ class SecurePort {
   readonly #credentials: Credentials;
   readonly #options: PortOptions;
   readonly #server: TlsServer;
-  readonly #handshakes = socketGate({ places: MAX_HANDSHAKES });
+  readonly #handshakes = socketLimiter({ capacity: MAX_HANDSHAKES });
   /** The TCP connections below those with TLS, by the address of the other side. */
   readonly #below = new Map<string, Socket>();
   /** Connections without TLS, which are accepted only while certificates are optional. */
@@ -163,10 +163,10 @@ class SecurePort {
       // A resumed session counts as authorised even if the first one had no certificate.
       // Node gives out the certificate with its issuers only once.
       const certificate = socket.getPeerX509Certificate();
-      const isStranger = isOpen && (!socket.authorized || certificate === undefined);
+      const isUnauthenticated = isOpen && (!socket.authorized || certificate === undefined);
       let name: CertifiedName | null = null;
       try {
-        if (!isStranger) name = this.#credentials.identify(socket, 'accepted', certificate);
+        if (!isUnauthenticated) name = this.#credentials.identify(socket, 'accepted', certificate);
       } catch (error) {
         if (!isScriptoriumError(error)) throw error;
         this.#refused(remoteOf(socket), error, socket);
@@ -178,7 +178,7 @@ class SecurePort {
   }
 
   #refused(remote: string, error: ScriptoriumError, socket?: Socket): void {
-    const { refused, log = silentLog } = this.#options;
+    const { refused, log = silentLogger } = this.#options;
     if (refused !== undefined) {
       refused(remote, error, socket);
       return;

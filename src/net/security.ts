@@ -1,5 +1,5 @@
 /** How servers and clients protect their connections. */
-import { type Log, silentLog } from '../base/log.ts';
+import { type Logger, silentLogger } from '../base/log.ts';
 import { Credentials } from '../tls/credentials.ts';
 
 export interface Security {
@@ -30,7 +30,10 @@ export interface OpenedSecurity {
  * Opens the credentials in a directory. `release` closes them, if they are not shared. Rejects with BAD_CERTIFICATE if they
  * cannot be used.
  */
-export async function openSecurity(tls: TlsOption = LOOPBACK_ONLY, log: Log = silentLog): Promise<OpenedSecurity> {
+export async function openSecurity(
+  tls: TlsOption = LOOPBACK_ONLY,
+  log: Logger = silentLogger,
+): Promise<OpenedSecurity> {
   if (typeof tls !== 'string') return { security: tls, release: () => {} };
   const credentials = await Credentials.open(tls, log);
   return { security: { credentials, insecure: false }, release: () => credentials.close() };

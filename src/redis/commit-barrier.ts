@@ -4,7 +4,7 @@
  * released when the effects up to there are committed, and the worker is known to have led after they came.
  */
 import type { Clock } from '../base/clock.ts';
-import { effectEntries } from './replication/entries.ts';
+import { replicationEntries } from './replication/entries.ts';
 
 /** Rounds that wait for their commit at a time. Further replies are collected for the next round. */
 const MAX_ROUNDS = 2;
@@ -17,7 +17,7 @@ const RETRY_MILLIS = 2;
 /** A server sends this to its replicas every ten seconds. Alone, it is not worth an entry. */
 const HEARTBEAT = Buffer.from('*1\r\n$4\r\nping\r\n');
 
-export interface RoundsOptions {
+export interface CommitBarrierOptions {
   readonly clock: Pick<Clock, 'soon' | 'setTimer'>;
   /** The offset at which the stream of effects begins. */
   readonly offset: number;
@@ -38,8 +38,8 @@ export interface RoundsOptions {
 
 /** A round that ends where a copy of the state was made. */
 export interface Mark {
-  /** Makes the copy and resolves with its offset, which is not below `least`; with null if there is no copy. */
-  askOffset(least: number): Promise<number | null>;
+  /** Makes the copy and resolves with its offset, which is not below `min`; with null if there is no copy. */
+  askOffset(min: number): Promise<number | null>;
   /** Called at the moment when the effects up to this offset are committed, and no later ones. */
   reached(): void;
 }
@@ -53,8 +53,8 @@ interface Round {
   isConfirmed: boolean;
 }
 
-export class Rounds {
-  readonly #options: RoundsOptions;
+export class CommitBarrier {
+  readonly #options: CommitBarrierOptions;
   /** What waits for the next round. */
   #releases: (() => void)[] = [];
   #mark: Mark | null = null;
@@ -71,7 +71,7 @@ export class Rounds {
   #cancelRetry: (() => void) | null = null;
   #isOver = false;
 
-  constructor(options: RoundsOptions) {
+  constructor(options: CommitBarrierOptions) {
     const { offset, firstEntry } = options;
     this.#options = options;
     this.#cut = offset;
@@ -158,7 +158,7 @@ export class Rounds {
     }
     if (this.#isOver) return;
     const effects = this.#take(offset - this.#cut);
-    const entries = effects.length === 1 && HEARTBEAT.equals(effects[0] as Buffer) ? [] : effectEntries(effects);
+    const entries = effects.length === 1 && HEARTBEAT.equals(effects[0] as Buffer) ? [] : replicationEntries(effects);
     const isConfirmed = entries.length > 0 || releases.length === 0;
     const round = { offset, releases, mark, uncommittedEntries: entries.length, isConfirmed };
     this.#uncommitted.push(round);

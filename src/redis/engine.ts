@@ -2,36 +2,36 @@
 import type { Socket } from 'node:net';
 import { idleClock } from '../base/clock.ts';
 import { followFiles, timesOf } from '../base/follow-files.ts';
-import type { Log } from '../base/log.ts';
+import type { Logger } from '../base/log.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
-import { endGently } from '../net/lingering-close.ts';
-import * as resp from '../resp/encode.ts';
+import type { CrashHistory } from '../machine/crash-history.ts';
 import { addressOf, isAnyHost, isLoopback, splitAddress } from '../net/address.ts';
+import { descriptorBudget } from '../net/descriptor-budget.ts';
+import { endGently } from '../net/lingering-close.ts';
 import { checkHost } from '../net/listen.ts';
-import { placesFor } from '../net/descriptor-budget.ts';
 import { openPort, type Port } from '../net/port.ts';
 import type { Security } from '../net/security.ts';
-import type { CrashHistory } from '../machine/crash-history.ts';
+import * as resp from '../resp/encode.ts';
 import type { Engine } from '../worker/apply/engine.ts';
-import { abilitiesOf, covers, LEAST_ABILITIES } from './process/capabilities.ts';
-import type { Control } from './process/control.ts';
-import { EMPTY_STATE, Feed } from './replication/feed.ts';
-import { takeGivenServer } from './process/given-server.ts';
 import { ENGINE_NAME, RedisHost } from './host.ts';
+import { watchForLogin } from './login-watch.ts';
+import { capabilitiesOf, covers, MIN_CAPABILITIES } from './process/capabilities.ts';
+import type { Control } from './process/control.ts';
+import { takeGivenServer } from './process/given-server.ts';
 import { startOwnServer } from './process/own-server.ts';
-import { ReplayCare } from './replication/crash-isolation.ts';
-import { type Caller, KEEP_ALIVE_MILLIS, Router } from './router.ts';
-import { SentinelConnection } from './sentinel.ts';
 import { connectWhenUp, type Server } from './process/server.ts';
 import { applySettings, checkNoPorts } from './process/settings.ts';
-import { watchForLogin } from './login-watch.ts';
 import { Users } from './process/users.ts';
+import { CrashIsolation } from './replication/crash-isolation.ts';
+import { EMPTY_STATE, Feed } from './replication/feed.ts';
+import { type Caller, KEEP_ALIVE_MILLIS, Router } from './router.ts';
+import { SentinelConnection } from './sentinel.ts';
 
 /** As in Redis itself. */
 const MAX_CLIENTS = 10_000;
 /** A client needs two file descriptors, and may hold a third at the Sentinel port. */
 const DESCRIPTORS_PER_CLIENT = 3;
-const PATIENCE_MILLIS = 500;
+const TIMEOUT_MILLIS = 500;
 /** Stands before the path of a socket. */
 const GIVEN = 'unix:';
 
@@ -53,14 +53,14 @@ export interface RedisEngineOptions {
   /** `host:port` for clients that ask a Sentinel where Redis is. */
   readonly sentinel?: string | undefined;
   readonly security: Security;
-  readonly log: Log;
+  readonly log: Logger;
 }
 
 export class RedisEngine implements Engine {
   readonly name = ENGINE_NAME;
   readonly #options: RedisEngineOptions;
   readonly #router: Router;
-  readonly #care: ReplayCare;
+  readonly #isolation: CrashIsolation;
   readonly #users: Users;
   readonly #sockets = new Set<Socket>();
   #port: Port | null = null;
@@ -71,7 +71,7 @@ export class RedisEngine implements Engine {
   private constructor(options: RedisEngineOptions) {
     this.#options = options;
     this.#users = new Users(options.users);
-    this.#care = new ReplayCare(options.timeoutMillis);
+    this.#isolation = new CrashIsolation(options.timeoutMillis);
     this.#router = new Router(options, () => this.#host);
   }
 
@@ -110,29 +110,29 @@ export class RedisEngine implements Engine {
     return this.#options.users !== undefined;
   }
 
-  async start(deaths: CrashHistory): Promise<RedisHost> {
+  async start(crashes: CrashHistory): Promise<RedisHost> {
     const { timeoutMillis, log } = this.#options;
     const server = await this.#startServer();
     let control: Control | null = null;
     try {
       control = await connectWhenUp(server);
-      const abilities = await abilitiesOf(control);
-      if (!covers(abilities, LEAST_ABILITIES))
-        throw new Error(`it has ${abilities}; Redis 7 or later is needed, or Valkey`);
+      const capabilities = await capabilitiesOf(control);
+      if (!covers(capabilities, MIN_CAPABILITIES))
+        throw new Error(`it has ${capabilities}; Redis 7 or later is needed, or Valkey`);
       await checkNoPorts(control);
       await applySettings(control);
       await this.#users.giveTo(control);
       const feed = await Feed.load(control, [EMPTY_STATE]);
-      log.info({ abilities, socket: server.login.socket }, 'a Redis server is ready for the log');
+      log.info({ capabilities, socket: server.login.socket }, 'a Redis server is ready for the log');
       const changed = (): void => this.#router.changed();
       this.#host = new RedisHost({
         server,
         control,
         feed,
-        abilities,
+        capabilities,
         timeoutMillis,
-        care: this.#care,
-        deaths,
+        isolation: this.#isolation,
+        crashes,
         log,
         changed,
       });
@@ -166,7 +166,11 @@ export class RedisEngine implements Engine {
     return takeGivenServer(server.slice(GIVEN.length), `worker ${workerId} of the cluster ${clusterId}`);
   }
 
-  async #listen(address: string, hurries: boolean, accept: (socket: Socket, caller: Caller) => void): Promise<Port> {
+  async #listen(
+    address: string,
+    hasLoginTimeout: boolean,
+    accept: (socket: Socket, caller: Caller) => void,
+  ): Promise<Port> {
     const { security, users } = this.#options;
     const { host, port: number } = splitAddress(address);
     checkHost(host, 'the Redis port', security);
@@ -174,15 +178,15 @@ export class RedisEngine implements Engine {
       host,
       port: number,
       security,
-      places: Math.ceil(placesFor('redis', DESCRIPTORS_PER_CLIENT * MAX_CLIENTS) / DESCRIPTORS_PER_CLIENT),
-      hurries,
+      capacity: Math.ceil(descriptorBudget('redis', DESCRIPTORS_PER_CLIENT * MAX_CLIENTS) / DESCRIPTORS_PER_CLIENT),
+      hasLoginTimeout,
       isOpen: users !== undefined, // whoever has no certificate needs a password
       connected: (socket, name) => {
         this.#sockets.add(socket);
         socket.once('close', () => this.#sockets.delete(socket));
-        if (name !== null) port.know(socket);
+        if (name !== null) port.admit(socket);
         const needsPassword = name === null && security.credentials !== null && users !== undefined;
-        accept(socket, { needsPassword, watch: watchForLogin(() => port.know(socket)) });
+        accept(socket, { needsPassword, watch: watchForLogin(() => port.admit(socket)) });
       },
       full: (socket) => {
         socket.on('error', () => {}).write(resp.error('ERR max number of clients reached'));
@@ -229,9 +233,9 @@ export class RedisEngine implements Engine {
   }
 }
 
-/** Resolves like `work`, or with undefined after PATIENCE_MILLIS. */
+/** Resolves like `work`, or with undefined after TIMEOUT_MILLIS. */
 const soon = <T>(work: Promise<T> | undefined): Promise<T | undefined> =>
   Promise.race([
     work,
-    new Promise<undefined>((resolve) => idleClock.setTimer(PATIENCE_MILLIS, () => resolve(undefined))),
+    new Promise<undefined>((resolve) => idleClock.setTimer(TIMEOUT_MILLIS, () => resolve(undefined))),
   ]);

@@ -1,7 +1,7 @@
 /** Joins a client to the leader's Redis server. Requests pass at once; replies are held until their round releases them. */
 import { connect, type Socket } from 'node:net';
 import { endGently } from '../net/lingering-close.ts';
-import type { Rounds } from './commit-barrier.ts';
+import type { CommitBarrier } from './commit-barrier.ts';
 
 /** When so many bytes of replies are held for a client, further ones wait in the server. */
 const MAX_HELD_BYTES = 1024 * 1024;
@@ -20,7 +20,7 @@ const READ_BUFFER = Buffer.allocUnsafeSlow(256 * 1024);
 export class HeldConnection {
   readonly #client: Socket;
   readonly #server: Socket;
-  readonly #rounds: Pick<Rounds, 'after' | 'isCrowded'>;
+  readonly #barrier: Pick<CommitBarrier, 'after' | 'isCrowded'>;
   #heldBytes = 0;
   #isServerPaused = false;
   /** Why the client is not read: the server takes no more, too many effects are not committed, or the worker stops. */
@@ -31,18 +31,18 @@ export class HeldConnection {
   constructor(
     client: Socket,
     socket: string,
-    rounds: Pick<Rounds, 'after' | 'isCrowded'>,
+    barrier: Pick<CommitBarrier, 'after' | 'isCrowded'>,
     watch: (replies: Buffer) => void,
   ) {
     this.#client = client;
-    this.#rounds = rounds;
+    this.#barrier = barrier;
     this.#watch = watch;
     const callback = (bytes: number): boolean => this.#hold(Buffer.from(READ_BUFFER.subarray(0, bytes)));
     const server = connect({ path: socket, onread: { buffer: READ_BUFFER, callback } });
     this.#server = server;
     server.on('error', () => {}); // the 'close' event follows
     server.on('drain', () => this.#resume('server'));
-    server.on('close', () => rounds.after(() => endGently(client)));
+    server.on('close', () => barrier.after(() => endGently(client)));
     client.on('data', (requests: Buffer) => this.#pass(requests));
     client.on('drain', () => this.#readReplies());
     client.on('end', () => server.end());
@@ -64,9 +64,9 @@ export class HeldConnection {
   #pass(requests: Buffer): void {
     if (!this.#server.writable) return;
     if (!this.#server.write(requests)) this.#pause('server');
-    if (!this.#rounds.isCrowded) return;
+    if (!this.#barrier.isCrowded) return;
     this.#pause('log');
-    this.#rounds.after(() => this.#resume('log'));
+    this.#barrier.after(() => this.#resume('log'));
   }
 
   /** Returns false if the server is not to be read for now. */
@@ -74,7 +74,7 @@ export class HeldConnection {
     const isFirst = this.#heldBytes === 0;
     this.#heldBytes += replies.length;
     if (isFirst && isBusy(replies)) this.#release(replies);
-    else this.#rounds.after(() => this.#release(replies));
+    else this.#barrier.after(() => this.#release(replies));
     this.#isServerPaused = this.#isFull;
     return !this.#isServerPaused;
   }

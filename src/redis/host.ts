@@ -4,27 +4,27 @@
  * were committed. Otherwise its state is wrong, and this host dies: the worker then starts another one.
  */
 import { createHash } from 'node:crypto';
-import type { Log } from '../base/log.ts';
+import type { Logger } from '../base/log.ts';
 import type { Index, MachineCode, SnapshotBase, Swap } from '../core/types.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import type { CrashHistory } from '../machine/crash-history.ts';
 import { RunningCode } from '../machine/running-code.ts';
 import type { MachineBatch } from '../machine/tasks.ts';
+import { selectionsIn } from '../resp/reply-parser.ts';
 import { iterateEntries } from '../wire/batch/entries.ts';
 import { encodeResults } from '../wire/results.ts';
 import type { EngineHost, EngineLog, StateCopy } from '../worker/apply/engine.ts';
 import { baseAfter } from '../worker/apply/snapshot-base.ts';
-import { checkAbilities } from './process/capabilities.ts';
-import type { Control } from './process/control.ts';
-import { Dump } from './replication/dump.ts';
-import { EffectJoiner, isKind, KIND } from './replication/entries.ts';
-import { EMPTY_STATE, Feed } from './replication/feed.ts';
 import { Primary } from './primary.ts';
-import { Pulse } from './process/health-check.ts';
-import type { ReplayCare } from './replication/crash-isolation.ts';
-import { selectionsIn } from '../resp/reply-parser.ts';
+import { checkCapabilities } from './process/capabilities.ts';
+import type { Control } from './process/control.ts';
+import { HealthCheck } from './process/health-check.ts';
 import type { Server } from './process/server.ts';
 import { applySettings } from './process/settings.ts';
+import type { CrashIsolation } from './replication/crash-isolation.ts';
+import { Dump } from './replication/dump.ts';
+import { isKind, KIND, ReplicationJoiner } from './replication/entries.ts';
+import { EMPTY_STATE, Feed } from './replication/feed.ts';
 import { snapshotOf, stateIn } from './replication/snapshot-format.ts';
 
 export const ENGINE_NAME = 'Redis';
@@ -37,12 +37,12 @@ export interface RedisHostOptions {
   readonly control: Control;
   /** Feeds the server, which has no keys. */
   readonly feed: Feed;
-  readonly abilities: string;
+  readonly capabilities: string;
   /** A primary counts as dead if it does not answer for so long. */
   readonly timeoutMillis: number;
-  readonly care: ReplayCare;
-  readonly deaths: CrashHistory;
-  readonly log: Log;
+  readonly isolation: CrashIsolation;
+  readonly crashes: CrashHistory;
+  readonly log: Logger;
   /** Called when `serving` or `otherLeader` may have changed. */
   changed(): void;
 }
@@ -55,8 +55,8 @@ export class RedisHost implements EngineHost {
   readonly control: Control;
   readonly #options: RedisHostOptions;
   readonly #naming: RunningCode;
-  readonly #joiner = new EffectJoiner();
-  readonly #pulse: Pulse;
+  readonly #joiner = new ReplicationJoiner();
+  readonly #healthCheck: HealthCheck;
   #role: Feed | Primary;
   #log: EngineLog | null = null;
   /** The last entry that was applied. */
@@ -65,23 +65,26 @@ export class RedisHost implements EngineHost {
   #wholeBase: SnapshotBase | null = null;
   /** All work on the server's state takes turns. */
   #turn: Promise<unknown> = Promise.resolve();
-  #death: ScriptoriumError | null = null;
+  #crash: ScriptoriumError | null = null;
   /** True if the server was given up because it did not answer in time. */
   #isSilent = false;
-  readonly #deathListeners: ((error: ScriptoriumError) => void)[] = [];
+  readonly #crashListeners: ((error: ScriptoriumError) => void)[] = [];
 
   constructor(options: RedisHostOptions) {
     this.#options = options;
     this.control = options.control;
     this.#role = options.feed;
-    this.code = { file: ENGINE_NAME, hash: createHash('sha256').update(options.abilities).digest('hex').slice(0, 32) };
+    this.code = {
+      file: ENGINE_NAME,
+      hash: createHash('sha256').update(options.capabilities).digest('hex').slice(0, 32),
+    };
     this.#naming = new RunningCode(this.code);
-    this.#pulse = new Pulse({
+    this.#healthCheck = new HealthCheck({
       ...options,
-      timeoutMillis: () => (this.#role instanceof Feed ? options.care : options).timeoutMillis,
+      timeoutMillis: () => (this.#role instanceof Feed ? options.isolation : options).timeoutMillis,
       beat: () => this.#keepAlive(),
       silent: (cause) => {
-        if (this.#role instanceof Feed) options.care.timedOut();
+        if (this.#role instanceof Feed) options.isolation.timedOut();
         this.#isSilent = true;
         this.#die(cause);
       },
@@ -102,7 +105,7 @@ export class RedisHost implements EngineHost {
 
   /** Whether the worker takes part in the cluster. */
   get hasBegun(): boolean {
-    return this.#log !== null && this.#death === null;
+    return this.#log !== null && this.#crash === null;
   }
 
   /** True also while the server is still being fed the rest of the log. */
@@ -114,10 +117,10 @@ export class RedisHost implements EngineHost {
     return this.#log?.otherLeader() ?? null;
   }
 
-  onDeath(listener: (error: ScriptoriumError) => void): void {
-    const death = this.#death;
-    if (death === null) this.#deathListeners.push(listener);
-    else queueMicrotask(() => listener(death));
+  onCrash(listener: (error: ScriptoriumError) => void): void {
+    const crash = this.#crash;
+    if (crash === null) this.#crashListeners.push(listener);
+    else queueMicrotask(() => listener(crash));
   }
 
   begin(log: EngineLog): void {
@@ -133,13 +136,13 @@ export class RedisHost implements EngineHost {
   }
 
   /** Checks and records that the log belongs to this engine. An order to replace a state machine is refused. */
-  async swap(order: Swap, index: number): Promise<void> {
-    if (this.#naming.obeys(order, index)) throw notOurs(index);
+  async swap(command: Swap, index: number): Promise<void> {
+    if (this.#naming.obeys(command, index)) throw notOurs(index);
   }
 
   /** Queries only ask for a moment at which everything before is applied. */
   async read(queries: readonly Uint8Array[]): Promise<readonly Uint8Array[]> {
-    if (this.#death !== null) throw this.#death;
+    if (this.#crash !== null) throw this.#crash;
     return queries.map(() => NOTHING);
   }
 
@@ -150,10 +153,10 @@ export class RedisHost implements EngineHost {
       for (const batch of batches) {
         if (this.#role instanceof Primary && batch.term !== this.#role.term) await this.#stepDown(this.#role);
         this.#take(batch, effects);
-        if (batch !== batches.at(-1) && !this.#options.care.isSuspect(batch.firstIndex)) continue;
+        if (batch !== batches.at(-1) && !this.#options.isolation.isSuspect(batch.firstIndex)) continue;
         if (this.#role instanceof Feed) await this.#give(this.#role, effects.splice(0), from, batch.firstIndex);
         from = batch.firstIndex + batch.count;
-        this.#options.deaths.applied(from - 1);
+        this.#options.crashes.applied(from - 1);
       }
       if (this.#mayTakeOver) await this.#takeOver();
       return batches.map(({ wantsResults }) => (wantsResults ? NO_RESULT : null));
@@ -164,7 +167,7 @@ export class RedisHost implements EngineHost {
     const failure = await this.#inTurn(async () => {
       this.#role.close();
       try {
-        this.#role = await Feed.load(this.control, stateIn(blocks, this.#options.abilities));
+        this.#role = await Feed.load(this.control, stateIn(blocks, this.#options.capabilities));
         return null;
       } catch (error) {
         if (!isScriptoriumError(error)) throw this.#blame(error, null);
@@ -181,7 +184,7 @@ export class RedisHost implements EngineHost {
     const [dump, base] = await this.#dump().catch((cause: Error) => {
       throw new ScriptoriumError('SNAPSHOT_REFUSED', cause.message, { cause });
     });
-    return { base, blocks: () => snapshotOf(dump.blocks(), this.#options.abilities), close: () => dump.close() };
+    return { base, blocks: () => snapshotOf(dump.blocks(), this.#options.capabilities), close: () => dump.close() };
   }
 
   async stop(): Promise<void> {
@@ -196,9 +199,9 @@ export class RedisHost implements EngineHost {
     this.#joiner.enter(batch.term);
     for (const entry of batch.section === null ? [] : iterateEntries(batch.section)) {
       const [kind] = entry;
-      if (role instanceof Primary) role.rounds.entryCommitted();
+      if (role instanceof Primary) role.barrier.entryCommitted();
       else if (!this.isNamed || !isKind(kind)) throw notOurs(batch.firstIndex);
-      else if (kind === KIND.abilities) checkAbilities(this.#options.abilities, entry.subarray(1), 'the log');
+      else if (kind === KIND.capabilities) checkCapabilities(this.#options.capabilities, entry.subarray(1), 'the log');
       else {
         const whole = this.#joiner.add(entry);
         for (const bytes of batch.skipped === undefined ? whole : selectionsIn(whole)) effects.push(bytes);
@@ -216,10 +219,10 @@ export class RedisHost implements EngineHost {
   async #takeOver(): Promise<void> {
     const feed = this.#role;
     if (!(feed instanceof Feed && this.#mayTakeOver)) return;
-    const { control, abilities, log } = this.#options;
+    const { control, capabilities, log } = this.#options;
     const term = this.#base!.id.term;
     const failed = (cause: unknown): void => this.#die(cause);
-    const primary = new Primary({ control, abilities, log: this.#log!, term, position: feed.position, failed });
+    const primary = new Primary({ control, capabilities, log: this.#log!, term, position: feed.position, failed });
     this.#role = primary;
     await primary.takeOver().finally(() => feed.close());
     log.info({ term }, 'the Redis server executes commands now');
@@ -229,7 +232,7 @@ export class RedisHost implements EngineHost {
   async #stepDown(primary: Primary): Promise<void> {
     primary.close();
     await applySettings(this.control);
-    const feed = await Feed.resume(this.control, primary.rounds.committedOffset);
+    const feed = await Feed.resume(this.control, primary.barrier.committedOffset);
     if (feed === null) throw new Error('the Redis server has executed commands that were never committed');
     this.#role = feed;
     this.#options.log.info({}, 'the Redis server keeps its state, and is fed from the log again');
@@ -251,7 +254,7 @@ export class RedisHost implements EngineHost {
   async #dumpFed({ position }: Feed): Promise<readonly [Dump, SnapshotBase]> {
     const base = this.#wholeBase;
     if (base === null || !this.isNamed) throw new Error('the log has no commands yet');
-    if (this.#pulse.hasRefused) throw new Error("the state of this Redis server may differ from the leader's");
+    if (this.#healthCheck.hasRefused) throw new Error("the state of this Redis server may differ from the leader's");
     return [await Dump.begin(this.control, position.offset), base];
   }
 
@@ -267,13 +270,13 @@ export class RedisHost implements EngineHost {
   #inTurn<T>(work: () => Promise<T>): Promise<T> {
     const turn = this.#turn.then(async () => {
       try {
-        const result = this.#death === null ? await work() : null;
-        if (this.#death === null) return result as T;
+        const result = this.#crash === null ? await work() : null;
+        if (this.#crash === null) return result as T;
       } catch (cause) {
         this.#die(cause);
       }
       this.#role.close();
-      throw this.#death;
+      throw this.#crash;
     });
     this.#turn = turn.catch(() => {});
     return turn;
@@ -282,7 +285,7 @@ export class RedisHost implements EngineHost {
   /** Feeds the effects of the log entries `from` to `to`. */
   async #give(feed: Feed, effects: readonly Uint8Array[], from: Index, to: Index): Promise<void> {
     await feed.give(effects).catch((error: unknown) => {
-      this.#options.care.diedOver(from, to);
+      this.#options.isolation.diedOver(from, to);
       throw this.#blame(error, to);
     });
   }
@@ -292,22 +295,22 @@ export class RedisHost implements EngineHost {
    * (R33). A server that was ended for its silence does not count, since the next one gets more time.
    */
   #blame(error: unknown, index: Index | null): unknown {
-    if (!this.#isSilent && this.#death?.code !== 'CLOSED') this.#options.deaths.ofLog(index);
+    if (!this.#isSilent && this.#crash?.code !== 'CLOSED') this.#options.crashes.ofLog(index);
     return error;
   }
 
   #die(cause: unknown): void {
-    if (this.#death !== null) return;
+    if (this.#crash !== null) return;
     const isFinal = isScriptoriumError(cause) && cause.code === 'CODE_MISSING';
     const message = cause instanceof Error ? cause.message : String(cause);
-    const death = isFinal ? cause : new ScriptoriumError('STATE_MACHINE_FAILED', message, { cause });
-    this.#end(death);
-    for (const listener of this.#deathListeners) listener(death);
+    const crash = isFinal ? cause : new ScriptoriumError('STATE_MACHINE_FAILED', message, { cause });
+    this.#end(crash);
+    for (const listener of this.#crashListeners) listener(crash);
   }
 
   #end(why: ScriptoriumError): void {
-    this.#death ??= why;
-    this.#pulse.stop();
+    this.#crash ??= why;
+    this.#healthCheck.stop();
     this.#role.close();
     this.control.close();
     this.#options.changed();

@@ -2,9 +2,9 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
-import { workerStatus } from '../rpc/status-queries.ts';
 import { splitAddress } from '../net/address.ts';
 import type { Access } from '../net/security.ts';
+import { workerStatus } from '../rpc/status-queries.ts';
 import type { Credentials } from '../tls/credentials.ts';
 
 const CONNECT_MILLIS = 1000;

@@ -3,7 +3,7 @@
  * answer to `RESET`. (That to `QUIT` ends the connection.)
  */
 const LINE_FEED = 10;
-const TO_STRANGERS = /^(?:-|\+R|\+$)/;
+const REPLIES_BEFORE_LOGIN = /^(?:-|\+R|\+$)/;
 
 /** Returns a function that must see all replies of one connection. It calls `known` once. */
 export function watchForLogin(known: () => void): (replies: Buffer) => void {
@@ -16,7 +16,7 @@ export function watchForLogin(known: () => void): (replies: Buffer) => void {
       if (byte === LINE_FEED) start = '';
       else if (start.length < 2) {
         start += String.fromCharCode(byte);
-        isKnown = !TO_STRANGERS.test(start);
+        isKnown = !REPLIES_BEFORE_LOGIN.test(start);
         if (isKnown) known();
       }
     }

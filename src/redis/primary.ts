@@ -2,14 +2,14 @@
 import type { Socket } from 'node:net';
 import { systemClock } from '../base/clock.ts';
 import type { Term } from '../core/types.ts';
-import type { EngineLog } from '../worker/apply/engine.ts';
 import { command } from '../resp/encode-command.ts';
+import type { EngineLog } from '../worker/apply/engine.ts';
+import { CommitBarrier } from './commit-barrier.ts';
+import { HeldConnection } from './held-connection.ts';
 import type { Control } from './process/control.ts';
 import { Dump } from './replication/dump.ts';
-import { EffectStream, type Position } from './replication/replication-stream.ts';
-import { abilitiesEntry } from './replication/entries.ts';
-import { HeldConnection } from './held-connection.ts';
-import { Rounds } from './commit-barrier.ts';
+import { capabilitiesEntry } from './replication/entries.ts';
+import { type Position, ReplicationStream } from './replication/replication-stream.ts';
 
 const ROLE = command('ROLE');
 
@@ -19,31 +19,31 @@ export interface PrimaryOptions {
   readonly term: Term;
   /** Up to where the server was fed. */
   readonly position: Position;
-  readonly abilities: string;
+  readonly capabilities: string;
   failed(error: unknown): void;
 }
 
 export class Primary {
   readonly term: Term;
-  readonly rounds: Rounds;
-  readonly #stream: EffectStream;
+  readonly barrier: CommitBarrier;
+  readonly #stream: ReplicationStream;
   readonly #control: Control;
   readonly #connections = new Set<HeldConnection>();
   #state: 'new' | 'open' | 'closed' = 'new';
   #cancelDump: () => void = () => {};
 
-  constructor({ control, log, term, position, abilities, failed }: PrimaryOptions) {
+  constructor({ control, log, term, position, capabilities, failed }: PrimaryOptions) {
     this.term = term;
     this.#control = control;
-    this.#stream = new EffectStream(control.login, position, {
-      received: (bytes) => this.rounds.receive(bytes),
+    this.#stream = new ReplicationStream(control.login, position, {
+      received: (bytes) => this.barrier.receive(bytes),
       failed,
     });
-    this.rounds = new Rounds({
+    this.barrier = new CommitBarrier({
       clock: systemClock,
       offset: position.offset,
-      firstEntry: abilitiesEntry(abilities),
-      askOffset: async () => offsetIn(await control.insist(ROLE)),
+      firstEntry: capabilitiesEntry(capabilities),
+      askOffset: async () => offsetIn(await control.retry(ROLE)),
       append: (entry) => log.append(term, entry),
       // If another worker has led meanwhile, its entries are applied before this resolves. That closes this primary, and its
       // rounds release nothing more.
@@ -77,9 +77,9 @@ export class Primary {
         reject(new Error('the worker stopped leading before the effects in the copy were committed'));
       };
       if (!this.isOpen) return this.#cancelDump();
-      this.rounds.mark({
-        askOffset: async (least) => {
-          dump = await Dump.begin(this.#control, least).catch((error: unknown) => {
+      this.barrier.mark({
+        askOffset: async (min) => {
+          dump = await Dump.begin(this.#control, min).catch((error: unknown) => {
             reject(error);
             return null;
           });
@@ -96,7 +96,7 @@ export class Primary {
 
   /** `watch` sees all replies that the client gets. */
   serve(client: Socket, watch: (replies: Buffer) => void): void {
-    const connection = new HeldConnection(client, this.#control.login.socket, this.rounds, watch);
+    const connection = new HeldConnection(client, this.#control.login.socket, this.barrier, watch);
     this.#connections.add(connection);
     client.once('close', () => this.#connections.delete(connection));
   }
@@ -105,7 +105,7 @@ export class Primary {
   async finish(): Promise<void> {
     for (const connection of this.#connections) connection.stopReading();
     // The server answers the last requests during the first round, and the second releases these replies.
-    for (let round = 0; round < 2; round++) await new Promise<void>((resolve) => this.rounds.after(resolve));
+    for (let round = 0; round < 2; round++) await new Promise<void>((resolve) => this.barrier.after(resolve));
   }
 
   dropClients(): void {
@@ -115,7 +115,7 @@ export class Primary {
   close(): void {
     this.#state = 'closed';
     this.#cancelDump();
-    this.rounds.end();
+    this.barrier.end();
     this.#stream.close();
     this.dropClients();
   }

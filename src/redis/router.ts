@@ -5,8 +5,8 @@
 import type { Socket } from 'node:net';
 import { systemClock } from '../base/clock.ts';
 import { endGently } from '../net/lingering-close.ts';
-import * as resp from '../resp/encode.ts';
 import type { Access } from '../net/security.ts';
+import * as resp from '../resp/encode.ts';
 import type { RedisHost } from './host.ts';
 import { connectToLeader, findLeaderPort, type LeaderPort } from './leader-port.ts';
 

@@ -3,9 +3,9 @@
  * announces no failover: clients notice one when their connection is closed, and ask again.
  */
 import type { Socket } from 'node:net';
-import { ProtocolError, type Request, RequestParser, TooLarge } from '../resp/request-parser.ts';
-import * as resp from '../resp/encode.ts';
 import { splitAddress } from '../net/address.ts';
+import * as resp from '../resp/encode.ts';
+import { ProtocolError, type Request, RequestParser, TooLarge } from '../resp/request-parser.ts';
 
 /** The name that clients must ask for. */
 export const SERVICE_NAME = 'scriptorium';

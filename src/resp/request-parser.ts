@@ -31,7 +31,7 @@ const EMPTY: Buffer = Buffer.alloc(0);
 
 export class RequestParser {
   /** Whether only small requests are accepted, since it is not known who sends them. Others end the connection. */
-  readonly #isStranger: () => boolean;
+  readonly #isUnauthenticated: () => boolean;
   #bytes = EMPTY;
   #offset = 0;
   #chunks: Buffer[] = [];
@@ -46,8 +46,8 @@ export class RequestParser {
   #skipping = 0;
   #skipsLine = false;
 
-  constructor(isStranger: () => boolean = () => false) {
-    this.#isStranger = isStranger;
+  constructor(isUnauthenticated: () => boolean = () => false) {
+    this.#isUnauthenticated = isUnauthenticated;
   }
 
   /** Parse bytes from a client. Calls `request` for each complete request. Throws ProtocolError if data is invalid. */
@@ -119,7 +119,8 @@ export class RequestParser {
     if (line === null) return false;
     const count = lengthIn(line, MAX_DECLARED_WORDS);
     if (count === null) throw new ProtocolError('invalid multibulk length');
-    if (count > BEFORE_AUTH.words && this.#isStranger()) throw new ProtocolError('unauthenticated multibulk length');
+    if (count > BEFORE_AUTH.words && this.#isUnauthenticated())
+      throw new ProtocolError('unauthenticated multibulk length');
     this.#missing = Math.max(0, count);
     if (count > MAX_WORDS) this.#refuse(request, `a request has at most ${MAX_WORDS} words, this one has ${count}`);
     return true;
@@ -133,7 +134,7 @@ export class RequestParser {
     if (line === null) return false;
     const length = lengthIn(line, MAX_DECLARED_BYTES);
     if (length === null || length < 0) throw new ProtocolError('invalid bulk length');
-    if (length > BEFORE_AUTH.bytes && this.#isStranger()) throw new ProtocolError('unauthenticated bulk length');
+    if (length > BEFORE_AUTH.bytes && this.#isUnauthenticated()) throw new ProtocolError('unauthenticated bulk length');
     if (length > MAX_VALUE_BYTES)
       this.#refuse(request, `a word of a request has at most ${MAX_VALUE_BYTES} bytes, this one has ${length}`);
     else if (this.#wordBytes + length > MAX_REQUEST_BYTES)

@@ -1,10 +1,10 @@
 /** A client's link to one worker. If it ends, unanswered requests may have been executed: their outcome is unknown. */
 
-import { setPatientTimer, systemClock } from '../base/clock.ts';
+import { setStallAwareTimeout, systemClock } from '../base/clock.ts';
 import { MAX_FRAME_BYTES } from '../core/limits.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
-import { CLOSE_NORMAL, CLOSE_POLICY, CLOSE_PROTOCOL_ERROR } from '../links/transport/close-codes.ts';
 import { checkServer } from '../links/permission.ts';
+import { CLOSE_NORMAL, CLOSE_POLICY, CLOSE_PROTOCOL_ERROR } from '../links/transport/close-codes.ts';
 import { keptFrame, type Link, type LinkHandlers, type Transport } from '../links/transport/transport.ts';
 import { type ClientReply, decodeReply, encodeRequest, type Failure } from '../wire/client-protocol.ts';
 import { acceptAnswer, decodeHandshake, encodeHandshake, hello, type LinkIdentity } from '../wire/handshake.ts';
@@ -21,9 +21,9 @@ export const DIAL_MILLIS = 10_000;
 /** Milliseconds between checks for a silent worker. A worker counts as lost after several checks in a row without
  *  data. No check runs while this process is paused, so a pause is not mistaken for silence. */
 const SWEEP_MILLIS = 100;
-/** Round trips to wait in addition to `silenceMillis` before a silent worker counts as lost. */
+/** Round trips to wait in addition to `responseTimeoutMillis` before a silent worker counts as lost. */
 const SILENT_ROUND_TRIPS = 3;
-export const DEFAULT_SILENCE_MILLIS = 400;
+export const DEFAULT_RESPONSE_TIMEOUT_MILLIS = 400;
 
 export type Answer = Exclude<ClientReply, Failure>;
 
@@ -33,7 +33,7 @@ export interface ConnectionOptions {
   readonly clusterId: string;
   readonly identity: LinkIdentity;
   /** Milliseconds of silence until a worker that owes an answer counts as lost. Default 400, plus 3 round trips. */
-  readonly silenceMillis?: number;
+  readonly responseTimeoutMillis?: number;
   /** Receives the addresses of other workers whenever they change. If not set, the client does not ask for them. */
   readonly toldOfWorkers?: (addresses: readonly string[]) => void;
 }
@@ -61,11 +61,11 @@ export class Connection {
   readonly #toldOfWorkers: ConnectionOptions['toldOfWorkers'];
 
   private constructor(options: ConnectionOptions, link: Link, roundTripMillis: number) {
-    const { address, silenceMillis = DEFAULT_SILENCE_MILLIS, toldOfWorkers } = options;
+    const { address, responseTimeoutMillis = DEFAULT_RESPONSE_TIMEOUT_MILLIS, toldOfWorkers } = options;
     this.address = address;
     this.roundTripMillis = roundTripMillis;
     this.#link = link;
-    this.#givesUpSweeps = Math.ceil((silenceMillis + SILENT_ROUND_TRIPS * roundTripMillis) / SWEEP_MILLIS);
+    this.#givesUpSweeps = Math.ceil((responseTimeoutMillis + SILENT_ROUND_TRIPS * roundTripMillis) / SWEEP_MILLIS);
     this.#toldOfWorkers = toldOfWorkers;
     if (toldOfWorkers !== undefined) link.send(encodeRequest({ kind: 'watchWorkers', request: 0 }));
   }
@@ -145,7 +145,7 @@ export class Connection {
         this.#listening.delete(heard);
         heard.reject(new ScriptoriumError('UNREACHABLE', `${this.address}: no answer in time`));
       };
-      const cancel = setPatientTimer(systemClock, this.#givesUpSweeps * SWEEP_MILLIS, giveUp);
+      const cancel = setStallAwareTimeout(systemClock, this.#givesUpSweeps * SWEEP_MILLIS, giveUp);
       const end = (settle: () => void): void => {
         cancel();
         settle();

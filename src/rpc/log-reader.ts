@@ -3,25 +3,25 @@
  * no gaps. All returned entries are durable on this scribe, but some may not be committed.
  */
 
-import { pause, setPatientTimer, systemClock } from '../base/clock.ts';
-import { silentLog } from '../base/log.ts';
+import { pause, setStallAwareTimeout, systemClock } from '../base/clock.ts';
+import { silentLogger } from '../base/log.ts';
 import { randomHex } from '../base/random.ts';
 import type { Message, PeerKey, ReadReply } from '../core/messages.ts';
 import { type Batch, type EntryId, lastIndex, ORIGIN } from '../core/types.ts';
 import { ScriptoriumError } from '../errors.ts';
 import { Links } from '../links/links.ts';
 import { LOG_READER } from '../links/permission.ts';
-import type { Access } from '../net/security.ts';
 import { selectTransport } from '../links/transport/select.ts';
 import type { Transport } from '../links/transport/transport.ts';
+import type { Access } from '../net/security.ts';
 import { furthestScribe } from './status-queries.ts';
 
 /** The most that a scribe sends at once. On a busy machine, each request waits for its turn. */
 const READ_BYTES = 4 * 1024 * 1024;
 /** What a gentle reader asks for at once on a short link. */
-const GENTLE_READ_BYTES = 128 * 1024;
+const THROTTLED_READ_BYTES = 128 * 1024;
 /** On a long link it asks for that much for every 2 ms of a round trip, so that the distance does not slow it down. */
-const GENTLE_MILLIS = 2;
+const THROTTLED_MILLIS = 2;
 const LINK_MILLIS = 4000;
 /** Milliseconds to wait for the answer of a connected scribe. A dead connection is detected much earlier. */
 const ANSWER_MILLIS = 60_000;
@@ -33,34 +33,34 @@ export interface LogReaderOptions extends Access {
   /** Last entry that is not wanted. Default: read from the first entry on. */
   readonly after?: EntryId;
   /** Asked before each request. If it returns true, little is read, so that no server is busy with it for long. */
-  readonly isGentle?: () => boolean;
+  readonly isThrottled?: () => boolean;
 }
 
 interface Waiting {
   resolve(message: Message | null): void;
 }
 
-const gentleBytes = (roundTripMillis: number): number =>
-  Math.min(READ_BYTES, GENTLE_READ_BYTES * Math.max(1, Math.floor(roundTripMillis / GENTLE_MILLIS)));
+const throttledBytes = (roundTripMillis: number): number =>
+  Math.min(READ_BYTES, THROTTLED_READ_BYTES * Math.max(1, Math.floor(roundTripMillis / THROTTLED_MILLIS)));
 
 class ReadLink {
   readonly #links: Links;
   readonly #address: string;
-  readonly #isGentle: () => boolean;
+  readonly #isThrottled: () => boolean;
   /** The shortest time in which a request was answered; null before the first answer. */
   #roundTripMillis: number | null = null;
   #peer: PeerKey | null = null;
   #waiting: Waiting | null = null;
 
-  private constructor(transport: Transport, { clusterId, address, isGentle = () => false }: LogReaderOptions) {
-    this.#isGentle = isGentle;
+  private constructor(transport: Transport, { clusterId, address, isThrottled = () => false }: LogReaderOptions) {
+    this.#isThrottled = isThrottled;
     this.#address = address;
     this.#links = new Links({
       transport,
       clusterId,
       // Servers announce an address where others can reach them. This client accepts no connections: it uses a dummy.
       identity: { role: 'worker', id: LOG_READER, key: randomHex(16), address: '127.0.0.1:0' },
-      log: silentLog,
+      log: silentLogger,
       clock: systemClock,
       copyFrames: true, // the transport reuses the memory of a frame, but batches are read later
       handlers: {
@@ -89,7 +89,7 @@ class ReadLink {
 
   async read(request: number, prev: EntryId): Promise<ReadReply> {
     const answer = this.#next('no answer', ANSWER_MILLIS);
-    const maxBytes = this.#isGentle() ? gentleBytes(this.#roundTripMillis ?? 0) : READ_BYTES;
+    const maxBytes = this.#isThrottled() ? throttledBytes(this.#roundTripMillis ?? 0) : READ_BYTES;
     const sentAt = systemClock.now();
     const sent = this.#links.send(this.#peer!, { kind: 'read', request, prev, asOf: null, maxBytes });
     if (!sent) this.#settle(null);
@@ -116,7 +116,7 @@ class ReadLink {
 
   #next(otherwise: string, millis: number): Promise<Message | null> {
     return new Promise((resolve, reject) => {
-      const cancel = setPatientTimer(systemClock, millis, () =>
+      const cancel = setStallAwareTimeout(systemClock, millis, () =>
         reject(this.#unreachable(`${otherwise} in ${millis} ms`)),
       );
       this.#waiting = {
@@ -134,7 +134,7 @@ class ReadLink {
 }
 
 /**
- * Yields the batches of the scribe's durable log, in order. Throws RANGE_GONE if the next entries were dropped, ROTTEN if the
+ * Yields the batches of the scribe's durable log, in order. Throws RANGE_GONE if the next entries were dropped, CORRUPT if the
  * scribe's disk cannot read them, and BEYOND_TAIL if the log does not hold the entry `after`.
  */
 export async function* readScribeLog(options: LogReaderOptions): AsyncGenerator<Batch, void, undefined> {
@@ -160,7 +160,7 @@ export async function* readScribeLog(options: LogReaderOptions): AsyncGenerator<
 }
 
 /** How long to wait for new entries at the end of a log: from the first to the second, twice as long each time. */
-const WAIT_MILLIS = { least: 5, most: 100 };
+const WAIT_MILLIS = { min: 5, max: 100 };
 
 /**
  * Yields the batches that a scribe knows to be committed, in order, and waits for new ones until `signal` is aborted. Throws
@@ -172,7 +172,7 @@ export async function* followScribeLog(options: LogReaderOptions, signal?: Abort
   signal?.addEventListener('abort', close);
   try {
     let prev = options.after ?? ORIGIN;
-    let waitMillis = WAIT_MILLIS.least;
+    let waitMillis = WAIT_MILLIS.min;
     for (let request = 1; signal?.aborted !== true; request += 1) {
       const reply = await link.read(request, prev);
       if (reply.outcome !== 'entries' && reply.outcome !== 'unable')
@@ -182,7 +182,7 @@ export async function* followScribeLog(options: LogReaderOptions, signal?: Abort
         yield batch;
         prev = { index: lastIndex(batch), term: batch.term };
       }
-      waitMillis = committed.length > 0 ? WAIT_MILLIS.least : Math.min(2 * waitMillis, WAIT_MILLIS.most);
+      waitMillis = committed.length > 0 ? WAIT_MILLIS.min : Math.min(2 * waitMillis, WAIT_MILLIS.max);
       if (committed.length === 0) await pause(waitMillis);
     }
   } finally {
@@ -195,7 +195,8 @@ function refusal(outcome: 'gone' | 'unknown' | 'conflict', address: string, inde
   const scribe = `the scribe at ${address}`;
   if (outcome === 'gone')
     return new ScriptoriumError('RANGE_GONE', `${scribe} has dropped what follows entry ${index}`);
-  if (outcome === 'unknown') return new ScriptoriumError('ROTTEN', `${scribe} cannot read what follows entry ${index}`);
+  if (outcome === 'unknown')
+    return new ScriptoriumError('CORRUPT', `${scribe} cannot read what follows entry ${index}`);
   return new ScriptoriumError('BEYOND_TAIL', `${scribe} does not hold entry ${index}`);
 }
 

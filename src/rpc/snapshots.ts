@@ -1,5 +1,5 @@
 /** Reads snapshots of the state machine from one scribe, and stores them on it. */
-import { setPatientTimer, systemClock } from '../base/clock.ts';
+import { setStallAwareTimeout, systemClock } from '../base/clock.ts';
 import { randomHex } from '../base/random.ts';
 import { ScriptoriumError } from '../errors.ts';
 import { badFrame } from '../wire/byte-reader.ts';
@@ -13,7 +13,7 @@ const BLOCKS_AHEAD = 8;
 /** Number of blocks that are written at once. More would delay the log's own writes on the same disk. */
 const BLOCKS_TO_WRITE = 2;
 /** How long a scribe's disk may take for one block. A process with a stalled disk still answers pings. */
-const PATIENCE_MILLIS = 60_000;
+const TIMEOUT_MILLIS = 60_000;
 
 type Unnumbered<Request> = Request extends SnapshotRequest ? Omit<Request, 'request'> : never;
 
@@ -26,7 +26,7 @@ export async function describeSnapshot(connection: Connection): Promise<Snapshot
 }
 
 /** Has a worker take a snapshot. Resolves when a scribe has stored it. Rejects with the worker's refusal. */
-export async function orderSnapshot(connection: Connection): Promise<Snapshot> {
+export async function requestSnapshot(connection: Connection): Promise<Snapshot> {
   const { snapshot } = await ask(connection, { kind: 'takeSnapshot' }, 'snapshotDescription', Number.POSITIVE_INFINITY);
   if (snapshot === null) throw badFrame('no snapshot in answer to takeSnapshot');
   return snapshot;
@@ -100,10 +100,10 @@ async function ask<Kind extends ClientReply['kind']>(
   connection: Connection,
   message: Unnumbered<SnapshotRequest>,
   expected: Kind,
-  patienceMillis = PATIENCE_MILLIS,
+  timeoutMillis = TIMEOUT_MILLIS,
 ): Promise<Extract<ClientReply, { kind: Kind }>> {
-  const isPatient = patienceMillis === Number.POSITIVE_INFINITY;
-  const cancel = isPatient ? () => {} : setPatientTimer(systemClock, patienceMillis, () => connection.close());
+  const waitsForAll = timeoutMillis === Number.POSITIVE_INFINITY;
+  const cancel = waitsForAll ? () => {} : setStallAwareTimeout(systemClock, timeoutMillis, () => connection.close());
   const reply = await connection.request((request) => encodeRequest({ ...message, request })).finally(cancel);
   if (reply.kind === expected) return reply as Extract<ClientReply, { kind: Kind }>;
   if (reply.kind === 'failure') throw new ScriptoriumError(reply.code, reply.message, { outcome: reply.outcome });

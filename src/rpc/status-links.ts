@@ -4,9 +4,9 @@
  */
 import { pause } from '../base/clock.ts';
 import type { Access } from '../net/security.ts';
+import type { ScribeStatus, WorkerStatus } from '../status/status.ts';
 import type { Connection } from './connection.ts';
 import { connectTo, statusOver } from './status-queries.ts';
-import type { ScribeStatus, WorkerStatus } from '../status/status.ts';
 
 /** New links are opened this long apart, so that writes never wait for several handshakes in a row. */
 const APART_MILLIS = 50;

@@ -1,19 +1,19 @@
 /** Observes a running cluster without changing it: asks servers for their status and waits for a leader. */
 
-import { pause, setPatientTimer, systemClock } from '../base/clock.ts';
+import { pause, setStallAwareTimeout, systemClock } from '../base/clock.ts';
 import { randomHex } from '../base/random.ts';
 import { ScriptoriumError } from '../errors.ts';
-import type { Access } from '../net/security.ts';
 import { selectTransport } from '../links/transport/select.ts';
+import type { Access } from '../net/security.ts';
+import type { DiskTimes, ScribeStatus, WorkerStatus } from '../status/status.ts';
 import { encodeRequest } from '../wire/client-protocol.ts';
 import { ANY_CLUSTER } from '../wire/handshake.ts';
 import { Connection } from './connection.ts';
-import type { DiskTimes, ScribeStatus, WorkerStatus } from '../status/status.ts';
 
 /** Milliseconds to wait for the status of a server. The time must suffice for four round trips between continents. */
 const ANSWER_MILLIS = 4000;
-const PATIENCE_MILLIS = 15_000;
-const LOOK_MILLIS = 10;
+const TIMEOUT_MILLIS = 15_000;
+const POLL_MILLIS = 10;
 
 /** To ask a server of whatever cluster. */
 export const ANYBODY: Access = { clusterId: ANY_CLUSTER };
@@ -23,7 +23,7 @@ export async function connectTo(address: string, { clusterId, security }: Access
   const transport = await selectTransport('ws', security);
   const identity = { role: 'client', id: 'observer', key: randomHex(16), address: null } as const;
   const controller = new AbortController();
-  const cancel = setPatientTimer(systemClock, ANSWER_MILLIS, () => controller.abort());
+  const cancel = setStallAwareTimeout(systemClock, ANSWER_MILLIS, () => controller.abort());
   try {
     return await Connection.open({ transport, address, clusterId, identity }, controller.signal);
   } finally {
@@ -64,7 +64,7 @@ export async function askStatusAndClock(
 
 /** Returns the status of the server at the other end. If it gives none within 4 s, closes the connection and rejects. */
 export async function statusOver(connection: Connection): Promise<ScribeStatus | WorkerStatus> {
-  const cancel = setPatientTimer(systemClock, ANSWER_MILLIS, () => connection.close());
+  const cancel = setStallAwareTimeout(systemClock, ANSWER_MILLIS, () => connection.close());
   const answer = await connection.request((request) => encodeRequest({ kind: 'status', request })).finally(cancel);
   if (answer.kind !== 'statusReply') throw new ScriptoriumError('UNREACHABLE', `${connection.address} tells no status`);
   return answer.status as ScribeStatus | WorkerStatus;
@@ -74,7 +74,7 @@ export async function statusOver(connection: Connection): Promise<ScribeStatus |
 export async function measureDisk(address: string, access: Access): Promise<DiskTimes | null> {
   try {
     const connection = await connectTo(address, access);
-    const cancel = setPatientTimer(systemClock, ANSWER_MILLIS, () => connection.close());
+    const cancel = setStallAwareTimeout(systemClock, ANSWER_MILLIS, () => connection.close());
     try {
       const answer = await connection.request((request) => encodeRequest({ kind: 'measureDisk', request }));
       const { p50Micros, maxMicros } = (answer.kind === 'statusReply' ? answer.status : {}) as Partial<DiskTimes>;
@@ -140,22 +140,22 @@ export interface AwaitLeaderOptions {
   /** Abort to stop waiting; `awaitLeader` then rejects with ABORTED. */
   readonly signal?: AbortSignal;
   /** Milliseconds without any progress after which `awaitLeader` gives up; default 15000. */
-  readonly patienceMillis?: number;
+  readonly timeoutMillis?: number;
   /** Called whenever a worker has read or applied more of the log. */
   readonly onReplay?: (replay: Replay) => void;
 }
 
 /**
  * Wait for a leader that has applied all committed entries. The leader need not be listed in `workers`. Rejects with
- * NO_LEADER if no worker reads or applies more of the log for `patienceMillis`.
+ * NO_LEADER if no worker reads or applies more of the log for `timeoutMillis`.
  */
 export async function awaitLeader(
   workers: readonly string[],
-  { access, signal, patienceMillis = PATIENCE_MILLIS, onReplay }: AwaitLeaderOptions = {},
+  { access, signal, timeoutMillis = TIMEOUT_MILLIS, onReplay }: AwaitLeaderOptions = {},
 ): Promise<WorkerStatus> {
   const known = new Set(workers);
   let before: Replay = { appliedIndex: 0, tailIndex: 0 };
-  let end = systemClock.now() + patienceMillis;
+  let end = systemClock.now() + timeoutMillis;
   let reasons = '';
   while (systemClock.now() < end) {
     if (signal?.aborted === true)
@@ -171,13 +171,13 @@ export async function awaitLeader(
     const tailIndex = Math.max(0, ...statuses.map((status) => status.tailIndex));
     if (appliedIndex > before.appliedIndex || tailIndex > before.tailIndex) {
       before = { appliedIndex, tailIndex };
-      end = systemClock.now() + patienceMillis;
+      end = systemClock.now() + timeoutMillis;
       onReplay?.(before);
     }
-    await pause(LOOK_MILLIS);
+    await pause(POLL_MILLIS);
   }
   throw new ScriptoriumError(
     'NO_LEADER',
-    `no worker of ${workers.join(', ')} leads, and nothing has moved for ${patienceMillis / 1000} s${reasons}`,
+    `no worker of ${workers.join(', ')} leads, and nothing has moved for ${timeoutMillis / 1000} s${reasons}`,
   );
 }

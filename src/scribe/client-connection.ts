@@ -2,10 +2,11 @@
  * A scribe's side of the client protocol, one instance per client link. Reports the scribe's status, stores snapshots and
  * sends them. Refuses what only workers can do.
  */
-import { answerRequests } from '../rpc/serve.ts';
-import type { DiskTimes } from '../status/status.ts';
+
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import type { Link, LinkHandlers } from '../links/transport/transport.ts';
+import { answerRequests } from '../rpc/serve.ts';
+import type { DiskTimes } from '../status/status.ts';
 import type { SnapshotStore } from '../storage/snapshot-store.ts';
 import { type ClientReply, type ClientRequest, encodeReply } from '../wire/client-protocol.ts';
 import { MAX_BLOCK_REQUESTS, SNAPSHOT_BLOCK_BYTES } from '../wire/snapshot.ts';

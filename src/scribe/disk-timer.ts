@@ -10,7 +10,7 @@ const FILE = 'measure-disk';
 const WRITES = 11;
 const BLOCK = new Uint8Array(4096);
 /** A disk that takes longer for all of it is slow enough to say so. */
-const PATIENCE_MILLIS = 1000;
+const TIMEOUT_MILLIS = 1000;
 
 export class DiskTimer {
   readonly #path: string;
@@ -29,7 +29,7 @@ export class DiskTimer {
       this.#work = null;
     });
     const work = this.#work;
-    const isDone = await Promise.race([work.then(() => true), pause(PATIENCE_MILLIS).then(() => false)]);
+    const isDone = await Promise.race([work.then(() => true), pause(TIMEOUT_MILLIS).then(() => false)]);
     // The write that is under way has taken so long already.
     const micros = isDone ? this.#micros : [...this.#micros, (systemClock.now() - this.#begunAt) * 1000];
     return { p50Micros: Math.round(median(micros) ?? 0), maxMicros: Math.round(Math.max(0, ...micros)) };

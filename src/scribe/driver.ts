@@ -9,16 +9,16 @@ import { WakeTimer } from '../base/wake-timer.ts';
 import type { Persist, ScribeEffects, ScribeEvent, ScribeOptions, ScribeStart } from '../core/effects.ts';
 import type { Message, PeerKey } from '../core/messages.ts';
 import { membersOf } from '../core/quorum.ts';
-import { ScribeMachine } from '../core/scribe/core.ts';
+import { ScribeCore } from '../core/scribe/core.ts';
 import { type Batch, lastIndex } from '../core/types.ts';
 import { isScriptoriumError } from '../errors.ts';
 import type { IndexRange, LogStore } from './log-store.ts';
-import { SpaceGate } from './space-queue.ts';
+import { SpaceQueue } from './space-queue.ts';
 
 /** Error codes of a write that failed because the disk is full or too many files are open. A later retry may work. */
-const LACKS: readonly string[] = ['NO_SPACE', 'RESOURCE_EXHAUSTED'];
+const SHORTAGES: readonly string[] = ['NO_SPACE', 'RESOURCE_EXHAUSTED'];
 /** Error codes of a refused attempt to repair a damaged log batch. A later attempt may work. */
-const REFUSED_REPAIR: ReadonlySet<string> = new Set(['BAD_OPTION', 'BAD_BATCH', 'OVERLOADED', ...LACKS]);
+const REFUSED_REPAIR: ReadonlySet<string> = new Set(['BAD_OPTION', 'BAD_BATCH', 'OVERLOADED', ...SHORTAGES]);
 
 export interface ScribeDriverOptions {
   readonly store: LogStore;
@@ -35,9 +35,9 @@ export interface ScribeDriverOptions {
 export class ScribeDriver {
   readonly #options: ScribeDriverOptions;
   readonly #store: LogStore;
-  readonly #machine: ScribeMachine;
+  readonly #core: ScribeCore;
   readonly #timer: WakeTimer;
-  readonly #room: SpaceGate<Persist>;
+  readonly #space: SpaceQueue<Persist>;
   readonly #events = new EventQueue<ScribeEvent>((event) => this.#handle(event));
   /** Unfinished writes, oldest first. Each has a number from the scribe (`write`) and from the log store (`ticket`). */
   #tickets: { write: number; ticket: number }[] = [];
@@ -49,13 +49,13 @@ export class ScribeDriver {
     const { store, start, timing, clock } = options;
     this.#options = options;
     this.#store = store;
-    this.#room = new SpaceGate(store, (persist) => this.#persist(persist));
-    this.#machine = new ScribeMachine(start, timing, clock.now());
+    this.#space = new SpaceQueue(store, (persist) => this.#persist(persist));
+    this.#core = new ScribeCore(start, timing, clock.now());
     this.#timer = new WakeTimer(clock, () => this.step({ kind: 'tick' }));
   }
 
-  get machine(): Omit<ScribeMachine, 'step' | 'wakeAt' | 'peers'> {
-    return this.#machine;
+  get core(): Omit<ScribeCore, 'step' | 'wakeAt' | 'peers'> {
+    return this.#core;
   }
 
   get stopped(): boolean {
@@ -64,7 +64,7 @@ export class ScribeDriver {
 
   step(event: ScribeEvent): void {
     if (this.#stopped || !this.#events.push(event)) return;
-    if (!this.#stopped) this.#timer.want(this.#machine.wakeAt);
+    if (!this.#stopped) this.#timer.want(this.#core.wakeAt);
   }
 
   /** Reports damaged log entries to the protocol machine (R29), except those truncated or repaired in the meantime. */
@@ -104,17 +104,17 @@ export class ScribeDriver {
   #handle(event: ScribeEvent): void {
     let heard: ScribeEvent | null;
     try {
-      heard = this.#room.allow(event);
+      heard = this.#space.allow(event);
     } catch (error) {
       this.#giveUp(error);
       return;
     }
-    if (heard !== null) this.#perform(this.#machine.step(heard, this.#options.clock.now()));
+    if (heard !== null) this.#perform(this.#core.step(heard, this.#options.clock.now()));
   }
 
   #perform({ persists, sends, reads, repairs }: ScribeEffects): void {
     try {
-      this.#room.write(persists);
+      this.#space.write(persists);
       for (const batch of repairs) this.#repair(batch);
     } catch (error) {
       this.#giveUp(error);
@@ -138,7 +138,7 @@ export class ScribeDriver {
     try {
       this.#tickets.push({ write: this.#written + 1, ticket: this.#store.write(persist) });
     } catch (error) {
-      if (isScriptoriumError(error) && LACKS.includes(error.code)) return false;
+      if (isScriptoriumError(error) && SHORTAGES.includes(error.code)) return false;
       throw error;
     }
     this.#written++;
@@ -166,7 +166,7 @@ export class ScribeDriver {
   /** Connect to all other scribes. Called when a message to one of them cannot be sent, because there is no link. */
   #wantPeers(): void {
     const { storageUuid } = this.#options.start;
-    const others = membersOf(this.#machine.peers.configuration).filter((scribe) => scribe.storageUuid !== storageUuid);
+    const others = membersOf(this.#core.peers.configuration).filter((scribe) => scribe.storageUuid !== storageUuid);
     this.#options.want(new Set(others.map(({ address }) => address)));
   }
 }

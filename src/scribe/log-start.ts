@@ -6,13 +6,13 @@ import { CLUSTER_GROUP } from '../storage/journal-types.ts';
 import type { SnapshotStore } from '../storage/snapshot-store.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
 import type { ScribeDriver } from './driver.ts';
-import type { ScribeRecord } from './metrics.ts';
+import type { ScribeMetrics } from './metrics.ts';
 
 /** A snapshot leaves room for this many segment files of the log. */
 const RESERVED_SEGMENTS = 2;
 
 export class LogStart {
-  readonly #record: ScribeRecord;
+  readonly #metrics: ScribeMetrics;
   readonly #journal: Journal;
   readonly #store: SnapshotStore;
   readonly #driver: ScribeDriver;
@@ -20,8 +20,8 @@ export class LogStart {
   /** Where the log should start, if that could not be done at once; else 0. */
   #wanted = 0;
 
-  constructor(journal: Journal, store: SnapshotStore, driver: ScribeDriver, record: ScribeRecord) {
-    this.#record = record;
+  constructor(journal: Journal, store: SnapshotStore, driver: ScribeDriver, metrics: ScribeMetrics) {
+    this.#metrics = metrics;
     this.#journal = journal;
     this.#store = store;
     this.#driver = driver;
@@ -40,14 +40,14 @@ export class LogStart {
    * NO_SPACE if a snapshot as large as the last one would leave too little room for the log.
    */
   async write(upload: string, block: number, bytes: Uint8Array): Promise<void> {
-    if (!this.#driver.machine.mayStore) throw refused('this disk belongs to no member of the cluster');
-    if (block === 0) this.#checkRoom(); // not asynchronous: the next blocks may already be here
+    if (!this.#driver.core.mayStore) throw refused('this disk belongs to no member of the cluster');
+    if (block === 0) this.#checkSpace(); // not asynchronous: the next blocks may already be here
     await this.#store.write(upload, block, bytes);
   }
 
   /** Ends an upload like `SnapshotStore.complete`, and drops what the snapshot covers. */
   async complete(upload: string, snapshot: Snapshot): Promise<void> {
-    if (!this.#driver.machine.takes(snapshot)) {
+    if (!this.#driver.core.takes(snapshot)) {
       this.#store.discardUnfinished();
       throw refused('it contradicts the log of this scribe');
     }
@@ -58,7 +58,7 @@ export class LogStart {
       if (isScriptoriumError(error) && error.outcome === 'unknown') this.#wanted = snapshot.id.index;
       throw error;
     }
-    this.#record.history.note('snapshot', { detail: `up to entry ${snapshot.id.index}` });
+    this.#metrics.history.note('snapshot', { detail: `up to entry ${snapshot.id.index}` });
     this.moveUp();
   }
 
@@ -73,7 +73,7 @@ export class LogStart {
     if (newest === null) return;
     this.#driver.step({ kind: 'snapshot', snapshot: newest });
     if (this.#logStart !== newest.id.index) {
-      if (this.#driver.machine.takes(newest)) this.#wanted = newest.id.index;
+      if (this.#driver.core.takes(newest)) this.#wanted = newest.id.index;
       return;
     }
     if (this.#logStart >= this.#wanted) this.#wanted = 0;
@@ -88,9 +88,9 @@ export class LogStart {
     return this.#journal.group(CLUSTER_GROUP).logStart.index;
   }
 
-  #checkRoom(): void {
+  #checkSpace(): void {
     this.#store.discardUnfinished();
-    const { bavail, bsize } = statfsSync(this.#record.directory);
+    const { bavail, bsize } = statfsSync(this.#metrics.directory);
     const needed = (this.#store.newest?.bytes ?? 0) + RESERVED_SEGMENTS * this.#journal.stats().segmentBytes;
     if (bavail * bsize >= needed) return;
     throw new ScriptoriumError('NO_SPACE', `a snapshot needs ${needed} free bytes, and the disk has ${bavail * bsize}`);

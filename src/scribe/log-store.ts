@@ -4,7 +4,7 @@ import type { Batch, FoundConfiguration, Index, SnapshotBase } from '../core/typ
 import type { Journal } from '../storage/journal.ts';
 import { CLUSTER_GROUP } from '../storage/journal-types.ts';
 import { decodeBatches } from '../wire/batch/batch.ts';
-import type { Room } from './space-queue.ts';
+import type { FreeSpace } from './space-queue.ts';
 
 /** The first and the last index of consecutive log entries. */
 export interface IndexRange {
@@ -12,7 +12,7 @@ export interface IndexRange {
   readonly to: Index;
 }
 
-export interface LogStore extends Room {
+export interface LogStore extends FreeSpace {
   /** Write one record and return its number. Records become durable in order. Throws as `Journal.append` does. */
   write(persist: Persist): number;
   /** Write a good copy of a damaged log batch and return the copy's record number. Throws as `Journal.repair` does. */

@@ -2,27 +2,27 @@
 import { statfs } from 'node:fs/promises';
 import type { Clock } from '../base/clock.ts';
 import { Durations } from '../base/durations.ts';
-import type { Log } from '../base/log.ts';
-import { History } from '../status/event-history.ts';
-import type { ScribeMachine } from '../core/scribe/core.ts';
+import type { Logger } from '../base/log.ts';
+import type { ScribeCore } from '../core/scribe/core.ts';
 import type { Index, WorkerIdentity } from '../core/types.ts';
+import { History } from '../status/event-history.ts';
 
-const LOOK_MILLIS = 5000;
+const POLL_MILLIS = 5000;
 
-export class ScribeRecord {
+export class ScribeMetrics {
   readonly history: History;
   /** How long the disk takes to make a group commit durable. */
   readonly syncs = new Durations();
   readonly directory: string;
   readonly #clock: Pick<Clock, 'now' | 'setTimer'>;
   #freeBytes: number | null = null;
-  #cancelLook: () => void = () => {};
+  #cancelPoll: () => void = () => {};
   #stopped = false;
   #leader: WorkerIdentity | null = null;
   #disbelieved: WorkerIdentity | null = null;
-  readonly #log: Log;
+  readonly #log: Logger;
 
-  constructor(directory: string, clock: Pick<Clock, 'now' | 'setTimer'>, log: Log) {
+  constructor(directory: string, clock: Pick<Clock, 'now' | 'setTimer'>, log: Logger) {
     this.directory = directory;
     this.#log = log;
     this.#clock = clock;
@@ -36,12 +36,12 @@ export class ScribeRecord {
 
   async start(commitIndex: () => Index): Promise<void> {
     this.history.sample(commitIndex, this.syncs);
-    await this.#lookAtDisk();
+    await this.#pollDisk();
   }
 
   /** Notes a new leader, and a worker whose term is not believed. Called after each message, so it only compares. */
-  heard(machine: Pick<ScribeMachine, 'leader' | 'hardState' | 'disbelieved'>): void {
-    const { leader, disbelieved } = machine;
+  heard(core: Pick<ScribeCore, 'leader' | 'hardState' | 'disbelieved'>): void {
+    const { leader, disbelieved } = core;
     if (disbelieved !== this.#disbelieved && disbelieved !== null) {
       const { workerId, address } = disbelieved;
       this.#log.error({ workerId, address }, 'this worker names a term far ahead, and is not believed; is it sound?');
@@ -50,18 +50,18 @@ export class ScribeRecord {
     this.#disbelieved = disbelieved;
     if (leader === this.#leader) return;
     this.#leader = leader;
-    if (leader !== null) this.history.led(leader.workerId, machine.hardState.term);
+    if (leader !== null) this.history.led(leader.workerId, core.hardState.term);
   }
 
   stop(): void {
     this.#stopped = true;
-    this.#cancelLook();
+    this.#cancelPoll();
     this.history.stop();
   }
 
-  async #lookAtDisk(): Promise<void> {
+  async #pollDisk(): Promise<void> {
     const disk = await statfs(this.directory).catch(() => null);
     this.#freeBytes = disk === null ? null : disk.bavail * disk.bsize;
-    if (!this.#stopped) this.#cancelLook = this.#clock.setTimer(LOOK_MILLIS, () => void this.#lookAtDisk());
+    if (!this.#stopped) this.#cancelPoll = this.#clock.setTimer(POLL_MILLIS, () => void this.#pollDisk());
   }
 }

@@ -1,15 +1,15 @@
 /** A complete scribe: its journal, its protocol machine and its links, started and stopped together. */
 
 import { systemClock } from '../base/clock.ts';
-import { type Log, silentLog } from '../base/log.ts';
-import { hostStatus } from '../status/process-status.ts';
-import type { ScribeStatus } from '../status/status.ts';
+import { type Logger, silentLogger } from '../base/log.ts';
 import { scribeTiming } from '../core/timing.ts';
-import { addressOf } from '../net/address.ts';
 import { Links } from '../links/links.ts';
-import { type OpenedSecurity, openSecurity, type TlsOption } from '../net/security.ts';
 import { selectTransport, type TransportChoice } from '../links/transport/select.ts';
 import type { Listener } from '../links/transport/transport.ts';
+import { addressOf } from '../net/address.ts';
+import { type OpenedSecurity, openSecurity, type TlsOption } from '../net/security.ts';
+import { hostStatus } from '../status/process-status.ts';
+import type { ScribeStatus } from '../status/status.ts';
 import { Journal, type RecoveryReport } from '../storage/journal.ts';
 import {
   CLUSTER_GROUP,
@@ -18,7 +18,7 @@ import {
   SNAPSHOT_GROUP,
   type WriteOptions,
 } from '../storage/journal-types.ts';
-import { insist } from '../storage/retry.ts';
+import { retry } from '../storage/retry.ts';
 import { SnapshotStore } from '../storage/snapshot-store.ts';
 import { openClientConnection } from './client-connection.ts';
 import { DiskTimer } from './disk-timer.ts';
@@ -26,7 +26,7 @@ import { ScribeDriver } from './driver.ts';
 import { KnownWorkers } from './known-workers.ts';
 import { LogStart } from './log-start.ts';
 import { JournalStore, recoverLog } from './log-store.ts';
-import { ScribeRecord } from './metrics.ts';
+import { ScribeMetrics } from './metrics.ts';
 import { WorkerSearch } from './worker-search.ts';
 
 export interface ScribeNodeOptions {
@@ -57,7 +57,7 @@ export interface ScribeNodeOptions {
    */
   readonly maxLeaseMillis?: number;
   /** Receives diagnostic messages, such as warnings. Default: they are discarded. */
-  readonly log?: Log;
+  readonly log?: Logger;
   /**
    * Certificates: a directory with `tls.key`, `tls.crt` and `ca.crt`. Without them, only this machine can connect, unless
    * a `Security` allows others too.
@@ -70,7 +70,7 @@ export class ScribeNode {
   readonly address: string;
   readonly #reachedAt: string;
   readonly report: RecoveryReport;
-  readonly record: ScribeRecord;
+  readonly metrics: ScribeMetrics;
   /** Resolves with the error when the journal has failed. The scribe acknowledges nothing after that (R30). */
   readonly failed: Promise<unknown>;
   readonly #journal: Journal;
@@ -89,7 +89,7 @@ export class ScribeNode {
     listener: Listener;
     driver: ScribeDriver;
     snapshots: SnapshotStore;
-    record: ScribeRecord;
+    metrics: ScribeMetrics;
     call(workers: readonly string[]): void;
     failed: Promise<unknown>;
     timing: Pick<ScribeStatus, 'electionTimeoutMillis' | 'maxLeaseMillis'>;
@@ -101,7 +101,7 @@ export class ScribeNode {
     this.#listener = parts.listener;
     this.#driver = parts.driver;
     this.#snapshots = parts.snapshots;
-    this.record = parts.record;
+    this.metrics = parts.metrics;
     this.failed = parts.failed;
     this.#timing = parts.timing;
     this.report = parts.journal.report;
@@ -113,8 +113,8 @@ export class ScribeNode {
       access: { clusterId, security: parts.opened.security },
       storageUuid,
       address: this.#reachedAt,
-      configuration: () => this.#driver.machine.configuration,
-      isLed: () => this.#driver.machine.leader !== null,
+      configuration: () => this.#driver.core.configuration,
+      isLed: () => this.#driver.core.leader !== null,
       workers: () => this.#links.workers,
       known: new KnownWorkers(parts.directory),
       call: parts.call,
@@ -132,7 +132,7 @@ export class ScribeNode {
   }
 
   static async #start(options: ScribeNodeOptions, opened: OpenedSecurity): Promise<ScribeNode> {
-    const log = options.log ?? silentLog;
+    const log = options.log ?? silentLogger;
     // Reject bad options before any file or port is opened.
     const { electionTimeoutMinMillis: electionTimeoutMillis, maxLeaseMillis } = scribeTiming(options, 0);
     const transport = await selectTransport(options.transport ?? 'auto', opened.security);
@@ -144,7 +144,7 @@ export class ScribeNode {
     let driver: ScribeDriver | null = null;
     let snapshots: SnapshotStore | null = null;
     let logStart: LogStart | null = null;
-    const record = new ScribeRecord(options.directory, systemClock, log);
+    const metrics = new ScribeMetrics(options.directory, systemClock, log);
     const diskTimer = new DiskTimer(options.directory);
     const journalOptions: JournalOptions = {
       directory: options.directory,
@@ -152,7 +152,7 @@ export class ScribeNode {
       ...(options.allowBuffered === undefined ? {} : { allowBuffered: options.allowBuffered }),
       ...options.writing,
       onDurable: (ticket, micros) => {
-        record.syncs.record(micros);
+        metrics.syncs.record(micros);
         driver?.durable(ticket, micros);
         snapshots?.durable(ticket);
         logStart?.durable();
@@ -164,27 +164,30 @@ export class ScribeNode {
           return;
         }
         log.error({ ...range }, 'a batch is damaged on this disk; it is asked of the other scribes');
-        record.history.note('fault', { detail: 'a batch is damaged on its disk' });
+        metrics.history.note('fault', { detail: 'a batch is damaged on its disk' });
         driver?.damaged(range);
       },
-      onSpace: (lack) => {
-        const why = lack?.code === 'NO_SPACE' ? 'the disk is full' : 'no further file can be opened';
-        if (lack === null) log.info({}, 'there is room for the log again');
+      onSpace: (shortage) => {
+        const why = shortage?.code === 'NO_SPACE' ? 'the disk is full' : 'no further file can be opened';
+        if (shortage === null) log.info({}, 'there is room for the log again');
         else
-          log.error({ error: lack.message, code: lack.code }, `${why}; soon nothing new is stored until there is room`);
-        record.history.note('fault', { detail: lack === null ? 'there is room for the log again' : why });
+          log.error(
+            { error: shortage.message, code: shortage.code },
+            `${why}; soon nothing new is stored until there is room`,
+          );
+        metrics.history.note('fault', { detail: shortage === null ? 'there is room for the log again' : why });
       },
-      onStranded: (lack) => snapshots?.fail(lack),
+      onBlockedOnSpace: (shortage) => snapshots?.fail(shortage),
       onWaiting: (reason) => log.warn({ reason }, 'waiting for the disk before the log is read'),
       onFailure: (error) => {
         log.error({ error: error.message, code: error.code }, 'the journal failed; this scribe is silent from now on');
-        record.history.note('fault', { detail: 'its journal failed' });
+        metrics.history.note('fault', { detail: 'its journal failed' });
         driver?.stop();
         snapshots?.fail(error);
         fail(error);
       },
     };
-    const journal: Journal = await insist(() => Journal.open(journalOptions));
+    const journal: Journal = await retry(() => Journal.open(journalOptions));
     let node: ScribeNode | null = null;
     let begun: Links | null = null;
     try {
@@ -202,16 +205,16 @@ export class ScribeNode {
         copyFrames: false, // no copy is needed here: the journal copies received batches at once
         handlers: {
           linkUp: (from, peer) => {
-            record.history.linkUp(from, peer);
+            metrics.history.linkUp(from, peer);
             driver?.step({ kind: 'linkUp', from, peer });
           },
           linkDown: (from) => {
-            record.history.linkDown(from);
+            metrics.history.linkDown(from);
             driver?.step({ kind: 'linkDown', from });
           },
           message: (from, message) => {
             driver?.step({ kind: 'message', from, message });
-            if (driver !== null) record.heard(driver.machine);
+            if (driver !== null) metrics.heard(driver.core);
           },
           moving: (from) => driver?.step({ kind: 'moving', from }),
           client: (link) =>
@@ -239,7 +242,7 @@ export class ScribeNode {
         failed: (error) => fail(error),
         repaired: (from, to) => log.info({ from, to }, 'a damaged batch was repaired from another scribe'),
       });
-      const taker = new LogStart(journal, store, driver, record);
+      const taker = new LogStart(journal, store, driver, metrics);
       logStart = taker;
       taker.moveUp();
       driver.damaged();
@@ -257,17 +260,18 @@ export class ScribeNode {
         listener,
         driver,
         snapshots,
-        record,
+        metrics,
         call,
         failed,
         timing,
         advertise,
         opened,
       });
-      const { machine } = driver;
-      void record.start(() => machine.commit.index);
-      const { doubt } = journal.stats();
-      if (doubt !== null) log.warn({ doubt }, 'a power cut may take from this disk what was acknowledged');
+      const { core } = driver;
+      void metrics.start(() => core.commit.index);
+      const { durabilityWarning } = journal.stats();
+      if (durabilityWarning !== null)
+        log.warn({ durabilityWarning }, 'a power cut may take from this disk what was acknowledged');
       log.debug({ scribeId, storageUuid, address: node.address, recovery: journal.report }, 'scribe listens');
       return node;
     } catch (error) {
@@ -283,11 +287,12 @@ export class ScribeNode {
   }
 
   status(): ScribeStatus {
-    const { hardState, tail, durableTail, commit, configuration, standing, leader, damaged } = this.#driver.machine;
+    const { hardState, tail, durableTail, commit, configuration, standing, leader, damaged } = this.#driver.core;
     const { scribeId, storageUuid } = this.#journal.identity;
     const { newest } = this.#snapshots;
     const { logStart, bytes: logBytes } = this.#journal.group(CLUSTER_GROUP);
-    const { directIo, writeMode, blockBytes, syncs, noSpace, lacks, repaired, doubt } = this.#journal.stats();
+    const { directIo, writeMode, blockBytes, syncs, noSpace, shortage, repaired, durabilityWarning } =
+      this.#journal.stats();
     return {
       scribeId,
       storageUuid,
@@ -299,7 +304,7 @@ export class ScribeNode {
       tail,
       durableIndex: durableTail.index,
       logBytes,
-      freeBytes: this.record.freeBytes,
+      freeBytes: this.metrics.freeBytes,
       commitIndex: commit.index,
       state: this.#driver.stopped ? 'failed' : standing,
       configuration: { index: configuration.id.index, ...configuration.configuration },
@@ -307,22 +312,22 @@ export class ScribeNode {
       writeMode,
       written: { bytes: blockBytes, syncs },
       noSpace,
-      lacks,
+      shortage,
       damaged,
       repaired,
       snapshot: newest === null ? null : { ...newest.id, machine: newest.machine, bytes: newest.bytes },
       links: this.#links.status(),
       ...this.#timing,
-      history: this.record.history.status(),
+      history: this.metrics.history.status(),
       host: hostStatus(this.#opened.security),
-      doubt,
+      durabilityWarning,
     };
   }
 
   /** Close the links, write out pending records and release the directory. Calling it again is harmless. */
   async stop(): Promise<void> {
     this.#search.stop();
-    this.record.stop();
+    this.metrics.stop();
     this.#driver.stop();
     await this.#links.close();
     await this.#listener.close();

@@ -10,19 +10,19 @@ import type { Message } from '../core/messages.ts';
 /** What to do with a message if the disk may be full: pass it on, note only that the leader is alive, or drop it. */
 export type Verdict = 'whole' | 'unstored' | 'lost';
 
-export interface Room {
+export interface FreeSpace {
   admits(batches: number, bytes: number): boolean;
   stats(): { readonly noSpace: boolean };
 }
 
-export class SpaceGate<Item> {
-  readonly #journal: Room;
+export class SpaceQueue<Item> {
+  readonly #journal: FreeSpace;
   readonly #write: (record: Item) => boolean;
   #waiting: Item[] = [];
   #skipping = false;
 
   /** `write` writes a record to the journal. It returns false if the disk is full, and throws all other errors. */
-  constructor(journal: Room, write: (record: Item) => boolean) {
+  constructor(journal: FreeSpace, write: (record: Item) => boolean) {
     this.#journal = journal;
     this.#write = write;
   }

@@ -5,15 +5,15 @@
  */
 
 import { systemClock } from '../base/clock.ts';
-import { scribeStatus } from '../rpc/status-queries.ts';
 import { membersOf } from '../core/quorum.ts';
 import type { LoggedConfiguration, StorageUuid, WorkerIdentity } from '../core/types.ts';
 import type { Access } from '../net/security.ts';
+import { scribeStatus } from '../rpc/status-queries.ts';
 import { type KnownWorkers, MAX_KNOWN_WORKERS } from './known-workers.ts';
 
-const LOOK_MILLIS = 1000;
+const POLL_MILLIS = 1000;
 /** Seconds to wait for a connected worker to become the leader, before this scribe searches for other workers. */
-const PATIENT_LOOKS = 5;
+const POLLS_BEFORE_SEARCH = 5;
 
 export interface Searching {
   readonly access: Access;
@@ -31,7 +31,7 @@ export interface Searching {
 export class WorkerSearch {
   readonly #searching: Searching;
   #cancel: () => void;
-  #lookedInVain = 0;
+  #failedSearches = 0;
   #calls = false;
   #stopped = false;
 
@@ -46,24 +46,24 @@ export class WorkerSearch {
   }
 
   #later(): () => void {
-    return systemClock.setTimer(LOOK_MILLIS, () => {
-      void this.#look().then(() => {
+    return systemClock.setTimer(POLL_MILLIS, () => {
+      void this.#poll().then(() => {
         if (!this.#stopped) this.#cancel = this.#later();
       });
     });
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const { storageUuid, address, access, known } = this.#searching;
     const members = membersOf(this.#searching.configuration().configuration);
     const hasMoved = members.some((member) => member.storageUuid === storageUuid && member.address !== address);
     const isLed = this.#searching.isLed();
     const workers = this.#searching.workers().map((worker) => worker.address);
     if (isLed) known.note(workers);
-    this.#lookedInVain = hasMoved && !isLed ? this.#lookedInVain + 1 : 0;
+    this.#failedSearches = hasMoved && !isLed ? this.#failedSearches + 1 : 0;
     if (!hasMoved && this.#calls) this.#call([]);
-    const patience = workers.length === 0 ? 1 : PATIENT_LOOKS;
-    if (this.#lookedInVain < patience) return;
+    const timeout = workers.length === 0 ? 1 : POLLS_BEFORE_SEARCH;
+    if (this.#failedSearches < timeout) return;
     const others = members.filter((member) => member.storageUuid !== storageUuid);
     const told = await Promise.all(others.map((other) => scribeStatus(other.address, access)));
     const toldOf = told.flatMap((status) => [...(status?.leader ? [status.leader] : []), ...(status?.workers ?? [])]);

@@ -110,8 +110,8 @@ export class History {
     let before = total();
     let known = durations.copy();
     const keep = (list: number[], value: number): number[] => [...list, value].slice(-KEPT_INTERVALS);
-    const look = (): void => {
-      this.#cancel = this.#clock.setTimer(INTERVAL_MILLIS, look);
+    const poll = (): void => {
+      this.#cancel = this.#clock.setTimer(INTERVAL_MILLIS, poll);
       const now = total();
       const recent = durations.since(known);
       this.#amounts = keep(this.#amounts, Math.max(0, now - before));
@@ -122,7 +122,7 @@ export class History {
       known = durations.copy();
       intervalEnds();
     };
-    this.#cancel = this.#clock.setTimer(INTERVAL_MILLIS, look);
+    this.#cancel = this.#clock.setTimer(INTERVAL_MILLIS, poll);
   }
 
   stop(): void {

@@ -1,6 +1,6 @@
 /** Status reports of scribes and workers. The command `status --json` and the HTTP path `/status` return them. */
 
-import type { Lack, Role } from '../core/effects.ts';
+import type { MissingEntry, Role } from '../core/effects.ts';
 import type { Configuration, EntryId, MemoryUse, Standing, StateDigest } from '../core/types.ts';
 import type { LinksStatus } from '../links/links.ts';
 import type { JournalStats } from '../storage/journal-types.ts';
@@ -42,7 +42,7 @@ export interface ScribeStatus {
   /** True if the scribe has no space for another log file. It refuses new entries now, or will do so soon. */
   readonly noSpace: boolean;
   /** Reason for `noSpace`: NO_SPACE (the disk is full), RESOURCE_EXHAUSTED (no file can be opened) or null. */
-  readonly lacks: JournalStats['lacks'];
+  readonly shortage: JournalStats['shortage'];
   /** Index ranges of log entries that the disk cannot read back. Other scribes provide the data to repair them. */
   readonly damaged: readonly { readonly from: number; readonly to: number }[];
   /** Number of damaged log batches repaired since this scribe started. */
@@ -61,7 +61,7 @@ export interface ScribeStatus {
   /** Absent from servers that are older than this field. */
   readonly host?: HostStatus;
   /** Why a power cut may take from this disk what was acknowledged, as far as the kernel tells; null if nothing is known. */
-  readonly doubt?: string | null;
+  readonly durabilityWarning?: string | null;
 }
 
 /** How long small synced writes took on the disk of a scribe, one after the other. */
@@ -108,7 +108,7 @@ export interface WorkerStatus {
   /** Index of a log entry that this worker needs but no scribe can deliver (R31). Null unless the worker has halted. */
   readonly haltedAt: number | null;
   /** A committed entry that this leader's log lacks, as reported by the server `knownBy`; null if none is known. */
-  readonly missing: Lack | null;
+  readonly missing: MissingEntry | null;
   readonly tailIndex: number;
   readonly commitIndex: number;
   readonly appliedIndex: number;

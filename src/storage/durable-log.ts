@@ -5,14 +5,14 @@
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import { Journal } from './journal.ts';
 import type { JournalOptions, JournalStats, RecoveryReport } from './journal-types.ts';
+import { LogCountLimit } from './log-count-limit.ts';
 import { type AppendOptions, LogGroup } from './log-group.ts';
-import { LogPlaces } from './log-count-limit.ts';
 import type { LogEntry, ReadOptions } from './log-reader.ts';
-import { insist } from './retry.ts';
+import { retry } from './retry.ts';
 import { TickCommit } from './tick-commit.ts';
 
 export interface DurableLogOptions
-  extends Omit<JournalOptions, 'identity' | 'maxPendingBytes' | 'onDurable' | 'onFailure' | 'onStranded'> {
+  extends Omit<JournalOptions, 'identity' | 'maxPendingBytes' | 'onDurable' | 'onFailure' | 'onBlockedOnSpace'> {
   /** Create the log if the directory is absent or empty. If false (default), opening rejects with NOT_FORMATTED. */
   readonly create?: boolean;
   /** Maximum bytes waiting for the disk. Further appends reject with OVERLOADED. Default 64 MiB, from 4 to 512 MiB. */
@@ -32,7 +32,7 @@ export class DurableLog {
   readonly report: RecoveryReport;
   readonly #journal: Journal;
   readonly #commit: TickCommit;
-  readonly #places: LogPlaces;
+  readonly #logLimit: LogCountLimit;
   readonly #groups: Map<number, LogGroup>;
   readonly #main: LogGroup;
   #closing: Promise<void> | null = null;
@@ -41,14 +41,14 @@ export class DurableLog {
     this.report = journal.report;
     this.#journal = journal;
     this.#commit = commit;
-    this.#places = new LogPlaces(journal.groups().length);
+    this.#logLimit = new LogCountLimit(journal.groups().length);
     this.#groups = groups;
     this.#main = this.group(0);
   }
 
   /**
    * Locks the directory and recovers its logs. If the call rejects, the directory is unchanged. Errors include
-   * NOT_FORMATTED, NOT_EMPTY, LOCKED, ROTTEN, UNCERTAIN_TAIL, and WRONG_IDENTITY if the directory belongs to a scribe.
+   * NOT_FORMATTED, NOT_EMPTY, LOCKED, CORRUPT, UNCERTAIN_TAIL, and WRONG_IDENTITY if the directory belongs to a scribe.
    */
   static async open(options: DurableLogOptions): Promise<DurableLog> {
     const { create = false, maxPendingBytes = 64 * MEBIBYTE, ...rest } = options;
@@ -63,13 +63,13 @@ export class DurableLog {
       // Twice the user's limit leaves room for headers, which the journal also counts as bytes waiting for the disk.
       maxPendingBytes: maxPendingBytes * 2,
       onDurable: (ticket) => commit.durable(ticket),
-      onStranded: (lack) => commit.strand(lack),
+      onBlockedOnSpace: (shortage) => commit.strand(shortage),
       onFailure: (error) => {
         commit.fail(error);
         for (const group of groups.values()) group.wakeReaders();
       },
     };
-    const journal: Journal = await insist(() => (create ? openOrCreate(journalOptions) : Journal.open(journalOptions)));
+    const journal: Journal = await retry(() => (create ? openOrCreate(journalOptions) : Journal.open(journalOptions)));
     return new DurableLog(journal, commit, groups);
   }
 
@@ -80,7 +80,7 @@ export class DurableLog {
   group(number: number): LogGroup {
     const known = this.#groups.get(number);
     if (known !== undefined) return known;
-    const group = new LogGroup(number, this.#journal, this.#commit, this.#places);
+    const group = new LogGroup(number, this.#journal, this.#commit, this.#logLimit);
     this.#groups.set(number, group);
     return group;
   }

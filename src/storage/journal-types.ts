@@ -76,9 +76,9 @@ export interface JournalOptions extends WriteOptions {
    * error is NO_SPACE, or RESOURCE_EXHAUSTED if no file can be opened. Appends still work until the last segment is
    * almost full. On a copy-on-write file system, the error can also mean that there is no room for a block.
    */
-  readonly onSpace?: (lack: ScriptoriumError | null) => void;
+  readonly onSpace?: (shortage: ScriptoriumError | null) => void;
   /** Called every 10 s while `open` waits (up to 2 minutes) for the kernel to finish the writes of a killed process. */
   readonly onWaiting?: (reason: string) => void;
   /** Called when appended records wait for disk space (NO_SPACE). The records become durable once there is space. */
-  readonly onStranded?: (lack: ScriptoriumError) => void;
+  readonly onBlockedOnSpace?: (shortage: ScriptoriumError) => void;
 }

@@ -57,7 +57,7 @@ export class Journal {
 
   /**
    * Opens the journal: locks the directory and recovers its content. If the call rejects, the directory is unchanged.
-   * Errors: NOT_FORMATTED, WRONG_IDENTITY, LOCKED, NEWER_FORMAT, ROTTEN, UNCERTAIN_TAIL, NO_DIRECT_IO,
+   * Errors: NOT_FORMATTED, WRONG_IDENTITY, LOCKED, NEWER_FORMAT, CORRUPT, UNCERTAIN_TAIL, NO_DIRECT_IO,
    * RESOURCE_EXHAUSTED, READ_ONLY, IO_ERROR, and NO_SPACE if the last segment is full and a new segment does not fit.
    */
   static open(options: JournalOptions): Promise<Journal> {
@@ -67,15 +67,24 @@ export class Journal {
       onFailure,
       onDamage = () => {},
       onSpace = () => {},
-      onStranded = () => {},
+      onBlockedOnSpace = () => {},
       onWaiting,
       ...rest
     } = options;
     const failed = (error: Error): void => onFailure(toScriptoriumError(error) as ScriptoriumError);
-    const space = (lack: Error | null): void => onSpace(lack && (toScriptoriumError(lack) as ScriptoriumError));
-    const stranded = (lack: Error): void => onStranded(toScriptoriumError(lack) as ScriptoriumError);
+    const space = (shortage: Error | null): void =>
+      onSpace(shortage && (toScriptoriumError(shortage) as ScriptoriumError));
+    const blockedOnSpace = (shortage: Error): void =>
+      onBlockedOnSpace(toScriptoriumError(shortage) as ScriptoriumError);
     const open = async (): Promise<Journal> => {
-      const native = new addon.NativeJournal({ ...rest, ...identity }, onDurable, failed, onDamage, space, stranded);
+      const native = new addon.NativeJournal(
+        { ...rest, ...identity },
+        onDurable,
+        failed,
+        onDamage,
+        space,
+        blockedOnSpace,
+      );
       const opened = await native.open();
       return new Journal(native, opened.identity, opened.report);
     };
@@ -104,8 +113,8 @@ export class Journal {
    * Appends the encoded batches in the first `length` bytes of `batches`, after writing their checksums there. Returns
    * the ticket of the last batch. Throws like `append`. After OVERLOADED or NO_SPACE, no batch was appended.
    */
-  sealAndAppend(batches: Uint8Array, length = batches.length): number {
-    return this.#written(calling(() => this.#native.sealAndAppend(batches, length)));
+  finishAndAppend(batches: Uint8Array, length = batches.length): number {
+    return this.#written(calling(() => this.#native.finishAndAppend(batches, length)));
   }
 
   /**
@@ -138,7 +147,7 @@ export class Journal {
 
   /**
    * Reads whole batches in order. The first batch holds `fromIndex`. More batches follow if they fit in `maxBytes`.
-   * Returns only durable, verified batches. Rejects with RANGE_GONE, BEYOND_TAIL, ROTTEN (R29) or IO_ERROR.
+   * Returns only durable, verified batches. Rejects with RANGE_GONE, BEYOND_TAIL, CORRUPT (R29) or IO_ERROR.
    */
   read(group: number, fromIndex: number, maxBytes: number): Promise<Uint8Array> {
     return promising(() => this.#native.read(group, fromIndex, maxBytes));

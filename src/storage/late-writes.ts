@@ -6,8 +6,8 @@ import { ScriptoriumError } from '../errors.ts';
 
 /** An attempt to open the directory fails after 0.1 s if disk writes of a killed process are still unfinished. */
 const ATTEMPTS_IN_A_SECOND = 10;
-const PATIENCE_SECONDS = 120;
-const SECONDS_BETWEEN_NEWS = 10;
+const TIMEOUT_SECONDS = 120;
+const SECONDS_BETWEEN_MESSAGES = 10;
 
 /** Calls `attempt` until it no longer fails with STILL_WRITTEN. Throws LOCKED after 2 minutes. */
 export async function afterLateWrites<T>(
@@ -20,10 +20,10 @@ export async function afterLateWrites<T>(
     } catch (error) {
       const { code, message } = error as Error & { code?: string };
       if (code !== 'STILL_WRITTEN') throw error;
-      if (failed >= PATIENCE_SECONDS * ATTEMPTS_IN_A_SECOND) {
-        throw new ScriptoriumError('LOCKED', `${message}, after ${PATIENCE_SECONDS} s; see whether the disk answers`);
+      if (failed >= TIMEOUT_SECONDS * ATTEMPTS_IN_A_SECOND) {
+        throw new ScriptoriumError('LOCKED', `${message}, after ${TIMEOUT_SECONDS} s; see whether the disk answers`);
       }
-      if (failed % (SECONDS_BETWEEN_NEWS * ATTEMPTS_IN_A_SECOND) === 0) onWaiting(message);
+      if (failed % (SECONDS_BETWEEN_MESSAGES * ATTEMPTS_IN_A_SECOND) === 0) onWaiting(message);
     }
   }
 }

@@ -8,7 +8,7 @@ import { ScriptoriumError } from '../errors.ts';
 /** Maximum number of logs in one directory; must equal `kMaxGroups` in native/index/log_index.h. */
 const MAX_LOGS = 65_536;
 
-export class LogPlaces {
+export class LogCountLimit {
   #taken: number;
 
   constructor(taken: number) {

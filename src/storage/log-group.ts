@@ -5,7 +5,7 @@ import { ScriptoriumError } from '../errors.ts';
 import { BATCH_HEADER_BYTES } from '../wire/batch/batch.ts';
 import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
 import type { Journal } from './journal.ts';
-import type { LogPlaces } from './log-count-limit.ts';
+import type { LogCountLimit } from './log-count-limit.ts';
 import { type LogEntry, type ReadOptions, readLog } from './log-reader.ts';
 import { type Appender, TERM, type TickCommit } from './tick-commit.ts';
 import { orAborted, WaitingReaders } from './waiting.ts';
@@ -24,19 +24,19 @@ export class LogGroup {
   readonly group: number;
   readonly #journal: Journal;
   readonly #commit: TickCommit;
-  readonly #places: LogPlaces;
+  readonly #logLimit: LogCountLimit;
   readonly #readers = new WaitingReaders();
   readonly #appender: Appender;
   #durableIndex: number;
   #startIndex: number;
   #placed: boolean;
 
-  constructor(group: number, journal: Journal, commit: TickCommit, places: LogPlaces) {
+  constructor(group: number, journal: Journal, commit: TickCommit, logLimit: LogCountLimit) {
     const { logStart, tail } = journal.group(group);
     this.group = group;
     this.#journal = journal;
     this.#commit = commit;
-    this.#places = places;
+    this.#logLimit = logLimit;
     this.#placed = tail.index > 0;
     this.#durableIndex = tail.index;
     this.#startIndex = logStart.index;
@@ -87,14 +87,14 @@ export class LogGroup {
     return last - entries.length + 1;
   }
 
-  /** Without `live`, ends at the entry that is last at the time of the call. Errors: RANGE_GONE, ROTTEN, ABORTED. */
+  /** Without `live`, ends at the entry that is last at the time of the call. Errors: RANGE_GONE, CORRUPT, ABORTED. */
   read(options: ReadOptions = {}): AsyncGenerator<LogEntry, void, undefined> {
     return readLog(
       {
         firstIndex: () => this.firstIndex,
         lastIndex: () => this.#durableIndex,
         refusal: () => this.#commit.refusal,
-        news: (signal) => this.#readers.wait(signal),
+        grown: (signal) => this.#readers.wait(signal),
         readBatches: (fromIndex, maxBytes) => this.#journal.read(this.group, fromIndex, maxBytes),
       },
       options,
@@ -112,7 +112,7 @@ export class LogGroup {
     if (this.#commit.refusal !== null) throw this.#commit.refusal;
     if (index <= this.#startIndex) return;
     // Pass earlier appends to the journal before the truncation, to keep the order of the calls.
-    this.#commit.handOver();
+    this.#commit.submit();
     const ticket = this.#journal.truncatePrefix(this.group, index, TERM);
     this.#startIndex = index;
     await this.#commit.whenDurable(ticket);
@@ -126,7 +126,7 @@ export class LogGroup {
 
   #takePlace(): ScriptoriumError | null {
     if (this.#placed) return null;
-    const refusal = this.#places.take(this.group);
+    const refusal = this.#logLimit.take(this.group);
     this.#placed = refusal === null;
     return refusal;
   }
@@ -158,5 +158,5 @@ function checkEntries(entries: readonly unknown[]): ScriptoriumError | null {
 
 const checkSignal = (signal: AbortSignal | undefined): ScriptoriumError | null =>
   signal?.aborted === true
-    ? new ScriptoriumError('DEADLINE_PASSED', 'the call was aborted before anything was appended')
+    ? new ScriptoriumError('DEADLINE_BEFORE_SEND', 'the call was aborted before anything was appended')
     : null;

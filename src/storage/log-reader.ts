@@ -23,7 +23,7 @@ export interface ReadSource {
   lastIndex(): number;
   /** The error with which the log refuses appends; null while the log accepts appends. */
   refusal(): ScriptoriumError | null;
-  news(signal: AbortSignal | undefined): Promise<void>;
+  grown(signal: AbortSignal | undefined): Promise<void>;
   readBatches(fromIndex: number, maxBytes: number): Promise<Uint8Array>;
 }
 
@@ -51,7 +51,7 @@ async function* generate(
     if (last === null && refusal?.code === 'CLOSED') return;
     if (next > source.lastIndex()) {
       if (refusal !== null) throw refusal;
-      await source.news(signal);
+      await source.grown(signal);
       continue;
     }
     const cursor = new BatchCursor(await source.readBatches(next, chunkBytes));

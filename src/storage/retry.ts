@@ -6,7 +6,7 @@ const FIRST_PAUSE_MILLIS = 100;
 const LAST_PAUSE_MILLIS = 1600;
 
 /** Calls `attempt` and returns its result. Retries for about three seconds if the error is RESOURCE_EXHAUSTED. */
-export async function insist<T>(attempt: () => Promise<T>): Promise<T> {
+export async function retry<T>(attempt: () => Promise<T>): Promise<T> {
   for (let millis = FIRST_PAUSE_MILLIS; millis <= LAST_PAUSE_MILLIS; millis *= 2) {
     try {
       return await attempt();

@@ -93,7 +93,7 @@ export class SnapshotStore {
   /**
    * Ends an upload. Resolves when the whole snapshot is durable. Rejects with BAD_SNAPSHOT if its blocks are not those
    * that were written, with SNAPSHOT_REFUSED if the scribe has one that is as new, and else like `write`. After any of
-   * these errors, the upload is discarded. Rejects with ROTTEN if the snapshot was damaged at once.
+   * these errors, the upload is discarded. Rejects with CORRUPT if the snapshot was damaged at once.
    */
   async complete(upload: string, snapshot: Snapshot): Promise<void> {
     const current = snapshot.blocks === 0 ? this.#begin(upload) : this.#find(upload);
@@ -109,12 +109,12 @@ export class SnapshotStore {
     this.#end = run.to;
     this.#upload = null;
     await this.#waits.until(ticket);
-    if (!this.#held.includes(run)) throw new ScriptoriumError('ROTTEN', 'the snapshot was damaged on this disk');
+    if (!this.#held.includes(run)) throw new ScriptoriumError('CORRUPT', 'the snapshot was damaged on this disk');
   }
 
   /**
    * Reads a block of the snapshot whose last log entry is `index`. Rejects with RANGE_GONE if there is no such block, and
-   * with ROTTEN if it is damaged.
+   * with CORRUPT if it is damaged.
    */
   async read(index: number, block: number): Promise<Uint8Array> {
     const run = this.#ending(index);
@@ -198,7 +198,7 @@ export class SnapshotStore {
     this.#stage.add(Buffer.concat([Uint8Array.of(kind), bytes]));
     this.#stage.close();
     try {
-      return this.#journal.sealAndAppend(this.#stage.bytes, this.#stage.byteLength);
+      return this.#journal.finishAndAppend(this.#stage.bytes, this.#stage.byteLength);
     } catch (error) {
       this.#discardUpload();
       throw error;

@@ -34,7 +34,7 @@ interface Staged {
 /** The Raft term in every entry of a local log. Always 1, because a local log has a single writer and no elections. */
 export const TERM = 1;
 /** When this many bytes are collected, the disk write starts before the event loop tick ends, to reduce latency. */
-const HAND_OVER_BYTES = 32 * 1024;
+const SUBMIT_BYTES = 32 * 1024;
 
 export class TickCommit {
   readonly #journal: () => Journal;
@@ -88,12 +88,12 @@ export class TickCommit {
     });
   }
 
-  handOver(): void {
+  submit(): void {
     if (this.#staged.length === 0) return;
     const place = this.#pending.place;
     this.#stage.close();
     try {
-      const ticket = this.#journal().sealAndAppend(this.#stage.bytes, this.#stage.byteLength);
+      const ticket = this.#journal().finishAndAppend(this.#stage.bytes, this.#stage.byteLength);
       this.#track({ ticket, place, bytes: this.#stagedBytes, settle: null, next: null });
     } catch (error) {
       this.#takeBack(error);
@@ -117,8 +117,8 @@ export class TickCommit {
   }
 
   /** Called when appended records wait for disk space. Their callers should not wait so long: they get an error now. */
-  strand(lack: ScriptoriumError): void {
-    const unknown = new ScriptoriumError(lack.code, lack.message, { cause: lack, outcome: 'unknown' });
+  strand(shortage: ScriptoriumError): void {
+    const unknown = new ScriptoriumError(shortage.code, shortage.message, { cause: shortage, outcome: 'unknown' });
     for (let handed = this.#oldest; handed !== null; handed = handed.next) {
       this.#pending.abandonBefore(handed.place, unknown);
       handed.settle?.(unknown);
@@ -137,7 +137,7 @@ export class TickCommit {
   }
 
   stop(refusal: ScriptoriumError): void {
-    this.handOver();
+    this.submit();
     this.#refusal ??= refusal;
   }
 
@@ -150,7 +150,7 @@ export class TickCommit {
   }
 
   #prepare(appender: Appender, bytes: number): void {
-    if (this.#stage.batchBytes + bytes > MAX_BATCH_BYTES) this.handOver();
+    if (this.#stage.batchBytes + bytes > MAX_BATCH_BYTES) this.submit();
     if (this.#current === appender) return;
     this.#stage.begin(appender.group, TERM, appender.nextIndex);
     this.#staged.push({ appender, firstIndex: appender.nextIndex });
@@ -165,8 +165,8 @@ export class TickCommit {
     this.#pendingBytes += bytes;
     this.#stagedBytes += bytes;
     const promise = this.#pending.add(appender, appender.nextIndex - 1);
-    if (this.#stage.byteLength >= HAND_OVER_BYTES) {
-      this.handOver();
+    if (this.#stage.byteLength >= SUBMIT_BYTES) {
+      this.submit();
       this.#journal().flush();
     }
     return promise;
@@ -174,7 +174,7 @@ export class TickCommit {
 
   readonly #endOfTurn = (): void => {
     this.#turnEnds = false;
-    this.handOver();
+    this.submit();
   };
 
   #track(handed: Handed): void {

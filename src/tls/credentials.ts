@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { createSecureContext, type SecureContext, type SecureContextOptions, type TLSSocket } from 'node:tls';
 import { idleClock, pause, systemClock } from '../base/clock.ts';
 import { followFiles, timesOf } from '../base/follow-files.ts';
-import type { Log } from '../base/log.ts';
+import type { Logger } from '../base/log.ts';
 import { random } from '../base/random.ts';
 import { ScriptoriumError } from '../errors.ts';
 import { type CertifiedName, nameIn, uriOf } from './certified-name.ts';
@@ -50,13 +50,13 @@ interface Guarded {
 
 export class Credentials {
   readonly directory: string;
-  readonly #log: Log;
+  readonly #log: Logger;
   #material: Material;
   readonly #stop: () => void;
   readonly #guarded = new Map<TLSSocket, Guarded>();
   readonly #listeners = new Set<() => void>();
 
-  private constructor(directory: string, log: Log, material: Material, seen: string) {
+  private constructor(directory: string, log: Logger, material: Material, seen: string) {
     this.directory = directory;
     this.#log = log;
     this.#material = material;
@@ -64,7 +64,7 @@ export class Credentials {
   }
 
   /** Rejects with BAD_CERTIFICATE if a file is missing or malformed, or if the key does not fit the certificate. */
-  static async open(directory: string, log: Log): Promise<Credentials> {
+  static async open(directory: string, log: Logger): Promise<Credentials> {
     const seen = await timesOf(filesIn(directory));
     const material = await read(directory).catch(async () => {
       await pause(REPLACED_MILLIS);

@@ -34,7 +34,7 @@ export interface CertificateWithKey {
   readonly key: string;
 }
 
-export interface CertificateOrder {
+export interface CertificateRequest {
   readonly name: CertifiedName;
   /** DNS names and IP addresses for clients that check them, such as browsers and Redis clients. */
   readonly hosts: readonly string[];
@@ -61,7 +61,7 @@ export async function createAuthority(clusterId: string, days: number): Promise<
 /** Signs a certificate for a new key. */
 export async function issueCertificate(
   authority: CertificateWithKey,
-  { name, hosts, days }: CertificateOrder,
+  { name, hosts, days }: CertificateRequest,
 ): Promise<CertificateWithKey> {
   const issuer = new X509Certificate(authority.certificate);
   const keys = await webcrypto.subtle.generateKey(KEY, true, ['sign', 'verify']);

@@ -59,7 +59,7 @@ export const formatClock = (seconds: number): string =>
   [seconds / 60, seconds % 60].map((part) => String(Math.floor(part)).padStart(2, '0')).join(':');
 
 /** An axis whose places are no numbers. */
-export const namedPlaces = (names: readonly string[]): Pick<Chart['x'], 'values' | 'ticks'> => ({
+export const namedTicks = (names: readonly string[]): Pick<Chart['x'], 'values' | 'ticks'> => ({
   values: names.map((_, at) => at),
   ticks: names.map((label, at) => ({ at, label })),
 });

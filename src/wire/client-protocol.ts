@@ -7,12 +7,12 @@ import type { MembershipChange } from '../core/membership.ts';
 import type { Index, MachineCode } from '../core/types.ts';
 import { ERRORS, type ErrorCode, type Outcome } from '../errors.ts';
 import { MAX_BODY_BYTES } from './batch/batch.ts';
+import { countEntries } from './batch/entries.ts';
+import { readCode, writeCode } from './batch/machine-code.ts';
 import { type ByteReader, badFrame } from './byte-reader.ts';
 import { readChange, writeChange } from './configuration.ts';
-import { countEntries } from './batch/entries.ts';
 import { ADDRESS_PATTERN, readChoice, writeChoice } from './fields.ts';
 import { FRAME_TYPES, finishFrame, openFrame, startFrame } from './frame.ts';
-import { readCode, writeCode } from './batch/machine-code.ts';
 import { decodeSnapshot, encodeSnapshot, SNAPSHOT_BLOCK_BYTES, type Snapshot } from './snapshot.ts';
 
 /** Client request: append `count` entries to the log, without other entries between them. */

@@ -92,14 +92,14 @@ export function startFrame(type: number, headCapacity: number, batchBytes = 0): 
 }
 
 /** Ends the message fields and writes their checksum. The caller must then append `batchBytes` bytes of batches. */
-export function sealHead(writer: ByteWriter, batchBytes = 0): void {
+export function finishHead(writer: ByteWriter, batchBytes = 0): void {
   writer.patchU32(HEAD_BYTES_OFFSET, writer.length);
   writer.patchU32(FRAME_BYTES_OFFSET, writer.length + batchBytes);
   writer.patchU32(0, crc32c(writer.written(), HEAD_BYTES_OFFSET, writer.length));
 }
 
 export function finishFrame(writer: ByteWriter): Uint8Array {
-  sealHead(writer);
+  finishHead(writer);
   return writer.written();
 }
 

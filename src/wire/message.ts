@@ -14,7 +14,7 @@ import {
   vote,
   voteReply,
 } from './election-codec.ts';
-import { claimedType, FRAME_TYPES, openFrame, sealHead, startFrame } from './frame.ts';
+import { claimedType, FRAME_TYPES, finishHead, openFrame, startFrame } from './frame.ts';
 import { frameInPlace } from './frame-headroom.ts';
 import { indexReply, indexRequest, read, readReply } from './reading-codec.ts';
 import { append, appendReply, configurationNotice, fetch, follow, objection } from './replication-codec.ts';
@@ -71,7 +71,7 @@ export function encodeMessage(message: Message): Uint8Array {
   for (const batch of batches) batchBytes += batch.bytes.length;
   const writer = startFrame(codec.type, HEAD_CAPACITY);
   codec.write(writer, message);
-  sealHead(writer, batchBytes);
+  finishHead(writer, batchBytes);
   const head = writer.written();
   const [first] = batches;
   if (first === undefined) return head;

@@ -17,7 +17,7 @@ export const append: MessageCodec<Append> = {
     head.u64(message.round);
     head.u8(message.echo ? 1 : 0);
     head.u32(message.leaseMillis);
-    head.u32(message.silenceMillis);
+    head.u32(message.leaderTimeoutMillis);
   },
   read(head, batches) {
     const message: Append = {
@@ -29,7 +29,7 @@ export const append: MessageCodec<Append> = {
       round: head.u64(),
       echo: head.flag(),
       leaseMillis: head.u32(),
-      silenceMillis: head.u32(),
+      leaderTimeoutMillis: head.u32(),
       batches,
     };
     const end = checkAdjacent(message.prev, batches);
@@ -83,7 +83,7 @@ export const fetch: MessageCodec<Fetch> = {
     head.hex128(message.incarnation);
     head.hex128(message.source);
     writeEntryId(head, message.upTo);
-    head.u32(message.silenceMillis);
+    head.u32(message.leaderTimeoutMillis);
   },
   read: (head) => ({
     kind: 'fetch',
@@ -91,7 +91,7 @@ export const fetch: MessageCodec<Fetch> = {
     incarnation: head.hex128(),
     source: head.hex128(),
     upTo: readEntryId(head),
-    silenceMillis: head.u32(),
+    leaderTimeoutMillis: head.u32(),
   }),
 };
 

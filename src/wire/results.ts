@@ -73,11 +73,11 @@ function endOfResult(section: Uint8Array, offset: number): number {
 /** Limits encoded results to `maxBytes`. A result that does not fit is replaced by a failure without error text. */
 export function fitResults(section: Uint8Array, count: number, maxBytes: number): Uint8Array {
   if (section.length <= maxBytes) return section;
-  let room = maxBytes - count * (HEADER_BYTES + INDEX_BYTES);
+  let space = maxBytes - count * (HEADER_BYTES + INDEX_BYTES);
   return encodeResults(
     decodeResults(section, count).map((result) => {
-      if (result.bytes.length > room) return { ...result, failed: true, bytes: NOTHING };
-      room -= result.bytes.length;
+      if (result.bytes.length > space) return { ...result, failed: true, bytes: NOTHING };
+      space -= result.bytes.length;
       return result;
     }),
   );

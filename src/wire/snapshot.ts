@@ -6,11 +6,11 @@
  *    u16 length, name of the state machine in UTF-8; u8 isSwapped, and if it is 1 the module (see machine-code.ts); u32 blocks; u64 bytes; 32 bytes digest
  */
 import type { MachineCode, SnapshotBase } from '../core/types.ts';
+import { readCode, writeCode } from './batch/machine-code.ts';
 import { ByteReader, badFrame } from './byte-reader.ts';
 import { ByteWriter } from './byte-writer.ts';
 import { readConfiguration, writeConfiguration } from './configuration.ts';
 import { readEntryId, writeEntryId } from './fields.ts';
-import { readCode, writeCode } from './batch/machine-code.ts';
 
 /** Maximum size of one block of a snapshot in bytes. */
 export const SNAPSHOT_BLOCK_BYTES = 256 * 1024;

@@ -3,14 +3,14 @@
  * bytes of a request after the message handler has returned.
  */
 
-import { answerRequests } from '../rpc/serve.ts';
 import { MAX_FRAME_BYTES } from '../core/limits.ts';
 import type { MembershipChange } from '../core/membership.ts';
 import type { Index, MachineCode } from '../core/types.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import type { Link, LinkHandlers } from '../links/transport/transport.ts';
-import { type ClientReply, type ClientRequest, encodeReply, MAX_RESULTS_BYTES } from '../wire/client-protocol.ts';
+import { answerRequests } from '../rpc/serve.ts';
 import type { EntryWriter } from '../wire/batch/entries.ts';
+import { type ClientReply, type ClientRequest, encodeReply, MAX_RESULTS_BYTES } from '../wire/client-protocol.ts';
 import { fitResults } from '../wire/results.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
 import type { Proposal, Settlement } from './proposals/proposals.ts';
@@ -24,7 +24,7 @@ const SMALL_RESULTS_BYTES = 64 * 1024;
 export interface ClientBackend {
   leaderAddress(): string | null;
   propose(proposal: Proposal): void;
-  read(query: Uint8Array, patienceMillis: number): Promise<Uint8Array>;
+  read(query: Uint8Array, timeoutMillis: number): Promise<Uint8Array>;
   /** Resolves when the membership change is committed and complete. */
   changeMembers(change: MembershipChange): Promise<void>;
   /** Resolves when the order to skip a log entry is committed. */
@@ -110,8 +110,8 @@ export function openClientConnection(link: Link, backend: ClientBackend): LinkHa
         else {
           const { firstIndex } = settlement;
           // Drop results that do not fit into a frame: an oversized frame closes the link, and all calls on it fail.
-          const room = isCrowded() ? SMALL_RESULTS_BYTES : MAX_RESULTS_BYTES;
-          const results = fitResults(settlement.results, count, room);
+          const space = isCrowded() ? SMALL_RESULTS_BYTES : MAX_RESULTS_BYTES;
+          const results = fitResults(settlement.results, count, space);
           answer({ kind: 'proposed', request, firstIndex, count, results });
         }
       };
@@ -121,7 +121,7 @@ export function openClientConnection(link: Link, backend: ClientBackend): LinkHa
         count,
         bytes: section.length,
         evenIfFull,
-        patienceMillis: deadlineMillis / 2,
+        timeoutMillis: deadlineMillis / 2,
         write,
         settle,
       });

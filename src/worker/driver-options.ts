@@ -1,15 +1,15 @@
 /** What a worker's driver is given: by the worker in production, and by the simulator in tests. */
 import type { Clock } from '../base/clock.ts';
-import type { Log } from '../base/log.ts';
+import type { Logger } from '../base/log.ts';
 import type { LoggedClock } from '../base/logged-clock.ts';
 import type { WorkerOptions } from '../core/effects.ts';
 import type { Message, PeerKey } from '../core/messages.ts';
 import type { Index, LoggedConfiguration, SnapshotBase, WorkerIdentity } from '../core/types.ts';
-import type { MachineThread } from './apply/applier.ts';
-import type { DeadlyEntries } from './apply/poison-entries.ts';
+import type { ApplyTarget } from './apply/applier.ts';
+import type { PoisonEntries } from './apply/poison-entries.ts';
+import type { WorkerMetrics } from './health/metrics.ts';
 import type { ProposalLimits } from './proposals/proposals.ts';
-import type { WorkerRecord } from './health/metrics.ts';
-import type { Ways } from './scribe-addresses.ts';
+import type { Routes } from './scribe-addresses.ts';
 
 export interface WorkerDriverOptions {
   readonly identity: WorkerIdentity;
@@ -18,19 +18,19 @@ export interface WorkerDriverOptions {
   readonly snapshot: SnapshotBase | null;
   /** More scribe addresses to try, because the configured scribes may have been replaced (R28) or moved. */
   contacts(): readonly string[];
-  readonly ways: Ways;
+  readonly routes: Routes;
   readonly timing: WorkerOptions;
   readonly proposals: ProposalLimits;
-  readonly host: MachineThread;
+  readonly host: ApplyTarget;
   /** Kept when the state machine restarts. */
-  readonly deadly: DeadlyEntries;
-  readonly record: WorkerRecord;
+  readonly poison: PoisonEntries;
+  readonly metrics: WorkerMetrics;
   readonly clock: Clock;
   /** Returns a random number in [0, 1). */
   random(): number;
   /** Gives log entries their timestamps. Kept when the state machine restarts, so that timestamps never go back. */
   readonly loggedClock: LoggedClock;
-  readonly log: Log;
+  readonly log: Logger;
   /** Queue a message for a peer. Returns false if there is no link. A `linkDown` event also reports a lost link. */
   send(to: PeerKey, message: Message): boolean;
   /** Keep links to these addresses. Close the links that this worker has dialled to other addresses. */

@@ -19,25 +19,25 @@ import {
   type Swap,
   type WorkerIdentity,
 } from '../core/types.ts';
-import { WorkerMachine } from '../core/worker/core.ts';
+import { WorkerCore } from '../core/worker/core.ts';
 import { type ErrorCode, ScriptoriumError } from '../errors.ts';
 import { encodeConfigurationBatch, encodeNoopBatch, encodeSkipBatch, encodeSwapBatch } from '../wire/batch/batch.ts';
-import { ALARMS } from './health/alarms.ts';
 import { Applier, type Reader } from './apply/applier.ts';
-import { whyNotNow } from './proposals/change-precheck.ts';
-import type { WorkerDriverOptions } from './driver-options.ts';
-import { type Outlook, outlookOf, stillUnknown, unsettled, whyNobodyServes } from './health/cluster-view.ts';
-import { Pace } from './proposals/write-throttle.ts';
-import { PendingChanges } from './proposals/pending-changes.ts';
-import { PendingOrders } from './proposals/pending-admin-commands.ts';
-import { type Proposal, Proposals } from './proposals/proposals.ts';
-import { ScribePlaces } from './scribe-addresses.ts';
 import { WaitingReads } from './apply/waiting-reads.ts';
+import type { WorkerDriverOptions } from './driver-options.ts';
+import { ALARMS } from './health/alarms.ts';
+import { type ClusterView, clusterViewOf, stillUnknown, unsettled, whyNobodyServes } from './health/cluster-view.ts';
+import { whyNotNow } from './proposals/change-precheck.ts';
+import { PendingAdminCommands } from './proposals/pending-admin-commands.ts';
+import { PendingChanges } from './proposals/pending-changes.ts';
+import { type Proposal, Proposals } from './proposals/proposals.ts';
+import { WriteThrottle } from './proposals/write-throttle.ts';
+import { ScribeAddresses } from './scribe-addresses.ts';
 
 /** Time for the answer to an order to skip an entry to leave, before the links are closed for a restart. */
 const ANSWER_MILLIS = 100;
 
-/** A leader that has stopped before a deadly entry asks another worker to lead every so many election timeouts. */
+/** A leader that has stopped before a poison entry asks another worker to lead every so many election timeouts. */
 const TIMEOUTS_BETWEEN_OFFERS = 2;
 
 /** Milliseconds that a moved scribe must stay at its new address before the leader updates the configuration. */
@@ -46,19 +46,19 @@ const SETTLED_MILLIS = 1000;
 export class WorkerDriver {
   readonly #options: WorkerDriverOptions;
   readonly #clock: Clock;
-  readonly #machine: WorkerMachine;
+  readonly #core: WorkerCore;
   readonly #applier: Applier;
   readonly #proposals: Proposals;
   readonly #timer: WakeTimer;
-  readonly #places: ScribePlaces;
-  readonly pace: Pace;
+  readonly #knownAddresses: ScribeAddresses;
+  readonly throttle: WriteThrottle;
   readonly #events = new EventQueue<WorkerEvent>((event) => {
     const now = this.#clock.now();
     if (event.kind === 'message' && event.message.kind === 'appendReply')
-      this.#options.record.heard(event.from, event.message, now);
-    const before = this.#machine.timestampMillis;
-    const effects = this.#machine.step(event, now);
-    const { timestampMillis, role } = this.#machine;
+      this.#options.metrics.heard(event.from, event.message, now);
+    const before = this.#core.timestampMillis;
+    const effects = this.#core.step(event, now);
+    const { timestampMillis, role } = this.#core;
     if (timestampMillis > before && role !== 'leader') this.#options.loggedClock.heard(timestampMillis);
     this.#perform(effects);
     // When the link to a scribe breaks, also dial the other addresses at which the scribe may be.
@@ -69,19 +69,19 @@ export class WorkerDriver {
   readonly #committedAt = new Map<Batch, number>();
   #committedBytes = 0;
   readonly #changes = new PendingChanges();
-  readonly #orders = new PendingOrders();
+  readonly #adminCommands = new PendingAdminCommands();
   #cancelTry: (() => void) | null = null;
-  #handingOver: ((isOver: boolean) => void) | null = null;
+  #transferring: ((isOver: boolean) => void) | null = null;
   /** True if proposals were made in this turn of the event loop, so that more may follow before it ends. */
   #proposing = false;
-  #cancelLook: (() => void) | null = null;
+  #cancelPoll: (() => void) | null = null;
   #cancelWait: (() => void) | null = null;
   #stopped = false;
 
   constructor(options: WorkerDriverOptions) {
     this.#options = options;
     this.#clock = options.clock;
-    this.#machine = new WorkerMachine({
+    this.#core = new WorkerCore({
       identity: options.identity,
       configuration: options.configuration,
       snapshot: options.snapshot,
@@ -95,22 +95,22 @@ export class WorkerDriver {
       },
       now: this.#clock.now(),
     });
-    this.#applier = new Applier(options.host, options.clock, options.snapshot?.id.index ?? 0, options.deadly, {
+    this.#applier = new Applier(options.host, options.clock, options.snapshot?.id.index ?? 0, options.poison, {
       wantsResults: (batch) => this.#committedAt.has(batch),
       applied: (batches, results) => this.#applied(batches, results),
       failed: (error) => this.#fail(error),
     });
-    this.#proposals = new Proposals(options.proposals, options.record.proposals);
+    this.#proposals = new Proposals(options.proposals, options.metrics.proposals);
     this.#reads = new WaitingReads(options.proposals.maxQueuedBytes, options.clock);
-    this.#places = new ScribePlaces(options.ways);
-    this.pace = new Pace(this.#clock, () => this.#flush());
+    this.#knownAddresses = new ScribeAddresses(options.routes);
+    this.throttle = new WriteThrottle(this.#clock, () => this.#flush());
     this.#timer = new WakeTimer(this.#clock, () => this.step({ kind: 'tick' }));
     this.wantLinks();
-    this.#timer.want(this.#machine.wakeAt);
+    this.#timer.want(this.#core.wakeAt);
   }
 
-  get machine(): Pick<
-    WorkerMachine,
+  get core(): Pick<
+    WorkerCore,
     | 'role'
     | 'awaitsLeader'
     | 'term'
@@ -119,20 +119,20 @@ export class WorkerDriver {
     | 'configuration'
     | 'tail'
     | 'halted'
-    | 'lack'
+    | 'missingEntry'
     | 'commit'
     | 'durableOn'
     | 'isFenced'
   > {
-    return this.#machine;
+    return this.#core;
   }
   /** The leader that this worker knows of, unless it is this worker. */
-  get otherLeader(): WorkerMachine['leader'] {
-    const { leader } = this.#machine;
+  get otherLeader(): WorkerCore['leader'] {
+    const { leader } = this.#core;
     return leader?.identity.incarnation === this.#options.identity.incarnation ? null : leader;
   }
   get holdsLease(): boolean {
-    return this.#machine.holdsLease(this.#clock.now());
+    return this.#core.holdsLease(this.#clock.now());
   }
   /** Bytes of log entries that were committed since this driver started. */
   get committedBytes(): number {
@@ -148,21 +148,21 @@ export class WorkerDriver {
 
   step(event: WorkerEvent): void {
     const isOffer = event.kind === 'message' && event.message.kind === 'takeOver';
-    if (isOffer && this.#options.deadly.trouble !== null) return; // others may be able to serve
+    if (isOffer && this.#options.poison.unavailableReason !== null) return; // others may be able to serve
     if (this.#stopped || !this.#events.push(event)) return;
     this.#flush();
-    if (!this.#stopped) this.#timer.want(this.#machine.wakeAt);
+    if (!this.#stopped) this.#timer.want(this.#core.wakeAt);
   }
 
-  /** The proposal gets exactly one result. During an election, it waits if its `patienceMillis` allows that. */
+  /** The proposal gets exactly one result. During an election, it waits if its `timeoutMillis` allows that. */
   propose(proposal: Proposal): void {
-    if (this.#options.deadly.trouble !== null) {
-      this.#options.record.proposals.fail(proposal, this.notLeader());
+    if (this.#options.poison.unavailableReason !== null) {
+      this.#options.metrics.proposals.fail(proposal, this.notLeader());
       return;
     }
-    const leads = this.#machine.role === 'leader' && this.#machine.lack === null;
+    const leads = this.#core.role === 'leader' && this.#core.missingEntry === null;
     if (this.#stopped || !(leads || this.#mayWait(proposal))) {
-      this.#options.record.proposals.fail(proposal, this.notLeader());
+      this.#options.metrics.proposals.fail(proposal, this.notLeader());
       return;
     }
     this.#proposals.add(proposal, this.#clock);
@@ -183,38 +183,38 @@ export class WorkerDriver {
 
   /** Appends the proposal at once and in `term`, or never. Returns false if this worker does not lead in it, or has no room. */
   appendIn(term: number, proposal: Proposal): boolean {
-    if (term !== this.#machine.term || this.#proposals.waiting !== 'none' || !this.#hasRoom) return false;
+    if (term !== this.#core.term || this.#proposals.waiting !== 'none' || !this.#hasSpace) return false;
     this.#proposals.add(proposal, this.#clock);
     this.#appendOldest();
     return true;
   }
 
-  #mayWait({ patienceMillis }: Proposal): boolean {
-    return this.#machine.awaitsLeader && patienceMillis >= this.#options.timing.electionTimeoutMinMillis;
+  #mayWait({ timeoutMillis }: Proposal): boolean {
+    return this.#core.awaitsLeader && timeoutMillis >= this.#options.timing.electionTimeoutMinMillis;
   }
 
   #waitForLeader(): void {
     this.#cancelWait ??= this.#clock.setTimer(this.#options.timing.electionTimeoutMinMillis, () => {
       this.#cancelWait = null;
-      if (this.#machine.role !== 'leader') this.#proposals.refuseForming(() => this.notLeader());
+      if (this.#core.role !== 'leader') this.#proposals.refuseForming(() => this.notLeader());
     });
   }
 
   /** A linearizable read. Rejects with OVERLOADED when the waiting queries exceed `maxQueuedBytes`. */
-  read(query: Uint8Array, patienceMillis: number, reader: Reader): void {
-    if (this.#stopped || this.#options.deadly.trouble !== null) {
+  read(query: Uint8Array, timeoutMillis: number, reader: Reader): void {
+    if (this.#stopped || this.#options.poison.unavailableReason !== null) {
       reader.reject(this.notLeader());
       return;
     }
-    const request = this.#reads.add(query, patienceMillis, reader);
+    const request = this.#reads.add(query, timeoutMillis, reader);
     if (request !== null) this.step({ kind: 'read', request });
   }
 
   /** Change the set of scribes (P27). Resolves when complete. Rejects with CHANGE_REFUSED if it cannot complete now. */
   changeMembers(change: MembershipChange): Promise<void> {
-    if (this.#stopped || this.#machine.role !== 'leader') return Promise.reject(this.notLeader());
-    const isReached = (uuid: StorageUuid): boolean => this.#machine.linked(scribeKey(uuid));
-    const reason = whyNotNow(this.#machine.configuration.configuration, change, isReached);
+    if (this.#stopped || this.#core.role !== 'leader') return Promise.reject(this.notLeader());
+    const isReached = (uuid: StorageUuid): boolean => this.#core.linked(scribeKey(uuid));
+    const reason = whyNotNow(this.#core.configuration.configuration, change, isReached);
     if (reason !== null) return Promise.reject(new ScriptoriumError('CHANGE_REFUSED', reason));
     return new Promise((resolve, reject) => {
       this.step({ kind: 'change', request: this.#changes.add({ resolve, reject }), change });
@@ -226,46 +226,46 @@ export class WorkerDriver {
    * Rejects with CHANGE_REFUSED if this worker has not stopped before that entry, and with NOT_LEADER.
    */
   skip(index: Index): Promise<void> {
-    if (this.#stopped || !this.#machine.canPropose) return Promise.reject(this.notLeader());
-    if (this.#options.deadly.skipped.has(index)) return Promise.resolve(); // the answer to the first request was lost
-    const refusal = this.#options.deadly.whyNotSkip(index);
+    if (this.#stopped || !this.#core.canPropose) return Promise.reject(this.notLeader());
+    if (this.#options.poison.skipped.has(index)) return Promise.resolve(); // the answer to the first request was lost
+    const refusal = this.#options.poison.whyNotSkip(index);
     if (refusal !== null) return Promise.reject(refusal);
     const batch = encodeSkipBatch(this.#nextPlace(), index);
-    const ordered = this.#orders.add('skip', batch.firstIndex);
+    const ordered = this.#adminCommands.add('skip', batch.firstIndex);
     this.step({ kind: 'propose', batch });
     return ordered;
   }
 
   /** Orders all workers to replace the state machine. Resolves when this one has. Rejects with NOT_LEADER. */
   swap(swap: Swap): Promise<void> {
-    const { trouble } = this.#options.deadly;
-    if (this.#stopped || trouble !== null || !this.#machine.canPropose) return Promise.reject(this.notLeader());
+    const { unavailableReason } = this.#options.poison;
+    if (this.#stopped || unavailableReason !== null || !this.#core.canPropose) return Promise.reject(this.notLeader());
     const batch = encodeSwapBatch(this.#nextPlace(), swap);
-    const ordered = this.#orders.add('swap', batch.firstIndex);
+    const ordered = this.#adminCommands.add('swap', batch.firstIndex);
     this.step({ kind: 'propose', batch });
     return ordered;
   }
 
   #nextPlace(): Pick<Batch, 'term' | 'firstIndex' | 'timestampMillis'> {
-    const { term, tail, timestampMillis } = this.#machine;
+    const { term, tail, timestampMillis } = this.#core;
     return { term, firstIndex: tail.index + 1, timestampMillis: this.#options.loggedClock.stamp(timestampMillis) };
   }
 
-  /** While this worker leads and has stopped before a deadly entry, another one may be able to apply it. */
+  /** While this worker leads and has stopped before a poison entry, another one may be able to apply it. */
   #letOthersTry(): void {
-    if (this.#stopped || this.#machine.role !== 'leader' || this.#options.deadly.trouble === null) return;
+    if (this.#stopped || this.#core.role !== 'leader' || this.#options.poison.unavailableReason === null) return;
     this.#cancelTry?.();
     const pause = TIMEOUTS_BETWEEN_OFFERS * this.#options.timing.electionTimeoutMinMillis;
     this.#cancelTry = this.#clock.setTimer(pause, () => {
-      void this.handOver();
+      void this.transferLeadership();
       this.#letOthersTry();
     });
   }
 
   /** An order to skip an entry is committed. If the state machine has applied the entry, it must start again without it. */
   #skip(index: Index): void {
-    const wasStuck = this.#options.deadly.stuckAt === index;
-    const isNew = this.#options.deadly.skip(index);
+    const wasStuck = this.#options.poison.stuckAt === index;
+    const isNew = this.#options.poison.skip(index);
     if (!isNew || !(wasStuck || this.#applier.handed >= index)) return;
     this.#clock.setTimer(ANSWER_MILLIS, () => {
       if (this.#stopped) return;
@@ -275,10 +275,10 @@ export class WorkerDriver {
   }
 
   /** Transfer leadership, by default to the most up-to-date worker. Resolves within an election timeout: true on success. */
-  handOver(to: WorkerIdentity['incarnation'] | null = null): Promise<boolean> {
-    if (this.#stopped || this.#machine.role !== 'leader' || this.#handingOver !== null) return Promise.resolve(false);
+  transferLeadership(to: WorkerIdentity['incarnation'] | null = null): Promise<boolean> {
+    if (this.#stopped || this.#core.role !== 'leader' || this.#transferring !== null) return Promise.resolve(false);
     return new Promise((resolve) => {
-      this.#handingOver = resolve;
+      this.#transferring = resolve;
       this.step({ kind: 'transfer', request: 0, to });
     });
   }
@@ -288,32 +288,32 @@ export class WorkerDriver {
     this.#stopped = true;
     this.#events.clear();
     this.#timer.stop();
-    this.pace.stop();
+    this.throttle.stop();
     this.#cancelWait?.();
-    this.#cancelLook?.();
+    this.#cancelPoll?.();
     const gone = () => new ScriptoriumError(code, message);
     this.#proposals.abandon(gone);
     this.#applier.stop(new ScriptoriumError('NO_LEADER', 'the worker stopped before it served the read'));
     this.#reads.refuseAll(() => this.notLeader());
     this.#changes.fail(gone);
-    this.#orders.fail(gone);
+    this.#adminCommands.fail(gone);
     this.#cancelTry?.();
-    this.#handedOver(false);
+    this.#transferred(false);
   }
 
   #perform(effects: WorkerEffects): void {
     if (effects.truncatedFrom !== null) this.#proposals.truncated(effects.truncatedFrom);
     for (const { to, message } of effects.sends) this.#options.send(to, message);
     if (effects.commits.length > 0) this.#committed(effects.commits);
-    this.#options.record.reads += effects.readable.length;
+    this.#options.metrics.reads += effects.readable.length;
     for (const { request, index } of effects.readable)
       this.#reads.readable(request, (...read) => this.#applier.query(index, ...read));
     this.#reads.refuse(effects.refusedReads, () => this.notLeader());
     for (const answer of effects.changes) this.#changes.answer(answer, () => this.notLeader());
     for (const { outcome, reason } of effects.transfers) {
-      const isRoutine = this.#options.deadly.trouble !== null; // it is offered again and again
+      const isRoutine = this.#options.poison.unavailableReason !== null; // it is offered again and again
       this.#options.log[isRoutine ? 'debug' : 'info']({ outcome, reason }, 'leadership was to be handed over');
-      this.#handedOver(outcome === 'done');
+      this.#transferred(outcome === 'done');
     }
     for (const alarm of effects.alarms) this.#options.log.error(alarm, ALARMS[alarm.kind]);
     if (effects.changed) this.#changed();
@@ -325,17 +325,17 @@ export class WorkerDriver {
     for (const batch of batches) {
       this.#committedBytes += batch.bytes.length;
       if (batch.skipped !== undefined) this.#skip(batch.skipped);
-      this.#orders.done('skip', lastIndex(batch));
-      const sealedAt = this.#proposals.committed(batch);
-      if (sealedAt === null) continue;
-      this.#options.record.committedEntries += batch.count;
-      this.#options.record.stages.record('quorum', (now - sealedAt) * 1000);
+      this.#adminCommands.done('skip', lastIndex(batch));
+      const encodedAt = this.#proposals.committed(batch);
+      if (encodedAt === null) continue;
+      this.#options.metrics.committedEntries += batch.count;
+      this.#options.metrics.stages.record('quorum', (now - encodedAt) * 1000);
       this.#committedAt.set(batch, now);
     }
     this.#applier.push(batches);
-    // Nothing after a deadly entry is applied here. It need not be kept either: the state is rebuilt from the log.
+    // Nothing after a poison entry is applied here. It need not be kept either: the state is rebuilt from the log.
     const last = lastIndex(batches[batches.length - 1] as Batch);
-    const { stuckAt } = this.#options.deadly;
+    const { stuckAt } = this.#options.poison;
     if (stuckAt !== null && stuckAt <= last) this.step({ kind: 'applied', index: last });
   }
 
@@ -344,36 +344,36 @@ export class WorkerDriver {
     for (const [position, batch] of batches.entries()) {
       const committedAt = this.#committedAt.get(batch);
       const section = results[position];
-      if (batch.swap !== undefined && !this.#options.deadly.skipped.has(batch.firstIndex))
+      if (batch.swap !== undefined && !this.#options.poison.skipped.has(batch.firstIndex))
         this.#options.log.info(batch.swap.to, 'the log names the state machine');
-      if (committedAt !== undefined) this.#options.record.stages.record('apply', (now - committedAt) * 1000);
+      if (committedAt !== undefined) this.#options.metrics.stages.record('apply', (now - committedAt) * 1000);
       this.#committedAt.delete(batch);
       if (section !== null && section !== undefined) this.#proposals.applied(batch, section);
     }
-    this.#options.record.stages.record('reply', (this.#clock.now() - now) * 1000);
-    this.#orders.done('swap', this.#applier.applied);
+    this.#options.metrics.stages.record('reply', (this.#clock.now() - now) * 1000);
+    this.#adminCommands.done('swap', this.#applier.applied);
     this.step({ kind: 'applied', index: this.#applier.applied });
   }
 
-  #handedOver(isOver: boolean): void {
-    this.#handingOver?.(isOver);
-    this.#handingOver = null;
+  #transferred(isOver: boolean): void {
+    this.#transferring?.(isOver);
+    this.#transferring = null;
   }
 
   #changed(): void {
-    const { role, term, leader, tookOver } = this.#machine;
+    const { role, term, leader, tookOver } = this.#core;
     this.#options.log.debug(
       { role, term, leader: leader?.identity.workerId ?? null, tookOver },
       'role or leader changed',
     );
     const { workerId } = this.#options.identity;
-    this.#options.record.changed({ workerId, role, term, tookOver, leader });
+    this.#options.metrics.changed({ workerId, role, term, tookOver, leader });
     if (role === 'leader') this.#letOthersTry();
-    else this.#orders.fail(unsettled);
-    if (this.#machine.lack !== null) {
+    else this.#adminCommands.fail(unsettled);
+    if (this.#core.missingEntry !== null) {
       this.#proposals.halt(() => this.notLeader(), stillUnknown);
-      this.#orders.fail(stillUnknown);
-    } else if (role !== 'leader' && !this.#machine.awaitsLeader) this.#proposals.refuseForming(() => this.notLeader());
+      this.#adminCommands.fail(stillUnknown);
+    } else if (role !== 'leader' && !this.#core.awaitsLeader) this.#proposals.refuseForming(() => this.notLeader());
     // This worker no longer leads, so its queued proposals wait for the next leader.
     else if (role !== 'leader' && this.#proposals.waiting !== 'none') this.#waitForLeader();
     this.wantLinks();
@@ -384,56 +384,56 @@ export class WorkerDriver {
   #flush(): void {
     for (;;) {
       const { waiting } = this.#proposals;
-      if (waiting === 'none' || (waiting !== 'full' && this.#proposing) || !this.#hasRoom) return;
+      if (waiting === 'none' || (waiting !== 'full' && this.#proposing) || !this.#hasSpace) return;
       if (this.#proposals.isHeldBack) return;
       this.#appendOldest();
     }
   }
 
-  get #hasRoom(): boolean {
-    if (this.#stopped || !this.#machine.canPropose) return false;
-    return this.#proposals.uncommitted < this.#options.proposals.maxBatchesInFlight && this.pace.mayAppend;
+  get #hasSpace(): boolean {
+    if (this.#stopped || !this.#core.canPropose) return false;
+    return this.#proposals.uncommitted < this.#options.proposals.maxBatchesInFlight && this.throttle.mayAppend;
   }
 
   #appendOldest(): void {
     const now = this.#clock.now();
     const { term, firstIndex, timestampMillis } = this.#nextPlace();
     const { batch, queuedSince } = this.#proposals.seal(term, firstIndex, timestampMillis, now);
-    this.#options.record.sent(batch, queuedSince, now, this.#clock.now());
-    this.pace.appended(batch.bytes.length);
+    this.#options.metrics.sent(batch, queuedSince, now, this.#clock.now());
+    this.throttle.appended(batch.bytes.length);
     this.step({ kind: 'propose', batch });
   }
 
   /** Known addresses of the scribes. When the state machine crashes, the worker restarts and reconnects to them. */
   get scribeAddresses(): readonly string[] {
-    return [...this.#places.addressesOf(this.#machine.scribes)];
+    return [...this.#knownAddresses.addressesOf(this.#core.scribes)];
   }
 
   /** Addresses of the scribes in the newest configuration. The others may have left for ever. */
   get memberAddresses(): readonly string[] {
-    return [...this.#places.addressesOf(membersOf(this.#machine.configuration.configuration))];
+    return [...this.#knownAddresses.addressesOf(membersOf(this.#core.configuration.configuration))];
   }
 
   wantLinks(): void {
-    const { scribes, leader, role } = this.#machine;
-    const addresses = this.#places.addressesOf(scribes);
+    const { scribes, leader, role } = this.#core;
+    const addresses = this.#knownAddresses.addressesOf(scribes);
     if (this.otherLeader !== null) addresses.add(this.otherLeader.identity.address);
-    const isSought = ({ storageUuid }: ScribeMember): boolean => !this.#machine.linked(scribeKey(storageUuid));
+    const isSought = ({ storageUuid }: ScribeMember): boolean => !this.#core.linked(scribeKey(storageUuid));
     if (leader === null || role === 'candidate' || scribes.some(isSought))
       for (const address of this.#options.contacts()) addresses.add(address);
     this.#options.want(addresses);
-    if (role === 'leader' && this.#places.strays(scribes).length > 0)
-      this.#cancelLook ??= this.#clock.setTimer(SETTLED_MILLIS, () => this.#learnPlaces());
+    if (role === 'leader' && this.#knownAddresses.strays(scribes).length > 0)
+      this.#cancelPoll ??= this.#clock.setTimer(SETTLED_MILLIS, () => this.#learnAddresses());
   }
 
   /** Updates a moved scribe's configured address. Skips scribes that lack entries: their disk may be an old copy. */
-  #learnPlaces(): void {
-    this.#cancelLook = null;
-    const { configuration } = this.#machine.configuration;
-    for (const member of this.#places.strays(membersOf(configuration))) {
+  #learnAddresses(): void {
+    this.#cancelPoll = null;
+    const { configuration } = this.#core.configuration;
+    for (const member of this.#knownAddresses.strays(membersOf(configuration))) {
       const { scribeId, storageUuid, address } = member;
       const before = membersOf(configuration).find((one) => one.storageUuid === storageUuid)?.address ?? '';
-      if (!this.#machine.counts(storageUuid) || !this.#places.hasMoved(member, before)) continue;
+      if (!this.#core.counts(storageUuid) || !this.#knownAddresses.hasMoved(member, before)) continue;
       const resolve = (): void => this.#options.log.info({ scribeId, from: before, to: address }, 'a scribe has moved');
       const request = this.#changes.add({ resolve, reject: () => undefined }); // a failed update is retried later
       this.step({ kind: 'change', request, change: { kind: 'replace', scribeId, member } });
@@ -447,13 +447,13 @@ export class WorkerDriver {
     const other = this.otherLeader?.identity;
     // If another worker leads, name that worker in the error: it can serve the call even if this one is halted.
     if (other !== undefined) return new ScriptoriumError('NOT_LEADER', `${other.workerId} at ${other.address} leads`);
-    return this.#options.deadly.trouble ?? whyNobodyServes(this.#machine);
+    return this.#options.poison.unavailableReason ?? whyNobodyServes(this.#core);
   }
 
-  get outlook(): Outlook {
-    const outlook = outlookOf(this.#machine, this.#clock.now());
-    const { trouble } = this.#options.deadly;
-    return trouble === null ? outlook : { ...outlook, trouble };
+  get clusterView(): ClusterView {
+    const clusterView = clusterViewOf(this.#core, this.#clock.now());
+    const { unavailableReason } = this.#options.poison;
+    return unavailableReason === null ? clusterView : { ...clusterView, unavailableReason };
   }
 
   #outdated(index: Index): void {

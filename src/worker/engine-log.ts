@@ -1,8 +1,8 @@
 /** The log of a worker, as its engine uses it. */
 import type { SnapshotBase } from '../core/types.ts';
 import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
-import type { WorkerDriver } from './driver.ts';
 import type { EngineLog } from './apply/engine.ts';
+import type { WorkerDriver } from './driver.ts';
 
 /** How long a worker may take to apply what was committed, before it counts as behind. */
 const CATCH_UP_MILLIS = 5000;
@@ -12,10 +12,10 @@ const NO_QUERY = new Uint8Array(0);
 const settle = (): void => {};
 
 export function engineLog(driver: WorkerDriver, start: SnapshotBase | null): EngineLog {
-  const { machine } = driver;
+  const { core } = driver;
   return {
     start,
-    leadingTerm: () => (machine.role === 'leader' && machine.lack === null ? machine.term : null),
+    leadingTerm: () => (core.role === 'leader' && core.missingEntry === null ? core.term : null),
     otherLeader: () => {
       const leader = driver.otherLeader;
       return leader === null ? null : { address: leader.identity.address, term: leader.term };
@@ -25,7 +25,7 @@ export function engineLog(driver: WorkerDriver, start: SnapshotBase | null): Eng
         count: 1,
         bytes: ENTRY_HEADER_BYTES + entry.length,
         evenIfFull: true,
-        patienceMillis: 0,
+        timeoutMillis: 0,
         write: (writer) => writer.append(entry),
         settle,
       }),

@@ -1,39 +1,39 @@
 /** One incarnation of a worker. When its state machine's thread dies, it ends, and `WorkerNode` starts the next one. */
 
 import { systemClock } from '../base/clock.ts';
-import type { Log } from '../base/log.ts';
+import type { Logger } from '../base/log.ts';
 import type { LoggedClock } from '../base/logged-clock.ts';
 import { random, randomHex } from '../base/random.ts';
-import { isFull, memoryFull } from '../status/memory-full.ts';
-import { scribeStatus } from '../rpc/status-queries.ts';
 import type { Peer } from '../core/effects.ts';
 import type { Message, PeerKey, ProbeReply } from '../core/messages.ts';
 import { workerTiming } from '../core/timing.ts';
 import type { Index, MachineCode, WorkerIdentity } from '../core/types.ts';
 import { ScriptoriumError } from '../errors.ts';
-import { addressOf } from '../net/address.ts';
 import { Links } from '../links/links.ts';
-import type { Access } from '../net/security.ts';
 import type { Transport } from '../links/transport/transport.ts';
-import { isSameCode, namingOrder } from '../machine/code.ts';
+import { isSameCode, namingCommand } from '../machine/code.ts';
 import type { CrashHistory } from '../machine/crash-history.ts';
 import { MachineHost, type MachineHostOptions } from '../machine/host.ts';
+import { addressOf } from '../net/address.ts';
+import type { Access } from '../net/security.ts';
+import { scribeStatus } from '../rpc/status-queries.ts';
+import { isFull, memoryFull } from '../status/memory-full.ts';
 import { MAX_WORKERS_TOLD } from '../wire/client-protocol.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
-import type { BatchLimits } from './proposals/batch-limits.ts';
-import { type ClientBackend, openClientConnection } from './client-connection.ts';
-import type { DeadlyEntries } from './apply/poison-entries.ts';
-import { WorkerDriver } from './driver.ts';
 import { type Engine, type EngineHost, isEngine, type StateHost } from './apply/engine.ts';
+import type { PoisonEntries } from './apply/poison-entries.ts';
+import { type ClientBackend, openClientConnection } from './client-connection.ts';
+import { WorkerDriver } from './driver.ts';
 import { engineLog } from './engine-log.ts';
-import { type FirstState, FirstStateSearch } from './snapshots/bootstrap.ts';
 import { MemoryWatch } from './health/memory-watch.ts';
-import type { Proposal, ProposalLimits } from './proposals/proposals.ts';
-import type { WorkerRecord } from './health/metrics.ts';
+import type { WorkerMetrics } from './health/metrics.ts';
 import { StateComparison } from './health/state-comparison.ts';
+import type { BatchLimits } from './proposals/batch-limits.ts';
+import type { Proposal, ProposalLimits } from './proposals/proposals.ts';
+import { Bootstrap, type InitialState } from './snapshots/bootstrap.ts';
 
-/** How often a worker that has stopped before a deadly entry looks for a snapshot that covers it. */
-const LOOK_BEYOND_MILLIS = 10_000;
+/** How often a worker that has stopped before a poison entry looks for a snapshot that covers it. */
+const POLL_BEYOND_MILLIS = 10_000;
 
 export interface WorkerSettings extends BatchLimits {
   /** Name of the worker, for people: letters, digits, `.`, `_`, `-`. */
@@ -69,10 +69,10 @@ export interface WorkerSettings extends BatchLimits {
   readonly leaseMillis?: number;
 }
 
-export interface WorkerLifeOptions extends WorkerSettings {
+export interface WorkerIncarnationOptions extends WorkerSettings {
   readonly transport: Transport;
   readonly access: Access;
-  readonly log: Log;
+  readonly log: Logger;
   /** May change while the worker runs. */
   readonly proposals: ProposalLimits;
   status(): object;
@@ -82,17 +82,17 @@ export interface WorkerLifeOptions extends WorkerSettings {
   readonly needs: Index;
   readonly loggedClock: LoggedClock;
   /** History of state machine crashes, shared by all incarnations of this worker. */
-  readonly deaths: CrashHistory;
-  readonly deadly: DeadlyEntries;
-  readonly record: WorkerRecord;
+  readonly crashes: CrashHistory;
+  readonly poison: PoisonEntries;
+  readonly metrics: WorkerMetrics;
   /** Called when the worker has stopped, because its state machine crashed or because scribes have dropped log entries
    *  that it needs. The worker can then be started again, with these `needs`. */
   ended(cause: unknown, needs: Index): void;
 }
 
-export class WorkerLife {
+export class WorkerIncarnation {
   readonly identity: WorkerIdentity;
-  readonly #options: WorkerLifeOptions;
+  readonly #options: WorkerIncarnationOptions;
   readonly #host: StateHost;
   /** The thread of the state machine; null if the worker has an engine. */
   readonly thread: MachineHost | null;
@@ -105,11 +105,11 @@ export class WorkerLife {
   #driver: WorkerDriver | null = null;
   #contacts: readonly string[];
   #ended = false;
-  readonly #search: FirstStateSearch;
-  #cancelLook: () => void = () => {};
+  readonly #search: Bootstrap;
+  #cancelPoll: () => void = () => {};
   #watches: readonly { stop(): void }[] = [];
 
-  private constructor(options: WorkerLifeOptions, host: MachineHost | EngineHost) {
+  private constructor(options: WorkerIncarnationOptions, host: MachineHost | EngineHost) {
     this.#options = options;
     this.#contacts = options.scribes;
     this.#host = host;
@@ -133,7 +133,7 @@ export class WorkerLife {
         client: (link) => openClientConnection(link, this.#backend()),
       },
     });
-    this.#search = new FirstStateSearch({
+    this.#search = new Bootstrap({
       access: options.access,
       host,
       needs: options.needs,
@@ -143,18 +143,18 @@ export class WorkerLife {
     });
   }
 
-  static async start(options: WorkerLifeOptions): Promise<WorkerLife> {
-    const { machine, deaths } = options;
-    const host = await (isEngine(machine) ? machine.start(deaths) : MachineHost.start(machine, deaths));
-    const life = new WorkerLife(options, host);
+  static async start(options: WorkerIncarnationOptions): Promise<WorkerIncarnation> {
+    const { machine, crashes } = options;
+    const host = await (isEngine(machine) ? machine.start(crashes) : MachineHost.start(machine, crashes));
+    const current = new WorkerIncarnation(options, host);
     try {
-      await life.#links.listen({ host: options.host, port: options.port });
+      await current.#links.listen({ host: options.host, port: options.port });
     } catch (error) {
-      await life.stop();
+      await current.stop();
       throw error;
     }
-    life.#links.want(new Set(options.scribes));
-    return life;
+    current.#links.want(new Set(options.scribes));
+    return current;
   }
 
   get driver(): WorkerDriver | null {
@@ -166,7 +166,7 @@ export class WorkerLife {
     return this.#search.underWay;
   }
 
-  lookAt(contacts: readonly string[]): void {
+  setScribeAddresses(contacts: readonly string[]): void {
     this.#contacts = contacts;
     if (this.#driver !== null) this.#driver.wantLinks();
     else if (!this.#ended) this.#links.want(new Set(contacts));
@@ -184,8 +184,8 @@ export class WorkerLife {
   /** Writes into the log which state machine it is for, if this worker leads and the log does not say so yet. */
   async nameMachine(): Promise<void> {
     const driver = this.#driver;
-    if (this.#host.isNamed || driver?.machine.role !== 'leader' || driver.applied < driver.machine.commit) return;
-    await driver.swap(namingOrder(this.#host.machineName));
+    if (this.#host.isNamed || driver?.core.role !== 'leader' || driver.applied < driver.core.commit) return;
+    await driver.swap(namingCommand(this.#host.machineName));
   }
 
   get canSnapshot(): boolean {
@@ -197,38 +197,38 @@ export class WorkerLife {
   }
 
   get takesProposals(): boolean {
-    const machine = this.#driver?.machine;
-    return machine !== undefined && (machine.role === 'leader' || machine.awaitsLeader);
+    const core = this.#driver?.core;
+    return core !== undefined && (core.role === 'leader' || core.awaitsLeader);
   }
 
   propose(proposal: Proposal): void {
     const memory = proposal.evenIfFull ? null : (this.thread?.memory ?? null);
-    const { proposals } = this.#options.record;
+    const { proposals } = this.#options.metrics;
     if (this.engine !== null) proposals.fail(proposal, onlyByEngine(this.machineName));
     else if (this.#driver === null) proposals.fail(proposal, this.#notBegun());
     else if (isFull(memory)) {
       // A command must not wait here for the end of an election: if this worker wins it, its memory is full.
-      const isLeader = this.#driver.machine.role === 'leader';
+      const isLeader = this.#driver.core.role === 'leader';
       proposals.fail(proposal, isLeader ? memoryFull(memory) : this.#driver.notLeader());
     } else this.#driver.propose(proposal);
   }
 
-  read(query: Uint8Array, patienceMillis: number): Promise<Uint8Array> {
+  read(query: Uint8Array, timeoutMillis: number): Promise<Uint8Array> {
     const driver = this.#driver;
     if (this.engine !== null) return Promise.reject(onlyByEngine(this.machineName));
     if (driver === null) return Promise.reject(this.#notBegun());
-    return new Promise((resolve, reject) => driver.read(query, patienceMillis, { resolve, reject }));
+    return new Promise((resolve, reject) => driver.read(query, timeoutMillis, { resolve, reject }));
   }
 
   /** Transfer leadership before a planned stop, so that the other workers need not detect a failure. */
-  async handOver(): Promise<void> {
-    await this.#driver?.handOver();
+  async transferLeadership(): Promise<void> {
+    await this.#driver?.transferLeadership();
   }
 
   async stop(): Promise<void> {
     this.#ended = true;
     this.#search.stop();
-    this.#cancelLook();
+    this.#cancelPoll();
     for (const watch of this.#watches) watch.stop();
     this.#driver?.stop();
     await this.#links.close();
@@ -241,7 +241,7 @@ export class WorkerLife {
 
   #linkUp(from: PeerKey, peer: Peer): void {
     this.#peers.set(from, peer);
-    this.#options.record.history.linkUp(from, peer);
+    this.#options.metrics.history.linkUp(from, peer);
     if (peer.role === 'worker') for (const tell of this.#watching) tell();
     if (this.#driver !== null) this.#driver.step({ kind: 'linkUp', from, peer });
     else if (peer.role === 'scribe') this.#links.send(from, { kind: 'probe', round: 0 });
@@ -249,7 +249,7 @@ export class WorkerLife {
 
   #linkDown(from: PeerKey): void {
     this.#peers.delete(from);
-    this.#options.record.history.linkDown(from);
+    this.#options.metrics.history.linkDown(from);
     this.#driver?.step({ kind: 'linkDown', from });
   }
 
@@ -273,20 +273,20 @@ export class WorkerLife {
   }
 
   /** Start Raft with the first cluster configuration that a scribe sends. Newer ones may follow later (R28). */
-  #begin({ configuration, snapshot }: FirstState): void {
+  #begin({ configuration, snapshot }: InitialState): void {
     if (this.#ended) return;
-    if (snapshot !== null) this.#options.deadly.passed(snapshot.id.index);
+    if (snapshot !== null) this.#options.poison.passed(snapshot.id.index);
     this.#driver = new WorkerDriver({
       identity: this.identity,
       configuration,
       snapshot,
       contacts: () => this.#contacts,
-      ways: this.#links,
+      routes: this.#links,
       timing: workerTiming(this.#options),
       proposals: this.#options.proposals,
       host: this.#host,
-      deadly: this.#options.deadly,
-      record: this.#options.record,
+      poison: this.#options.poison,
+      metrics: this.#options.metrics,
       clock: systemClock,
       random,
       loggedClock: this.#options.loggedClock,
@@ -303,7 +303,7 @@ export class WorkerLife {
     });
     this.engine?.begin(engineLog(this.#driver, snapshot));
     for (const [from, peer] of this.#peers) this.#driver.step({ kind: 'linkUp', from, peer });
-    this.#lookBeyond();
+    this.#pollBeyond();
     if (this.thread !== null)
       this.#watches = [this.#watchMemory(this.#driver, this.thread), this.#compareStates(this.thread)];
   }
@@ -315,7 +315,7 @@ export class WorkerLife {
       log,
       host,
       followers: () => this.#followers,
-      handOver: (to) => driver.handOver(to),
+      transferLeadership: (to) => driver.transferLeadership(to),
     });
   }
 
@@ -332,7 +332,7 @@ export class WorkerLife {
 
   /** Addresses of the other workers; none while this one does not lead. */
   get #followers(): readonly string[] {
-    return this.#driver?.machine.role === 'leader' ? this.#links.workers.map(({ address }) => address) : [];
+    return this.#driver?.core.role === 'leader' ? this.#links.workers.map(({ address }) => address) : [];
   }
 
   async #end(cause: unknown, needs: Index): Promise<void> {
@@ -377,23 +377,23 @@ export class WorkerLife {
     return Promise.all(memberAddresses.map(ask));
   }
 
-  /** While this worker has stopped before a deadly entry, another one may have come past it and taken a snapshot. */
-  #lookBeyond(): void {
-    this.#cancelLook = systemClock.setTimer(LOOK_BEYOND_MILLIS, async () => {
-      const { stuckAt } = this.#options.deadly;
+  /** While this worker has stopped before a poison entry, another one may have come past it and taken a snapshot. */
+  #pollBeyond(): void {
+    this.#cancelPoll = systemClock.setTimer(POLL_BEYOND_MILLIS, async () => {
+      const { stuckAt } = this.#options.poison;
       const scribes = stuckAt === null || this.#driver === null ? [] : await this.#askScribes(this.#driver);
       if (stuckAt !== null && scribes.some(({ covered }) => (covered ?? 0) >= stuckAt)) {
         const message = `a snapshot covers entry ${stuckAt}, before which this worker has stopped`;
         await this.#end(new ScriptoriumError('RANGE_GONE', message), stuckAt);
-      } else if (!this.#ended) this.#lookBeyond();
+      } else if (!this.#ended) this.#pollBeyond();
     });
   }
 
   #backend(): ClientBackend {
     return {
-      leaderAddress: () => this.#driver?.machine.leader?.identity.address ?? null,
+      leaderAddress: () => this.#driver?.core.leader?.identity.address ?? null,
       propose: (proposal) => this.propose(proposal),
-      read: (query, patienceMillis) => this.read(query, patienceMillis),
+      read: (query, timeoutMillis) => this.read(query, timeoutMillis),
       changeMembers: (change) => this.#driver?.changeMembers(change) ?? Promise.reject(this.#notBegun()),
       takeSnapshot: () => this.#options.takeSnapshot(),
       skip: (index) => this.#skip(index),

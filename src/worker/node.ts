@@ -4,46 +4,46 @@
  */
 import { basename } from 'node:path';
 import { systemClock } from '../base/clock.ts';
-import { type Log, silentLog } from '../base/log.ts';
+import { type Logger, silentLogger } from '../base/log.ts';
 import { LoggedClock } from '../base/logged-clock.ts';
 import { Backoff, type Call, Calls } from '../client/calls.ts';
 import { checkQuery } from '../client/commands.ts';
-import { hostStatus } from '../status/process-status.ts';
 import type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from '../client/log-service.ts';
 import { checkClusterId, checkContacts, checkWorkerId } from '../client/names.ts';
 import { Proposer } from '../client/proposer.ts';
-import type { WorkerStatus } from '../status/status.ts';
 import { scribeKey } from '../core/messages.ts';
 import { membersOf } from '../core/quorum.ts';
 import { workerTiming } from '../core/timing.ts';
 import type { Index } from '../core/types.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
-import { addressOf } from '../net/address.ts';
-import { type Access, type OpenedSecurity, openSecurity, type TlsOption } from '../net/security.ts';
 import { selectTransport, type TransportChoice } from '../links/transport/select.ts';
 import type { Transport } from '../links/transport/transport.ts';
 import { CrashHistory } from '../machine/crash-history.ts';
+import { addressOf } from '../net/address.ts';
+import { type Access, type OpenedSecurity, openSecurity, type TlsOption } from '../net/security.ts';
+import { hostStatus } from '../status/process-status.ts';
+import type { WorkerStatus } from '../status/status.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
-import { type BatchLimits, proposalLimits } from './proposals/batch-limits.ts';
-import { CodeWatch } from './health/code-watch.ts';
-import { DeadlyEntries } from './apply/poison-entries.ts';
 import { isEngine } from './apply/engine.ts';
+import { PoisonEntries } from './apply/poison-entries.ts';
+import { unavailableView } from './health/cluster-view.ts';
+import { CodeWatch } from './health/code-watch.ts';
+import { WorkerMetrics } from './health/metrics.ts';
+import { Readiness } from './health/readiness.ts';
+import { onlyByEngine, WorkerIncarnation, type WorkerSettings } from './incarnation.ts';
+import { type BatchLimits, proposalLimits } from './proposals/batch-limits.ts';
 import { ForwardingClients } from './proposals/forwarding-clients.ts';
-import { onlyByEngine, WorkerLife, type WorkerSettings } from './incarnation.ts';
-import { nextLife } from './restart-policy.ts';
-import { outlookWithout } from './health/cluster-view.ts';
 import { OwnProposal } from './proposals/own-proposal.ts';
 import type { ProposalLimits, Settlement } from './proposals/proposals.ts';
-import { Readiness } from './health/readiness.ts';
-import { WorkerRecord } from './health/metrics.ts';
+import { decideRestart } from './restart-policy.ts';
 import { SnapshotKeeper } from './snapshots/scheduler.ts';
-import { type SnapshotOrder, takeEngineSnapshot, takeSnapshot, trySwap } from './snapshots/take-snapshot.ts';
+import { type SnapshotRequest, takeEngineSnapshot, takeSnapshot, trySwap } from './snapshots/take-snapshot.ts';
 
 export interface WorkerNodeOptions extends WorkerSettings {
   /** WebSocket library. Default `auto`: uWebSockets.js if it can be loaded, otherwise ws. */
   readonly transport?: TransportChoice;
   /** Receives the log messages. Default: none are written. */
-  readonly log?: Log;
+  readonly log?: Logger;
   /**
    * Certificates: a directory with `tls.key`, `tls.crt` and `ca.crt`. Without them, only this machine can connect, unless
    * a `Security` allows others too.
@@ -51,9 +51,9 @@ export interface WorkerNodeOptions extends WorkerSettings {
   readonly tls?: TlsOption | undefined;
 }
 
-const REBIRTH_PAUSE_MILLIS = 50;
+const RESTART_PAUSE_MILLIS = 50;
 const DEFAULT_SNAPSHOT_LOG_BYTES = 256 * 1024 * 1024;
-const LEAST_SNAPSHOT_LOG_BYTES = 1024 * 1024;
+const MIN_SNAPSHOT_LOG_BYTES = 1024 * 1024;
 
 export class WorkerNode implements LogService {
   /** `host:port` at which others reach this worker. */
@@ -64,7 +64,7 @@ export class WorkerNode implements LogService {
   readonly #access: Required<Access>;
   readonly #releaseSecurity: () => void;
   readonly #transport: Transport;
-  readonly #log: Log;
+  readonly #log: Logger;
   /** All lives of this worker share this object, so a change takes effect at once. */
   readonly #proposals: ProposalLimits;
   readonly #calls = new Calls();
@@ -75,17 +75,17 @@ export class WorkerNode implements LogService {
   readonly #backoff = new Backoff();
   #contacts: readonly string[];
   #fail: (cause: unknown) => void = () => {};
-  #life: WorkerLife | null = null;
-  readonly #ways: ForwardingClients;
+  #current: WorkerIncarnation | null = null;
+  readonly #forwarding: ForwardingClients;
   readonly #readiness: Readiness;
-  readonly #deaths = new CrashHistory();
-  readonly #deadly = new DeadlyEntries();
-  readonly record = new WorkerRecord(systemClock);
+  readonly #crashes = new CrashHistory();
+  readonly #poison = new PoisonEntries();
+  readonly metrics = new WorkerMetrics(systemClock);
   /** The clock for the timestamps of log entries. It never goes back. */
   readonly loggedClock: LoggedClock;
   /** Promise of the latest restart after a crash of the state machine. Null if the worker has never restarted. */
-  #rebirth: Promise<void> | null = null;
-  #cancelRebirth: () => void = () => {};
+  #restart: Promise<void> | null = null;
+  #cancelRestart: () => void = () => {};
   #stopping: Promise<void> | null = null;
   /** The index that the next snapshot must cover from which the state machine starts. */
   #needs: Index = 0;
@@ -102,12 +102,12 @@ export class WorkerNode implements LogService {
     this.#contacts = options.scribes;
     this.#transport = transport;
     this.#proposals = proposalLimits(options);
-    this.#log = options.log ?? silentLog;
+    this.#log = options.log ?? silentLogger;
     this.loggedClock = new LoggedClock(systemClock, this.#log);
-    this.#ways = new ForwardingClients(this.#access);
+    this.#forwarding = new ForwardingClients(this.#access);
     this.#readiness = new Readiness(() => {
-      const driver = this.#life?.driver ?? null;
-      return { ...(driver?.outlook ?? outlookWithout(this.#noContact())), applied: driver?.applied ?? 0 };
+      const driver = this.#current?.driver ?? null;
+      return { ...(driver?.clusterView ?? unavailableView(this.#noContact())), applied: driver?.applied ?? 0 };
     }, this.#log);
     this.address = options.advertise ?? addressOf(options.host, options.port);
     this.failed = new Promise((resolve) => {
@@ -123,7 +123,7 @@ export class WorkerNode implements LogService {
     if (options.port === 0)
       throw new ScriptoriumError('BAD_OPTION', 'port: must be fixed, since others find the worker by it');
     const { snapshotLogBytes = DEFAULT_SNAPSHOT_LOG_BYTES } = options;
-    if (snapshotLogBytes !== 0 && !(snapshotLogBytes >= LEAST_SNAPSHOT_LOG_BYTES))
+    if (snapshotLogBytes !== 0 && !(snapshotLogBytes >= MIN_SNAPSHOT_LOG_BYTES))
       throw new ScriptoriumError(
         'BAD_OPTION',
         `snapshotLogBytes is ${snapshotLogBytes}; 0 or 1 MiB and more is allowed`,
@@ -137,7 +137,7 @@ export class WorkerNode implements LogService {
       node.#readiness.start();
       node.#keeper = node.#keepSnapshots();
       node.#codeWatch = node.#watchCode();
-      node.record.start();
+      node.metrics.start();
       return node;
     } catch (error) {
       opened.release();
@@ -155,7 +155,7 @@ export class WorkerNode implements LogService {
 
   /**
    * Resolves when this caller has a session, which the first call opens through a quorum. At the deadline, rejects with
-   * NO_QUORUM if too few scribes could be reached, else with DEADLINE_PASSED.
+   * NO_QUORUM if too few scribes could be reached, else with DEADLINE_BEFORE_SEND.
    */
   async ready(options?: CallOptions): Promise<void> {
     this.#checkRunning();
@@ -183,12 +183,12 @@ export class WorkerNode implements LogService {
 
   #watchCode(): CodeWatch {
     return new CodeWatch({
-      nameMachine: async () => await this.#life?.nameMachine(),
+      nameMachine: async () => await this.#current?.nameMachine(),
       access: this.#access,
       log: this.#log,
-      code: () => this.#life?.code.hash ?? null,
+      code: () => this.#current?.code.hash ?? null,
       leader: () => {
-        const address = this.#life?.driver?.machine.leader?.identity.address ?? null;
+        const address = this.#current?.driver?.core.leader?.identity.address ?? null;
         return address === this.address ? null : address;
       },
     });
@@ -196,7 +196,7 @@ export class WorkerNode implements LogService {
 
   #keepSnapshots(): SnapshotKeeper {
     const { snapshotLogBytes = DEFAULT_SNAPSHOT_LOG_BYTES } = this.#options;
-    const isWanted = snapshotLogBytes > 0 && this.#life?.canSnapshot === true;
+    const isWanted = snapshotLogBytes > 0 && this.#current?.canSnapshot === true;
     const logBytes = isWanted ? snapshotLogBytes : Number.POSITIVE_INFINITY;
     return new SnapshotKeeper({
       access: this.#access,
@@ -204,22 +204,22 @@ export class WorkerNode implements LogService {
       log: this.#log,
       take: () => this.takeSnapshot(),
       leading: () => {
-        const driver = this.#life?.driver;
-        if (driver?.machine.role !== 'leader' || driver.machine.lack !== null) return null;
-        const workers = this.#life?.links.workers.map(({ address }) => address) ?? [];
-        const { scribeAddresses: scribes, committedBytes, pace } = driver;
-        return { scribes, workers, committedBytes, pace };
+        const driver = this.#current?.driver;
+        if (driver?.core.role !== 'leader' || driver.core.missingEntry !== null) return null;
+        const workers = this.#current?.links.workers.map(({ address }) => address) ?? [];
+        const { scribeAddresses: scribes, committedBytes, throttle } = driver;
+        return { scribes, workers, committedBytes, throttle };
       },
     });
   }
 
   async #takeSnapshot(): Promise<Snapshot> {
     return await this.#inTurn(() => {
-      const driver = this.#life?.driver;
+      const driver = this.#current?.driver;
       // Which of the logs is right is for an operator to decide. A snapshot would decide it.
-      if (driver?.machine.lack) throw driver.notLeader();
-      const engine = this.#life?.engine ?? null;
-      if (engine === null) return takeSnapshot(this.#snapshotOrder, this.#ending.signal);
+      if (driver?.core.missingEntry) throw driver.notLeader();
+      const engine = this.#current?.engine ?? null;
+      if (engine === null) return takeSnapshot(this.#snapshotRequest, this.#ending.signal);
       const scribes = driver?.scribeAddresses ?? this.#contacts;
       return takeEngineSnapshot(engine, { access: this.#access, scribes }, this.#ending.signal);
     });
@@ -235,31 +235,31 @@ export class WorkerNode implements LogService {
     return turn;
   }
 
-  get #snapshotOrder(): SnapshotOrder {
+  get #snapshotRequest(): SnapshotRequest {
     const { machine, snapshotLogBytes = DEFAULT_SNAPSHOT_LOG_BYTES } = this.#options;
     if (isEngine(machine)) throw onlyByEngine(machine.name);
-    if (!this.#life?.thread) throw this.#noContact();
-    const committed = (): number => this.#life?.driver?.committedBytes ?? 0;
+    if (!this.#current?.thread) throw this.#noContact();
+    const committed = (): number => this.#current?.driver?.committedBytes ?? 0;
     const before = committed();
     // The log may double before writes are slowed down for it. The count begins anew with the state machine.
     const isUrgent = (): boolean => snapshotLogBytes > 0 && Math.abs(committed() - before) > snapshotLogBytes;
-    const scribes = this.#life.driver?.scribeAddresses ?? this.#contacts;
-    const code = this.#life.thread.firstCode;
+    const scribes = this.#current.driver?.scribeAddresses ?? this.#contacts;
+    const code = this.#current.thread.firstCode;
     return {
       access: this.#access,
       machine,
       scribes,
       machineName: this.#machineName,
-      deadly: this.#deadly,
+      poison: this.#poison,
       code,
-      demand: { isUrgent, served: () => committed() + this.record.reads },
+      demand: { isUrgent, served: () => committed() + this.metrics.reads },
     };
   }
 
   get #machineName(): string {
     const { machine } = this.#options;
     return (
-      this.#life?.machineName ??
+      this.#current?.machineName ??
       (isEngine(machine) ? machine.name : (machine.name ?? basename(machine.module.pathname)))
     );
   }
@@ -270,10 +270,10 @@ export class WorkerNode implements LogService {
   }
 
   /** Sets new `host:port` addresses at which to look for scribes, if all scribes have moved. May throw BAD_OPTION. */
-  lookAt(scribes: readonly string[]): void {
+  setScribeAddresses(scribes: readonly string[]): void {
     checkContacts('scribes', scribes);
     this.#contacts = scribes;
-    this.#life?.lookAt(scribes);
+    this.#current?.setScribeAddresses(scribes);
   }
 
   /** Changes the limits of batches while the worker runs. A limit that is left out gets its default. May throw BAD_OPTION. */
@@ -282,59 +282,59 @@ export class WorkerNode implements LogService {
   }
 
   #noContact(): ScriptoriumError {
-    return this.#life === null
+    return this.#current === null
       ? new ScriptoriumError('STATE_MACHINE_FAILED', 'the state machine is being rebuilt', { outcome: 'not-executed' })
-      : (this.#life.restoring ??
+      : (this.#current.restoring ??
           new ScriptoriumError('UNREACHABLE', `no scribe answers at ${this.#contacts.join(', ')}`));
   }
 
   status(): WorkerStatus {
-    const driver = this.#life?.driver ?? null;
-    const leader = driver?.outlook.leader ?? null;
-    const machine = driver?.machine;
+    const driver = this.#current?.driver ?? null;
+    const leader = driver?.clusterView.leader ?? null;
+    const core = driver?.core;
     const { heartbeatMillis, electionTimeoutMinMillis, leaseMillis } = workerTiming(this.#options);
     return {
       workerId: this.#options.workerId,
-      incarnation: this.#life?.identity.incarnation ?? '',
+      incarnation: this.#current?.identity.incarnation ?? '',
       clusterId: this.#options.clusterId,
       machine: this.#machineName,
-      code: this.#life?.code.hash ?? '',
+      code: this.#current?.code.hash ?? '',
       ...(isEngine(this.#options.machine) && {
         engine: { address: this.#options.machine.address, hasUsers: this.#options.machine.hasUsers },
       }),
-      memory: this.#life?.thread?.memory ?? null,
-      digests: this.#life?.thread?.digests ?? [],
-      sessions: this.#life?.thread?.sessions ?? 0,
-      role: machine?.role ?? 'learner',
-      term: machine?.term ?? 0,
-      tookOver: machine?.tookOver ?? false,
+      memory: this.#current?.thread?.memory ?? null,
+      digests: this.#current?.thread?.digests ?? [],
+      sessions: this.#current?.thread?.sessions ?? 0,
+      role: core?.role ?? 'learner',
+      term: core?.term ?? 0,
+      tookOver: core?.tookOver ?? false,
       leader: leader === null ? null : { workerId: leader.workerId, address: leader.address },
       notReady: this.whyNotReady(),
-      workers: (this.#life?.links.workers ?? []).map(({ workerId, address }) => ({ workerId, address })),
+      workers: (this.#current?.links.workers ?? []).map(({ workerId, address }) => ({ workerId, address })),
       configuration: {
-        index: machine?.configuration.id.index ?? 0,
-        ...(machine?.configuration.configuration ?? { scribes: [] }),
+        index: core?.configuration.id.index ?? 0,
+        ...(core?.configuration.configuration ?? { scribes: [] }),
       },
-      tailIndex: machine?.tail.index ?? 0,
-      haltedAt: machine?.halted ?? null,
-      missing: machine?.lack ?? null,
-      commitIndex: machine?.commit ?? 0,
+      tailIndex: core?.tail.index ?? 0,
+      haltedAt: core?.halted ?? null,
+      missing: core?.missingEntry ?? null,
+      commitIndex: core?.commit ?? 0,
       appliedIndex: driver?.applied ?? 0,
       heartbeatMillis,
       electionTimeoutMillis: electionTimeoutMinMillis,
       lease: { millis: leaseMillis, held: driver?.holdsLease === true },
-      links: this.#life?.links.status() ?? null,
+      links: this.#current?.links.status() ?? null,
       batchesInFlight: driver?.batchesInFlight ?? 0,
       maxBatchesInFlight: this.#proposals.maxBatchesInFlight,
-      scribes: (machine?.role === 'leader' ? membersOf(machine.configuration.configuration) : []).map(
+      scribes: (core?.role === 'leader' ? membersOf(core.configuration.configuration) : []).map(
         ({ scribeId, storageUuid }) => ({
           scribeId,
-          durableIndex: machine?.durableOn(storageUuid) ?? 0,
-          isFenced: machine?.isFenced(storageUuid) === true,
-          delaysMicros: this.record.delays.mediansOf(scribeKey(storageUuid)),
+          durableIndex: core?.durableOn(storageUuid) ?? 0,
+          isFenced: core?.isFenced(storageUuid) === true,
+          delaysMicros: this.metrics.delays.mediansOf(scribeKey(storageUuid)),
         }),
       ),
-      history: this.record.history.status(),
+      history: this.metrics.history.status(),
       host: hostStatus(this.#access.security),
     };
   }
@@ -346,18 +346,18 @@ export class WorkerNode implements LogService {
   }
 
   async #stop(): Promise<void> {
-    this.#cancelRebirth();
+    this.#cancelRestart();
     this.#readiness.stop();
-    this.record.history.stop();
+    this.metrics.history.stop();
     this.#keeper?.stop();
     this.#codeWatch?.stop();
     this.#ending.abort();
     await this.#snapshot?.catch(() => {});
-    await this.#rebirth;
-    await this.#life?.handOver();
-    await this.#life?.stop();
+    await this.#restart;
+    await this.#current?.transferLeadership();
+    await this.#current?.stop();
     this.#calls.rejectAll('the worker was stopped');
-    await this.#ways.close();
+    await this.#forwarding.close();
     this.#releaseSecurity();
   }
 
@@ -372,13 +372,13 @@ export class WorkerNode implements LogService {
   #tryPropose(proposal: OwnProposal): void {
     const { call } = proposal;
     if (call.settled) return;
-    const life = this.#life;
-    if (life?.takesProposals !== true) {
+    const current = this.#current;
+    if (current?.takesProposals !== true) {
       this.#passOn(proposal);
       return;
     }
     call.sent = true;
-    life.propose(proposal);
+    current.propose(proposal);
   }
 
   readonly #proposalSettled = (proposal: OwnProposal, settlement: Settlement): void => {
@@ -397,27 +397,27 @@ export class WorkerNode implements LogService {
   /** Forward a proposal to the leader. If the leader refuses, start over: this worker may have become the leader. */
   #passOn(proposal: OwnProposal): void {
     const again = (error: unknown): void => this.#proposalFailed(proposal, error);
-    const address = this.#life?.driver?.machine.leader?.identity.address;
+    const address = this.#current?.driver?.core.leader?.identity.address;
     if (address === undefined || address === this.address) {
-      const driver = this.#life?.driver;
+      const driver = this.#current?.driver;
       again(
         driver?.notLeader() ??
-          this.#life?.restoring ??
+          this.#current?.restoring ??
           new ScriptoriumError('NO_LEADER', 'this worker is not linked yet'),
       );
       return;
     }
     const { call, commands, bytes } = proposal;
-    this.#ways.to(address).then((client) => client.passOn(call, commands, bytes, again), again);
+    this.#forwarding.to(address).then((client) => client.passOn(call, commands, bytes, again), again);
   }
 
   #tryRead(call: Call<Uint8Array>, query: Uint8Array): void {
     if (call.settled) return;
-    const life = this.#life;
+    const current = this.#current;
     const reading =
-      life === null
+      current === null
         ? Promise.reject(new ScriptoriumError('NO_LEADER', 'the state machine is being rebuilt'))
-        : life.read(query, call.remainingMillis);
+        : current.read(query, call.remainingMillis);
     reading.then(
       (answer) => call.resolve(answer),
       (error: unknown) => this.#again(call, error, () => this.#tryRead(call, query)),
@@ -426,13 +426,13 @@ export class WorkerNode implements LogService {
 
   /** Retry a failed call later. But if this worker knows that the log is halted (R31), only an operator can help. */
   #again<T>(call: Call<T>, error: unknown, attempt: () => void): void {
-    const isHalted = this.#life?.driver?.outlook.trouble?.code === 'HALTED';
+    const isHalted = this.#current?.driver?.clusterView.unavailableReason?.code === 'HALTED';
     if (isHalted && isScriptoriumError(error) && error.code === 'HALTED') call.reject(error);
     else call.retry(error, this.#backoff.next(), attempt);
   }
 
   async #live(): Promise<void> {
-    const life = await WorkerLife.start({
+    const current = await WorkerIncarnation.start({
       ...this.#options,
       scribes: this.#contacts,
       transport: this.#transport,
@@ -440,27 +440,27 @@ export class WorkerNode implements LogService {
       log: this.#log,
       loggedClock: this.loggedClock,
       proposals: this.#proposals,
-      deaths: this.#deaths,
-      deadly: this.#deadly,
-      record: this.record,
+      crashes: this.#crashes,
+      poison: this.#poison,
+      metrics: this.metrics,
       status: () => this.status(),
       takeSnapshot: () => this.takeSnapshot(),
-      trySwap: (to) => this.#inTurn(() => trySwap(this.#snapshotOrder, to, this.#ending.signal)),
+      trySwap: (to) => this.#inTurn(() => trySwap(this.#snapshotRequest, to, this.#ending.signal)),
       needs: this.#needs,
       ended: (cause, needs) => this.#ended(cause, needs),
     });
-    if (this.#stopping !== null) await life.stop();
-    else this.#life = life;
+    if (this.#stopping !== null) await current.stop();
+    else this.#current = current;
   }
 
   #ended(cause: unknown, dropped: Index): void {
-    const appliedIndex = this.#life?.driver?.applied ?? 0;
-    this.#contacts = [...new Set([...this.#contacts, ...(this.#life?.driver?.scribeAddresses ?? [])])];
-    this.#life = null;
+    const appliedIndex = this.#current?.driver?.applied ?? 0;
+    this.#contacts = [...new Set([...this.#contacts, ...(this.#current?.driver?.scribeAddresses ?? [])])];
+    this.#current = null;
     if (this.#stopping !== null) return;
-    this.record.restarts += 1;
+    this.metrics.restarts += 1;
     const error = cause instanceof Error ? cause.message : String(cause);
-    const next = nextLife(cause, dropped, this.#deaths, this.#deadly);
+    const next = decideRestart(cause, dropped, this.#crashes, this.#poison);
     if ('whyNot' in next) {
       this.#log.error({ error, appliedIndex }, `${next.whyNot}; giving up`);
       this.#fail(cause);
@@ -471,11 +471,11 @@ export class WorkerNode implements LogService {
       this.#log.info({ needs: dropped, appliedIndex }, 'the log that this worker needs was dropped; taking a snapshot');
     else {
       this.#log.warn({ error, appliedIndex }, 'the state machine died; rebuilding it');
-      this.record.history.note('fault', { detail: 'the state machine died' });
+      this.metrics.history.note('fault', { detail: 'the state machine died' });
     }
-    if (next.needs !== dropped) this.#log.error({ index: next.needs }, `${this.#deadly.trouble?.message}`);
-    this.#cancelRebirth = systemClock.setTimer(REBIRTH_PAUSE_MILLIS, () => {
-      this.#rebirth = this.#live().catch((failure: unknown) => this.#fail(failure));
+    if (next.needs !== dropped) this.#log.error({ index: next.needs }, `${this.#poison.unavailableReason?.message}`);
+    this.#cancelRestart = systemClock.setTimer(RESTART_PAUSE_MILLIS, () => {
+      this.#restart = this.#live().catch((failure: unknown) => this.#fail(failure));
     });
   }
 }

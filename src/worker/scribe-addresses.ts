@@ -5,26 +5,26 @@
 import { type PeerKey, scribeKey } from '../core/messages.ts';
 import type { ScribeMember } from '../core/types.ts';
 
-export interface Ways {
+export interface Routes {
   /** The address at which a connected peer can be dialled; null if there is no link to the peer. */
   whereIs(key: PeerKey): string | null;
   /** The peer that answers if this node dials `address`; null if no peer answers. */
   leadsTo(address: string): PeerKey | null;
 }
 
-export class ScribePlaces {
-  readonly #ways: Ways;
+export class ScribeAddresses {
+  readonly #routes: Routes;
   /** The address where each scribe answered last, by storage uuid. */
   #met = new Map<string, string>();
 
-  constructor(ways: Ways) {
-    this.#ways = ways;
+  constructor(routes: Routes) {
+    this.#routes = routes;
   }
 
   addressesOf(scribes: readonly ScribeMember[]): Set<string> {
     const met = new Map<string, string>();
     for (const { storageUuid } of scribes) {
-      const where = this.#ways.whereIs(scribeKey(storageUuid)) ?? this.#met.get(storageUuid);
+      const where = this.#routes.whereIs(scribeKey(storageUuid)) ?? this.#met.get(storageUuid);
       if (where !== undefined) met.set(storageUuid, where);
     }
     this.#met = met;
@@ -41,6 +41,6 @@ export class ScribePlaces {
 
   hasMoved({ storageUuid, address }: ScribeMember, before: string): boolean {
     const key = scribeKey(storageUuid);
-    return this.#ways.leadsTo(address) === key && this.#ways.leadsTo(before) !== key;
+    return this.#routes.leadsTo(address) === key && this.#routes.leadsTo(before) !== key;
   }
 }

@@ -4,8 +4,8 @@ import { once } from 'node:events';
 import { request } from 'node:http';
 import { get as getSecurely } from 'node:https';
 import { after, before, describe, test } from 'node:test';
-import { silentLog } from '../../src/base/log.ts';
 import { type AdminServer, startAdminServer } from '../../src/admin/admin-server.ts';
+import { silentLogger } from '../../src/base/log.ts';
 import { Credentials } from '../../src/tls/credentials.ts';
 import { certified, newAuthority } from '../tls/certified.ts';
 
@@ -88,7 +88,7 @@ describe('the admin server', () => {
   test('N09: beyond loopback, tells callers without a certificate of the cluster only whether it lives and is ready', async (context) => {
     const authority = await newAuthority();
     const open = async (directory: Promise<string>): Promise<Credentials> => {
-      const opened = await Credentials.open(await directory, silentLog);
+      const opened = await Credentials.open(await directory, silentLogger);
       context.after(() => opened.close());
       return opened;
     };

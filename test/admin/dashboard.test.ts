@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { test } from 'node:test';
-import type { OverviewText } from '../../src/operator/monitor/overview-text.ts';
 import { startAdminServer } from '../../src/admin/admin-server.ts';
+import type { OverviewText } from '../../src/operator/monitor/overview-text.ts';
 import { missing, runCommand } from '../../src/tools/cluster/command.ts';
 import { temporary } from '../cli/program.ts';
 

@@ -76,8 +76,8 @@ export function parseExposition(text: string): readonly Family[] {
         family.samples.every((sample) => sample.name === name),
         `a sample of another metric in ${name}`,
       );
-    const places = family.samples.map((sample) => `${sample.name} ${JSON.stringify(sample.labels)}`);
-    assert.equal(new Set(places).size, places.length, `a series twice in ${name}`);
+    const capacity = family.samples.map((sample) => `${sample.name} ${JSON.stringify(sample.labels)}`);
+    assert.equal(new Set(capacity).size, capacity.length, `a series twice in ${name}`);
     return family;
   });
   assert.equal(new Set(families.map(({ name }) => name)).size, families.length, 'a metric twice');

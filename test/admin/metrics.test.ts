@@ -4,13 +4,13 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { Durations } from '../../src/base/durations.ts';
-import { silentLog } from '../../src/base/log.ts';
-import { ScribeRecord } from '../../src/scribe/metrics.ts';
 import { expositionOf } from '../../src/admin/exposition.ts';
 import { scribeMetrics, workerMetrics } from '../../src/admin/metrics.ts';
-import { WorkerRecord } from '../../src/worker/health/metrics.ts';
+import { Durations } from '../../src/base/durations.ts';
+import { silentLogger } from '../../src/base/log.ts';
+import { ScribeMetrics } from '../../src/scribe/metrics.ts';
 import { missing } from '../../src/tools/cluster/command.ts';
+import { WorkerMetrics } from '../../src/worker/health/metrics.ts';
 import { madeUpScribe, madeUpWorker } from '../harness/made-up-status.ts';
 import { ManualClock } from '../manual-clock.ts';
 import { SOAK_MINUTES } from '../native/programs.ts';
@@ -22,7 +22,7 @@ const read = (...path: readonly string[]): string => readFileSync(join(DOCS, ...
 
 /** What a worker prints, and what a scribe does. */
 function printed(): readonly string[] {
-  const record = new WorkerRecord(new ManualClock());
+  const record = new WorkerMetrics(new ManualClock());
   for (const micros of [3, 64, 900, 10 ** 9]) record.stages.record('quorum', micros);
   record.proposals.applied = 3;
   record.proposals.failed.set('NOT_LEADER', 2);
@@ -32,7 +32,7 @@ function printed(): readonly string[] {
     record,
     { endsMillis: 9000 },
   );
-  const scribe = scribeMetrics(madeUpScribe({}), new ScribeRecord('/', new ManualClock(), silentLog), null);
+  const scribe = scribeMetrics(madeUpScribe({}), new ScribeMetrics('/', new ManualClock(), silentLogger), null);
   return [worker, scribe];
 }
 

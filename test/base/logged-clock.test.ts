@@ -1,7 +1,7 @@
 /** P34: the clock on the wall of a worker's machine, as wrong as one can be. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '../../src/base/log.ts';
+import { silentLogger } from '../../src/base/log.ts';
 import { LoggedClock } from '../../src/base/logged-clock.ts';
 import { ManualClock } from '../manual-clock.ts';
 
@@ -14,7 +14,7 @@ class Machine extends ManualClock {
   error = 0;
   readonly complaints: string[] = [];
   readonly logged = new LoggedClock(this, {
-    ...silentLog,
+    ...silentLogger,
     error: (_: unknown, text?: string) => this.complaints.push(text ?? ''),
   });
 

@@ -8,8 +8,8 @@ import { after, before, describe, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { Client } from '../../src/client/client.ts';
-import { awaitLeader } from '../../src/rpc/status-queries.ts';
 import type { OverviewText } from '../../src/operator/monitor/overview-text.ts';
+import { awaitLeader } from '../../src/rpc/status-queries.ts';
 import { firstLine, freeBasePort, run, start, temporary } from './program.ts';
 
 interface Ready {

@@ -2,15 +2,15 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { Acknowledgements } from '../../src/tools/load/readback.ts';
-import { keyValueWorkload } from '../../src/tools/load/workload.ts';
 import { Client } from '../../src/client/client.ts';
+import type { Quorums } from '../../src/core/types.ts';
+import { compareLogs } from '../../src/operator/control/compare-logs.ts';
+import { readClusterFile } from '../../src/operator/files/cluster-file.ts';
 import { readScribeLog } from '../../src/rpc/log-reader.ts';
 import { awaitLeader } from '../../src/rpc/status-queries.ts';
-import type { Quorums } from '../../src/core/types.ts';
-import { readClusterFile } from '../../src/operator/files/cluster-file.ts';
-import { compareLogs } from '../../src/operator/control/compare-logs.ts';
 import { LocalCluster } from '../../src/tools/cluster/local-cluster.ts';
+import { Acknowledgements } from '../../src/tools/load/readback.ts';
+import { keyValueWorkload } from '../../src/tools/load/workload.ts';
 import { freeBasePort, PROGRAM, run, temporary } from './program.ts';
 
 const ENTRIES = 200;

@@ -142,11 +142,11 @@ describe('repair', () => {
     assert.equal(await tailOf(directory), BATCHES - 1);
   });
 
-  test('S08: a rotten block that proves nothing is cut off with what follows it, on demand', async () => {
+  test('S08: a corrupt block that proves nothing is cut off with what follows it, on demand', async () => {
     const block = batches[1]!;
     const directory = damaged((alter) => alter(block.offset + 64 + 8, 1, flip));
     const { told } = await repair(directory);
-    assert.equal(told.failure?.error.code, 'ROTTEN');
+    assert.equal(told.failure?.error.code, 'CORRUPT');
     assert.deepEqual(told.cut?.loses.batches, [{ group: 0, from: 2, to: BATCHES }]);
     const { code } = await repair(directory, '--apply', '--cut', `${SEGMENT}:${block.offset}`);
     assert.equal(code, 0);

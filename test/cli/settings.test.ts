@@ -10,12 +10,12 @@ import { dashed, resolveSettings, variable } from '../../src/cli/options/setting
 import { MAX_LEASE_MILLIS, MIN_LEASE_MILLIS, workerTiming } from '../../src/core/timing.ts';
 
 const options = {
-  basePort: integer({ description: 'First port.', fallback: 7000, minimum: 1, maximum: 65_535, unit: 'port' }),
-  id: identifier({ description: 'Id.', fallback: undefined }),
+  basePort: integer({ description: 'First port.', defaultValue: 7000, minimum: 1, maximum: 65_535, unit: 'port' }),
+  id: identifier({ description: 'Id.', defaultValue: undefined }),
   json: toggle({ description: 'JSON.' }),
   scribe: scribeList({ description: 'Scribes.' }),
   scribes: addresses({ description: 'Addresses.' }),
-  transport: choice({ description: 'Transport.', fallback: 'auto', choices: ['auto', 'ws'] }),
+  transport: choice({ description: 'Transport.', defaultValue: 'auto', choices: ['auto', 'ws'] }),
 };
 
 const folder = mkdtempSync(join(tmpdir(), 'scriptorium-settings-'));
@@ -37,7 +37,7 @@ const resolve = (
       dev: options,
       worker: {
         id: toggle({ description: '' }),
-        transport: integer({ description: '', fallback: 0, minimum: 0, maximum: 9 }),
+        transport: integer({ description: '', defaultValue: 0, minimum: 0, maximum: 9 }),
       },
     },
     flags: from.flags ?? {},

@@ -168,7 +168,7 @@ describe('usage', () => {
     ],
     [
       'half of the numbers',
-      ['members', 'add', '--newcomer', 'h:1', '--vote-quorum', '3'],
+      ['members', 'add', '--non-voter', 'h:1', '--vote-quorum', '3'],
       /^scriptorium: BAD_OPTION: --commit-quorum and --vote-quorum go together\n$/,
     ],
     [
@@ -183,7 +183,7 @@ describe('usage', () => {
     ],
     ['nobody to remove', ['members', 'remove'], /^scriptorium: BAD_OPTION: --scribe is needed/],
     [
-      'a newcomer without a name',
+      'a non-voter without a name',
       ['scribe', '--dir', 'DIR/none', '--join', 'cluster.json'],
       /^scriptorium: BAD_OPTION: --join and --id go together\n$/,
     ],

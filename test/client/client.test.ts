@@ -6,8 +6,8 @@ import { Client } from '../../src/client/client.ts';
 import type { Proposed } from '../../src/client/results.ts';
 import type { MembershipChange } from '../../src/core/membership.ts';
 import { ScriptoriumError } from '../../src/errors.ts';
-import { type Failure, MAX_QUERY_BYTES, type ProposeRequest } from '../../src/wire/client-protocol.ts';
 import { iterateEntries, sessionHeaderAt } from '../../src/wire/batch/entries.ts';
+import { type Failure, MAX_QUERY_BYTES, type ProposeRequest } from '../../src/wire/client-protocol.ts';
 import { encodeResults } from '../../src/wire/results.ts';
 import { ScriptedWorker } from './scripted-worker.ts';
 
@@ -37,7 +37,7 @@ describe('a client', () => {
     const second = client.propose(bytes('second'));
     const welcome = await worker.greeting();
     controller.abort();
-    await assert.rejects(first, { code: 'DEADLINE_PASSED', outcome: 'not-executed' });
+    await assert.rejects(first, { code: 'DEADLINE_BEFORE_SEND', outcome: 'not-executed' });
     welcome();
     worker.welcomeAll();
     const { request, answer } = await worker.request();
@@ -93,7 +93,7 @@ describe('a client', () => {
   test('a client is ready when its session is open, and later at once', async () => {
     await using worker = await ScriptedWorker.start();
     await using client = await Client.connect({ workers: [worker.address], transport: 'ws' });
-    await assert.rejects(client.ready({ deadlineMillis: 50 }), { code: 'DEADLINE_PASSED' });
+    await assert.rejects(client.ready({ deadlineMillis: 50 }), { code: 'DEADLINE_BEFORE_SEND' });
     worker.welcomeAll();
     await client.ready();
     await client.ready({ deadlineMillis: 1 });
@@ -134,7 +134,7 @@ describe('a client', () => {
       const refused = { code: 'BAD_OPTION', outcome: 'not-executed', message: /^deadlineMillis .*1 to 600000$/ };
       await assert.rejects(proposed(bad), refused, String(bad));
     }
-    await assert.rejects(proposed(0), { code: 'DEADLINE_PASSED', outcome: 'not-executed' });
+    await assert.rejects(proposed(0), { code: 'DEADLINE_BEFORE_SEND', outcome: 'not-executed' });
   });
 
   test('C04: what is no bytes is refused, and not written down as something else', async () => {
@@ -241,7 +241,7 @@ describe('a client', () => {
     };
     void refuse();
     void greet();
-    await assert.rejects(proposed, { code: 'DEADLINE_PASSED', outcome: 'not-executed' });
+    await assert.rejects(proposed, { code: 'DEADLINE_BEFORE_SEND', outcome: 'not-executed' });
     assert.ok(asked > 1 && asked < 200, `asked ${asked} times in a second`);
   });
 

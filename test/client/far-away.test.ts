@@ -2,22 +2,25 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { Client, type ClientOptions } from '../../src/client/client.ts';
-import { encodeResults } from '../../src/wire/results.ts';
 import { freePorts } from '../../src/tools/cluster/ports.ts';
 import { Relay } from '../../src/tools/cluster/relay.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import type { Pace } from '../../src/tools/cluster/wire.ts';
+import type { LinkSpeed } from '../../src/tools/cluster/wire.ts';
+import { encodeResults } from '../../src/wire/results.ts';
 import { ScriptedWorker } from './scripted-worker.ts';
 
 const DONE = encodeResults([{ failed: false, bytes: new Uint8Array(0) }]);
 const MEBIBYTE = 1024 * 1024;
 
-async function through(pace: Pace, use: (worker: ScriptedWorker, client: Client) => Promise<void>): Promise<void> {
+async function through(
+  speed: LinkSpeed,
+  use: (worker: ScriptedWorker, client: Client) => Promise<void>,
+): Promise<void> {
   await using worker = await ScriptedWorker.start();
   worker.welcomeAll();
   const [port] = await freePorts(1);
   const address = `127.0.0.1:${port}`;
-  const relay = await Relay.start(address, worker.address, pace);
+  const relay = await Relay.start(address, worker.address, speed);
   try {
     await using client = await Client.connect({ workers: [address] });
     await use(worker, client);
@@ -79,9 +82,9 @@ describe('a client', () => {
     }));
 
   test('refuses a silence that is no time', async () => {
-    for (const silenceMillis of [0, 99, 60_001, Number.NaN, '400'] as number[]) {
-      const options: ClientOptions = { workers: ['127.0.0.1:1'], silenceMillis };
-      await assert.rejects(Client.connect(options), { code: 'BAD_OPTION', message: /^silenceMillis / });
+    for (const responseTimeoutMillis of [0, 99, 60_001, Number.NaN, '400'] as number[]) {
+      const options: ClientOptions = { workers: ['127.0.0.1:1'], responseTimeoutMillis };
+      await assert.rejects(Client.connect(options), { code: 'BAD_OPTION', message: /^responseTimeoutMillis / });
     }
   });
 });

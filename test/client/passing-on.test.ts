@@ -4,15 +4,15 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { createCluster, formatScribe } from '../../src/operator/files/cluster-file.ts';
 import { ScribeNode } from '../../src/scribe/node.ts';
-import { WorkerNode } from '../../src/worker/node.ts';
 import { freePorts } from '../../src/tools/cluster/ports.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { WorkerNode } from '../../src/worker/node.ts';
 
 const RECORDER = new URL('../machine/machines/recorder.js', import.meta.url);
 const HOST = '127.0.0.1';
 /** Far longer than the test may take: only another leader can settle the call. */
-const PATIENCE = { deadlineMillis: 600_000 };
+const TIMEOUT = { deadlineMillis: 600_000 };
 
 test('N13: a call that was to be passed on to a leader that is gone goes to the next one', async (context) => {
   const scratch = scratchDirectory();
@@ -34,13 +34,13 @@ test('N13: a call that was to be passed on to a leader that is gone goes to the 
 
   const scribe = await startScribe();
   await using first = await startWorker('first', workerPorts[0]);
-  await first.propose(Buffer.from('one'), PATIENCE);
+  await first.propose(Buffer.from('one'), TIMEOUT);
   await using second = await startWorker('second', workerPorts[1]);
   await until('a learner', () => (second.status().leader?.workerId === 'first' ? true : undefined));
   // Without a scribe nobody can be elected: the second worker goes on taking the first one for the leader.
   await scribe.stop();
   await first.stop();
-  const next = second.propose(Buffer.from('two'), PATIENCE);
+  const next = second.propose(Buffer.from('two'), TIMEOUT);
   await using _again = await startScribe();
   await next;
   assert.equal(second.status().role, 'leader');

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
+import { selectTransport } from '../../src/links/transport/select.ts';
 import { Connection } from '../../src/rpc/connection.ts';
 import type { WorkerStatus } from '../../src/status/status.ts';
-import { selectTransport } from '../../src/links/transport/select.ts';
 import { encodeRequest } from '../../src/wire/client-protocol.ts';
 import { CLUSTER, ScriptedWorker } from './scripted-worker.ts';
 

@@ -29,7 +29,7 @@ function lead(made: Bench): number {
   const asked = [A, B, C].map((from) => sent(probed(made, round, from), 'vote')[0]?.term);
   const term = asked[2] as number;
   for (const from of [A, B, C]) grant(made, from, term);
-  assert.equal(made.machine.role, 'leader');
+  assert.equal(made.core.role, 'leader');
   return term;
 }
 
@@ -47,9 +47,9 @@ describe('quorums that are not majorities', () => {
     const round = made.campaign();
     for (const from of [A, B, C]) probed(made, round, from);
     for (const from of [A, B]) grant(made, from, 2);
-    assert.equal(made.machine.role, 'candidate');
+    assert.equal(made.core.role, 'candidate');
     grant(made, C, 2);
-    assert.equal(made.machine.role, 'leader');
+    assert.equal(made.core.role, 'leader');
   });
 
   test('one vote refused is enough to lose', () => {
@@ -57,21 +57,21 @@ describe('quorums that are not majorities', () => {
     const round = made.campaign();
     for (const from of [A, B, C]) probed(made, round, from);
     made.receive(B, { kind: 'voteReply', requestTerm: 2, term: 2, reason: 'already-voted', tail: at(2, 1) });
-    assert.equal(made.machine.role, 'learner');
+    assert.equal(made.core.role, 'learner');
   });
 
   test('one scribe that hears a leader keeps it: where it commits nobody else can be elected', () => {
     const made = bench();
     const round = made.campaign();
     probed(made, round, A);
-    assert.equal(made.machine.role, 'candidate');
+    assert.equal(made.core.role, 'candidate');
     probed(made, round, B, { leaderLive: true });
-    assert.equal(made.machine.role, 'learner');
+    assert.equal(made.core.role, 'learner');
   });
 
   test('R9: all have to tell that the leader is gone before their word is as good as a probe', () => {
     const made = bench();
-    made.machine.step({ kind: 'linkDown', from: 'worker:v1' }, made.now);
+    made.core.step({ kind: 'linkDown', from: 'worker:v1' }, made.now);
     const gone = (from: PeerKey) =>
       made.receive(from, {
         kind: 'leaderGone',
@@ -88,16 +88,16 @@ describe('quorums that are not majorities', () => {
   test('R11: what one scribe has is committed, and what it has not is not', () => {
     const made = bench();
     const term = lead(made);
-    assert.equal(made.machine.commit, 2);
+    assert.equal(made.core.commit, 2);
     made.acknowledge(C, at(3, term));
-    assert.equal(made.machine.commit, 3);
+    assert.equal(made.core.commit, 3);
   });
 
   test('R19: one scribe confirms a read, since whoever leads next has asked it', () => {
     const made = bench();
     const term = lead(made);
     made.acknowledge(C, at(3, term));
-    const asked = made.machine.step({ kind: 'read', request: 5 }, made.now);
+    const asked = made.core.step({ kind: 'read', request: 5 }, made.now);
     const round = Math.max(...sent(asked, 'append').map((message) => message.round));
     assert.deepEqual(made.acknowledge(A, at(3, term), null, round - 1).readable, []);
     assert.deepEqual(made.acknowledge(A, at(3, term), null, round).readable, [{ request: 5, index: 3 }]);
@@ -108,22 +108,22 @@ describe('quorums that are not majorities', () => {
     const term = lead(made);
     for (let beats = 0; beats < 20; beats++) {
       made.acknowledge(B, at(3, term));
-      made.now = made.machine.wakeAt;
-      made.machine.step({ kind: 'tick' }, made.now);
+      made.now = made.core.wakeAt;
+      made.core.step({ kind: 'tick' }, made.now);
     }
-    assert.equal(made.machine.role, 'leader');
+    assert.equal(made.core.role, 'leader');
     for (let beats = 0; beats < 8; beats++) {
-      made.now = made.machine.wakeAt;
-      made.machine.step({ kind: 'tick' }, made.now);
+      made.now = made.core.wakeAt;
+      made.core.step({ kind: 'tick' }, made.now);
     }
-    assert.notEqual(made.machine.role, 'leader');
+    assert.notEqual(made.core.role, 'leader');
   });
 
   test('R22: one promise is a lease', () => {
     const made = bench(100);
     const term = lead(made);
     made.acknowledge(C, at(3, term), null, 1);
-    assert.deepEqual(made.machine.step({ kind: 'read', request: 5 }, made.now).readable, [{ request: 5, index: 3 }]);
+    assert.deepEqual(made.core.step({ kind: 'read', request: 5 }, made.now).readable, [{ request: 5, index: 3 }]);
   });
 
   test('§7: a change of the quorums alone is joint: it takes the quorums of both', () => {
@@ -131,12 +131,12 @@ describe('quorums that are not majorities', () => {
     const term = lead(made);
     made.acknowledge(C, at(3, term));
     const change = { kind: 'quorums', quorums: 'majority' } as const;
-    made.machine.step({ kind: 'change', request: 6, change }, made.now);
-    assert.deepEqual(made.machine.configuration.configuration, { ...configuration, outgoing: quick });
+    made.core.step({ kind: 'change', request: 6, change }, made.now);
+    assert.deepEqual(made.core.configuration.configuration, { ...configuration, outgoing: quick });
     made.acknowledge(C, at(4, term));
-    assert.equal(made.machine.commit, 3, 'enough for the old numbers, not for the new ones');
+    assert.equal(made.core.commit, 3, 'enough for the old numbers, not for the new ones');
     made.acknowledge(B, at(4, term));
-    assert.deepEqual(made.machine.configuration, { id: at(5, term), configuration });
+    assert.deepEqual(made.core.configuration, { id: at(5, term), configuration });
     made.acknowledge(C, at(5, term));
     const { changes } = made.acknowledge(B, at(5, term));
     assert.deepEqual(changes, [{ request: 6, outcome: 'done', reason: '' }]);
@@ -147,8 +147,8 @@ describe('quorums that are not majorities', () => {
     const term = lead(made);
     made.acknowledge(C, at(3, term));
     const change = { kind: 'quorums', quorums: { commit: 1, vote: 2 } } as const;
-    const { changes, sends } = made.machine.step({ kind: 'change', request: 6, change }, made.now);
-    assert.deepEqual([changes[0]?.outcome, sends.length, made.machine.tail.index], ['refused', 0, 3]);
+    const { changes, sends } = made.core.step({ kind: 'change', request: 6, change }, made.now);
+    assert.deepEqual([changes[0]?.outcome, sends.length, made.core.tail.index], ['refused', 0, 3]);
     assert.match(changes[0]?.reason ?? '', /vote quorum of at least 3$/);
   });
 

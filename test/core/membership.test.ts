@@ -28,7 +28,7 @@ describe('a change of the members', () => {
   const catchingUp: Configuration = { scribes: abc.scribes, target: { scribes: set('a', 'b', 'c', 'd') } };
   const joint: Configuration = { scribes: set('b', 'c'), outgoing: abc };
   const appended: readonly (readonly [string, Configuration, MembershipChange, Configuration])[] = [
-    ['a newcomer catches up first', abc, add('d'), catchingUp],
+    ['a non-voter catches up first', abc, add('d'), catchingUp],
     ['to remove one is joint at once', abc, remove('a'), joint],
     [
       'one disk makes way for another',
@@ -45,7 +45,7 @@ describe('a change of the members', () => {
     ['to remove who still catches up calls it off', catchingUp, remove('d'), abc],
     ['N18: a disk at another address takes no joint phase', abc, move('c'), { scribes: [...set('a', 'b'), at9('c')] }],
     [
-      'N18: a newcomer that moves does so in the middle of its change',
+      'N18: a non-voter that moves does so in the middle of its change',
       catchingUp,
       move('d'),
       { scribes: abc.scribes, target: { scribes: [...set('a', 'b', 'c'), at9('d')] } },
@@ -80,7 +80,7 @@ describe('a change of the members', () => {
     ['nobody of that name', abc, replace('x', 'd'), /no scribe is called x/],
     ['a name twice', abc, add('a', 'other'), /another scribe is called a/],
     [
-      'N18: a member at another address as a newcomer',
+      'N18: a member at another address as a non-voter',
       abc,
       { kind: 'add', member: at9('c') },
       /a member already: c at c:1/,
@@ -99,7 +99,7 @@ describe('a change of the members', () => {
     });
   }
 
-  test('§7: a change steps on by itself, and not before the newcomers have caught up', () => {
+  test('§7: a change steps on by itself, and not before the non-voters have caught up', () => {
     assert.equal(
       nextStep(abc, () => true),
       null,

@@ -23,7 +23,7 @@ describe('a change of the quorums', () => {
     ['back to majorities', fast, choose('majority'), { ...five, outgoing: fast }],
     ['from numbers to others', fast, choose(numbers(1, 5)), { ...five, quorums: numbers(1, 5), outgoing: fast }],
     [
-      'with a newcomer waits until that has caught up',
+      'with a non-voter waits until that has caught up',
       fast,
       add('f', numbers(2, 5)),
       { ...fast, target: { scribes: set('abcdef'), quorums: numbers(2, 5) } },
@@ -49,7 +49,7 @@ describe('a change of the quorums', () => {
       { ...fast, target: { scribes: set('abcdf'), quorums: numbers(2, 4) } },
     ],
     [
-      'calling off a newcomer leaves the old numbers',
+      'calling off a non-voter leaves the old numbers',
       { ...fast, target: { scribes: set('abcdef'), quorums: numbers(2, 5) } },
       remove('f'),
       fast,
@@ -64,7 +64,7 @@ describe('a change of the quorums', () => {
     ['majorities, done', five, choose('majority')],
     ['under way', { ...fast, outgoing: five }, choose(numbers(2, 4))],
     [
-      'with a newcomer, under way',
+      'with a non-voter, under way',
       { ...fast, target: { scribes: set('abcdef'), quorums: numbers(2, 5) } },
       add('f', numbers(2, 5)),
     ],
@@ -88,10 +88,10 @@ describe('a change of the quorums', () => {
       /2 and a vote quorum of 4 were chosen for 5 .* for 4, /,
     ],
     ['one more, and no word of the numbers', fast, add('f'), /2 and a vote quorum of 4 were chosen for 5 .* for 6, /],
-    ['other numbers, and the newcomer is in already', fast, add('e', 'majority'), /is a member already/],
+    ['other numbers, and the non-voter is in already', fast, add('e', 'majority'), /is a member already/],
     ['other numbers, and who is to go is out already', fast, remove('x', 'majority'), /no scribe is called x/],
     [
-      'calling off a newcomer with other numbers',
+      'calling off a non-voter with other numbers',
       { ...fast, target: { scribes: set('abcdef'), quorums: numbers(2, 5) } },
       remove('f', 'majority'),
       /without other quorums/,

@@ -171,14 +171,14 @@ describe('quorum', () => {
       fc.property(set, set, reaches, (now, outgoing, values) => {
         const joint: Configuration = { ...now, outgoing };
         const value = (uuid: string): number => values[Number(uuid.slice(1))] as number;
-        const atLeast = (least: number): number =>
-          values.reduce((mask, each, at) => mask | (each >= least ? 1 << at : 0), 0);
-        const agreed = [4, 3, 2, 1, 0].find((least) => naive(joint, 'commit', atLeast(least))) ?? 0;
+        const atLeast = (min: number): number =>
+          values.reduce((mask, each, at) => mask | (each >= min ? 1 << at : 0), 0);
+        const agreed = [4, 3, 2, 1, 0].find((min) => naive(joint, 'commit', atLeast(min))) ?? 0;
         assert.equal(commitValue(joint, value), agreed);
-        for (const least of [0, 1, 2, 3, 4, 5]) {
-          const holds = (uuid: string): boolean => value(uuid) >= least;
-          assert.equal(isCommitQuorum(joint, holds), naive(joint, 'commit', atLeast(least)));
-          assert.equal(isVoteQuorum(joint, holds), naive(joint, 'vote', atLeast(least)));
+        for (const min of [0, 1, 2, 3, 4, 5]) {
+          const holds = (uuid: string): boolean => value(uuid) >= min;
+          assert.equal(isCommitQuorum(joint, holds), naive(joint, 'commit', atLeast(min)));
+          assert.equal(isVoteQuorum(joint, holds), naive(joint, 'vote', atLeast(min)));
         }
         const union = maskOf(now) | maskOf(outgoing);
         assert.equal(maskOf({ scribes: votersOf(joint) }), union);

@@ -60,26 +60,26 @@ class FullDisk {
   }
 }
 
-/** Opens the log at `path`; `room` resolves when it has heard that there is room again. */
-async function open(path: string, writeMode: WriteMode): Promise<{ log: DurableLog; room: Promise<void> }> {
+/** Opens the log at `path`; `space` resolves when it has heard that there is room again. */
+async function open(path: string, writeMode: WriteMode): Promise<{ log: DurableLog; space: Promise<void> }> {
   let heard: () => void = () => {};
-  const room = new Promise<void>((resolve) => {
+  const space = new Promise<void>((resolve) => {
     heard = resolve;
   });
-  const onSpace = (lack: ScriptoriumError | null): void => void (lack === null && heard());
+  const onSpace = (shortage: ScriptoriumError | null): void => void (shortage === null && heard());
   const directory = join(path, 'log');
   return {
     log: await DurableLog.open({ directory, create: true, segmentBytes: SEGMENT_BYTES, writeMode, onSpace }),
-    room,
+    space,
   };
 }
 
 /** Appends until there is no room: what was on its way may still become durable, what comes after it is not taken. */
 async function appendUntilFull(log: DurableLog): Promise<void> {
-  const lack = await (async () => {
+  const shortage = await (async () => {
     while (log.lastIndex < MANY) await log.append(ENTRY);
   })().catch((error: unknown) => error);
-  assert.ok(isScriptoriumError(lack) && lack.code === 'NO_SPACE', String(lack));
+  assert.ok(isScriptoriumError(shortage) && shortage.code === 'NO_SPACE', String(shortage));
   await assert.rejects(log.append(ENTRY), { code: 'NO_SPACE', outcome: 'not-executed' });
   assert.equal(log.stats().noSpace, true);
 }
@@ -108,14 +108,14 @@ async function withDisk(fileSystem: FileSystem, place: string, use: (path: strin
 }
 
 async function goOn(path: string, shared: readonly string[], writeMode: WriteMode): Promise<void> {
-  const { log, room } = await open(path, writeMode);
+  const { log, space } = await open(path, writeMode);
   await log.append(ENTRY);
   const disk = await FullDisk.make(path, shared);
   await appendUntilFull(log);
   const last = log.lastIndex;
   await assertHolds(log, last);
   disk.free();
-  await holding(room);
+  await holding(space);
   assert.equal(await log.append(ENTRY), last + 2, 'what was unknown is there');
   await log.close();
   const again = await open(path, writeMode);
@@ -135,7 +135,7 @@ async function closeAndOpen(path: string, shared: readonly string[], writeMode: 
   assert.ok(full.log.lastIndex >= last);
   await appendUntilFull(full.log);
   disk.free();
-  await holding(full.room);
+  await holding(full.space);
   const next = await full.log.append(ENTRY);
   assert.ok(next > last);
   await full.log.close();

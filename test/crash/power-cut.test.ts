@@ -63,7 +63,7 @@ async function record(fileSystem: FileSystem, folder: string, recording: string)
 }
 
 /** Opens the log on a disk that the power left so, and looks for what had been acknowledged. */
-async function look(fileSystem: FileSystem, image: string, place: string, acknowledged: readonly string[]) {
+async function poll(fileSystem: FileSystem, image: string, place: string, acknowledged: readonly string[]) {
   const mounted = await mountAll(fileSystem, image, place, fileSystem.besides ?? ['-o', 'loop']);
   try {
     const log = await DurableLog.open({ directory: join(mounted.path, 'log') });
@@ -82,7 +82,7 @@ async function look(fileSystem: FileSystem, image: string, place: string, acknow
   }
 }
 
-async function cutAndLook(fileSystem: FileSystem, folder: string, recording: Recording): Promise<void> {
+async function cutAndInspect(fileSystem: FileSystem, folder: string, recording: Recording): Promise<void> {
   const random = new Random(1);
   const marks = recording.marks();
   const texts = marks.map(({ text }) => text);
@@ -100,7 +100,7 @@ async function cutAndLook(fileSystem: FileSystem, folder: string, recording: Rec
       // Nothing of what was not flushed, all of it, or any part.
       const share = [0, 1, 0.5, 0.1, 0.9][cut % 5] as number;
       recording.cut(after, fileSystem.bytes, () => random.chance(share), image);
-      await look(fileSystem, image, place, texts.slice(0, at + 1)).catch((cause: unknown) => {
+      await poll(fileSystem, image, place, texts.slice(0, at + 1)).catch((cause: unknown) => {
         failures.push(
           new Error(`cut ${cut}, after ${after} of ${recording.length}, ${share} of the rest: ${cause}`, { cause }),
         );
@@ -126,7 +126,7 @@ async function tryPowerCuts(context: TestContext, fileSystem: FileSystem): Promi
   const recording = new Recording(path, fileSystem.pieceBytes);
   const { flushes, bytes } = recording.cost();
   context.diagnostic(`${writeMode}: ${flushes} flushes and ${bytes} bytes for a durable write of ${SMALL_BYTES}`);
-  await cutAndLook(fileSystem, scratch.path, recording);
+  await cutAndInspect(fileSystem, scratch.path, recording);
 }
 
 for (const fileSystem of FILE_SYSTEMS) {

@@ -8,14 +8,14 @@ import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { after, before, describe, test } from 'node:test';
 import { WebSocket } from 'ws';
-import type { WorkerStatus } from '../../src/status/status.ts';
 import { MAX_FRAME_BYTES } from '../../src/core/limits.ts';
-import { encodeHandshake, hello, type LinkRole } from '../../src/wire/handshake.ts';
+import type { WorkerStatus } from '../../src/status/status.ts';
 import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { freePorts } from '../../src/tools/cluster/ports.ts';
 import { ServerProcess } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { Random } from '../../src/tools/stress/random.ts';
+import { encodeHandshake, hello, type LinkRole } from '../../src/wire/handshake.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 
 const SEED = 7_101;
@@ -120,15 +120,15 @@ describe('a running cluster that is sent', () => {
     const [listen = '', admin = ''] = addresses;
     const scribes = cluster.scribes.map(({ address }) => address).join(',');
     const from = ['--cluster-id', FOREIGN_CLUSTER, '--scribes', scribes];
-    const stranger = await ServerProcess.start(['worker', ...from, '--id', 'x', '--listen', listen, '--admin', admin]);
+    const anonymous = await ServerProcess.start(['worker', ...from, '--id', 'x', '--listen', listen, '--admin', admin]);
     try {
-      const line = await until('a word about the cluster', () => /^.*WRONG_CLUSTER.*$/m.exec(stranger.output)?.[0]);
+      const line = await until('a word about the cluster', () => /^.*WRONG_CLUSTER.*$/m.exec(anonymous.output)?.[0]);
       assert.ok(line.includes(clusterId) && line.includes(FOREIGN_CLUSTER), line);
       assert.equal((await fetch(`http://${admin}/readyz`)).status, 503);
       const status = (await (await fetch(`http://${admin}/status`)).json()) as WorkerStatus;
       assert.deepEqual([status.role, status.term, status.leader, status.tailIndex], ['learner', 0, null, 0]);
     } finally {
-      await stranger.killHard();
+      await anonymous.killHard();
     }
   });
 

@@ -12,8 +12,8 @@ test('N09 N10: certificates are renewed, withdrawn and signed by a new authority
     const writers = new Writers(await connect(cluster, shop));
     await writers.more();
 
-    await using stranger = await connect(cluster);
-    await assert.rejects(stranger.status({ deadlineMillis: 1000 }), { code: 'DEADLINE_PASSED' });
+    await using anonymous = await connect(cluster);
+    await assert.rejects(anonymous.status({ deadlineMillis: 1000 }), { code: 'DEADLINE_BEFORE_SEND' });
     const skip = ['skip', '--index', '1', '--cluster', cluster.clusterFile, '--tls', shop];
     assert.match((await scriptorium(...skip)).stderr, /certificate of client shop does not allow skip/);
 

@@ -27,7 +27,7 @@ const transaction = (redis: RedisClient, commands: readonly Words[]) =>
 const refused = (call: Promise<unknown>): Promise<void> => assert.rejects(call, { code: 'COMMAND_FAILED' });
 const HUGE_COUNT = [0xff, 0xff, 0xff, 0x7f];
 
-const WAYS: Readonly<Record<string, (redis: RedisClient, client: Client) => Promise<unknown>>> = {
+const VARIANTS: Readonly<Record<string, (redis: RedisClient, client: Client) => Promise<unknown>>> = {
   'a transaction of 20,000 searches': (redis) =>
     transaction(
       redis,
@@ -120,7 +120,7 @@ test('M03 M04: no client ends the workers', { skip: SOAK_MINUTES === 0 && 'runs 
       ]);
       const statuses = () => Promise.all(cluster.workers.map(({ id }) => cluster.workerStatus(id)));
       const incarnations = (await statuses()).map((status) => status?.incarnation);
-      for (const [name, way] of Object.entries(WAYS)) {
+      for (const [name, way] of Object.entries(VARIANTS)) {
         await context.test(name, async () => {
           await way(redis, client);
           const applied = await until('both workers', async () => {

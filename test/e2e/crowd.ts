@@ -33,7 +33,7 @@ export class Crowd {
   async fillSlow(count: number): Promise<void> {
     for (let number = this.#slow; number < count; number += 1) {
       const keys = number % 2 === 0 ? this.#keys : null;
-      if (keys === null) this.#dribble(await this.#stranger(number), HALF_HANDSHAKE);
+      if (keys === null) this.#dribble(await this.#anonymous(number), HALF_HANDSHAKE);
       else
         this.#dribble(await this.#join(connectSecurely({ ...this.#target, ...keys }), 'secureConnect'), HALF_UPGRADE);
     }
@@ -42,7 +42,7 @@ export class Crowd {
   /** Opens `count` connections, of which half begin a handshake. They stay until the server closes them. */
   async addSilent(count: number): Promise<void> {
     for (let opened = 0; opened < count; opened += STEP) {
-      const step = await Promise.all(Array.from({ length: STEP }, (_, number) => this.#stranger(number)));
+      const step = await Promise.all(Array.from({ length: STEP }, (_, number) => this.#anonymous(number)));
       for (const socket of step.slice(STEP / 2)) socket.write(HALF_HANDSHAKE);
     }
   }
@@ -52,7 +52,7 @@ export class Crowd {
   }
 
   /** From one of many addresses of this machine, so that the crowd is not a single host. */
-  #stranger(number: number): Promise<Socket> {
+  #anonymous(number: number): Promise<Socket> {
     return this.#join(connect({ ...this.#target, localAddress: `127.0.1.${1 + (number % 100)}` }), 'connect');
   }
 

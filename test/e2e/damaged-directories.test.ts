@@ -1,5 +1,5 @@
 /**
- * Directories that a scribe must not simply go on with: another's, a torn one, a rotten one. Each is a real one, left behind
+ * Directories that a scribe must not simply go on with: another's, a torn one, a corrupt one. Each is a real one, left behind
  * by kill -9 of a scribe under writes, and the cluster goes on without it.
  */
 import assert from 'node:assert/strict';
@@ -116,7 +116,7 @@ describe('a cluster one of whose scribes lost its directory', () => {
     await withDamaged('b', flip, async () => {
       const found = snapshot(directoryOf('b'));
       const reason = new RegExp(`${position!.file}.*\\b${position!.offset}\\b`);
-      await assertRefused(['scribe', '--dir', directoryOf('b')], { exit: 3, code: 'ROTTEN', reason });
+      await assertRefused(['scribe', '--dir', directoryOf('b')], { exit: 3, code: 'CORRUPT', reason });
       assert.deepEqual(snapshot(directoryOf('b')), found);
       await write(WRITES);
     });

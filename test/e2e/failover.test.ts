@@ -36,20 +36,20 @@ async function stopLeader(cluster: Cluster): Promise<boolean> {
 const killScribe: Fault = (cluster, round) =>
   killAndRestart(cluster, [cluster.scribes[round % cluster.scribes.length]!.id], []);
 
-const idsOf = (places: readonly { readonly id: string }[]): string[] => places.map(({ id }) => id);
+const idsOf = (locations: readonly { readonly id: string }[]): string[] => locations.map(({ id }) => id);
 const killWorkers: Fault = (cluster) => killAndRestart(cluster, [], idsOf(cluster.workers));
 
 describe('three scribes, three workers, eight clients', () => {
   test('survive kill -9 of the leader, again and again (P24, C12)', (context) => survive(context, killLeader, ROUNDS));
   test('survive planned stops of the leader, handing over (P38, O02)', async (context) => {
-    let handedOver = 0;
+    let transferred = 0;
     const stop: Fault = async (cluster) => {
-      if (await stopLeader(cluster)) handedOver += 1;
+      if (await stopLeader(cluster)) transferred += 1;
     };
     await survive(context, stop, FEWER);
-    context.diagnostic(`${handedOver} of ${FEWER} handed over`);
+    context.diagnostic(`${transferred} of ${FEWER} handed over`);
     // A machine that is busy for a whole election timeout makes a leader give up handing over; not each time.
-    assert.ok(handedOver > 0);
+    assert.ok(transferred > 0);
   });
   test('survive kill -9 of a scribe, each restarted on its directory (S42, S46)', (context) =>
     survive(context, killScribe, FEWER));

@@ -7,7 +7,7 @@ import { connect, createServer, type Socket } from 'node:net';
 import { LatencyHistogram } from '../../src/tools/load/latencies.ts';
 
 /** A link with fewer answers a second, since it was opened, is the one over which the leader asks for a status. */
-const LEAST_ANSWERS = 2;
+const MIN_ANSWERS = 2;
 
 const portOf = (address: string): number => Number(address.split(':').at(-1));
 
@@ -50,7 +50,7 @@ export class HeartbeatTap {
     scribe.on('data', () => {
       if (sentAt === null) return;
       const now = performance.now();
-      if (++count > (LEAST_ANSWERS * (now - openedAt)) / 1000) {
+      if (++count > (MIN_ANSWERS * (now - openedAt)) / 1000) {
         this.answers.record(now - sentAt);
         if (answeredAt !== null) this.intervals.record(now - answeredAt);
       }

@@ -66,7 +66,7 @@ describe('the members of a running cluster', () => {
       const counts = await underLoad(cluster, async (load) => {
         await cluster.process('c').killHard();
         await load.moreWrites(WRITES_BETWEEN);
-        await cluster.startNewcomer('c', 'c');
+        await cluster.startNonVoter('c', 'c');
         assert.deepEqual(described(await members(cluster, 'list')), [
           'a voter ok',
           'b voter ok',
@@ -76,7 +76,7 @@ describe('the members of a running cluster', () => {
         assert.deepEqual(described(changed), ['a voter ok', 'b voter ok', 'c voter ok']);
         assert.equal(changed.changing, false);
         await load.moreWrites(WRITES_BETWEEN);
-        // From here on nothing is written without the newcomer.
+        // From here on nothing is written without the non-voter.
         await cluster.process('b').killHard();
         await load.moreWrites(WRITES_BETWEEN);
         await cluster.startScribe('b');
@@ -88,8 +88,8 @@ describe('the members of a running cluster', () => {
     Cluster.with({}, async (cluster) => {
       await underLoad(cluster, async (load) => {
         await cluster.process('c').killHard();
-        const { address } = await cluster.startNewcomer('d');
-        await members(cluster, 'replace', '--scribe', 'c', '--newcomer', address);
+        const { address } = await cluster.startNonVoter('d');
+        await members(cluster, 'replace', '--scribe', 'c', '--non-voter', address);
         const { id, term } = await leaderOf(cluster);
         await cluster.startScribe('c');
         await until('c to hear that it is out', async () =>
@@ -118,7 +118,7 @@ describe('the members of a running cluster', () => {
       assert.ok(!existsSync(lost.directory));
     }));
 
-  test('R26: what is no newcomer is refused: a directory of another scribe, a strange one, a disk that voted before', () =>
+  test('R26: what is no non-voter is refused: a directory of another scribe, a strange one, a disk that voted before', () =>
     Cluster.with({ workers: 1 }, async (cluster) => {
       const { clusterFile } = cluster;
       const c = cluster.scribes[2]!;
@@ -140,7 +140,7 @@ describe('the members of a running cluster', () => {
       assert.deepEqual(snapshot(c.directory), before);
       await assertRefused(join(cluster.directory), { exit: 3, code: 'NOT_EMPTY', reason: /empty/ });
       await cluster.startScribe('c');
-      const add = ['members', 'add', '--cluster', clusterFile, '--newcomer'];
+      const add = ['members', 'add', '--cluster', clusterFile, '--non-voter'];
       await assertRefused([...add, c.address], { exit: 3, code: 'NOT_EMPTY', reason: /start it on a blank one/ });
       await assertRefused([...add, cluster.workers[0]!.address], {
         exit: 2,

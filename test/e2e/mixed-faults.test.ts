@@ -33,7 +33,7 @@ async function restart(cluster: Cluster, scribes: readonly string[], workers: re
   await Promise.all(workers.map((id) => cluster.startWorker(id)));
 }
 
-const idsOf = (places: readonly { readonly id: string }[]): string[] => places.map(({ id }) => id);
+const idsOf = (locations: readonly { readonly id: string }[]): string[] => locations.map(({ id }) => id);
 
 async function crowd(address: string): Promise<Socket> {
   const split = address.lastIndexOf(':');

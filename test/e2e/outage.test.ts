@@ -13,7 +13,7 @@ import { until } from '../../src/tools/cluster/until.ts';
 
 const CLIENTS = 40;
 /** Of all processes together, from the loss of a leader and a scribe to the last word of their return. */
-const MOST_LINES = 14;
+const MAX_LINES = 14;
 const DEADLINE_MILLIS = 20_000;
 
 interface Line {
@@ -92,7 +92,7 @@ test('O06 P31: an outage is told in a few lines, and a lost quorum by every work
     await outage.hears('scribe back', 2);
     await outage.hears('follows a leader', 2);
     await allReady(cluster);
-    assert.ok(outage.lines.length <= MOST_LINES, JSON.stringify(outage.lines, null, 1));
+    assert.ok(outage.lines.length <= MAX_LINES, JSON.stringify(outage.lines, null, 1));
 
     const lost = new Story(cluster);
     await Promise.all(['b', 'c'].map((id) => cluster.process(id).killHard()));

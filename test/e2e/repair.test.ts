@@ -69,7 +69,7 @@ describe('a cluster whose disks rot', () => {
     await healed('b', 1);
     await checkAll();
     await cluster.process('b').killHard();
-    // The rotten block lies where it lay, but no log needs it any more.
+    // The corrupt block lies where it lay, but no log needs it any more.
     const verified = await scriptorium('verify', '--dir', directoryOf('b'));
     assert.match(verified.stdout, /: clean, 1 damaged blocks .*, repaired: /);
     assert.equal(verified.code, 0);

@@ -1,7 +1,7 @@
 /**
  * `npm run bench:members [MEBIBYTES]`: the latency of writes while a scribe whose disk was lost is replaced with one command,
  * beside the latency before, in the same run: default settings, three scribes and workers, a log of that many MiB (default 64)
- * for the newcomer to read. Then the logs are compared. Ends with 1 when anything acknowledged is missing.
+ * for the non-voter to read. Then the logs are compared. Ends with 1 when anything acknowledged is missing.
  */
 
 import { Client } from '../../src/client/client.ts';
@@ -64,7 +64,7 @@ await Cluster.with({}, async (cluster) => {
   for (let sent = 0; sent < mebibytes; sent += 1)
     await client.proposeBatch(Array.from({ length: 16 }, (_, entry) => set(`preload${entry}`, PRELOAD_VALUE)));
   await cluster.process('c').killHard();
-  const place = await cluster.startNewcomer('c', 'c');
+  const place = await cluster.startNonVoter('c', 'c');
   const writers = new Writers(client);
   await until('writes', () => (writers.latencies.length > 1000 ? true : undefined));
 

@@ -8,7 +8,7 @@ import { Cluster } from '../../src/tools/cluster/cluster.ts';
 const MEBIBYTE = 1024 * 1024;
 
 test('N19 P07: the heartbeats of a leader are not missed behind its large appends', () =>
-  Cluster.with({ workers: 2, relayed: true, pace: { bytesPerSecond: MEBIBYTE } }, async (cluster) => {
+  Cluster.with({ workers: 2, relayed: true, speed: { bytesPerSecond: MEBIBYTE } }, async (cluster) => {
     const leader = await cluster.leader();
     await using client = await Client.connect({ workers: [leader.address] });
     const value = Buffer.alloc(MEBIBYTE - 1024);

@@ -7,9 +7,9 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
+import { encodeCommand, encodeQuery } from '../../src/kv/store/entry-codec.ts';
 import { scribeStatus } from '../../src/rpc/status-queries.ts';
 import type { ScribeStatus } from '../../src/status/status.ts';
-import { encodeCommand, encodeQuery } from '../../src/kv/store/entry-codec.ts';
 import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
@@ -59,7 +59,7 @@ test('R24 R25 P37 S49: logs are dropped under load; what was away, is new or has
     }
 
     await cluster.process('b').killHard();
-    await cluster.startNewcomer('b', 'b');
+    await cluster.startNonVoter('b', 'b');
     const replaced = await scriptorium('members', 'replace', '--cluster', cluster.clusterFile, '--scribe', 'b');
     assert.equal(replaced.code, 0, replaced.stderr);
     await covered('b', first);

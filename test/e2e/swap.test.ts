@@ -6,14 +6,14 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { Client } from '../../src/client/client.ts';
-import { connectTo, workerStatus } from '../../src/rpc/status-queries.ts';
 import { codeOf } from '../../src/machine/code.ts';
 import { readClusterFile } from '../../src/operator/files/cluster-file.ts';
-import { encodeRequest } from '../../src/wire/client-protocol.ts';
+import { connectTo, workerStatus } from '../../src/rpc/status-queries.ts';
 import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { encodeRequest } from '../../src/wire/client-protocol.ts';
 import { assertRefused } from './refusals.ts';
 import { whereAllStopped } from './stuck.ts';
 

@@ -70,14 +70,14 @@ describe('three scribes and two workers, the leader left in peace', () => {
   });
 
   test('P14: a second worker under the id of the leader follows it; both say so, and so does a scribe', async () => {
-    const twin = await cluster.startTwin(leader.id);
-    for (const process of [twin, cluster.process(leader.id), cluster.process('a')])
+    const duplicate = await cluster.startDuplicate(leader.id);
+    for (const process of [duplicate, cluster.process(leader.id), cluster.process('a')])
       await until('a word of two workers under one id', () =>
         /two workers run under one id/.test(process.output) ? true : undefined,
       );
     await set('with', 'a twin');
     await undisturbed();
-    await twin.killHard();
+    await duplicate.killHard();
     await set('after', 'a twin');
     await undisturbed();
   });

@@ -1,7 +1,8 @@
 /** Statuses of servers that do not run, for tests of what reads them. */
+
+import type { ClusterStatus } from '../../src/operator/monitor/cluster-status.ts';
 import type { HistoryStatus } from '../../src/status/event-history.ts';
 import type { ScribeStatus, WorkerStatus } from '../../src/status/status.ts';
-import type { ClusterStatus } from '../../src/operator/monitor/cluster-status.ts';
 
 const QUIET: HistoryStatus = {
   runsMillis: 60_000,
@@ -72,11 +73,19 @@ export const madeUpScribe = (given: Partial<ScribeStatus>): ScribeStatus => {
     writeMode: 'io_uring',
     written: { bytes: 65_536, syncs: 3 },
     noSpace: false,
-    lacks: null,
+    shortage: null,
     damaged: [],
     repaired: 0,
     snapshot: null,
-    links: { transport: 'ws', fallbackReason: null, peers: [], wanted: [], accepted: 0, refusals: 0, violations: 0 },
+    links: {
+      transport: 'ws',
+      uwsUnavailableReason: null,
+      peers: [],
+      wanted: [],
+      accepted: 0,
+      refusals: 0,
+      violations: 0,
+    },
     electionTimeoutMillis: 300,
     maxLeaseMillis: 0,
     history: QUIET,

@@ -4,9 +4,9 @@ import { once } from 'node:events';
 import { type TestContext, test } from 'node:test';
 import { createClient, WatchError } from '@redis/client';
 import { Redis } from 'ioredis';
-import { silentLog } from '../../src/base/log.ts';
-import createKeyValueStore from '../../src/kv/store/machine.ts';
+import { silentLogger } from '../../src/base/log.ts';
 import { type RespServer, startRespServer } from '../../src/kv/server/resp-server.ts';
+import createKeyValueStore from '../../src/kv/store/machine.ts';
 import { madeUpWorker } from '../harness/made-up-status.ts';
 import { OrderedLog } from './ordered-log.ts';
 
@@ -14,7 +14,7 @@ async function serve(t: TestContext): Promise<RespServer> {
   const log = new OrderedLog(createKeyValueStore());
   const describe = () => madeUpWorker({});
   const clock = { now: () => log.clockMillis, aheadMillis: 0 };
-  const server = await startRespServer({ port: 0, service: log, describe, log: silentLog, clock });
+  const server = await startRespServer({ port: 0, service: log, describe, log: silentLogger, clock });
   t.after(() => server.close());
   return server;
 }

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { afterEach, test } from 'node:test';
-import { silentLog } from '../../src/base/log.ts';
+import { silentLogger } from '../../src/base/log.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../src/errors.ts';
-import createKeyValueStore from '../../src/kv/store/machine.ts';
 import { type RespServer, type RespServerOptions, startRespServer } from '../../src/kv/server/resp-server.ts';
+import createKeyValueStore from '../../src/kv/store/machine.ts';
 import { madeUpWorker } from '../harness/made-up-status.ts';
 import { OrderedLog } from './ordered-log.ts';
 
@@ -23,7 +23,7 @@ async function start(options: Partial<RespServerOptions> = {}): Promise<{ server
     service: log,
     describe: () => STATUS,
     clock: { now: () => log.clockMillis, aheadMillis: 0 },
-    log: silentLog,
+    log: silentLogger,
     ...options,
   });
   servers.push(server);

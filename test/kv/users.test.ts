@@ -7,10 +7,10 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { createClient } from '@redis/client';
-import { silentLog } from '../../src/base/log.ts';
-import createKeyValueStore from '../../src/kv/store/machine.ts';
+import { silentLogger } from '../../src/base/log.ts';
 import { type RespServer, startRespServer } from '../../src/kv/server/resp-server.ts';
 import { Users } from '../../src/kv/server/users.ts';
+import createKeyValueStore from '../../src/kv/store/machine.ts';
 import { Credentials } from '../../src/tls/credentials.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { until } from '../../src/tools/cluster/until.ts';
@@ -40,7 +40,7 @@ async function start(options: { users?: string; security?: { credentials: Creden
     service: log,
     describe: () => madeUpWorker({}),
     clock: { now: () => log.clockMillis, aheadMillis: 0 },
-    log: silentLog,
+    log: silentLogger,
     ...options,
   });
   servers.push(server);
@@ -56,9 +56,9 @@ test('a client may do what its user may, and loses that when the file changes', 
     return client;
   };
   await assert.rejects(open(), /NOAUTH HELLO must be called/);
-  const stranger = await open({ RESP: 2 });
-  await assert.rejects(stranger.get('a'), /NOAUTH Authentication required/);
-  stranger.destroy();
+  const anonymous = await open({ RESP: 2 });
+  await assert.rejects(anonymous.get('a'), /NOAUTH Authentication required/);
+  anonymous.destroy();
   await assert.rejects(open({ username: 'shop', password: 'of another' }), /WRONGPASS/);
   await assert.rejects(open({ username: 'default', password: 'any' }), /WRONGPASS/);
 
@@ -93,7 +93,7 @@ test('whoever has not authenticated cannot make the server keep much', async () 
 
 test('over TLS, a certificate lets a client in, and without one it needs a password', async () => {
   const authority = await newAuthority();
-  const credentials = await Credentials.open(await certified(authority, { role: 'worker', id: 'w1' }), silentLog);
+  const credentials = await Credentials.open(await certified(authority, { role: 'worker', id: 'w1' }), silentLogger);
   after(() => credentials.close());
   const security = { credentials, insecure: false };
   const own = await certified(authority, { role: 'client', id: 'app' });
@@ -125,6 +125,9 @@ test('over TLS, a certificate lets a client in, and without one it needs a passw
 
 test('a file with rules that are not supported is refused by line', async () => {
   writeFileSync(path, 'user a on nopass +@all\nuser b on nopass ~app:* +@all\n');
-  await assert.rejects(Users.open(path, silentLog), { code: 'BAD_OPTION', message: /line 2: the rule ~app:\* is not/ });
-  await assert.rejects(Users.open('/nowhere', silentLog), { code: 'BAD_OPTION' });
+  await assert.rejects(Users.open(path, silentLogger), {
+    code: 'BAD_OPTION',
+    message: /line 2: the rule ~app:\* is not/,
+  });
+  await assert.rejects(Users.open('/nowhere', silentLogger), { code: 'BAD_OPTION' });
 });

@@ -5,10 +5,10 @@ import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { silentLog } from '../../src/base/log.ts';
+import { silentLogger } from '../../src/base/log.ts';
 import { LOG_READER } from '../../src/links/permission.ts';
-import { descriptorLimit, reserveDescriptors } from '../../src/net/descriptor-budget.ts';
 import { selectTransport } from '../../src/links/transport/select.ts';
+import { descriptorLimit, reserveDescriptors } from '../../src/net/descriptor-budget.ts';
 import type { CertifiedName } from '../../src/tls/certified-name.ts';
 import { Credentials } from '../../src/tls/credentials.ts';
 import type { CertificateWithKey } from '../../src/tls/issue.ts';
@@ -37,7 +37,7 @@ async function node(
   const id = more.id ?? `node-${key}`;
   const place = directory ?? (await certified(authority, { role, id }));
   if (isOptional) writeFileSync(join(place, 'optional'), '');
-  const credentials = await Credentials.open(place, { ...silentLog, warn: (...line) => made.log.warn(...line) });
+  const credentials = await Credentials.open(place, { ...silentLogger, warn: (...line) => made.log.warn(...line) });
   opened.push(credentials);
   const made: LinkNode = new LinkNode({
     transport: await selectTransport('auto', { credentials, insecure: false }),
@@ -229,15 +229,15 @@ test('N10: files that do not fit together are refused at the start, and ignored 
       lines.push(JSON.stringify(fields));
       resolve();
     };
-    void Credentials.open(directory, { ...silentLog, warn }).then((credentials) => {
+    void Credentials.open(directory, { ...silentLogger, warn }).then((credentials) => {
       opened.push(credentials);
       copyFileSync(join(other, 'tls.key'), join(directory, 'tls.key'));
     });
   });
   await warned;
   assert.match(lines[0]!, /tls.key does not fit tls.crt/);
-  await assert.rejects(Credentials.open(directory, silentLog), { code: 'BAD_CERTIFICATE', message: /does not fit/ });
-  await assert.rejects(Credentials.open('/nowhere', silentLog), {
+  await assert.rejects(Credentials.open(directory, silentLogger), { code: 'BAD_CERTIFICATE', message: /does not fit/ });
+  await assert.rejects(Credentials.open('/nowhere', silentLogger), {
     code: 'BAD_CERTIFICATE',
     message: /\/nowhere\/tls.key/,
   });

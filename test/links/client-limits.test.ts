@@ -7,7 +7,7 @@ test('N14: of many clients that do not read, those with most unread bytes are le
   const limits = new ClientLimits(1024);
   const ended: number[] = [];
   const enter = (mebibytes: number) => {
-    const link = { certified: null, outboxBytes: mebibytes * 1024 * 1024, breakOff: () => void ended.push(mebibytes) };
+    const link = { certified: null, outboxBytes: mebibytes * 1024 * 1024, abort: () => void ended.push(mebibytes) };
     limits.enter(link, 1);
     return link;
   };

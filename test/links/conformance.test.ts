@@ -4,12 +4,12 @@ import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { after, describe, it } from 'node:test';
-import { silentLog } from '../../src/base/log.ts';
+import { silentLogger } from '../../src/base/log.ts';
 import { selectTransport } from '../../src/links/transport/select.ts';
 import { Credentials } from '../../src/tls/credentials.ts';
 import { freePorts } from '../../src/tools/cluster/ports.ts';
 import { Relay } from '../../src/tools/cluster/relay.ts';
-import type { Pace } from '../../src/tools/cluster/wire.ts';
+import type { LinkSpeed } from '../../src/tools/cluster/wire.ts';
 import { certified, newAuthority } from '../tls/certified.ts';
 import { dial, End, LIMITS, type Limits, rawConnect, rawExchange, rawUpgraded, Server, UPGRADE } from './ends.ts';
 
@@ -21,7 +21,7 @@ const pattern = (length: number, seed: number): Buffer => {
 
 const credentials = await Credentials.open(
   await certified(await newAuthority(), { role: 'worker', id: 'w' }),
-  silentLog,
+  silentLogger,
 );
 after(() => credentials.close());
 
@@ -44,11 +44,11 @@ for (const choice of ['uws', 'ws', 'tls'] as const) {
       return { server, near, far: await server.next() };
     };
     /** The same, with a network between the two. */
-    const distant = async (pace: Pace): Promise<{ server: Server; near: End; far: End }> => {
+    const distant = async (speed: LinkSpeed): Promise<{ server: Server; near: End; far: End }> => {
       const server = await serve();
       const [port] = await freePorts(1);
       const address = `127.0.0.1:${port}`;
-      const relay = await Relay.start(address, server.address, pace);
+      const relay = await Relay.start(address, server.address, speed);
       relays.push(relay);
       const near = await dial(transport, address);
       return { server, near, far: await server.next() };
@@ -240,17 +240,19 @@ for (const choice of ['uws', 'ws', 'tls'] as const) {
     it('N12: sockets that say nothing, or half of something, lock nobody out', async () => {
       const server = await serve({ ...LIMITS, maxConnections: 16 });
       const before = await dial(transport, server.address);
-      const strangers = await Promise.all(Array.from({ length: 100 }, () => rawConnect(server.listener.port, context)));
-      for (const [turn, stranger] of strangers.entries()) {
-        stranger.on('error', () => undefined);
-        if (turn % 2 === 0) stranger.write(UPGRADE);
+      const unauthenticated = await Promise.all(
+        Array.from({ length: 100 }, () => rawConnect(server.listener.port, context)),
+      );
+      for (const [turn, anonymous] of unauthenticated.entries()) {
+        anonymous.on('error', () => undefined);
+        if (turn % 2 === 0) anonymous.write(UPGRADE);
       }
       const after = await dial(transport, server.address);
       for (const [turn, end] of [before, after].entries()) {
         end.link!.send(pattern(10, 1));
         await (await server.next(turn)).frameCount(1);
       }
-      for (const stranger of strangers) stranger.destroy();
+      for (const anonymous of unauthenticated) anonymous.destroy();
     });
 
     it('N21: a reason the other side gives holds no control characters', async () => {
@@ -389,8 +391,8 @@ describe('the choice of a transport', () => {
       import { register } from 'node:module';
       register('data:text/javascript,' + encodeURIComponent(${JSON.stringify(hook)}));
       const { selectTransport } = await import(${JSON.stringify(import.meta.resolve('../../src/links/transport/select.js'))});
-      const { name, fallbackReason } = await selectTransport('auto');
-      console.log(name, fallbackReason);
+      const { name, uwsUnavailableReason } = await selectTransport('auto');
+      console.log(name, uwsUnavailableReason);
     `;
     const args = ['--input-type=module', '--eval', program];
     assert.match(

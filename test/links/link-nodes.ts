@@ -1,13 +1,13 @@
 /** Nodes that have links and nothing else: they record what their links tell them and let a test await it. */
 
 import { type Clock, systemClock } from '../../src/base/clock.ts';
-import type { Log } from '../../src/base/log.ts';
+import type { Logger } from '../../src/base/log.ts';
 import type { Peer } from '../../src/core/effects.ts';
 import { type Message, type PeerKey, scribeKey, workerKey } from '../../src/core/messages.ts';
 import { Links, type LinksHandlers } from '../../src/links/links.ts';
 import type { PeerRole } from '../../src/links/peer-kinds.ts';
-import type { Security } from '../../src/net/security.ts';
 import type { Transport } from '../../src/links/transport/transport.ts';
+import type { Security } from '../../src/net/security.ts';
 import type { LinkIdentity } from '../../src/wire/handshake.ts';
 
 export const CLUSTER = 'c1'.repeat(16);
@@ -113,7 +113,7 @@ export class LinkNode {
     for (const resolve of this.#waiting.splice(0)) resolve();
   }
 
-  #recordingLog(): Log {
+  #recordingLog(): Logger {
     const write = (fields: object, message: string): void =>
       this.#record({ kind: 'log', text: `${message} ${JSON.stringify(fields)}` });
     return { debug: write, info: write, warn: write, error: write };

@@ -6,12 +6,18 @@ import { ManualClock } from '../manual-clock.ts';
 
 test('the same is news once a minute, and no more than a page of different things is', () => {
   const clock = new ManualClock();
-  const seldom = new RateLimitedLog(clock);
-  assert.deepEqual([seldom.isNews('a'), seldom.isNews('a'), seldom.isNews('b')], [true, false, true]);
-  const more = Array.from({ length: 100 }, (_, number) => seldom.isNews(`${number}`));
-  assert.equal(more.filter((isNews) => isNews).length, 62);
+  const rateLimitedLog = new RateLimitedLog(clock);
+  assert.deepEqual(
+    [rateLimitedLog.shouldReport('a'), rateLimitedLog.shouldReport('a'), rateLimitedLog.shouldReport('b')],
+    [true, false, true],
+  );
+  const more = Array.from({ length: 100 }, (_, number) => rateLimitedLog.shouldReport(`${number}`));
+  assert.equal(more.filter((shouldReport) => shouldReport).length, 62);
   clock.advance(59_999);
-  assert.equal(seldom.isNews('a'), false);
+  assert.equal(rateLimitedLog.shouldReport('a'), false);
   clock.advance(1);
-  assert.deepEqual([seldom.isNews('a'), seldom.isNews('a'), seldom.isNews('99')], [true, false, true]);
+  assert.deepEqual(
+    [rateLimitedLog.shouldReport('a'), rateLimitedLog.shouldReport('a'), rateLimitedLog.shouldReport('99')],
+    [true, false, true],
+  );
 });

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { TcpCounts } from '../../src/base/tcp-counts.ts';
-import { Line } from '../../src/links/tcp-statistics.ts';
+import { TcpStatistics } from '../../src/links/tcp-statistics.ts';
 
 test('a line forgets what it lost more than two intervals ago', () => {
   let counts: TcpCounts | null = null;
-  const line = new Line(() => counts);
+  const line = new TcpStatistics(() => counts);
   assert.equal(line.status(), null);
   const lost = (resentPackets: number, latePackets: number, packets: number): void => {
     counts = { roundTripMicros: 300, sentPackets: packets, receivedPackets: packets, resentPackets, latePackets };

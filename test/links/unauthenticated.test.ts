@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { Duplex, PassThrough } from 'node:stream';
 import { test } from 'node:test';
 import { connect as connectSecurely, createSecureContext, type SecureContext } from 'node:tls';
-import { silentLog } from '../../src/base/log.ts';
+import { silentLogger } from '../../src/base/log.ts';
 import { openPort } from '../../src/net/port.ts';
 import { Credentials } from '../../src/tls/credentials.ts';
 import { Random } from '../../src/tools/stress/random.ts';
@@ -45,15 +45,15 @@ async function closed(socket: Socket): Promise<void> {
 
 test(`N09 N11 N17: none of ${CALLERS} callers without a certificate of the cluster gets past the handshake`, async (context) => {
   const authority = await newAuthority();
-  const credentials = await Credentials.open(await certified(authority, { role: 'scribe', id: 'a' }), silentLog);
+  const credentials = await Credentials.open(await certified(authority, { role: 'scribe', id: 'a' }), silentLogger);
   const guests: string[] = [];
   const causes = new Set<string | undefined>();
   const port = await openPort({
     host: '127.0.0.1',
     port: 0,
     security: { credentials, insecure: false },
-    places: 1000,
-    hurries: true,
+    capacity: 1000,
+    hasLoginTimeout: true,
     connected: (socket, name) => {
       guests.push(`${name?.role}/${name?.id}`);
       socket.end();

@@ -5,8 +5,8 @@ import { isScriptoriumError, type ScriptoriumError } from '../../src/errors.ts';
 import { MachineHost, type MachineHostOptions } from '../../src/machine/host.ts';
 import type { MachineBatch } from '../../src/machine/tasks.ts';
 import { EntryWriter } from '../../src/wire/batch/entries.ts';
-import { decodeResults } from '../../src/wire/results.ts';
 import type { SessionHeader } from '../../src/wire/batch/session-header.ts';
+import { decodeResults } from '../../src/wire/results.ts';
 
 const RECORDER = new URL('./machines/recorder.js', import.meta.url);
 const hosts: MachineHost[] = [];
@@ -55,7 +55,7 @@ const read = async (host: MachineHost, query = ''): Promise<string> => {
 
 const code = (expected: string) => (error: unknown) => isScriptoriumError(error) && error.code === expected;
 const failed = code('STATE_MACHINE_FAILED');
-const death = (host: MachineHost): Promise<ScriptoriumError> => new Promise((resolve) => host.onDeath(resolve));
+const crash = (host: MachineHost): Promise<ScriptoriumError> => new Promise((resolve) => host.onCrash(resolve));
 
 test('entries are applied in order, with their index, term and logged time; results come back per batch', async () => {
   const host = await start();
@@ -138,7 +138,7 @@ test('a query that throws fails alone', async () => {
 test('M03 an endless loop ends with its thread at the deadline; the next incarnation starts from nothing', async () => {
   const host = await start({ runDeadlineMillis: 1500 });
   await host.apply([batch(1, 'a')]);
-  const died = death(host);
+  const died = crash(host);
   await assert.rejects(host.apply([batch(2, 'loop')]), /STATE_MACHINE_FAILED|no progress/);
   assert.match((await died).message, /deadline of 1500 ms/);
   assert.equal(host.incarnation, 2);
@@ -159,7 +159,7 @@ test('M05 process.exit in the state machine: every pending call is told, and cal
   await host.apply([batch(1, 'a')]);
   const pending = [host.apply([batch(2, 'exit')]), host.apply([batch(3, 'b')])];
   const answers = host.read([Buffer.from('')]);
-  const rebuilt = death(host).then(() => applied(host, batch(1, 'a'), batch(2, 'b')));
+  const rebuilt = crash(host).then(() => applied(host, batch(1, 'a'), batch(2, 'b')));
   for (const outcome of await Promise.allSettled(pending)) {
     assert.equal(outcome.status, 'rejected');
     assert.ok(failed(outcome.reason));
@@ -188,7 +188,7 @@ test('M06 the query that a thread died of is told apart from those beside it, an
 
 test('M06 the command that a thread died of is named by its index, in the middle of a run', async () => {
   const host = await start();
-  const died = death(host);
+  const died = crash(host);
   await assert.rejects(host.apply([noop(1), batch(2, 'a', 'b'), batch(4, 'c', 'exit', 'd')]), failed);
   assert.match((await died).message, /died at index 5: /);
 });

@@ -107,11 +107,10 @@ describe('the session table', () => {
     table.open(1, 5);
     table.open(2, 5);
     assert.equal(call(1, 1, 100), 'apply');
-    const most = MAX_RESULTS_BYTES / MAX_KEPT_ANSWER_BYTES;
-    for (let sequence = 1; sequence <= most; sequence++)
-      assert.equal(call(2, sequence, MAX_KEPT_ANSWER_BYTES), 'apply');
+    const max = MAX_RESULTS_BYTES / MAX_KEPT_ANSWER_BYTES;
+    for (let sequence = 1; sequence <= max; sequence++) assert.equal(call(2, sequence, MAX_KEPT_ANSWER_BYTES), 'apply');
     assert.equal((call(1, 1, 0) as KeptAnswer).results, null, 'the least recently used session loses them first');
-    assert.equal((call(2, most, 0) as KeptAnswer).results?.length, MAX_KEPT_ANSWER_BYTES);
+    assert.equal((call(2, max, 0) as KeptAnswer).results?.length, MAX_KEPT_ANSWER_BYTES);
   });
 
   test('the memory of calls that are numbered far apart is bounded as well', () => {

@@ -11,9 +11,9 @@ const DEADLINE_MILLIS = 600;
 const machine = (name: string): URL => new URL(`./machines/${name}.js`, import.meta.url);
 const hosts: MachineHost[] = [];
 
-async function start(deaths?: CrashHistory): Promise<MachineHost> {
+async function start(crashes?: CrashHistory): Promise<MachineHost> {
   const options = { module: machine('hoarder'), runDeadlineMillis: DEADLINE_MILLIS };
-  const host = await MachineHost.start(options, deaths);
+  const host = await MachineHost.start(options, crashes);
   hosts.push(host);
   return host;
 }
@@ -102,8 +102,8 @@ test('a state machine that throws in `snapshot` goes on with its state; one that
 });
 
 test('blocks that cannot be read end the thread, and their error comes back; that is no fault of the state machine', async () => {
-  const deaths = new CrashHistory();
-  const [one, other] = [await start(), await start(deaths)];
+  const crashes = new CrashHistory();
+  const [one, other] = [await start(), await start(crashes)];
   await apply(one, 'fill 5 300000');
   const blocks = await snapshotOf(one);
   const error = new Error('the scribe is gone');
@@ -114,7 +114,7 @@ test('blocks that cannot be read end the thread, and their error comes back; tha
     };
     await assert.rejects(other.restore(1, source()), error);
   }
-  assert.equal(deaths.areInVain, false);
+  assert.equal(crashes.areInVain, false);
   assert.equal(other.incarnation, 5);
   await other.restore(1, each(blocks));
   assert.equal(await read(other), await read(one));
@@ -149,7 +149,7 @@ test('M05 the death of the thread ends both calls, and a source is not read any 
 });
 
 test('M03 a snapshot may take longer than the deadline, but none of its blocks', async () => {
-  const handOver = async (...commands: string[]): Promise<void> => {
+  const transferLeadership = async (...commands: string[]): Promise<void> => {
     const host = await start();
     await apply(host, ...commands);
     const blocks = await snapshotOf(host);
@@ -157,13 +157,13 @@ test('M03 a snapshot may take longer than the deadline, but none of its blocks',
   };
   const isStuck = (error: unknown): boolean => isScriptoriumError(error) && /no progress/.test(error.message);
   const block = `fill 1 ${BLOCK_BYTES}`;
-  const places = ['snapshot', 'restore'].map(async (place) => {
-    await handOver(
+  const locations = ['snapshot', 'restore'].map(async (place) => {
+    await transferLeadership(
       ...Array<string[]>(10)
         .fill([block, `sleep in ${place}`])
         .flat(),
     );
-    await assert.rejects(handOver(block, `loop in ${place}`), isStuck);
+    await assert.rejects(transferLeadership(block, `loop in ${place}`), isStuck);
   });
-  await Promise.all(places);
+  await Promise.all(locations);
 });

@@ -151,7 +151,7 @@ export class Bodies {
 
   leads(body: number): boolean {
     const { part } = this.#at(body);
-    return part.kind === 'worker' && part.machine._leadership !== null;
+    return part.kind === 'worker' && part.core._leadership !== null;
   }
 
   #shellOf(body: number): string {
@@ -184,14 +184,14 @@ export class Bodies {
     const { slot, part } = entry;
     const setting = this.#setting;
     if (entry.crashed !== null) return entry.crashed;
-    const ways: Record<string, () => Part> = {};
-    if (part.kind === 'worker') ways['crashes and starts'] = () => crashWorker(setting, slot, part, this.#members);
+    const routes: Record<string, () => Part> = {};
+    if (part.kind === 'worker') routes['crashes and starts'] = () => crashWorker(setting, slot, part, this.#members);
     else {
       for (let kept = 0; kept <= part.pending.length; kept++)
-        ways[`crashes with ${kept} of ${part.pending.length} writes done, and starts`] = () =>
+        routes[`crashes with ${kept} of ${part.pending.length} writes done, and starts`] = () =>
           crashScribe(setting, slot, part, kept);
     }
-    entry.crashed = this.#outcomes(body, ways);
+    entry.crashed = this.#outcomes(body, routes);
     return entry.crashed;
   }
 
@@ -238,7 +238,7 @@ export class Bodies {
   #isBeyond(part: Part): boolean {
     const { bounds, nodes } = this.#setting;
     if (part.tip !== 0 && nodes.at(part.tip).index > bounds.index) return true;
-    if (part.kind === 'scribe') return part.machine.hardState.term > bounds.term;
-    return part.machine.term > bounds.term || standsFor(part.machine) > bounds.term;
+    if (part.kind === 'scribe') return part.core.hardState.term > bounds.term;
+    return part.core.term > bounds.term || standsFor(part.core) > bounds.term;
   }
 }

@@ -20,7 +20,7 @@ import { receiveAtWorker, type WorkerPart } from './worker-part.ts';
 export function receiveCovering(setting: Setting, slot: number, part: ScribePart, letter: Letter): ScribePart[] {
   const isMore = setting.bounds.covering === 'more';
   if (isMore && letter.content.kind === 'down')
-    return part.machine._heard._leader?.key === letter.from ? [tellGone(setting, slot, part, letter)] : [];
+    return part.core._heard._leader?.key === letter.from ? [tellGone(setting, slot, part, letter)] : [];
   return [part, lapse(setting, slot, part)].flatMap((before) => {
     const after = before === null ? null : receive(setting, slot, before, letter);
     if (before === null || after === null || comesLater(before, after)) return [];
@@ -37,15 +37,12 @@ function tellGone(setting: Setting, slot: number, part: ScribePart, letter: Lett
 /** What a letter makes of a worker. */
 export function receiveAtWorkerCovering(setting: Setting, part: WorkerPart, letter: Letter): WorkerPart | null {
   const { content, from } = letter;
-  const isIdle = content.kind === 'up' && (from.startsWith('worker:') || part.machine._leadership === null);
+  const isIdle = content.kind === 'up' && (from.startsWith('worker:') || part.core._leadership === null);
   return content.kind === 'down' || isIdle ? null : receiveAtWorker(setting, part, letter);
 }
 
 /** A request for votes waits, or its refusal does. */
-function comesLater(
-  { machine: before, pending }: ScribePart,
-  { machine: after, pending: more, sent }: ScribePart,
-): boolean {
+function comesLater({ core: before, pending }: ScribePart, { core: after, pending: more, sent }: ScribePart): boolean {
   if (after._waitingVotes.length > before._waitingVotes.length) return true;
   const held = after._hardState._held.slice(before._hardState._held.length);
   const isRefusal = held.every(({ send: { message } }) => message.kind === 'voteReply' && message.reason !== 'granted');
@@ -54,7 +51,7 @@ function comesLater(
 
 /** As if its leader had just been heard. */
 export function live(part: ScribePart): ScribePart {
-  const leader = part.machine._heard._leader;
+  const leader = part.core._heard._leader;
   if (leader?.linked === true) leader.heardAt = part.now;
   return part;
 }

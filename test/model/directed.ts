@@ -73,7 +73,7 @@ function changing(stage: Stage): void {
   stage.change(X4, { kind: 'replace', scribeId: scribeName(C), member: member(D) });
 }
 
-/** A majority has confirmed since that X leads, so that D may be told that it is a newcomer (R26). */
+/** A majority has confirmed since that X leads, so that D may be told that it is a non-voter (R26). */
 function confirmed(stage: Stage): void {
   changing(stage);
   stage.carry(X4, A, B);
@@ -81,9 +81,9 @@ function confirmed(stage: Stage): void {
   stage.carry(B, X4);
 }
 
-const isJoint = (stage: Stage): boolean => stage.worker(X4).machine.configuration.configuration.outgoing !== undefined;
+const isJoint = (stage: Stage): boolean => stage.worker(X4).core.configuration.configuration.outgoing !== undefined;
 const isFinal = (stage: Stage): boolean =>
-  stage.worker(X4).machine.configuration.configuration.scribes.some(({ scribeId }) => scribeId === scribeName(D)) &&
+  stage.worker(X4).core.configuration.configuration.scribes.some(({ scribeId }) => scribeId === scribeName(D)) &&
   !isJoint(stage);
 
 export const DIRECTED: readonly Scope[] = [
@@ -142,14 +142,14 @@ export const DIRECTED: readonly Scope[] = [
     stage.hush(A, B);
   }),
   scope('P12: the vote is split, one scribe has not voted', (stage) => {
-    const voted = (slot: number) => (): boolean => stage.scribe(slot).machine.hardState.votedFor !== null;
+    const voted = (slot: number) => (): boolean => stage.scribe(slot).core.hardState.votedFor !== null;
     stage.tick(X);
     stage.tick(Y);
     for (const [worker, scribe] of [
       [X, A],
       [Y, B],
     ] as const) {
-      stage.exchange([worker, A, B, C], () => stage.worker(worker).machine._election?._term === 2);
+      stage.exchange([worker, A, B, C], () => stage.worker(worker).core._election?._term === 2);
       stage.lose(worker, ...[A, B, C].filter((slot) => slot !== scribe));
       stage.exchange([worker, scribe], voted(scribe));
     }
@@ -161,7 +161,7 @@ export const DIRECTED: readonly Scope[] = [
     stage.carry(X, A, B, C);
     stage.lapse(A, B, C);
     stage.tick(Y);
-    stage.exchange([Y, A, B, C], () => stage.worker(Y).machine.role === 'candidate');
+    stage.exchange([Y, A, B, C], () => stage.worker(Y).core.role === 'candidate');
   }),
   scope('a scribe has truncated and written anew, and none of it is on the disk yet', (stage) => {
     parted(stage);
@@ -192,7 +192,7 @@ export const DIRECTED: readonly Scope[] = [
   }),
   scope('P13: a worker dies while votes for it are under way, and comes back', (stage) => {
     stage.tick(X);
-    stage.exchange([X, A, B, C], () => stage.worker(X).machine._election?._term === 2);
+    stage.exchange([X, A, B, C], () => stage.worker(X).core._election?._term === 2);
     stage.carry(X, A, B);
     stage.hush();
     stage.crash(X);
@@ -259,9 +259,9 @@ export const DIRECTED: readonly Scope[] = [
     stage.hush();
     stage.crash(X);
   }),
-  scope('P27: a newcomer is to catch up, no vote of its own yet', changing, FOUR),
+  scope('P27: a non-voter is to catch up, no vote of its own yet', changing, FOUR),
   scope(
-    'P27: a newcomer is told that it is one, by an entry on its way to the disks',
+    'P27: a non-voter is told that it is one, by an entry on its way to the disks',
     (stage) => {
       confirmed(stage);
       stage.hush(X4);
@@ -269,7 +269,7 @@ export const DIRECTED: readonly Scope[] = [
     FOUR,
   ),
   scope(
-    'P27: a newcomer has caught up, and the entry that names it is on its way to the other disks',
+    'P27: a non-voter has caught up, and the entry that names it is on its way to the other disks',
     (stage) => {
       confirmed(stage);
       stage.exchange([D, X4]);

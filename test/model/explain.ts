@@ -70,11 +70,11 @@ export class Explain {
         .join(' ');
     const part = this.#table.bodies.part(body);
     if (part.kind === 'scribe') {
-      const { disk, pending, machine } = part;
-      return `[T${disk.term} ${disk.votedFor ?? '-'}] ${log(disk.tip)} +${pending.length}, commit ${machine.commit.index}`;
+      const { disk, pending, core } = part;
+      return `[T${disk.term} ${disk.votedFor ?? '-'}] ${log(disk.tip)} +${pending.length}, commit ${core.commit.index}`;
     }
-    const { machine, tip, applied, incarnation } = part;
-    return `${incarnation} ${machine.role} T${machine.term} ${log(tip)}, applied ${nodes.idOf(applied).index}`;
+    const { core, tip, applied, incarnation } = part;
+    return `${incarnation} ${core.role} T${core.term} ${log(tip)}, applied ${nodes.idOf(applied).index}`;
   }
 
   #steps(state: readonly number[]): Step[] {

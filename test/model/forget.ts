@@ -9,8 +9,8 @@ import type { Setting } from './setting.ts';
 import { copy } from './snapshot.ts';
 import type { OpenWorker, WorkerPart } from './worker-part.ts';
 
-export function forgetAtWorker({ nodes, bounds }: Setting, machine: OpenWorker): void {
-  const { _state: state, _election: election } = machine;
+export function forgetAtWorker({ nodes, bounds }: Setting, core: OpenWorker): void {
+  const { _state: state, _election: election } = core;
   // Where members never change, it does not matter where the newest log ends that told who they are.
   const { configuration } = state._newestLog;
   if (nodes.configurations === 1) state._newestLog = Object.freeze({ tail: configuration.id, configuration });
@@ -36,9 +36,9 @@ export function forgetAtWorker({ nodes, bounds }: Setting, machine: OpenWorker):
 /** A worker that has forgotten the answers it is counting. */
 export function withoutCount(part: WorkerPart): WorkerPart {
   const forgetful = copy(part);
-  forgetful.machine._election?._probes.clear();
-  forgetful.machine._election?._votes.clear();
-  forgetful.machine._leadership?._followers._progress.clear();
+  forgetful.core._election?._probes.clear();
+  forgetful.core._election?._votes.clear();
+  forgetful.core._leadership?._followers._progress.clear();
   return forgetful;
 }
 
@@ -47,13 +47,13 @@ export function withoutCount(part: WorkerPart): WorkerPart {
  * has linked anew since is read for nobody.
  */
 export function forgetAtScribe(setting: Setting, slot: number, part: ScribePart): void {
-  const { machine } = part;
+  const { core } = part;
   const waiting = new Set<number>();
   const letterOf = ({ send: { to, message } }: OpenScribe['_hardState']['_held'][number]): number =>
     setting.letters.put(keyOf(setting, slot), to, { kind: 'message', message });
-  const { _hardState: state } = machine;
+  const { _hardState: state } = core;
   state._held = state._held.filter((held) => waiting.size < waiting.add(letterOf(held)).size);
-  const { _reads: served } = machine;
+  const { _reads: served } = core;
   part.reads = part.reads.flatMap((read) => {
     const at = [...served._pending.keys()].indexOf(read.token);
     return at < 0 ? [] : [{ ...read, token: at + 1 }];

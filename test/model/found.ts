@@ -35,7 +35,7 @@ export const FOUND_BY_MODEL: readonly FoundByModel[] = [
   },
   {
     mutant: 'who only catches up counts at once',
-    scope: 'P27: a newcomer has caught up, and the entry that names it is on its way to the other disks',
+    scope: 'P27: a non-voter has caught up, and the entry that names it is on its way to the other disks',
     invariant: 'applied-not-chosen',
   },
   {

@@ -16,7 +16,7 @@ const { values } = parseArgs({
   },
 });
 const progress = (depth: number, states: number): void => console.log(`depth ${depth}: ${states} states`);
-const { machines, remove } = await loadOpened([]);
+const { cores, remove } = await loadOpened([]);
 try {
   for (const scope of [...CLOSED, ...CLOSED_IN_SOAK, ...DIRECTED].filter(({ name }) => name.includes(values.scope))) {
     const started = process.hrtime.bigint();
@@ -25,11 +25,7 @@ try {
       depth: Number(values.depth),
       ...(values.trace ? { progress } : {}),
     };
-    const { states, superfluous, rows, depth, closed, bodies, cut, violation, lines } = explore(
-      scope,
-      machines,
-      limits,
-    );
+    const { states, superfluous, rows, depth, closed, bodies, cut, violation, lines } = explore(scope, cores, limits);
     const seconds = Number(process.hrtime.bigint() - started) / 1e9;
     const how = closed ? 'closed' : 'not closed';
     console.log(

@@ -16,7 +16,7 @@ const isSoak = process.env.SCRIPTORIUM_SOAK_MINUTES !== undefined;
 const STATES = isSoak ? 4_000_000 : 5_000;
 /** States within which a bug that was put in must be found. */
 const STATES_TO_BUG = 100_000;
-const LEAST_STATES = 1_000_000;
+const MIN_STATES = 1_000_000;
 
 describe('model', () => {
   let core: Awaited<ReturnType<typeof loadOpened>>;
@@ -28,7 +28,7 @@ describe('model', () => {
 
   for (const scope of isSoak ? [...CLOSED, ...CLOSED_IN_SOAK] : CLOSED) {
     test(`${scope.name}: every state within the bounds keeps the promises`, (context) => {
-      const found = explore(scope, core.machines, {
+      const found = explore(scope, core.cores, {
         states: Number.POSITIVE_INFINITY,
         depth: Number.POSITIVE_INFINITY,
       });
@@ -41,7 +41,7 @@ describe('model', () => {
 
   for (const scope of DIRECTED) {
     test(`from ${scope.name}`, (context) => {
-      const found = explore(scope, core.machines, { states: STATES, depth: Number.POSITIVE_INFINITY });
+      const found = explore(scope, core.cores, { states: STATES, depth: Number.POSITIVE_INFINITY });
       assert.equal(found.violation, null, [found.violation?.message, ...found.lines].join('\n'));
       states += found.states;
       context.diagnostic(`${found.states} states, depth ${found.depth}, ${found.closed ? 'nothing left' : 'cut off'}`);
@@ -50,7 +50,7 @@ describe('model', () => {
 
   test('there are enough situations and states', (context) => {
     assert.ok(DIRECTED.length >= 20);
-    assert.ok(states >= LEAST_STATES, `${states} states`);
+    assert.ok(states >= MIN_STATES, `${states} states`);
     context.diagnostic(`${states} states`);
   });
 });
@@ -61,15 +61,15 @@ describe('the model finds bugs', () => {
       const known = MUTANTS.find(({ name }) => name.startsWith(mutant));
       const start = [...DIRECTED, ...CLOSED].find(({ name }) => name === scope);
       assert.ok(known !== undefined && start !== undefined);
-      const { machines, remove } = await loadOpened(known.patches);
+      const { cores, remove } = await loadOpened(known.patches);
       context.after(remove);
-      const { violation, lines, states } = explore(start, machines, {
+      const { violation, lines, states } = explore(start, cores, {
         states: STATES_TO_BUG,
         depth: Number.POSITIVE_INFINITY,
       });
       assert.equal(violation?.invariant, invariant);
       assert.ok(lines.at(-1)?.includes(invariant), lines.join('\n')); // the way there is told to its end
-      const joined = explore({ ...start, joined: true }, machines, { states: STATES_TO_BUG, depth: STATES_TO_BUG });
+      const joined = explore({ ...start, joined: true }, cores, { states: STATES_TO_BUG, depth: STATES_TO_BUG });
       assert.notEqual(joined.violation, null);
       context.diagnostic(`after ${states} states, ${lines.length} lines`);
     });

@@ -37,9 +37,11 @@ export interface Exchange {
   readonly rename: (text: string) => string;
 }
 
-function orders(items: readonly number[]): number[][] {
+function adminCommands(items: readonly number[]): number[][] {
   if (items.length === 0) return [[]];
-  return items.flatMap((first) => orders(items.filter((item) => item !== first)).map((rest) => [first, ...rest]));
+  return items.flatMap((first) =>
+    adminCommands(items.filter((item) => item !== first)).map((rest) => [first, ...rest]),
+  );
 }
 
 const range = (from: number, count: number): number[] => Array.from({ length: count }, (_, at) => from + at);
@@ -49,8 +51,8 @@ export function exchanges(cast: Cast, alike: number): readonly Exchange[] {
   const fixed = range(alike, cast.scribes - alike);
   const workers = range(cast.scribes, cast.workers);
   const found: Exchange[] = [];
-  for (const first of orders(range(0, alike))) {
-    for (const last of alike === 0 ? [workers] : orders(workers)) {
+  for (const first of adminCommands(range(0, alike))) {
+    for (const last of alike === 0 ? [workers] : adminCommands(workers)) {
       const slots = [...first, ...fixed, ...last];
       found.push({ slots, rename: renaming(cast, slots) });
     }

@@ -62,7 +62,7 @@ export class Promises {
     const part = this.#bodies.part(body);
     const own =
       part.kind === 'scribe'
-        ? [part.tip, part.disk, part.machine.commit, part.accepted, part.votes, part.acknowledged]
+        ? [part.tip, part.disk, part.core.commit, part.accepted, part.votes, part.acknowledged]
         : [part.tip, part.applied, part.leaderships];
     const text = textOf(own, { now: 0, durableWrite: 0, nameOf: this.#setting.nameOf });
     const view = this.#viewsByText.get(text) ?? this.#viewsByText.size;
@@ -185,9 +185,9 @@ export class Promises {
   ): void {
     const { nodes } = this.#setting;
     const isChosen = (node: number): boolean => chosen.some(([, tip]) => nodes.contains(tip, node));
-    for (const { disk, machine } of scribes) {
+    for (const { disk, core } of scribes) {
       demand(isChosen(disk.commit), 'commit-not-chosen', () => `a scribe's hint ${disk.commit}`);
-      const { index, term } = machine.commit;
+      const { index, term } = core.commit;
       const held =
         index === 0 ||
         chosen.some(([, tip]) => {

@@ -29,7 +29,7 @@ describe('what the search leaves out', () => {
 
   const viewsOf = (cast: Cast, more: Bounds, plain: boolean, joined = false): string[] => {
     const limits = { states: Number.POSITIVE_INFINITY, depth: Number.POSITIVE_INFINITY, plain };
-    const found = explore({ name: '', cast, alike: 0, more, joined }, core.machines, limits);
+    const found = explore({ name: '', cast, alike: 0, more, joined }, core.cores, limits);
     assert.ok(found.closed, found.violation?.message);
     return [...new Set([...found.views()].map(withoutAcknowledgements))].sort();
   };

@@ -1,7 +1,7 @@
 /** One exploration: where it starts, how far it goes, and what it found. */
 import type { WorkerOptions } from '../../src/core/effects.ts';
 import type { Quorums } from '../../src/core/types.ts';
-import type { Machines } from '../sim/cores.ts';
+import type { Cores } from '../sim/cores.ts';
 import { Bodies } from './bodies.ts';
 import { Explain } from './explain.ts';
 import { MoveTable } from './moves.ts';
@@ -54,10 +54,10 @@ const ANY: Bounds = {
 const NO_WAY =
   'how this comes about is not known, and it may be that it cannot: what was said in different histories counts as said in one';
 
-export function explore(scope: Scope, machines: Machines, limits: Limits): Explored {
+export function explore(scope: Scope, cores: Cores, limits: Limits): Explored {
   const { cast, members = cast.scribes, more } = scope;
   const setting = new Setting(
-    machines,
+    cores,
     cast,
     more.covering === 'more' ? more : ANY,
     Object.freeze({ ...OPTIONS, ...scope.options }),
@@ -79,7 +79,7 @@ export function explore(scope: Scope, machines: Machines, limits: Limits): Explo
 }
 
 function boundsFrom({ parts, setting }: Stage, more: Bounds): Bounds {
-  const terms = parts.map((part) => (part.kind === 'scribe' ? part.machine.hardState.term : part.machine.term));
+  const terms = parts.map((part) => (part.kind === 'scribe' ? part.core.hardState.term : part.core.term));
   const indexes = parts.map(({ tip }) => setting.nodes.idOf(tip).index);
   const crashes = parts.reduce((sum, { generation }) => sum + generation, 0);
   return {

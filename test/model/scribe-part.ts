@@ -4,7 +4,7 @@
  */
 import type { Persist, ReadLog, ScribeEffects, Send } from '../../src/core/effects.ts';
 import type { PeerKey, Read, ReadReply } from '../../src/core/messages.ts';
-import type { ScribeMachine } from '../../src/core/scribe/core.ts';
+import type { ScribeCore } from '../../src/core/scribe/core.ts';
 import { demand } from '../sim/violation.ts';
 import { forgetAtScribe } from './forget.ts';
 import type { Letter } from './letters.ts';
@@ -12,7 +12,7 @@ import { nameOf, peerOf } from './names.ts';
 import type { Setting } from './setting.ts';
 import { copy, textOf } from './snapshot.ts';
 
-export type OpenScribe = ScribeMachine & {
+export type OpenScribe = ScribeCore & {
   readonly _log: { readonly _durableWrite: number; readonly _written: number };
   readonly _heard: {
     readonly _leader: { readonly key: PeerKey; heardAt: number; readonly linked: boolean } | null;
@@ -37,7 +37,7 @@ interface Disk {
 
 export interface ScribePart {
   readonly kind: 'scribe';
-  machine: OpenScribe;
+  core: OpenScribe;
   now: number;
   disk: Disk;
   /** On its way to the disk, oldest first. */
@@ -62,7 +62,7 @@ export const keyOf = (setting: Setting, slot: number): PeerKey => `scribe:${name
 
 /** `disk`: what it starts from. */
 function start(setting: Setting, slot: number, disk: Disk, now: number): OpenScribe {
-  const { nodes, machines, options } = setting;
+  const { nodes, cores, options } = setting;
   const path = nodes.path(disk.tip);
   const runs = path.filter(({ term }, at) => path[at - 1]?.term !== term);
   const configurations = path.flatMap(({ index, term, batch }) =>
@@ -81,13 +81,13 @@ function start(setting: Setting, slot: number, disk: Disk, now: number): OpenScr
     configurations,
   };
   const { electionTimeoutMinMillis } = options;
-  const machine = new machines.ScribeMachine(
+  const core = new cores.ScribeCore(
     recovered,
     Object.freeze({ electionTimeoutMinMillis, maxLeaseMillis: 0, presumedLeaseMillis: 0 }),
     now,
   ) as OpenScribe;
-  machine._heard._promise._term = 0; // to whom a promise would have been, of which there are none
-  return machine;
+  core._heard._promise._term = 0; // to whom a promise would have been, of which there are none
+  return core;
 }
 
 /** A scribe on the disk that `init` wrote, or on a blank one. */
@@ -95,7 +95,7 @@ export function newScribe(setting: Setting, slot: number, tip: number): ScribePa
   const disk = { term: tip === 0 ? 0 : setting.nodes.at(tip).term, votedFor: null, tip, commit: 0 };
   const part: ScribePart = {
     kind: 'scribe',
-    machine: start(setting, slot, disk, 0),
+    core: start(setting, slot, disk, 0),
     now: 0,
     disk,
     pending: [],
@@ -115,8 +115,8 @@ export function newScribe(setting: Setting, slot: number, tip: number): ScribePa
 }
 
 /** Links stand from the start: all they do is to let more be said. */
-function link({ machine, now }: ScribePart, from: PeerKey): void {
-  machine.step({ kind: 'linkUp', from, peer: peerOf(from) }, now);
+function link({ core, now }: ScribePart, from: PeerKey): void {
+  core.step({ kind: 'linkUp', from, peer: peerOf(from) }, now);
 }
 
 /** A new process at the other end of the links: the workers have to know. */
@@ -132,9 +132,9 @@ export function send(part: { sent: number[] }, letter: number): void {
   part.sent.push(letter);
 }
 
-export function textOfScribe(setting: Setting, { machine, now, sent: _, ...rest }: ScribePart): string {
-  const origin = { now, durableWrite: machine._log._durableWrite, nameOf: setting.nameOf };
-  return `${textOf(machine, origin)}${textOf(rest, origin)}`;
+export function textOfScribe(setting: Setting, { core, now, sent: _, ...rest }: ScribePart): string {
+  const origin = { now, durableWrite: core._log._durableWrite, nameOf: setting.nameOf };
+  return `${textOf(core, origin)}${textOf(rest, origin)}`;
 }
 
 /** A message arrives; a link is there by then, unless the sender is known to be dead. What it is reading for a peer already is not asked twice. */
@@ -145,12 +145,12 @@ export function receive(
   { from, content }: Letter,
 ): ScribePart | null {
   if (content.kind === 'up') return null;
-  const isLinked = before.machine._peers.has(from);
+  const isLinked = before.core._peers.has(from);
   if (content.kind === 'down') {
     if (before.gone.has(from)) return null;
     const part = copy(before);
     part.gone.add(from);
-    if (isLinked) carryOut(setting, slot, part, part.machine.step({ kind: 'linkDown', from }, part.now));
+    if (isLinked) carryOut(setting, slot, part, part.core.step({ kind: 'linkDown', from }, part.now));
     return part;
   }
   const { message } = content;
@@ -158,34 +158,34 @@ export function receive(
   const part = copy(before);
   if (!isLinked) {
     const peer = peerOf(from);
-    carryOut(setting, slot, part, part.machine.step({ kind: 'linkUp', from, peer }, part.now));
+    carryOut(setting, slot, part, part.core.step({ kind: 'linkUp', from, peer }, part.now));
   }
-  carryOut(setting, slot, part, part.machine.step({ kind: 'message', from, message }, part.now));
+  carryOut(setting, slot, part, part.core.step({ kind: 'message', from, message }, part.now));
   return part;
 }
 
-const isReading = ({ machine }: ScribePart, from: PeerKey, { request }: Read): boolean =>
-  [...machine._reads._pending.values()].some(({ to, read }) => to === from && read.request === request);
+const isReading = ({ core }: ScribePart, from: PeerKey, { request }: Read): boolean =>
+  [...core._reads._pending.values()].some(({ to, read }) => to === from && read.request === request);
 
 /** Everything pending becomes durable, and the machine is told. */
 export function flush(setting: Setting, slot: number, before: ScribePart): ScribePart | null {
   if (before.pending.length === 0) return null;
   const part = copy(before);
   complete(setting, part, part.pending.length);
-  const write = part.machine._log._written;
-  const effects = part.machine.step({ kind: 'durable', write, fsyncMicros: 1 }, part.now);
+  const write = part.core._log._written;
+  const effects = part.core.step({ kind: 'durable', write, fsyncMicros: 1 }, part.now);
   carryOut(setting, slot, part, effects);
   return part;
 }
 
 /** Time passes until a leader that it has heard counts as live no more. */
 export function lapse(setting: Setting, slot: number, before: ScribePart): ScribePart | null {
-  const leader = before.machine._heard._leader;
+  const leader = before.core._heard._leader;
   const { electionTimeoutMinMillis } = setting.options;
   if (leader === null || !leader.linked || before.now - leader.heardAt >= electionTimeoutMinMillis) return null;
   const part = copy(before);
   part.now = leader.heardAt + electionTimeoutMinMillis;
-  carryOut(setting, slot, part, part.machine.step({ kind: 'tick' }, part.now));
+  carryOut(setting, slot, part, part.core.step({ kind: 'tick' }, part.now));
   return part;
 }
 
@@ -198,7 +198,7 @@ export function readDone(setting: Setting, slot: number, before: ScribePart): Sc
     .path(part.disk.tip)
     .filter(({ index }) => index >= from && index <= to)
     .map(({ batch }) => batch);
-  carryOut(setting, slot, part, part.machine.step({ kind: 'logRead', token, batches }, part.now));
+  carryOut(setting, slot, part, part.core.step({ kind: 'logRead', token, batches }, part.now));
   return part;
 }
 
@@ -210,8 +210,8 @@ export function crashScribe(setting: Setting, slot: number, before: ScribePart, 
   part.reads = [];
   part.generation++;
   part.tip = part.disk.tip;
-  part.machine = start(setting, slot, part.disk, part.now);
-  for (const from of before.machine._peers.keys()) link(part, from);
+  part.core = start(setting, slot, part.disk, part.now);
+  for (const from of before.core._peers.keys()) link(part, from);
   announce(setting, slot, part);
   return part;
 }
@@ -225,8 +225,8 @@ function complete({ nodes }: Setting, part: ScribePart, count: number): void {
     } else if (record.kind === 'append') {
       disk.tip = record.node;
       const { term, index } = nodes.at(record.node);
-      const most = part.accepted.get(term);
-      if (term === disk.term && (most === undefined || nodes.at(most).index < index)) {
+      const max = part.accepted.get(term);
+      if (term === disk.term && (max === undefined || nodes.at(max).index < index)) {
         part.accepted.set(term, record.node);
       }
     } else if (record.kind === 'truncateSuffix') disk.tip = record.node;
@@ -246,9 +246,9 @@ function carryOut(setting: Setting, slot: number, part: ScribePart, { persists, 
   }
   part.reads.push(...reads);
   forgetAtScribe(setting, slot, part);
-  const { machine, tip } = part;
+  const { core, tip } = part;
   const { index, term } = setting.nodes.idOf(tip);
-  demand(machine.tail.index === index && machine.tail.term === term, 'state-not-written', () => `scribe ${slot}`);
+  demand(core.tail.index === index && core.tail.term === term, 'state-not-written', () => `scribe ${slot}`);
 }
 
 const holds = ({ nodes }: Setting, tip: number, { index, term }: { index: number; term: number }): boolean => {
@@ -305,10 +305,10 @@ function acknowledging(
   if (durable.index === 0) return;
   const said = (): string => `${durable.index}@${durable.term} in term ${term}`;
   demand(holds(setting, part.disk.tip, durable), 'acknowledged-before-durable', said);
-  demand(term >= part.machine.hardState.term, 'acknowledged-after-vote', said);
+  demand(term >= part.core.hardState.term, 'acknowledged-after-vote', said);
   const node = setting.nodes.covering(part.disk.tip, durable.index);
-  const most = part.acknowledged.get(term);
-  if (most === undefined || setting.nodes.at(most).index < durable.index) part.acknowledged.set(term, node);
+  const max = part.acknowledged.get(term);
+  if (max === undefined || setting.nodes.at(max).index < durable.index) part.acknowledged.set(term, node);
 }
 
 /** R6: durable batches only, each under the one before. */

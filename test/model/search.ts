@@ -185,21 +185,21 @@ export class Search {
   #answer(state: Int32Array, moved: number): void {
     const slots = this.#slots;
     state[slots + moved] = this.#saidBy(state, moved);
-    for (let quiet = 0, slot = moved, news = moved; quiet < slots; ) {
+    for (let quiet = 0, slot = moved, fresh = moved; quiet < slots; ) {
       slot = (slot + 1) % slots;
       quiet++;
       const before = state[slots + slot] as number;
-      if (slot !== moved && news === moved && !this.#isNews(state, slot, moved)) continue;
+      if (slot !== moved && fresh === moved && !this.#isFresh(state, slot, moved)) continue;
       const after = this.#saidBy(state, slot);
       if (after === before) continue;
       state[slots + slot] = after;
-      news = slot;
+      fresh = slot;
       quiet = 0;
     }
   }
 
   /** Whether what `moved` is and has said makes a difference to what has been said in `slot`. */
-  #isNews(state: Int32Array, slot: number, moved: number): boolean {
+  #isFresh(state: Int32Array, slot: number, moved: number): boolean {
     const table = this.#table;
     const set = state[this.#slots + slot] as number;
     if (table.kept(state[moved] as number, set) !== set) return true;

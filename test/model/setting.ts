@@ -2,7 +2,7 @@
 import type { WorkerOptions } from '../../src/core/effects.ts';
 import type { PeerKey } from '../../src/core/messages.ts';
 import type { Configuration, LoggedConfiguration, Quorums } from '../../src/core/types.ts';
-import type { Machines } from '../sim/cores.ts';
+import type { Cores } from '../sim/cores.ts';
 import { Letters } from './letters.ts';
 import { describeConfiguration, LogNodes } from './log-nodes.ts';
 import { type Cast, nameOf, scribeName } from './names.ts';
@@ -44,7 +44,7 @@ export const OPTIONS: WorkerOptions = Object.freeze({
 });
 
 export class Setting {
-  readonly machines: Machines;
+  readonly cores: Cores;
   readonly cast: Cast;
   readonly nodes = new LogNodes();
   readonly letters: Letters;
@@ -56,8 +56,8 @@ export class Setting {
   readonly #configurations = new Map<string, Configuration>();
   readonly #known = new Map<Configuration, string>();
 
-  constructor(machines: Machines, cast: Cast, bounds: Bounds, options: WorkerOptions, quorums?: Quorums) {
-    this.machines = machines;
+  constructor(cores: Cores, cast: Cast, bounds: Bounds, options: WorkerOptions, quorums?: Quorums) {
+    this.cores = cores;
     this.cast = cast;
     this.bounds = bounds;
     this.options = options;

@@ -21,7 +21,7 @@ function isSpentAtWorker(part: WorkerPart, { from, to, content }: Letter): boole
   if (content.kind === 'up') return (part.linked.get(from.slice(7, 9)) ?? -1) >= content.generation;
   if (to !== keyOfWorker(part)) return true; // no incarnation comes back
   const { message } = content;
-  const { _state: state, _leadership: leadership, _following: following } = part.machine;
+  const { _state: state, _leadership: leadership, _following: following } = part.core;
   switch (message.kind) {
     case 'readReply':
       return !isAwaited(part, message.request);
@@ -48,18 +48,18 @@ export function isMoot(asker: Part, { from, content }: Letter): boolean {
 }
 
 /** No term up to this one will be asked votes for, or led in, any more, but for one led in now. */
-function termsBehind({ machine: { _election: election, term } }: WorkerPart): number {
+function termsBehind({ core: { _election: election, term } }: WorkerPart): number {
   return election?._phase === 'voting' ? Math.min(term, election._term - 1) : term;
 }
 
 /** Requests are numbered upwards. */
-function isAwaited({ machine: { _state, _election, _following } }: WorkerPart, request: number): boolean {
+function isAwaited({ core: { _state, _election, _following } }: WorkerPart, request: number): boolean {
   if (request > _state._requests) return true;
   const pieces = [_election?._catchUp, _following._catchUp].flatMap((catchUp) => catchUp?._pieces ?? []);
   return pieces.some(({ number, answer }) => number === request && answer === null);
 }
 
-function isProbing({ machine: { _state, _election, _leadership } }: WorkerPart, round: number): boolean {
+function isProbing({ core: { _state, _election, _leadership } }: WorkerPart, round: number): boolean {
   const isHeard = _election !== null && _election._phase !== 'voting' && _election._round === round;
   if (round > _state._requests || isHeard) return true;
   return [...(_leadership?._disks._asked.values() ?? [])].some((asked) => asked.round === round);

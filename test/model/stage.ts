@@ -10,7 +10,7 @@ import type { Setting } from './setting.ts';
 import { change, crashWorker, newWorker, propose, receiveAtWorker, tick, type WorkerPart } from './worker-part.ts';
 
 /** More deliveries than this in one exchange is two machines that never come to rest. */
-const MOST_DELIVERIES = 2000;
+const MAX_DELIVERIES = 2000;
 
 export class Stage {
   readonly setting: Setting;
@@ -116,7 +116,7 @@ export class Stage {
   /** Those named hear each other, and their disks complete, until nothing is under way or `enough`. */
   exchange(slots: readonly number[], enough: () => boolean = () => false): void {
     for (let turn = 0, moved = true; moved && !enough(); turn++) {
-      if (turn > MOST_DELIVERIES) throw new Error('they never come to rest');
+      if (turn > MAX_DELIVERIES) throw new Error('they never come to rest');
       moved = false;
       for (const from of slots) {
         for (const to of slots) {
@@ -134,7 +134,7 @@ export class Stage {
 
   /** The worker becomes leader by the votes of these scribes; what it sends then is under way. */
   elect(worker: number, ...scribes: readonly number[]): void {
-    const leads = (): boolean => this.worker(worker).machine.role === 'leader';
+    const leads = (): boolean => this.worker(worker).core.role === 'leader';
     for (let tries = 0; tries < 6 && !leads(); tries++) {
       this.lapse(...scribes);
       this.tick(worker);

@@ -6,7 +6,7 @@ import type { WorkerEffects, WorkerEvent } from '../../src/core/effects.ts';
 import type { MembershipChange } from '../../src/core/membership.ts';
 import type { PeerKey, ProbeReply, VoteReply } from '../../src/core/messages.ts';
 import type { Batch, Configuration, EntryId, LoggedConfiguration } from '../../src/core/types.ts';
-import type { WorkerMachine } from '../../src/core/worker/core.ts';
+import type { WorkerCore } from '../../src/core/worker/core.ts';
 import { demand } from '../sim/violation.ts';
 import { forgetAtWorker } from './forget.ts';
 import type { Content, Letter } from './letters.ts';
@@ -19,7 +19,7 @@ interface OpenCatchUp {
   readonly _pieces: readonly { readonly number: number; readonly answer: unknown }[];
 }
 
-export type OpenWorker = WorkerMachine & {
+export type OpenWorker = WorkerCore & {
   readonly _state: {
     readonly term: number;
     readonly peers: ReadonlyMap<PeerKey, unknown>;
@@ -52,7 +52,7 @@ export interface Leadership {
 
 export interface WorkerPart {
   readonly kind: 'worker';
-  machine: OpenWorker;
+  core: OpenWorker;
   now: number;
   incarnation: string;
   generation: number;
@@ -91,10 +91,10 @@ function build(kind: Batch['kind'], term: number, configuration?: Configuration)
 }
 
 /** The node that the machine's log ends at: its last batch is one, or the window shows none and the log was cut back at most. */
-function tipOf({ nodes }: Setting, { machine, tip }: WorkerPart): number {
-  const last = machine._state.log._batches.at(-1);
+function tipOf({ nodes }: Setting, { core, tip }: WorkerPart): number {
+  const last = core._state.log._batches.at(-1);
   if (last !== undefined) return nodes.of(last)?.number ?? 0;
-  const { index, term } = machine.tail;
+  const { index, term } = core.tail;
   const number = nodes.covering(tip, index);
   demand(nodes.idOf(number).term === term, 'invented-batch', () => `a log ends at ${index}@${term}`);
   return number;
@@ -103,7 +103,7 @@ function tipOf({ nodes }: Setting, { machine, tip }: WorkerPart): number {
 export function newWorker(setting: Setting, slot: number, members: number): WorkerPart {
   const part: WorkerPart = {
     kind: 'worker',
-    machine: start(setting, slot, 0, members, 0),
+    core: start(setting, slot, 0, members, 0),
     now: 0,
     incarnation: incarnationOf(setting, slot, 0),
     generation: 0,
@@ -144,7 +144,7 @@ const incarnationOf = (setting: Setting, slot: number, generation: number): stri
 function start(setting: Setting, slot: number, generation: number, members: number, now: number): OpenWorker {
   const name = nameOf(setting.cast, slot);
   const identity = { workerId: name, incarnation: incarnationOf(setting, slot, generation), address: name };
-  return new setting.machines.WorkerMachine({
+  return new setting.cores.WorkerCore({
     identity,
     configuration: setting.contact(members),
     options: setting.options,
@@ -169,9 +169,9 @@ function tell(setting: Setting, slot: number, part: WorkerPart, content: Content
   }
 }
 
-export function textOfWorker(setting: Setting, { machine, now, sent: _, ...rest }: WorkerPart): string {
+export function textOfWorker(setting: Setting, { core, now, sent: _, ...rest }: WorkerPart): string {
   const origin = { now, durableWrite: 0, nameOf: setting.nameOf };
-  return `${textOf(machine, origin)}${textOf(rest, origin)}`;
+  return `${textOf(core, origin)}${textOf(rest, origin)}`;
 }
 
 /** A letter arrives; messages of who is not linked are lost. */
@@ -180,7 +180,7 @@ export function receiveAtWorker(
   before: WorkerPart,
   { from, to, content }: Letter,
 ): WorkerPart | null {
-  const isLinked = before.machine._state.peers.has(from);
+  const isLinked = before.core._state.peers.has(from);
   if (content.kind === 'message') {
     if (!isLinked || to !== keyOfWorker(before)) return null;
     const { message } = content;
@@ -210,7 +210,7 @@ export function receiveAtWorker(
 
 /** Time passes until its machine wants to be woken. */
 export function tick(setting: Setting, before: WorkerPart): WorkerPart | null {
-  const { wakeAt } = before.machine;
+  const { wakeAt } = before.core;
   if (wakeAt === Number.POSITIVE_INFINITY || before.ticks >= setting.bounds.ticks) return null;
   const part = copy(before);
   part.ticks++;
@@ -221,10 +221,10 @@ export function tick(setting: Setting, before: WorkerPart): WorkerPart | null {
 
 /** A client's command. */
 export function propose(setting: Setting, before: WorkerPart): WorkerPart | null {
-  if (!before.machine.canPropose || before.commands >= setting.bounds.commands) return null;
+  if (!before.core.canPropose || before.commands >= setting.bounds.commands) return null;
   const part = copy(before);
   part.commands++;
-  const { batch } = setting.nodes.grow(part.tip, 'command', part.machine.term);
+  const { batch } = setting.nodes.grow(part.tip, 'command', part.core.term);
   take(setting, part, { kind: 'propose', batch });
   return part;
 }
@@ -252,7 +252,7 @@ export function crashWorker(setting: Setting, slot: number, before: WorkerPart, 
   part.generation++;
   part.ticks = 0;
   part.incarnation = incarnationOf(setting, slot, part.generation);
-  part.machine = start(setting, slot, part.generation, members, part.now);
+  part.core = start(setting, slot, part.generation, members, part.now);
   part.floors = new Map();
   part.asked = new Set();
   part.tip = 0;
@@ -271,8 +271,8 @@ export function standsFor({ _election: election }: OpenWorker): number {
 function take(setting: Setting, part: WorkerPart, event: WorkerEvent): void {
   building = { part, setting };
   try {
-    const effects = part.machine.step(event, part.now);
-    forgetAtWorker(setting, part.machine);
+    const effects = part.core.step(event, part.now);
+    forgetAtWorker(setting, part.core);
     carryOut(setting, part, effects);
   } finally {
     building = null;
@@ -307,9 +307,9 @@ function carryOut(setting: Setting, part: WorkerPart, effects: WorkerEffects): v
 
 /** A leader starts from the log it was elected with and only appends to it. */
 function leads({ nodes }: Setting, part: WorkerPart, before: number): void {
-  const { machine, incarnation: self, tip } = part;
-  if (machine.role !== 'leader') return;
-  const { term } = machine;
+  const { core, incarnation: self, tip } = part;
+  if (core.role !== 'leader') return;
+  const { term } = core;
   const known = part.leaderships.find((each) => each.term === term && each.incarnation === self);
   if (known !== undefined) {
     demand(nodes.contains(tip, known.tip), 'leader-rewrites-log', () => `term ${term}`);

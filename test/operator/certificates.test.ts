@@ -6,7 +6,7 @@ import { chmodSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, s
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, beforeEach, describe, test } from 'node:test';
-import { silentLog } from '../../src/base/log.ts';
+import { silentLogger } from '../../src/base/log.ts';
 import { type Authority, createAuthorityDirectory } from '../../src/operator/pki/authority.ts';
 import {
   certificateAt,
@@ -151,7 +151,11 @@ describe('certificates in directories', () => {
     const directory = join(root, 'a');
     let renewed = (): void => {};
     const warnings: string[] = [];
-    const log = { ...silentLog, info: () => renewed(), warn: (_: object, message: string) => warnings.push(message) };
+    const log = {
+      ...silentLogger,
+      info: () => renewed(),
+      warn: (_: object, message: string) => warnings.push(message),
+    };
     const serial = async (): Promise<string> => serialOf((await certificateAt(directory))!.certificate);
     await certify(authority, directory, order('scribe', 'a', FEW_MINUTES));
 

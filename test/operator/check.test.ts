@@ -3,15 +3,15 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import type { HostStatus } from '../../src/status/process-status.ts';
-import type { DiskTimes, ScribeStatus, WorkerStatus } from '../../src/status/status.ts';
 import { scribeKey } from '../../src/core/messages.ts';
-import type { LineStatus } from '../../src/links/tcp-statistics.ts';
 import type { LinksStatus } from '../../src/links/links.ts';
+import type { TcpStatus } from '../../src/links/tcp-statistics.ts';
 import { judge } from '../../src/operator/check/check.ts';
 import type { Facts } from '../../src/operator/check/facts.ts';
 import { FINDINGS } from '../../src/operator/check/findings.ts';
 import type { BrokenLink, ClusterStatus } from '../../src/operator/monitor/cluster-status.ts';
+import type { HostStatus } from '../../src/status/process-status.ts';
+import type { DiskTimes, ScribeStatus, WorkerStatus } from '../../src/status/status.ts';
 import { madeUpCluster, madeUpScribe, madeUpWorker, uuidOf } from '../harness/made-up-status.ts';
 import { rowsUnder } from '../tidy/tables.ts';
 
@@ -27,10 +27,10 @@ const HOST: HostStatus = {
 };
 const host = (given: Partial<HostStatus>): { host: HostStatus } => ({ host: { ...HOST, ...given } });
 
-const SOUND: LineStatus = { roundTripMicros: 200, packets: 3000, lostPackets: 1 };
-const linksTo = (line: LineStatus, wanted: LinksStatus['wanted'] = []): LinksStatus => ({
+const SOUND: TcpStatus = { roundTripMicros: 200, packets: 3000, lostPackets: 1 };
+const linksTo = (line: TcpStatus, wanted: LinksStatus['wanted'] = []): LinksStatus => ({
   transport: 'uws',
-  fallbackReason: null,
+  uwsUnavailableReason: null,
   peers: [{ key: scribeKey(uuidOf('b')), remote: 'b:1', outboxBytes: 0, line }],
   wanted,
   accepted: 1,
@@ -43,7 +43,7 @@ const LEARNER = madeUpWorker({ workerId: 'w2', incarnation: '22'.repeat(16), lin
 const W2 = { workerId: 'w2', address: 'w2:1' };
 
 const scribe = (scribeId: string, given: Partial<ScribeStatus> = {}): ScribeStatus =>
-  madeUpScribe({ scribeId, doubt: null, freeBytes: 2 ** 36, workers: [W2], ...host({}), ...given });
+  madeUpScribe({ scribeId, durabilityWarning: null, freeBytes: 2 ** 36, workers: [W2], ...host({}), ...given });
 
 interface Planted extends Partial<ClusterStatus> {
   /** Changes to scribe `b`, the leader `w1` and the learner `w2`. */
@@ -55,7 +55,7 @@ interface Planted extends Partial<ClusterStatus> {
 }
 
 function factsWith({ b, w1, w2, own, times, ...cluster }: Planted): Facts {
-  const usual = { p50Micros: 900, maxMicros: 5000 };
+  const typical = { p50Micros: 900, maxMicros: 5000 };
   return {
     cluster: madeUpCluster({
       scribes: [scribe('a'), scribe('b', b), scribe('c')],
@@ -66,7 +66,7 @@ function factsWith({ b, w1, w2, own, times, ...cluster }: Planted): Facts {
       clocks: ['a', 'b', 'c', 'w1', 'w2'].map((server) => ({ server, aheadMillis: 12, withinMillis: 15 })),
       ...cluster,
     }),
-    diskTimes: new Map(Object.entries({ a: usual, b: usual, c: usual, ...times })),
+    diskTimes: new Map(Object.entries({ a: typical, b: typical, c: typical, ...times })),
     own: { ...HOST, ...own },
   };
 }
@@ -113,7 +113,13 @@ const FAULTS: readonly (readonly [string, Planted, keyof typeof FINDINGS, string
     'disk of scribe b',
     /hung for more than a second 5 times/,
   ],
-  ['a disk that does not sync', { b: { doubt: 'tmpfs is memory' } }, 'unsynced-disk', 'disk of scribe b', /memory/],
+  [
+    'a disk that does not sync',
+    { b: { durabilityWarning: 'tmpfs is memory' } },
+    'unsynced-disk',
+    'disk of scribe b',
+    /memory/,
+  ],
   [
     'a link that loses packets',
     { w1: { links: linksTo({ ...SOUND, lostPackets: 90 }) } },
@@ -157,7 +163,7 @@ const FAULTS: readonly (readonly [string, Planted, keyof typeof FINDINGS, string
     /linked to a, b, c, but does not answer at w2:1/,
   ],
   ['a scribe that gives a wrong address', { b: { address: '0.0.0.0:1' } }, 'wrong-address', 'scribe b', /0\.0\.0\.0/],
-  ['a full disk', { b: { noSpace: true, lacks: 'NO_SPACE' } }, 'full-disk', 'disk of scribe b', /no room/],
+  ['a full disk', { b: { noSpace: true, shortage: 'NO_SPACE' } }, 'full-disk', 'disk of scribe b', /no room/],
   ['a disk that is almost full', { b: { freeBytes: 2 ** 28 } }, 'little-space', 'disk of scribe b', /256\.0 MiB/],
   [
     'few descriptors',

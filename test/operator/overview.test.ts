@@ -1,10 +1,10 @@
 /** The three questions of an operator, answered from made-up statuses of servers. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import type { HistoryStatus, PastEvent } from '../../src/status/event-history.ts';
-import type { ScribeStatus, WorkerStatus } from '../../src/status/status.ts';
 import type { ClusterStatus, ScribeReport } from '../../src/operator/monitor/cluster-status.ts';
 import { overviewOf } from '../../src/operator/monitor/overview.ts';
+import type { HistoryStatus, PastEvent } from '../../src/status/event-history.ts';
+import type { ScribeStatus, WorkerStatus } from '../../src/status/status.ts';
 import { madeUpCluster, madeUpScribe, madeUpWorker } from '../harness/made-up-status.ts';
 
 const event = (kind: PastEvent['kind'], ageMillis: number, given: Partial<PastEvent>): PastEvent => ({

@@ -7,13 +7,13 @@ import { encodeCommand } from '../../src/kv/store/entry-codec.ts';
 import { KEY_VALUE_STORE } from '../../src/kv/store/module.ts';
 import { MachineHost } from '../../src/machine/host.ts';
 import { machineBatch } from '../../src/machine/tasks.ts';
-import { createCluster, formatScribe } from '../../src/operator/files/cluster-file.ts';
 import { type History, withClusterHistory, withDirectoryHistory } from '../../src/operator/control/log-source.ts';
 import { replay } from '../../src/operator/control/replay.ts';
+import { createCluster, formatScribe } from '../../src/operator/files/cluster-file.ts';
 import { ScribeNode } from '../../src/scribe/node.ts';
+import { freePorts } from '../../src/tools/cluster/ports.ts';
 import { decodeBatches, encodeBatch } from '../../src/wire/batch/batch.ts';
 import { EntryWriter } from '../../src/wire/batch/entries.ts';
-import { freePorts } from '../../src/tools/cluster/ports.ts';
 import { SEGMENT_BYTES, TestJournal, temporaryDirectory } from '../storage/temporary.ts';
 import { coverStart, sourceOf } from './snapshot-sources.ts';
 

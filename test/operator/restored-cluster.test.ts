@@ -3,7 +3,12 @@ import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { createCluster, formatScribe, readClusterFile, writeClusterFile } from '../../src/operator/files/cluster-file.ts';
+import {
+  createCluster,
+  formatScribe,
+  readClusterFile,
+  writeClusterFile,
+} from '../../src/operator/files/cluster-file.ts';
 import { OfflineJournal } from '../../src/operator/offline/offline-journal.ts';
 import { formatFromSnapshot, restoredFrom } from '../../src/operator/offline/restored-cluster.ts';
 import { StoppedScribe } from '../../src/operator/offline/stopped-scribe.ts';

@@ -6,7 +6,12 @@ import { watch } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Configuration } from '../../src/core/types.ts';
-import { type ClusterFile, createCluster, formatScribe, readClusterFile } from '../../src/operator/files/cluster-file.ts';
+import {
+  type ClusterFile,
+  createCluster,
+  formatScribe,
+  readClusterFile,
+} from '../../src/operator/files/cluster-file.ts';
 import { OfflineJournal } from '../../src/operator/offline/offline-journal.ts';
 import { StoppedScribe } from '../../src/operator/offline/stopped-scribe.ts';
 import { planRecovery, recover } from '../../src/operator/offline/unsafe-recovery.ts';
@@ -136,7 +141,7 @@ test('P31 R24: a log that begins at a snapshot is copied with it, from any disk 
     ],
   );
   damageFirst(b, BLOCKS[2]!);
-  await assert.rejects(planRecovery([a, b], false), { code: 'ROTTEN', message: /begins after entry 5, and none/ });
+  await assert.rejects(planRecovery([a, b], false), { code: 'CORRUPT', message: /begins after entry 5, and none/ });
 });
 
 test('P31 R31: the new log ends before an entry that no disk can read', async () => {

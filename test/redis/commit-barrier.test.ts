@@ -4,8 +4,8 @@ import { test } from 'node:test';
 import { setImmediate as settled } from 'node:timers/promises';
 import fc from 'fast-check';
 import { MAX_ENTRY_BYTES } from '../../src/core/limits.ts';
-import { EffectJoiner } from '../../src/redis/replication/entries.ts';
-import { Rounds } from '../../src/redis/commit-barrier.ts';
+import { CommitBarrier } from '../../src/redis/commit-barrier.ts';
+import { ReplicationJoiner } from '../../src/redis/replication/entries.ts';
 import { ManualClock } from '../manual-clock.ts';
 
 const START = 1000;
@@ -13,35 +13,35 @@ const START = 1000;
 /** Knows by itself what is committed, and checks each release against that. */
 class World {
   readonly clock = new ManualClock();
-  readonly rounds: Rounds;
+  readonly barrier: CommitBarrier;
   readonly executed: Buffer[] = [];
   readonly committed: Uint8Array[] = [];
   replies = 0;
   released = 0;
   marks = 0;
-  hasRoom = true;
+  hasSpace = true;
   #inTransit = Buffer.alloc(0);
-  #moment = 0;
+  #outlier = 0;
   /** The latest moment at which the worker is known to have led. */
   #ledAt = -1;
   #questions: (() => void)[] = [];
   #answers: (() => void)[] = [];
   #confirmations: (() => void)[] = [];
-  readonly #appended: { readonly entry: Uint8Array; readonly moment: number }[] = [];
-  readonly #joiner = new EffectJoiner();
+  readonly #appended: { readonly entry: Uint8Array; readonly outlier: number }[] = [];
+  readonly #joiner = new ReplicationJoiner();
 
   constructor() {
-    this.rounds = new Rounds({
+    this.barrier = new CommitBarrier({
       clock: this.clock,
       offset: START,
       firstEntry: Uint8Array.of(1),
       askOffset: () => this.#askOffset(),
-      append: (entry) => this.hasRoom && this.#appended.push({ entry, moment: this.#moment++ }) > 0,
+      append: (entry) => this.hasSpace && this.#appended.push({ entry, outlier: this.#outlier++ }) > 0,
       confirm: () =>
         new Promise((resolve) => {
-          const moment = this.#moment++;
+          const outlier = this.#outlier++;
           this.#confirmations.push(() => {
-            this.#ledAt = Math.max(this.#ledAt, moment);
+            this.#ledAt = Math.max(this.#ledAt, outlier);
             resolve();
           });
         }),
@@ -56,8 +56,8 @@ class World {
     const effects = Buffer.alloc(bytes, `${this.replies} `);
     this.executed.push(effects);
     this.#inTransit = Buffer.concat([this.#inTransit, effects]);
-    const [number, shows, came] = [this.replies++, endOf(this.executed), this.#moment++];
-    this.rounds.after(() => {
+    const [number, shows, came] = [this.replies++, endOf(this.executed), this.#outlier++];
+    this.barrier.after(() => {
       assert.ok(endOf(this.committed) >= shows, 'a reply shows only what is committed');
       assert.ok(this.#ledAt > came, 'the worker has led after the reply came');
       assert.equal(number, this.released++, 'replies keep their order');
@@ -68,7 +68,7 @@ class World {
     if (this.marks > 0) return;
     this.marks++;
     let offset = 0;
-    this.rounds.mark({
+    this.barrier.mark({
       askOffset: async () => (offset = await this.#askOffset()),
       reached: () => {
         assert.equal(endOf(this.committed), offset, 'a copy has exactly the effects that are committed');
@@ -81,7 +81,7 @@ class World {
   deliver(bytes: number): void {
     const delivered = this.#inTransit.subarray(0, bytes);
     this.#inTransit = this.#inTransit.subarray(bytes);
-    if (delivered.length > 0) this.rounds.receive(delivered);
+    if (delivered.length > 0) this.barrier.receive(delivered);
   }
 
   question(): void {
@@ -97,11 +97,11 @@ class World {
   }
 
   commit(): void {
-    const { entry, moment } = this.#appended.shift() ?? {};
-    if (entry === undefined || moment === undefined) return;
-    this.#ledAt = Math.max(this.#ledAt, moment);
+    const { entry, outlier } = this.#appended.shift() ?? {};
+    if (entry === undefined || outlier === undefined) return;
+    this.#ledAt = Math.max(this.#ledAt, outlier);
     if (entry[0] !== 1) this.committed.push(...this.#joiner.add(entry));
-    this.rounds.entryCommitted();
+    this.barrier.entryCommitted();
   }
 
   #askOffset(): Promise<number> {
@@ -129,7 +129,7 @@ const STEPS: readonly ((world: World, size: number) => void)[] = [
   (world) => world.clock.advance(2),
   (world) => world.mark(),
   (world, size) => {
-    world.hasRoom = size > 15;
+    world.hasSpace = size > 15;
   },
 ];
 
@@ -144,7 +144,7 @@ test('R11, R19: a reply leaves after all that it shows is committed, and every r
       STEPS[kind]!(world, size);
       await settled();
     }
-    world.hasRoom = true;
+    world.hasSpace = true;
     for (let turn = 0; turn < 100 && (world.released < world.replies || world.marks > 0); turn++) {
       for (const progress of PROGRESS) {
         progress(world, 0);
@@ -167,7 +167,7 @@ test('rounds that have ended release nothing', async () => {
     progress(world, 0);
     await settled();
   }
-  world.rounds.end();
+  world.barrier.end();
   world.commit();
   assert.deepEqual([endOf(world.committed), world.released], [START + 10, 0]);
 });

@@ -2,19 +2,19 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { MAX_ENTRY_BYTES } from '../../src/core/limits.ts';
-import { abilitiesEntry, EffectJoiner, effectEntries } from '../../src/redis/replication/entries.ts';
+import { capabilitiesEntry, ReplicationJoiner, replicationEntries } from '../../src/redis/replication/entries.ts';
 
 const patterned = (length: number, seed: number): Buffer => Buffer.alloc(length, `${seed} abcdefg`);
 
 test('entries have the bytes that docs/guides/redis-engine.md describes', () => {
-  assert.equal(abilitiesEntry('redis=7.0').toString('hex'), '0172656469733d372e30');
-  assert.deepEqual(effectEntries([Buffer.from('ab'), Buffer.from('c')]), [Buffer.from('03616263', 'hex')]);
-  const shapes = effectEntries([Buffer.alloc(MAX_ENTRY_BYTES)]).map((entry) => [entry[0], entry.length]);
+  assert.equal(capabilitiesEntry('redis=7.0').toString('hex'), '0172656469733d372e30');
+  assert.deepEqual(replicationEntries([Buffer.from('ab'), Buffer.from('c')]), [Buffer.from('03616263', 'hex')]);
+  const shapes = replicationEntries([Buffer.alloc(MAX_ENTRY_BYTES)]).map((entry) => [entry[0], entry.length]);
   assert.deepEqual(shapes, [
     [2, MAX_ENTRY_BYTES],
     [3, 2],
   ]);
-  assert.deepEqual(effectEntries([]), []);
+  assert.deepEqual(replicationEntries([]), []);
 });
 
 test('effects of any size come out whole, and only with their last entry', () => {
@@ -24,8 +24,8 @@ test('effects of any size come out whole, and only with their last entry', () =>
   );
   const property = fc.property(fc.array(length, { minLength: 1, maxLength: 5 }), (lengths) => {
     const effects = lengths.map(patterned);
-    const entries = effectEntries(effects);
-    const joiner = new EffectJoiner();
+    const entries = replicationEntries(effects);
+    const joiner = new ReplicationJoiner();
     const given = entries.map((entry) => Buffer.concat(joiner.add(entry)));
     assert.ok(entries.every((entry) => entry.length <= MAX_ENTRY_BYTES));
     assert.ok(given.slice(0, -1).every(({ length }) => length === 0));
@@ -35,12 +35,12 @@ test('effects of any size come out whole, and only with their last entry', () =>
 });
 
 test('effects that a leader has left unfinished are dropped when the next one begins', () => {
-  const joiner = new EffectJoiner();
+  const joiner = new ReplicationJoiner();
   joiner.enter(1);
-  joiner.add(effectEntries([Buffer.alloc(2 * MAX_ENTRY_BYTES)])[0]!);
+  joiner.add(replicationEntries([Buffer.alloc(2 * MAX_ENTRY_BYTES)])[0]!);
   joiner.enter(1);
   assert.equal(joiner.isWhole, false);
   joiner.enter(2);
   assert.equal(joiner.isWhole, true);
-  assert.equal(Buffer.concat(joiner.add(effectEntries([Buffer.from('new')])[0]!)).toString(), 'new');
+  assert.equal(Buffer.concat(joiner.add(replicationEntries([Buffer.from('new')])[0]!)).toString(), 'new');
 });

@@ -1,8 +1,8 @@
 /** Links that stay open between questions for a status. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ANYBODY } from '../../src/rpc/status-queries.ts';
 import { StatusLinks } from '../../src/rpc/status-links.ts';
+import { ANYBODY } from '../../src/rpc/status-queries.ts';
 import { ScriptedWorker } from '../client/scripted-worker.ts';
 
 /** Asks the worker, has it answer with this term, and returns what `ask` made of it. */

@@ -41,7 +41,7 @@ test('a worker that still reads its log is waited for, however long that takes',
   const started = systemClock.now();
   const seen: number[] = [];
   const leader = await awaitLeader([worker.address], {
-    patienceMillis: 500,
+    timeoutMillis: 500,
     onReplay: ({ appliedIndex }) => seen.push(appliedIndex),
   });
   assert.equal(leader.appliedIndex, 100);
@@ -54,5 +54,5 @@ test('a worker that still reads its log is waited for, however long that takes',
 
 test('a worker that does not move is given up', async () => {
   await using worker = await replayingWorker(Number.MAX_SAFE_INTEGER);
-  await assert.rejects(awaitLeader([worker.address], { patienceMillis: 0 }), { code: 'NO_LEADER' });
+  await assert.rejects(awaitLeader([worker.address], { timeoutMillis: 0 }), { code: 'NO_LEADER' });
 });

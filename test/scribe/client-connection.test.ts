@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { ScriptoriumError } from '../../src/errors.ts';
 import { openClientConnection, type ScribeBackend } from '../../src/scribe/client-connection.ts';
-import { decodeReply, encodeRequest } from '../../src/wire/client-protocol.ts';
 import { encodeEntry } from '../../src/wire/batch/entries.ts';
+import { decodeReply, encodeRequest } from '../../src/wire/client-protocol.ts';
 import { livenessOf, PING } from '../../src/wire/liveness.ts';
 import { MAX_BLOCK_REQUESTS } from '../../src/wire/snapshot.ts';
 import { REQUESTS } from '../wire/samples.ts';
@@ -22,8 +22,8 @@ function open(snapshots: ScribeBackend['snapshots'] = NO_SNAPSHOTS) {
     close: (_code: number, reason: string) => void closings.push(reason),
     outboxBytes: 0,
     received: 0,
-    breakOff: () => {},
-    handOver: () => {},
+    abort: () => {},
+    setHandlers: () => {},
     certified: null,
     remote: 'test',
   };

@@ -55,7 +55,7 @@ describe('a driven scribe with entries 1 to 4 of term 1', () => {
   const append = (...batches: Batch[]): void =>
     receive(LEADER, {
       kind: 'append',
-      silenceMillis: 0,
+      leaderTimeoutMillis: 0,
       leaseMillis: 0,
       term: 1,
       incarnation: 'v1',
@@ -126,10 +126,10 @@ describe('a driven scribe with entries 1 to 4 of term 1', () => {
     store.lost = [{ from: 3, to: 3 }];
     driver.damaged();
     offer(batch(3, 1));
-    assert.deepEqual(driver.machine.damaged, [{ from: 3, to: 3 }]);
+    assert.deepEqual(driver.core.damaged, [{ from: 3, to: 3 }]);
     store.lost = [];
     driver.durable(store.tickets, 1);
-    assert.deepEqual(driver.machine.damaged, []);
+    assert.deepEqual(driver.core.damaged, []);
   });
 
   test('R29: a batch that the journal has healed itself, by moving it, is damaged no more', () => {
@@ -138,7 +138,7 @@ describe('a driven scribe with entries 1 to 4 of term 1', () => {
     store.lost = [];
     store.refusal = new ScriptoriumError('BAD_OPTION', 'index 3 is not damaged');
     offer(batch(3, 1));
-    assert.deepEqual(driver.machine.damaged, []);
+    assert.deepEqual(driver.core.damaged, []);
     assert.equal(failure, null);
   });
 });

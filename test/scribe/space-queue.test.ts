@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { Append, Message } from '../../src/core/messages.ts';
 import type { Batch } from '../../src/core/types.ts';
-import { type Room, SpaceGate } from '../../src/scribe/space-queue.ts';
+import { type FreeSpace, SpaceQueue } from '../../src/scribe/space-queue.ts';
 
 /** So many bytes of batches are taken; votes and the like as long as there is a reserve. */
-class Disk implements Room {
+class Disk implements FreeSpace {
   free = 1000;
   reserve = true;
   full = false;
@@ -22,7 +22,7 @@ const id = { index: 1, term: 1 };
 const batches = (...sizes: number[]): Batch[] => sizes.map((size) => ({ bytes: new Uint8Array(size) }) as Batch);
 const append = (...sizes: number[]): Append => ({
   kind: 'append',
-  silenceMillis: 0,
+  leaderTimeoutMillis: 0,
   leaseMillis: 0,
   term: 1,
   incarnation: 'v1',
@@ -33,7 +33,7 @@ const append = (...sizes: number[]): Append => ({
   echo: false,
 });
 const vote: Message = { kind: 'vote', term: 2, incarnation: 'v1', tail: id };
-const fetch: Message = { kind: 'fetch', silenceMillis: 0, term: 1, incarnation: 'v1', source: 'b', upTo: id };
+const fetch: Message = { kind: 'fetch', leaderTimeoutMillis: 0, term: 1, incarnation: 'v1', source: 'b', upTo: id };
 const read: Message = { kind: 'read', request: 1, prev: id, asOf: null, maxBytes: 1 };
 const chunk: Message = {
   kind: 'readReply',
@@ -48,50 +48,50 @@ const taken = (): boolean => true;
 
 describe('S27: a scribe with a full disk', () => {
   test('takes every message as it is while there is room', () => {
-    const room = new SpaceGate(new Disk(), taken);
-    for (const message of [append(), append(1000), vote, fetch, read]) assert.equal(room.judge(message), 'whole');
+    const space = new SpaceQueue(new Disk(), taken);
+    for (const message of [append(), append(1000), vote, fetch, read]) assert.equal(space.judge(message), 'whole');
   });
 
   test('hears appends without storing them, from the first that does not fit until there is room for a segment', () => {
     const disk = new Disk();
-    const room = new SpaceGate(disk, taken);
+    const space = new SpaceQueue(disk, taken);
     disk.full = true;
-    assert.equal(room.judge(append(500)), 'whole', 'what still fits is stored');
-    assert.equal(room.judge(append(600, 600)), 'unstored');
-    assert.equal(room.judge(append(10)), 'unstored', 'it would leave a gap');
-    assert.equal(room.judge(append()), 'unstored');
-    for (const message of [fetch, chunk]) assert.equal(room.judge(message), 'lost');
-    for (const message of [vote, read]) assert.equal(room.judge(message), 'whole');
+    assert.equal(space.judge(append(500)), 'whole', 'what still fits is stored');
+    assert.equal(space.judge(append(600, 600)), 'unstored');
+    assert.equal(space.judge(append(10)), 'unstored', 'it would leave a gap');
+    assert.equal(space.judge(append()), 'unstored');
+    for (const message of [fetch, chunk]) assert.equal(space.judge(message), 'lost');
+    for (const message of [vote, read]) assert.equal(space.judge(message), 'whole');
     disk.full = false;
     disk.free = 10_000;
-    for (const message of [append(600, 600), append(), fetch, chunk]) assert.equal(room.judge(message), 'whole');
+    for (const message of [append(600, 600), append(), fetch, chunk]) assert.equal(space.judge(message), 'whole');
   });
 
   test('hears nothing that may have it write once the reserve is used up', () => {
     const disk = new Disk();
-    const room = new SpaceGate(disk, taken);
+    const space = new SpaceQueue(disk, taken);
     Object.assign(disk, { full: true, free: 0, reserve: false });
-    for (const message of [append(1), append(), vote, fetch, chunk]) assert.equal(room.judge(message), 'lost');
-    assert.equal(room.judge(read), 'whole');
+    for (const message of [append(1), append(), vote, fetch, chunk]) assert.equal(space.judge(message), 'lost');
+    assert.equal(space.judge(read), 'whole');
   });
 
   test('keeps what it let through and found no room for, in order, and lets nothing more through before that is written', () => {
     const disk = new Disk();
     const written: string[] = [];
-    const room = new SpaceGate<string>(disk, (record) => {
+    const space = new SpaceQueue<string>(disk, (record) => {
       if (!disk.reserve) return false;
       written.push(record);
       return true;
     });
-    room.write(['term 1', 'vote 1']);
+    space.write(['term 1', 'vote 1']);
     disk.reserve = false;
-    room.write(['vote 2']);
-    room.write(['vote 3']);
+    space.write(['vote 2']);
+    space.write(['vote 3']);
     assert.deepEqual(written, ['term 1', 'vote 1']);
     disk.reserve = true;
-    assert.equal(room.judge(append(1)), 'lost', 'it would come before the votes');
-    assert.deepEqual(room.allow({ kind: 'tick' }), { kind: 'tick' });
+    assert.equal(space.judge(append(1)), 'lost', 'it would come before the votes');
+    assert.deepEqual(space.allow({ kind: 'tick' }), { kind: 'tick' });
     assert.deepEqual(written, ['term 1', 'vote 1', 'vote 2', 'vote 3']);
-    assert.equal(room.judge(append(1)), 'whole');
+    assert.equal(space.judge(append(1)), 'whole');
   });
 });

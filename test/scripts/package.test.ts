@@ -37,7 +37,10 @@ describe('the npm package', () => {
       [manifest.bin.scriptorium, ...exported].map((path) => join(path)),
       [/\bfrom '(\.[^']+\.js)'/g, /\bimport\('(\.[^']+\.js)'\)/g, /\bnew URL\('(\.[^']+\.js)', import\.meta\.url\)/g],
     );
-    assert.ok(modules.has('dist/src/tools/bench/run.js') && modules.has('dist/src/tools/stress/run.js'), 'the search finds too little');
+    assert.ok(
+      modules.has('dist/src/tools/bench/run.js') && modules.has('dist/src/tools/stress/run.js'),
+      'the search finds too little',
+    );
     assert.deepEqual(
       [...modules].filter((path) => !files.has(path)),
       [],
@@ -55,7 +58,8 @@ describe('the npm package', () => {
   });
 
   test('has no tests, no fault injection, no source maps and no benchmark of the engine alone', () => {
-    const unwanted = /^(dist\/)?test\/|^native\/(bench|fuzz|test|testing)\/|_fault|_trace|\.map$|\.tsbuildinfo$|^scripts\/|^build\//;
+    const unwanted =
+      /^(dist\/)?test\/|^native\/(bench|fuzz|test|testing)\/|_fault|_trace|\.map$|\.tsbuildinfo$|^scripts\/|^build\//;
     assert.deepEqual(
       [...files].filter((path) => unwanted.test(path)),
       [],

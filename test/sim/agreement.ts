@@ -7,9 +7,9 @@ import type { Configuration, Voters } from '../../src/core/types.ts';
 const setsOf = ({ outgoing, ...now }: Configuration): readonly Voters[] =>
   outgoing === undefined ? [now] : [now, outgoing];
 
-function counts(set: Voters, holds: (storageUuid: string) => boolean, least: number | undefined): boolean {
+function counts(set: Voters, holds: (storageUuid: string) => boolean, min: number | undefined): boolean {
   const holding = set.scribes.filter(({ storageUuid }) => holds(storageUuid)).length;
-  return least === undefined ? 2 * holding > set.scribes.length : holding >= least;
+  return min === undefined ? 2 * holding > set.scribes.length : holding >= min;
 }
 
 /** Whether what they hold is committed. */

@@ -7,7 +7,7 @@
  */
 import type { Persist, ScribeStart } from '../../src/core/effects.ts';
 import { type Batch, type EntryId, type FoundConfiguration, type HardState, sameId } from '../../src/core/types.ts';
-import type { Room } from '../../src/scribe/space-queue.ts';
+import type { FreeSpace } from '../../src/scribe/space-queue.ts';
 import type { Random } from '../../src/tools/stress/random.ts';
 import { covering, describeId, idOf, type LogNode } from './log-tree.ts';
 import type { Snapshot } from './snapshots.ts';
@@ -22,7 +22,7 @@ export interface DiskRecord {
 }
 
 /** What a scribe's process does with its disk. `replayed` is told of each record that has become durable. */
-export interface ScribeDisk extends Room {
+export interface ScribeDisk extends FreeSpace {
   /** What is durable. */
   readonly image: Image;
   /** Handed over and not durable, oldest first. */
@@ -31,8 +31,8 @@ export interface ScribeDisk extends Room {
   start(scribeId: string, storageUuid: string): ScribeStart;
   /** False when it is full and has no room for the record, which is no batch then: for those it is asked before. */
   write(record: DiskRecord): boolean;
-  /** Begins what writes it may, each of `most` records at most where it can choose; each is to be completed once. */
-  submit(most: number): readonly number[];
+  /** Begins what writes it may, each of `max` records at most where it can choose; each is to be completed once. */
+  submit(max: number): readonly number[];
   /** A write that was begun completes; returns the number of the last record that became durable, 0 if none did. */
   complete(write: number, replayed: (record: DiskRecord) => void): number;
   /** The power goes, or the process. */
@@ -74,7 +74,7 @@ export class Image {
   /** Complete snapshots on this disk, oldest first. */
   snapshots: readonly Snapshot[] = [];
   /** Batches that can not be read back; what was cut off may still be among them. */
-  readonly rotten = new Set<LogNode>();
+  readonly corrupt = new Set<LogNode>();
 
   constructor(hardState: HardState, nodes: readonly LogNode[], commit: EntryId) {
     this.hardState = hardState;
@@ -91,10 +91,10 @@ export class Image {
   }
 
   /** The same log and snapshots, to be changed apart from this one. */
-  twin(): Image {
-    const twin = new Image(this.hardState, this.nodes, this.commit);
-    this.copyTo(twin);
-    return twin;
+  duplicate(): Image {
+    const duplicate = new Image(this.hardState, this.nodes, this.commit);
+    this.copyTo(duplicate);
+    return duplicate;
   }
 
   private copyTo(image: Image): void {
@@ -149,7 +149,7 @@ export class Image {
           () => `${describeId(idOf(fresh))} in term ${this.hardState.term}`,
         );
         this.nodes.push(fresh);
-        this.rotten.delete(fresh); // written anew
+        this.corrupt.delete(fresh); // written anew
         break;
       }
       case 'truncateSuffix': {
@@ -178,24 +178,24 @@ export class Image {
 
   /** Whether this batch is part of the log and can be read. */
   reads(node: LogNode): boolean {
-    return this.at(node.firstIndex) === node && !this.rotten.has(node);
+    return this.at(node.firstIndex) === node && !this.corrupt.has(node);
   }
 
   /** What is part of the log and can not be read. */
   get damage(): readonly LogNode[] {
-    return [...this.rotten].filter((node) => this.at(node.firstIndex) === node);
+    return [...this.corrupt].filter((node) => this.at(node.firstIndex) === node);
   }
 
   /** What opening says of a batch that holds a configuration: where it stands, and what it is if it can be read. */
   configurationIn(node: LogNode): FoundConfiguration {
     const { firstIndex, term, configuration = null } = node.batch;
-    return { id: { index: firstIndex, term }, configuration: this.rotten.has(node) ? null : configuration };
+    return { id: { index: firstIndex, term }, configuration: this.corrupt.has(node) ? null : configuration };
   }
 
   /** A copy to go back to: an old backup, or a snapshot of the machine. */
   copy(): () => void {
-    const twin = this.twin();
-    return () => twin.copyTo(this);
+    const duplicate = this.duplicate();
+    return () => duplicate.copyTo(this);
   }
 
   /** What a scribe that starts on this disk recovers. */
@@ -221,7 +221,7 @@ export class Image {
     for (let at = this.nodes.indexOf(first); at < this.nodes.length; at++) {
       const node = this.nodes[at] as LogNode;
       const { batch, lastIndex } = node;
-      if (this.rotten.has(node) || lastIndex > to || (batches.length > 0 && bytes + batch.bytes.length > maxBytes))
+      if (this.corrupt.has(node) || lastIndex > to || (batches.length > 0 && bytes + batch.bytes.length > maxBytes))
         break;
       batches.push(batch);
       bytes += batch.bytes.length;
@@ -296,18 +296,18 @@ export class Disk implements ScribeDisk {
   }
 
   /** A write is named by how many records it holds. */
-  submit(most: number): readonly number[] {
+  submit(max: number): readonly number[] {
     if (this.#writing || this.pending.length === 0 || (this.#left ?? 0) < 0) return [];
     this.#writing = true;
-    return [Math.min(this.pending.length, most)];
+    return [Math.min(this.pending.length, max)];
   }
 
   /** Any prefix of what was not durable survives: the rest was never written. */
   crash(random: Random, replayed: (record: DiskRecord) => void): void {
-    const isBehindEnd = (this.#left ?? 0) < 0;
-    this.complete(isBehindEnd ? 0 : random.integer(0, this.pending.length + 1), replayed);
+    const isTrailingData = (this.#left ?? 0) < 0;
+    this.complete(isTrailingData ? 0 : random.integer(0, this.pending.length + 1), replayed);
     this.pending = [];
-    this.#opens = !isBehindEnd;
+    this.#opens = !isTrailingData;
   }
 
   read(from: number, to: number, maxBytes: number): readonly Batch[] {
@@ -318,12 +318,12 @@ export class Disk implements ScribeDisk {
   }
 
   rot(node: LogNode): boolean {
-    this.image.rotten.add(node);
+    this.image.corrupt.add(node);
     return true;
   }
 
   scrub(node: LogNode): void {
-    if (!this.image.rotten.has(node)) return;
+    if (!this.image.corrupt.has(node)) return;
     this.#found.push(node);
     this.#known.add(node);
   }
@@ -333,14 +333,14 @@ export class Disk implements ScribeDisk {
   }
 
   knownDamage(): readonly LogNode[] {
-    return [...this.#known].filter((node) => this.image.rotten.has(node));
+    return [...this.#known].filter((node) => this.image.corrupt.has(node));
   }
 
   /** One that can be read is never replaced. */
   repair(node: LogNode, later: (run: () => void) => void, mended: () => void): boolean {
-    if (!this.image.rotten.has(node) || !this.admits(1, node.batch.bytes.length)) return false;
+    if (!this.image.corrupt.has(node) || !this.admits(1, node.batch.bytes.length)) return false;
     later(() => {
-      this.image.rotten.delete(node);
+      this.image.corrupt.delete(node);
       this.#known.delete(node);
       mended();
     });

@@ -19,7 +19,7 @@ interface Told {
 export class ElectionChecks {
   readonly #world: World;
   readonly #name: string;
-  readonly #machine: WorkerHost['machine'];
+  readonly #core: WorkerHost['core'];
   #round = 0;
   /** The request for votes judged last: made again over a new link, it is still the same. */
   #judged = '';
@@ -39,11 +39,11 @@ export class ElectionChecks {
 
   readonly #heard: HeardConfigurations;
 
-  constructor(world: World, name: string, machine: WorkerHost['machine'], contact: LoggedConfiguration) {
+  constructor(world: World, name: string, core: WorkerHost['core'], contact: LoggedConfiguration) {
     this.#heard = new HeardConfigurations(contact);
     this.#world = world;
     this.#name = name;
-    this.#machine = machine;
+    this.#core = core;
   }
 
   received(from: PeerKey, message: Message, now: number): void {
@@ -57,7 +57,7 @@ export class ElectionChecks {
       this.#heard.hear({ index: configuration.id.index, term: leading }, configuration);
     }
     if (message.kind === 'probeReply' && message.round === this.#round) this.#replies.push({ from, reply: message });
-    const { role, term } = this.#machine;
+    const { role, term } = this.#core;
     if (message.kind === 'appendReply' && role === 'leader' && message.term === term) this.#answeredAt.set(from, now);
   }
 
@@ -80,7 +80,7 @@ export class ElectionChecks {
 
   /** By the answers of a commit quorum in whose terms it may lead. */
   resumed(): void {
-    const { term } = this.#machine;
+    const { term } = this.#core;
     const may = commits(
       this.#led().configuration,
       saying(this.#replies, (reply) => reply.term <= term),
@@ -101,7 +101,7 @@ export class ElectionChecks {
     this.#unasked = this.#unasked.filter(({ at }) => now - at < 2 * this.#world.plan.worker.electionTimeoutMinMillis);
     const told = [...this.#replies, ...this.#unasked];
     this.#probed = told.filter((one) => !this.#dropped.has(one)).map(({ reply }) => reply.configuration);
-    const sets = this.#heard.inForce(this.#world.tree.endingAt(this.#machine.tail) ?? null, this.#probed);
+    const sets = this.#heard.inForce(this.#world.tree.endingAt(this.#core.tail) ?? null, this.#probed);
     const byQuorum = (what: (reply: ProbeReply) => boolean): boolean =>
       sets.some((configuration) => elects(configuration, saying(told, what)));
     const lower = byQuorum(({ term }) => term < message.term);
@@ -118,21 +118,21 @@ export class ElectionChecks {
 
   /** The configuration of the log that it leads with, and where that stands: a leader goes by nothing else. */
   #led(): { readonly index: number; readonly configuration: Configuration } {
-    const configured = this.#world.rules.leaderOf(this.#machine.term)?.tip?.configured ?? null;
+    const configured = this.#world.rules.leaderOf(this.#core.term)?.tip?.configured ?? null;
     const configuration = configured?.batch.configuration ?? { scribes: [] };
     return { index: idOf(configured).index, configuration };
   }
 
   /** After a tick: a leader has answers of a commit quorum from within an election timeout, give or take a heartbeat. */
   ticked(now: number): void {
-    if (this.#machine.role !== 'leader') return;
+    if (this.#core.role !== 'leader') return;
     const { electionTimeoutMaxMillis, heartbeatMillis } = this.#world.plan.worker;
     const { index, configuration } = this.#led();
     if (this.#configuredAt.index !== index) this.#configuredAt = { index, at: now };
-    // A newcomer's time runs from when it became one.
+    // A non-voter's time runs from when it became one.
     const since = Math.max(this.#electedAt, this.#configuredAt.at);
-    const most = electionTimeoutMaxMillis + heartbeatMillis;
-    const heard = (uuid: string): boolean => now - (this.#answeredAt.get(`scribe:${uuid}`) ?? since) <= most;
+    const max = electionTimeoutMaxMillis + heartbeatMillis;
+    const heard = (uuid: string): boolean => now - (this.#answeredAt.get(`scribe:${uuid}`) ?? since) <= max;
     demand(commits(configuration, heard), 'leader-without-quorum', () => `${this.#name} leads on`);
   }
 }

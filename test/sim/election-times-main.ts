@@ -1,18 +1,18 @@
 /** `node dist/test/sim/election-times-main.js [trials]`: writes docs/internals/testing/election-times.svg and prints the table beside it. */
 import { writeFileSync } from 'node:fs';
+import { realCores } from './cores.ts';
 import { MANNERS, measure, quantile } from './election-times.ts';
-import { realMachines } from './cores.ts';
 
 const WIDTH = 760;
 const HEIGHT = 360;
 const LEFT = 60;
 const BOTTOM = 310;
 const TOP = 20;
-const MOST_MILLIS = 350;
+const MAX_MILLIS = 350;
 const COLOURS = ['#b2182b', '#ef8a62', '#2166ac', '#1b7837'];
 
 const trials = Number(process.argv[2] ?? 1000);
-const results = MANNERS.map((manner) => ({ manner, times: measure(manner, trials, realMachines) }));
+const results = MANNERS.map((manner) => ({ manner, times: measure(manner, trials, realCores) }));
 
 console.log('| | least | median | 9 of 10 | 99 of 100 | most |\n| --- | --- | --- | --- | --- | --- |');
 for (const { manner, times } of results) {
@@ -20,10 +20,10 @@ for (const { manner, times } of results) {
   console.log(`| ${manner.name} | ${cells.join(' | ')} |`);
 }
 
-const x = (millis: number): number => LEFT + (Math.min(millis, MOST_MILLIS) / MOST_MILLIS) * (WIDTH - LEFT - 20);
+const x = (millis: number): number => LEFT + (Math.min(millis, MAX_MILLIS) / MAX_MILLIS) * (WIDTH - LEFT - 20);
 const y = (share: number): number => BOTTOM - share * (BOTTOM - TOP);
 const parts: string[] = [];
-for (let millis = 0; millis <= MOST_MILLIS; millis += 50) {
+for (let millis = 0; millis <= MAX_MILLIS; millis += 50) {
   parts.push(`<line x1="${x(millis)}" y1="${TOP}" x2="${x(millis)}" y2="${BOTTOM}" stroke="#ddd"/>`);
   parts.push(`<text x="${x(millis)}" y="${BOTTOM + 18}" text-anchor="middle">${millis}</text>`);
 }

@@ -3,24 +3,24 @@
  * replacing a leader in Ongaro's thesis (§9.3) measures it, at 15 ms a broadcast, for several ranges of the election timeout; and
  * where the leader's connections close with it (R9). A leader is lost at a random moment between two heartbeats.
  */
-import type { Machines } from './cores.ts';
+import type { Cores } from './cores.ts';
 import type { Plan } from './plan.ts';
 import { World } from './world.ts';
 
 export interface Manner {
   readonly name: string;
-  readonly leastMillis: number;
-  readonly mostMillis: number;
+  readonly minMillis: number;
+  readonly maxMillis: number;
   /** The leader's connections close with it; else it falls silent. */
   readonly closes: boolean;
 }
 
 /** The ranges of the thesis' figure that this repeats, and the crash that closes its links. */
 export const MANNERS: readonly Manner[] = [
-  { name: 'silent, 150–155 ms', leastMillis: 150, mostMillis: 155, closes: false },
-  { name: 'silent, 150–200 ms', leastMillis: 150, mostMillis: 200, closes: false },
-  { name: 'silent, 150–300 ms', leastMillis: 150, mostMillis: 300, closes: false },
-  { name: 'links close, 150–300 ms', leastMillis: 150, mostMillis: 300, closes: true },
+  { name: 'silent, 150–155 ms', minMillis: 150, maxMillis: 155, closes: false },
+  { name: 'silent, 150–200 ms', minMillis: 150, maxMillis: 200, closes: false },
+  { name: 'silent, 150–300 ms', minMillis: 150, maxMillis: 300, closes: false },
+  { name: 'links close, 150–300 ms', minMillis: 150, maxMillis: 300, closes: true },
 ];
 
 /** One way; a request to all and the answers of a majority take twice that. */
@@ -30,7 +30,7 @@ const HEARTBEAT_MILLIS = 75;
 const GIVE_UP_MILLIS = 20_000;
 
 const adaptTo =
-  ({ leastMillis, mostMillis }: Manner) =>
+  ({ minMillis, maxMillis }: Manner) =>
   (plan: Plan): Plan => ({
     ...plan,
     scribes: 5,
@@ -46,16 +46,16 @@ const adaptTo =
     worker: {
       ...plan.worker,
       heartbeatMillis: HEARTBEAT_MILLIS,
-      electionTimeoutMinMillis: leastMillis,
-      electionTimeoutMaxMillis: mostMillis,
+      electionTimeoutMinMillis: minMillis,
+      electionTimeoutMaxMillis: maxMillis,
       maxFedLearners: 64,
       maxUnappliedBytes: 1 << 20,
     },
   });
 
 /** Milliseconds from the loss of a leader to the election of the next one. */
-export function timeWithoutLeader(seed: number, manner: Manner, machines: Machines): number {
-  const world = new World(seed, machines, null, adaptTo(manner));
+export function timeWithoutLeader(seed: number, manner: Manner, cores: Cores): number {
+  const world = new World(seed, cores, null, adaptTo(manner));
   const { schedule, network } = world;
   for (const site of world.scribes) world.startScribe(site);
   for (const site of world.workers) world.startWorker(site);
@@ -63,11 +63,11 @@ export function timeWithoutLeader(seed: number, manner: Manner, machines: Machin
     const end = schedule.now + millis;
     while (schedule.runNext(end) && !done());
   };
-  until(GIVE_UP_MILLIS, () => world.leader?.machine.canPropose === true);
+  until(GIVE_UP_MILLIS, () => world.leader?.core.canPropose === true);
   until(2000 + world.random.next() * HEARTBEAT_MILLIS, () => false);
   const lost = world.leader;
   if (lost === null) throw new Error('no leader to lose');
-  const { term } = lost.machine;
+  const { term } = lost.core;
   const from = schedule.now;
   if (manner.closes) lost.crash(false);
   else {
@@ -77,8 +77,7 @@ export function timeWithoutLeader(seed: number, manner: Manner, machines: Machin
       network.cut(other, lost.site);
     }
   }
-  const isReplaced = (): boolean =>
-    world.liveWorkers.some(({ machine }) => machine.role === 'leader' && machine.term > term);
+  const isReplaced = (): boolean => world.liveWorkers.some(({ core }) => core.role === 'leader' && core.term > term);
   until(GIVE_UP_MILLIS, isReplaced);
   return schedule.now - from;
 }
@@ -86,7 +85,7 @@ export function timeWithoutLeader(seed: number, manner: Manner, machines: Machin
 export const quantile = (sorted: readonly number[], share: number): number =>
   sorted[Math.min(sorted.length - 1, Math.floor(share * sorted.length))] as number;
 
-export function measure(manner: Manner, trials: number, machines: Machines): readonly number[] {
-  const times = Array.from({ length: trials }, (_, trial) => timeWithoutLeader(trial + 1, manner, machines));
+export function measure(manner: Manner, trials: number, cores: Cores): readonly number[] {
+  const times = Array.from({ length: trials }, (_, trial) => timeWithoutLeader(trial + 1, manner, cores));
   return times.sort((left, right) => left - right);
 }

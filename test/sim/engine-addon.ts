@@ -80,7 +80,7 @@ const isCode = (error: unknown, codes: readonly string[]): boolean =>
   codes.includes((error as { readonly code?: string }).code ?? '');
 
 /** The engine says that what it was asked for is there and can not be read. */
-export const isDamage = (error: unknown): boolean => isCode(error, ['ROTTEN', 'UNCERTAIN_TAIL']);
+export const isDamage = (error: unknown): boolean => isCode(error, ['CORRUPT', 'UNCERTAIN_TAIL']);
 /** It is not durable, or not there. */
 export const isBeyondTail = (error: unknown): boolean => isCode(error, ['BEYOND_TAIL']);
 /** The log starts later. */

@@ -194,14 +194,14 @@ export class EngineDisk implements ScribeDisk {
     this.#isDown = true;
     // A repair that was on its way may have come through.
     for (const { node } of this.#mending.splice(0)) {
-      if (this.image.at(node.firstIndex) === node && this.#isReadable(node)) this.image.rotten.delete(node);
+      if (this.image.at(node.firstIndex) === node && this.#isReadable(node)) this.image.corrupt.delete(node);
     }
   }
 
   rot(node: LogNode): boolean {
-    if (this.image.rotten.has(node) || !this.#engine.rotBatch(node.firstIndex, this.#bits.integer(0, 2 ** 32)))
+    if (this.image.corrupt.has(node) || !this.#engine.rotBatch(node.firstIndex, this.#bits.integer(0, 2 ** 32)))
       return false;
-    this.image.rotten.add(node);
+    this.image.corrupt.add(node);
     this.#isStale = this.#isDown;
     return true;
   }
@@ -210,7 +210,7 @@ export class EngineDisk implements ScribeDisk {
   scrub(node: LogNode): void {
     const isMending = this.#mending.some((repair) => repair.node === node);
     if (this.image.at(node.firstIndex) !== node || isMending || this.#isDropped(node)) return;
-    if (this.#isReadable(node)) this.image.rotten.delete(node);
+    if (this.#isReadable(node)) this.image.corrupt.delete(node);
   }
 
   /** The engine forgets what is to be dropped at once, the image when that is durable. */
@@ -234,8 +234,8 @@ export class EngineDisk implements ScribeDisk {
   #nodesOf(ranges: readonly DamagedRange[]): LogNode[] {
     return ranges.map(({ from, to }) => {
       const node = this.image.at(from);
-      const isRotten = node !== undefined && node.lastIndex === to && this.image.rotten.has(node);
-      demand(isRotten, 'damage-invented', () => `${this.#name} can not read ${from} to ${to}`);
+      const isCorrupt = node !== undefined && node.lastIndex === to && this.image.corrupt.has(node);
+      demand(isCorrupt, 'damage-invented', () => `${this.#name} can not read ${from} to ${to}`);
       return node;
     });
   }
@@ -255,7 +255,7 @@ export class EngineDisk implements ScribeDisk {
   }
 
   #mended({ node, mended }: Repair): void {
-    this.image.rotten.delete(node);
+    this.image.corrupt.delete(node);
     mended();
   }
 
@@ -267,7 +267,7 @@ export class EngineDisk implements ScribeDisk {
     } catch (error) {
       throw new Violation('recovery-refused', `${this.#name}, which never lied: ${(error as Error).message}`);
     }
-    const kept = this.image.twin();
+    const kept = this.image.duplicate();
     for (let survived = 0; ; survived++) {
       if (this.#isRecovered(kept) && this.#holds(kept.nodes)) return survived;
       const next = this.#pending[survived];
@@ -312,8 +312,8 @@ export class EngineDisk implements ScribeDisk {
     const { term } = this.image.hardState;
     const durable = `term ${term}, tail ${describeId(idOf(this.image.tip))}, hint ${describeId(this.image.commit)}`;
     const damage = this.#engine.damage().map(({ from, to }) => `${from} to ${to}`);
-    const rotten = this.image.damage.map((node) => describeId(idOf(node)));
-    return `${this.#name} recovered ${found}, damaged ${damage}; durable was ${durable}, of which ${rotten} rotted`;
+    const corrupt = this.image.damage.map((node) => describeId(idOf(node)));
+    return `${this.#name} recovered ${found}, damaged ${damage}; durable was ${durable}, of which ${corrupt} rotted`;
   }
 
   /** All but the log itself. */
@@ -331,11 +331,11 @@ export class EngineDisk implements ScribeDisk {
 
   /** Whether these are the batches of the log, each but those that rotted as readable as it was written. */
   #holds(nodes: readonly LogNode[]): boolean {
-    const { rotten } = this.image;
+    const { corrupt } = this.image;
     for (let at = 0; at < nodes.length; at++) {
       const from = at;
       let bytes = 0;
-      for (let node = nodes[at]; node !== undefined && !rotten.has(node); node = nodes[++at])
+      for (let node = nodes[at]; node !== undefined && !corrupt.has(node); node = nodes[++at])
         bytes += node.batch.bytes.length;
       if (at === from) continue;
       const found = [...decode(this.#readable((nodes[from] as LogNode).firstIndex, bytes))];

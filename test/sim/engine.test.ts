@@ -4,9 +4,9 @@
  */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { type Cores, realCores } from './cores.ts';
 import type { EngineBug } from './engine-addon.ts';
 import { engineDisks } from './engine-disk.ts';
-import { type Machines, realMachines } from './cores.ts';
 import { reportFailure } from './report.ts';
 import { type RunKind, type RunResult, runSeed } from './run.ts';
 
@@ -17,19 +17,19 @@ const SEEDS: readonly (readonly [RunKind, number])[] = [
   ['rot', 20],
 ];
 /** A crash with writes in flight that are told to be durable too soon comes about every few seeds. */
-const MOST_SEEDS = 100;
+const MAX_SEEDS = 100;
 
-const onEngine = (bug?: EngineBug): Machines => ({ ...realMachines, newDisk: engineDisks(bug) });
+const onEngine = (bug?: EngineBug): Cores => ({ ...realCores, newDisk: engineDisks(bug) });
 
 describe('simulator with the real engine', () => {
-  const machines = onEngine();
+  const cores = onEngine();
   const results: RunResult[] = [];
 
   for (const [kind, seeds] of SEEDS) {
     test(`R29 R30: ${seeds} seeds of ${kind} keep every invariant on disks of the real engine`, () => {
       for (let seed = 1; seed <= seeds; seed++) {
-        const result = runSeed(seed, machines, kind);
-        if (result.violation !== null) assert.fail(reportFailure(result, machines));
+        const result = runSeed(seed, cores, kind);
+        if (result.violation !== null) assert.fail(reportFailure(result, cores));
         results.push(result);
       }
     });
@@ -51,14 +51,14 @@ describe('simulator with the real engine', () => {
   test('a seed in fifty, run again, is the same: the engine adds no chance of its own', () => {
     for (let at = 0; at < results.length; at += 50) {
       const { seed, kind } = results[at] as RunResult;
-      assert.deepEqual(runSeed(seed, machines, kind), results[at], `${kind} ${seed}`);
+      assert.deepEqual(runSeed(seed, cores, kind), results[at], `${kind} ${seed}`);
     }
   });
 
   const bugs: readonly (readonly [EngineBug, RunKind, string, string])[] = [
     ['unsynced', 'faults', 'R30: a write counts as durable before it is synced', 'recovery-differs'],
     ['covers', 'faults', 'R30: a sync counts for writes that were handed over after it', 'recovery-differs'],
-    ['cuts', 'members', 'R29: a recovery that cuts off what is rotten as if it were torn', 'rot-unnoticed'],
+    ['cuts', 'members', 'R29: a recovery that cuts off what is corrupt as if it were torn', 'rot-unnoticed'],
     ['tears', 'rot', 'R29: a log that ends in what can not be read, and is opened without that', 'recovery-differs'],
     ['raw', 'rot', 'R29: a read that gives what stands there, whether it holds or not', 'log-matching'],
     ['early', 'rot', 'R29: a repair that counts before it is durable', 'rot-unnoticed'],
@@ -67,16 +67,16 @@ describe('simulator with the real engine', () => {
     test(`${what} is caught by ${caughtBy}`, (context) => {
       const mutant = onEngine(bug);
       const others = new Set<string>();
-      for (let seed = 1; seed <= MOST_SEEDS; seed++) {
+      for (let seed = 1; seed <= MAX_SEEDS; seed++) {
         const { violation } = runSeed(seed, mutant, kind);
         if (violation?.invariant === caughtBy) {
           context.diagnostic(`seed ${seed}; before it: ${[...others].join(', ') || 'nothing'}`);
-          assert.equal(runSeed(seed, machines, kind).violation, null, 'the engine itself keeps this seed');
+          assert.equal(runSeed(seed, cores, kind).violation, null, 'the engine itself keeps this seed');
           return;
         }
         if (violation !== null) others.add(violation.invariant);
       }
-      assert.fail(`not caught in ${MOST_SEEDS} seeds by ${caughtBy}, but by ${[...others].join(', ') || 'nothing'}`);
+      assert.fail(`not caught in ${MAX_SEEDS} seeds by ${caughtBy}, but by ${[...others].join(', ') || 'nothing'}`);
     });
   }
 });

@@ -14,10 +14,10 @@ import type { WorkerSite, World } from './world.ts';
 export const STAGES = ['electing', 'leaderless', 'writing', 'settled'] as const;
 
 function stageOf(world: World): (typeof STAGES)[number] {
-  if (world.liveWorkers.some(({ machine }) => machine.role === 'candidate')) return 'electing';
+  if (world.liveWorkers.some(({ core }) => core.role === 'candidate')) return 'electing';
   const { leader } = world;
   if (leader === null) return 'leaderless';
-  return leader.machine.commit < leader.machine.tail.index ? 'writing' : 'settled';
+  return leader.core.commit < leader.core.tail.index ? 'writing' : 'settled';
 }
 
 const AT_A_SWAP = ['crash-leader', 'crash-worker', 'crash-scribe', 'crash-all-workers', 'crash-everything'] as const;
@@ -53,8 +53,8 @@ export class Faults {
     world.diskDelays = { fromMillis: 0.1, toMillis: 5 };
     world.slowDisks.clear();
     for (const site of world.workers) {
-      site.twin?.crash(false);
-      site.twin = null;
+      site.duplicate?.crash(false);
+      site.duplicate = null;
     }
     for (const host of this.#hosts()) host.resume();
     for (const site of world.scribes) this.#freeDisk(site);
@@ -162,7 +162,7 @@ export class Faults {
         this.#whenSwapping(() => this.#inject(random.pick(AT_A_SWAP)));
         break;
       case 'twin-worker':
-        this.#twin(random.pick(world.workers));
+        this.#duplicate(random.pick(world.workers));
         break;
       case 'slow-disk': {
         const { scribeId } = random.pick(world.scribes);
@@ -184,12 +184,12 @@ export class Faults {
     });
   }
 
-  #cut(from: readonly string[], to: readonly string[], bothWays: boolean): void {
+  #cut(from: readonly string[], to: readonly string[], bothDirections: boolean): void {
     const pairs = from.flatMap((left) => to.filter((right) => right !== left).map((right) => [left, right] as const));
     const { network } = this.#world;
     for (const [left, right] of pairs) {
       network.cut(left, right);
-      if (bothWays) network.cut(right, left);
+      if (bothDirections) network.cut(right, left);
     }
     // Most links across a cut are given up after a while; some outlast it and deliver late.
     this.#later(() => {
@@ -226,34 +226,34 @@ export class Faults {
   }
 
   #crashIn(role: Role): void {
-    const site = this.#world.workers.find(({ process }) => process?.machine.role === role);
+    const site = this.#world.workers.find(({ process }) => process?.core.role === role);
     if (site !== undefined) this.#crashWorker(site);
   }
 
   /** Elections are short: look every millisecond for a while. */
-  #whenElecting(run: () => void, looks = 200): void {
+  #whenElecting(run: () => void, polls = 200): void {
     if (this.#over) return;
-    const electing = this.#world.workers.some(({ process }) => process?.machine.role === 'candidate');
+    const electing = this.#world.workers.some(({ process }) => process?.core.role === 'candidate');
     if (electing) this.#world.schedule.after(this.#random.next() * 15, () => this.#over || run());
-    else if (looks > 0) this.#world.schedule.after(1, () => this.#whenElecting(run, looks - 1));
+    else if (polls > 0) this.#world.schedule.after(1, () => this.#whenElecting(run, polls - 1));
   }
 
   /** At any step of a change: just after a leader appended one of its configurations, or a while later. */
-  #whenChanging(run: () => void, looks = 200): void {
+  #whenChanging(run: () => void, polls = 200): void {
     if (this.#over) return;
-    const configuration = this.#world.leader?.machine.configuration.configuration;
+    const configuration = this.#world.leader?.core.configuration.configuration;
     const changing = configuration?.outgoing !== undefined || configuration?.target !== undefined;
     if (changing) this.#world.schedule.after(this.#random.skewed(0, 20), () => this.#over || run());
-    else if (looks > 0) this.#world.schedule.after(1, () => this.#whenChanging(run, looks - 1));
+    else if (polls > 0) this.#world.schedule.after(1, () => this.#whenChanging(run, polls - 1));
   }
 
   /** From when the order is in the log of a leader until the last worker has obeyed it. */
-  #whenSwapping(run: () => void, looks = 200): void {
+  #whenSwapping(run: () => void, polls = 200): void {
     if (this.#over) return;
     const at = this.#world.tree.newestSwap?.firstIndex ?? 0;
     const isUnderWay = this.#world.liveWorkers.some(({ appliedIndex }) => appliedIndex < at);
     if (isUnderWay) this.#world.schedule.after(this.#random.skewed(0, 20), () => this.#over || run());
-    else if (looks > 0) this.#world.schedule.after(1, () => this.#whenSwapping(run, looks - 1));
+    else if (polls > 0) this.#world.schedule.after(1, () => this.#whenSwapping(run, polls - 1));
   }
 
   #crashWorker(site: WorkerSite): void {
@@ -277,8 +277,8 @@ export class Faults {
   /** S27: with any room left in the last segment, its reserve used up or not, or less than none. */
   #fillDisk(site: ScribeSite): void {
     if (site.disk.isFull) return;
-    const most = this.#random.pick([0, RESERVE_BYTES, 4 * RESERVE_BYTES]);
-    const left = this.#random.integer(-1, most + 1);
+    const max = this.#random.pick([0, RESERVE_BYTES, 4 * RESERVE_BYTES]);
+    const left = this.#random.integer(-1, max + 1);
     this.#world.trace(() => `${site.scribeId} has a full disk, ${left} bytes left`);
     site.disk.fill(left);
     this.#later(() => this.#freeDisk(site));
@@ -290,21 +290,21 @@ export class Faults {
     const wasRefused = !site.disk.opens;
     site.disk.free();
     if (wasRefused) this.#world.startScribe(site);
-    site.process?.roomAgain();
+    site.process?.spaceAgain();
   }
 
   /** P14: a worker is started again while its old process, taken for dead, still runs. */
-  #twin(site: WorkerSite): void {
-    if (site.process === null || site.twin !== null) return;
+  #duplicate(site: WorkerSite): void {
+    if (site.process === null || site.duplicate !== null) return;
     const old = site.process;
-    site.twin = old;
+    site.duplicate = old;
     site.process = null;
     if (this.#random.chance(0.5)) this.#pause(old);
     this.#world.startWorker(site);
     this.#later(() => {
-      if (site.twin !== old) return;
+      if (site.duplicate !== old) return;
       old.crash(false);
-      site.twin = null;
+      site.duplicate = null;
     });
   }
 

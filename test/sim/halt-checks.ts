@@ -8,16 +8,16 @@ import type { World } from './world.ts';
 export class HaltChecks {
   readonly #world: World;
   readonly #name: string;
-  readonly #machine: WorkerHost['machine'];
+  readonly #core: WorkerHost['core'];
   /** The first entry that each read asks for, by peer and request. */
   readonly #asked = new Map<string, number>();
   readonly #unknown = new Set<number>();
   #halted: number | null = null;
 
-  constructor(world: World, name: string, machine: WorkerHost['machine']) {
+  constructor(world: World, name: string, core: WorkerHost['core']) {
     this.#world = world;
     this.#name = name;
-    this.#machine = machine;
+    this.#core = core;
   }
 
   sending(to: PeerKey, message: Message): void {
@@ -31,9 +31,9 @@ export class HaltChecks {
   }
 
   stepped(): void {
-    const { halted, lack, role } = this.#machine;
-    if (lack !== null) {
-      demand(this.#world.rules.isForesworn, 'halted-without-loss', () => `${this.#name}, by ${lack.knownBy}`);
+    const { halted, missingEntry, role } = this.#core;
+    if (missingEntry !== null) {
+      demand(this.#world.rules.isForesworn, 'halted-without-loss', () => `${this.#name}, by ${missingEntry.knownBy}`);
       return;
     }
     if (halted !== null && halted !== this.#halted) {

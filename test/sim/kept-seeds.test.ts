@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { describe, test } from 'node:test';
-import { realMachines } from './cores.ts';
+import { realCores } from './cores.ts';
 import { type RunKind, runSeed } from './run.ts';
 
 interface KeptSeed {
@@ -20,7 +20,7 @@ const kept = JSON.parse(
 describe('kept seeds', () => {
   for (const { seed, kind, leftOut, found } of kept) {
     test(`${kind} ${seed}: ${found}`, () => {
-      assert.equal(runSeed(seed, realMachines, kind, new Set(leftOut)).violation, null);
+      assert.equal(runSeed(seed, realCores, kind, new Set(leftOut)).violation, null);
     });
   }
 });

@@ -7,7 +7,7 @@ import type { Ghost } from './ghost.ts';
 import { answerOf, FIRST_VERSION, FLAWLESS, type Flaws, versionOf } from './versions.ts';
 import { demand } from './violation.ts';
 
-interface Order {
+interface AdminCommand {
   readonly index: number;
   readonly from: number;
   readonly to: number;
@@ -28,7 +28,7 @@ export class LoggedCode {
   readonly #flaws = new Map<number, Flaws>();
   /** How many committed batches were looked at. */
   #seen = 0;
-  readonly #orders: Order[] = [];
+  readonly #adminCommands: AdminCommand[] = [];
   readonly #skipped = new Set<number>();
 
   constructor(ghost: Ghost) {
@@ -52,19 +52,19 @@ export class LoggedCode {
 
   /** How many entries are skipped. */
   get skips(): number {
-    this.#look();
+    this.#poll();
     return this.#skipped.size;
   }
 
   isSkipped(index: number): boolean {
-    this.#look();
+    this.#poll();
     return this.#skipped.has(index);
   }
 
   versionAt(index: number): number {
-    this.#look();
+    this.#poll();
     let version = FIRST_VERSION;
-    for (const order of this.#orders)
+    for (const order of this.#adminCommands)
       if (order.index <= index && order.from === version && !this.#skipped.has(order.index)) version = order.to;
     return version;
   }
@@ -89,13 +89,13 @@ export class LoggedCode {
     demand(mayBe, 'answer-of-other-code', () => `a read at ${applied}: version ${version}`);
   }
 
-  #look(): void {
+  #poll(): void {
     const { nodes } = this.#ghost;
     for (; this.#seen < nodes.length; this.#seen++) {
       const { firstIndex: index, batch } = nodes[this.#seen] as (typeof nodes)[number];
       if (batch.skipped !== undefined) this.#skipped.add(batch.skipped);
       if (batch.swap === undefined) continue;
-      this.#orders.push({ index, from: versionIn(batch.swap.from), to: versionIn(batch.swap.to) });
+      this.#adminCommands.push({ index, from: versionIn(batch.swap.from), to: versionIn(batch.swap.to) });
     }
   }
 }

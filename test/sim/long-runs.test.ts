@@ -4,24 +4,24 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { realMachines } from './cores.ts';
+import { realCores } from './cores.ts';
 import { reportFailure } from './report.ts';
 import { runSeed } from './run.ts';
 
 /** A life takes as long as two dozen of the usual seeds: most of them are for a soak. */
-const LIVES = process.env.SCRIPTORIUM_SOAK_MINUTES === undefined ? 30 : 500;
-const CLUSTER_DAYS = LIVES / 50;
+const LONG_RUNS = process.env.SCRIPTORIUM_SOAK_MINUTES === undefined ? 30 : 500;
+const CLUSTER_DAYS = LONG_RUNS / 50;
 
-test(`P10 P22 P24: ${LIVES} long lives, ${CLUSTER_DAYS} cluster-days, keep every invariant`, (context) => {
+test(`P10 P22 P24: ${LONG_RUNS} long runs, ${CLUSTER_DAYS} cluster-days, keep every invariant`, (context) => {
   let millis = 0;
   let elections = 0;
   const before = process.cpuUsage();
-  for (let seed = 1; seed <= LIVES; seed++) {
-    const result = runSeed(seed, realMachines, 'lives');
-    if (result.violation !== null) assert.fail(reportFailure(result, realMachines));
+  for (let seed = 1; seed <= LONG_RUNS; seed++) {
+    const result = runSeed(seed, realCores, 'long');
+    if (result.violation !== null) assert.fail(reportFailure(result, realCores));
     millis += result.simulatedMillis;
     elections += result.elections;
-    if (seed % 50 === 0) assert.equal(runSeed(seed, realMachines, 'lives').fingerprint, result.fingerprint);
+    if (seed % 50 === 0) assert.equal(runSeed(seed, realCores, 'long').fingerprint, result.fingerprint);
   }
   const { user, system } = process.cpuUsage(before);
   const days = millis / 86_400_000;

@@ -10,7 +10,7 @@ import { CrashLocation } from '../../src/machine/crash-location.ts';
 import { Runner } from '../../src/machine/runner.ts';
 import { RunningCode } from '../../src/machine/running-code.ts';
 import type { MachineBatch } from '../../src/machine/tasks.ts';
-import type { MachineThread } from '../../src/worker/apply/applier.ts';
+import type { ApplyTarget } from '../../src/worker/apply/applier.ts';
 import { codeOf, type LoggedCode, versionIn } from './logged-code.ts';
 import { answerOf, encodeNumber, SimulatedMachine } from './versions.ts';
 import { demand, Violation } from './violation.ts';
@@ -31,7 +31,7 @@ export interface Home {
   /** Versions of the state machine whose modules lie there. */
   readonly versions: ReadonlySet<number>;
   /** There is no room for a second copy of the state. */
-  readonly lacksMemory: boolean;
+  readonly isOutOfMemory: boolean;
 }
 
 export interface ThreadOptions {
@@ -40,23 +40,23 @@ export interface ThreadOptions {
   readonly named: number;
   readonly logged: LoggedCode;
   /** Shared by all threads of a process. */
-  readonly deaths: CrashHistory;
+  readonly crashes: CrashHistory;
   /** Runs something when the thread would come to it; never when the process is dead by then. */
   later(run: () => void): void;
 }
 
-export class SimulatedThread implements MachineThread {
+export class SimulatedThread implements ApplyTarget {
   /** 0 again when the thread has died. */
   appliedIndex = 0;
   readonly #options: ThreadOptions;
   readonly #code: RunningCode;
-  readonly #deathListeners: ((error: ScriptoriumError) => void)[] = [];
+  readonly #crashListeners: ((error: ScriptoriumError) => void)[] = [];
   #machine: SimulatedMachine;
   readonly #runner: Runner;
   #runs = 0;
   /** The last order that was obeyed. */
   #swappedAt = 0;
-  #death: ScriptoriumError | null = null;
+  #crash: ScriptoriumError | null = null;
 
   constructor(options: ThreadOptions) {
     this.#options = options;
@@ -77,8 +77,8 @@ export class SimulatedThread implements MachineThread {
     return this.#code.now;
   }
 
-  onDeath(listener: (error: ScriptoriumError) => void): void {
-    this.#deathListeners.push(listener);
+  onCrash(listener: (error: ScriptoriumError) => void): void {
+    this.#crashListeners.push(listener);
   }
 
   /** Null where no snapshot can be taken: while the state machine is being swapped, and after a death. */
@@ -93,7 +93,7 @@ export class SimulatedThread implements MachineThread {
     if (code !== null) this.#swap({ from: this.code, to: code }, 0);
     this.#runner.restore(index, blocks);
     this.appliedIndex = index;
-    this.#options.deaths.applied(index);
+    this.#options.crashes.applied(index);
   }
 
   apply(batches: readonly MachineBatch[]): PromiseLike<readonly (Uint8Array | null)[]> {
@@ -101,7 +101,7 @@ export class SimulatedThread implements MachineThread {
       const results = batches.map((batch) => this.#apply(batch));
       const { diedAt } = this.#machine;
       if (diedAt !== null) this.#die(diedAt, 'a command');
-      this.#options.deaths.applied(this.appliedIndex);
+      this.#options.crashes.applied(this.appliedIndex);
       return results;
     });
   }
@@ -124,7 +124,7 @@ export class SimulatedThread implements MachineThread {
   }
 
   #alive<Value>(work: () => Value): Value {
-    if (this.#death !== null) throw this.#death;
+    if (this.#crash !== null) throw this.#crash;
     return work();
   }
 
@@ -145,7 +145,7 @@ export class SimulatedThread implements MachineThread {
     if (!this.#code.obeys(order, index)) return;
     if (!isSameCode(order.from, order.to)) {
       this.#machine = this.#load(versionIn(order.to));
-      if (index > 0 && this.#options.home.lacksMemory) this.#die(index, 'no memory');
+      if (index > 0 && this.#options.home.isOutOfMemory) this.#die(index, 'no memory');
       try {
         this.#runner.swap(this.#machine);
       } catch (error) {
@@ -165,11 +165,11 @@ export class SimulatedThread implements MachineThread {
   }
 
   #die(index: number, why: string): never {
-    this.#options.deaths.ofLog(index);
-    this.#death = new ScriptoriumError('STATE_MACHINE_FAILED', `the thread died at index ${index}: ${why}`);
+    this.#options.crashes.ofLog(index);
+    this.#crash = new ScriptoriumError('STATE_MACHINE_FAILED', `the thread died at index ${index}: ${why}`);
     this.appliedIndex = 0;
-    for (const listener of this.#deathListeners) listener(this.#death);
-    throw this.#death;
+    for (const listener of this.#crashListeners) listener(this.#crash);
+    throw this.#crash;
   }
 }
 

@@ -4,8 +4,8 @@
  * without the faults of those numbers; exit 1 at the first violation.
  */
 import { parseArgs } from 'node:util';
+import { realCores } from './cores.ts';
 import { engineDisks } from './engine-disk.ts';
-import { realMachines } from './cores.ts';
 import { reportFailure } from './report.ts';
 import { RUN_KINDS, replaySeed, runSeed } from './run.ts';
 
@@ -23,7 +23,7 @@ const { values } = parseArgs({
 const first = Number(values.seed);
 const count = Number(values.seeds);
 const kind = RUN_KINDS.find((name) => name === values.kind) ?? 'faults';
-const machines = values.engine === 'real' ? { ...realMachines, newDisk: engineDisks() } : realMachines;
+const cores = values.engine === 'real' ? { ...realCores, newDisk: engineDisks() } : realCores;
 const leftOut = new Set(values['leave-out'].split(',').filter(Boolean).map(Number));
 const started = process.hrtime.bigint();
 const totals = { events: 0, simulatedMillis: 0, elections: 0, executed: 0, violations: 0 };
@@ -31,11 +31,11 @@ const reached = new Map<string, number>();
 const names = new Map<string, number[]>();
 for (let seed = first; seed < first + count; seed++) {
   if (values.verbose) {
-    const { result, lines } = replaySeed(seed, machines, Number.MAX_SAFE_INTEGER, kind, leftOut);
+    const { result, lines } = replaySeed(seed, cores, Number.MAX_SAFE_INTEGER, kind, leftOut);
     console.log(lines.join('\n'));
     console.log(result);
   }
-  const result = runSeed(seed, machines, kind, leftOut);
+  const result = runSeed(seed, cores, kind, leftOut);
   totals.events += result.events;
   totals.simulatedMillis += result.simulatedMillis;
   totals.elections += result.elections;
@@ -46,7 +46,7 @@ for (let seed = first; seed < first + count; seed++) {
   names.set(result.violation.invariant, [...(names.get(result.violation.invariant) ?? []), seed]);
   process.exitCode = 1;
   if (values['keep-going']) continue;
-  console.log(reportFailure(result, machines));
+  console.log(reportFailure(result, cores));
   break;
 }
 const seconds = Number(process.hrtime.bigint() - started) / 1e9;

@@ -4,7 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { realMachines } from './cores.ts';
+import { realCores } from './cores.ts';
 import { reportFailure } from './report.ts';
 import { type RunResult, runSeed } from './run.ts';
 
@@ -16,8 +16,8 @@ describe('membership', () => {
 
   test(`P21 P27 P28 P29: ${HISTORIES} histories of changing members keep every invariant`, () => {
     for (let seed = 1; seed <= HISTORIES; seed++) {
-      const result = runSeed(seed, realMachines, 'members');
-      if (result.violation !== null) assert.fail(reportFailure(result, realMachines));
+      const result = runSeed(seed, realCores, 'members');
+      if (result.violation !== null) assert.fail(reportFailure(result, realCores));
       results.push(result);
     }
   });
@@ -40,7 +40,7 @@ describe('membership', () => {
 
   test('a history run again is the same', () => {
     for (const seed of [3, 30]) {
-      const again = runSeed(seed, realMachines, 'members');
+      const again = runSeed(seed, realCores, 'members');
       assert.equal(again.fingerprint, results[seed - 1]?.fingerprint);
     }
   });

@@ -3,7 +3,7 @@
  * has the module must come to lead, and serve, although nobody helps.
  */
 import { Clients } from './clients.ts';
-import type { Machines } from './cores.ts';
+import type { Cores } from './cores.ts';
 import { calm, pass, playScene, type Scene } from './scene.ts';
 import { FLAWLESS } from './versions.ts';
 import { demand } from './violation.ts';
@@ -11,15 +11,15 @@ import type { World } from './world.ts';
 
 const adapt = calm({ workers: 5, clients: 1 }, { electionTimeoutMaxMillis: 300 });
 /** Ten election timeouts: the four others may be asked to lead before. */
-const PATIENCE_MILLIS = 3000;
+const TIMEOUT_MILLIS = 3000;
 
-export const runMissingCode = (seed: number, machines: Machines): Scene<void> => playScene(seed, machines, adapt, play);
+export const runMissingCode = (seed: number, cores: Cores): Scene<void> => playScene(seed, cores, adapt, play);
 
 function play(world: World): void {
   for (const site of world.scribes) world.startScribe(site);
   for (const site of world.workers) world.startWorker(site);
   demand(
-    pass(world, 3000, () => world.leader?.machine.canPropose === true),
+    pass(world, 3000, () => world.leader?.core.canPropose === true),
     'no-leader-in-quiet',
     () => 'three seconds',
   );
@@ -32,6 +32,6 @@ function play(world: World): void {
   new Clients(world).writeUntilExecuted(() => {
     isWritten = true;
   });
-  const isServed = pass(world, PATIENCE_MILLIS, () => isWritten);
+  const isServed = pass(world, TIMEOUT_MILLIS, () => isWritten);
   demand(isServed, 'served-by-nobody', () => `${world.leader?.site} leads`);
 }

@@ -12,8 +12,8 @@ import { someQuorums } from './plan.ts';
 import type { World } from './world.ts';
 
 /** An answer that does not come for so long is not waited for. */
-const PATIENCE_MILLIS = 400;
-const MOST_SCRIBES = 6;
+const TIMEOUT_MILLIS = 400;
+const MAX_SCRIBES = 6;
 
 export class Operator {
   readonly #world: World;
@@ -67,7 +67,7 @@ export class Operator {
     if (kind === 'lose' && this.#bearsLoss && !this.#isDamaged) return this.#lose(victim);
     if (kind === 'remove' && scribes.length > 1 && !this.#isDamaged)
       return { kind: 'remove', scribeId: victim.scribeId, ...this.#chosenFor(scribes.length - 1) };
-    if (kind === 'add' && scribes.length < MOST_SCRIBES)
+    if (kind === 'add' && scribes.length < MAX_SCRIBES)
       return { kind: 'add', member: this.#format(this.#name()), ...this.#chosenFor(scribes.length + 1) };
     const scribeId = this.#random.chance(0.5) ? victim.scribeId : this.#name();
     // The old process of the same name keeps running beside the new one until it is out.
@@ -145,7 +145,7 @@ export class Operator {
     const request = ++this.#request;
     const again = (millis: number): void =>
       this.#world.schedule.after(millis, () => request === this.#request && this.#ask());
-    again(PATIENCE_MILLIS);
+    again(TIMEOUT_MILLIS);
     this.#world.trace(() => `operator asks ${leader?.site} to ${JSON.stringify(change)}`);
     leader?.changeMembers(request, change, (answer) => {
       if (request !== this.#request || this.#wanted !== change) return;

@@ -151,7 +151,7 @@ const TIMERS = [
 ] as const;
 
 /** The same seed as a long life: half an hour, little to do, a fault every few minutes that lasts as long as the timers are slow. */
-export function longLife(plan: Plan, random: Random): Plan {
+export function longRun(plan: Plan, random: Random): Plan {
   const [heartbeatMillis, electionTimeoutMinMillis, electionTimeoutMaxMillis] = random.pick(TIMERS);
   const kinds = random.subset(PICKED, 0.5);
   return {
@@ -201,8 +201,8 @@ function chooseFaults(random: Random): ReadonlyMap<FaultKind, number> {
   if (manner < 0.2) return new Map(FEUD.map((kind) => [kind, 100 + 300 * random.next()]));
   const few = manner < 0.55;
   const kinds = few ? [random.pick(PICKED), random.pick(TELLING)] : random.subset(PICKED, random.pick([0.2, 0.5]));
-  const pace = few ? random.pick([300, 900]) : random.pick([60, 200, 600]);
-  return new Map(kinds.map((kind) => [kind, pace * (0.5 + random.next())]));
+  const throttle = few ? random.pick([300, 900]) : random.pick([60, 200, 600]);
+  return new Map(kinds.map((kind) => [kind, throttle * (0.5 + random.next())]));
 }
 
 function workerOptions(random: Random): Omit<WorkerOptions, 'maxFedLearners' | 'hearingMillis'> {

@@ -1,13 +1,13 @@
 /** What a failing seed prints: enough to understand it, and the command that repeats it with as few faults as it takes. */
-import type { Machines } from './cores.ts';
+import type { Cores } from './cores.ts';
 import { type RunResult, replaySeed } from './run.ts';
 import { shrink } from './shrink.ts';
 import { LEGEND } from './trace.ts';
 
-export function reportFailure(failed: RunResult, machines: Machines, limit = 60): string {
+export function reportFailure(failed: RunResult, cores: Cores, limit = 60): string {
   const { seed, kind, violation, faultCount } = failed;
-  const leftOut = shrink(failed, machines);
-  const { lines } = replaySeed(seed, machines, limit, kind, leftOut);
+  const leftOut = shrink(failed, cores);
+  const { lines } = replaySeed(seed, cores, limit, kind, leftOut);
   const numbers = [...leftOut].sort((left, right) => left - right);
   return [
     `seed ${seed} breaks ${violation?.message}`,

@@ -1,7 +1,7 @@
 /** Clusters on disks that rot, among all other faults: everything is found, repaired from a peer, and nothing lost is counted. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { realMachines } from './cores.ts';
+import { realCores } from './cores.ts';
 import { reportFailure } from './report.ts';
 import { type RunResult, runSeed } from './run.ts';
 
@@ -12,8 +12,8 @@ describe('disks that rot', () => {
 
   test(`R29 S11 S53: ${SEEDS} seeds keep every invariant, and all damage is repaired`, () => {
     for (let seed = 1; seed <= SEEDS; seed++) {
-      const result = runSeed(seed, realMachines, 'rot');
-      if (result.violation !== null) assert.fail(reportFailure(result, realMachines));
+      const result = runSeed(seed, realCores, 'rot');
+      if (result.violation !== null) assert.fail(reportFailure(result, realCores));
       results.push(result);
     }
   });

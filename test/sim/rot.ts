@@ -14,7 +14,7 @@ import type { World } from './world.ts';
 /** Apart from the streams of the seed itself. */
 const STREAM = 7 * 2 ** 32;
 /** Neighbours that one fault takes, at most. */
-const MOST_BATCHES = 4;
+const MAX_BATCHES = 4;
 const MAX_SCRUB_MILLIS = 600;
 /** How often it is the newest configuration as well, of which there is little in a log. */
 const CONFIGURATION_CHANCE = 0.1;
@@ -50,7 +50,7 @@ export class Rot {
   #strike(site: ScribeSite, place: number): void {
     const { nodes } = site.disk.image;
     const from = place < 0.5 ? nodes.length - 1 - Math.floor(place * 10) : Math.floor((2 * place - 1) * nodes.length);
-    const struck = nodes.slice(Math.max(0, from), Math.max(0, from) + this.#random.integer(1, MOST_BATCHES));
+    const struck = nodes.slice(Math.max(0, from), Math.max(0, from) + this.#random.integer(1, MAX_BATCHES));
     const configured = site.disk.image.tip?.configured ?? null;
     if (configured !== null && this.#random.chance(CONFIGURATION_CHANCE)) struck.push(configured);
     for (const node of struck) {

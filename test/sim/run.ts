@@ -5,24 +5,24 @@
 
 import { Random } from '../../src/tools/stress/random.ts';
 import { Clients } from './clients.ts';
+import type { Cores } from './cores.ts';
 import { Faults } from './faults.ts';
-import { Halt } from './scenarios/halt.ts';
 import { idOf } from './log-tree.ts';
-import type { Machines } from './cores.ts';
 import { LATE_LINK_DOWN_MILLIS } from './network.ts';
 import { Operator } from './operator.ts';
 import {
   changingCode,
   changingLeaders,
   changingMembers,
-  longLife,
+  longRun,
   type Plan,
   withFullDisks,
   withLeases,
   withQuorums,
 } from './plan.ts';
-import { Repeats } from './scenarios/repeats.ts';
 import { Rot } from './rot.ts';
+import { Halt } from './scenarios/halt.ts';
+import { Repeats } from './scenarios/repeats.ts';
 import { Snapshots } from './snapshots.ts';
 import { Swaps } from './swaps.ts';
 import { Trace } from './trace.ts';
@@ -59,7 +59,7 @@ const ADAPT: Record<RunKind, (plan: Plan, random: Random) => Plan> = {
   faults: (plan) => plan,
   members: changingMembers,
   transfers: changingLeaders,
-  lives: longLife,
+  long: longRun,
   leases: withLeases,
   rot: (plan) => plan,
   halt: (plan) => plan,
@@ -69,7 +69,7 @@ const ADAPT: Record<RunKind, (plan: Plan, random: Random) => Plan> = {
 };
 
 /** How often it is looked whether a phase is over. */
-const LOOK_EVERY_MILLIS = 1;
+const POLL_EVERY_MILLIS = 1;
 
 class Run {
   readonly world: World;
@@ -79,9 +79,9 @@ class Run {
   #faults: Faults | null = null;
   #repeats: Repeats | null = null;
 
-  constructor(seed: number, machines: Machines, trace: Trace | null, kind: RunKind, leftOut: ReadonlySet<number>) {
+  constructor(seed: number, cores: Cores, trace: Trace | null, kind: RunKind, leftOut: ReadonlySet<number>) {
     const adapts = [ADAPT[kind], withQuorums, withFullDisks];
-    this.world = new World(seed, machines, trace, (plan) => ({
+    this.world = new World(seed, cores, trace, (plan) => ({
       ...adapts.reduce((adapted, adapt) => adapt(adapted, new Random(seed)), plan),
       leftOut,
     }));
@@ -138,7 +138,7 @@ class Run {
 
   /** Where members or leaders change, or calls come again, the state machine is swapped in every fifth seed. */
   get #swapsCode(): boolean {
-    const isFifth = !['faults', 'halt', 'lives'].includes(this.#kind) && this.world.plan.seed % 5 === 1;
+    const isFifth = !['faults', 'halt', 'long'].includes(this.#kind) && this.world.plan.seed % 5 === 1;
     return this.#kind === 'swaps' || isFifth;
   }
 
@@ -182,7 +182,7 @@ class Run {
     const { world } = this;
     const timeout = world.plan.worker.electionTimeoutMaxMillis;
     demand(
-      this.#for(10 * timeout, () => world.leader?.machine.canPropose === true),
+      this.#for(10 * timeout, () => world.leader?.core.canPropose === true),
       'no-leader-after-heal',
       () => 'ten election timeouts',
     );
@@ -235,7 +235,7 @@ class Run {
     const disks = members.every(
       ({ disk, process }) =>
         disk.pending.length === 0 &&
-        disk.image.damage.length + (process?.machine.damaged.length ?? 0) === 0 &&
+        disk.image.damage.length + (process?.core.damaged.length ?? 0) === 0 &&
         disk.image.tip === world.rules.ghost.tip,
     );
     if (!disks || !world.liveWorkers.every((host) => host.appliedIndex === lastIndex)) return false;
@@ -256,20 +256,20 @@ class Run {
   #for(millis: number, done: () => boolean): boolean {
     const { schedule } = this.world;
     const until = schedule.now + millis;
-    const most = this.events + millis * MAX_EVENTS_PER_MILLI;
-    let looked = schedule.now;
+    const max = this.events + millis * MAX_EVENTS_PER_MILLI;
+    let scanned = schedule.now;
     while (schedule.runNext(until)) {
-      if (++this.events > most) throw new Violation('message-storm', `${this.events} events`);
-      if (schedule.now - looked < LOOK_EVERY_MILLIS) continue;
+      if (++this.events > max) throw new Violation('message-storm', `${this.events} events`);
+      if (schedule.now - scanned < POLL_EVERY_MILLIS) continue;
       if (done()) return true;
-      looked = schedule.now;
+      scanned = schedule.now;
     }
     return done();
   }
 }
 
 /**
- * `faults`: as the plan of the seed has it. `members`: the members change all the time. `transfers`: leadership does. `lives`:
+ * `faults`: as the plan of the seed has it. `members`: the members change all the time. `transfers`: leadership does. `runs`:
  * half an hour and more of rare faults. `rot`: as `faults`, on disks that rot. `halt`: every
  * copy of an entry is lost, and one comes back. `repeats`: as `faults`, with calls that are sent again. `swaps`: as `faults`, with
  * new code for the state machine.
@@ -278,7 +278,7 @@ export const RUN_KINDS = [
   'faults',
   'members',
   'transfers',
-  'lives',
+  'long',
   'leases',
   'rot',
   'halt',
@@ -291,19 +291,19 @@ export type RunKind = (typeof RUN_KINDS)[number];
 /** Seeds of one kind, for a list that says how each of its bugs is met. */
 export const seedsOf =
   (kind: RunKind) =>
-  (seed: number, machines: Machines): RunResult =>
-    runSeed(seed, machines, kind);
+  (seed: number, cores: Cores): RunResult =>
+    runSeed(seed, cores, kind);
 
 const NONE: ReadonlySet<number> = new Set();
 
 function runOnce(
   seed: number,
-  machines: Machines,
+  cores: Cores,
   trace: Trace | null,
   kind: RunKind,
   leftOut: ReadonlySet<number>,
 ): RunResult {
-  const run = new Run(seed, machines, trace, kind, leftOut);
+  const run = new Run(seed, cores, trace, kind, leftOut);
   let violation: Violation | null = null;
   try {
     run.all();
@@ -334,20 +334,20 @@ function runOnce(
 /** `leftOut`: numbers of faults that do not happen. */
 export const runSeed = (
   seed: number,
-  machines: Machines,
+  cores: Cores,
   kind: RunKind = 'faults',
   leftOut: ReadonlySet<number> = NONE,
-): RunResult => runOnce(seed, machines, null, kind, leftOut);
+): RunResult => runOnce(seed, cores, null, kind, leftOut);
 
 /** The same run again, with its events written down. */
 export function replaySeed(
   seed: number,
-  machines: Machines,
+  cores: Cores,
   limit: number,
   kind: RunKind = 'faults',
   leftOut: ReadonlySet<number> = NONE,
 ): { result: RunResult; lines: readonly string[] } {
   const trace = new Trace(limit);
-  const result = runOnce(seed, machines, trace, kind, leftOut);
+  const result = runOnce(seed, cores, trace, kind, leftOut);
   return { result, lines: trace.lines };
 }

@@ -1,5 +1,5 @@
 /** One situation played on a world of its own: what came of it, or which invariant it broke, and the last events. */
-import type { Machines } from './cores.ts';
+import type { Cores } from './cores.ts';
 import type { Plan } from './plan.ts';
 import { Trace } from './trace.ts';
 import { Violation } from './violation.ts';
@@ -16,13 +16,13 @@ export interface Scene<Outcome> {
 
 export function playScene<Outcome>(
   seed: number,
-  machines: Machines,
+  cores: Cores,
   adapt: (plan: Plan) => Plan,
   play: (world: World) => Outcome,
 ): Scene<Outcome> {
   const trace = new Trace(LINES);
   try {
-    const outcome = play(new World(seed, machines, trace, adapt));
+    const outcome = play(new World(seed, cores, trace, adapt));
     return { outcome, violation: null, lines: trace.lines };
   } catch (error) {
     if (!(error instanceof Violation)) throw error;

@@ -16,7 +16,7 @@ import type { World } from './world.ts';
 export class ScribeChecks {
   readonly #world: World;
   readonly #place: ScribeSite;
-  readonly #machine: ScribeHost['machine'];
+  readonly #core: ScribeHost['core'];
   /** The log with everything handed to the disk, durable or not. */
   readonly #written: Image;
   /** The tail each candidate asked a vote with, by peer and term. */
@@ -28,11 +28,11 @@ export class ScribeChecks {
   /** The out-of-band reads asked for, by peer and request. */
   readonly #reads = new Map<string, Read>();
 
-  constructor(world: World, place: ScribeSite, machine: ScribeHost['machine']) {
+  constructor(world: World, place: ScribeSite, core: ScribeHost['core']) {
     this.#world = world;
     this.#place = place;
-    this.#machine = machine;
-    this.#written = place.disk.image.twin();
+    this.#core = core;
+    this.#written = place.disk.image.duplicate();
     this.#unread = new Set(place.disk.image.damage.filter(({ batch }) => batch.configuration !== undefined));
   }
 
@@ -200,7 +200,7 @@ export class ScribeChecks {
     const leader = this.#world.rules.leaderOf(reply.term);
     const own = this.#written.tip?.configured?.batch.configuration;
     const named = own !== undefined && includes(own, this.#place.storageUuid);
-    const isKnown = named || this.#isNewcomer(leader?.tip ?? null);
+    const isKnown = named || this.#isNonVoter(leader?.tip ?? null);
     demand(isKnown && !this.#place.isAmnesiac, 'acknowledged-by-stranger', () => said);
     const addressed =
       leader !== undefined && to === `worker:${leader.incarnation}` && reply.incarnation === leader.incarnation;
@@ -211,7 +211,7 @@ export class ScribeChecks {
 
   /** R29: a copy that is lost here is not counted, unless it is known to be committed and has been counted before. */
   #notAboveDamage({ index }: EntryId): void {
-    const { commit } = this.#machine;
+    const { commit } = this.#core;
     for (const node of this.#found) {
       const counts = node.firstIndex <= index && node.lastIndex > commit.index;
       const lost = counts && this.#written.at(node.firstIndex) === node;
@@ -221,7 +221,7 @@ export class ScribeChecks {
 
   /** R29: what is here, readable or not, is never denied. */
   #deniesNothing({ prev, asOf }: Read, { outcome, batches }: ReadReply): void {
-    const last = Math.min(this.#machine.durableTail.index, asOf?.index ?? Number.POSITIVE_INFINITY);
+    const last = Math.min(this.#core.durableTail.index, asOf?.index ?? Number.POSITIVE_INFINITY);
     if (prev.index >= last || !this.#written.holds(prev)) return;
     if (outcome === 'gone') {
       const isDropped = prev.index < idOf(this.#written.base).index;
@@ -240,7 +240,7 @@ export class ScribeChecks {
   }
 
   /** Some configuration of the leader's log calls it one that catches up. */
-  #isNewcomer(tip: LogNode | null): boolean {
+  #isNonVoter(tip: LogNode | null): boolean {
     if (tip === null) return false;
     const all = configurationsSince(this.#world.rules.ghost.nodes[0] as LogNode, tip);
     return all.some(({ target }) => target?.scribes.some((member) => member.storageUuid === this.#place.storageUuid));
@@ -277,7 +277,7 @@ export class ScribeChecks {
 
   /** After every step: what the machine shows is what its records say. */
   stepped(): void {
-    const { hardState, tail, durableTail, commit } = this.#machine;
+    const { hardState, tail, durableTail, commit } = this.#core;
     const written = this.#written;
     demand(
       hardState.term === written.hardState.term && hardState.votedFor === written.hardState.votedFor,

@@ -5,7 +5,7 @@
 import type { Persist, ReadLog, ScribeEffects, ScribeEvent } from '../../src/core/effects.ts';
 import type { Message, PeerKey } from '../../src/core/messages.ts';
 import { membersOf } from '../../src/core/quorum.ts';
-import type { ScribeMachine } from '../../src/core/scribe/core.ts';
+import type { ScribeCore } from '../../src/core/scribe/core.ts';
 import type { Batch } from '../../src/core/types.ts';
 import type { ScribeDriver } from '../../src/scribe/driver.ts';
 import type { IndexRange, LogStore } from '../../src/scribe/log-store.ts';
@@ -62,7 +62,7 @@ export class ScribeHost extends Host implements LogStore {
     };
     this.#driver = this.guarded(
       () =>
-        new world.machines.ScribeDriver({
+        new world.cores.ScribeDriver({
           store: this,
           start,
           timing,
@@ -75,18 +75,18 @@ export class ScribeHost extends Host implements LogStore {
           repaired: (from, to) => world.trace(() => `${this.site} has ${from} to ${to} again`),
         }),
     );
-    this.#checks = new ScribeChecks(world, place, this.machine);
-    this.#watch(this.machine);
+    this.#checks = new ScribeChecks(world, place, this.core);
+    this.#watch(this.core);
     world.trace(() => `${this.site} starts, term ${start.hardState.term}, tail ${describeId(start.tail)}`);
-    if (this.machine.standing === 'unsure') world.reach('scribe unsure');
+    if (this.core.standing === 'unsure') world.reach('scribe unsure');
     world.network.enter(this);
     if (disk.takeFound().length > 0) world.reach('damage found at a start');
     this.#driver.damaged();
     this.settle();
   }
 
-  get machine(): ScribeMachine {
-    return this.#driver.machine as ScribeMachine;
+  get core(): ScribeCore {
+    return this.#driver.core as ScribeCore;
   }
 
   override crash(late: boolean): void {
@@ -117,9 +117,9 @@ export class ScribeHost extends Host implements LogStore {
   }
 
   /** Lets the checks see everything that the machine hears and answers, in the order in which it does. */
-  #watch(machine: ScribeMachine): void {
-    const step = machine.step.bind(machine);
-    machine.step = (event, now) => {
+  #watch(core: ScribeCore): void {
+    const step = core.step.bind(core);
+    core.step = (event, now) => {
       this.#stepped();
       this.#heard++;
       if (event.kind === 'message') this.#checks.received(event.from, event.message);
@@ -168,7 +168,7 @@ export class ScribeHost extends Host implements LogStore {
   }
 
   #wantLinks(addresses: ReadonlySet<string>): void {
-    for (const { address, storageUuid } of membersOf(this.machine.peers.configuration))
+    for (const { address, storageUuid } of membersOf(this.core.peers.configuration))
       if (addresses.has(address)) this.dial(`scribe:${storageUuid}`);
   }
 
@@ -233,11 +233,11 @@ export class ScribeHost extends Host implements LogStore {
     this.world.schedule.after(this.#diskDelay(), () =>
       this.whenRunning(() => {
         const { image } = this.#disk;
-        if (!this.machine.takes(snapshot) || snapshot.id.index <= (image.snapshot?.id.index ?? 0)) return;
+        if (!this.core.takes(snapshot) || snapshot.id.index <= (image.snapshot?.id.index ?? 0)) return;
         image.snapshots = [...image.snapshots, snapshot];
         this.#checks.stored(snapshot);
         this.world.trace(() => `${this.site} stores a snapshot up to ${describeId(snapshot.id)}`);
-        this.world.reach(this.machine.tail.index < snapshot.id.index ? 'snapshot beyond the log' : 'snapshot stored');
+        this.world.reach(this.core.tail.index < snapshot.id.index ? 'snapshot beyond the log' : 'snapshot stored');
         this.#driver.step({ kind: 'snapshot', snapshot });
         this.settle();
       }),
@@ -263,7 +263,7 @@ export class ScribeHost extends Host implements LogStore {
   }
 
   /** Its disk has room again, for what waits behind the end of the last segment as well. */
-  roomAgain(): void {
+  spaceAgain(): void {
     this.#flush();
   }
 
@@ -308,7 +308,7 @@ export class ScribeHost extends Host implements LogStore {
 
   #diskDelay(): number {
     const { fromMillis, toMillis } = this.world.diskDelays;
-    const usual = this.random.skewed(fromMillis, toMillis);
-    return this.world.slowDisks.has(this.site) ? Math.min(20 * usual, MAX_DISK_MILLIS) : usual;
+    const typical = this.random.skewed(fromMillis, toMillis);
+    return this.world.slowDisks.has(this.site) ? Math.min(20 * typical, MAX_DISK_MILLIS) : typical;
   }
 }

@@ -5,8 +5,8 @@
  */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { realCores } from './cores.ts';
 import { STAGES } from './faults.ts';
-import { realMachines } from './cores.ts';
 import { FAULT_KINDS } from './plan.ts';
 import { reportFailure } from './report.ts';
 import { type RunResult, runSeed } from './run.ts';
@@ -41,8 +41,8 @@ describe('simulator', () => {
 
   test(`P06 P13 P23 P30 P32 P34 S23 S27 S44 S45: ${SEEDS} seeds keep every invariant`, () => {
     for (let seed = 1; seed <= SEEDS; seed++) {
-      const result = runSeed(seed, realMachines);
-      if (result.violation !== null) assert.fail(reportFailure(result, realMachines));
+      const result = runSeed(seed, realCores);
+      if (result.violation !== null) assert.fail(reportFailure(result, realCores));
       results.push(result);
     }
   });
@@ -65,15 +65,15 @@ describe('simulator', () => {
     const atlas = new Map<string, number>();
     for (const result of results)
       for (const [place, times] of result.atlas) atlas.set(place, (atlas.get(place) ?? 0) + times);
-    const places = FAULT_KINDS.flatMap((kind) => STAGES.map((stage) => `${kind} while ${stage}`));
-    for (const place of places) assert.ok((atlas.get(place) ?? 0) > 0, `never: ${place}`);
-    const rarest = places.sort((left, right) => (atlas.get(left) ?? 0) - (atlas.get(right) ?? 0)).slice(0, 3);
+    const locations = FAULT_KINDS.flatMap((kind) => STAGES.map((stage) => `${kind} while ${stage}`));
+    for (const place of locations) assert.ok((atlas.get(place) ?? 0) > 0, `never: ${place}`);
+    const rarest = locations.sort((left, right) => (atlas.get(left) ?? 0) - (atlas.get(right) ?? 0)).slice(0, 3);
     context.diagnostic(`rarest: ${rarest.map((place) => `${place} ${atlas.get(place)}`).join(', ')}`);
   });
 
   test('one seed in a hundred, run again, is the same', () => {
     for (let seed = 1; seed <= SEEDS; seed += 100) {
-      const again = runSeed(seed, realMachines);
+      const again = runSeed(seed, realCores);
       assert.deepEqual(again, results[seed - 1], `seed ${seed}`);
     }
   });
@@ -83,8 +83,8 @@ describe('simulator', () => {
     let seed = SEEDS + Math.floor(Number(process.hrtime.bigint() % 2n ** 40n));
     const first = seed;
     for (; process.hrtime.bigint() < until; seed++) {
-      const result = runSeed(seed, realMachines);
-      if (result.violation !== null) assert.fail(reportFailure(result, realMachines));
+      const result = runSeed(seed, realCores);
+      if (result.violation !== null) assert.fail(reportFailure(result, realCores));
     }
     context.diagnostic(`seeds ${first} to ${seed - 1}`);
   });

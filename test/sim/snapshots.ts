@@ -1,6 +1,6 @@
 /**
  * Snapshots in virtual time. Now and then a state machine's state is kept, with the entry up to which it was applied, and stored on
- * the scribes one after the other. Each of them then drops its log up to there, so laggards, newcomers and new workers
+ * the scribes one after the other. Each of them then drops its log up to there, so laggards, non-voters and new workers
  * need the snapshot.
  */
 import type { SnapshotBase } from '../../src/core/types.ts';

@@ -1,7 +1,7 @@
 /** Whole clusters whose state machine gets new code again and again, while everything else goes wrong as usual. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { realMachines } from './cores.ts';
+import { realCores } from './cores.ts';
 import { runMissingCode } from './missing-code.ts';
 import { reportFailure } from './report.ts';
 import { runSeed } from './run.ts';
@@ -20,8 +20,8 @@ const RARE = [
 test(`M06 M07 R33: in ${SEEDS} seeds each entry is answered by the code that the log names, and no write is lost`, () => {
   const reached = new Map<string, number>();
   for (let seed = 1; seed <= SEEDS; seed++) {
-    const result = runSeed(seed, realMachines, 'swaps');
-    if (result.violation !== null) assert.fail(reportFailure(result, realMachines));
+    const result = runSeed(seed, realCores, 'swaps');
+    if (result.violation !== null) assert.fail(reportFailure(result, realCores));
     for (const [branch, times] of result.reached) reached.set(branch, (reached.get(branch) ?? 0) + times);
   }
   for (const branch of RARE) assert.ok((reached.get(branch) ?? 0) > 0, `no seed met "${branch}"`);
@@ -29,7 +29,7 @@ test(`M06 M07 R33: in ${SEEDS} seeds each entry is answered by the code that the
 
 test('M07 R33: if one worker of five has the new code, it comes to lead', () => {
   for (let seed = 1; seed <= 20; seed++) {
-    const { violation, lines } = runMissingCode(seed, realMachines);
+    const { violation, lines } = runMissingCode(seed, realCores);
     assert.equal(violation, null, `seed ${seed}: ${violation?.message}\n${lines.join('\n')}`);
   }
 });

@@ -14,10 +14,10 @@ import type { WorkerSite, World } from './world.ts';
 /** Apart from the streams of the seed itself. */
 const STREAM = 13 * 2 ** 32;
 /** Mean milliseconds between two looks at the workers, and between two changes of a command line. */
-const LOOK_MILLIS = 40;
+const POLL_MILLIS = 40;
 const RENAME_MILLIS = 300;
 /** How late a module or memory is, at most. */
-const MOST_LATE_MILLIS = 1500;
+const MAX_LATE_MILLIS = 1500;
 
 const FLAWS: readonly Flaws[] = [
   FLAWLESS,
@@ -40,7 +40,7 @@ export class Swaps {
     this.#again(faultMillis / slowness / this.#random.pick([3, 10, 30]), () => {
       if (!this.#isOver && this.#isDone(world.leader)) this.#order(this.#random.pick(FLAWS));
     });
-    this.#again(LOOK_MILLIS, () => this.#tend());
+    this.#again(POLL_MILLIS, () => this.#tend());
     this.#again(RENAME_MILLIS, () => this.#rename(this.#random.pick(world.workers)));
   }
 
@@ -48,7 +48,7 @@ export class Swaps {
   end(): void {
     this.#isOver = true;
     for (const site of this.#world.workers) {
-      site.lacksMemory = false;
+      site.isOutOfMemory = false;
       for (let version = 1; version <= this.#world.logged.newest; version++) site.versions.add(version);
     }
   }
@@ -86,7 +86,7 @@ export class Swaps {
     const version = logged.write(flaws);
     for (const site of workers) {
       if (this.#isOver || this.#random.chance(0.7)) site.versions.add(version);
-      else this.#later(this.#random.skewed(1, MOST_LATE_MILLIS), () => site.versions.add(version));
+      else this.#later(this.#random.skewed(1, MAX_LATE_MILLIS), () => site.versions.add(version));
       if (!this.#isOver && this.#random.chance(0.1)) this.#fillMemory(site);
     }
     leader.swap(version);
@@ -94,16 +94,16 @@ export class Swaps {
   }
 
   #fillMemory(site: WorkerSite): void {
-    site.lacksMemory = true;
-    this.#later(this.#random.skewed(1, MOST_LATE_MILLIS), () => {
-      site.lacksMemory = false;
+    site.isOutOfMemory = true;
+    this.#later(this.#random.skewed(1, MAX_LATE_MILLIS), () => {
+      site.isOutOfMemory = false;
     });
   }
 
   #tend(): void {
     for (const site of this.#world.workers) {
       const { process } = site;
-      if (process === null || process.paused || process.stuckAt === null || process.looksBeyond()) continue;
+      if (process === null || process.paused || process.stuckAt === null || process.pollsBeyond()) continue;
       if (this.#isHopeless(process.stuckAt)) this.#skip(process, process.stuckAt);
       else if (this.#isCured(site, process, process.stuckAt)) this.#restart(site);
     }
@@ -112,20 +112,20 @@ export class Swaps {
 
   /** No worker can come past this entry: it is a command that kills, or brings a version that does not accept the state. */
   #isHopeless(index: number): boolean {
-    const order = this.#orderAt(index);
+    const order = this.#commandAt(index);
     return order === null || this.#world.logged.flawsOf(order).refuses;
   }
 
   /** The version that the entry brings; null if it is a command. */
-  #orderAt(index: number): number | null {
+  #commandAt(index: number): number | null {
     const swap = covering(this.#world.rules.ghost.tip, index)?.batch.swap;
     return swap === undefined ? null : versionIn(swap.to);
   }
 
   /** What the worker lacked is there now, so it must be started again. */
-  #isCured({ versions, lacksMemory }: WorkerSite, { thread }: WorkerHost, index: number): boolean {
-    const order = this.#orderAt(index);
-    return order !== null && versionIn(thread.code) < order && versions.has(order) && !lacksMemory;
+  #isCured({ versions, isOutOfMemory }: WorkerSite, { thread }: WorkerHost, index: number): boolean {
+    const order = this.#commandAt(index);
+    return order !== null && versionIn(thread.code) < order && versions.has(order) && !isOutOfMemory;
   }
 
   /**

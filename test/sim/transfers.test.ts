@@ -1,7 +1,7 @@
 /** Leadership handed over many times over, with every invariant of the usual runs. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { realMachines } from './cores.ts';
+import { realCores } from './cores.ts';
 import { reportFailure } from './report.ts';
 import { runSeed } from './run.ts';
 
@@ -10,8 +10,8 @@ const SEEDS = 300;
 test(`P38: in ${SEEDS} seeds every transfer ends in time, by another leader or by the old one going on`, (context) => {
   const totals = new Map<string, number>();
   for (let seed = 1; seed <= SEEDS; seed++) {
-    const result = runSeed(seed, realMachines, 'transfers');
-    if (result.violation !== null) assert.fail(reportFailure(result, realMachines));
+    const result = runSeed(seed, realCores, 'transfers');
+    if (result.violation !== null) assert.fail(reportFailure(result, realCores));
     for (const [branch, times] of result.reached) totals.set(branch, (totals.get(branch) ?? 0) + times);
   }
   for (const outcome of ['done', 'kept', 'refused'])

@@ -38,25 +38,25 @@ export class Transfers {
     const others = this.#world.liveWorkers.filter((host) => host !== leader);
     const to = others.length === 0 || this.#random.chance(0.2) ? null : this.#random.pick(others);
     if (to !== null && this.#random.chance(0.3)) this.#hinder(leader, to);
-    const { term } = leader.machine;
+    const { term } = leader.core;
     const request = ++this.#asked;
     leader.transfer(request, to?.incarnation ?? null);
     this.#world.reach('transfer asked');
     // No fault may excuse a leader that gives nothing away and takes nothing in; only a pause stops its clock.
     const { electionTimeoutMinMillis, heartbeatMillis } = this.#world.plan.worker;
-    const patience = (electionTimeoutMinMillis + heartbeatMillis) * (1 + 2 * this.#world.plan.clockDrift);
+    const timeout = (electionTimeoutMinMillis + heartbeatMillis) * (1 + 2 * this.#world.plan.clockDrift);
     let wasPaused = false;
     const watch = this.#world.schedule;
-    for (let part = 1; part <= 20; part++) watch.after((patience * part) / 20, () => (wasPaused ||= leader.paused));
-    watch.after(patience, () => {
+    for (let part = 1; part <= 20; part++) watch.after((timeout * part) / 20, () => (wasPaused ||= leader.paused));
+    watch.after(timeout, () => {
       if (!leader.alive || wasPaused) return;
       const answer = leader.transfers.find((found) => found.request === request);
-      demand(answer !== undefined, 'transfer-not-ended', () => `${leader.site}, ${patience} ms on`);
+      demand(answer !== undefined, 'transfer-not-ended', () => `${leader.site}, ${timeout} ms on`);
       this.#world.reach(`transfer ${answer.outcome}`);
-      if (answer.outcome !== 'kept' || leader.machine.role !== 'leader' || leader.machine.term !== term) return;
+      if (answer.outcome !== 'kept' || leader.core.role !== 'leader' || leader.core.term !== term) return;
       const busy = this.#asked > request || leader.stuckAt !== null; // asked again, or it offers leadership by itself
       demand(
-        busy || leader.machine.canPropose || this.#world.plan.worker.maxUnappliedBytes < 1 << 20,
+        busy || leader.core.canPropose || this.#world.plan.worker.maxUnappliedBytes < 1 << 20,
         'transfer-not-aborted',
         () => leader.site,
       );

@@ -26,7 +26,7 @@ export class WorkerChecks {
   readonly #world: World;
   readonly #name: string;
   readonly #incarnation: string;
-  readonly #machine: WorkerHost['machine'];
+  readonly #core: WorkerHost['core'];
   #announced: Announced;
   #handedOut: LogNode | null;
   #commit: number;
@@ -36,7 +36,7 @@ export class WorkerChecks {
     world: World,
     name: string,
     incarnation: string,
-    machine: WorkerHost['machine'],
+    core: WorkerHost['core'],
     elections: ElectionChecks,
     start: LogNode | null,
   ) {
@@ -46,7 +46,7 @@ export class WorkerChecks {
     this.#world = world;
     this.#name = name;
     this.#incarnation = incarnation;
-    this.#machine = machine;
+    this.#core = core;
     this.#announced = this.#announcement();
   }
 
@@ -57,7 +57,7 @@ export class WorkerChecks {
     proposed: { batch: Batch; commands: readonly number[] } | null,
   ): void {
     const { rules } = this.#world;
-    const { role, term, tail } = this.#machine;
+    const { role, term, tail } = this.#core;
     const isTaken =
       proposed !== null &&
       tail.index === proposed.batch.firstIndex + proposed.batch.count - 1 &&
@@ -71,7 +71,7 @@ export class WorkerChecks {
       demand(led === tip, 'leader-rewrites-log', () => `${this.#name} ends at ${describeId(tail)}`);
     }
     demand(
-      !this.#machine.canPropose || role === 'leader',
+      !this.#core.canPropose || role === 'leader',
       'one-leader-per-term',
       () => `${this.#name} would propose as ${role}`,
     );
@@ -81,7 +81,7 @@ export class WorkerChecks {
 
   /** The no-op that opens a term, or a configuration, encoded as the driver does: each is the only entry of its batch. */
   #appendsItself(before: EntryId): void {
-    const { tail, term, timestampMillis, configuration } = this.#machine;
+    const { tail, term, timestampMillis, configuration } = this.#core;
     for (let firstIndex = before.index + 1; firstIndex <= tail.index; firstIndex++) {
       const place = { term, firstIndex, timestampMillis };
       if (configuration.id.index !== firstIndex) this.#opensTerm(encodeNoopBatch(place), before);
@@ -133,7 +133,7 @@ export class WorkerChecks {
   }
 
   #tip(): LogNode | null {
-    const { tail } = this.#machine;
+    const { tail } = this.#core;
     const tip = this.#world.tree.endingAt(tail);
     demand(tip !== undefined, 'invented-batch', () => `${this.#name} ends at ${describeId(tail)}`);
     return tip;
@@ -141,7 +141,7 @@ export class WorkerChecks {
 
   /** In order, once, and only what the disks say is committed (R17). */
   #handsOut({ commits, truncatedFrom }: WorkerEffects): void {
-    const { commit } = this.#machine;
+    const { commit } = this.#core;
     const handed = idOf(this.#handedOut).index;
     demand(
       truncatedFrom === null || truncatedFrom > handed,
@@ -187,7 +187,7 @@ export class WorkerChecks {
   }
 
   #announcement(): Announced {
-    const { role, term, leader, configuration, awaitsLeader } = this.#machine;
+    const { role, term, leader, configuration, awaitsLeader } = this.#core;
     const known = `${leader?.identity.incarnation} ${leader?.term}`;
     return { role, term, leader: known, awaitsLeader, configuration: configuration.id };
   }

@@ -2,23 +2,23 @@
  * A worker's process: the shipped driver, with simulated links, time and state machine thread. Clients' operations go
  * through the driver as commands and queries. Everything in the process dies with it.
  */
-import { silentLog } from '../../src/base/log.ts';
+import { silentLogger } from '../../src/base/log.ts';
 import { LoggedClock } from '../../src/base/logged-clock.ts';
 import type { Alarm, ChangeAnswer, TransferAnswer, WorkerEffects, WorkerEvent } from '../../src/core/effects.ts';
 import type { MembershipChange } from '../../src/core/membership.ts';
 import type { Message, PeerKey } from '../../src/core/messages.ts';
 import type { Batch, LoggedConfiguration } from '../../src/core/types.ts';
-import type { WorkerMachine } from '../../src/core/worker/core.ts';
+import type { WorkerCore } from '../../src/core/worker/core.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../src/errors.ts';
 import { CrashHistory } from '../../src/machine/crash-history.ts';
 import { batchBody } from '../../src/wire/batch/batch.ts';
 import { type EntryWriter, iterateEntries } from '../../src/wire/batch/entries.ts';
-import { decodeResults } from '../../src/wire/results.ts';
 import { SESSION_HEADER_BYTES, type SessionHeader } from '../../src/wire/batch/session-header.ts';
-import { DeadlyEntries } from '../../src/worker/apply/poison-entries.ts';
+import { decodeResults } from '../../src/wire/results.ts';
+import { PoisonEntries } from '../../src/worker/apply/poison-entries.ts';
 import type { WorkerDriver } from '../../src/worker/driver.ts';
+import { WorkerMetrics } from '../../src/worker/health/metrics.ts';
 import type { Settlement } from '../../src/worker/proposals/proposals.ts';
-import { WorkerRecord } from '../../src/worker/health/metrics.ts';
 import { commits } from './agreement.ts';
 import { ElectionChecks } from './election-checks.ts';
 import { HaltChecks } from './halt-checks.ts';
@@ -36,21 +36,21 @@ import type { World } from './world.ts';
 
 /** A batch is full after a few commands, so that several travel at a time. It grows to its largest size under a small load. */
 const PROPOSAL_LIMITS = {
-  usualBatchBytes: 40,
+  baseBatchBytes: 40,
   maxBatchBytes: 60,
   stages: 2,
   maxBatchesInFlight: 8,
   maxQueuedBytes: 1 << 20,
 };
 /** How long a call may wait for an election; half of the calls do not. */
-const PATIENCE_MILLIS = 1000;
+const TIMEOUT_MILLIS = 1000;
 
 /** What a process remembers when it builds its state machine anew. */
 export class ProcessMemory {
   /** The version that its command line names. */
   readonly named: number;
-  readonly deaths = new CrashHistory();
-  readonly deadly = new DeadlyEntries();
+  readonly crashes = new CrashHistory();
+  readonly poison = new PoisonEntries();
 
   constructor(named: number) {
     this.named = named;
@@ -82,7 +82,7 @@ export class WorkerHost extends Host {
   /** Operations that the driver has taken and not settled. */
   readonly #open = new Set<Operation>();
   readonly #changes = new Map<number, (answer: ChangeAnswer) => void>();
-  readonly #deadly: DeadlyEntries;
+  readonly #poison: PoisonEntries;
   /** The version that the command line named when the process started. */
   readonly named: number;
   readonly #ended: WorkerStart['ended'];
@@ -99,33 +99,33 @@ export class WorkerHost extends Host {
       wallMillis: () => wall.read(this.now(), () => this.world.reach('wall clock jumps')),
     };
     this.#ended = ended;
-    this.#deadly = memory.deadly;
-    const { named, deaths } = memory;
+    this.#poison = memory.poison;
+    const { named, crashes } = memory;
     this.named = named;
     const later = (run: () => void): void => this.#whenApplied(run);
-    this.thread = new SimulatedThread({ home, named, deaths, logged: world.logged, later });
+    this.thread = new SimulatedThread({ home, named, crashes, logged: world.logged, later });
     if (snapshot !== null) {
       this.thread.restore(snapshot.state);
-      this.#deadly.passed(snapshot.id.index);
+      this.#poison.passed(snapshot.id.index);
     }
     this.#driver = this.guarded(
       () =>
-        new world.machines.WorkerDriver({
+        new world.cores.WorkerDriver({
           identity,
           configuration: contact,
           snapshot,
           contacts: () => [],
-          ways: { whereIs: () => null, leadsTo: () => null },
+          routes: { whereIs: () => null, leadsTo: () => null },
           timing: world.plan.worker,
           proposals: PROPOSAL_LIMITS,
           host: this.thread,
-          deadly: this.#deadly,
+          poison: this.#poison,
           restart: () => this.#ended(new ScriptoriumError('STATE_MACHINE_FAILED', 'an entry is skipped'), 0),
-          record: new WorkerRecord(clock),
+          metrics: new WorkerMetrics(clock),
           clock,
           random: () => this.random.next(),
-          loggedClock: new LoggedClock(clock, silentLog),
-          log: silentLog,
+          loggedClock: new LoggedClock(clock, silentLogger),
+          log: silentLogger,
           send: (to, message) => this.#say(to, message),
           want: () => {
             this.mayMiss = true;
@@ -138,24 +138,17 @@ export class WorkerHost extends Host {
           outdated: (index) => this.#ended(new ScriptoriumError('RANGE_GONE', `the log up to ${index}`), index),
         }),
     );
-    this.#elections = new ElectionChecks(world, workerId, this.machine, contact);
-    this.#halts = new HaltChecks(world, workerId, this.machine);
-    this.#checks = new WorkerChecks(
-      world,
-      workerId,
-      incarnation,
-      this.machine,
-      this.#elections,
-      snapshot?.node ?? null,
-    );
-    this.#watch(this.machine);
+    this.#elections = new ElectionChecks(world, workerId, this.core, contact);
+    this.#halts = new HaltChecks(world, workerId, this.core);
+    this.#checks = new WorkerChecks(world, workerId, incarnation, this.core, this.#elections, snapshot?.node ?? null);
+    this.#watch(this.core);
     world.trace(() => `${this.site} starts, incarnation ${incarnation.slice(0, 4)}`);
     world.network.enter(this);
     this.settle();
   }
 
-  get machine(): WorkerMachine {
-    return this.#driver.machine as WorkerMachine;
+  get core(): WorkerCore {
+    return this.#driver.core as WorkerCore;
   }
 
   get appliedIndex(): number {
@@ -168,14 +161,14 @@ export class WorkerHost extends Host {
 
   /** The entry before which the state machine has stopped; null if it goes on. */
   get stuckAt(): number | null {
-    return this.#deadly.stuckAt;
+    return this.#poison.stuckAt;
   }
 
   /**
    * Starts again if it has stopped before an entry that a snapshot covers: another worker has come past it. The shipped worker looks
    * for one every ten seconds.
    */
-  looksBeyond(): boolean {
+  pollsBeyond(): boolean {
     const at = this.stuckAt ?? Number.POSITIVE_INFINITY;
     const isCovered = this.world.scribes.some(
       ({ process, disk }) => process !== null && idOf(disk.image.base).index >= at,
@@ -214,8 +207,8 @@ export class WorkerHost extends Host {
       const write = (writer: EntryWriter): void => {
         for (const command of commands) writer.append(command);
       };
-      const patienceMillis = this.#patience();
-      this.#driver.propose({ count: commands.length, bytes, evenIfFull: false, patienceMillis, write, settle });
+      const timeoutMillis = this.#timeout();
+      this.#driver.propose({ count: commands.length, bytes, evenIfFull: false, timeoutMillis, write, settle });
       this.settle();
     });
   }
@@ -230,7 +223,7 @@ export class WorkerHost extends Host {
       const settle = (settlement: Settlement): void => {
         if (this.alive) settled(settlement);
       };
-      this.#driver.propose({ count: 1, bytes, evenIfFull: false, patienceMillis: this.#patience(), write, settle });
+      this.#driver.propose({ count: 1, bytes, evenIfFull: false, timeoutMillis: this.#timeout(), write, settle });
       this.settle();
     });
   }
@@ -242,7 +235,7 @@ export class WorkerHost extends Host {
       const settled = (tell: () => void): void => {
         if (this.#open.delete(operation)) tell();
       };
-      this.#driver.read(encodeNumber(operation.number), PATIENCE_MILLIS, {
+      this.#driver.read(encodeNumber(operation.number), TIMEOUT_MILLIS, {
         resolve: (answer) =>
           settled(() => {
             const applied = decodeNumber(answer);
@@ -255,8 +248,8 @@ export class WorkerHost extends Host {
     });
   }
 
-  #patience(): number {
-    return this.random.chance(0.5) ? PATIENCE_MILLIS : 0;
+  #timeout(): number {
+    return this.random.chance(0.5) ? TIMEOUT_MILLIS : 0;
   }
 
   #settled(operation: Operation, settlement: Settlement, commands: readonly Uint8Array[]): void {
@@ -307,7 +300,7 @@ export class WorkerHost extends Host {
   }
 
   protected override wanted(): PeerKey[] {
-    const { scribes, leader } = this.machine;
+    const { scribes, leader } = this.core;
     const keys = scribes.map(({ storageUuid }): PeerKey => `scribe:${storageUuid}`);
     if (leader !== null && leader.identity.incarnation !== this.incarnation)
       keys.push(`worker:${leader.identity.incarnation}`);
@@ -320,21 +313,21 @@ export class WorkerHost extends Host {
   }
 
   /** Lets the checks see everything that the machine hears and answers, in the order in which it does. */
-  #watch(machine: WorkerMachine): void {
-    const step = machine.step.bind(machine);
-    machine.step = (event, now) => {
-      const { role, term, tail } = machine;
+  #watch(core: WorkerCore): void {
+    const step = core.step.bind(core);
+    core.step = (event, now) => {
+      const { role, term, tail } = core;
       if (event.kind === 'message') {
         this.#elections.received(event.from, event.message, now);
         this.#halts.received(event.from, event.message);
       }
       if (event.kind === 'tick') this.ticked();
       const effects = this.guarded(() => step(event, now));
-      if (machine.role !== role || machine.term !== term)
-        this.world.trace(() => `${this.site} is ${machine.role} of term ${machine.term}`);
+      if (core.role !== role || core.term !== term)
+        this.world.trace(() => `${this.site} is ${core.role} of term ${core.term}`);
       this.#checks.stepped(effects, tail, event.kind === 'propose' ? this.#proposed(event.batch) : null);
-      if (role !== 'candidate' && machine.role === 'candidate') this.#elections.stood(now);
-      if (role !== 'leader' && machine.role === 'leader') this.#elections.elected(now);
+      if (role !== 'candidate' && core.role === 'candidate') this.#elections.stood(now);
+      if (role !== 'leader' && core.role === 'leader') this.#elections.elected(now);
       if (event.kind === 'tick') this.#elections.ticked(now);
       this.#halts.stepped();
       this.#note(effects, tail.index);

@@ -5,16 +5,16 @@
 import type { Message, PeerKey } from '../../src/core/messages.ts';
 import type { Configuration, LoggedConfiguration } from '../../src/core/types.ts';
 import { isScriptoriumError, type ScriptoriumError } from '../../src/errors.ts';
-import { encodeConfigurationBatch } from '../../src/wire/batch/batch.ts';
-import { nextLife } from '../../src/worker/restart-policy.ts';
 import { Random } from '../../src/tools/stress/random.ts';
+import { encodeConfigurationBatch } from '../../src/wire/batch/batch.ts';
+import { decideRestart } from '../../src/worker/restart-policy.ts';
 import { includes } from './agreement.ts';
+import type { Cores } from './cores.ts';
 import { Disk, Image, type ScribeDisk } from './disk.ts';
 import { Ghost } from './ghost.ts';
 import { idOf, LogTree } from './log-tree.ts';
 import { LoggedCode } from './logged-code.ts';
 import type { Home } from './machine-thread.ts';
-import type { Machines } from './cores.ts';
 import { Network } from './network.ts';
 import { Operations } from './operations.ts';
 import { makePlan, type Plan, type Span } from './plan.ts';
@@ -26,16 +26,16 @@ import { FIRST_VERSION } from './versions.ts';
 import { ProcessMemory, WorkerHost, type WorkerStart } from './worker-host.ts';
 
 /** How long a worker takes to start again. */
-const REBIRTH_MILLIS = 5;
+const RESTART_MILLIS = 5;
 const WATCHED_MILLIS = 100;
 
 /** Where a worker is meant to run. */
 export interface WorkerSite extends Home {
   process: WorkerHost | null;
   /** An older process under the same id that somebody took for dead. */
-  twin: WorkerHost | null;
+  duplicate: WorkerHost | null;
   readonly versions: Set<number>;
-  lacksMemory: boolean;
+  isOutOfMemory: boolean;
   /** The version that the command line names from the next start on. */
   named: number;
 }
@@ -43,7 +43,7 @@ export interface WorkerSite extends Home {
 export class World {
   readonly random: Random;
   readonly plan: Plan;
-  readonly machines: Machines;
+  readonly cores: Cores;
   readonly schedule = new Schedule();
   readonly network: Network;
   readonly tree = new LogTree();
@@ -62,10 +62,10 @@ export class World {
   faultsOver = false;
   readonly #trace: Trace | null;
 
-  constructor(seed: number, machines: Machines, trace: Trace | null, adapt: (plan: Plan) => Plan = (plan) => plan) {
+  constructor(seed: number, cores: Cores, trace: Trace | null, adapt: (plan: Plan) => Plan = (plan) => plan) {
     this.random = new Random(seed);
     this.plan = adapt(makePlan(seed, this.random.fork()));
-    this.machines = machines;
+    this.cores = cores;
     this.#trace = trace;
     this.diskDelays = this.plan.disk;
     this.network = new Network(this.schedule, this.random.fork(), this.plan.network);
@@ -97,16 +97,16 @@ export class World {
     this.workers = Array.from({ length: this.plan.workers }, (_, at) => ({
       workerId: `w${at}`,
       process: null,
-      twin: null,
+      duplicate: null,
       versions: new Set([FIRST_VERSION]),
-      lacksMemory: false,
+      isOutOfMemory: false,
       named: FIRST_VERSION,
     }));
   }
 
   /** A disk that holds this and nothing else. */
   newDisk(image: Image, scribeId: string, storageUuid: string): ScribeDisk {
-    return this.machines.newDisk?.(image, this.tree, scribeId, storageUuid) ?? new Disk(image);
+    return this.cores.newDisk?.(image, this.tree, scribeId, storageUuid) ?? new Disk(image);
   }
 
   startScribe(site: ScribeSite): void {
@@ -148,10 +148,10 @@ export class World {
     if (snapshot !== null) this.reach('worker starts from a snapshot');
     const ended = (cause: ScriptoriumError, dropped: number): void => {
       this.reach(dropped > 0 ? 'worker needs a newer snapshot' : 'state machine is built anew');
-      const next = nextLife(cause, dropped, memory.deaths, memory.deadly);
+      const next = decideRestart(cause, dropped, memory.crashes, memory.poison);
       this.trace(() => `${site.workerId} ends: ${cause.message}; ${JSON.stringify(next)}`);
-      this.schedule.after(REBIRTH_MILLIS, () => {
-        if (site.twin === host) this.#endTwin(site);
+      this.schedule.after(RESTART_MILLIS, () => {
+        if (site.duplicate === host) this.#endDuplicate(site);
         if (site.process !== host) return;
         this.stopWorker(site, false);
         if ('needs' in next) this.#startWorker(site, next.needs, memory);
@@ -161,7 +161,7 @@ export class World {
     const host = this.#begin({
       home: site,
       incarnation: this.random.hex128(),
-      contact: snapshot === null ? contact : (first?.process?.machine.peers ?? contact),
+      contact: snapshot === null ? contact : (first?.process?.core.peers ?? contact),
       snapshot,
       memory,
       ended,
@@ -170,9 +170,9 @@ export class World {
     if (host === null) this.#startLater(site);
   }
 
-  #endTwin(site: WorkerSite): void {
-    site.twin?.crash(false);
-    site.twin = null;
+  #endDuplicate(site: WorkerSite): void {
+    site.duplicate?.crash(false);
+    site.duplicate = null;
   }
 
   /** Whatever watches over the processes of a host starts one again that has ended by itself. */
@@ -204,7 +204,7 @@ export class World {
   /** A worker that slept while every scribe it knew was replaced finds nobody: its operator starts it with a newer list. */
   rescueWorkers(): void {
     for (const site of this.workers) {
-      const known = site.process?.machine.scribes ?? [];
+      const known = site.process?.core.scribes ?? [];
       if (site.process === null || known.some(({ storageUuid }) => this.isMember(storageUuid))) continue;
       this.reach('worker left behind');
       this.stopWorker(site, false);
@@ -219,9 +219,9 @@ export class World {
 
   get liveWorkers(): readonly WorkerHost[] {
     const live: WorkerHost[] = [];
-    for (const { process, twin } of this.workers) {
+    for (const { process, duplicate } of this.workers) {
       if (process !== null) live.push(process);
-      if (twin !== null) live.push(twin);
+      if (duplicate !== null) live.push(duplicate);
     }
     return live;
   }
@@ -230,7 +230,7 @@ export class World {
   get leader(): WorkerHost | null {
     let best: WorkerHost | null = null;
     for (const host of this.liveWorkers) {
-      if (host.machine.role === 'leader' && host.machine.term > (best?.machine.term ?? 0)) best = host;
+      if (host.core.role === 'leader' && host.core.term > (best?.core.term ?? 0)) best = host;
     }
     return best;
   }

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Durations } from '../../src/base/durations.ts';
-import { History } from '../../src/status/event-history.ts';
 import { scribeKey } from '../../src/core/messages.ts';
+import { History } from '../../src/status/event-history.ts';
 import { ManualClock } from '../manual-clock.ts';
 
 const peer = (scribeId: string) => ({ role: 'scribe', scribeId, storageUuid: scribeId }) as const;

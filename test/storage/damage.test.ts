@@ -52,7 +52,7 @@ async function open(context: TestContext, directory: string, options: Partial<Jo
   return opened;
 }
 
-test('S08 S09 O08: a directory with a rotten batch opens, says so, and inspection says the same', async (context) => {
+test('S08 S09 O08: a directory with a corrupt batch opens, says so, and inspection says the same', async (context) => {
   const { directory, offset } = await damagedDirectory();
   const inspected = await inspectDirectory(directory);
   const { journal } = await open(context, directory, { scrubBytesPerSecond: 0 });
@@ -64,7 +64,7 @@ test('S08 S09 O08: a directory with a rotten batch opens, says so, and inspectio
   assert.equal(journal.group(0).tail.index, BATCHES);
   const before = await journal.read(0, 1, 1 << 24);
   assert.deepEqual(Buffer.from(before), Buffer.concat([1, 2, 3, 4, 5, 6].map(batchAt)));
-  await assert.rejects(journal.read(0, 7, 1), { code: 'ROTTEN' });
+  await assert.rejects(journal.read(0, 7, 1), { code: 'CORRUPT' });
   assert.deepEqual(Buffer.from(await journal.read(0, 8, 1)), Buffer.from(batchAt(8)));
 });
 

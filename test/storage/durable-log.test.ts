@@ -173,7 +173,7 @@ test('a signal means "stop waiting": before anything it refuses, afterwards it l
   const { log } = await freshLog(context);
   const gone = AbortSignal.abort();
   await assert.rejects(log.append(bytes('no'), { signal: gone }), {
-    code: 'DEADLINE_PASSED',
+    code: 'DEADLINE_BEFORE_SEND',
     outcome: 'not-executed',
   });
   const controller = new AbortController();
@@ -225,14 +225,14 @@ test('S46: entries that a few quiet logs still want do not keep what a busy one 
 
 test('S51: the log that is one too many is refused alone, before and after a restart, and emptied ones go on', async (context) => {
   const { log, directory } = await freshLog(context);
-  const most = 65_536;
+  const max = 65_536;
   // Log 0 among them.
-  const appended = await Promise.all(Array.from({ length: most }, (_, group) => log.group(group).append(bytes('a'))));
+  const appended = await Promise.all(Array.from({ length: max }, (_, group) => log.group(group).append(bytes('a'))));
   assert.ok(appended.every((index) => index === 1));
   const tooMany = { code: 'TOO_MANY_LOGS', outcome: 'not-executed', retriable: false };
   const check = async (opened: DurableLog, next: number): Promise<void> => {
     const before = opened.group(1).append(bytes('before'));
-    const refused = [opened.group(most).append(bytes('x')), opened.group(most + 1).appendBatch([bytes('x')])];
+    const refused = [opened.group(max).append(bytes('x')), opened.group(max + 1).appendBatch([bytes('x')])];
     const after = [opened.group(2).append(bytes('after')), opened.append(bytes('after'))];
     for (const each of refused) await assert.rejects(each, tooMany);
     assert.deepEqual(await Promise.all([before, ...after]), [next, next, next]);

@@ -99,7 +99,7 @@ test('S18: the newest segment is missed if anything was in it, and one that was 
   await again.journal.close();
   unlinkSync(join(directory, segments[1] as string));
   await assert.rejects(TestJournal.open(directory), (error: Error & { code?: string }) => {
-    assert.equal(error.code, 'ROTTEN');
+    assert.equal(error.code, 'CORRUPT');
     assert.ok(error.message.includes(segments[1] as string), error.message);
     return true;
   });
@@ -246,11 +246,11 @@ test('S57: a full table of inodes is a full disk, and nothing is lost by it', {
   context.after(() => disk.remove());
   const directory = join(disk.path, 'journal');
   await (await freshJournal(directory)).journal.close();
-  let room: () => void = () => {};
+  let space: () => void = () => {};
   const again = new Promise<void>((resolve) => {
-    room = resolve;
+    space = resolve;
   });
-  const opened = await TestJournal.open(directory, { onSpace: (lack) => lack === null && room() });
+  const opened = await TestJournal.open(directory, { onSpace: (shortage) => shortage === null && space() });
   await opened.durable(opened.journal.append(makeBatch({ firstIndex: 1, entryBytes: MEBIBYTE })));
   const filler = takeInodes(disk);
   let index = 1;

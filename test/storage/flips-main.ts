@@ -7,7 +7,7 @@ import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { chance, type Damage, Patient } from './flips.ts';
+import { chance, type Damage, Victim } from './flips.ts';
 import { temporaryDirectory } from './temporary.ts';
 
 const { values } = parseArgs({
@@ -19,37 +19,37 @@ const { values } = parseArgs({
   },
 });
 
-function* everything(patient: Patient): Generator<Damage> {
-  for (const [file, bytes] of patient.used) {
+function* everything(longDeadline: Victim): Generator<Damage> {
+  for (const [file, bytes] of longDeadline.used) {
     for (let at = 0; at < bytes * 8; at++) yield { file, kind: 'bit', at };
     for (let at = 0; at < bytes; at++) yield { file, kind: 'cut', at };
   }
 }
 
-function* drawn(patient: Patient, trials: number, seed: number): Generator<Damage> {
+function* drawn(longDeadline: Victim, trials: number, seed: number): Generator<Damage> {
   const random = chance(seed);
-  for (let trial = 0; trial < trials; trial++) yield patient.draw(random);
+  for (let trial = 0; trial < trials; trial++) yield longDeadline.draw(random);
 }
 
 async function runTrials(): Promise<void> {
-  const counts = { refused: 0, rotten: 0, whole: 0 };
-  const small = await Patient.make(temporaryDirectory(), 40, 4);
+  const counts = { refused: 0, corrupt: 0, whole: 0 };
+  const small = await Victim.make(temporaryDirectory(), 40, 4);
   const trials = Number(values.trials);
-  const work: [Patient, Iterable<Damage>][] = values.exhaustive
+  const work: [Victim, Iterable<Damage>][] = values.exhaustive
     ? [[small, everything(small)]]
     : [[small, drawn(small, Math.ceil(trials / 2), Number(values.seed))]];
   if (!values.exhaustive) {
-    const full = await Patient.make(temporaryDirectory(), 1_500_000, 7);
+    const full = await Victim.make(temporaryDirectory(), 1_500_000, 7);
     work.push([full, drawn(full, Math.floor(trials / 2), Number(values.seed) + 1)]);
   }
-  for (const [patient, damages] of work) {
+  for (const [longDeadline, damages] of work) {
     for (const damage of damages) {
       process.send?.(damage);
-      counts[await patient.try(damage)] += 1;
+      counts[await longDeadline.try(damage)] += 1;
     }
   }
   process.stdout.write(
-    `${counts.refused} refused, ${counts.rotten} rotten when read, ${counts.whole} without effect\n`,
+    `${counts.refused} refused, ${counts.corrupt} corrupt when read, ${counts.whole} without effect\n`,
   );
   process.disconnect?.();
 }

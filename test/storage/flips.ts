@@ -1,6 +1,6 @@
 /**
  * Damage of a closed or killed journal, one bit or one cut at a time, through the interface a program uses: whatever is
- * done to a file, opening refuses by name, or every record is read as it was written or refused as rotten, and none is
+ * done to a file, opening refuses by name, or every record is read as it was written or refused as corrupt, and none is
  * missing without a word. Works on a copy, which is made whole again after each trial.
  */
 import {
@@ -31,7 +31,7 @@ export interface Damage {
 }
 
 /** What opening and reading came to; a defect is thrown. */
-export type Verdict = 'refused' | 'rotten' | 'whole';
+export type Verdict = 'refused' | 'corrupt' | 'whole';
 
 interface Written {
   readonly group: number;
@@ -39,7 +39,7 @@ interface Written {
   readonly bytes: Buffer;
 }
 
-const REFUSALS = new Set(['ROTTEN', 'UNCERTAIN_TAIL', 'NEWER_FORMAT', 'WRONG_IDENTITY', 'NOT_FORMATTED', 'IO_ERROR']);
+const REFUSALS = new Set(['CORRUPT', 'UNCERTAIN_TAIL', 'NEWER_FORMAT', 'WRONG_IDENTITY', 'NOT_FORMATTED', 'IO_ERROR']);
 const GROUPS = [0, 7];
 const COPIED = new Date(2000, 0, 1);
 
@@ -54,7 +54,7 @@ export function chance(seed: number): (bound: number) => number {
   };
 }
 
-export class Patient {
+export class Victim {
   readonly #healthy: string;
   readonly #copy: string;
   readonly #written: readonly Written[];
@@ -72,7 +72,7 @@ export class Patient {
   }
 
   /** A journal in `folder`, which exists and is empty; with `entryBytes` large enough one of several segments. */
-  static async make(folder: string, entryBytes: number, batches: number): Promise<Patient> {
+  static async make(folder: string, entryBytes: number, batches: number): Promise<Victim> {
     const directory = join(folder, 'healthy');
     const opened = await freshJournal(directory);
     const written: Written[] = [];
@@ -94,7 +94,7 @@ export class Patient {
       const name = `segment-${block.segment.toString(16).padStart(16, '0')}.log`;
       used.set(name, Math.max(used.get(name) ?? 0, block.offset + block.blockBytes));
     }
-    return new Patient(folder, written, state, used);
+    return new Victim(folder, written, state, used);
   }
 
   /** Damage somewhere: mostly where something stands, now and then anywhere. */
@@ -129,9 +129,9 @@ export class Patient {
       let verdict: Verdict = 'whole';
       if (describe(opened) !== this.#state) {
         if (opened.journal.report.tail === 'clean') throw new Error(`silently holds ${describe(opened)}`);
-        verdict = 'rotten';
+        verdict = 'corrupt';
       }
-      for (const batch of this.#written) verdict = (await readsBack(opened, batch)) ? verdict : 'rotten';
+      for (const batch of this.#written) verdict = (await readsBack(opened, batch)) ? verdict : 'corrupt';
       return verdict;
     } finally {
       await opened.journal.close();
@@ -146,7 +146,7 @@ async function readsBack({ journal }: TestJournal, { group, firstIndex, bytes }:
     if (!bytes.equals(read)) throw new Error(`a wrong record at index ${firstIndex} of group ${group}`);
     return true;
   } catch (error) {
-    if (error instanceof ScriptoriumError && (error.code === 'ROTTEN' || error.code === 'BEYOND_TAIL')) return false;
+    if (error instanceof ScriptoriumError && (error.code === 'CORRUPT' || error.code === 'BEYOND_TAIL')) return false;
     throw error;
   }
 }

@@ -11,12 +11,12 @@ import { freshJournal, IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal, temporar
 const MEBIBYTE = 1 << 20;
 
 /** What `onSpace` was told, one after the other. */
-function spaceNews() {
+function spaceChanges() {
   const waiting: (ScriptoriumError | null)[] = [];
   let wake = (): void => {};
   return {
-    told: (lack: ScriptoriumError | null): void => {
-      waiting.push(lack);
+    told: (shortage: ScriptoriumError | null): void => {
+      waiting.push(shortage);
       wake();
     },
     async next(): Promise<ScriptoriumError | null> {
@@ -67,12 +67,12 @@ test('S27: a full disk refuses batches, keeps votes and reads, and takes batches
   const directory = smallDisk(context, 1);
   if (directory === null) return;
   await Journal.format({ directory, identity: IDENTITY, segmentBytes: SEGMENT_BYTES, allowBuffered: true });
-  const news = spaceNews();
-  const full = await TestJournal.open(directory, { allowBuffered: true, onSpace: news.told });
+  const changes = spaceChanges();
+  const full = await TestJournal.open(directory, { allowBuffered: true, onSpace: changes.told });
   assertNoSpace(await fill(full));
   const { index } = full.journal.group(0).tail;
   assert.ok(index >= 10 && index < 16);
-  assertNoSpace(await news.next());
+  assertNoSpace(await changes.next());
   assert.equal(full.journal.stats().noSpace, true);
   assert.equal(full.journal.admits(1, MEBIBYTE), false);
   assert.equal(full.journal.admits(0, 0), true);
@@ -81,7 +81,7 @@ test('S27: a full disk refuses batches, keeps votes and reads, and takes batches
   assert.equal((await full.journal.read(0, index, 1)).length, 56 + 4 + MEBIBYTE, 'reads go on');
 
   resize(directory, 3);
-  assert.equal(await news.next(), null);
+  assert.equal(await changes.next(), null);
   assert.equal(full.journal.stats().noSpace, false);
   assert.equal(full.journal.admits(1, MEBIBYTE), true);
   await full.durable(full.journal.append(makeBatch({ firstIndex: index + 1, entryBytes: MEBIBYTE })));
@@ -100,9 +100,9 @@ test('S27: a journal on a full disk is opened, says so, and takes what its reser
   await fill(full);
   const { index } = full.journal.group(0).tail;
   await full.journal.close();
-  const news = spaceNews();
-  const again = await TestJournal.open(directory, { allowBuffered: true, onSpace: news.told });
-  assertNoSpace(await news.next());
+  const changes = spaceChanges();
+  const again = await TestJournal.open(directory, { allowBuffered: true, onSpace: changes.told });
+  assertNoSpace(await changes.next());
   assert.throws(() => again.journal.append(makeBatch({ firstIndex: index + 1, entryBytes: MEBIBYTE })), noSpace);
   await again.durable(again.journal.saveHardState(0, { term: 9, votedFor: null }));
   assert.equal((await again.journal.read(0, index, 1)).length, 56 + 4 + MEBIBYTE);
@@ -113,8 +113,8 @@ test('S27: a log on a full disk rejects appends as not executed, and goes on whe
   const directory = smallDisk(context, 3);
   if (directory === null) return;
   const options = { directory, create: true, segmentBytes: SEGMENT_BYTES, allowBuffered: true };
-  const news = spaceNews();
-  const log = await DurableLog.open({ ...options, onSpace: news.told });
+  const changes = spaceChanges();
+  const log = await DurableLog.open({ ...options, onSpace: changes.told });
   const entry = new Uint8Array(MEBIBYTE / 2);
   let last = 0;
   const refusal = await (async () => {
@@ -130,11 +130,11 @@ test('S27: a log on a full disk rejects appends as not executed, and goes on whe
   assert.equal(log.lastIndex, last);
   assert.equal(log.stats().noSpace, true);
   await assert.rejects(log.appendBatch([entry, entry]), noSpace);
-  assertNoSpace(await news.next());
+  assertNoSpace(await changes.next());
   for await (const { index, bytes } of log.read({ from: last }))
     assert.ok(index === last && bytes.length === entry.length);
   await log.truncatePrefix(last - 3);
-  assert.equal(await news.next(), null);
+  assert.equal(await changes.next(), null);
   assert.equal(await log.append(entry), last + 1, 'indexes go on without a gap');
   await log.close();
   const again = await DurableLog.open(options);
@@ -145,8 +145,8 @@ test('S27: a log on a full disk rejects appends as not executed, and goes on whe
 test('S27 S46: the room of a dropped log can be used on a full disk, though each segment holds an entry of a quiet one', async (context) => {
   const directory = smallDisk(context, 4);
   if (directory === null) return;
-  const news = spaceNews();
-  const options = { directory, create: true, segmentBytes: SEGMENT_BYTES, allowBuffered: true, onSpace: news.told };
+  const changes = spaceChanges();
+  const options = { directory, create: true, segmentBytes: SEGMENT_BYTES, allowBuffered: true, onSpace: changes.told };
   const log = await DurableLog.open(options);
   const entry = new Uint8Array(MEBIBYTE / 2);
   let last = 0;
@@ -156,9 +156,9 @@ test('S27 S46: the room of a dropped log can be used on a full disk, though each
       for (let count = 0; count < 15; count += 1) last = await log.append(entry);
     }
   }, noSpace);
-  assertNoSpace(await news.next());
+  assertNoSpace(await changes.next());
   await log.truncatePrefix(last);
-  assert.equal(await news.next(), null);
+  assert.equal(await changes.next(), null);
   // Segments are given back one after the other. Until then an append may find no room again, and is repeated.
   const repeated = async (append: () => Promise<number>): Promise<number> => {
     for (;;) {
@@ -166,7 +166,7 @@ test('S27 S46: the room of a dropped log can be used on a full disk, though each
         return await append();
       } catch (error) {
         assertNoSpace(error);
-        while ((await news.next()) !== null);
+        while ((await changes.next()) !== null);
       }
     }
   };
@@ -179,16 +179,16 @@ test('S27: more than a segment holds is taken as a whole, or not at all if the d
   const directory = smallDisk(context, 1);
   if (directory === null) return;
   await Journal.format({ directory, identity: IDENTITY, segmentBytes: SEGMENT_BYTES, allowBuffered: true });
-  const news = spaceNews();
-  const open = await TestJournal.open(directory, { allowBuffered: true, onSpace: news.told });
+  const changes = spaceChanges();
+  const open = await TestJournal.open(directory, { allowBuffered: true, onSpace: changes.told });
   const batches = Array.from({ length: 20 }, (_, at) => makeBatch({ firstIndex: at + 1, entryBytes: MEBIBYTE }));
-  assert.throws(() => open.journal.sealAndAppend(Buffer.concat(batches)), noSpace);
-  assertNoSpace(await news.next());
+  assert.throws(() => open.journal.finishAndAppend(Buffer.concat(batches)), noSpace);
+  assertNoSpace(await changes.next());
   assert.equal(open.journal.group(0).tail.index, 0);
   await open.durable(open.journal.saveHardState(0, { term: 9, votedFor: null }));
   resize(directory, 4);
-  assert.equal(await news.next(), null);
-  await open.durable(open.journal.sealAndAppend(Buffer.concat(batches)));
+  assert.equal(await changes.next(), null);
+  await open.durable(open.journal.finishAndAppend(Buffer.concat(batches)));
   await open.journal.close();
 });
 

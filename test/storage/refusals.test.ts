@@ -96,13 +96,13 @@ test('S08 S09: a flipped bit below the tail is refused with file and offset, and
   bytes[FIRST_BLOCK + 100] = (bytes[FIRST_BLOCK + 100] as number) ^ 4;
   writeFileSync(path, bytes);
   await assert.rejects(TestJournal.open(directory), (error: Error & { code?: string }) => {
-    assert.equal(error.code, 'ROTTEN');
+    assert.equal(error.code, 'CORRUPT');
     assert.ok(error.message.startsWith(`${path} at offset ${FIRST_BLOCK}: block 1 was durable`), error.message);
     return true;
   });
   const found = await inspectDirectory(directory);
   assert.equal(found.verdict, 'refused');
-  assert.equal(found.failure?.error.code, 'ROTTEN');
+  assert.equal(found.failure?.error.code, 'CORRUPT');
   assert.equal(found.failure?.offset, FIRST_BLOCK);
   assert.ok(readFileSync(path).equals(bytes));
 });
@@ -117,7 +117,7 @@ test('S52: a link, a FIFO or a directory named like a segment is refused without
     if (kind === 'link') symlinkSync('aside', path);
     if (kind === 'fifo') execFileSync('mkfifo', [path]);
     if (kind === 'directory') mkdirSync(path);
-    await assert.rejects(TestJournal.open(directory), { code: 'ROTTEN' });
+    await assert.rejects(TestJournal.open(directory), { code: 'CORRUPT' });
   }
 });
 

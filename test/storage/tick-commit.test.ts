@@ -10,7 +10,7 @@ class PlayedJournal {
   refusal: ScriptoriumError | null = null;
   tickets = 0;
 
-  sealAndAppend(): number {
+  finishAndAppend(): number {
     if (this.refusal !== null) throw this.refusal;
     this.tickets += 1;
     return this.tickets;

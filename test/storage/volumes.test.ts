@@ -44,7 +44,7 @@ test('S32: an overlay over memory is refused like memory, and the error says wha
   if (!mount(context, again, '--bind', merged)) return;
   await assert.rejects(DurableLog.open({ directory: join(again, 'log'), ...create }), refused(/tmpfs/));
   const log = await DurableLog.open({ directory, ...create, allowBuffered: true });
-  assert.match(log.stats().doubt ?? '', /tmpfs/);
+  assert.match(log.stats().durabilityWarning ?? '', /tmpfs/);
   assert.equal(log.stats().directIo, false);
   await log.close();
 });
@@ -57,7 +57,7 @@ test('S32: an overlay that is mounted volatile is refused, one on a disk is as g
   const careful = overlay(context, temporaryDirectory());
   if (careful === null || !mount(context, careless, '--bind', careful)) return;
   const log = await DurableLog.open({ directory: join(careless, 'log'), ...create });
-  assert.equal(log.stats().doubt, null);
+  assert.equal(log.stats().durabilityWarning, null);
   assert.equal(log.stats().directIo, true);
   await log.close();
 });
@@ -113,10 +113,10 @@ test('S39: a disk that is mounted without barriers, or that is a file in memory,
   undoAfter(context, () => disk.remove());
   const directory = join(disk.path, 'log');
   const log = await DurableLog.open({ directory, ...create });
-  assert.match(log.stats().doubt ?? '', /file in memory/);
+  assert.match(log.stats().durabilityWarning ?? '', /file in memory/);
   await log.close();
   execFileSync('mount', ['-o', 'remount,nobarrier', disk.path]);
   const again = await DurableLog.open({ directory });
-  assert.match(again.stats().doubt ?? '', /barriers/);
+  assert.match(again.stats().durabilityWarning ?? '', /barriers/);
   await again.close();
 });

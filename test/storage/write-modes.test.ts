@@ -104,14 +104,14 @@ test('batches of several groups are sealed and appended in one call, all or none
   }
   const staged = new Uint8Array(offset + 1000);
   staged.set(unsealed);
-  await opened.durable(journal.sealAndAppend(staged, offset));
+  await opened.durable(journal.finishAndAppend(staged, offset));
   for (const [at, batch] of whole.entries()) {
     assert.deepEqual(Buffer.from(await journal.read(at + 1, 1, 1)), Buffer.from(batch));
   }
-  assert.throws(() => journal.sealAndAppend(staged, offset), { code: 'BAD_OPTION' }, 'they are there already');
-  assert.throws(() => journal.sealAndAppend(staged, 0), { code: 'BAD_BATCH' });
-  assert.throws(() => journal.sealAndAppend(staged, offset + 1), { code: 'BAD_BATCH' });
-  assert.throws(() => journal.sealAndAppend(staged, staged.length + 1), { code: 'BAD_OPTION' });
+  assert.throws(() => journal.finishAndAppend(staged, offset), { code: 'BAD_OPTION' }, 'they are there already');
+  assert.throws(() => journal.finishAndAppend(staged, 0), { code: 'BAD_BATCH' });
+  assert.throws(() => journal.finishAndAppend(staged, offset + 1), { code: 'BAD_BATCH' });
+  assert.throws(() => journal.finishAndAppend(staged, staged.length + 1), { code: 'BAD_OPTION' });
   staged[4] = 9;
-  assert.throws(() => journal.sealAndAppend(staged, offset), { code: 'BAD_BATCH' });
+  assert.throws(() => journal.finishAndAppend(staged, offset), { code: 'BAD_BATCH' });
 });

@@ -2,9 +2,9 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: the checker is shown source text as strings.
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { checkSourceTree, checkTestFiles, checkUnderCommands } from './check.ts';
+import { checkFolderSizes, checkRetiredWords, checkSourceTree, checkTestFiles } from './check.ts';
 import { withTree } from './fixture.ts';
-import { MAX_LINES } from './rules.ts';
+import { MAX_FILES_IN_FOLDER, MAX_LINES } from './rules.ts';
 import { blankCommentsAndStrings, importedModules } from './scan.ts';
 
 const BREACHES: readonly (readonly [string, Readonly<Record<string, string>>, RegExp])[] = [
@@ -79,13 +79,16 @@ describe('the tidy checker', () => {
       assert.deepEqual(withTree(files, checkSourceTree), []);
     });
 
-  test('lets only the command line import the benchmark, and not the other way', () => {
-    const files = { 'cli/a.ts': "import '../../bench/b.ts';\n", 'client/a.ts': "import '../../bench/b.ts';\n" };
-    assert.deepEqual(withTree(files, checkSourceTree), [
-      'client/a.ts: imports ../bench/b.ts, but client may not import bench',
-    ]);
-    assert.deepEqual(withTree({ 'a.ts': "import '../src/cli/b.ts';\n" }, checkUnderCommands), [
-      'a.ts: this folder may not import cli',
+  test('names a folder with too many files', () => {
+    const files = Object.fromEntries(Array.from({ length: MAX_FILES_IN_FOLDER + 1 }, (_, at) => [`wire/${at}.ts`, '']));
+    assert.deepEqual(withTree(files, checkFolderSizes), ['wire: 23 files, more than 22']);
+  });
+
+  test('names a retired word in an identifier of TypeScript or C++, but not in a comment', () => {
+    const files = { 'a.ts': 'const nextLife = 1; // room', 'b.cc': 'void break_off();', 'c.ts': 'const atLeast = 1;' };
+    assert.deepEqual(withTree(files, checkRetiredWords), [
+      'a.ts: nextLife says "life"; the standard term is incarnation',
+      'b.cc: break_off says "break off"; the standard term is abort',
     ]);
   });
 

@@ -5,8 +5,22 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize, relative } from 'node:path';
-import { ARROWS, CLOCK_FILES, IMPORTED_BY_ALL, MAX_FILES_IN_FOLDER, MAX_LINES, OUTSIDE_OF_SERVERS, RANDOM_FILES, WORDS, WORDS_OF_OTHERS } from './rules.ts';
+import {
+  ARROWS,
+  CLOCK_FILES,
+  IMPORTED_BY_ALL,
+  MAX_FILES_IN_FOLDER,
+  MAX_LINES,
+  OUTSIDE_OF_SERVERS,
+  RANDOM_FILES,
+  RETIRED_WORDS,
+  STANDARD_PHRASES,
+  WORDS,
+  WORDS_OF_OTHERS,
+} from './rules.ts';
 import { blankCommentsAndStrings, importedModules } from './scan.ts';
+
+const RETIRED = Object.entries(RETIRED_WORDS);
 
 interface SourceFile {
   /** Path under the root, with `/`. */
@@ -171,6 +185,18 @@ function checkWords(files: readonly SourceFile[]): string[] {
   return breaches;
 }
 
+/** Identifiers of TypeScript and C++ sources that have a retired word. */
+export function checkRetiredWords(root: string): string[] {
+  return filesUnder(root, ['.ts', '.mjs', '.cc', '.h']).flatMap(({ path, code }) =>
+    [...new Set(code.match(/[A-Za-z_$][\w$]*/g))].flatMap((identifier) => {
+      const words = ` ${partsOf(identifier).join(' ').replace(STANDARD_PHRASES, '')} `;
+      return RETIRED.filter(([word]) => words.includes(` ${word} `)).map(
+        ([word, term]) => `${path}: ${identifier} says "${word}"; the standard term is ${term}`,
+      );
+    }),
+  );
+}
+
 /** All breaches of a tree of TypeScript sources laid out like src/. */
 export function checkSourceTree(root: string): string[] {
   const files = filesUnder(root, ['.ts']);
@@ -200,7 +226,8 @@ export function checkFileSizes(root: string, endings: readonly string[]): string
 /** Folders under `root` with too many source files side by side. */
 export function checkFolderSizes(root: string): string[] {
   const counts = new Map<string, number>();
-  for (const { path } of filesUnder(root, ['.ts', '.cc', '.h'])) counts.set(dirname(path), (counts.get(dirname(path)) ?? 0) + 1);
+  for (const { path } of filesUnder(root, ['.ts', '.cc', '.h']))
+    counts.set(dirname(path), (counts.get(dirname(path)) ?? 0) + 1);
   return [...counts]
     .filter(([, count]) => count > MAX_FILES_IN_FOLDER)
     .map(([folder, count]) => `${folder}: ${count} files, more than ${MAX_FILES_IN_FOLDER}`);

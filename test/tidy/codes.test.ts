@@ -51,7 +51,7 @@ test('docs/internals/rules.md names files that are there, and mutants that there
 });
 
 test('a section is cited with the name of its document', () => {
-  const found = filesIn('src', 'native', 'bench', 'stress').flatMap((path) =>
+  const found = filesIn('src', 'native', 'bench').flatMap((path) =>
     bareSections(textOf(path)).map((line) => `${path}: ${line}`),
   );
   assert.deepEqual(found, []);

@@ -6,9 +6,10 @@ import { test } from 'node:test';
 import { ERRORS } from '../../src/errors.ts';
 import {
   checkFileSizes,
+  checkFolderSizes,
+  checkRetiredWords,
   checkSourceTree,
   checkTestFiles,
-  checkFolderSizes,
   packagesOf,
   unusedArrows,
 } from './check.ts';
@@ -26,13 +27,23 @@ test('no folder may import another that it has no use for', () => {
 });
 
 test('no folder of src/ or native/ has too many files', () => {
-  assert.deepEqual(['src', 'native'].flatMap((folder) => checkFolderSizes(join(ROOT, folder))), []);
+  assert.deepEqual(
+    ['src', 'native'].flatMap((folder) => checkFolderSizes(join(ROOT, folder))),
+    [],
+  );
+});
+
+test('no identifier has a retired word', () => {
+  const folders = ['bench', 'examples', 'native', 'scripts', 'src', 'test'];
+  const breaches = folders.flatMap((folder) => checkRetiredWords(join(ROOT, folder)));
+  assert.deepEqual(
+    breaches.filter((breach) => !breach.startsWith('tidy/rules.ts')),
+    [],
+  );
 });
 
 test('no file elsewhere is too long', () => {
-  const folders = ['bench', 'examples', 'native', 'scripts', 'test'].filter((folder) =>
-    existsSync(join(ROOT, folder)),
-  );
+  const folders = ['bench', 'examples', 'native', 'scripts', 'test'].filter((folder) => existsSync(join(ROOT, folder)));
   const breaches = folders.flatMap((folder) => checkFileSizes(join(ROOT, folder), ['.ts', '.mjs', '.cc', '.h']));
   assert.deepEqual(breaches, []);
 });

@@ -12,9 +12,9 @@ import type {
   WorkerEvent,
 } from '../../src/core/effects.ts';
 import type { PeerKey } from '../../src/core/messages.ts';
-import type { ScribeMachine } from '../../src/core/scribe/core.ts';
+import type { ScribeCore } from '../../src/core/scribe/core.ts';
 import { type Batch, type Configuration, type EntryId, ORIGIN } from '../../src/core/types.ts';
-import type { WorkerMachine } from '../../src/core/worker/core.ts';
+import type { WorkerCore } from '../../src/core/worker/core.ts';
 import { Disk, Image } from '../sim/disk.ts';
 import { describeId, idOf, type LogNode } from '../sim/log-tree.ts';
 import { describeConfiguration, describePersist, describeRole } from './describe.ts';
@@ -25,7 +25,7 @@ export class ScribeActor {
   readonly name: string;
   readonly uuid: string;
   readonly disk: Disk;
-  machine: ScribeMachine | null = null;
+  core: ScribeCore | null = null;
   readonly #stage: Stage;
   #written = 0;
   #reads: ReadLog[] = [];
@@ -58,7 +58,7 @@ export class ScribeActor {
     const recovered = this.disk.image.recover(this.name, this.uuid);
     const presumedLeaseMillis = leaseMillis > 0 ? electionTimeoutMinMillis : 0;
     const options = { electionTimeoutMinMillis, maxLeaseMillis: leaseMillis, presumedLeaseMillis };
-    this.machine = new this.#stage.machines.ScribeMachine(recovered, options, this.#stage.now);
+    this.core = new this.#stage.cores.ScribeCore(recovered, options, this.#stage.now);
     this.#written = 0;
   }
 
@@ -67,7 +67,7 @@ export class ScribeActor {
     this.disk.complete(surviving, () => {});
     this.disk.pending = [];
     this.#reads = [];
-    this.machine = null;
+    this.core = null;
   }
 
   copyDisk(): void {
@@ -78,9 +78,9 @@ export class ScribeActor {
     this.#goBack();
   }
 
-  /** The disk does what it was given, or the oldest `most` of it; false when there was nothing. */
-  flush(most: number): boolean {
-    const count = Math.min(most, this.disk.pending.length);
+  /** The disk does what it was given, or the oldest `max` of it; false when there was nothing. */
+  flush(max: number): boolean {
+    const count = Math.min(max, this.disk.pending.length);
     const reads = this.#reads.splice(0);
     if (count > 0) {
       const write = this.disk.complete(count, () => {});
@@ -98,10 +98,10 @@ export class ScribeActor {
   }
 
   step(event: ScribeEvent): void {
-    if (this.machine !== null) this.#carryOut(this.machine, this.machine.step(event, this.#stage.now));
+    if (this.core !== null) this.#carryOut(this.core, this.core.step(event, this.#stage.now));
   }
 
-  #carryOut(machine: ScribeMachine, { persists, sends, reads }: ScribeEffects): void {
+  #carryOut(core: ScribeCore, { persists, sends, reads }: ScribeEffects): void {
     for (const persist of persists) {
       const node = persist.kind === 'append' ? this.#stage.tree.find(persist.batch, `written by ${this.name}`) : null;
       this.disk.pending.push({ number: ++this.#written, persist, node });
@@ -109,7 +109,7 @@ export class ScribeActor {
     }
     this.#reads.push(...reads);
     this.#stage.post(this, sends);
-    if (machine !== this.machine) throw new Error(`${this.name} stopped in the middle of a step`);
+    if (core !== this.core) throw new Error(`${this.name} stopped in the middle of a step`);
   }
 }
 
@@ -117,7 +117,7 @@ export class WorkerActor {
   readonly kind = 'worker';
   readonly name: string;
   readonly workerId: string;
-  machine: WorkerMachine | null = null;
+  core: WorkerCore | null = null;
   /** Its state machine takes what is committed only when told to. */
   slow = false;
   applied = 0;
@@ -150,7 +150,7 @@ export class WorkerActor {
     this.#generation++;
     this.applied = 0;
     this.#committed = 0;
-    this.machine = new this.#stage.machines.WorkerMachine({
+    this.core = new this.#stage.cores.WorkerCore({
       identity: { workerId: this.workerId, incarnation: this.incarnation, address: this.workerId },
       configuration: { id: ORIGIN, configuration: this.#stage.members },
       options: this.#stage.options,
@@ -164,12 +164,12 @@ export class WorkerActor {
   }
 
   crash(): void {
-    this.machine = null;
+    this.core = null;
   }
 
   propose(count: number): void {
-    if (this.machine?.canPropose !== true) throw new Error(`${this.name} takes no proposals`);
-    const { term, tail } = this.machine;
+    if (this.core?.canPropose !== true) throw new Error(`${this.name} takes no proposals`);
+    const { term, tail } = this.core;
     this.step({ kind: 'propose', batch: this.#build('command', term, tail.index + 1, count) });
   }
 
@@ -182,10 +182,10 @@ export class WorkerActor {
   }
 
   step(event: WorkerEvent): void {
-    if (this.machine === null) return;
-    const { role, term, configuration } = this.machine;
-    const effects = this.machine.step(event, this.#stage.now);
-    const now = this.machine;
+    if (this.core === null) return;
+    const { role, term, configuration } = this.core;
+    const effects = this.core.step(event, this.#stage.now);
+    const now = this.core;
     if (now.role !== role || now.term !== term) this.#stage.tell(this.name, `is ${describeRole(now)}`);
     if (now.configuration !== configuration)
       this.#stage.tell(this.name, `goes by the members ${describeConfiguration(now.configuration.configuration)}`);
@@ -210,7 +210,7 @@ export class WorkerActor {
   }
 
   #build(kind: Batch['kind'], term: number, firstIndex: number, count: number, configuration?: Configuration): Batch {
-    const before: EntryId = this.machine?.tail ?? ORIGIN;
+    const before: EntryId = this.core?.tail ?? ORIGIN;
     const previous = this.#stage.tree.endingAt(before) ?? null;
     return this.#stage.build({ kind, term, firstIndex, count, configuration }, previous).batch;
   }

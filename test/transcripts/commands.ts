@@ -34,33 +34,33 @@ function others(stage: Stage, from: Actor, words: readonly string[]): readonly A
 
 /** A word and its answer about a process, for `expect` and `state`. */
 function ask(stage: Stage, actor: Actor, field: string): string {
-  const { machine } = actor;
-  if (field === 'runs') return String(machine !== null);
+  const { core } = actor;
+  if (field === 'runs') return String(core !== null);
   if (actor.kind === 'scribe') {
     const { image, pending } = actor.disk;
     if (field === 'disk') return termsOf(image.tip);
     if (field === 'writing') return String(pending.length);
-    if (actor.machine === null) throw new Error(`${actor.name} does not run`);
-    if (field === 'term') return String(actor.machine.hardState.term);
-    if (field === 'vote') return actor.machine.hardState.votedFor ?? 'nobody';
-    if (field === 'standing') return actor.machine.standing;
-    if (field === 'commit') return describeId(actor.machine.commit);
-  } else if (actor.machine !== null) {
-    if (field === 'role') return describeRole(actor.machine);
-    if (field === 'commit') return String(actor.machine.commit);
+    if (actor.core === null) throw new Error(`${actor.name} does not run`);
+    if (field === 'term') return String(actor.core.hardState.term);
+    if (field === 'vote') return actor.core.hardState.votedFor ?? 'nobody';
+    if (field === 'standing') return actor.core.standing;
+    if (field === 'commit') return describeId(actor.core.commit);
+  } else if (actor.core !== null) {
+    if (field === 'role') return describeRole(actor.core);
+    if (field === 'commit') return String(actor.core.commit);
     if (field === 'applied') return String(actor.applied);
-    if (field === 'proposals') return actor.machine.canPropose ? 'taken' : 'refused';
-    if (field === 'leader') return actor.machine.leader?.identity.incarnation ?? 'nobody';
-    if (field === 'members') return describeConfiguration(actor.machine.configuration.configuration);
+    if (field === 'proposals') return actor.core.canPropose ? 'taken' : 'refused';
+    if (field === 'leader') return actor.core.leader?.identity.incarnation ?? 'nobody';
+    if (field === 'members') return describeConfiguration(actor.core.configuration.configuration);
   }
-  if (machine === null) throw new Error(`${actor.name} does not run`);
-  if (field === 'tail') return describeId(machine.tail);
-  if (field === 'log') return termsOf(stage.tree.endingAt(machine.tail) ?? null);
+  if (core === null) throw new Error(`${actor.name} does not run`);
+  if (field === 'tail') return describeId(core.tail);
+  if (field === 'log') return termsOf(stage.tree.endingAt(core.tail) ?? null);
   throw new Error(`${field} is not known of a ${actor.kind}`);
 }
 
 function stateOf(stage: Stage, actor: Actor): string {
-  if (actor.machine === null) return `${actor.name}: is down`;
+  if (actor.core === null) return `${actor.name}: is down`;
   const of = (field: string): string => ask(stage, actor, field);
   if (actor.kind === 'worker')
     return `${actor.name}: ${of('role')}; log ${of('log')}; committed ${of('commit')}, applied ${of('applied')}`;
@@ -101,7 +101,7 @@ function forged(stage: Stage, from: Actor, [kind, term, ...rest]: readonly strin
     round,
     echo: true,
     leaseMillis: 0,
-    silenceMillis: 0,
+    leaderTimeoutMillis: 0,
   };
 }
 
@@ -157,8 +157,8 @@ const COMMANDS: Readonly<Record<string, Command>> = {
   },
   delay: (stage, [from = '', to = '']) => stage.delay(stage.actor(from), stage.actor(to)),
   arrive: (stage, [from = '', to = '']) => stage.arrive(stage.actor(from), stage.actor(to)),
-  flush: (stage, [name = '', most = '1000']) => {
-    if (!stage.scribe(name).flush(numberOf(most))) throw new Error(`the disk of ${name} has nothing to do`);
+  flush: (stage, [name = '', max = '1000']) => {
+    if (!stage.scribe(name).flush(numberOf(max))) throw new Error(`the disk of ${name} has nothing to do`);
   },
   settle: (stage, names) =>
     stage.settle(names.length === 0 ? [...stage.actors.values()] : names.map((name) => stage.actor(name))),

@@ -1,7 +1,7 @@
 /** What a transcript says of logs, writes and members; a log is written as the terms of its entries, as the Raft paper draws it. */
 import type { Persist } from '../../src/core/effects.ts';
 import type { Configuration, ScribeMember, Voters } from '../../src/core/types.ts';
-import type { WorkerMachine } from '../../src/core/worker/core.ts';
+import type { WorkerCore } from '../../src/core/worker/core.ts';
 import { describeId, type LogNode } from '../sim/log-tree.ts';
 
 const names = (members: readonly ScribeMember[]): string => members.map(({ storageUuid }) => storageUuid).join(' ');
@@ -33,7 +33,7 @@ export function describePersist(persist: Persist): string {
   }
 }
 
-export const describeRole = ({ role, term }: WorkerMachine): string =>
+export const describeRole = ({ role, term }: WorkerCore): string =>
   role === 'leader' ? `leader of term ${term}` : `${role}, has heard of term ${term}`;
 
 /** The terms of the entries of a log that ends at this node. */

@@ -6,14 +6,14 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import type { Machines } from '../sim/cores.ts';
+import type { Cores } from '../sim/cores.ts';
 import { MUTANTS } from '../sim/mutants/mutants.ts';
 import { loadPatched } from '../sim/mutants/patched-core.ts';
 import { play } from './transcript.ts';
 
 const FOLDER = join(import.meta.dirname, '..', '..', '..', 'test', 'transcripts');
 /** Of the bugs in the list, those that no transcript needs to notice: they take more processes and time than one can read. */
-const MOST_UNNOTICED = 5;
+const MAX_UNNOTICED = 5;
 
 const texts = new Map(
   readdirSync(FOLDER)
@@ -21,11 +21,11 @@ const texts = new Map(
     .map((name) => [name, readFileSync(join(FOLDER, name), 'utf8')]),
 );
 
-function broken(machines: Machines): readonly string[] {
+function broken(cores: Cores): readonly string[] {
   const names: string[] = [];
   for (const [name, text] of texts) {
     try {
-      play(text, machines);
+      play(text, cores);
     } catch {
       names.push(name);
     }
@@ -36,11 +36,11 @@ function broken(machines: Machines): readonly string[] {
 test('claims of transcripts break when a known bug is put into the core', async (context) => {
   const unnoticed: string[] = [];
   for (const { name, rule, patches } of MUTANTS) {
-    const { machines, remove } = await loadPatched(patches);
-    const noticed = broken(machines);
+    const { cores, remove } = await loadPatched(patches);
+    const noticed = broken(cores);
     remove();
     if (noticed.length === 0) unnoticed.push(name);
     context.diagnostic(`${rule}: ${name}: ${noticed.join(' ') || 'nothing'}`);
   }
-  assert.ok(unnoticed.length <= MOST_UNNOTICED, unnoticed.join('\n'));
+  assert.ok(unnoticed.length <= MAX_UNNOTICED, unnoticed.join('\n'));
 });

@@ -26,8 +26,8 @@ test('P25 R18: ten thousand entries of a thousand terms that nobody committed ar
   const shown: string[] = [];
   shown.push(...command('deliver x c'));
   shown.push(...command('settle x c'));
-  const tail = stage.worker('x').machine?.tail;
-  assert.deepEqual(stage.scribe('c').machine?.durableTail, tail);
+  const tail = stage.worker('x').core?.tail;
+  assert.deepEqual(stage.scribe('c').core?.durableTail, tail);
   const exchanges = shown.filter((line) => line.startsWith('x <- c: appendReply') && line.includes('conflict')).length;
   assert.ok(exchanges >= TERMS / 2, `${exchanges}: the logs were meant to be hard to match`);
   assert.ok(exchanges <= TERMS + 1, `${exchanges}`);

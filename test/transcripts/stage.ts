@@ -5,13 +5,13 @@
 import type { Send, WorkerOptions } from '../../src/core/effects.ts';
 import type { Message } from '../../src/core/messages.ts';
 import type { Batch, Configuration } from '../../src/core/types.ts';
+import { type Cores, realCores } from '../sim/cores.ts';
 import { type LogNode, LogTree } from '../sim/log-tree.ts';
-import { type Machines, realMachines } from '../sim/cores.ts';
 import { describeMessage } from '../sim/trace.ts';
 import type { Actor, ScribeActor, WorkerActor } from './actors.ts';
 
 /** More deliveries than this in one command is two machines that never come to rest. */
-const MOST_DELIVERIES = 5000;
+const MAX_DELIVERIES = 5000;
 
 interface Letter {
   readonly from: Actor;
@@ -21,7 +21,7 @@ interface Letter {
 }
 
 export class Stage {
-  readonly machines: Machines;
+  readonly cores: Cores;
   now = 0;
   members: Configuration = { scribes: [] };
   readonly tree = new LogTree();
@@ -50,8 +50,8 @@ export class Stage {
   readonly #muted = new Set<string>();
   #built = 0;
 
-  constructor(machines: Machines = realMachines) {
-    this.machines = machines;
+  constructor(cores: Cores = realCores) {
+    this.cores = cores;
   }
 
   say(line: string): void {
@@ -128,7 +128,7 @@ export class Stage {
   }
 
   link(left: Actor, right: Actor): void {
-    if (left.machine === null || right.machine === null || this.#linked(left, right)) return;
+    if (left.core === null || right.core === null || this.#linked(left, right)) return;
     this.#links.add(pair(left, right));
     this.#links.add(pair(right, left));
     left.step({ kind: 'linkUp', from: right.key, peer: right.peer });
@@ -161,7 +161,7 @@ export class Stage {
     const said = new Map<string, string[]>();
     for (const { to: key, message } of sends) {
       const to = [...this.actors.values()].find((actor) => actor.key === key);
-      if (to === undefined || to.machine === null) continue;
+      if (to === undefined || to.core === null) continue;
       if (!this.#linked(from, to)) {
         if (from.kind !== 'scribe' || to.kind !== 'scribe') continue;
         this.tell(from.name, `dials ${to.name}`);
@@ -223,7 +223,7 @@ export class Stage {
   /** Those named hear each other, and their disks do what they are given, until nothing is left to do or `enough`. */
   settle(actors: readonly Actor[], enough: () => boolean = () => false): void {
     for (let turns = 0; !enough(); turns++) {
-      if (turns > MOST_DELIVERIES) throw new Error('they never come to rest');
+      if (turns > MAX_DELIVERIES) throw new Error('they never come to rest');
       const next = this.#letters.find(({ from, to, late }) => !late && actors.includes(from) && actors.includes(to));
       if (next !== undefined) this.#hand(next);
       else if (!actors.some((actor) => actor.kind === 'scribe' && actor.flush(Number.POSITIVE_INFINITY))) return;
@@ -231,7 +231,7 @@ export class Stage {
   }
 
   tick(actor: Actor): void {
-    const wakeAt = actor.machine?.wakeAt ?? Number.POSITIVE_INFINITY;
+    const wakeAt = actor.core?.wakeAt ?? Number.POSITIVE_INFINITY;
     if (wakeAt === Number.POSITIVE_INFINITY) throw new Error(`${actor.name} wants no tick`);
     this.now = Math.max(this.now, wakeAt);
     this.say(`${actor.name}: tick at ${Math.round(this.now)} ms`);
@@ -240,7 +240,7 @@ export class Stage {
 
   /** The worker becomes leader by the votes of these scribes; what it sends then is under way. */
   elect(worker: WorkerActor, scribes: readonly ScribeActor[]): void {
-    const leads = (): boolean => worker.machine?.role === 'leader';
+    const leads = (): boolean => worker.core?.role === 'leader';
     for (let tries = 0; tries < 6 && !leads(); tries++) {
       this.now += this.options.electionTimeoutMaxMillis;
       this.tick(worker);

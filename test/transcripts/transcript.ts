@@ -2,7 +2,7 @@
  * A transcript is a text file: lines that begin with `#` say what it shows, lines that begin with `>` are commands, and what
  * follows a command is what the machines did then. Playing it keeps the former and writes the latter anew.
  */
-import { type Machines, realMachines } from '../sim/cores.ts';
+import { type Cores, realCores } from '../sim/cores.ts';
 import { carryOut } from './commands.ts';
 import { Stage } from './stage.ts';
 
@@ -10,8 +10,8 @@ import { Stage } from './stage.ts';
 export const titleOf = (text: string): string => (text.split('\n', 1)[0] ?? '').replace(/^#\s*/, '');
 
 /** The text as it must be. A command that cannot be carried out, and a claim that does not hold, throw. */
-export function play(text: string, machines: Machines = realMachines): string {
-  const stage = new Stage(machines);
+export function play(text: string, cores: Cores = realCores): string {
+  const stage = new Stage(cores);
   const before = { shown: [] as readonly string[] };
   const lines: string[] = [];
   for (const [at, line] of text.split('\n').entries()) {

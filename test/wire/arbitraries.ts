@@ -6,8 +6,8 @@ import { majority } from '../../src/core/quorum.ts';
 import type { Batch, Configuration, EntryId, Quorums, Voters, WorkerIdentity } from '../../src/core/types.ts';
 import { ERRORS, type ErrorCode } from '../../src/errors.ts';
 import { encodeBatch, encodeConfigurationBatch, encodeNoopBatch } from '../../src/wire/batch/batch.ts';
-import type { ClientReply, ClientRequest } from '../../src/wire/client-protocol.ts';
 import { EntryWriter } from '../../src/wire/batch/entries.ts';
+import type { ClientReply, ClientRequest } from '../../src/wire/client-protocol.ts';
 import type { Hello, LinkIdentity, Refusal, Welcome } from '../../src/wire/handshake.ts';
 import { encodeResults } from '../../src/wire/results.ts';
 import { SNAPSHOT_BLOCK_BYTES, type Snapshot } from '../../src/wire/snapshot.ts';
@@ -146,9 +146,20 @@ export const messages: { readonly [K in Message['kind']]: fc.Arbitrary<Extract<M
   }),
   append: fc
     .tuple(run, fc.nat(5), hex128, integer, integer, fc.boolean(), fc.nat(), fc.nat())
-    .map(([{ prev, batches }, ahead, incarnation, commit, round, echo, leaseMillis, silenceMillis]) => {
+    .map(([{ prev, batches }, ahead, incarnation, commit, round, echo, leaseMillis, leaderTimeoutMillis]) => {
       const term = Math.max(1, prev.term, batches.at(-1)?.term ?? 0) + ahead;
-      return { kind: 'append', term, incarnation, prev, batches, commit, round, echo, leaseMillis, silenceMillis };
+      return {
+        kind: 'append',
+        term,
+        incarnation,
+        prev,
+        batches,
+        commit,
+        round,
+        echo,
+        leaseMillis,
+        leaderTimeoutMillis,
+      };
     }),
   appendReply: record({
     kind: fc.constant('appendReply'),
@@ -186,7 +197,7 @@ export const messages: { readonly [K in Message['kind']]: fc.Arbitrary<Extract<M
     incarnation: hex128,
     source: hex128,
     upTo: entryId,
-    silenceMillis: fc.nat(),
+    leaderTimeoutMillis: fc.nat(),
   }),
   configurationNotice: record({
     kind: fc.constant('configurationNotice'),

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import type { Append } from '../../src/core/messages.ts';
-import { BATCH_ROOM_BYTES, decodeBatch, encodeBatch, encodeBatchInPlace } from '../../src/wire/batch/batch.ts';
+import { BATCH_HEADROOM_BYTES, decodeBatch, encodeBatch, encodeBatchInPlace } from '../../src/wire/batch/batch.ts';
 import { EntryWriter, encodeEntry } from '../../src/wire/batch/entries.ts';
 import { decodeMessage, encodeMessage } from '../../src/wire/message.ts';
 import { MESSAGES } from './samples.ts';
@@ -15,7 +15,7 @@ const entries = fc.array(fc.uint8Array({ maxLength: 9000 }), { minLength: 1, max
 test('a batch built in place has the bytes of one that was copied together, whatever its buffer began with', () => {
   fc.assert(
     fc.property(entries, fc.nat(40_000), (given, initialBytes) => {
-      const writer = new EntryWriter(initialBytes, BATCH_ROOM_BYTES);
+      const writer = new EntryWriter(initialBytes, BATCH_HEADROOM_BYTES);
       for (const entry of given) writer.append(entry);
       const batch = encodeBatchInPlace(writer, PLACE);
       const body = Buffer.concat(given.map(encodeEntry));
@@ -27,7 +27,7 @@ test('a batch built in place has the bytes of one that was copied together, what
 });
 
 test('the first frame of a batch takes no copy, and a second frame leaves it as it was', () => {
-  const writer = new EntryWriter(0, BATCH_ROOM_BYTES);
+  const writer = new EntryWriter(0, BATCH_HEADROOM_BYTES);
   writer.append(Buffer.from('written once'));
   const batch = encodeBatchInPlace(writer, PLACE);
   const sent = (commit: number): Append => ({ ...MESSAGES.append, prev: PREVIOUS, batches: [batch], commit });

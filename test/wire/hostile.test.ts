@@ -6,8 +6,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32c } from '../../src/addon/addon.ts';
 import { isScriptoriumError } from '../../src/errors.ts';
-import { FRAME_HEADER_BYTES } from '../../src/wire/frame.ts';
 import { Random } from '../../src/tools/stress/random.ts';
+import { FRAME_HEADER_BYTES } from '../../src/wire/frame.ts';
 import { SAMPLES } from './samples.ts';
 
 const FRAMES = 1_000_000;

@@ -165,11 +165,11 @@ describe('message codec', () => {
 
   it('R26: refuses a configuration that lists a disk or a name twice', () => {
     const [first, second] = MESSAGES.probeReply.configuration.configuration.scribes;
-    const twins = [
+    const duplicates = [
       [first!, { ...second!, storageUuid: first!.storageUuid }],
       [first!, { ...second!, scribeId: first!.scribeId }],
     ];
-    for (const scribes of twins) {
+    for (const scribes of duplicates) {
       const configuration = { id: { index: 1, term: 1 }, configuration: { scribes } };
       assert.throws(() => decodeMessage(encodeMessage({ ...MESSAGES.probeReply, configuration })), BAD_FRAME);
     }

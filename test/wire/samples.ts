@@ -8,6 +8,7 @@ import {
   encodeSkipBatch,
   encodeSwapBatch,
 } from '../../src/wire/batch/batch.ts';
+import { EntryWriter } from '../../src/wire/batch/entries.ts';
 import {
   type ClientReply,
   type ClientRequest,
@@ -16,7 +17,6 @@ import {
   encodeReply,
   encodeRequest,
 } from '../../src/wire/client-protocol.ts';
-import { EntryWriter } from '../../src/wire/batch/entries.ts';
 import { decodeHandshake, encodeHandshake, type Hello, type Refusal, type Welcome } from '../../src/wire/handshake.ts';
 import { decodeMessage, encodeMessage } from '../../src/wire/message.ts';
 import { encodeResults } from '../../src/wire/results.ts';
@@ -32,9 +32,9 @@ const configuration = {
     address: `127.0.0.1:${7101 + place}`,
   })),
 };
-const newcomer = { scribeId: 'scribe-3', storageUuid: 'd4'.repeat(16), address: '127.0.0.1:7104' };
+const nonVoter = { scribeId: 'scribe-3', storageUuid: 'd4'.repeat(16), address: '127.0.0.1:7104' };
 const quorums = { commit: 1, vote: 3 };
-const changed = [...configuration.scribes.slice(0, 2), newcomer];
+const changed = [...configuration.scribes.slice(0, 2), nonVoter];
 const leader = { workerId: 'worker-1', incarnation: INCARNATION, address: '[::1]:7201' };
 
 function entries(...texts: string[]): { count: number; section: Uint8Array } {
@@ -102,7 +102,7 @@ export const MESSAGES: { readonly [K in Message['kind']]: Extract<Message, { kin
   append: {
     kind: 'append',
     leaseMillis: 0,
-    silenceMillis: 300,
+    leaderTimeoutMillis: 300,
     term: 8,
     incarnation: INCARNATION,
     prev: { index: 40, term: 6 },
@@ -136,7 +136,7 @@ export const MESSAGES: { readonly [K in Message['kind']]: Extract<Message, { kin
     incarnation: INCARNATION,
     source: 'b2'.repeat(16),
     upTo: { index: 44, term: 7 },
-    silenceMillis: 300,
+    leaderTimeoutMillis: 300,
   },
   configurationNotice: {
     kind: 'configurationNotice',
@@ -160,7 +160,7 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
   changeMembers: {
     kind: 'changeMembers',
     request: 4,
-    change: { kind: 'replace', scribeId: 'scribe-3', member: newcomer },
+    change: { kind: 'replace', scribeId: 'scribe-3', member: nonVoter },
   },
   watchWorkers: { kind: 'watchWorkers', request: 5 },
   writeSnapshot: { kind: 'writeSnapshot', request: 6, upload: INCARNATION, block: 1, bytes: Buffer.from('state') },
@@ -174,8 +174,8 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
 
 /** More of one request: every kind of change of the members, but for the one above. */
 const CHANGES: Readonly<Record<string, MembershipChange>> = {
-  'changeMembers-add': { kind: 'add', member: newcomer },
-  'changeMembers-add-quorums': { kind: 'add', member: newcomer, quorums: { commit: 2, vote: 3 } },
+  'changeMembers-add': { kind: 'add', member: nonVoter },
+  'changeMembers-add-quorums': { kind: 'add', member: nonVoter, quorums: { commit: 2, vote: 3 } },
   'changeMembers-remove': { kind: 'remove', scribeId: 'scribe-3', quorums: 'majority' },
   'changeMembers-quorums': { kind: 'quorums', quorums },
 };

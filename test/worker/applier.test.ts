@@ -3,17 +3,17 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Batch } from '../../src/core/types.ts';
 import type { ScriptoriumError } from '../../src/errors.ts';
-import { codeOf, namingOrder } from '../../src/machine/code.ts';
+import { codeOf, namingCommand } from '../../src/machine/code.ts';
 import { MachineHost } from '../../src/machine/host.ts';
 import { encodeBatch, encodeSwapBatch } from '../../src/wire/batch/batch.ts';
 import { encodeEntry } from '../../src/wire/batch/entries.ts';
 import { Applier } from '../../src/worker/apply/applier.ts';
-import { DeadlyEntries } from '../../src/worker/apply/poison-entries.ts';
+import { PoisonEntries } from '../../src/worker/apply/poison-entries.ts';
 import { ManualClock } from '../manual-clock.ts';
 
 const RECORDER = new URL('../machine/machines/recorder.js', import.meta.url);
 
-const PATIENCE = 1_000;
+const TIMEOUT = 1_000;
 
 const command = (firstIndex: number, text: string): Batch =>
   encodeBatch({
@@ -38,10 +38,10 @@ async function start() {
     fail = reject;
   });
   let died: (error: unknown) => void = () => undefined;
-  const death = new Promise<unknown>((resolve) => {
+  const crash = new Promise<unknown>((resolve) => {
     died = resolve;
   });
-  const applier = new Applier(host, clock, 0, new DeadlyEntries(), {
+  const applier = new Applier(host, clock, 0, new PoisonEntries(), {
     wantsResults: () => true,
     applied: () => settle(applier.applied),
     failed: (error) => {
@@ -50,14 +50,14 @@ async function start() {
       fail(error);
     },
   });
-  return { host, clock, applier, applied, death };
+  return { host, clock, applier, applied, crash };
 }
 
 test('M12: reads that come faster than they are answered never keep a committed batch from being applied', async () => {
   const { host, applier, applied } = await start();
   const reads: Promise<Uint8Array>[] = [];
   for (let count = 0; count < 1100; count++) {
-    reads.push(ask(applier, 0, '?', PATIENCE));
+    reads.push(ask(applier, 0, '?', TIMEOUT));
     await new Promise<void>((resolve) => process.nextTick(resolve)); // each query in a call of its own
   }
   applier.push([command(1, 'x')]);
@@ -72,8 +72,8 @@ const tally = (version: number) => codeOf(new URL(`tally-${version}.js`, TALLY))
 for (const isSkipped of [false, true]) {
   test(`M07: the order to swap is ${isSkipped ? 'skipped' : 'obeyed'} between the commands before and after it`, async () => {
     const host = await MachineHost.start({ module: TALLY });
-    const deadly = new DeadlyEntries();
-    if (isSkipped) deadly.skip(2);
+    const poison = new PoisonEntries();
+    if (isSkipped) poison.skip(2);
     const answers: string[] = [];
     const applier = await new Promise<Applier>((resolve, reject) => {
       const applied = (batches: readonly Batch[], results: readonly (Uint8Array | null)[]): void => {
@@ -86,7 +86,7 @@ for (const isSkipped of [false, true]) {
             );
         if (started.applied === 3) resolve(started);
       };
-      const started = new Applier(host, new ManualClock(), 0, deadly, {
+      const started = new Applier(host, new ManualClock(), 0, poison, {
         wantsResults: () => true,
         applied,
         failed: reject,
@@ -101,18 +101,18 @@ for (const isSkipped of [false, true]) {
   });
 }
 
-test('R33: nothing after a deadly entry is applied, also when it is skipped, until the state machine starts again', async () => {
+test('R33: nothing after a poison entry is applied, also when it is skipped, until the state machine starts again', async () => {
   const host = await MachineHost.start({ module: RECORDER, options: '#' });
-  const deadly = new DeadlyEntries();
-  deadly.stopBefore(2, 'it dies');
+  const poison = new PoisonEntries();
+  poison.stopBefore(2, 'it dies');
   const failed = (error: unknown): void => assert.fail(String(error));
-  const applier = new Applier(host, new ManualClock(), 0, deadly, {
+  const applier = new Applier(host, new ManualClock(), 0, poison, {
     wantsResults: () => false,
     applied: () => undefined,
     failed,
   });
   applier.push([command(1, 'x'), command(2, 'exit')]);
-  deadly.skip(2);
+  poison.skip(2);
   applier.push([command(3, 'x')]);
   assert.equal(applier.handed, 1);
   applier.stop(null);
@@ -133,37 +133,37 @@ test('M07: a worker does not go on with a log that was written for other code th
 test('M07: a worker does not go on with a log that is for another state machine', async () => {
   const host = await MachineHost.start({ module: TALLY, name: 'tally' });
   assert.equal(host.isNamed, false);
-  await host.swap(namingOrder('tally'), 2);
+  await host.swap(namingCommand('tally'), 2);
   assert.equal(host.isNamed, true);
-  await host.swap(namingOrder('key-value store'), 3); // came too late, so it says nothing
+  await host.swap(namingCommand('key-value store'), 3); // came too late, so it says nothing
   await host.stop();
 
   const wrong = await MachineHost.start({ module: TALLY, name: 'tally' });
   const message = /the log is for the state machine "key-value store", and this worker runs "tally"/;
-  await assert.rejects(wrong.swap(namingOrder('key-value store'), 2), { code: 'CODE_MISSING', message });
+  await assert.rejects(wrong.swap(namingCommand('key-value store'), 2), { code: 'CODE_MISSING', message });
   await wrong.stop();
 });
 
 test('M12: queries whose answers do not fit one run together are answered by the next ones', async () => {
   const { host, applier } = await start();
-  const answers = Array.from({ length: 9 }, () => ask(applier, 0, 'return largest', PATIENCE));
+  const answers = Array.from({ length: 9 }, () => ask(applier, 0, 'return largest', TIMEOUT));
   for (const { length } of await Promise.all(answers)) assert.equal(length, 4 * 1024 * 1024);
   await host.stop();
 });
 
 test('C11: a query that waits for what is never applied is given up when nobody waits for it any more', async () => {
   const { host, clock, applier, applied } = await start();
-  const late = assert.rejects(ask(applier, 9, '?', PATIENCE), {
+  const late = assert.rejects(ask(applier, 9, '?', TIMEOUT), {
     code: 'DEADLINE_EXCEEDED',
     outcome: 'not-executed',
   });
-  const patient = ask(applier, 1, '?', 10 * PATIENCE);
-  clock.advance(2 * PATIENCE);
+  const longDeadline = ask(applier, 1, '?', 10 * TIMEOUT);
+  clock.advance(2 * TIMEOUT);
   await late;
   applier.push([command(1, 'x')]);
   await applied;
-  assert.equal(Buffer.from(await patient).toString(), '1/1/1:x');
-  clock.advance(PATIENCE);
+  assert.equal(Buffer.from(await longDeadline).toString(), '1/1/1:x');
+  clock.advance(TIMEOUT);
   assert.deepEqual(clock.pending, [], 'nothing is looked through where nothing waits');
   await host.stop();
 });
@@ -171,17 +171,17 @@ test('C11: a query that waits for what is never applied is given up when nobody 
 test('a query that comes after the end is refused at once', async () => {
   const { host, applier } = await start();
   applier.stop(new Error('over'));
-  await assert.rejects(ask(applier, 9, '?', PATIENCE), { message: 'over' });
+  await assert.rejects(ask(applier, 9, '?', TIMEOUT), { message: 'over' });
   await host.stop();
 });
 
 test("R19 M05: a thread that dies over a query is the end: nothing is read from the next one's empty state", async () => {
-  const { host, applier, applied, death } = await start();
+  const { host, applier, applied, crash } = await start();
   applier.push([command(1, 'x')]);
   assert.equal(await applied, 1);
   const dead = { code: 'STATE_MACHINE_FAILED' };
-  await assert.rejects(ask(applier, 1, 'exit', PATIENCE), dead);
-  await assert.rejects(ask(applier, 1, '', PATIENCE), dead);
-  assert.equal(((await death) as ScriptoriumError).code, dead.code);
+  await assert.rejects(ask(applier, 1, 'exit', TIMEOUT), dead);
+  await assert.rejects(ask(applier, 1, '', TIMEOUT), dead);
+  assert.equal(((await crash) as ScriptoriumError).code, dead.code);
   await host.stop();
 });

@@ -8,8 +8,8 @@ import { proposalLimits } from '../../src/worker/proposals/batch-limits.ts';
 import { type Proposal, Proposals } from '../../src/worker/proposals/proposals.ts';
 
 test('limits of batches have defaults and bounds', () => {
-  const { usualBatchBytes, maxBatchBytes, maxBatchesInFlight } = proposalLimits({ maxBatchesInFlight: undefined });
-  assert.deepEqual([usualBatchBytes, maxBatchBytes, maxBatchesInFlight], [131_072, 1_048_576, 32]);
+  const { baseBatchBytes, maxBatchBytes, maxBatchesInFlight } = proposalLimits({ maxBatchesInFlight: undefined });
+  assert.deepEqual([baseBatchBytes, maxBatchBytes, maxBatchesInFlight], [131_072, 1_048_576, 32]);
   assert.equal(proposalLimits({ maxBatchBytes: 4096 }).maxBatchBytes, 4096);
   for (const limits of [{ maxBatchBytes: 4095 }, { maxBatchBytes: 2 ** 20 + 1 }, { maxBatchBytes: Number.NaN }])
     assert.throws(() => proposalLimits(limits), { code: 'BAD_OPTION' });
@@ -25,7 +25,7 @@ test('a changed limit applies to the batch that forms', () => {
     count: 1,
     bytes: command.length,
     evenIfFull: false,
-    patienceMillis: 0,
+    timeoutMillis: 0,
     write: (writer) => writer.append(command),
     settle: () => assert.fail('nothing was committed'),
   };
@@ -43,7 +43,7 @@ function propose(proposals: Proposals, count: number): void {
   const write: Proposal['write'] = (writer) => writer.append(command);
   for (let made = 0; made < count; made += 1)
     proposals.add(
-      { count: 1, bytes: KIBIBYTE, evenIfFull: false, patienceMillis: 0, write, settle() {} },
+      { count: 1, bytes: KIBIBYTE, evenIfFull: false, timeoutMillis: 0, write, settle() {} },
       { now: () => 0 },
     );
 }

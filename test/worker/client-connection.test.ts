@@ -5,14 +5,14 @@ import { asBatchResult } from '../../src/client/results.ts';
 import { MAX_FRAME_BYTES } from '../../src/core/limits.ts';
 import { isScriptoriumError } from '../../src/errors.ts';
 import type { Link } from '../../src/links/transport/transport.ts';
-import { type ClientReply, decodeReply, encodeRequest } from '../../src/wire/client-protocol.ts';
 import { encodeEntry } from '../../src/wire/batch/entries.ts';
+import { type ClientReply, decodeReply, encodeRequest } from '../../src/wire/client-protocol.ts';
 import { encodeResults } from '../../src/wire/results.ts';
 import { type ClientBackend, openClientConnection } from '../../src/worker/client-connection.ts';
 import { REQUESTS } from '../wire/samples.ts';
 
 /** What an operator may order; no test here does. */
-const NO_ORDERS = {
+const NO_ADMIN_COMMANDS = {
   skip: () => assert.fail('nothing is skipped'),
   swap: () => assert.fail('nothing is swapped'),
   trySwap: () => assert.fail('nothing is swapped'),
@@ -21,8 +21,8 @@ const NO_ORDERS = {
 /** All of a link but `send` and `outboxBytes`. */
 const OPEN_LINK = {
   received: 0,
-  breakOff: () => {},
-  handOver: () => {},
+  abort: () => {},
+  setHandlers: () => {},
   certified: null,
   remote: 'test',
   close: () => assert.fail('closed'),
@@ -34,7 +34,7 @@ describe('the client desk', () => {
     const backend: ClientBackend = {
       leaderAddress: () => null,
       propose: () => assert.fail('nothing was proposed'),
-      ...NO_ORDERS,
+      ...NO_ADMIN_COMMANDS,
       changeMembers: () => Promise.reject(new Error('not asked for')),
       read: (query) => {
         queries.push(query);
@@ -63,7 +63,7 @@ describe('the client desk', () => {
     const backend: ClientBackend = {
       leaderAddress: () => null,
       propose: ({ settle }) => settle({ kind: 'applied', firstIndex: 7, results }),
-      ...NO_ORDERS,
+      ...NO_ADMIN_COMMANDS,
       changeMembers: () => Promise.reject(new Error('not asked for')),
       read: () => Promise.reject(new Error('not asked for')),
       status: () => ({}),
@@ -93,7 +93,7 @@ describe('the client desk', () => {
     const backend: ClientBackend = {
       leaderAddress: () => null,
       propose: () => assert.fail('nothing was proposed'),
-      ...NO_ORDERS,
+      ...NO_ADMIN_COMMANDS,
       changeMembers: () => Promise.reject(new RangeError('broken')),
       read: () => assert.fail('nothing was read'),
       status: () => ({}),
@@ -121,7 +121,7 @@ describe('the client desk', () => {
     const backend: ClientBackend = {
       leaderAddress: () => null,
       propose: () => assert.fail('something was proposed'),
-      ...NO_ORDERS,
+      ...NO_ADMIN_COMMANDS,
       changeMembers: () => assert.fail('something was changed'),
       read: () => assert.fail('something was read'),
       status: () => ({}),
@@ -150,7 +150,7 @@ describe('the client desk', () => {
         const results = [large, Buffer.from('small')].slice(0, count).map((bytes) => ({ failed: false, bytes }));
         settle({ kind: 'applied', firstIndex: 7, results: encodeResults(results) });
       },
-      ...NO_ORDERS,
+      ...NO_ADMIN_COMMANDS,
       changeMembers: () => assert.fail('nothing was changed'),
       read: () => Promise.resolve(large),
       status: () => ({}),

@@ -1,26 +1,26 @@
 /** A worker's driver on a clock that a test moves: what waits in it is answered, whatever becomes of the leader it is. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '../../src/base/log.ts';
+import { silentLogger } from '../../src/base/log.ts';
 import { LoggedClock } from '../../src/base/logged-clock.ts';
 import type { WorkerEvent } from '../../src/core/effects.ts';
 import { type Message, type PeerKey, scribeKey, workerKey } from '../../src/core/messages.ts';
 import { type EntryId, ORIGIN } from '../../src/core/types.ts';
 import { MachineHost } from '../../src/machine/host.ts';
 import type { EntryWriter } from '../../src/wire/batch/entries.ts';
-import { DeadlyEntries } from '../../src/worker/apply/poison-entries.ts';
+import { PoisonEntries } from '../../src/worker/apply/poison-entries.ts';
 import { WorkerDriver } from '../../src/worker/driver.ts';
+import { WorkerMetrics } from '../../src/worker/health/metrics.ts';
 import type { Settlement } from '../../src/worker/proposals/proposals.ts';
-import { WorkerRecord } from '../../src/worker/health/metrics.ts';
 import { ManualClock } from '../manual-clock.ts';
 
 const RECORDER = new URL('../machine/machines/recorder.js', import.meta.url);
 const NAMES = ['a', 'b', 'c'];
-const TIMEOUT_MILLIS = { least: 150, most: 300 };
+const TIMEOUT_MILLIS = { min: 150, max: 300 };
 const BATCHES_IN_FLIGHT = 10;
 const SMALL_BATCHES_IN_FLIGHT = 8;
 const QUEUED_BYTES = 1 << 20;
-const PATIENCE_MILLIS = 5_000;
+const DEADLINE_MILLIS = 5_000;
 /** A name is a hex digit. */
 const uuidOf = (name: string): string => name.repeat(32);
 const memberOf = (name: string) => ({ scribeId: name, storageUuid: uuidOf(name), address: `${name}:1` });
@@ -30,7 +30,7 @@ const configuration = { id: { index: 1, term: 1 }, configuration: { scribes: NAM
 class Driven {
   readonly clock = new ManualClock();
   readonly settled = new Map<string, Settlement>();
-  readonly deadly = new DeadlyEntries();
+  readonly poison = new PoisonEntries();
   readonly driver: WorkerDriver;
   readonly #sent: { readonly to: PeerKey; readonly message: Message }[] = [];
 
@@ -40,11 +40,11 @@ class Driven {
       configuration,
       snapshot: null,
       contacts: () => [],
-      ways: { whereIs: () => null, leadsTo: () => null },
+      routes: { whereIs: () => null, leadsTo: () => null },
       timing: {
         heartbeatMillis: 50,
-        electionTimeoutMinMillis: TIMEOUT_MILLIS.least,
-        electionTimeoutMaxMillis: TIMEOUT_MILLIS.most,
+        electionTimeoutMinMillis: TIMEOUT_MILLIS.min,
+        electionTimeoutMaxMillis: TIMEOUT_MILLIS.max,
         hearingMillis: 0,
         termSpread: 1,
         leaseMillis: 0,
@@ -58,22 +58,22 @@ class Driven {
         maxUnappliedBytes: 1 << 20,
       },
       proposals: {
-        usualBatchBytes: 1 << 16,
+        baseBatchBytes: 1 << 16,
         maxBatchBytes: 1 << 16,
         stages: 3,
         maxBatchesInFlight: BATCHES_IN_FLIGHT,
         maxQueuedBytes: QUEUED_BYTES,
       },
       host,
-      record: new WorkerRecord(this.clock),
+      metrics: new WorkerMetrics(this.clock),
       clock: this.clock,
       random: Math.random,
-      loggedClock: new LoggedClock(this.clock, silentLog),
-      log: silentLog,
+      loggedClock: new LoggedClock(this.clock, silentLogger),
+      log: silentLogger,
       send: (to, message) => this.#sent.push({ to, message }) > 0,
       want: () => undefined,
       failed: (error) => assert.fail(String(error)),
-      deadly: this.deadly,
+      poison: this.poison,
       restart: () => assert.fail('nothing was skipped'),
       outdated: (index) => assert.fail(`the log up to ${index} was dropped`),
     });
@@ -106,7 +106,7 @@ class Driven {
     for (const name of ['a', 'b'])
       this.#hear(name, { kind: 'voteReply', requestTerm: 1, term: 1, reason: 'granted', tail: ORIGIN });
     this.acknowledge({ index: 1, term: 1 });
-    assert.equal(this.driver.machine.role, 'leader');
+    assert.equal(this.driver.core.role, 'leader');
   }
 
   /** Another worker leads term 1, with an empty log, and wants this one to lead. */
@@ -114,7 +114,15 @@ class Driven {
     const identity = { workerId: 'v', incarnation: 'v1', address: 'v:1' };
     const from = workerKey(identity.incarnation);
     const place = { term: 1, incarnation: identity.incarnation };
-    const heartbeat = { silenceMillis: 0, leaseMillis: 0, prev: ORIGIN, batches: [], commit: 0, round: 0, echo: false };
+    const heartbeat = {
+      leaderTimeoutMillis: 0,
+      leaseMillis: 0,
+      prev: ORIGIN,
+      batches: [],
+      commit: 0,
+      round: 0,
+      echo: false,
+    };
     this.driver.step({ kind: 'linkUp', from, peer: { role: 'worker', identity } });
     this.driver.step({ kind: 'message', from, message: { kind: 'append', ...place, ...heartbeat } });
     this.driver.step({ kind: 'message', from, message: { kind: 'takeOver', ...place, tail: ORIGIN } });
@@ -143,7 +151,7 @@ class Driven {
     const command = Buffer.from(name);
     const write = (writer: EntryWriter): void => writer.append(command);
     const bytes = 4 + command.length;
-    this.driver.propose({ count: 1, bytes, evenIfFull: false, patienceMillis: 1_000, write, settle });
+    this.driver.propose({ count: 1, bytes, evenIfFull: false, timeoutMillis: 1_000, write, settle });
     await new Promise((resolve) => setImmediate(resolve));
     this.clock.advance(0);
   }
@@ -160,8 +168,8 @@ test('P09: what waits behind the batches in flight when a leader loses contact i
   driven.lead();
   for (let batch = 1; batch <= SMALL_BATCHES_IN_FLIGHT; batch += 1) await driven.propose(`in flight ${batch}`);
   await driven.propose('waits');
-  driven.clock.advance(2 * TIMEOUT_MILLIS.most);
-  assert.equal(driven.driver.machine.role, 'learner');
+  driven.clock.advance(2 * TIMEOUT_MILLIS.max);
+  assert.equal(driven.driver.core.role, 'learner');
   const refused = driven.settled.get('waits');
   assert.ok(refused?.kind === 'failed', 'nothing was said');
   assert.equal(refused.error.outcome, 'not-executed');
@@ -184,13 +192,13 @@ test('beyond eight batches on their way only full ones leave, up to the limit', 
   await host.stop();
 });
 
-test('R33: a worker that has stopped before a deadly entry does not take over from a leader', async () => {
+test('R33: a worker that has stopped before a poison entry does not take over from a leader', async () => {
   const host = await MachineHost.start({ module: RECORDER, options: '#' });
   for (const isStuck of [false, true]) {
     const driven = new Driven(host);
-    if (isStuck) driven.deadly.stopBefore(9, 'it dies');
+    if (isStuck) driven.poison.stopBefore(9, 'it dies');
     driven.offerLeadership();
-    assert.equal(driven.driver.machine.role, isStuck ? 'learner' : 'candidate');
+    assert.equal(driven.driver.core.role, isStuck ? 'learner' : 'candidate');
     driven.driver.stop();
   }
   await host.stop();
@@ -202,7 +210,7 @@ test('N05: queries that wait are bounded together, and what is beyond the bound 
   driven.lead();
   const half = Buffer.alloc(QUEUED_BYTES / 2);
   const read = (query: Uint8Array): Promise<Uint8Array> =>
-    new Promise((resolve, reject) => driven.driver.read(query, PATIENCE_MILLIS, { resolve, reject }));
+    new Promise((resolve, reject) => driven.driver.read(query, DEADLINE_MILLIS, { resolve, reject }));
   const waiting = [half, half].map(read);
   const last = read(Buffer.from('?'));
   driven.driver.stop();
@@ -214,23 +222,23 @@ test('N05: queries that wait are bounded together, and what is beyond the bound 
 test('P27: a change that could not be finished without a scribe that is down is refused, and appends nothing', async () => {
   const host = await MachineHost.start({ module: RECORDER, options: '#' });
   const { driver } = leadingWithout('c', host);
-  const { tail } = driver.machine;
+  const { tail } = driver.core;
   const remove = (scribeId: string): Promise<void> => driver.changeMembers({ kind: 'remove', scribeId });
   const message = /of the 2 scribes there would be 2 must commit, and c at c:1 cannot be reached/;
   await assert.rejects(remove('a'), { code: 'CHANGE_REFUSED', outcome: 'not-executed', message });
-  assert.deepEqual(driver.machine.tail, tail);
+  assert.deepEqual(driver.core.tail, tail);
   const removed = remove('c');
-  assert.equal(driver.machine.tail.index, tail.index + 1);
+  assert.equal(driver.core.tail.index, tail.index + 1);
   driver.stop();
   await assert.rejects(removed, { code: 'LEADERSHIP_LOST' });
   await host.stop();
 });
 
-test('P27: a newcomer is counted as there, though it is not reached yet', async () => {
+test('P27: a non-voter is counted as there, though it is not reached yet', async () => {
   const host = await MachineHost.start({ module: RECORDER, options: '#' });
   const { driver } = leadingWithout('c', host);
   const added = driver.changeMembers({ kind: 'add', member: memberOf('d') });
-  assert.equal(driver.machine.configuration.configuration.target?.scribes.length, 4);
+  assert.equal(driver.core.configuration.configuration.target?.scribes.length, 4);
   driver.stop();
   await assert.rejects(added, { code: 'LEADERSHIP_LOST' });
   await host.stop();

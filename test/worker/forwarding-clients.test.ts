@@ -10,9 +10,9 @@ import { CLUSTER, ScriptedWorker } from '../client/scripted-worker.ts';
 const NOTHING = encodeResults([{ failed: false, bytes: new Uint8Array(0) }]);
 
 /** Passed on to the leader at `address`, as a worker does. */
-const passOn = (ways: ForwardingClients, address: string, name: string): Promise<Proposed> =>
+const passOn = (routes: ForwardingClients, address: string, name: string): Promise<Proposed> =>
   new Calls().start({}, (call) => {
-    void ways.to(address).then((client) => {
+    void routes.to(address).then((client) => {
       client.passOn(call, [Buffer.from(name)], name.length, (error) => call.reject(error));
     });
   });
@@ -23,11 +23,11 @@ describe('the ways to leaders elsewhere', () => {
     await using other = await ScriptedWorker.start();
     one.welcomeAll();
     other.welcomeAll();
-    const ways = new ForwardingClients({ clusterId: CLUSTER, security: undefined });
+    const routes = new ForwardingClients({ clusterId: CLUSTER, security: undefined });
     const calls: Promise<Proposed>[] = [];
     const asked: Awaited<ReturnType<ScriptedWorker['request']>>[] = [];
     for (const leader of [one, other, one, other, one]) {
-      calls.push(passOn(ways, leader.address, 'command'));
+      calls.push(passOn(routes, leader.address, 'command'));
       asked.push(await leader.request());
     }
     for (const [position, { request, answer }] of asked.entries())
@@ -37,7 +37,7 @@ describe('the ways to leaders elsewhere', () => {
       answers.map(({ firstIndex }) => firstIndex),
       [10, 11, 12, 13, 14],
     );
-    await ways.close();
+    await routes.close();
   });
 
   test('N13: leaders that come and go without end do not keep more than so many links open', async () => {
@@ -45,8 +45,8 @@ describe('the ways to leaders elsewhere', () => {
     await using other = await ScriptedWorker.start();
     one.welcomeAll();
     other.welcomeAll();
-    const ways = new ForwardingClients({ clusterId: CLUSTER, security: undefined });
-    const oldest = assert.rejects(passOn(ways, one.address, 'command'), {
+    const routes = new ForwardingClients({ clusterId: CLUSTER, security: undefined });
+    const oldest = assert.rejects(passOn(routes, one.address, 'command'), {
       code: 'CONNECTION_LOST',
       outcome: 'unknown',
     });
@@ -55,12 +55,12 @@ describe('the ways to leaders elsewhere', () => {
     const rest: Promise<void>[] = [];
     for (let changes = 0; changes < 10; changes++) {
       const leader = changes % 2 === 0 ? other : one;
-      rest.push(assert.rejects(passOn(ways, leader.address, 'command'), { outcome: 'unknown' }));
+      rest.push(assert.rejects(passOn(routes, leader.address, 'command'), { outcome: 'unknown' }));
       await leader.request();
     }
     await parted;
     await oldest;
-    await ways.close();
+    await routes.close();
     await Promise.all(rest);
   });
 });

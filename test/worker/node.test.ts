@@ -6,13 +6,13 @@ import { Client } from '../../src/client/client.ts';
 import { addressOf } from '../../src/net/address.ts';
 import { createCluster, formatScribe } from '../../src/operator/files/cluster-file.ts';
 import { ScribeNode } from '../../src/scribe/node.ts';
-import { WorkerNode } from '../../src/worker/node.ts';
 import { freePorts } from '../../src/tools/cluster/ports.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
+import { WorkerNode } from '../../src/worker/node.ts';
 
 const RECORDER = new URL('../machine/machines/recorder.js', import.meta.url);
 /** Far longer than the test may take. */
-const PATIENCE = { deadlineMillis: 600_000 };
+const TIMEOUT = { deadlineMillis: 600_000 };
 
 async function start(context: TestContext, host = '127.0.0.1'): Promise<WorkerNode> {
   const scratch = scratchDirectory();
@@ -56,7 +56,7 @@ test('names and addresses that are none are refused before anything starts', asy
 test('a caller that changes its list of commands while it waits gets the results of what it sent', async (context) => {
   const worker = await start(context);
   const commands = ['one', 'two'].map((text) => Buffer.from(text));
-  const proposed = worker.proposeBatch(commands, PATIENCE);
+  const proposed = worker.proposeBatch(commands, TIMEOUT);
   commands.length = 0;
   const { results } = await proposed;
   assert.equal(results.length, 2);
@@ -64,7 +64,7 @@ test('a caller that changes its list of commands while it waits gets the results
     results.every((result) => Buffer.isBuffer(result)),
     'a leader and a client return the same type',
   );
-  await worker.propose(Buffer.from('three'), PATIENCE);
+  await worker.propose(Buffer.from('three'), TIMEOUT);
 });
 
 test('a signal that is none rejects the call, and does not throw past it', async (context) => {
@@ -78,11 +78,11 @@ test('a signal that is none rejects the call, and does not throw past it', async
 });
 
 const read = async (worker: WorkerNode, query: string): Promise<string> =>
-  Buffer.from(await worker.read(Buffer.from(query), PATIENCE)).toString();
+  Buffer.from(await worker.read(Buffer.from(query), TIMEOUT)).toString();
 
 test('R19 M05: after a query that killed the state machine, reads see every acknowledged command', async (context) => {
   const worker = await start(context);
-  const { index } = await worker.propose(Buffer.from('one'), PATIENCE);
+  const { index } = await worker.propose(Buffer.from('one'), TIMEOUT);
   await assert.rejects(read(worker, 'exit'), { code: 'STATE_MACHINE_FAILED' });
   assert.match(await read(worker, ''), new RegExp(`^${index}/.*:one$`));
 });
@@ -90,7 +90,7 @@ test('R19 M05: after a query that killed the state machine, reads see every ackn
 test('M06: no query ends a worker, however often such a one is asked, and each kills its state machine once', async (context) => {
   const worker = await start(context);
   const ended = worker.failed.then(() => assert.fail('the worker gave up'));
-  const { index } = await worker.propose(Buffer.from('one'), PATIENCE);
+  const { index } = await worker.propose(Buffer.from('one'), TIMEOUT);
   const incarnations = new Set([worker.status().incarnation]);
   for (const query of ['exit a', 'exit b', 'exit c', 'exit d', 'exit a', 'exit b', 'exit c', 'exit d']) {
     await Promise.race([ended, assert.rejects(read(worker, query), { code: 'STATE_MACHINE_FAILED' })]);
@@ -102,18 +102,18 @@ test('M06: no query ends a worker, however often such a one is asked, and each k
 
 test('C12: a worker that was stopped refuses at once what it is asked', async (context) => {
   const worker = await start(context);
-  await worker.propose(Buffer.from('one'), PATIENCE);
+  await worker.propose(Buffer.from('one'), TIMEOUT);
   const before = [worker.stop(), worker.stop()];
   const closed = { code: 'CLOSED', outcome: 'not-executed' };
-  await assert.rejects(worker.propose(Buffer.from('two'), PATIENCE), closed);
+  await assert.rejects(worker.propose(Buffer.from('two'), TIMEOUT), closed);
   await Promise.all(before);
-  await assert.rejects(worker.proposeBatch([Buffer.from('two')], PATIENCE), closed);
+  await assert.rejects(worker.proposeBatch([Buffer.from('two')], TIMEOUT), closed);
   await assert.rejects(read(worker, ''), closed);
 });
 
 test('a worker on an IPv6 address is found at it by whoever asks a scribe or the worker', async (context) => {
   const worker = await start(context, '::1');
-  await worker.propose(Buffer.from('one'), PATIENCE);
+  await worker.propose(Buffer.from('one'), TIMEOUT);
   assert.match(worker.address, /^\[::1\]:\d+$/);
   await using client = await Client.connect({ workers: [worker.address] });
   assert.equal((await client.status()).leader?.address, worker.address);

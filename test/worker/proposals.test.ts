@@ -8,11 +8,11 @@ import { type EntryWriter, encodeEntry } from '../../src/wire/batch/entries.ts';
 import { encodeResults } from '../../src/wire/results.ts';
 import { Proposals, type Settlement } from '../../src/worker/proposals/proposals.ts';
 
-const LIMITS = { usualBatchBytes: 1000, maxBatchBytes: 1000, stages: 3, maxBatchesInFlight: 8, maxQueuedBytes: 5000 };
+const LIMITS = { baseBatchBytes: 1000, maxBatchBytes: 1000, stages: 3, maxBatchesInFlight: 8, maxQueuedBytes: 5000 };
 const command = new Uint8Array([1, 2, 3]);
 const CLOCK = { now: () => 0 };
 const write = (writer: EntryWriter): void => writer.append(command);
-const SMALL = { count: 1, bytes: 4 + command.length, evenIfFull: false, patienceMillis: 0, write };
+const SMALL = { count: 1, bytes: 4 + command.length, evenIfFull: false, timeoutMillis: 0, write };
 
 function propose(proposals: Proposals, settled: Settlement[]): void {
   proposals.add({ ...SMALL, settle: (settlement: Settlement) => void settled.push(settlement) }, CLOCK);
@@ -106,7 +106,7 @@ test('what was never appended is refused; what was in flight is unknown when eve
 });
 
 test('proposals beyond maxQueuedBytes are refused as overloaded, and taken again once a batch has left', () => {
-  const proposals = new Proposals({ ...LIMITS, usualBatchBytes: 10, maxBatchBytes: 10, maxQueuedBytes: 15 });
+  const proposals = new Proposals({ ...LIMITS, baseBatchBytes: 10, maxBatchBytes: 10, maxQueuedBytes: 15 });
   const settled: Settlement[] = [];
   for (let count = 0; count < 3; count++) propose(proposals, settled);
   assert.deepEqual(codes(settled), ['OVERLOADED']);

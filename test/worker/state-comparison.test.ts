@@ -1,7 +1,7 @@
 /** A leader that asks other workers for their digests. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { silentLog } from '../../src/base/log.ts';
+import { silentLogger } from '../../src/base/log.ts';
 import { ANYBODY } from '../../src/rpc/status-queries.ts';
 import { StateComparison } from '../../src/worker/health/state-comparison.ts';
 import { ScriptedWorker } from '../client/scripted-worker.ts';
@@ -14,7 +14,7 @@ test('a status that makes no sense is logged, and the leader asks again', async 
   const comparison = new StateComparison({
     access: ANYBODY,
     workerId: 'w1',
-    log: { ...silentLog, warn: (fields: object) => void warnings.push(fields) },
+    log: { ...silentLogger, warn: (fields: object) => void warnings.push(fields) },
     digests: () => [{ index: ++index, digest: 'same' }],
     followers: () => [worker.address],
   });

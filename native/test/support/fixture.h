@@ -9,9 +9,9 @@
 #include <vector>
 
 #include "base/crc32c.h"
-#include "testing/file_fault.h"
-#include "journal/journal.h"
 #include "base/little_endian.h"
+#include "journal/journal.h"
+#include "testing/file_fault.h"
 
 namespace scriptorium::test {
 

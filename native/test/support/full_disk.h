@@ -8,13 +8,13 @@
 #include <cerrno>
 #include <thread>
 
-#include "io/file.h"
 #include "format/witness.h"
+#include "io/file.h"
 
 namespace scriptorium::test {
 
 // Makes threads late: any but the test's own that comes to a shut gate waits there until it is opened.
-class Gate {
+class Latch {
  public:
   void Shut() { shut_ = true; }
   void Open() {
@@ -51,10 +51,10 @@ class FullDisk final : public FileSystem {
   // How often space was asked for.
   int asked() const { return asked_; }
   // Where the journal's own thread comes by when a segment has begun, and when it asks for space for the next one.
-  Gate& gate() { return gate_; }
+  Latch& latch() { return latch_; }
 
   Result<std::unique_ptr<File>> Open(const std::string& path, OpenMode mode, bool direct) override {
-    if (path.ends_with(kWitnessName)) gate_.Pass();
+    if (path.ends_with(kWitnessName)) latch_.Pass();
     if (exhausted_) return FromErrno(EMFILE, "open", path);
     Result<std::unique_ptr<File>> opened = disk_.Open(path, mode, direct);
     const bool is_spare = path.find("/spare-") != std::string::npos;
@@ -88,7 +88,7 @@ class FullDisk final : public FileSystem {
     Status DataSync() override { return file_->DataSync(); }
     Status Sync() override { return file_->Sync(); }
     Status Allocate(uint64_t bytes) override {
-      disk_.gate_.Pass();
+      disk_.latch_.Pass();
       if (++disk_.asked_ == disk_.fill_at_) disk_.full_ = true;
       return disk_.full_ ? FromErrno(ENOSPC, "allocate", path()) : file_->Allocate(bytes);
     }
@@ -109,7 +109,7 @@ class FullDisk final : public FileSystem {
   std::atomic<bool> exhausted_{false};
   std::atomic<int> asked_{0};
   std::atomic<int> fill_at_{0};
-  Gate gate_;
+  Latch latch_;
 };
 
 }  // namespace scriptorium::test

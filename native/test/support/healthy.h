@@ -2,9 +2,9 @@
 #ifndef SCRIPTORIUM_TEST_HEALTHY_H_
 #define SCRIPTORIUM_TEST_HEALTHY_H_
 
-#include "tools/inspect.h"
 #include "test/support/check.h"
 #include "test/support/fixture.h"
+#include "tools/inspect.h"
 
 namespace scriptorium::test {
 
@@ -50,14 +50,14 @@ inline size_t CountDamaged(Journal& journal) {
   for (uint32_t index = 1; index <= tail; ++index) {
     Result<ReadPlan> plan = journal.PlanRead(0, index, 1);
     if (!plan.ok()) {
-      CHECK_CODE(plan.status(), Code::kRotten);
+      CHECK_CODE(plan.status(), Code::kCorrupt);
       ++damaged;
       continue;
     }
     Bytes bytes(plan.value().bytes);
     // What was opened by a footer is found damaged by whoever reads it.
     if (const Status status = journal.Read(plan.value(), bytes.data()); !status.ok()) {
-      CHECK_CODE(status, Code::kRotten);
+      CHECK_CODE(status, Code::kCorrupt);
       ++damaged;
       continue;
     }

@@ -3,8 +3,8 @@
 // straggler, closing and opening again) until the end or until something fails. What a full disk has the journal refuse
 // is tried once more and then left out. It keeps what the journal should hold
 // after each record and when each record was acknowledged, so that whatever a crash leaves can be held against it.
-#ifndef SCRIPTORIUM_TEST_LIFE_H_
-#define SCRIPTORIUM_TEST_LIFE_H_
+#ifndef SCRIPTORIUM_TEST_WORKLOAD_H_
+#define SCRIPTORIUM_TEST_WORKLOAD_H_
 
 #include <algorithm>
 #include <functional>
@@ -70,20 +70,20 @@ class History {
   std::vector<Event> acknowledged_;
 };
 
-struct LifeOptions {
+struct WorkloadOptions {
   WriteMode mode = WriteMode::kSync;
   int rounds = 9;
   uint32_t extra_bytes = 0;  // Of the larger batches: shifts everything that follows.
   bool reopens = true;       // Closes and opens again half way.
 };
 
-class Life final : private JournalListener {
+class Workload final : private JournalListener {
  public:
   using Clock = std::function<uint64_t()>;
-  Life(FileSystem& disk, Clock clock, const LifeOptions& options = {})
+  Workload(FileSystem& disk, Clock clock, const WorkloadOptions& options = {})
       : disk_(disk), clock_(std::move(clock)), options_(options) {}
-  explicit Life(FaultFileSystem& disk, const LifeOptions& options = {})
-      : Life(
+  explicit Workload(FaultFileSystem& disk, const WorkloadOptions& options = {})
+      : Workload(
             disk, [&disk] { return disk.operations(); }, options) {}
 
   // Works until the end or the first failure; the journal is not closed unless everything went well.
@@ -137,7 +137,7 @@ class Life final : private JournalListener {
     if (ticket.status().code() == Code::kNoSpace && failures_ == 0) {
       ++refusals_;
       // Blocks that found no room are written again until they find some, or it is too much to ask.
-      for (int tries = 0; tries < kPatience && !journal_->stranded().ok(); ++tries) (void)Flush();
+      for (int tries = 0; tries < kTimeout && !journal_->blocked_on_space().ok(); ++tries) (void)Flush();
       ticket = append();
       if (ticket.status().code() == Code::kNoSpace) return failure_;
     }
@@ -204,11 +204,11 @@ class Life final : private JournalListener {
     return Flush();
   }
 
-  static constexpr int kPatience = 20;
+  static constexpr int kTimeout = 20;
 
   FileSystem& disk_;
   Clock clock_;
-  LifeOptions options_;
+  WorkloadOptions options_;
   Model model_;
   History history_;
   uint64_t durable_ = 0;
@@ -220,4 +220,4 @@ class Life final : private JournalListener {
 
 }  // namespace scriptorium::test
 
-#endif  // SCRIPTORIUM_TEST_LIFE_H_
+#endif  // SCRIPTORIUM_TEST_WORKLOAD_H_

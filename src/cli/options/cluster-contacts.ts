@@ -1,8 +1,9 @@
 /** Options of the commands that look at a running cluster: where its servers are. */
-import { ANYBODY } from '../../rpc/status-queries.ts';
+
 import { openSecurity } from '../../net/security.ts';
 import { type ClusterFile, contactsOf, readClusterFile } from '../../operator/files/cluster-file.ts';
 import type { ClusterContacts } from '../../operator/monitor/cluster-status.ts';
+import { ANYBODY } from '../../rpc/status-queries.ts';
 import { addresses, path, type Settings } from './options.ts';
 import { readAccess, tls } from './shared.ts';
 
@@ -11,7 +12,7 @@ const DEFAULT_CLUSTER_FILE = './data/cluster.json';
 export const clusterContacts = {
   cluster: path({
     description: `Cluster file: where the scribes are; without any address ${DEFAULT_CLUSTER_FILE}.`,
-    fallback: undefined,
+    defaultValue: undefined,
   }),
   scribes: addresses({ description: 'Scribes to ask, where there is no cluster file.' }),
   workers: addresses({ description: 'Workers to ask, besides those that the scribes know.' }),

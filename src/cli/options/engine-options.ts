@@ -5,15 +5,15 @@ export const engineOptions = {
   engine: path({
     description:
       'Redis server that holds the state: redis-server, valkey-server, the path of such a program, or unix:SOCKET of one that runs.',
-    fallback: undefined,
+    defaultValue: undefined,
   }),
   engineConfig: path({
     description: 'File with settings for the program of --engine, like redis.conf.',
-    fallback: undefined,
+    defaultValue: undefined,
   }),
   engineTimeoutMillis: integer({
     description: 'Time after which a Redis server that hangs, or runs one command, is replaced.',
-    fallback: 10_000,
+    defaultValue: 10_000,
     minimum: 100,
     maximum: 600_000,
     unit: 'ms',

@@ -5,7 +5,7 @@ import { integer, type Option, refuse } from './options.ts';
 export function lease(what: string): Option<number> {
   const option = integer({
     description: `${what}, for reads without a quorum; 0: none, else from ${MIN_LEASE_MILLIS}.`,
-    fallback: 0,
+    defaultValue: 0,
     minimum: 0,
     maximum: MAX_LEASE_MILLIS,
     unit: 'milliseconds',

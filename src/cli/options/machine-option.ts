@@ -14,7 +14,7 @@ export interface MachineModule {
 
 export const machineOption = path({
   description: `State-machine module, or ${NAMED_LOGS_PACKAGE} for named logs; without it the key-value store.`,
-  fallback: undefined,
+  defaultValue: undefined,
 });
 
 /** Throws BAD_OPTION if there is no such file. */

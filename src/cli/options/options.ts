@@ -8,7 +8,7 @@ export interface Option<T> {
   /** Placeholder for the option's value in the help text, such as `host:port`; empty for a switch. */
   readonly placeholder: string;
   readonly description: string;
-  readonly fallback: T;
+  readonly defaultValue: T;
   parse(given: unknown): T;
 }
 
@@ -35,7 +35,7 @@ export function parseOption<T>(option: Option<T>, given: unknown, named: string)
 
 interface Wording<T> {
   readonly description: string;
-  readonly fallback: T;
+  readonly defaultValue: T;
 }
 
 export function integer<T extends number | undefined = number>(
@@ -43,12 +43,12 @@ export function integer<T extends number | undefined = number>(
 ): Option<number | T> {
   const { minimum, maximum, unit } = wording;
   const rule = `a whole number from ${minimum} to ${maximum}`;
-  const shown = wording.fallback === undefined ? '' : `, default ${wording.fallback}`;
+  const shown = wording.defaultValue === undefined ? '' : `, default ${wording.defaultValue}`;
   return {
     kind: 'single',
     placeholder: unit ?? 'number',
     description: `${wording.description} (${minimum} to ${maximum}${unit === undefined ? '' : ` ${unit}`}${shown})`,
-    fallback: wording.fallback,
+    defaultValue: wording.defaultValue,
     parse(given) {
       const value = typeof given === 'string' && /^\d+$/.test(given) ? Number(given) : given;
       if (typeof value !== 'number' || !Number.isSafeInteger(value)) return refuse(given, rule);
@@ -60,18 +60,18 @@ export function integer<T extends number | undefined = number>(
 /** Declares an option with several whole numbers. The user separates them by commas or repeats the flag. */
 export function integers(wording: {
   readonly description: string;
-  readonly fallback: readonly number[];
+  readonly defaultValue: readonly number[];
   readonly minimum: number;
   readonly maximum: number;
   readonly unit?: string;
 }): Option<readonly number[]> {
-  const { fallback, ...rest } = wording;
-  const each = integer({ ...rest, fallback: undefined });
+  const { defaultValue, ...rest } = wording;
+  const each = integer({ ...rest, defaultValue: undefined });
   return {
     kind: 'list',
     placeholder: `${each.placeholder},…`,
-    description: `${each.description.slice(0, -1)}, default ${fallback.join(',')})`,
-    fallback,
+    description: `${each.description.slice(0, -1)}, default ${defaultValue.join(',')})`,
+    defaultValue,
     parse: (given) => itemsOf(given).map((item) => each.parse(item) as number),
   };
 }
@@ -81,8 +81,8 @@ export function share(wording: Wording<number>): Option<number> {
   return {
     kind: 'single',
     placeholder: 'share',
-    description: `${wording.description} (0 to 1, default ${wording.fallback})`,
-    fallback: wording.fallback,
+    description: `${wording.description} (0 to 1, default ${wording.defaultValue})`,
+    defaultValue: wording.defaultValue,
     parse(given) {
       const value = typeof given === 'string' && /^[\d.]+$/.test(given) ? Number(given) : given;
       return typeof value === 'number' && value >= 0 && value <= 1 ? value : refuse(given, 'a number from 0 to 1');
@@ -95,7 +95,7 @@ export function toggle(wording: { readonly description: string }): Option<boolea
     kind: 'switch',
     placeholder: '',
     description: wording.description,
-    fallback: false,
+    defaultValue: false,
     parse(given) {
       if (given === true || given === 'true' || given === '1') return true;
       if (given === false || given === 'false' || given === '0') return false;
@@ -177,7 +177,7 @@ const checked = (rule: TextRule, given: unknown): string =>
   typeof given === 'string' && rule.test(given) ? given : refuse(given, rule.rule);
 
 const withDefault = (wording: Wording<string | undefined>): string =>
-  wording.fallback === undefined ? wording.description : `${wording.description} (default ${wording.fallback})`;
+  wording.defaultValue === undefined ? wording.description : `${wording.description} (default ${wording.defaultValue})`;
 
 const text =
   (rule: TextRule) =>
@@ -185,7 +185,7 @@ const text =
     kind: 'single',
     placeholder: rule.placeholder,
     description: withDefault(wording),
-    fallback: wording.fallback,
+    defaultValue: wording.defaultValue,
     parse: (given) => checked(rule, given),
   });
 
@@ -202,7 +202,7 @@ export const list =
     kind: 'list',
     placeholder: `${rule.placeholder},…`,
     description: wording.description,
-    fallback: [],
+    defaultValue: [],
     parse: (given) => itemsOf(given).map((item) => checked(rule, item)),
   });
 
@@ -222,8 +222,8 @@ export function choice<const C extends string>(wording: Wording<C> & { readonly 
   return {
     kind: 'single',
     placeholder: wording.choices.join('|'),
-    description: `${wording.description} (default ${wording.fallback})`,
-    fallback: wording.fallback,
+    description: `${wording.description} (default ${wording.defaultValue})`,
+    defaultValue: wording.defaultValue,
     parse: (given) =>
       wording.choices.find((one) => one === given) ?? refuse(given, `one of ${wording.choices.join(', ')}`),
   };
@@ -240,7 +240,7 @@ export function choices<const C extends string>(wording: {
     kind: 'list',
     placeholder: 'name,…',
     description: `${wording.description} (${named})`,
-    fallback: [],
+    defaultValue: [],
     parse: (given) =>
       (Array.isArray(given) ? given : [given]).flatMap((item: unknown) =>
         typeof item === 'string' ? item.split(',').map(one) : [one(item)],

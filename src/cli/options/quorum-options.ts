@@ -5,7 +5,7 @@ import type { Quorums } from '../../core/types.ts';
 import { badOption, integer, type Settings, toggle } from './options.ts';
 
 const scribes = (description: string) =>
-  integer({ description, fallback: undefined, minimum: 1, maximum: MAX_SCRIBES, unit: 'scribes' });
+  integer({ description, defaultValue: undefined, minimum: 1, maximum: MAX_SCRIBES, unit: 'scribes' });
 
 export const quorumNumbers = {
   commitQuorum: scribes(

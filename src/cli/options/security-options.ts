@@ -1,7 +1,7 @@
 /** How a server protects its ports: with certificates, with and without, or not at all. */
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { Log } from '../../base/log.ts';
+import type { Logger } from '../../base/log.ts';
 import { openSecurity, type Security } from '../../net/security.ts';
 import { keepOwnCertificate } from '../../operator/pki/own-certificate.ts';
 import { badOption, type Settings, toggle } from './options.ts';
@@ -19,7 +19,7 @@ export const securityOptions = {
 export async function securityOf(
   settings: Settings<typeof securityOptions>,
   home: string | undefined,
-  { log, command }: { readonly log: Log; readonly command: string },
+  { log, command }: { readonly log: Logger; readonly command: string },
 ): Promise<Security> {
   const { insecure } = settings;
   const directory = findCertificates(settings.tls, home);

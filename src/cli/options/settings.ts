@@ -66,7 +66,7 @@ export function resolveSettings<O extends Options>(options: O, sources: Sources)
     ];
     const found = candidates.find(([value]) => value !== undefined);
     origins[name] = found?.[1] ?? 'default';
-    settings[name] = found === undefined ? option.fallback : parseOption(option, found[0], found[2]);
+    settings[name] = found === undefined ? option.defaultValue : parseOption(option, found[0], found[2]);
   }
   // The type cast is safe, because each option has checked and converted its own value.
   return { settings: settings as Settings<O>, origins };

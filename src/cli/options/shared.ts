@@ -2,19 +2,19 @@
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type Access, openSecurity } from '../../net/security.ts';
-import { contactsOf, readClusterFile } from '../../operator/files/cluster-file.ts';
 import type { Contacts } from '../../operator/control/members.ts';
+import { contactsOf, readClusterFile } from '../../operator/files/cluster-file.ts';
 import { addresses, choice, integer, path, toggle } from './options.ts';
 
 export const transport = choice({
   description: 'What serves links: uWebSockets.js, ws, or the first that loads.',
-  fallback: 'auto',
+  defaultValue: 'auto',
   choices: ['auto', 'uws', 'ws'],
 });
 
 export const logLevel = choice({
   description: 'Least severity logged, JSON lines on standard error.',
-  fallback: 'info',
+  defaultValue: 'info',
   choices: ['debug', 'info', 'warn', 'error', 'silent'],
 });
 
@@ -23,7 +23,7 @@ export const reservedDescriptors = integer({
     'Descriptors that connections to this server never take, for its files and its own links; without it half of the limit (ulimit -n), 1024 at most',
   minimum: 16,
   maximum: 1_000_000,
-  fallback: undefined,
+  defaultValue: undefined,
 });
 
 export const allowBuffered = toggle({
@@ -32,20 +32,20 @@ export const allowBuffered = toggle({
 
 export const json = toggle({ description: 'Print JSON for scripts.' });
 
-export const cluster = path({ description: 'Cluster file.', fallback: './data/cluster.json' });
+export const cluster = path({ description: 'Cluster file.', defaultValue: './data/cluster.json' });
 
 export const workers = addresses({ description: 'Workers to ask, where the scribes of the file are all gone.' });
 
 export const tls = path({
   description:
     'Directory with tls.key, tls.crt and ca.crt; without it the directory `tls` beside the cluster file, if there is one.',
-  fallback: undefined,
+  defaultValue: undefined,
 });
 
 /** Where certificates are: where the user says, or in `tls` beside a file or in a directory; null if there are none. */
 export function findCertificates(given: string | undefined, beside: string | undefined): string | null {
-  const usual = beside === undefined ? null : join(beside, 'tls');
-  return given ?? (usual !== null && existsSync(usual) ? usual : null);
+  const defaultDirectory = beside === undefined ? null : join(beside, 'tls');
+  return given ?? (defaultDirectory !== null && existsSync(defaultDirectory) ? defaultDirectory : null);
 }
 
 export interface ClusterAccess {

@@ -4,16 +4,16 @@ import { integer } from './options.ts';
 
 export const electionTimeoutMillis = integer({
   description: 'How long a leader may be silent before another is elected, the same for all servers.',
-  fallback: ELECTION_TIMEOUT_MILLIS,
-  minimum: ELECTION_TIMEOUT_BOUNDS.least,
-  maximum: ELECTION_TIMEOUT_BOUNDS.most,
+  defaultValue: ELECTION_TIMEOUT_MILLIS,
+  minimum: ELECTION_TIMEOUT_BOUNDS.min,
+  maximum: ELECTION_TIMEOUT_BOUNDS.max,
   unit: 'milliseconds',
 });
 
 export const heartbeatMillis = integer({
   description: 'How often a leader is heard, at most a third of the election time-out; without it a fifth.',
-  fallback: undefined,
-  minimum: HEARTBEAT_BOUNDS.least,
-  maximum: HEARTBEAT_BOUNDS.most,
+  defaultValue: undefined,
+  minimum: HEARTBEAT_BOUNDS.min,
+  maximum: HEARTBEAT_BOUNDS.max,
   unit: 'milliseconds',
 });

@@ -42,7 +42,7 @@ import { ScribeLog } from './log.ts';
 import { OwnMembership } from './own-membership.ts';
 import { ScribeRepair } from './repair.ts';
 
-export class ScribeMachine {
+export class ScribeCore {
   readonly #log: ScribeLog;
   readonly #membership: OwnMembership;
   readonly #reads: ScribeReads;

@@ -22,13 +22,13 @@ interface Task {
 
 export class ScribeFetch {
   readonly #log: ScribeLog;
-  readonly #patienceMillis: number;
+  readonly #timeoutMillis: number;
   #task: Task | null = null;
   #nextRequest = 1;
 
   constructor(log: ScribeLog, options: ScribeOptions) {
     this.#log = log;
-    this.#patienceMillis = options.electionTimeoutMinMillis;
+    this.#timeoutMillis = options.electionTimeoutMinMillis;
   }
 
   get wakeAt(): number {
@@ -39,7 +39,7 @@ export class ScribeFetch {
     const key = scribeKey(source);
     if (this.#task?.source === key && this.#task.upTo.index === upTo.index) return;
     const prev = this.#log.terms.hintFor(upTo);
-    this.#task = { source: key, upTo, prev, request: null, deadline: now + this.#patienceMillis };
+    this.#task = { source: key, upTo, prev, request: null, deadline: now + this.#timeoutMillis };
   }
 
   stop(): void {
@@ -52,14 +52,14 @@ export class ScribeFetch {
   }
 
   moving(from: PeerKey, now: number): void {
-    if (this.#task?.source === from) this.#task.deadline = now + this.#patienceMillis;
+    if (this.#task?.source === from) this.#task.deadline = now + this.#timeoutMillis;
   }
 
   receive(from: PeerKey, reply: ReadReply, now: number): { prev: EntryId; batches: readonly Batch[] } | null {
     const task = this.#task;
     if (task === null || task.source !== from || task.request !== reply.request) return null;
     task.request = null;
-    task.deadline = now + this.#patienceMillis;
+    task.deadline = now + this.#timeoutMillis;
     if (reply.outcome === 'conflict') return this.#stepBack(task, reply.hint);
     const batches = reply.batches.filter((batch) => lastIndex(batch) <= task.upTo.index);
     const first = batches[0];

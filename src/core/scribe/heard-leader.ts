@@ -3,7 +3,7 @@
  * nobody else (R8). The scribe also tells the workers when a leader appears and when it is gone (R9).
  */
 import type { Peer, ScribeOptions, Send } from '../effects.ts';
-import { MAX_SILENCE_MILLIS } from '../limits.ts';
+import { MAX_LEADER_TIMEOUT_MILLIS } from '../limits.ts';
 import type { Append, PeerKey, ProbeReply } from '../messages.ts';
 import { type EntryId, ORIGIN, type Term, type WorkerIdentity } from '../types.ts';
 import { VotePromise } from './promise.ts';
@@ -19,20 +19,20 @@ export interface Leader {
   round: number;
   /** The lease that the scribe last granted this leader, in milliseconds (R22). */
   leaseMillis: number;
-  silenceMillis: number;
+  leaderTimeoutMillis: number;
 }
 
 type Peers = ReadonlyMap<PeerKey, Peer>;
 
 export class HeardLeader {
-  readonly #silenceMillis: number;
+  readonly #leaderTimeoutMillis: number;
   readonly #promise: VotePromise;
   #leader: Leader | null = null;
   /** When to tell the workers that the leader is gone: not before the leader's lease has ended. */
   #noticeAt = Number.POSITIVE_INFINITY;
 
   constructor(options: ScribeOptions, term: Term, now: number) {
-    this.#silenceMillis = options.electionTimeoutMinMillis;
+    this.#leaderTimeoutMillis = options.electionTimeoutMinMillis;
     this.#promise = new VotePromise(options, term, now);
   }
 
@@ -55,7 +55,7 @@ export class HeardLeader {
   }
 
   record(key: PeerKey, identity: WorkerIdentity, term: Term, now: number): Leader {
-    const silenceMillis = this.#silenceMillis;
+    const leaderTimeoutMillis = this.#leaderTimeoutMillis;
     this.#leader = {
       key,
       identity,
@@ -65,15 +65,18 @@ export class HeardLeader {
       matched: ORIGIN,
       round: 0,
       leaseMillis: 0,
-      silenceMillis,
+      leaderTimeoutMillis,
     };
     return this.#leader;
   }
 
-  hear(leader: Leader, { round, leaseMillis, silenceMillis, term }: Append, now: number): void {
+  hear(leader: Leader, { round, leaseMillis, leaderTimeoutMillis, term }: Append, now: number): void {
     leader.heardAt = now;
     // The leader sets its own heartbeat interval. A timeout shorter than that would expire between heartbeats (R8).
-    leader.silenceMillis = Math.max(this.#silenceMillis, Math.min(silenceMillis, MAX_SILENCE_MILLIS));
+    leader.leaderTimeoutMillis = Math.max(
+      this.#leaderTimeoutMillis,
+      Math.min(leaderTimeoutMillis, MAX_LEADER_TIMEOUT_MILLIS),
+    );
     leader.linked = true;
     leader.round = Math.max(leader.round, round);
     leader.leaseMillis = this.#promise.allowed(leaseMillis);
@@ -119,7 +122,7 @@ export class HeardLeader {
   }
 
   #isLive(now: number): boolean {
-    return this.#leader?.linked === true && now - this.#leader.heardAt < this.#leader.silenceMillis;
+    return this.#leader?.linked === true && now - this.#leader.heardAt < this.#leader.leaderTimeoutMillis;
   }
 }
 

@@ -5,7 +5,7 @@
  */
 
 import type { ConfigurationNotice } from '../messages.ts';
-import { isMember, isNewcomer, isVoter } from '../quorum.ts';
+import { isMember, isNonVoter, isVoter } from '../quorum.ts';
 import { compareIds, type LoggedConfiguration, ORIGIN, type Standing, type StorageUuid } from '../types.ts';
 import type { ScribeLog } from './log.ts';
 
@@ -47,7 +47,7 @@ export class OwnMembership {
 
   /** If the configuration in the scribe's log is unreadable, a worker's copy lets it store entries, not vote (R29). */
   get mayStore(): boolean {
-    if (this.isMember || isNewcomer(this.newest.configuration, this.#storageUuid)) return true;
+    if (this.isMember || isNonVoter(this.newest.configuration, this.#storageUuid)) return true;
     return this.#log.isConfigurationLost && this.#told !== null && this.#isIn(this.#told.configuration);
   }
 

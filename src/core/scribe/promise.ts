@@ -6,13 +6,13 @@ import type { ScribeOptions } from '../effects.ts';
 import type { Term } from '../types.ts';
 
 export class VotePromise {
-  readonly #mostMillis: number;
+  readonly #maxMillis: number;
   #until = Number.NEGATIVE_INFINITY;
   #term: Term;
 
   /** `term` was recovered from disk. A lease from before the restart belongs to this term or an earlier one. */
   constructor({ maxLeaseMillis, presumedLeaseMillis }: ScribeOptions, term: Term, now: number) {
-    this.#mostMillis = maxLeaseMillis;
+    this.#maxMillis = maxLeaseMillis;
     this.#term = term;
     if (presumedLeaseMillis > 0) this.#until = now + presumedLeaseMillis;
   }
@@ -22,7 +22,7 @@ export class VotePromise {
   }
 
   allowed(askedMillis: number): number {
-    return Math.min(askedMillis, this.#mostMillis);
+    return Math.min(askedMillis, this.#maxMillis);
   }
 
   give(askedMillis: number, term: Term, now: number): void {

@@ -31,7 +31,7 @@ interface Task {
 
 export class ScribeRepair {
   readonly #log: ScribeLog;
-  readonly #patienceMillis: number;
+  readonly #timeoutMillis: number;
   /** Damaged parts of the log, in ascending order and without overlaps. */
   #damaged: Range[] = [];
   #task: Task | null = null;
@@ -41,7 +41,7 @@ export class ScribeRepair {
 
   constructor(log: ScribeLog, options: ScribeOptions) {
     this.#log = log;
-    this.#patienceMillis = options.electionTimeoutMinMillis;
+    this.#timeoutMillis = options.electionTimeoutMinMillis;
   }
 
   get wakeAt(): number {
@@ -83,7 +83,7 @@ export class ScribeRepair {
   }
 
   moving(from: PeerKey, now: number): void {
-    if (this.#task?.peer === from && !this.#task.answered) this.#task.deadline = now + this.#patienceMillis;
+    if (this.#task?.peer === from && !this.#task.answered) this.#task.deadline = now + this.#timeoutMillis;
   }
 
   receive(from: PeerKey, reply: ReadReply, now: number): readonly Batch[] {
@@ -95,7 +95,7 @@ export class ScribeRepair {
     );
     task.request = null;
     task.answered = true;
-    task.deadline = found.length === 0 && !task.isLast ? now : now + this.#patienceMillis;
+    task.deadline = found.length === 0 && !task.isLast ? now : now + this.#timeoutMillis;
     return found;
   }
 
@@ -119,7 +119,7 @@ export class ScribeRepair {
       const range = this.#damaged[Math.floor(this.#failures / peers.length) % this.#damaged.length] as Range;
       const peer = peers[this.#failures % peers.length] as PeerKey;
       const isLast = (this.#failures + 1) % (peers.length * this.#damaged.length) === 0;
-      this.#task = { range, peer, request: null, answered: false, deadline: now + this.#patienceMillis, isLast };
+      this.#task = { range, peer, request: null, answered: false, deadline: now + this.#timeoutMillis, isLast };
     }
     const task = this.#task;
     if (task === null || task.answered || task.request !== null) return [];

@@ -11,7 +11,7 @@ import { endOf, following, isSound, type Piece } from './pieces.ts';
 import type { WorkerState } from './state.ts';
 
 /** Minimum size of a catch-up read in bytes, used for scribes on a very slow link. */
-const LEAST_READ_BYTES = 16 * 1024;
+const MIN_READ_BYTES = 16 * 1024;
 /** Catch-up reads grow slowly, so that they do not overload a link: each full-size read adds 1/16 to their size. */
 const MEMORY = 16;
 /** After this many wrong guesses of the term before the requested entries, the worker stops reading from the scribe. */
@@ -64,8 +64,8 @@ export class CatchUp {
   }
 
   get wakeAt(): number {
-    const patience = this.#patience;
-    return this.#underWay().reduce((at, { heardAt }) => Math.min(at, heardAt + patience), Number.POSITIVE_INFINITY);
+    const timeout = this.#timeout;
+    return this.#underWay().reduce((at, { heardAt }) => Math.min(at, heardAt + timeout), Number.POSITIVE_INFINITY);
   }
 
   /** Scribes that have the next entry this log needs but cannot read it from disk (R29). */
@@ -103,11 +103,11 @@ export class CatchUp {
   }
 
   tick(): CatchUpResult {
-    const silentSince = this.#state.now - this.#patience;
+    const silentSince = this.#state.now - this.#timeout;
     const silent = this.#underWay().filter(({ heardAt }) => heardAt <= silentSince);
     for (const { donor } of silent) this.#giveUp(donor);
     // Ask for smaller reads after a timeout: the link may be too slow for large ones.
-    const less = Math.max(LEAST_READ_BYTES, Math.floor(this.#readBytes / 2));
+    const less = Math.max(MIN_READ_BYTES, Math.floor(this.#readBytes / 2));
     if (silent.length > 0) this.#state.readBytes = Math.min(this.#readBytes, less);
     return this.#goOn();
   }
@@ -128,7 +128,7 @@ export class CatchUp {
   }
 
   /** How long a scribe may be silent. Parallel reads may share one link, so the timeout grows with their number. */
-  get #patience(): number {
+  get #timeout(): number {
     return this.#underWay().length * this.#state.options.electionTimeoutMinMillis;
   }
 
@@ -209,8 +209,8 @@ export class CatchUp {
   }
 
   #ask(prev: EntryId, before: Index): Piece | undefined {
-    const hasRoom = this.#underWay().length < MAX_CATCH_UP_READS && this.#pieces.length < 2 * MAX_CATCH_UP_READS;
-    if (!hasRoom) return undefined;
+    const hasSpace = this.#underWay().length < MAX_CATCH_UP_READS && this.#pieces.length < 2 * MAX_CATCH_UP_READS;
+    if (!hasSpace) return undefined;
     const donor = this.#idlest(prev);
     if (donor === undefined) return undefined;
     const { asOf } = this.#donors.get(donor) as Reading;
@@ -225,11 +225,11 @@ export class CatchUp {
 
   /** The least busy scribe that can continue the log after `prev`, or can correct the log if `prev` is outdated. */
   #idlest(prev: EntryId): PeerKey | undefined {
-    let [best, least]: [PeerKey | undefined, number] = [undefined, Number.POSITIVE_INFINITY];
+    let [best, min]: [PeerKey | undefined, number] = [undefined, Number.POSITIVE_INFINITY];
     for (const [key, { asOf, unread }] of this.#donors) {
       const canTell = (asOf.index > prev.index || asOf.term > prev.term) && !unread.has(prev.index);
       const load = this.#underWay(key).length;
-      if (canTell && load < least && this.#state.linked(key)) [best, least] = [key, load];
+      if (canTell && load < min && this.#state.linked(key)) [best, min] = [key, load];
     }
     return best;
   }

@@ -1,7 +1,7 @@
 /** Passes events to the role of a worker: learner, candidate or leader. A worker persists nothing and never votes. */
 
-import type { Lack, Role, WorkerEffects, WorkerEvent, WorkerStart } from '../effects.ts';
-import { MAX_SILENCE_MILLIS, MAX_TERM_LEAP } from '../limits.ts';
+import type { MissingEntry, Role, WorkerEffects, WorkerEvent, WorkerStart } from '../effects.ts';
+import { MAX_LEADER_TIMEOUT_MILLIS, MAX_TERM_LEAP } from '../limits.ts';
 import {
   type Append,
   type AppendReply,
@@ -30,16 +30,16 @@ import { Following } from './following.ts';
 import { Leadership } from './leadership.ts';
 import type { Resumption } from './resumption.ts';
 import { type KnownLeader, WorkerState } from './state.ts';
-import { lagShare, NO_NEWS, Succession } from './succession.ts';
+import { lagShare, NO_REPLIES, Succession } from './succession.ts';
 
 /** When this worker last heard a leader, how long that leader may be silent, and the highest known commit index. */
 export interface HeardWord {
   readonly at: number;
-  readonly silenceMillis: number;
+  readonly leaderTimeoutMillis: number;
   readonly commit: Index;
 }
 
-export class WorkerMachine {
+export class WorkerCore {
   readonly #state: WorkerState;
   readonly #following: Following;
   readonly #succession: Succession;
@@ -50,9 +50,9 @@ export class WorkerMachine {
   #resumption: Resumption | null = null;
   #tookOver = false;
   /** How long the last leader may be silent before it counts as dead, as that leader announced (R8). */
-  #silenceMillis = 0;
+  #leaderTimeoutMillis = 0;
   #electionAt: number;
-  #heard: HeardWord = { at: Number.NEGATIVE_INFINITY, silenceMillis: 0, commit: 0 };
+  #heard: HeardWord = { at: Number.NEGATIVE_INFINITY, leaderTimeoutMillis: 0, commit: 0 };
 
   constructor(start: WorkerStart) {
     this.#state = new WorkerState(start);
@@ -83,11 +83,11 @@ export class WorkerMachine {
   }
   /** Index of the missing or unreadable entry that halts this worker (R31). Null if the worker is not halted. */
   get halted(): Index | null {
-    return this.#state.lack?.index ?? this.#state.halted;
+    return this.#state.missingEntry?.index ?? this.#state.halted;
   }
   /** A committed entry missing from the leader's log, or from the scribes' best log if nobody leads (R31). */
-  get lack(): Lack | null {
-    return this.#state.lack;
+  get missingEntry(): MissingEntry | null {
+    return this.#state.missingEntry;
   }
   get heard(): HeardWord {
     return this.#heard;
@@ -204,7 +204,7 @@ export class WorkerMachine {
 
   #receive(from: PeerKey, message: Message): void {
     if ('term' in message && this.#leaps(message.term)) {
-      if (this.#leadership !== null) this.#state.doubtTerm(from);
+      if (this.#leadership !== null) this.#state.distrustTerm(from);
       if (message.kind === 'probeReply') this.#onFarTerm(from, message);
       return;
     }
@@ -274,15 +274,15 @@ export class WorkerMachine {
   }
 
   /** Handle a message from a leader. If this worker leads too, it obeys only if the sender's term is higher. */
-  #onLeader({ term, silenceMillis }: Append | Fetch, commit: Index, take: () => boolean): void {
+  #onLeader({ term, leaderTimeoutMillis }: Append | Fetch, commit: Index, take: () => boolean): void {
     if (this.#holdsTerm && term <= this.#state.term) return;
     if (this.#leadership !== null) this.#stepDown();
     if (!take()) return;
-    this.#heard = { at: this.#state.now, silenceMillis, commit: Math.max(commit, this.#heard.commit) };
+    this.#heard = { at: this.#state.now, leaderTimeoutMillis, commit: Math.max(commit, this.#heard.commit) };
     this.#succession.leaderHeard(term, true);
     // A leader is alive, so end this worker's election, unless that leader itself asked this worker to take over.
     if (this.#election?.askedIn !== term) this.#endElection();
-    this.#silenceMillis = Math.min(silenceMillis, MAX_SILENCE_MILLIS);
+    this.#leaderTimeoutMillis = Math.min(leaderTimeoutMillis, MAX_LEADER_TIMEOUT_MILLIS);
     this.#electionAt = this.#timeoutFromNow();
   }
 
@@ -299,7 +299,7 @@ export class WorkerMachine {
     this.#following.stop();
     this.#enter('candidate');
     this.#election = new Election(this.#state, askedIn);
-    this.#progress(this.#election.begin(askedIn === null ? this.#succession.take() : NO_NEWS));
+    this.#progress(this.#election.begin(askedIn === null ? this.#succession.take() : NO_REPLIES));
   }
 
   #onAppendReply(from: PeerKey, reply: AppendReply): void {
@@ -449,8 +449,8 @@ export class WorkerMachine {
   #timeoutFromNow(): number {
     const { now, random, options } = this.#state;
     const { electionTimeoutMinMillis, electionTimeoutMaxMillis } = options;
-    const least = Math.max(electionTimeoutMinMillis, this.#silenceMillis);
+    const min = Math.max(electionTimeoutMinMillis, this.#leaderTimeoutMillis);
     const spread = electionTimeoutMaxMillis - electionTimeoutMinMillis;
-    return now + least + random() * spread + least * lagShare(this.#following.lag);
+    return now + min + random() * spread + min * lagShare(this.#following.lag);
   }
 }

@@ -26,12 +26,12 @@ export class DiskWatch {
     const asked = this.#asked.get(key);
     if (asked?.round !== reply.round) return false;
     this.#asked.delete(key);
-    return lacks(reply, asked.acknowledged, this.#state.term);
+    return isMissing(reply, asked.acknowledged, this.#state.term);
   }
 }
 
 /** True if the answer shows that a scribe has lost an entry that it acknowledged in `term`. */
-export function lacks(answer: ProbeReply, acknowledged: EntryId, term: Term): boolean {
+export function isMissing(answer: ProbeReply, acknowledged: EntryId, term: Term): boolean {
   // A newer leader may have replaced log entries. Then a missing entry does not prove that the disk has lost data.
   if (acknowledged.index === 0 || answer.term > term) return false;
   const { tail } = answer;

@@ -19,7 +19,7 @@ import {
 import { couldVote } from '../vote-rule.ts';
 import { CatchUp, type CatchUpResult, type Donor } from './catch-up.ts';
 import type { WorkerState } from './state.ts';
-import type { News } from './succession.ts';
+import type { ProbeResults } from './succession.ts';
 
 export type ElectionResult =
   | { readonly kind: 'going' }
@@ -70,7 +70,7 @@ export class Election {
   }
 
   /** Ask all scribes for their state, unless a quorum already sent it when reporting that the leader is lost (R9). */
-  begin({ answers, since }: News): ElectionResult {
+  begin({ answers, since }: ProbeResults): ElectionResult {
     this.#probedAt = since;
     // Take in every configuration before counting answers: one scribe may know of members that others do not (R28).
     for (const { tail, configuration } of answers.values()) this.#state.hearLog(tail, configuration);
@@ -123,7 +123,7 @@ export class Election {
     }
     const isStuck = this.#unreadable.size > 0 && this.#state.log.tail.index === this.#unreadableAfter;
     if (this.#phase === 'probing' && isStuck) this.#state.halted = this.#unreadableAfter + 1;
-    if (this.#phase === 'probing' && this.#isRefuted) this.#state.lackCommitted();
+    if (this.#phase === 'probing' && this.#isRefuted) this.#state.missCommitted();
     return LOST;
   }
 
@@ -172,13 +172,13 @@ export class Election {
       !this.#hears || votersOf(configuration).every(({ storageUuid }) => this.#probes.has(scribeKey(storageUuid)));
     if (isVoteQuorum(configuration, mayElect)) return isHeardOut ? this.#fetchMissing() : GOING;
     // If a commit quorum reports a live leader, the other scribes are too few for a vote quorum.
-    const leaderLives =
+    const leaderIsAlive =
       !this.isTransfer &&
       isCommitQuorum(
         configuration,
         says(({ leaderLive }) => leaderLive),
       );
-    if (!leaderLives) return GOING;
+    if (!leaderIsAlive) return GOING;
     // Every vote quorum meets every commit quorum, so no leader of a later term was elected.
     const term = this.#settledTermOf(isCommitQuorum);
     this.#believe(term);
@@ -278,7 +278,7 @@ export class Election {
     // A single scribe or worker that reports a term far above those of the others is not believed (P26).
     const settled = this.#settledTerm;
     this.#believe(settled);
-    for (const [from, { term }] of this.#probes) if (term - settled > MAX_TERM_LEAP) this.#state.doubtTerm(from);
+    for (const [from, { term }] of this.#probes) if (term - settled > MAX_TERM_LEAP) this.#state.distrustTerm(from);
     const terms = this.#reportedTerms;
     const plausible = [...terms, this.#state.term].filter((term) => term - settled <= MAX_TERM_LEAP);
     const { leader, options, random } = this.#state;

@@ -2,7 +2,7 @@
 import { MAX_SCRIBES } from '../limits.ts';
 import type { Append, AppendReply, PeerKey } from '../messages.ts';
 import { scribeKey } from '../messages.ts';
-import { isMember, isNewcomer, membersOf } from '../quorum.ts';
+import { isMember, isNonVoter, membersOf } from '../quorum.ts';
 import { type Batch, type EntryId, type Index, lastIndex, type ScribeMember, type StorageUuid } from '../types.ts';
 import { Progress } from './progress.ts';
 import type { Admission, ReadIndex } from './read-index.ts';
@@ -47,7 +47,7 @@ export class Followers {
       this.#progress.set(key, new Progress(log.tail.index + 1, now));
       this.#awaitAdmission(key);
     }
-    for (const key of this.#unadmitted.keys()) if (!this.#isNewcomer(key)) this.#unadmitted.delete(key);
+    for (const key of this.#unadmitted.keys()) if (!this.#isNonVoter(key)) this.#unadmitted.delete(key);
     for (const [key, member] of this.#members) {
       if (isMember(configuration.configuration, member.storageUuid)) continue;
       this.#members.delete(key);
@@ -76,7 +76,7 @@ export class Followers {
 
   /** Send the configuration to a scribe that cannot read it from its disk (R29). New scribes get it when admitted. */
   tellUnsure(key: PeerKey): void {
-    if (this.#members.has(key) && !this.#isNewcomer(key)) this.#tellConfiguration(key);
+    if (this.#members.has(key) && !this.#isNonVoter(key)) this.#tellConfiguration(key);
   }
 
   get heartbeatAt(): number {
@@ -161,15 +161,15 @@ export class Followers {
    * outdated leader could mistake a voter with an erased disk for a new scribe, and that voter could vote twice.
    */
   #awaitAdmission(key: PeerKey): void {
-    if (!this.#isNewcomer(key)) return;
+    if (!this.#isNonVoter(key)) return;
     const number = this.#state.nextRequest();
     this.#unadmitted.set(key, number);
-    if (this.#state.linked(key)) this.#admissions.push({ kind: 'admission', newcomer: key, number });
+    if (this.#state.linked(key)) this.#admissions.push({ kind: 'admission', nonVoter: key, number });
   }
 
-  #isNewcomer(key: PeerKey): boolean {
+  #isNonVoter(key: PeerKey): boolean {
     const member = this.#members.get(key);
-    return member !== undefined && isNewcomer(this.#state.configuration.configuration, member.storageUuid);
+    return member !== undefined && isNonVoter(this.#state.configuration.configuration, member.storageUuid);
   }
 
   takeAdmissions(): readonly Admission[] {
@@ -177,14 +177,14 @@ export class Followers {
   }
 
   /** Tell a new scribe that it is a member. Call this only after a quorum has confirmed this leader (R26). */
-  admit({ newcomer, number }: Admission): void {
-    if (this.#unadmitted.get(newcomer) !== number) return; // outdated: the scribe has reconnected since
-    this.#unadmitted.delete(newcomer);
-    this.#tellConfiguration(newcomer);
-    const progress = this.#progress.get(newcomer);
+  admit({ nonVoter, number }: Admission): void {
+    if (this.#unadmitted.get(nonVoter) !== number) return; // outdated: the scribe has reconnected since
+    this.#unadmitted.delete(nonVoter);
+    this.#tellConfiguration(nonVoter);
+    const progress = this.#progress.get(nonVoter);
     if (progress === undefined) return;
     progress.restart(progress.next); // send again: the new scribe has ignored all earlier appends
-    this.supply(newcomer, progress);
+    this.supply(nonVoter, progress);
   }
 
   #tellConfiguration(key: PeerKey): void {
@@ -264,7 +264,7 @@ export class Followers {
 
   #stream(key: PeerKey, progress: Progress): void {
     const { log, options } = this.#state;
-    while (progress.next <= log.tail.index && progress.hasRoom(options)) {
+    while (progress.next <= log.tail.index && progress.hasSpace(options)) {
       const batches = log.slice(progress.next, options.maxAppendBytes);
       this.#append(key, progress, batches, false);
       const last = batches[batches.length - 1] as Batch;
@@ -311,7 +311,7 @@ export class Followers {
 
   #append(key: PeerKey, progress: Progress, batches: readonly Batch[], echo: boolean): void {
     const { log, term, identity, commit, now, options } = this.#state;
-    const { leaseMillis, electionTimeoutMinMillis: silenceMillis } = options;
+    const { leaseMillis, electionTimeoutMinMillis: leaderTimeoutMillis } = options;
     const { round } = this.#reads;
     const prev = log.terms.idAt(Math.max(progress.next - 1, log.base.index));
     const shared = this.#shared;
@@ -335,7 +335,7 @@ export class Followers {
           round,
           echo,
           leaseMillis,
-          silenceMillis,
+          leaderTimeoutMillis,
         };
     this.#shared = message;
     progress.sentAt = now;
@@ -358,7 +358,7 @@ export class Followers {
     const { incarnation } = identity;
     // The follower needs the address of the scribe to read from, which its own log may not contain yet.
     if (progress.match < configuration.id.index) this.#tellConfiguration(key);
-    const silenceMillis = options.electionTimeoutMinMillis;
-    this.#state.send(key, { kind: 'fetch', term, incarnation, source: source.storageUuid, upTo, silenceMillis });
+    const leaderTimeoutMillis = options.electionTimeoutMinMillis;
+    this.#state.send(key, { kind: 'fetch', term, incarnation, source: source.storageUuid, upTo, leaderTimeoutMillis });
   }
 }

@@ -164,7 +164,7 @@ export class Leadership {
     const peer = peers.get(from);
     if (peer?.role !== 'scribe' || !isMember(configuration.configuration, peer.storageUuid)) return;
     if (this.#isHalted || log.terms.holds(committed)) return;
-    this.#state.lack = { ...committed, knownBy: peer.scribeId };
+    this.#state.missingEntry = { ...committed, knownBy: peer.scribeId };
     this.resign();
   }
 
@@ -193,7 +193,7 @@ export class Leadership {
 
   /** True if this leader's log lacks a committed entry since scribes lost data. It then refuses all requests (R31). */
   get #isHalted(): boolean {
-    return this.#state.lack !== null;
+    return this.#state.missingEntry !== null;
   }
 
   #refuse({ from, request }: ReadRequest): void {

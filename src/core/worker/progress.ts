@@ -47,7 +47,7 @@ export class Progress {
    * The window begins small and grows by what is acknowledged, as in TCP's slow start. Otherwise, a leader
    * would fill it at once for a follower that is far behind, and its clients would wait meanwhile.
    */
-  hasRoom({ maxInflightMessages, maxInflightBytes, firstInflightBytes }: WorkerOptions): boolean {
+  hasSpace({ maxInflightMessages, maxInflightBytes, firstInflightBytes }: WorkerOptions): boolean {
     const windowBytes = Math.min(maxInflightBytes, firstInflightBytes + this.#answeredBytes);
     return this.#inFlight.length < maxInflightMessages && this.#inFlightBytes < windowBytes;
   }

@@ -15,7 +15,7 @@ export interface ReadRequest {
 /** A new scribe that waits to be told that it is a member (R26). `number` identifies the current link to it. */
 export interface Admission {
   readonly kind: 'admission';
-  readonly newcomer: PeerKey;
+  readonly nonVoter: PeerKey;
   readonly number: number;
 }
 

@@ -9,7 +9,7 @@
 import { type PeerKey, type ProbeReply, scribeKey } from '../messages.ts';
 import { isCommitQuorum, isVoter } from '../quorum.ts';
 import type { EntryId, StorageUuid, Term } from '../types.ts';
-import { lacks } from './disk-watch.ts';
+import { isMissing } from './disk-watch.ts';
 import type { WorkerState } from './state.ts';
 
 export class Resumption {
@@ -76,7 +76,7 @@ export class Resumption {
     this.#state.hearTerm(term);
     if (round !== this.#probe) return false;
     const acknowledged = this.#acknowledged.get(from);
-    if (acknowledged !== undefined && lacks(reply, acknowledged, this.term)) {
+    if (acknowledged !== undefined && isMissing(reply, acknowledged, this.term)) {
       this.#isPast = true; // a scribe lost data and may have forgotten a newer leader: lead only if elected again (R26)
       const { scribeId, storageUuid } = peer;
       this.#state.alarm({ kind: 'disk-went-back', scribeId, storageUuid });

@@ -3,7 +3,7 @@ import { assert } from '../assert.ts';
 import type {
   Alarm,
   ChangeAnswer,
-  Lack,
+  MissingEntry,
   Peer,
   Role,
   Send,
@@ -54,7 +54,7 @@ export class WorkerState {
   /** Bytes to request per catch-up read. Halved when a scribe times out, so that catching up works over slow links. */
   readBytes: number;
   #unreadable: Index | null = null;
-  #lack: Lack | null = null;
+  #missingEntry: MissingEntry | null = null;
   #commit: Index;
   #applied: Index;
   /** The newest configuration known from outside this log: from the start options or from other servers (R28). */
@@ -107,20 +107,20 @@ export class WorkerState {
   }
 
   /** A committed entry that the leader's log, or the scribes' best log, lacks (R31). An operator must then decide. */
-  get lack(): Lack | null {
-    return this.#lack;
+  get missingEntry(): MissingEntry | null {
+    return this.#missingEntry;
   }
 
-  set lack(lack: Lack | null) {
-    if (this.#lack === lack) return;
-    this.#lack = lack;
+  set missingEntry(missingEntry: MissingEntry | null) {
+    if (this.#missingEntry === missingEntry) return;
+    this.#missingEntry = missingEntry;
     this.changed = true;
-    if (lack !== null) this.alarm({ kind: 'lacks-committed', ...lack });
+    if (missingEntry !== null) this.alarm({ kind: 'lacks-committed', ...missingEntry });
   }
 
   /** Record that the scribes' most complete log lacks an entry that this worker knows to be committed (R31). */
-  lackCommitted(): void {
-    this.lack ??= { ...this.log.terms.idAt(this.#commit), knownBy: this.identity.workerId };
+  missCommitted(): void {
+    this.missingEntry ??= { ...this.log.terms.idAt(this.#commit), knownBy: this.identity.workerId };
   }
 
   /** Last committed index whose entries were passed on to the state machine. */
@@ -198,7 +198,7 @@ export class WorkerState {
     const known = this.leader;
     if (known !== null && known.term > leader.term) return;
     // This worker had stopped because a committed entry seemed lost (R31). A new leader may have it, so work again.
-    if (known === null || known.term < leader.term) this.lack = null;
+    if (known === null || known.term < leader.term) this.missingEntry = null;
     if (known?.term === leader.term && known.identity.incarnation === leader.identity.incarnation) return;
     this.leader = leader;
     this.changed = true;
@@ -261,7 +261,7 @@ export class WorkerState {
   }
 
   /** A scribe reports a term far above those of a quorum (P26). */
-  doubtTerm(from: PeerKey): void {
+  distrustTerm(from: PeerKey): void {
     const peer = this.peers.get(from);
     if (peer?.role !== 'scribe') return;
     const { scribeId, storageUuid } = peer;

@@ -13,15 +13,15 @@ import type { WorkerState } from './state.ts';
 const TURN = 0.1;
 /** A worker that lacks log entries delays its candidacy. Each doubling of the lag adds this share of the timeout. */
 const LAG_PER_DOUBLING = 0.0125;
-const MOST_FOR_LAG = 0.25;
+const MAX_FOR_LAG = 0.25;
 
 /** Reports of scribes whose links to the leader have closed, and when the first of them arrived. */
-export interface News {
+export interface ProbeResults {
   readonly answers: ReadonlyMap<PeerKey, ProbeReply>;
   readonly since: number;
 }
 
-export const NO_NEWS: News = { answers: new Map(), since: 0 };
+export const NO_REPLIES: ProbeResults = { answers: new Map(), since: 0 };
 
 export class Succession {
   readonly #state: WorkerState;
@@ -29,7 +29,7 @@ export class Succession {
   #toldAt = 0;
   #quorumAt: number | null = null;
   /** The time when the leader was lost, its term, and the wait before an election. Null while a leader is live. */
-  #missed: { readonly at: number; readonly term: Term; readonly patience: number } | null = null;
+  #missed: { readonly at: number; readonly term: Term; readonly timeout: number } | null = null;
   #stood = false;
 
   constructor(state: WorkerState) {
@@ -44,7 +44,7 @@ export class Succession {
     const missed = this.#missed;
     if (missed === null || this.#stood) return Number.POSITIVE_INFINITY;
     const unit = this.#state.options.electionTimeoutMinMillis;
-    if (this.#quorumAt === null) return missed.at + unit * (missed.patience + lagShare(this.#lag));
+    if (this.#quorumAt === null) return missed.at + unit * (missed.timeout + lagShare(this.#lag));
     return this.#quorumAt + unit * (TURN * this.#turn + lagShare(this.#lag));
   }
 
@@ -70,7 +70,7 @@ export class Succession {
 
   #miss(term: Term): void {
     const { now, random } = this.#state;
-    const before = this.#missed ?? { at: now, term, patience: TURN * (1 + random()) };
+    const before = this.#missed ?? { at: now, term, timeout: TURN * (1 + random()) };
     this.#missed = { ...before, term: Math.max(term, before.term) };
   }
 
@@ -84,16 +84,16 @@ export class Succession {
   }
 
   /** Return the scribes' reports that the leader is lost. Omit old reports: the leader may have come back (R7). */
-  take(): News {
+  take(): ProbeResults {
     const { now, options } = this.#state;
-    const news =
+    const results =
       this.#told.size > 0 && now - this.#toldAt <= options.heartbeatMillis
         ? { answers: new Map([...this.#told].map(([key, { answer }]) => [key, answer])), since: this.#toldAt }
-        : NO_NEWS;
+        : NO_REPLIES;
     this.#told = new Map();
     this.#quorumAt = null;
     this.#stood = true;
-    return news;
+    return results;
   }
 
   /** True for one election timeout after the first report that the leader is lost. Later reports start a new count. */
@@ -127,5 +127,5 @@ export class Succession {
 
 /** Extra wait before an election if this log lacks `entries` entries, as a share of the election timeout. */
 export function lagShare(entries: number): number {
-  return Math.min(MOST_FOR_LAG, LAG_PER_DOUBLING * Math.log2(1 + entries));
+  return Math.min(MAX_FOR_LAG, LAG_PER_DOUBLING * Math.log2(1 + entries));
 }

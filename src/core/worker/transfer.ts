@@ -10,7 +10,7 @@ import type { Incarnation } from '../types.ts';
 import type { Followers } from './followers.ts';
 import type { WorkerState } from './state.ts';
 
-interface Handover {
+interface PendingTransfer {
   readonly request: number;
   readonly to: PeerKey;
   readonly deadline: number;
@@ -20,7 +20,7 @@ interface Handover {
 export class Transfer {
   readonly #state: WorkerState;
   readonly #followers: Followers;
-  #handover: Handover | null = null;
+  #pendingTransfer: PendingTransfer | null = null;
   #wasOffered = false;
   /** Workers that were asked and did not take over. */
   readonly #unwilling = new Set<PeerKey>();
@@ -31,7 +31,7 @@ export class Transfer {
   }
 
   get underWay(): boolean {
-    return this.#handover !== null;
+    return this.#pendingTransfer !== null;
   }
 
   /** True once another worker was told to stand for election. It may win at any time, so no lease is valid (R22). */
@@ -40,18 +40,19 @@ export class Transfer {
   }
 
   get wakeAt(): number {
-    return this.#handover?.deadline ?? Number.POSITIVE_INFINITY;
+    return this.#pendingTransfer?.deadline ?? Number.POSITIVE_INFINITY;
   }
 
   begin(request: number, to: Incarnation | null): void {
     const key = to === null ? this.#choose() : workerKey(to);
-    if (this.#handover !== null || key === null || !this.#followers.learners.has(key)) {
-      const reason = this.#handover === null ? 'no such worker follows' : 'leadership is being handed over already';
+    if (this.#pendingTransfer !== null || key === null || !this.#followers.learners.has(key)) {
+      const reason =
+        this.#pendingTransfer === null ? 'no such worker follows' : 'leadership is being handed over already';
       this.#state.answerTransfer({ request, outcome: 'refused', reason });
       return;
     }
     const { now, options } = this.#state;
-    this.#handover = { request, to: key, deadline: now + options.electionTimeoutMinMillis, told: false };
+    this.#pendingTransfer = { request, to: key, deadline: now + options.electionTimeoutMinMillis, told: false };
     this.#followers.feed(key); // send the next leader the whole log: from scribes, it gets only committed entries
     this.advance();
   }
@@ -65,17 +66,21 @@ export class Transfer {
   }
 
   advance(): void {
-    const handover = this.#handover;
+    const pendingTransfer = this.#pendingTransfer;
     const { log, term, identity } = this.#state;
-    if (handover === null || handover.told || this.#followers.acknowledgedBy(handover.to).index < log.tail.index)
+    if (
+      pendingTransfer === null ||
+      pendingTransfer.told ||
+      this.#followers.acknowledgedBy(pendingTransfer.to).index < log.tail.index
+    )
       return;
-    handover.told = true;
+    pendingTransfer.told = true;
     this.#wasOffered = true;
-    this.#state.send(handover.to, { kind: 'takeOver', term, incarnation: identity.incarnation, tail: log.tail });
+    this.#state.send(pendingTransfer.to, { kind: 'takeOver', term, incarnation: identity.incarnation, tail: log.tail });
   }
 
   linkDown(key: PeerKey): void {
-    if (this.#handover?.to === key) this.#end('kept', 'the other worker is gone; this one leads on');
+    if (this.#pendingTransfer?.to === key) this.#end('kept', 'the other worker is gone; this one leads on');
   }
 
   tick(): void {
@@ -89,9 +94,9 @@ export class Transfer {
   }
 
   #end(outcome: 'done' | 'kept', reason: string): void {
-    if (this.#handover === null) return;
-    this.#state.answerTransfer({ request: this.#handover.request, outcome, reason });
-    this.#unwilling.add(this.#handover.to);
-    this.#handover = null;
+    if (this.#pendingTransfer === null) return;
+    this.#state.answerTransfer({ request: this.#pendingTransfer.request, outcome, reason });
+    this.#unwilling.add(this.#pendingTransfer.to);
+    this.#pendingTransfer = null;
   }
 }

@@ -1,6 +1,6 @@
 /** The CLIENT command, which names and lists connections. Client libraries send it when they connect. */
 import * as resp from '../../resp/encode.ts';
-import type { SessionView, Surroundings } from './server-info.ts';
+import type { ServerInfo, SessionView } from './server-info.ts';
 
 export function setName(name: string, session: SessionView): string {
   if (!/^[!-~]{0,256}$/.test(name))
@@ -42,7 +42,7 @@ function line({ id, peer, name, place, queued, user, libraryName, libraryVersion
   return `${fields.map((field) => field.join('=')).join(' ')}\n`;
 }
 
-function list(filter: readonly string[], { sessions }: Surroundings): string {
+function list(filter: readonly string[], { sessions }: ServerInfo): string {
   const [option = '', ...values] = filter;
   let listed = sessions();
   if (option.toUpperCase() === 'TYPE' && values.length === 1)
@@ -53,10 +53,10 @@ function list(filter: readonly string[], { sessions }: Surroundings): string {
   return resp.bulk(listed.map(line).join(''));
 }
 
-export function client(words: readonly string[], session: SessionView, surroundings: Surroundings): string {
+export function client(words: readonly string[], session: SessionView, serverInfo: ServerInfo): string {
   const [, subcommand = '', ...rest] = words;
   const [first = '', second = ''] = rest;
-  if (subcommand.toUpperCase() === 'LIST') return list(rest, surroundings);
+  if (subcommand.toUpperCase() === 'LIST') return list(rest, serverInfo);
   switch (`${subcommand.toUpperCase()} ${rest.length}`) {
     case 'SETNAME 1':
       return setName(first, session);

@@ -4,14 +4,14 @@
  */
 import type { Socket } from 'node:net';
 import { endGently } from '../../net/lingering-close.ts';
-import { MAX_REQUEST_BYTES } from '../../resp/limits.ts';
-import type { LogAccess } from './log-access.ts';
-import { ProtocolError, type Request, RequestParser, TooLarge } from '../../resp/request-parser.ts';
 import type { Piece } from '../../resp/encode.ts';
 import * as resp from '../../resp/encode.ts';
-import { Run } from './pipeline.ts';
-import type { Session, Step } from './session.ts';
+import { MAX_REQUEST_BYTES } from '../../resp/limits.ts';
+import { ProtocolError, type Request, RequestParser, TooLarge } from '../../resp/request-parser.ts';
+import type { LogAccess } from './log-access.ts';
+import { Pipeline } from './pipeline.ts';
 import type { Place } from './server-info.ts';
+import type { Session, Step } from './session.ts';
 
 /** What a word takes beside its bytes. */
 const WORD_OVERHEAD_BYTES = 100;
@@ -94,7 +94,7 @@ export class Connection {
 
   async #serveRun(first: Step): Promise<void> {
     const { place } = this.#session;
-    const run = new Run(place);
+    const run = new Pipeline(place);
     let quits = false;
     let step: Step | null = first;
     // Requests executed together must share a database and a protocol version, so SELECT and HELLO start a new group.

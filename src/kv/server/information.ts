@@ -1,14 +1,14 @@
 /** Builds the reply to INFO. key-commands.ts answers `INFO keyspace` and `INFO memory`, which need stored data. */
 
 import * as resp from '../../resp/encode.ts';
-import type { Surroundings } from './server-info.ts';
+import type { ServerInfo } from './server-info.ts';
 
 /** The Redis version whose behaviour and error messages this server copies. */
 export const REDIS_VERSION = '7.0.0';
 
 type Lines = Readonly<Record<string, string | number>>;
 
-const SECTIONS: Readonly<Record<string, (surroundings: Surroundings) => Lines>> = {
+const SECTIONS: Readonly<Record<string, (serverInfo: ServerInfo) => Lines>> = {
   server: ({ port, describe }) => ({
     redis_version: REDIS_VERSION,
     redis_mode: 'standalone',
@@ -40,12 +40,12 @@ const SECTIONS: Readonly<Record<string, (surroundings: Surroundings) => Lines>> 
 
 const ALL = new Set(['all', 'default', 'everything']);
 
-export function information(names: readonly string[], surroundings: Surroundings): string {
+export function information(names: readonly string[], serverInfo: ServerInfo): string {
   const wanted = new Set(names.map((name) => name.toLowerCase()));
   const everything = wanted.size === 0 || [...wanted].some((name) => ALL.has(name));
   const sections = Object.entries(SECTIONS).filter(([name]) => everything || wanted.has(name));
   const texts = sections.map(([name, lines]) => {
-    const body = Object.entries(lines(surroundings)).map(([key, value]) => `${key}:${value}\r\n`);
+    const body = Object.entries(lines(serverInfo)).map(([key, value]) => `${key}:${value}\r\n`);
     return `# ${name[0]?.toUpperCase()}${name.slice(1)}\r\n${body.join('')}`;
   });
   return resp.bulk(texts.join('\r\n'));

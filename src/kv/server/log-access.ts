@@ -2,6 +2,8 @@
 
 import type { LogService, ProposeOptions } from '../../client/log-service.ts';
 import { type ErrorCode, isScriptoriumError, type ScriptoriumError } from '../../errors.ts';
+import type { Piece } from '../../resp/encode.ts';
+import * as resp from '../../resp/encode.ts';
 import {
   decodeAnswer,
   decodeWatchAnswer,
@@ -13,8 +15,6 @@ import {
   type Setting,
   TICK,
 } from '../store/entry-codec.ts';
-import type { Piece } from '../../resp/encode.ts';
-import * as resp from '../../resp/encode.ts';
 
 /** Error codes that Redis clients receive as CLUSTERDOWN. Most other errors are sent as TRYAGAIN. */
 const NO_CLUSTER: ReadonlySet<ErrorCode> = new Set([

@@ -1,16 +1,17 @@
 /** A run is a group of successive requests of one Redis client, executed together to save round trips. */
+
+import type { Piece } from '../../resp/encode.ts';
+import { inVersion3 } from '../../resp/resp3.ts';
 import { commandNamed } from '../store/commands.ts';
 import { REPLY, sizeOfWords } from '../store/entry-codec.ts';
 import type { Grouped, LogAccess, Part } from './log-access.ts';
-import type { Piece } from '../../resp/encode.ts';
-import type { Step } from './session.ts';
 import type { Place } from './server-info.ts';
-import { inVersion3 } from '../../resp/resp3.ts';
+import type { Step } from './session.ts';
 
 const MAX_REQUESTS = 1024;
 const MAX_BYTES = 512 * 1024;
 
-export class Run {
+export class Pipeline {
   readonly #place: Place;
   /** Reads before any write. They are answered by one query, without a log entry. */
   readonly #reads: (readonly Buffer[])[] = [];

@@ -1,22 +1,22 @@
 /** A TCP server for Redis clients, with TLS if the worker has certificates. */
 import type { Socket } from 'node:net';
 import { getHeapStatistics } from 'node:v8';
-import type { Log } from '../../base/log.ts';
+import type { Logger } from '../../base/log.ts';
 import type { LoggedClock } from '../../base/logged-clock.ts';
 import type { LogService } from '../../client/log-service.ts';
-import type { WorkerStatus } from '../../status/status.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import { addressOf } from '../../net/address.ts';
+import { descriptorBudget } from '../../net/descriptor-budget.ts';
+import { endGently } from '../../net/lingering-close.ts';
 import { checkHost } from '../../net/listen.ts';
-import { placesFor } from '../../net/descriptor-budget.ts';
 import { openPort, type Port } from '../../net/port.ts';
 import { LOOPBACK_ONLY, type Security } from '../../net/security.ts';
-import { Connection } from './connection.ts';
-import { endGently } from '../../net/lingering-close.ts';
-import { LogAccess } from './log-access.ts';
 import * as resp from '../../resp/encode.ts';
+import type { WorkerStatus } from '../../status/status.ts';
+import { Connection } from './connection.ts';
+import { LogAccess } from './log-access.ts';
+import type { ServerInfo } from './server-info.ts';
 import { Session } from './session.ts';
-import type { Surroundings } from './server-info.ts';
 import { Users } from './users.ts';
 
 const MEBIBYTE = 1024 * 1024;
@@ -41,7 +41,7 @@ export interface RespServerOptions {
   /** The log that receives all reads and writes. Its state machine must be the key-value store. */
   readonly service: LogService;
   describe(): WorkerStatus;
-  readonly log: Log;
+  readonly log: Logger;
   /** Estimates the current time of the leader. Reads use the estimate to detect keys that have expired. */
   readonly clock: Pick<LoggedClock, 'now' | 'aheadMillis'>;
 }
@@ -51,20 +51,20 @@ export class RespServer {
   readonly #log: LogAccess;
   readonly #maxConnections: number;
   readonly #maxRefused: number;
-  readonly #surroundings: Surroundings;
+  readonly #serverInfo: ServerInfo;
   readonly #connections = new Map<Socket, { readonly session: Session; readonly connection: Connection }>();
   readonly #refused = new Set<Socket>();
   #connectionsEver = 0;
   #requests = 0;
 
   constructor(options: RespServerOptions, wanted: number, users: Users | null) {
-    const maxConnections = placesFor('redis', wanted);
+    const maxConnections = descriptorBudget('redis', wanted);
     const { clock } = options;
     this.#log = new LogAccess(options.service, () => clock.now());
     this.#maxConnections = maxConnections;
     this.#maxRefused = Math.min(MAX_REFUSED, Math.ceil(maxConnections / 8));
     const port = (): number => this.port;
-    this.#surroundings = {
+    this.#serverInfo = {
       get port() {
         return port();
       },
@@ -87,9 +87,9 @@ export class RespServer {
       host,
       port,
       security,
-      places: this.#maxConnections,
-      hurries: this.#surroundings.users !== null || security.credentials !== null,
-      isOpen: this.#surroundings.users !== null, // whoever has no certificate needs a password
+      capacity: this.#maxConnections,
+      hasLoginTimeout: this.#serverInfo.users !== null || security.credentials !== null,
+      isOpen: this.#serverInfo.users !== null, // whoever has no certificate needs a password
       connected: (socket, name) => this.#accept(socket, name?.id ?? null),
       full: (socket) => this.#refuse(socket),
     });
@@ -111,7 +111,7 @@ export class RespServer {
       for (const socket of [...this.#connections.keys(), ...this.#refused]) socket.destroy();
     }, CLOSE_MILLIS);
     await closed;
-    this.#surroundings.users?.close();
+    this.#serverInfo.users?.close();
     clearTimeout(late);
   }
 
@@ -130,12 +130,12 @@ export class RespServer {
 
   #accept(socket: Socket, holder: string | null): void {
     this.#connectionsEver++;
-    const session = new Session(this.#connectionsEver, peerOf(socket), this.#surroundings, holder);
+    const session = new Session(this.#connectionsEver, peerOf(socket), this.#serverInfo, holder);
     const connection = new Connection(socket, session, this.#log, () => {
       this.#requests++;
-      if (session.user !== null) this.#port?.know(socket);
+      if (session.user !== null) this.#port?.admit(socket);
     });
-    if (holder !== null) this.#port?.know(socket);
+    if (holder !== null) this.#port?.admit(socket);
     this.#connections.set(socket, { session, connection });
     socket.on('close', () => this.#connections.delete(socket));
   }

@@ -8,7 +8,7 @@ export interface Place extends Setting {
   readonly protocol: 2 | 3;
 }
 
-export interface Surroundings {
+export interface ServerInfo {
   readonly port: number;
   readonly maxConnections: number;
   /** Memory limit for all keys and values, in MiB. */

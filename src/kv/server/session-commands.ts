@@ -1,12 +1,13 @@
 /** Redis commands that need no stored data, such as PING, SELECT and CLIENT. They are answered without the log. */
-import { client, setName } from './client-command.ts';
+
+import * as resp from '../../resp/encode.ts';
 import { COMMANDS } from '../store/commands.ts';
 import { DATABASES, databaseIn } from '../store/databases.ts';
 import { matchesGlob } from '../store/glob.ts';
-import { information, REDIS_VERSION } from './information.ts';
 import { parseInteger } from '../store/integers.ts';
-import * as resp from '../../resp/encode.ts';
-import type { SessionView, Surroundings } from './server-info.ts';
+import { client, setName } from './client-command.ts';
+import { information, REDIS_VERSION } from './information.ts';
+import type { ServerInfo, SessionView } from './server-info.ts';
 import type { Users } from './users.ts';
 
 export interface SessionCommand {
@@ -14,7 +15,7 @@ export interface SessionCommand {
   /** Number of words in a request, including the command's name. A negative number is a minimum: -3 means 3 or more. */
   readonly arity: number;
   /** Return the reply to a command. The caller has already checked the number of arguments. */
-  answer(words: readonly string[], session: SessionView, surroundings: Surroundings): string;
+  answer(words: readonly string[], session: SessionView, serverInfo: ServerInfo): string;
 }
 
 const NO_PASSWORD = resp.error(
@@ -38,7 +39,7 @@ function pairs(entries: readonly (readonly [string, string])[], { place }: Sessi
   return place.protocol === 3 ? `%${entries.length}\r\n${items.join('')}` : resp.array(items);
 }
 
-function authenticate([, ...given]: readonly string[], session: SessionView, { users }: Surroundings): string {
+function authenticate([, ...given]: readonly string[], session: SessionView, { users }: ServerInfo): string {
   if (given.length > 2) return resp.SYNTAX_ERROR;
   if (given.length === 1 && users === null) return NO_PASSWORD;
   const [name, password] = given.length === 1 ? ['default', given[0]!] : [given[0]!, given[1]!];
@@ -64,7 +65,7 @@ function select([, text = '']: readonly string[], session: SessionView): string 
   return resp.OK;
 }
 
-function hello([, version, ...options]: readonly string[], session: SessionView, { users }: Surroundings): string {
+function hello([, version, ...options]: readonly string[], session: SessionView, { users }: ServerInfo): string {
   if (version !== undefined && parseInteger(version) === null)
     return resp.error('ERR Protocol version is not an integer or out of range');
   const protocol = version === undefined ? session.place.protocol : Number(version);
@@ -104,7 +105,7 @@ function hello([, version, ...options]: readonly string[], session: SessionView,
 function config(
   [, subcommand = '', ...patterns]: readonly string[],
   session: SessionView,
-  surroundings: Surroundings,
+  serverInfo: ServerInfo,
 ): string {
   if (subcommand.toUpperCase() !== 'GET' || patterns.length === 0)
     return resp.error(`ERR unknown subcommand or wrong number of arguments for '${subcommand}'. Try CONFIG HELP.`);
@@ -112,10 +113,10 @@ function config(
     ['appendfsync', 'always'],
     ['appendonly', 'yes'],
     ['databases', `${DATABASES}`],
-    ['maxclients', `${surroundings.maxConnections}`],
-    ['maxmemory', `${surroundings.maxMemory * 1024 * 1024}`],
+    ['maxclients', `${serverInfo.maxConnections}`],
+    ['maxmemory', `${serverInfo.maxMemory * 1024 * 1024}`],
     ['maxmemory-policy', 'noeviction'],
-    ['port', `${surroundings.port}`],
+    ['port', `${serverInfo.port}`],
     ['save', ''],
   ];
   const wanted = settings.filter(([name]) => patterns.some((pattern) => matchesGlob(pattern.toLowerCase(), name)));
@@ -163,7 +164,7 @@ const all: readonly SessionCommand[] = [
   { name: 'client', arity: -2, answer: client },
   { name: 'config', arity: -2, answer: config },
   { name: 'command', arity: -1, answer: command },
-  { name: 'info', arity: -1, answer: (words, _, surroundings) => information(words.slice(1), surroundings) },
+  { name: 'info', arity: -1, answer: (words, _, serverInfo) => information(words.slice(1), serverInfo) },
   { name: 'role', arity: 1, answer: () => resp.array([resp.bulk('master'), resp.integer(0), resp.EMPTY_ARRAY]) },
   { name: 'multi', arity: 1, answer: ok },
   { name: 'exec', arity: 1, answer: ok },

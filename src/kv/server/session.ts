@@ -1,5 +1,7 @@
 /** The state of one Redis connection. Decides whether a request is answered at once, by a log entry or by a query. */
 import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
+import * as resp from '../../resp/encode.ts';
+import { MAX_TRANSACTION_BYTES } from '../../resp/limits.ts';
 import { hasArity } from '../store/command.ts';
 import { commandNamed } from '../store/commands.ts';
 import {
@@ -11,10 +13,8 @@ import {
   sizeOfWords,
   type Watch,
 } from '../store/entry-codec.ts';
-import { MAX_TRANSACTION_BYTES } from '../../resp/limits.ts';
-import * as resp from '../../resp/encode.ts';
+import type { Place, ServerInfo, SessionView } from './server-info.ts';
 import { NOT_AUTHENTICATED, OPEN_COMMANDS, SESSION_COMMANDS } from './session-commands.ts';
-import type { Place, SessionView, Surroundings } from './server-info.ts';
 import { type User, unlimited } from './users.ts';
 import { inLoggedTime } from './wall-time.ts';
 
@@ -46,7 +46,7 @@ const SELECT = Buffer.from('select');
 export class Session implements SessionView {
   readonly id: number;
   readonly peer: string;
-  readonly #surroundings: Surroundings;
+  readonly #serverInfo: ServerInfo;
   readonly #firstPlace: Place;
   name = '';
   libraryName = '';
@@ -59,11 +59,11 @@ export class Session implements SessionView {
   #watchedBytes = 0;
 
   /** `holder`: whom the certificate of the client names, or null. */
-  constructor(id: number, peer: string, surroundings: Surroundings, holder: string | null = null) {
+  constructor(id: number, peer: string, serverInfo: ServerInfo, holder: string | null = null) {
     this.id = id;
     this.peer = peer;
-    this.#surroundings = surroundings;
-    this.#firstPlace = { database: 0, protocol: 2, maxMemory: surroundings.maxMemory };
+    this.#serverInfo = serverInfo;
+    this.#firstPlace = { database: 0, protocol: 2, maxMemory: serverInfo.maxMemory };
     this.place = this.#firstPlace;
     this.#firstUser = holder === null ? null : unlimited(holder);
     this.user = this.#initialUser;
@@ -71,7 +71,7 @@ export class Session implements SessionView {
 
   /** Holders of certificates need no password. */
   get #initialUser(): User | null {
-    const { users } = this.#surroundings;
+    const { users } = this.#serverInfo;
     return this.#firstUser ?? (users === null ? unlimited('default') : users.initial);
   }
 
@@ -83,7 +83,7 @@ export class Session implements SessionView {
     const name = request[0]?.toString('latin1').toLowerCase() ?? '';
     const known = SESSION_COMMANDS.get(name) ?? commandNamed(name);
     if (known === undefined) return this.#refuse(resp.unknownCommand(textOf(request)));
-    if (this.user !== null && this.#surroundings.users?.isCurrent(this.user) === false)
+    if (this.user !== null && this.#serverInfo.users?.isCurrent(this.user) === false)
       return { kind: 'reply', reply: NOT_AUTHENTICATED, closes: true }; // clients connect again, and authenticate
     const forbidden = this.#whyForbidden(name);
     if (forbidden !== null) return this.#refuse(forbidden);
@@ -108,7 +108,7 @@ export class Session implements SessionView {
         this.user = this.#initialUser;
         return reply(resp.status('RESET'));
     }
-    const words = inLoggedTime([Buffer.from(name), ...request.slice(1)], this.#surroundings.aheadMillis);
+    const words = inLoggedTime([Buffer.from(name), ...request.slice(1)], this.#serverInfo.aheadMillis);
     if (this.#transaction !== null) return this.#queue(this.#transaction, words);
     if (name === 'unwatch') this.#unwatch();
     if (!isStored(words)) return reply(this.#answer(words));
@@ -119,7 +119,7 @@ export class Session implements SessionView {
   }
 
   #whyForbidden(name: string): string | null {
-    const { users } = this.#surroundings;
+    const { users } = this.#serverInfo;
     if (users === null || OPEN_COMMANDS.has(name)) return null;
     if (this.user === null) return NOT_AUTHENTICATED;
     const kind = commandNamed(name)?.kind;
@@ -147,13 +147,13 @@ export class Session implements SessionView {
   }
 
   #answer(words: readonly Buffer[]): string {
-    return SESSION_COMMANDS.get(String(words[0]))?.answer(textOf(words), this, this.#surroundings) ?? resp.OK;
+    return SESSION_COMMANDS.get(String(words[0]))?.answer(textOf(words), this, this.#serverInfo) ?? resp.OK;
   }
 
   /** Answer WATCH. Too many watched keys are refused, because they must fit into the transaction's log entry. */
   #watch(keys: readonly Buffer[]): Step {
-    const news = keys.filter((key) => !this.#watches.has(this.#watchName(key)));
-    const bytes = news.reduce((sum, key) => sum + sizeOfWatch(key), this.#watchedBytes);
+    const added = keys.filter((key) => !this.#watches.has(this.#watchName(key)));
+    const bytes = added.reduce((sum, key) => sum + sizeOfWatch(key), this.#watchedBytes);
     if (bytes > MAX_TRANSACTION_BYTES)
       return reply(resp.error(`ERR the watched keys are larger than ${MAX_TRANSACTION_BYTES} bytes`));
     return { kind: 'watch', keys };

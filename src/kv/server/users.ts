@@ -5,7 +5,7 @@
 import { createHash, timingSafeEqual } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { followFiles, timesOf } from '../../base/follow-files.ts';
-import type { Log } from '../../base/log.ts';
+import type { Logger } from '../../base/log.ts';
 import { ScriptoriumError } from '../../errors.ts';
 
 export interface User {
@@ -37,7 +37,7 @@ export class Users {
   }
 
   /** Reads the file, also when it changes. Rejects with BAD_OPTION if it is missing or malformed; later, that is logged. */
-  static async open(path: string, log: Log): Promise<Users> {
+  static async open(path: string, log: Logger): Promise<Users> {
     const seen = await timesOf([path]);
     const users = new Users(await read(path));
     users.#stop = followFiles([path], seen, async () => {

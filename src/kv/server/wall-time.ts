@@ -10,18 +10,18 @@ const MIN_DIFFERENCE_MILLIS = 1000;
 const UNITS: Readonly<Record<string, number>> = { EXAT: 1000, PXAT: 1, EXPIREAT: 1000, PEXPIREAT: 1 };
 
 export function inLoggedTime(words: readonly Buffer[], aheadMillis: () => number): readonly Buffer[] {
-  const position = momentIn(words);
-  const moment = parseInteger(words[position]?.toString('latin1') ?? '');
-  if (moment === null || moment <= 0n) return words;
+  const position = timestampIn(words);
+  const timestamp = parseInteger(words[position]?.toString('latin1') ?? '');
+  if (timestamp === null || timestamp <= 0n) return words;
   const difference = aheadMillis();
   if (Math.abs(difference) < MIN_DIFFERENCE_MILLIS) return words;
   const unit = UNITS[String(words[position - 1]).toUpperCase()] ?? UNITS[String(words[0]).toUpperCase()] ?? 1;
-  const translated = moment + BigInt(Math.round(difference / unit));
+  const translated = timestamp + BigInt(Math.round(difference / unit));
   return words.with(position, Buffer.from(`${translated > 0n ? translated : 1n}`));
 }
 
 /** Position of the absolute expiry time in the command; -1 if there is none. */
-function momentIn(words: readonly Buffer[]): number {
+function timestampIn(words: readonly Buffer[]): number {
   const name = String(words[0]);
   if (name === 'expireat' || name === 'pexpireat') return 2;
   if (name !== 'set' || words.length < 5) return -1;

@@ -1,7 +1,7 @@
 /** The numbered Redis databases. Clients switch between them with SELECT. Each database has its own keys. */
 import { createHash } from 'node:crypto';
-import { parseInteger } from './integers.ts';
 import * as resp from '../../resp/encode.ts';
+import { parseInteger } from './integers.ts';
 import { SnapshotReader, SnapshotWriter } from './snapshot-codec.ts';
 import { KEY_WEIGHT, Store } from './store.ts';
 

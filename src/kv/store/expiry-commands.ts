@@ -1,7 +1,8 @@
 /** EXPIRE and related Redis commands. Keys expire by the time in the log entries, not by the system clock. */
+
+import * as resp from '../../resp/encode.ts';
 import { type Command, type CommandContext, ONE_KEY } from './command.ts';
 import { parseInteger } from './integers.ts';
-import * as resp from '../../resp/encode.ts';
 
 const NEVER = Number.POSITIVE_INFINITY;
 
@@ -18,12 +19,12 @@ export const MILLISECONDS_AT: TimeUnit = { millis: 1n, absolute: true };
 export const invalidExpiry = (name: string): string => resp.error(`ERR invalid expire time in '${name}' command`);
 
 /** Convert the expiry time in a request to absolute milliseconds. Returns an error reply if the time is invalid. */
-export function momentOf(text: string, unit: TimeUnit, now: number, name: string): number | string {
+export function timestampOf(text: string, unit: TimeUnit, now: number, name: string): number | string {
   const amount = parseInteger(text);
   if (amount === null) return resp.NOT_AN_INTEGER;
-  const moment = amount * unit.millis + (unit.absolute ? 0n : BigInt(Math.floor(now)));
-  const representable = moment <= BigInt(Number.MAX_SAFE_INTEGER) && moment >= BigInt(Number.MIN_SAFE_INTEGER);
-  return representable ? Number(moment) : invalidExpiry(name);
+  const timestamp = amount * unit.millis + (unit.absolute ? 0n : BigInt(Math.floor(now)));
+  const representable = timestamp <= BigInt(Number.MAX_SAFE_INTEGER) && timestamp >= BigInt(Number.MIN_SAFE_INTEGER);
+  return representable ? Number(timestamp) : invalidExpiry(name);
 }
 
 type Condition = 'NX' | 'XX' | 'GT' | 'LT';
@@ -43,12 +44,12 @@ function conditionsOf(words: readonly string[]): ReadonlySet<Condition> | string
   return conditions;
 }
 
-function holds(conditions: ReadonlySet<Condition>, before: number, moment: number): boolean {
+function holds(conditions: ReadonlySet<Condition>, before: number, timestamp: number): boolean {
   for (const condition of conditions) {
     if (condition === 'NX' && before !== NEVER) return false;
     if (condition === 'XX' && before === NEVER) return false;
-    if (condition === 'GT' && moment <= before) return false;
-    if (condition === 'LT' && moment >= before) return false;
+    if (condition === 'GT' && timestamp <= before) return false;
+    if (condition === 'LT' && timestamp >= before) return false;
   }
   return true;
 }
@@ -61,11 +62,11 @@ const expire = (name: string, unit: TimeUnit): Command => ({
   run([, key = '', time = '', ...options], { store, clock, index }) {
     const conditions = conditionsOf(options);
     if (typeof conditions === 'string') return conditions;
-    const moment = momentOf(time, unit, store.now, name);
-    if (typeof moment === 'string') return moment;
+    const timestamp = timestampOf(time, unit, store.now, name);
+    if (typeof timestamp === 'string') return timestamp;
     const stored = store.find(key, clock);
-    if (stored === undefined || !holds(conditions, stored.expiresAt, moment)) return resp.integer(0);
-    store.put(key, stored.value, moment, index);
+    if (stored === undefined || !holds(conditions, stored.expiresAt, timestamp)) return resp.integer(0);
+    store.put(key, stored.value, timestamp, index);
     return resp.integer(1);
   },
 });

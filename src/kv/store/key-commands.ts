@@ -1,10 +1,11 @@
 /** Redis commands on keys and whole databases: DEL, EXISTS, KEYS, SCAN, DBSIZE, FLUSHALL and others. */
+
+import * as resp from '../../resp/encode.ts';
+import { MAX_PATTERN_BYTES, MAX_REPLY_BYTES } from '../../resp/limits.ts';
 import { ALL_KEYS, type Command, type CommandContext, NO_KEYS, ONE_KEY } from './command.ts';
 import { databaseIn } from './databases.ts';
 import { matchesGlob } from './glob.ts';
 import { parseInteger } from './integers.ts';
-import { MAX_PATTERN_BYTES, MAX_REPLY_BYTES } from '../../resp/limits.ts';
-import * as resp from '../../resp/encode.ts';
 
 /** Limits of one SCAN call: number of keys examined, and approximate size of the reply in bytes. */
 const MAX_SCAN_KEYS = 10_000;
@@ -77,15 +78,15 @@ function scan([, cursor = '', ...words]: readonly string[], { store, clock, step
   if (typeof options === 'string') return options;
   store.requireCurrent(clock);
   const found: string[] = [];
-  let looked = 0;
+  let scanned = 0;
   let size = 0;
   let next = 0;
   for (const [sequence, key] of store.keysFrom(from, steps)) {
-    if (looked === options.count || size > MAX_SCAN_BYTES) {
+    if (scanned === options.count || size > MAX_SCAN_BYTES) {
       next = sequence;
       break;
     }
-    looked++;
+    scanned++;
     if (!options.wantsStrings || (options.pattern !== null && !matchesGlob(options.pattern, key, steps))) continue;
     size += key.length;
     found.push(resp.bulk(key));

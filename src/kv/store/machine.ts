@@ -1,11 +1,11 @@
 /** The key-value store as a state machine. A transaction is one log entry, so no other command can run in between. */
 import type { EntryContext, StateMachine } from '../../machine/contract.ts';
+import * as resp from '../../resp/encode.ts';
+import { MAX_KEY_BYTES, MAX_REPLY_BYTES } from '../../resp/limits.ts';
 import { type CommandContext, hasArity, longestKey } from './command.ts';
 import { commandNamed } from './commands.ts';
 import { Databases } from './databases.ts';
 import { ENTRY, encodeAnswer, encodeWatchAnswer, QUERY, WordReader } from './entry-codec.ts';
-import { MAX_KEY_BYTES, MAX_REPLY_BYTES } from '../../resp/limits.ts';
-import * as resp from '../../resp/encode.ts';
 import { SearchBudget, SearchTooLong } from './search-budget.ts';
 import { ClockBehind, type Store } from './store.ts';
 

@@ -1,7 +1,8 @@
 /** SET with its options, and the older commands SETNX, SETEX, PSETEX and GETSET. */
-import { type Command, type CommandContext, ONE_KEY } from './command.ts';
-import { invalidExpiry, MILLISECONDS, MILLISECONDS_AT, momentOf, SECONDS, SECONDS_AT } from './expiry-commands.ts';
+
 import * as resp from '../../resp/encode.ts';
+import { type Command, type CommandContext, ONE_KEY } from './command.ts';
+import { invalidExpiry, MILLISECONDS, MILLISECONDS_AT, SECONDS, SECONDS_AT, timestampOf } from './expiry-commands.ts';
 
 const NEVER = Number.POSITIVE_INFINITY;
 const UNITS = { EX: SECONDS, PX: MILLISECONDS, EXAT: SECONDS_AT, PXAT: MILLISECONDS_AT };
@@ -27,9 +28,9 @@ function parseOptions(words: readonly string[], now: number): SetOptions | strin
     } else if (option === 'KEEPTTL' && expiresAt === null) {
       keepsExpiry = true;
     } else if (Object.hasOwn(UNITS, option) && expiresAt === null && !keepsExpiry && position + 1 < words.length) {
-      const moment = expiryOf(words[++position] as string, option as keyof typeof UNITS, now, 'set');
-      if (typeof moment === 'string') return moment;
-      expiresAt = moment;
+      const timestamp = expiryOf(words[++position] as string, option as keyof typeof UNITS, now, 'set');
+      if (typeof timestamp === 'string') return timestamp;
+      expiresAt = timestamp;
     } else {
       return resp.SYNTAX_ERROR;
     }
@@ -38,8 +39,8 @@ function parseOptions(words: readonly string[], now: number): SetOptions | strin
 }
 
 function expiryOf(text: string, unit: keyof typeof UNITS, now: number, name: string): number | string {
-  const moment = momentOf(text, UNITS[unit], now, name);
-  return typeof moment === 'number' && (text === '0' || text.startsWith('-')) ? invalidExpiry(name) : moment;
+  const timestamp = timestampOf(text, UNITS[unit], now, name);
+  return typeof timestamp === 'number' && (text === '0' || text.startsWith('-')) ? invalidExpiry(name) : timestamp;
 }
 
 function set(words: readonly string[], { store, clock, index }: CommandContext): string {
@@ -65,9 +66,9 @@ const setWithExpiry = (name: string, unit: 'EX' | 'PX'): Command => ({
   grows: true,
   keys: ONE_KEY,
   run([, key = '', time = '', value = ''], { store, index }) {
-    const moment = expiryOf(time, unit, store.now, name);
-    if (typeof moment === 'string') return moment;
-    store.put(key, value, moment, index);
+    const timestamp = expiryOf(time, unit, store.now, name);
+    if (typeof timestamp === 'string') return timestamp;
+    store.put(key, value, timestamp, index);
     return resp.OK;
   },
 });

@@ -1,8 +1,9 @@
 /** Redis commands on string values: GET, APPEND, INCR, MGET, MSET and others. */
+
+import * as resp from '../../resp/encode.ts';
+import { MAX_VALUE_BYTES } from '../../resp/limits.ts';
 import { ALL_KEYS, type Command, type CommandContext, EVERY_OTHER_KEY, ONE_KEY } from './command.ts';
 import { fits64, parseInteger } from './integers.ts';
-import { MAX_VALUE_BYTES } from '../../resp/limits.ts';
-import * as resp from '../../resp/encode.ts';
 
 const NEVER = Number.POSITIVE_INFINITY;
 

@@ -1,15 +1,15 @@
 /** Lets a closing link send its queue. That may take long on a slow network, so only a link that stalls is cut. */
 import type { Link } from './transport.ts';
 
-const LOOK_MILLIS = 1000;
+const POLL_MILLIS = 1000;
 
-/** Calls `breakOff` if `link` neither sends nor receives data for a second. The returned function stops the checks. */
-export function awaitLastWords(link: Pick<Link, 'outboxBytes' | 'received'>, breakOff: () => void): () => void {
+/** Calls `abort` if `link` neither sends nor receives data for a second. The returned function stops the checks. */
+export function watchDrain(link: Pick<Link, 'outboxBytes' | 'received'>, abort: () => void): () => void {
   let seen = '';
   const timer = setInterval(() => {
     const now = `${link.outboxBytes} ${link.received}`;
-    if (now === seen) breakOff();
+    if (now === seen) abort();
     seen = now;
-  }, LOOK_MILLIS);
+  }, POLL_MILLIS);
   return () => clearInterval(timer);
 }

@@ -28,7 +28,7 @@ export async function selectTransport(choice: TransportChoice, security: Securit
   if (choice === 'ws') return ws;
   const listen = await loadUws();
   if (!(listen instanceof Error)) return { name: 'uws', listen, dial: dialWs };
-  if (choice === 'auto') return { ...ws, fallbackReason: whyNotLoaded(listen) };
+  if (choice === 'auto') return { ...ws, uwsUnavailableReason: whyNotLoaded(listen) };
   throw new ScriptoriumError('BAD_OPTION', `transport uws: uWebSockets.js does not load here: ${listen.message}`, {
     cause: listen,
   });

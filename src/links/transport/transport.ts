@@ -14,7 +14,7 @@ export interface Link {
    */
   send(frame: Uint8Array): boolean;
   /** Sends all later events of this link to other handlers. Used when the handshake has ended. */
-  handOver(handlers: LinkHandlers): void;
+  setHandlers(handlers: LinkHandlers): void;
   /** Number of bytes that are queued and not yet passed to the operating system. */
   readonly outboxBytes: number;
   /** A counter that changes whenever data arrives, even part of a frame. */
@@ -33,7 +33,7 @@ export interface Link {
    */
   close(code: number, reason: string): void;
   /** Ends the connection immediately and drops all data in flight. The `closed` handler is called later. */
-  breakOff(): void;
+  abort(): void;
 }
 
 /**
@@ -88,7 +88,7 @@ export interface Transport {
   /** `tls` is `ws` with certificates. */
   readonly name: 'uws' | 'ws' | 'tls' | 'memory';
   /** Why `auto` chose `ws`, although uWebSockets.js is faster, and what to do about it. */
-  readonly fallbackReason?: string;
+  readonly uwsUnavailableReason?: string;
   /** Starts to listen. Rejects with PORT_IN_USE if the port is taken, or BAD_OPTION if the host cannot be used. */
   listen(options: ListenOptions): Promise<Listener>;
   /** Starts to connect. The returned function cancels the attempt or closes the link. */

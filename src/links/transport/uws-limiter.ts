@@ -5,49 +5,49 @@
 import { closeSync, openSync, readFileSync } from 'node:fs';
 
 /** Only this share of a port's connection limit is available to clients that have not sent a request yet. */
-const STRANGERS_SHARE = 1 / 8;
-const MIN_STRANGERS = 4;
+const UNAUTHENTICATED_SHARE = 1 / 8;
+const MIN_UNAUTHENTICATED = 4;
 
-export interface Stranger {
+export interface UnauthenticatedSocket {
   close(): void;
 }
 
-export class UwsDoor {
-  readonly #places: number;
+export class UwsLimiter {
+  readonly #capacity: number;
   readonly #links: ReadonlySet<unknown>;
   /** Number of open connections that are not WebSocket links. */
-  #strangerCount = 0;
+  #unauthenticatedCount = 0;
   /** Connections without a request, oldest first. Emptied if one sends a request or closes, as we cannot tell which. */
-  #strangers: Stranger[] = [];
+  #unauthenticated: UnauthenticatedSocket[] = [];
   #turningOut = false;
 
-  constructor(places: number, links: ReadonlySet<unknown>) {
-    this.#places = places;
+  constructor(capacity: number, links: ReadonlySet<unknown>) {
+    this.#capacity = capacity;
     this.#links = links;
   }
 
   /** Count the connections that are not WebSockets. `change` is 1 when such a connection opens, -1 when it closes. */
-  passed(connection: Stranger, change: number): void {
-    this.#strangerCount += change;
+  passed(connection: UnauthenticatedSocket, change: number): void {
+    this.#unauthenticatedCount += change;
     if (change < 0) {
-      if (!this.#turningOut) this.#strangers = [];
+      if (!this.#turningOut) this.#unauthenticated = [];
       return;
     }
-    this.#strangers.push(connection);
-    const most = Math.max(MIN_STRANGERS, this.#places * STRANGERS_SHARE);
-    const isFull = this.#strangerCount + this.#links.size > this.#places;
-    if (!isFull && this.#strangers.length <= most) return;
+    this.#unauthenticated.push(connection);
+    const max = Math.max(MIN_UNAUTHENTICATED, this.#capacity * UNAUTHENTICATED_SHARE);
+    const isFull = this.#unauthenticatedCount + this.#links.size > this.#capacity;
+    if (!isFull && this.#unauthenticated.length <= max) return;
     this.#turningOut = true;
-    this.#strangers.shift()?.close();
+    this.#unauthenticated.shift()?.close();
     this.#turningOut = false;
   }
 
   asked(): void {
-    this.#strangers = [];
+    this.#unauthenticated = [];
   }
 
   linked(): void {
-    this.#strangerCount -= 1;
+    this.#unauthenticatedCount -= 1;
   }
 }
 

@@ -3,6 +3,7 @@
 import type { TemplatedApp, us_listen_socket, WebSocket } from 'uWebSockets.js';
 import { createServer } from 'node:net';
 import { ScriptoriumError } from '../../errors.ts';
+import { listen as listenTcp } from '../../net/listen.ts';
 import {
   CLOSE_ABNORMAL,
   CLOSE_GOING_AWAY,
@@ -11,10 +12,9 @@ import {
   CLOSE_UNSUPPORTED,
   closeReason,
 } from './close-codes.ts';
-import { awaitLastWords } from './drain.ts';
-import { listen as listenTcp } from '../../net/listen.ts';
+import { watchDrain } from './drain.ts';
 import { type Link, type LinkHandlers, type Listener, type ListenOptions, MARK_BYTES } from './transport.ts';
-import { hasDescriptors, isHeardOut, UwsDoor } from './uws-limiter.ts';
+import { hasDescriptors, isHeardOut, UwsLimiter } from './uws-limiter.ts';
 
 type Library = typeof import('uWebSockets.js');
 
@@ -25,7 +25,7 @@ const EXCLUSIVE_PORT = 1;
 const TOO_BIG_REASON = 'Received too big message';
 const DESCRIPTORS_MILLIS = 500;
 const CLOSE_MILLIS = 4000;
-const CLOSE_LOOK_MILLIS = 10;
+const CLOSE_POLL_MILLIS = 10;
 
 interface UserData {
   link?: UwsLink;
@@ -49,7 +49,7 @@ class UwsLink implements Link {
   /** The connection's handle; undefined once closed, because uWebSockets.js throws if a closed handle is used. */
   #socket: WebSocket<UserData> | undefined;
   #closing = false;
-  #lastWords: { readonly code: number; readonly reason: string; said(): void } | null = null;
+  #draining: { readonly code: number; readonly reason: string; said(): void } | null = null;
   #closeCode: number | undefined;
   #unmarkedBytes = 0;
   /** Number of frames, pings and pongs received. Counts no bytes: uWebSockets.js reports only complete frames. */
@@ -61,7 +61,7 @@ class UwsLink implements Link {
     this.remote = Buffer.from(socket.getRemoteAddressAsText()).toString('latin1');
   }
 
-  handOver(handlers: LinkHandlers): void {
+  setHandlers(handlers: LinkHandlers): void {
     this.#handlers = handlers;
   }
 
@@ -78,7 +78,7 @@ class UwsLink implements Link {
     if (socket === undefined || this.#closing) return false;
     const fits = socket.getBufferedAmount() + frame.length <= this.#maxOutboxBytes;
     if (fits && this.#put(socket, frame)) return true;
-    this.breakOff();
+    this.abort();
     return false;
   }
 
@@ -99,7 +99,7 @@ class UwsLink implements Link {
     // Closing runs the `closed` handler at once, but callers expect `close` to return first. So close the socket later.
     queueMicrotask(() => {
       if (this.#socket === undefined) return;
-      this.#lastWords = { code, reason: closeReason(reason), said: awaitLastWords(this, () => this.#socket?.close()) };
+      this.#draining = { code, reason: closeReason(reason), said: watchDrain(this, () => this.#socket?.close()) };
       this.drained();
     });
   }
@@ -118,22 +118,22 @@ class UwsLink implements Link {
 
   /** Called when queued data was sent. Ends a closing link once its queue is empty, because `end` drops queued data. */
   drained(): void {
-    if (this.#lastWords === null || this.outboxBytes > 0) return;
-    const { code, reason, said } = this.#lastWords;
+    if (this.#draining === null || this.outboxBytes > 0) return;
+    const { code, reason, said } = this.#draining;
     said();
-    this.#lastWords = null;
+    this.#draining = null;
     this.#socket?.end(code, reason);
   }
 
   closed(code: number, reason: string): void {
-    this.#lastWords?.said();
-    this.#lastWords = null;
+    this.#draining?.said();
+    this.#draining = null;
     this.#socket = undefined;
     this.#closing = true;
     this.#handlers?.closed(this.#closeCode ?? (reason === TOO_BIG_REASON ? CLOSE_TOO_BIG : code), reason);
   }
 
-  breakOff(): void {
+  abort(): void {
     this.#closing = true;
     this.#closeCode ??= CLOSE_TRY_LATER;
     queueMicrotask(() => this.#socket?.close());
@@ -202,8 +202,8 @@ async function freePort(host: string): Promise<number> {
 }
 
 function route(app: TemplatedApp, options: ListenOptions, links: Set<UwsLink>): void {
-  const door = new UwsDoor(options.maxConnections ?? Number.POSITIVE_INFINITY, links);
-  app.filter((connection, change) => door.passed(connection, Number(change)));
+  const limiter = new UwsLimiter(options.maxConnections ?? Number.POSITIVE_INFINITY, links);
+  app.filter((connection, change) => limiter.passed(connection, Number(change)));
   app.ws<UserData>('/', {
     compression: 0,
     maxPayloadLength: options.maxFrameBytes,
@@ -211,7 +211,7 @@ function route(app: TemplatedApp, options: ListenOptions, links: Set<UwsLink>): 
     idleTimeout: IDLE_TIMEOUT_SECONDS,
     sendPingsAutomatically: true,
     upgrade(response, request, context) {
-      door.asked();
+      limiter.asked();
       // Refuse browsers, which send an Origin header: no web page may connect to a cluster.
       if (request.getHeader('origin') !== '') {
         response.writeStatus('403 Forbidden').end(undefined, true);
@@ -221,11 +221,11 @@ function route(app: TemplatedApp, options: ListenOptions, links: Set<UwsLink>): 
       response.upgrade<UserData>({}, key, '', '', context);
     },
     open(socket) {
-      door.linked();
+      limiter.linked();
       const link = new UwsLink(socket, options.maxOutboxBytes);
       socket.getUserData().link = link;
       links.add(link);
-      link.handOver(options.accept(link));
+      link.setHandlers(options.accept(link));
     },
     message(socket, message, isBinary) {
       socket.getUserData().link?.message(message, isBinary);
@@ -248,7 +248,7 @@ function route(app: TemplatedApp, options: ListenOptions, links: Set<UwsLink>): 
     },
   });
   app.any('/*', (response) => {
-    door.asked();
+    limiter.asked();
     response.writeStatus('426 Upgrade Required').end('this port speaks the Scriptorium protocol\n', true);
   });
 }
@@ -256,7 +256,7 @@ function route(app: TemplatedApp, options: ListenOptions, links: Set<UwsLink>): 
 /** Waits until all links have sent their last data, because `app.close` drops data in flight. */
 async function closeAll(app: TemplatedApp, links: ReadonlySet<UwsLink>, port: number): Promise<void> {
   for (const link of links) link.close(CLOSE_GOING_AWAY, 'closing');
-  for (let waited = 0; waited < CLOSE_MILLIS && !(links.size === 0 && isHeardOut(port)); waited += CLOSE_LOOK_MILLIS)
-    await new Promise((resolve) => setTimeout(resolve, CLOSE_LOOK_MILLIS));
+  for (let waited = 0; waited < CLOSE_MILLIS && !(links.size === 0 && isHeardOut(port)); waited += CLOSE_POLL_MILLIS)
+    await new Promise((resolve) => setTimeout(resolve, CLOSE_POLL_MILLIS));
   app.close();
 }

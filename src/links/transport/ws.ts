@@ -9,6 +9,8 @@ import type { TLSSocket } from 'node:tls';
 import { type ServerOptions, WebSocket, WebSocketServer } from 'ws';
 import { countsOf, type TcpCounts } from '../../base/tcp-counts.ts';
 import { isScriptoriumError, type ScriptoriumError } from '../../errors.ts';
+import { openPort, type Port } from '../../net/port.ts';
+import { LOOPBACK_ONLY, type Security } from '../../net/security.ts';
 import type { CertifiedName } from '../../tls/certified-name.ts';
 import type { Credentials } from '../../tls/credentials.ts';
 import { explainTls } from '../../tls/explain.ts';
@@ -20,9 +22,7 @@ import {
   CLOSE_UNSUPPORTED,
   closeReason,
 } from './close-codes.ts';
-import { awaitLastWords } from './drain.ts';
-import { openPort, type Port } from '../../net/port.ts';
-import { LOOPBACK_ONLY, type Security } from '../../net/security.ts';
+import { watchDrain } from './drain.ts';
 import {
   type DialOptions,
   type Link,
@@ -36,7 +36,7 @@ const UPGRADE_TIMEOUT_MILLIS = 5000;
 /** Milliseconds without traffic before the kernel sends keep-alive probes (then every second, ten times). */
 const KEEP_ALIVE_MILLIS = 5000;
 
-/** Disables the close timeout of `ws`, which drops data in flight. `awaitLastWords` ends stuck connections instead. */
+/** Disables the close timeout of `ws`, which drops data in flight. `watchDrain` ends stuck connections instead. */
 const CLOSING = { closeTimeout: 2 ** 31 - 1 };
 const CLOSE_MILLIS = 4000;
 
@@ -50,7 +50,7 @@ class WsLink implements Link {
   #handlers: LinkHandlers | undefined;
   #closing = false;
   #closeCode: number | undefined;
-  #lastWordsSaid = (): void => {};
+  #drained = (): void => {};
   #unmarkedBytes = 0;
 
   constructor(
@@ -77,7 +77,7 @@ class WsLink implements Link {
     return countsOf(this.#connection);
   }
 
-  handOver(handlers: LinkHandlers): void {
+  setHandlers(handlers: LinkHandlers): void {
     this.#handlers = handlers;
   }
 
@@ -98,7 +98,7 @@ class WsLink implements Link {
     });
     this.#socket.on('close', (code: number, reason: Buffer) => {
       this.#closing = true;
-      this.#lastWordsSaid();
+      this.#drained();
       this.#handlers?.closed(this.#closeCode ?? code, closeReason(reason.toString('utf8')));
     });
   }
@@ -106,7 +106,7 @@ class WsLink implements Link {
   send(frame: Uint8Array): boolean {
     if (this.#closing || this.#socket.readyState !== WebSocket.OPEN) return false;
     if (this.#socket.bufferedAmount + frame.length > this.#maxOutboxBytes) {
-      this.breakOff();
+      this.abort();
       return false;
     }
     this.#unmarkedBytes += frame.length;
@@ -130,11 +130,11 @@ class WsLink implements Link {
     if (this.#closing) return;
     this.#closing = true;
     this.#closeCode = code;
-    this.#lastWordsSaid = awaitLastWords(this, () => this.#socket.terminate());
+    this.#drained = watchDrain(this, () => this.#socket.terminate());
     this.#socket.close(code, closeReason(reason));
   }
 
-  breakOff(): void {
+  abort(): void {
     this.#closing = true;
     this.#closeCode ??= CLOSE_TRY_LATER;
     queueMicrotask(() => this.#socket.terminate());
@@ -221,7 +221,7 @@ export async function listenWs(options: ListenOptions, security: Security = LOOP
         accepted.close(CLOSE_POLICY, closeReason(`${unfit.code}: ${unfit.message}`));
         return;
       }
-      port.know(request.socket);
+      port.admit(request.socket);
       request.socket.setKeepAlive(true, KEEP_ALIVE_MILLIS);
       const remote = request.socket.remoteAddress ?? 'unknown';
       const certified = names.get(request.socket) ?? null;
@@ -234,8 +234,8 @@ export async function listenWs(options: ListenOptions, security: Security = LOOP
     host: options.host,
     port: options.port,
     security,
-    places: options.maxConnections ?? Number.POSITIVE_INFINITY,
-    hurries: true,
+    capacity: options.maxConnections ?? Number.POSITIVE_INFINITY,
+    hasLoginTimeout: true,
     connected: (socket, name) => {
       names.set(socket, name);
       http.emit('connection', socket);

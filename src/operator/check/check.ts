@@ -1,9 +1,9 @@
 /** Looks at a running cluster, and says what is wrong with it. */
 import { pause } from '../../base/clock.ts';
-import { hostStatus } from '../../status/process-status.ts';
-import { ANYBODY, measureDisk } from '../../rpc/status-queries.ts';
-import type { DiskTimes } from '../../status/status.ts';
 import type { Access } from '../../net/security.ts';
+import { ANYBODY, measureDisk } from '../../rpc/status-queries.ts';
+import { hostStatus } from '../../status/process-status.ts';
+import type { DiskTimes } from '../../status/status.ts';
 import { answered, type ClusterContacts, type ClusterStatus, ClusterWatch } from '../monitor/cluster-status.ts';
 import { checkDisks, unmeasuredDisks } from './disks.ts';
 import { type Facts, foundAt } from './facts.ts';
@@ -14,7 +14,7 @@ import { checkScribes } from './scribes.ts';
 import { checkService } from './service.ts';
 
 /** Longer than an election. */
-const BETWEEN_LOOKS_MILLIS = 2000;
+const BETWEEN_POLLS_MILLIS = 2000;
 
 export interface Verdict {
   /** The worst first. */
@@ -52,15 +52,15 @@ const isSame = (one: Found, other: Found): boolean => one.code === other.code &&
 export async function checkCluster(contacts: ClusterContacts): Promise<Verdict> {
   const { access = ANYBODY } = contacts;
   const watch = new ClusterWatch();
-  const look = async (workers: readonly string[]): Promise<Facts> => {
-    const cluster = await watch.look({ ...contacts, workers });
+  const poll = async (workers: readonly string[]): Promise<Facts> => {
+    const cluster = await watch.poll({ ...contacts, workers });
     return { cluster, diskTimes: await timeDisks(cluster, access), own: hostStatus(access.security) };
   };
-  const first = await look(contacts.workers);
+  const first = await poll(contacts.workers);
   const before = judge(first);
-  await pause(BETWEEN_LOOKS_MILLIS);
+  await pause(BETWEEN_POLLS_MILLIS);
   // Nobody remembers a worker for long that does not answer.
-  const facts = await look([...contacts.workers, ...first.cluster.unreachableWorkers]);
+  const facts = await poll([...contacts.workers, ...first.cluster.unreachableWorkers]);
   const findings = judge(facts).filter((finding) => before.some((one) => isSame(one, finding)));
   return {
     findings,

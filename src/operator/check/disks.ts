@@ -22,10 +22,10 @@ function whySlow({ diskTimes }: Facts, { scribeId, history }: ScribeStatus): str
   if (hangs >= HANGS) return `it hung for more than a second ${hangs} times in the last minute`;
   const own = diskTimes.get(scribeId)?.p50Micros;
   if (own === undefined) return null;
-  const usual = median([...diskTimes].flatMap(([id, { p50Micros }]) => (id === scribeId ? [] : p50Micros)));
-  const isSlower = usual !== null && own > SLOW_RATIO * usual && own > usual + SLOWER_MICROS;
+  const typical = median([...diskTimes].flatMap(([id, { p50Micros }]) => (id === scribeId ? [] : p50Micros)));
+  const isSlower = typical !== null && own > SLOW_RATIO * typical && own > typical + SLOWER_MICROS;
   if (own < SLOW_MICROS && !isSlower) return null;
-  return `a small write takes ${formatMicros(own)}${usual === null ? '' : `, on the others ${formatMicros(usual)}`}`;
+  return `a small write takes ${formatMicros(own)}${typical === null ? '' : `, on the others ${formatMicros(typical)}`}`;
 }
 
 export function checkDisks(facts: Facts): readonly Found[] {
@@ -34,8 +34,8 @@ export function checkDisks(facts: Facts): readonly Found[] {
     const where = `disk of scribe ${it.scribeId}`;
     const slow = whySlow(facts, it);
     if (slow !== null) found.push({ code: 'slow-disk', where, what: slow });
-    if (it.doubt != null) found.push({ code: 'unsynced-disk', where, what: it.doubt });
-    if (it.lacks === 'NO_SPACE')
+    if (it.durabilityWarning != null) found.push({ code: 'unsynced-disk', where, what: it.durabilityWarning });
+    if (it.shortage === 'NO_SPACE')
       found.push({ code: 'full-disk', where, what: 'there is no room for the next log file' });
     else if (it.freeBytes !== null && it.freeBytes < LITTLE_BYTES)
       found.push({ code: 'little-space', where, what: `${formatBytes(it.freeBytes)} are free` });

@@ -1,10 +1,11 @@
 /** What the rules of `check` judge: one look at a cluster, with some views of it. */
-import type { HostStatus } from '../../status/process-status.ts';
-import { isScribe } from '../../rpc/status-queries.ts';
-import type { DiskTimes, ScribeStatus, WorkerStatus } from '../../status/status.ts';
+
 import { scribeKey, workerKey } from '../../core/messages.ts';
 import { membersOf } from '../../core/quorum.ts';
 import type { ScribeMember } from '../../core/types.ts';
+import { isScribe } from '../../rpc/status-queries.ts';
+import type { HostStatus } from '../../status/process-status.ts';
+import type { DiskTimes, ScribeStatus, WorkerStatus } from '../../status/status.ts';
 import { answered, type ClusterStatus } from '../monitor/cluster-status.ts';
 
 export interface Facts {

@@ -31,9 +31,9 @@ function whySlow(it: Follower, leader: WorkerStatus): string | null {
   if (behind > Math.max(BEHIND_ENTRIES, BEHIND_SECONDS * perSecond))
     return `it lacks ${formatCount(behind)} committed entries`;
   const own = delayOf(it);
-  const usual = median(leader.scribes.flatMap((other) => (other === it ? [] : (delayOf(other) ?? []))));
-  if (own === null || usual === null || own < LATER_RATIO * usual || own < usual + LATER_MICROS) return null;
-  return `it confirms a write after ${formatMicros(own)}, the others after ${formatMicros(usual)}`;
+  const typical = median(leader.scribes.flatMap((other) => (other === it ? [] : (delayOf(other) ?? []))));
+  if (own === null || typical === null || own < LATER_RATIO * typical || own < typical + LATER_MICROS) return null;
+  return `it confirms a write after ${formatMicros(own)}, the others after ${formatMicros(typical)}`;
 }
 
 export function checkScribes(facts: Facts): readonly Found[] {

@@ -1,7 +1,7 @@
 /** Whether the cluster serves its clients. */
 import { formatShare } from '../../base/format.ts';
-import { isFull } from '../../status/memory-full.ts';
 import { leaderAmong } from '../../rpc/status-queries.ts';
+import { isFull } from '../../status/memory-full.ts';
 import { describeDifference, findDifference } from '../../status/state-difference.ts';
 import { codeOf, type Facts } from './facts.ts';
 import type { Found } from './findings.ts';

@@ -3,15 +3,15 @@
  * is in the log twice. The table of sessions tells which of them took effect, as it does for state machines.
  */
 import { pause } from '../../base/clock.ts';
-import { followScribeLog } from '../../rpc/log-reader.ts';
-import { connectTo, furthestScribe, workerStatus } from '../../rpc/status-queries.ts';
-import { describeSnapshot, readSnapshot } from '../../rpc/snapshots.ts';
 import { type Batch, type EntryId, lastIndex, ORIGIN } from '../../core/types.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../errors.ts';
-import { type Access, openSecurity, type TlsOption } from '../../net/security.ts';
 import { CrashLocation } from '../../machine/crash-location.ts';
 import { Runner } from '../../machine/runner.ts';
 import { machineBatch } from '../../machine/tasks.ts';
+import { type Access, openSecurity, type TlsOption } from '../../net/security.ts';
+import { followScribeLog } from '../../rpc/log-reader.ts';
+import { describeSnapshot, readSnapshot } from '../../rpc/snapshots.ts';
+import { connectTo, furthestScribe, workerStatus } from '../../rpc/status-queries.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 
 export interface CommittedCommand {

@@ -3,13 +3,13 @@
  * any difference is a fault. No other check finds such a fault before someone reads from the faulty scribe.
  */
 
-import { readScribeLog } from '../../rpc/log-reader.ts';
-import { scribeStatus } from '../../rpc/status-queries.ts';
-import type { ScribeStatus } from '../../status/status.ts';
 import { quorumsOf } from '../../core/quorum.ts';
 import { type Batch, type EntryId, lastIndex, ORIGIN, type Voters } from '../../core/types.ts';
 import { isScriptoriumError } from '../../errors.ts';
 import type { Access } from '../../net/security.ts';
+import { readScribeLog } from '../../rpc/log-reader.ts';
+import { scribeStatus } from '../../rpc/status-queries.ts';
+import type { ScribeStatus } from '../../status/status.ts';
 
 /** Scribes may drop entries while these are compared. Then the comparison starts again, at most so many times in all. */
 const ATTEMPTS = 5;

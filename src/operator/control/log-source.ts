@@ -1,10 +1,11 @@
 /** Reads what has happened in a cluster: its log, and the snapshot that stands for the start of the log if that was dropped. */
-import { readClusterLog } from '../../rpc/log-reader.ts';
-import { connectTo, furthestScribe } from '../../rpc/status-queries.ts';
-import { describeSnapshot, readSnapshot } from '../../rpc/snapshots.ts';
+
 import type { Batch } from '../../core/types.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import type { Access } from '../../net/security.ts';
+import { readClusterLog } from '../../rpc/log-reader.ts';
+import { describeSnapshot, readSnapshot } from '../../rpc/snapshots.ts';
+import { connectTo, furthestScribe } from '../../rpc/status-queries.ts';
 import { decodeBatches } from '../../wire/batch/batch.ts';
 import type { SnapshotSource } from '../../wire/checked-blocks.ts';
 import { OfflineJournal } from '../offline/offline-journal.ts';
@@ -21,7 +22,7 @@ export interface History {
 
 /**
  * Passes the history of a scribe that is not running to `use`. The last entries may not have been committed. Rejects with
- * ROTTEN if the start of the log was dropped and the snapshot cannot be read.
+ * CORRUPT if the start of the log was dropped and the snapshot cannot be read.
  */
 export const withDirectoryHistory = <T>(
   directory: string,
@@ -34,7 +35,7 @@ export const withDirectoryHistory = <T>(
     if (logStart.index === 0) return await use({ start: null, batches: () => readEntries(scribe, 0) });
     const start = scribe.snapshots.find(({ snapshot }) => snapshot.id.index >= logStart.index);
     if (start === undefined)
-      throw new ScriptoriumError('ROTTEN', `the snapshot up to entry ${logStart.index} is damaged in ${directory}`);
+      throw new ScriptoriumError('CORRUPT', `the snapshot up to entry ${logStart.index} is damaged in ${directory}`);
     return await use({ start, batches: () => readEntries(scribe, start.snapshot.id.index) });
   });
 
@@ -60,7 +61,7 @@ export async function withClusterHistory<T>(
   const connection = await connectTo(address, access);
   try {
     const snapshot = await describeSnapshot(connection);
-    if (snapshot === null) throw new ScriptoriumError('ROTTEN', `the scribe at ${address} has lost its snapshot`);
+    if (snapshot === null) throw new ScriptoriumError('CORRUPT', `the scribe at ${address} has lost its snapshot`);
     const start = { snapshot, blocks: () => readSnapshot(connection, snapshot) };
     return await use({ start, batches: () => readClusterLog(access, [address], snapshot.id) });
   } finally {

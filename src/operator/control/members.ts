@@ -2,13 +2,13 @@
 
 import { pause, systemClock } from '../../base/clock.ts';
 import { Client } from '../../client/client.ts';
-import { askStatus, isScribe, leaderAmong, scribeStatus, workerStatus } from '../../rpc/status-queries.ts';
-import type { IndexedConfiguration, ScribeStatus, WorkerStatus } from '../../status/status.ts';
 import { decidesBy, isStable, type MembershipChange, withAddress } from '../../core/membership.ts';
 import { isMember, isVoter, membersOf } from '../../core/quorum.ts';
 import type { ScribeMember, StorageUuid } from '../../core/types.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../errors.ts';
 import type { Access } from '../../net/security.ts';
+import { askStatus, isScribe, leaderAmong, scribeStatus, workerStatus } from '../../rpc/status-queries.ts';
+import type { IndexedConfiguration, ScribeStatus, WorkerStatus } from '../../status/status.ts';
 
 export interface Contacts extends Access {
   readonly scribes: readonly string[];
@@ -21,16 +21,16 @@ export interface Leader {
 }
 
 /** Milliseconds to look for a leader, because an election may be in progress. */
-const PATIENCE_MILLIS = 5_000;
-const LOOK_MILLIS = 50;
+const TIMEOUT_MILLIS = 5_000;
+const POLL_MILLIS = 50;
 
 /** Errors that leave the outcome of a membership change unknown. The next leader knows the outcome. */
 const LOST_SIGHT: ReadonlySet<ErrorCode> = new Set(['LEADERSHIP_LOST', 'CONNECTION_LOST', 'UNREACHABLE']);
 
 /** Finds the leader. If there is none for so long, rejects with NO_LEADER, or with UNREACHABLE if no server answers. */
-export async function findLeader(contacts: Contacts, patienceMillis = PATIENCE_MILLIS): Promise<Leader> {
+export async function findLeader(contacts: Contacts, timeoutMillis = TIMEOUT_MILLIS): Promise<Leader> {
   const { scribes, workers } = contacts;
-  const end = systemClock.now() + patienceMillis;
+  const end = systemClock.now() + timeoutMillis;
   for (;;) {
     const told = await Promise.all([
       ...scribes.map((address) => scribeStatus(address, contacts)),
@@ -48,7 +48,7 @@ export async function findLeader(contacts: Contacts, patienceMillis = PATIENCE_M
         [...scribes, ...workers],
         told.some((status) => status !== null),
       );
-    await pause(LOOK_MILLIS);
+    await pause(POLL_MILLIS);
   }
 }
 
@@ -136,7 +136,7 @@ export async function describeMembers(access: Access, configuration: IndexedConf
 export const isChanging = (configuration: IndexedConfiguration): boolean => !isStable(configuration);
 
 /** Returns the scribe at `address` as a new member. Accepts a current member, so that a change can be repeated. */
-export async function newcomerAt(
+export async function nonVoterAt(
   address: string,
   access: Access,
   configuration: IndexedConfiguration,
@@ -149,7 +149,7 @@ export async function newcomerAt(
     const why = state === 'failed' ? 'its journal has failed' : 'its directory holds the log of an earlier member';
     throw new ScriptoriumError(
       'NOT_EMPTY',
-      `scribe ${scribeId} at ${address} is no newcomer: ${why}; start it on a blank one`,
+      `scribe ${scribeId} at ${address} is no non-voter: ${why}; start it on a blank one`,
     );
   }
   return { scribeId, storageUuid, address };

@@ -3,7 +3,7 @@
  * deployment whether new code accepts old commands, and whether it answers them as the old code does.
  */
 
-import { type Index, isNamingOrder, lastIndex } from '../../core/types.ts';
+import { type Index, isNamingCommand, lastIndex } from '../../core/types.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import { MachineHost } from '../../machine/host.ts';
 import { machineBatch } from '../../machine/tasks.ts';
@@ -39,7 +39,7 @@ export async function replay(history: History, machine: URL, against: URL | null
     const skipped = await skippedIn(history);
     for await (const batch of history.batches()) {
       const left = skipped.filter((index) => batch.firstIndex <= index && index <= lastIndex(batch));
-      if (batch.swap !== undefined && !isNamingOrder(batch.swap) && left.length === 0)
+      if (batch.swap !== undefined && !isNamingCommand(batch.swap) && left.length === 0)
         throw writtenByTwo(batch.firstIndex);
       const task = machineBatch(batch, true, left.length > 0 ? left : undefined);
       const answers = await Promise.all(hosts.map((host) => host.apply([task])));

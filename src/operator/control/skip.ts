@@ -1,13 +1,13 @@
 /** Has all workers skip a committed log entry that ends their state machines (R33). */
 import { pause, systemClock } from '../../base/clock.ts';
-import { connectTo } from '../../rpc/status-queries.ts';
 import type { Index } from '../../core/types.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
 import type { Access } from '../../net/security.ts';
+import { connectTo } from '../../rpc/status-queries.ts';
 import { encodeRequest } from '../../wire/client-protocol.ts';
 import { type Contacts, findLeader } from './members.ts';
 
-const PATIENCE_MILLIS = 15_000;
+const TIMEOUT_MILLIS = 15_000;
 const PAUSE_MILLIS = 100;
 
 /**
@@ -15,7 +15,7 @@ const PAUSE_MILLIS = 100;
  * no further effect. Rejects with CHANGE_REFUSED if the leader has not stopped before this entry.
  */
 export async function skipEntry(contacts: Contacts, index: Index): Promise<void> {
-  const end = systemClock.now() + PATIENCE_MILLIS;
+  const end = systemClock.now() + TIMEOUT_MILLIS;
   for (;;) {
     try {
       const { address } = await findLeader(contacts);

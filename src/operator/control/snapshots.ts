@@ -1,13 +1,14 @@
 /** Has a running cluster take a snapshot, and finds the snapshots that its scribes have. */
-import { connectTo, scribeStatus } from '../../rpc/status-queries.ts';
-import { describeSnapshot, orderSnapshot, readSnapshot } from '../../rpc/snapshots.ts';
-import type { ScribeStatus } from '../../status/status.ts';
+
 import { membersOf } from '../../core/quorum.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import type { Access } from '../../net/security.ts';
+import { describeSnapshot, readSnapshot, requestSnapshot } from '../../rpc/snapshots.ts';
+import { connectTo, scribeStatus } from '../../rpc/status-queries.ts';
+import type { ScribeStatus } from '../../status/status.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
-import { type Contacts, findLeader, newestConfiguration } from './members.ts';
 import { writeSnapshotFile } from '../files/snapshot-file.ts';
+import { type Contacts, findLeader, newestConfiguration } from './members.ts';
 
 /**
  * Resolves when a scribe has stored the snapshot. Asks the leader only if no other worker can take one, since that costs
@@ -27,7 +28,7 @@ export async function takeSnapshot(contacts: Contacts): Promise<Snapshot> {
 
 async function takeOn(address: string, access: Access): Promise<Snapshot> {
   const worker = await connectTo(address, access);
-  return await orderSnapshot(worker).finally(() => worker.close());
+  return await requestSnapshot(worker).finally(() => worker.close());
 }
 
 export interface SnapshotHolder {

@@ -1,11 +1,11 @@
 /** Replaces the state machine of a running cluster by that of another module. */
 import { pathToFileURL } from 'node:url';
 import { pause } from '../../base/clock.ts';
-import { connectTo, workerStatus } from '../../rpc/status-queries.ts';
 import type { MachineCode } from '../../core/types.ts';
 import { ScriptoriumError } from '../../errors.ts';
-import type { Access } from '../../net/security.ts';
 import { codeOf } from '../../machine/code.ts';
+import type { Access } from '../../net/security.ts';
+import { connectTo, workerStatus } from '../../rpc/status-queries.ts';
 import { encodeRequest } from '../../wire/client-protocol.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { type Contacts, findLeader } from './members.ts';

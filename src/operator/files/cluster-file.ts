@@ -104,7 +104,7 @@ export async function writeContacts(path: string, contacts: readonly string[]): 
 }
 
 /** Formats a blank `directory` for a scribe that has no vote until a membership change adds it (R26). */
-export async function formatNewcomer(
+export async function formatNonVoter(
   { clusterId }: ClusterFile,
   scribeId: ScribeId,
   directory: string,

@@ -1,11 +1,11 @@
 /** Asks all servers of a running cluster for their status, whichever of them are known at first. */
 import { pause } from '../../base/clock.ts';
-import type { HistoryStatus } from '../../status/event-history.ts';
-import { ANYBODY, askStatusAndClock, type ClockReading, isScribe, leaderAmong } from '../../rpc/status-queries.ts';
-import type { IndexedConfiguration, ScribeStatus, WorkerStatus } from '../../status/status.ts';
 import { isCommitQuorum, membersOf } from '../../core/quorum.ts';
 import type { ScribeMember } from '../../core/types.ts';
 import type { Access } from '../../net/security.ts';
+import { ANYBODY, askStatusAndClock, type ClockReading, isScribe, leaderAmong } from '../../rpc/status-queries.ts';
+import type { HistoryStatus } from '../../status/event-history.ts';
+import type { IndexedConfiguration, ScribeStatus, WorkerStatus } from '../../status/status.ts';
 import { ANY_CLUSTER } from '../../wire/handshake.ts';
 import { newestAmong } from '../control/members.ts';
 
@@ -80,17 +80,17 @@ const linkedTo = ({ leader, workers }: Pick<ScribeStatus, 'leader' | 'workers'>)
 
 /** Looks at a cluster, once or again and again. A server that is slow to answer does not hold up the others. */
 export class ClusterWatch {
-  readonly #patienceMillis: number;
+  readonly #timeoutMillis: number;
   /** Questions without an answer yet, by address: a server that hangs is asked once. */
   readonly #asked = new Map<string, Promise<Answer>>();
   readonly #clocks = new WeakMap<Status, ClockReading>();
 
-  /** `patienceMillis`: how long to wait for each server. Without it, 4 s. */
-  constructor(patienceMillis = Number.POSITIVE_INFINITY) {
-    this.#patienceMillis = patienceMillis;
+  /** `timeoutMillis`: how long to wait for each server. Without it, 4 s. */
+  constructor(timeoutMillis = Number.POSITIVE_INFINITY) {
+    this.#timeoutMillis = timeoutMillis;
   }
 
-  async look({ access = ANYBODY, scribes: listed, workers: named }: ClusterContacts): Promise<ClusterStatus> {
+  async poll({ access = ANYBODY, scribes: listed, workers: named }: ClusterContacts): Promise<ClusterStatus> {
     const answers = new Map<string, Answer>();
     const ask = async (addresses: readonly string[]): Promise<void> => {
       const others = [...new Set(addresses)].filter((address) => !answers.has(address));
@@ -132,9 +132,9 @@ export class ClusterWatch {
         .finally(() => this.#asked.delete(address));
       this.#asked.set(address, asked);
     }
-    if (this.#patienceMillis === Number.POSITIVE_INFINITY) return asked;
-    const why = `no answer within ${this.#patienceMillis} ms`;
-    return Promise.race([asked, pause(this.#patienceMillis).then(() => ({ why }))]);
+    if (this.#timeoutMillis === Number.POSITIVE_INFINITY) return asked;
+    const why = `no answer within ${this.#timeoutMillis} ms`;
+    return Promise.race([asked, pause(this.#timeoutMillis).then(() => ({ why }))]);
   }
 }
 

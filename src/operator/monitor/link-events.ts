@@ -41,9 +41,9 @@ function eventsIn(kind: LinkEvent['kind'], group: readonly Told[]): readonly Lin
   const events: LinkEvent[] = [];
   const ageMillis = group[0]?.event.ageMillis ?? 0;
   for (;;) {
-    const [most] = [...neighbours].toSorted(([, one], [, other]) => other.size - one.size);
-    if (most === undefined || most[1].size === 0) return events;
-    const [server, others] = most;
+    const [max] = [...neighbours].toSorted(([, one], [, other]) => other.size - one.size);
+    if (max === undefined || max[1].size === 0) return events;
+    const [server, others] = max;
     events.push({ kind, ageMillis, server, others: [...others].toSorted() });
     neighbours.delete(server);
     for (const left of neighbours.values()) left.delete(server);

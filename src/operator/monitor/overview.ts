@@ -4,8 +4,8 @@
  */
 import { formatCount, formatMicros, formatShare, formatSpan } from '../../base/format.ts';
 import { median } from '../../base/median.ts';
-import type { Activity } from '../../status/event-history.ts';
 import { leaderAmong } from '../../rpc/status-queries.ts';
+import type { Activity } from '../../status/event-history.ts';
 import type { FollowingScribe, ScribeStatus, WorkerStatus } from '../../status/status.ts';
 import { type Charts, chartsOf } from './charts.ts';
 import { answered, type ClusterStatus, FENCED, isFenced, type ScribeReport } from './cluster-status.ts';
@@ -106,8 +106,8 @@ function behindOf(it: ScribeStatus, leader: WorkerStatus | null): number | null 
 }
 
 /** True if a duration is much longer than the usual one. */
-const isLong = (own: number | null, usual: number | null): own is number =>
-  own !== null && usual !== null && own > SLOW_RATIO * usual && own > usual + SLOW_MICROS;
+const isLong = (own: number | null, typical: number | null): own is number =>
+  own !== null && typical !== null && own > SLOW_RATIO * typical && own > typical + SLOW_MICROS;
 
 /** Why a scribe that answers is slow, in words; null if it is not. */
 function whySlow(it: ScribeStatus, others: readonly ScribeStatus[], leader: WorkerStatus | null): string | null {
@@ -115,12 +115,12 @@ function whySlow(it: ScribeStatus, others: readonly ScribeStatus[], leader: Work
   const rate = leader === null ? 0 : perSecond(leader.history.activity);
   if (behind !== null && behind > Math.max(BEHIND_ENTRIES, (rate * BEHIND_MILLIS) / 1000))
     return `it lacks ${formatCount(behind)} committed entries`;
-  const usual = median(others.flatMap((other) => delayOf(other, leader) ?? []));
+  const typical = median(others.flatMap((other) => delayOf(other, leader) ?? []));
   const delay = delayOf(it, leader);
-  if (!isLong(delay, usual)) return null;
+  if (!isLong(delay, typical)) return null;
   const isDisk = isLong(diskOf(it), median(others.flatMap((other) => diskOf(other) ?? [])));
   const cause = isDisk ? 'its disk is slow' : 'its network or processor is slow, not its disk';
-  return `it takes ${formatMicros(delay)} for a write, the others ${formatMicros(usual ?? 0)}: ${cause}`;
+  return `it takes ${formatMicros(delay)} for a write, the others ${formatMicros(typical ?? 0)}: ${cause}`;
 }
 
 function scribeRow(it: ScribeReport, others: readonly ScribeStatus[], leader: WorkerStatus | null): ScribeRow {

@@ -3,10 +3,10 @@
  * keep its identity, which comes from the cluster file. So it could vote twice in one term (R26).
  */
 
-import { scribeStatus } from '../../rpc/status-queries.ts';
 import type { ScribeId } from '../../core/types.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import type { Access } from '../../net/security.ts';
+import { scribeStatus } from '../../rpc/status-queries.ts';
 import { type ClusterFile, contactsOf, firstEntry } from '../files/cluster-file.ts';
 
 /**
@@ -21,6 +21,6 @@ export async function assertNotStarted(file: ClusterFile, scribeId: ScribeId, ac
   throw new ScriptoriumError(
     'CHANGE_REFUSED',
     `the cluster lives (${living.scribeId} at ${living.address} is in term ${living.term}), and ${scribeId} on a blank disk would ` +
-      `have forgotten what it promised; start it as a newcomer, scribe --join, and then members replace --scribe ${scribeId}`,
+      `have forgotten what it promised; start it as a non-voter, scribe --join, and then members replace --scribe ${scribeId}`,
   );
 }

@@ -2,8 +2,8 @@
 import { join } from 'node:path';
 import { type ClusterFile, type FormatOptions, formatScribe, writeClusterFile } from '../files/cluster-file.ts';
 import { emptyDirectory, makeDirectory } from '../files/directories.ts';
-import { formatFromSnapshot } from './restored-cluster.ts';
 import type { SnapshotFile } from '../files/snapshot-file.ts';
+import { formatFromSnapshot } from './restored-cluster.ts';
 
 /**
  * The cluster begins with the snapshot in `backup`, if there is one. Rejects with NOT_EMPTY if a directory holds data. After

@@ -6,8 +6,8 @@ import { CLUSTER_GROUP } from '../../storage/journal-types.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { type ClusterFile, type FormatOptions, firstEntry, memberOf } from '../files/cluster-file.ts';
 import { emptyDirectory, makeDirectory } from '../files/directories.ts';
-import { OfflineJournal } from './offline-journal.ts';
 import type { SnapshotFile } from '../files/snapshot-file.ts';
+import { OfflineJournal } from './offline-journal.ts';
 
 /** Returns the file of a new cluster with a note that it begins with this snapshot. */
 export const restoredFrom = (

@@ -35,7 +35,7 @@ export class SurvivingLog {
 
   /**
    * Finds the newest snapshot after which the log goes on, on any of the disks. Reads it to see that it is whole. Returns null
-   * if there is none, and throws ROTTEN if the log needs one, because its start was dropped.
+   * if there is none, and throws CORRUPT if the log needs one, because its start was dropped.
    */
   async snapshot(): Promise<SurvivingSnapshot | null> {
     const { logStart } = this.#best.log;
@@ -47,7 +47,7 @@ export class SurvivingLog {
       if (await isReadable(source)) return { directory, snapshot: source.snapshot };
     if (logStart.index === 0) return null;
     throw new ScriptoriumError(
-      'ROTTEN',
+      'CORRUPT',
       `the log in ${this.#best.directory} begins after entry ${logStart.index}, and none of these disks can read a snapshot ` +
         'of what was before; name a directory that has one, or the others without this one',
     );
@@ -59,12 +59,12 @@ export class SurvivingLog {
     return scribe?.snapshots.find((source) => source.snapshot.digest === snapshot.digest);
   }
 
-  /** Read consecutive whole batches, starting at entry `index`. Throws ROTTEN if no disk can read the first batch. */
+  /** Read consecutive whole batches, starting at entry `index`. Throws CORRUPT if no disk can read the first batch. */
   async read(index: number): Promise<Uint8Array> {
     try {
       return await this.#best.read(index, READ_BYTES);
     } catch (error) {
-      if (!isRotten(error)) throw error;
+      if (!isCorrupt(error)) throw error;
       return await this.#readElsewhere(index, error);
     }
   }
@@ -78,7 +78,7 @@ export class SurvivingLog {
         for (const { firstIndex, count, term } of decodeBatches(await this.read(last.index + 1)))
           last = { index: firstIndex + count - 1, term };
       } catch (error) {
-        if (isRotten(error)) break;
+        if (isCorrupt(error)) break;
         throw error;
       }
     }
@@ -107,21 +107,21 @@ export class SurvivingLog {
       try {
         return await scribe.read(index, 1);
       } catch (error) {
-        if (!isRotten(error)) throw error;
+        if (!isCorrupt(error)) throw error;
       }
     }
-    throw new ScriptoriumError('ROTTEN', `none of these disks can read entry ${index}`, { cause });
+    throw new ScriptoriumError('CORRUPT', `none of these disks can read entry ${index}`, { cause });
   }
 }
 
-const isRotten = (error: unknown): boolean => isScriptoriumError(error) && error.code === 'ROTTEN';
+const isCorrupt = (error: unknown): boolean => isScriptoriumError(error) && error.code === 'CORRUPT';
 
 async function isReadable({ blocks }: SnapshotSource): Promise<boolean> {
   try {
     for await (const _ of blocks());
     return true;
   } catch (error) {
-    if (isRotten(error) || (isScriptoriumError(error) && error.code === 'BAD_SNAPSHOT')) return false;
+    if (isCorrupt(error) || (isScriptoriumError(error) && error.code === 'BAD_SNAPSHOT')) return false;
     throw error;
   }
 }

@@ -9,8 +9,7 @@ import { rm } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { systemClock } from '../../base/clock.ts';
 import { randomHex } from '../../base/random.ts';
-import { scribeStatus } from '../../rpc/status-queries.ts';
-import type { Lack } from '../../core/effects.ts';
+import type { MissingEntry } from '../../core/effects.ts';
 import { isCommitQuorum, isVoteQuorum, membersOf, votersOf } from '../../core/quorum.ts';
 import {
   type Configuration,
@@ -22,6 +21,7 @@ import {
   type StorageUuid,
 } from '../../core/types.ts';
 import { ScriptoriumError } from '../../errors.ts';
+import { scribeStatus } from '../../rpc/status-queries.ts';
 import { Journal } from '../../storage/journal.ts';
 import type { JournalIdentity } from '../../storage/journal-types.ts';
 import { CLUSTER_GROUP } from '../../storage/journal-types.ts';
@@ -49,7 +49,7 @@ export interface RecoveryPlan {
   /** Recovery uses this scribe's log: the most up-to-date log (R5) that has the newest entry known to be committed. */
   readonly chosen: Survivor;
   /** Committed entries that the recovered log lacks, probably because a disk was restored from an old copy (R31). */
-  readonly missing: readonly Lack[];
+  readonly missing: readonly MissingEntry[];
   /** The snapshot that stands for the start of the recovered log; null if the log has its first entry. */
   readonly snapshot: SurvivingSnapshot | null;
   /** The last log entry to keep. After this entry, the log ends or has an entry that no disk can read. */
@@ -68,7 +68,7 @@ export interface RecoveryPlan {
  * Plans how to recover a cluster from the data directories of its surviving scribes. Does not change their logs.
  * Rejects with CHANGE_REFUSED if the survivors are a quorum with a complete log and so need no recovery, if a scribe
  * still runs, or if the best log belongs to a scribe without a vote. Rejects with BAD_OPTION if two directories are
- * copies of one disk, and with ROTTEN if the start of the best log was dropped and its snapshot cannot be read. Other
+ * copies of one disk, and with CORRUPT if the start of the best log was dropped and its snapshot cannot be read. Other
  * errors, such as LOCKED, mean that a directory cannot be used.
  */
 export async function planRecovery(directories: readonly string[], allowBuffered: boolean): Promise<RecoveryPlan> {
@@ -76,7 +76,7 @@ export async function planRecovery(directories: readonly string[], allowBuffered
     throw new ScriptoriumError('BAD_OPTION', 'a directory is named twice');
   return await OfflineJournal.withAll(directories, allowBuffered, async (opened) => {
     const scribes = await Promise.all(opened.map(StoppedScribe.of));
-    const survivors = scribes.map(look);
+    const survivors = scribes.map(inspect);
     const chosen = best(survivors, scribes);
     const { clusterId } = chosen.identity;
     if (survivors.some(({ identity }) => identity.clusterId !== clusterId))
@@ -187,7 +187,7 @@ async function copy(log: SurvivingLog, plan: RecoveryPlan, target: OfflineJourna
   await target.durable(target.journal.append(batch.bytes));
 }
 
-function look({ directory, identity, log, damage }: StoppedScribe): Survivor {
+function inspect({ directory, identity, log, damage }: StoppedScribe): Survivor {
   const { hardState, logStart, tail, commitHint } = log;
   const damaged = damage.reduce((sum, { from, to }) => sum + to - from + 1, 0);
   // Dropped entries were committed.
@@ -200,7 +200,7 @@ function best(survivors: readonly Survivor[], scribes: readonly StoppedScribe[])
   const byTail = survivors.toSorted((left, right) => compareIds(right.tail, left.tail));
   const [first] = byTail;
   if (first === undefined) throw new ScriptoriumError('BAD_OPTION', 'at least one directory is needed');
-  const { commit } = byTail.reduce((most, it) => (it.commit.index > most.commit.index ? it : most));
+  const { commit } = byTail.reduce((max, it) => (it.commit.index > max.commit.index ? it : max));
   return byTail.find((it) => logOf(it, scribes).holds(commit)) ?? first;
 }
 

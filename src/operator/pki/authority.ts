@@ -11,7 +11,7 @@ import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import { cannotMake } from '../../storage/file-errors.ts';
 import { type CertifiedName, nameIn } from '../../tls/certified-name.ts';
-import type { CertificateOrder, CertificateWithKey } from '../../tls/issue.ts';
+import type { CertificateRequest, CertificateWithKey } from '../../tls/issue.ts';
 import { certificatesIn, isSignedBy, serialOf, serialsIn } from '../../tls/signatures.ts';
 import { createDirectory, OWNER_ONLY, replaceFile } from '../files/directories.ts';
 
@@ -112,9 +112,9 @@ export class Authority {
   }
 
   /** Signs a certificate for a new key. The certificate is on the disk in `issued.crt` when this resolves. */
-  async issue(order: CertificateOrder): Promise<CertificateWithKey> {
+  async issue(request: CertificateRequest): Promise<CertificateWithKey> {
     const { issueCertificate } = await import('../../tls/issue.ts');
-    const made = await issueCertificate({ certificate: this.#own.toString(), key: this.#key }, order);
+    const made = await issueCertificate({ certificate: this.#own.toString(), key: this.#key }, request);
     await appendSynced(join(this.directory, 'issued.crt'), made.certificate);
     return made;
   }

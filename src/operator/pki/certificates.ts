@@ -8,11 +8,11 @@ import { dirname, join } from 'node:path';
 import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import { type CertifiedName, hostsIn, nameIn } from '../../tls/certified-name.ts';
-import type { CertificateOrder } from '../../tls/issue.ts';
+import type { CertificateRequest } from '../../tls/issue.ts';
 import { certificatesIn } from '../../tls/signatures.ts';
-import { Authority, createAuthorityDirectory, hasAuthority, holderOf, OPTIONAL_FILE } from './authority.ts';
 import type { ClusterFile } from '../files/cluster-file.ts';
 import { createDirectory, makeDirectory, OWNER_ONLY, replaceFile } from '../files/directories.ts';
+import { Authority, createAuthorityDirectory, hasAuthority, holderOf, OPTIONAL_FILE } from './authority.ts';
 
 const DAY_MILLIS = 24 * 3600 * 1000;
 export const DEFAULT_DAYS = 90;
@@ -31,18 +31,18 @@ export interface CertificateDirectory {
 export async function certify(
   authority: Authority,
   directory: string,
-  order: CertificateOrder,
+  request: CertificateRequest,
 ): Promise<CertificateDirectory> {
   const before = await certificateAt(directory);
-  if (before?.name.clusterId === order.name.clusterId && holderOf(before.name) === holderOf(order.name)) {
+  if (before?.name.clusterId === request.name.clusterId && holderOf(before.name) === holderOf(request.name)) {
     await distributeTo(authority, directory);
-    const { certificate, key } = await authority.issue(order);
+    const { certificate, key } = await authority.issue(request);
     await replaceFile(join(directory, 'tls.key'), key, OWNER_ONLY);
     await replaceFile(join(directory, 'tls.crt'), certificate);
   } else {
     makeDirectory(dirname(directory));
     await createDirectory(directory, async () => {
-      const { certificate, key } = await authority.issue(order);
+      const { certificate, key } = await authority.issue(request);
       return {
         'tls.key': { content: key, mode: OWNER_ONLY },
         'tls.crt': { content: certificate },
@@ -146,14 +146,14 @@ export const isDue = async (known: CertificateDirectory): Promise<boolean> =>
 export async function renew(authority: Authority, known: CertificateDirectory): Promise<CertificateDirectory | null> {
   const { directory, name, certificate } = known;
   if (!authority.hasSigned(certificate) || authority.hasRevoked(certificate)) return null;
-  const days = Math.max(1, Math.floor(lifeOf(certificate) / DAY_MILLIS));
+  const days = Math.max(1, Math.floor(validityOf(certificate) / DAY_MILLIS));
   return await certify(authority, directory, { name, hosts: hostsIn(certificate), days });
 }
 
-const lifeOf = ({ validFrom, validTo }: X509Certificate): number => Date.parse(validTo) - Date.parse(validFrom);
+const validityOf = ({ validFrom, validTo }: X509Certificate): number => Date.parse(validTo) - Date.parse(validFrom);
 
 /** Whether less than a third of the certificate's life is left. */
-export const endsSoon = (certificate: X509Certificate): boolean => endsWithin(certificate, lifeOf(certificate) / 3);
+export const endsSoon = (certificate: X509Certificate): boolean => endsWithin(certificate, validityOf(certificate) / 3);
 
 export const endsWithin = (certificate: X509Certificate, millis: number): boolean =>
   Date.parse(certificate.validTo) - systemClock.wallMillis() < millis;

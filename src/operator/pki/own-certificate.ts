@@ -1,18 +1,18 @@
 /** Renews the certificate of a running server before it ends, where the key of the authority is at hand. */
 import { type Clock, idleClock } from '../../base/clock.ts';
-import type { Log } from '../../base/log.ts';
+import type { Logger } from '../../base/log.ts';
 import { Authority, hasAuthority } from './authority.ts';
 import { certificateAt, endsSoon, isDue, renew } from './certificates.ts';
 
-const LOOK_MILLIS = 3600 * 1000;
-const DAY_MILLIS = 24 * LOOK_MILLIS;
+const POLL_MILLIS = 3600 * 1000;
+const DAY_MILLIS = 24 * POLL_MILLIS;
 
 export interface OwnCertificateOptions {
   /** The directory with the server's `tls.key`, `tls.crt` and `ca.crt`. */
   readonly directory: string;
   /** The directory of the authority. If it has no `ca.key`, the certificate is not renewed, but the log warns every day. */
   readonly authority: string;
-  readonly log: Log;
+  readonly log: Logger;
   readonly clock?: Pick<Clock, 'now' | 'setTimer'>;
 }
 
@@ -30,22 +30,22 @@ export async function keepOwnCertificate(options: OwnCertificateOptions): Promis
     warnedMillis = clock.now();
     log.warn({ directory, ...fields }, message);
   };
-  const look = async (): Promise<void> => {
+  const poll = async (): Promise<void> => {
     try {
-      await lookOnce(options, warn);
+      await pollOnce(options, warn);
     } catch (error) {
       warn({ error: String(error) }, 'the certificate of this server could not be renewed');
     }
-    if (!isOver) cancel = clock.setTimer(LOOK_MILLIS, () => void look());
+    if (!isOver) cancel = clock.setTimer(POLL_MILLIS, () => void poll());
   };
-  await look();
+  await poll();
   return () => {
     isOver = true;
     cancel();
   };
 }
 
-async function lookOnce(
+async function pollOnce(
   { directory, authority, log }: OwnCertificateOptions,
   warn: (fields: object, message: string) => void,
 ): Promise<void> {

@@ -7,11 +7,11 @@ import { ScriptoriumError } from '../../errors.ts';
 import type { Control } from './control.ts';
 
 /** Earlier versions replicate scripts instead of their effects. */
-export const LEAST_ABILITIES = 'redis=7.0';
+export const MIN_CAPABILITIES = 'redis=7.0';
 
 const withoutPatch = (version: string): string => version.split('.').slice(0, 2).join('.');
 
-export async function abilitiesOf(control: Control): Promise<string> {
+export async function capabilitiesOf(control: Control): Promise<string> {
   const fields = [...(await control.info('server')), ...(await control.info('modules'))];
   const versions = fields.flatMap(([name, value]) => {
     const product = /^(redis|valkey)_version$/.exec(name)?.[1];
@@ -22,9 +22,9 @@ export async function abilitiesOf(control: Control): Promise<string> {
   return [...versions, `databases=${await control.setting('databases')}`].join(' ');
 }
 
-const parse = (abilities: string): ReadonlyMap<string, readonly number[]> =>
+const parse = (capabilities: string): ReadonlyMap<string, readonly number[]> =>
   new Map(
-    abilities.split(' ').map((ability) => {
+    capabilities.split(' ').map((ability) => {
       const [name = '', version = ''] = ability.split('=');
       return [name, version.split('.').map(Number)];
     }),
@@ -40,7 +40,7 @@ export function covers(own: string, needed: string): boolean {
 }
 
 /** Throws CODE_MISSING unless `own` covers the abilities of the server that has written `what`. */
-export function checkAbilities(own: string, written: Uint8Array, what: string): void {
+export function checkCapabilities(own: string, written: Uint8Array, what: string): void {
   const needed = Buffer.from(written).toString('utf8', 0, 4096);
   if (covers(own, needed)) return;
   const message = `${what} was written by a server with ${needed}, and this one has ${own}`;

@@ -2,8 +2,8 @@
 import type { Socket } from 'node:net';
 import { pause } from '../../base/clock.ts';
 import { command } from '../../resp/encode-command.ts';
-import { dial, type Login } from './login.ts';
 import { replyParser } from '../../resp/reply-parser.ts';
+import { dial, type Login } from './login.ts';
 
 /** The server has refused a command. The message is its reply, such as `BUSY Redis is busy running a script`. */
 export class Refusal extends Error {}
@@ -36,7 +36,7 @@ export class Control {
   }
 
   /** The same for an encoded command, which is repeated for as long as the server is busy with a script. */
-  async insist(bytes: Buffer): Promise<unknown> {
+  async retry(bytes: Buffer): Promise<unknown> {
     for (;;) {
       try {
         return await this.#send(bytes);
@@ -49,7 +49,7 @@ export class Control {
 
   /** The fields of these sections of `INFO`, in order. A name may come more than once. */
   async info(...sections: readonly string[]): Promise<readonly (readonly [name: string, value: string])[]> {
-    const text = String(await this.insist(command('INFO', ...sections)));
+    const text = String(await this.retry(command('INFO', ...sections)));
     return [...text.matchAll(/^(\w+):(.*)\r$/gm)].map(([, name = '', value = '']) => [name, value]);
   }
 

@@ -1,16 +1,16 @@
 /** Looks after a Redis server once a second: notices if it hangs, and if it has refused effects that it was fed. */
-import { setPatientTimer, systemClock } from '../../base/clock.ts';
-import type { Log } from '../../base/log.ts';
-import { RepeatedLook } from '../../base/periodic-task.ts';
+import { setStallAwareTimeout, systemClock } from '../../base/clock.ts';
+import type { Logger } from '../../base/log.ts';
+import { PeriodicTask } from '../../base/periodic-task.ts';
 import type { Control } from './control.ts';
 
-const LOOK_MILLIS = 1000;
+const POLL_MILLIS = 1000;
 
-export interface PulseOptions {
+export interface HealthCheckOptions {
   readonly control: Control;
   /** How long the server may take to answer, in its present role. */
   timeoutMillis(): number;
-  readonly log: Log;
+  readonly log: Logger;
   /** Called once a second, unless the last call has not ended. */
   beat(): Promise<void>;
   /** Called when the server has not answered in time. */
@@ -18,16 +18,16 @@ export interface PulseOptions {
   failed(cause: unknown): void;
 }
 
-export class Pulse {
-  readonly #options: PulseOptions;
-  readonly #looks: readonly RepeatedLook[];
+export class HealthCheck {
+  readonly #options: HealthCheckOptions;
+  readonly #polls: readonly PeriodicTask[];
   #refused = 0;
 
-  constructor(options: PulseOptions) {
+  constructor(options: HealthCheckOptions) {
     this.#options = options;
-    this.#looks = [
-      new RepeatedLook(LOOK_MILLIS, () => this.#look(), options.failed),
-      new RepeatedLook(LOOK_MILLIS, () => options.beat(), options.failed),
+    this.#polls = [
+      new PeriodicTask(POLL_MILLIS, () => this.#poll(), options.failed),
+      new PeriodicTask(POLL_MILLIS, () => options.beat(), options.failed),
     ];
   }
 
@@ -37,13 +37,13 @@ export class Pulse {
   }
 
   stop(): void {
-    for (const look of this.#looks) look.stop();
+    for (const poll of this.#polls) poll.stop();
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const { control, log, silent } = this.#options;
     const timeoutMillis = this.#options.timeoutMillis();
-    const cancel = setPatientTimer(systemClock, timeoutMillis, () =>
+    const cancel = setStallAwareTimeout(systemClock, timeoutMillis, () =>
       silent(
         new Error(`the Redis server hangs, or has been at work without answering for more than ${timeoutMillis} ms`),
       ),

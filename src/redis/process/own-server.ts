@@ -5,14 +5,14 @@ import { once } from 'node:events';
 import { mkdtemp, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join, resolve } from 'node:path';
-import type { Log } from '../../base/log.ts';
+import type { Logger } from '../../base/log.ts';
 import { randomHex } from '../../base/random.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import { WORKER_USER } from './login.ts';
 import type { Server } from './server.ts';
 
 /** Of what the server prints, so much is kept for error messages. */
-const LAST_WORDS = 400;
+const OUTPUT_TAIL = 400;
 
 /**
  * A shell that reads two lines: the number of the server's process group, and an empty one when the server has ended. If its input
@@ -21,7 +21,7 @@ const LAST_WORDS = 400;
 const KEEPER = 'trap "" TERM INT HUP; read group; read ended || kill -KILL "-$group"; rm -rf "$0"';
 
 /** Rejects with BAD_OPTION if there is no such program. `config`: a file with settings, of which some are overruled. */
-export async function startOwnServer(program: string, config: string | undefined, log: Log): Promise<Server> {
+export async function startOwnServer(program: string, config: string | undefined, log: Logger): Promise<Server> {
   const directory = await mkdtemp(join(tmpdir(), 'scriptorium-redis-'));
   const keeper = spawn('/bin/sh', ['-c', KEEPER, directory], { detached: true, stdio: ['pipe', 'ignore', 'ignore'] });
   keeper.on('error', () => {});
@@ -40,7 +40,7 @@ export async function startOwnServer(program: string, config: string | undefined
     let printed = '';
     for (const output of [child.stdout, child.stderr]) {
       output.setEncoding('utf8').on('data', (text: string) => {
-        printed = (printed + text).slice(-LAST_WORDS);
+        printed = (printed + text).slice(-OUTPUT_TAIL);
         log.debug({ text }, 'the Redis server printed');
       });
     }

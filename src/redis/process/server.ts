@@ -1,11 +1,11 @@
 /** A Redis server that belongs to one worker. */
-import { pause, setPatientTimer, systemClock } from '../../base/clock.ts';
+import { pause, setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import { Control, Refusal } from './control.ts';
 import type { Login } from './login.ts';
 
 const START_MILLIS = 10_000;
-const LOOK_MILLIS = 2;
+const POLL_MILLIS = 2;
 
 export interface Server {
   readonly login: Login;
@@ -20,7 +20,7 @@ export async function connectWhenUp({ login, ended }: Pick<Server, 'login' | 'en
   const control = new Control(login);
   let reason = 'it does not answer';
   let isLate = false;
-  const cancel = setPatientTimer(systemClock, START_MILLIS, () => {
+  const cancel = setStallAwareTimeout(systemClock, START_MILLIS, () => {
     isLate = true;
     control.close();
   });
@@ -32,7 +32,7 @@ export async function connectWhenUp({ login, ended }: Pick<Server, 'login' | 'en
     } catch (cause) {
       const { message } = cause as Error;
       const isRefused = cause instanceof Refusal && !/^(?:BUSY|LOADING) /.test(message);
-      const end = await Promise.race([ended, pause(LOOK_MILLIS)]);
+      const end = await Promise.race([ended, pause(POLL_MILLIS)]);
       if (end === undefined && !isRefused && !isLate) {
         reason = message;
         continue;

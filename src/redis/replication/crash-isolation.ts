@@ -1,7 +1,7 @@
 /** What a worker has learned from Redis servers that died while they were fed. The next server is fed with more care. */
 import type { Index } from '../../core/types.ts';
 
-export class ReplayCare {
+export class CrashIsolation {
   #timeoutMillis: number;
   #suspects = { from: 0, to: 0 };
 

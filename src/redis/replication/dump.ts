@@ -1,8 +1,8 @@
 /** Gets the whole state of a Redis server in its format RDB. The server forks for that, and goes on meanwhile. */
 import type { Socket } from 'node:net';
-import { setPatientTimer, systemClock } from '../../base/clock.ts';
-import { SNAPSHOT_BLOCK_BYTES } from '../../wire/snapshot.ts';
+import { setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { command } from '../../resp/encode-command.ts';
+import { SNAPSHOT_BLOCK_BYTES } from '../../wire/snapshot.ts';
 import type { Control } from '../process/control.ts';
 import { expectLine, openSyncLink } from './sync-link.ts';
 
@@ -19,8 +19,8 @@ export class Dump {
     this.offset = offset;
   }
 
-  /** Resolves when the server has forked. Rejects if it does not do so at once, or hands out a copy from before `leastOffset`. */
-  static async begin(control: Control, leastOffset: number): Promise<Dump> {
+  /** Resolves when the server has forked. Rejects if it does not do so at once, or hands out a copy from before `minOffset`. */
+  static async begin(control: Control, minOffset: number): Promise<Dump> {
     const socket = await openSyncLink(control.login, 'capa', 'eof', 'rdb-only', '1');
     socket.write(command('PSYNC', '?', '-1'));
     const begun = expectLine(socket, /^\+FULLRESYNC \w+ (\d+)$/);
@@ -28,9 +28,9 @@ export class Dump {
     let cancel = (): void => {};
     try {
       await control.call('PING'); // a fork of much memory takes long, and this is answered after it
-      cancel = setPatientTimer(systemClock, BEGIN_MILLIS, () => socket.destroy());
+      cancel = setStallAwareTimeout(systemClock, BEGIN_MILLIS, () => socket.destroy());
       const offset = Number((await begun)[1]);
-      if (offset < leastOffset) throw new Error('it is writing an older one');
+      if (offset < minOffset) throw new Error('it is writing an older one');
       return new Dump(socket, offset);
     } catch (cause) {
       socket.destroy();

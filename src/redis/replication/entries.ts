@@ -6,22 +6,22 @@ import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
 
 export const KIND = {
   /** What a server must be able to do to understand the entries that follow; see abilities.ts. */
-  abilities: 1,
+  capabilities: 1,
   /** Effects that continue in the next entry. */
   unfinished: 2,
   /** Effects that end with a whole command, outside a transaction. */
   effects: 3,
 } as const;
 
-export const isKind = (byte = 0): boolean => byte >= KIND.abilities && byte <= KIND.effects;
+export const isKind = (byte = 0): boolean => byte >= KIND.capabilities && byte <= KIND.effects;
 
-const ROOM_BYTES = MAX_ENTRY_BYTES - 1;
+const HEADROOM_BYTES = MAX_ENTRY_BYTES - 1;
 
-export const abilitiesEntry = (abilities: string): Buffer =>
-  Buffer.concat([Buffer.of(KIND.abilities), Buffer.from(abilities)]);
+export const capabilitiesEntry = (capabilities: string): Buffer =>
+  Buffer.concat([Buffer.of(KIND.capabilities), Buffer.from(capabilities)]);
 
 /** Cuts effects into entries. No bytes give no entry. */
-export function effectEntries(effects: readonly Uint8Array[]): Buffer[] {
+export function replicationEntries(effects: readonly Uint8Array[]): Buffer[] {
   let left = effects.reduce((bytes, { length }) => bytes + length, 0);
   const entries: Buffer[] = [];
   let entry = Buffer.alloc(0);
@@ -29,8 +29,8 @@ export function effectEntries(effects: readonly Uint8Array[]): Buffer[] {
   for (const piece of effects) {
     for (let start = 0; start < piece.length; ) {
       if (end === entry.length) {
-        entry = Buffer.allocUnsafe(1 + Math.min(left, ROOM_BYTES));
-        entry[0] = left > ROOM_BYTES ? KIND.unfinished : KIND.effects;
+        entry = Buffer.allocUnsafe(1 + Math.min(left, HEADROOM_BYTES));
+        entry[0] = left > HEADROOM_BYTES ? KIND.unfinished : KIND.effects;
         end = 1;
         entries.push(entry);
       }
@@ -45,7 +45,7 @@ export function effectEntries(effects: readonly Uint8Array[]): Buffer[] {
 }
 
 /** Joins the effects of committed entries again. */
-export class EffectJoiner {
+export class ReplicationJoiner {
   #unfinished: Uint8Array[] = [];
   #term = 0;
 

@@ -6,8 +6,8 @@ import type { Socket } from 'node:net';
 import { randomHex } from '../../base/random.ts';
 import { command } from '../../resp/encode-command.ts';
 import type { Control } from '../process/control.ts';
+import { connectReplica, type ReplicaLink } from './replica-handshake.ts';
 import type { Position } from './replication-stream.ts';
-import { type Invited, invite } from './replica-handshake.ts';
 
 const QUESTION = command('REPLCONF', 'GETACK', '*');
 
@@ -28,7 +28,7 @@ export class Feed {
   #offset: number;
   readonly #waiting: Waiting[] = [];
 
-  private constructor(server: Invited, { id, offset }: Position) {
+  private constructor(server: ReplicaLink, { id, offset }: Position) {
     this.#socket = server.socket;
     this.#id = id;
     this.#offset = offset;
@@ -42,7 +42,7 @@ export class Feed {
 
   /** Replaces the state of the server by one in the format RDB. Rejects with the error of `state`, or if the server fails. */
   static async load(control: Control, state: AsyncIterable<Uint8Array> | Iterable<Uint8Array>): Promise<Feed> {
-    const server = await invite(control);
+    const server = await connectReplica(control);
     const { socket } = server;
     const feed = new Feed(server, { id: randomHex(20), offset: 0 });
     const end = randomHex(20);
@@ -64,7 +64,7 @@ export class Feed {
 
   /** Feeds a server that has executed commands. Resolves with null if it has had any effects after `offset`. */
   static async resume(control: Control, offset: number): Promise<Feed | null> {
-    const server = await invite(control);
+    const server = await connectReplica(control);
     if (server.position.offset !== offset) {
       server.socket.destroy();
       return null;

@@ -1,20 +1,20 @@
 /** Makes a Redis server connect to the worker as to its master. It can do so only over TCP, so it gets a password for that. */
 import { timingSafeEqual } from 'node:crypto';
 import { createServer, type Socket } from 'node:net';
-import { setPatientTimer, systemClock } from '../../base/clock.ts';
+import { setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { randomHex } from '../../base/random.ts';
-import { ProtocolError, type Request, RequestParser, TooLarge } from '../../resp/request-parser.ts';
-import * as resp from '../../resp/encode.ts';
 import { listen } from '../../net/listen.ts';
+import * as resp from '../../resp/encode.ts';
+import { ProtocolError, type Request, RequestParser, TooLarge } from '../../resp/request-parser.ts';
 import type { Control } from '../process/control.ts';
 import type { Position } from './replication-stream.ts';
 
 /** Connections at a time; the oldest makes room. Only the server should come, but every process of this machine could. */
 const MAX_CALLERS = 16;
-const PATIENCE_MILLIS = 10_000;
+const TIMEOUT_MILLIS = 10_000;
 
 /** A server that waits for the answer to its `PSYNC`. */
-export interface Invited {
+export interface ReplicaLink {
   readonly socket: Socket;
   /** Where its own stream ends. */
   readonly position: Position;
@@ -22,13 +22,13 @@ export interface Invited {
   executed: (offset: number) => void;
 }
 
-export async function invite(control: Control): Promise<Invited> {
+export async function connectReplica(control: Control): Promise<ReplicaLink> {
   const secret = randomHex(32);
   const callers = new Set<Socket>();
   const port = createServer({ noDelay: true });
   let cancel = (): void => {};
-  const invited = new Promise<Invited>((resolve, reject) => {
-    cancel = setPatientTimer(systemClock, PATIENCE_MILLIS, () =>
+  const invited = new Promise<ReplicaLink>((resolve, reject) => {
+    cancel = setStallAwareTimeout(systemClock, TIMEOUT_MILLIS, () =>
       reject(new Error('the Redis server does not come to be fed')),
     );
     port.on('connection', (socket) => {
@@ -55,9 +55,9 @@ export async function invite(control: Control): Promise<Invited> {
   }
 }
 
-function greet(socket: Socket, secret: string, greeted: (server: Invited) => void): void {
+function greet(socket: Socket, secret: string, greeted: (server: ReplicaLink) => void): void {
   let isKnown = false;
-  let server: Invited | null = null;
+  let server: ReplicaLink | null = null;
   const parser = new RequestParser(() => !isKnown);
   const answer = (request: Request): void => {
     const [name = '', first = '', second = ''] = request instanceof TooLarge ? [] : request.map(String);

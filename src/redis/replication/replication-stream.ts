@@ -14,7 +14,7 @@ export interface Position {
   readonly offset: number;
 }
 
-export interface EffectHandlers {
+export interface ReplicationHandlers {
   received(bytes: Buffer): void;
   /** Called when the stream has ended and cannot be continued. */
   failed(error: unknown): void;
@@ -25,9 +25,9 @@ const QUESTION = Buffer.from('GETACK');
 
 const RETRY_MILLIS = 10;
 
-export class EffectStream {
+export class ReplicationStream {
   readonly #login: Login;
-  readonly #handlers: EffectHandlers;
+  readonly #handlers: ReplicationHandlers;
   #id: string;
   #received: number;
   #committed: number;
@@ -36,7 +36,7 @@ export class EffectStream {
   #socket: Socket | null = null;
   #isClosed = false;
 
-  constructor(login: Login, { id, offset }: Position, handlers: EffectHandlers) {
+  constructor(login: Login, { id, offset }: Position, handlers: ReplicationHandlers) {
     this.#login = login;
     this.#handlers = handlers;
     this.#id = id;
@@ -69,7 +69,7 @@ export class EffectStream {
     this.#socket?.destroy();
   }
 
-  /** Tries until this stream is closed. It is `Pulse` that notices a dead server. */
+  /** Tries until this stream is closed. It is `HealthCheck` that notices a dead server. */
   async #reconnect(): Promise<void> {
     while (!this.#isClosed) {
       try {

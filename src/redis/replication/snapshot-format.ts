@@ -1,22 +1,22 @@
 /** A snapshot of the Redis engine: a block with the abilities of the server that made it, then its state in the format RDB. */
-import { checkAbilities } from '../process/capabilities.ts';
+import { checkCapabilities } from '../process/capabilities.ts';
 
 export async function* snapshotOf(
   state: AsyncIterable<Uint8Array>,
-  abilities: string,
+  capabilities: string,
 ): AsyncGenerator<Uint8Array, void> {
-  yield Buffer.from(abilities);
+  yield Buffer.from(capabilities);
   yield* state;
 }
 
 /** Throws CODE_MISSING if a server with these abilities may not understand the state. */
 export async function* stateIn(
   snapshot: AsyncIterable<Uint8Array>,
-  abilities: string,
+  capabilities: string,
 ): AsyncGenerator<Uint8Array, void> {
   let isFirst = true;
   for await (const block of snapshot) {
-    if (isFirst) checkAbilities(abilities, block, 'the snapshot');
+    if (isFirst) checkCapabilities(capabilities, block, 'the snapshot');
     else yield block;
     isFirst = false;
   }

@@ -38,12 +38,12 @@ async function readLine(socket: Socket): Promise<string> {
 
 function readable(socket: Socket): Promise<void> {
   return new Promise((resolve, reject) => {
-    const look = (): void => {
-      socket.off('readable', look).off('close', look);
+    const poll = (): void => {
+      socket.off('readable', poll).off('close', poll);
       if (socket.destroyed) reject(new Error('the Redis server closed the connection'));
       else resolve();
     };
-    if (socket.destroyed) look();
-    else socket.on('readable', look).on('close', look);
+    if (socket.destroyed) poll();
+    else socket.on('readable', poll).on('close', poll);
   });
 }

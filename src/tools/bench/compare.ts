@@ -13,7 +13,7 @@ export interface Comparison {
 }
 
 /** With fewer seconds, nothing tells chance from change. */
-export const LEAST_SECONDS = 5;
+export const MIN_SECONDS = 5;
 
 export function verdictOf(figure: keyof Figures, { low, high }: Change): Verdict {
   if (low <= 1 && high >= 1) return 'no difference shown';
@@ -47,7 +47,7 @@ const kindOf = ({ load }: BenchReport): string =>
 
 /** Compares the loads that both runs have, if they are long enough. Throws if a histogram cannot be read. */
 export function compareRuns(before: BenchRun, after: BenchRun): Comparison[] {
-  const isLong = ({ result }: BenchReport): boolean => result.perSecond.length >= LEAST_SECONDS;
+  const isLong = ({ result }: BenchReport): boolean => result.perSecond.length >= MIN_SECONDS;
   return before.steps.filter(isLong).flatMap((old) => {
     const now = after.steps.find((step) => isLong(step) && kindOf(step) === kindOf(old));
     if (now === undefined) return [];

@@ -4,9 +4,9 @@
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { Client } from '../../client/client.ts';
-import { awaitLeader } from '../../rpc/status-queries.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import { readClusterFile } from '../../operator/files/cluster-file.ts';
+import { awaitLeader } from '../../rpc/status-queries.ts';
 import type { LocalCluster } from '../cluster/local-cluster.ts';
 import { commandTarget } from '../load/command-target.ts';
 import { runLoad } from '../load/load.ts';

@@ -2,8 +2,8 @@
 import { rm } from 'node:fs/promises';
 import { probeDisk } from '../../storage/disk-probe.ts';
 import { makeScratchDirectory } from '../../storage/scratch-directory.ts';
-import { measureDisk } from './fio.ts';
 import type { Latencies } from '../load/latencies.ts';
+import { measureDisk } from './fio.ts';
 
 /** One durable write of 4 KiB at a time: what a program gets that writes to the disk without group commit. */
 export interface DiskAlone {

@@ -1,9 +1,9 @@
 /** Says in sentences what a run has found: how fast, compared with the disk, what limits it, and what would help. */
 import { formatCount, formatFailures, formatMicros, formatShare } from '../../base/format.ts';
 import { median } from '../../base/median.ts';
-import { momentsOf } from './outliers.ts';
 import { formatClock } from '../../web/report-page.ts';
 import type { ReadBack } from '../load/readback.ts';
+import { outliersOf } from './outliers.ts';
 import { type BenchReport, failedCalls } from './report.ts';
 import type { BenchRun } from './run.ts';
 
@@ -46,7 +46,7 @@ export function limitOf({ steps }: BenchRun): Limit | null {
   if (first === undefined || last === undefined) return null;
   const { loadAverage, cores } = first.environment;
   // Both must hold: the load average lags by a minute, and servers that `bench` did not start count as other programs.
-  const othersShare = median(last.circumstances.map((second) => second.othersShare)) ?? 0;
+  const othersShare = median(last.samples.map((second) => second.othersShare)) ?? 0;
   if (loadAverage <= cores || othersShare < CROWDED) return limitOfStep(last);
   return {
     what: `other programs, which used ${formatShare(othersShare)} of the processors`,
@@ -67,12 +67,12 @@ export function limitOfStep(step: BenchReport): Limit | null {
     const isNearDisk = diskAlone !== null && result.latencyMicros.p50 < 2 * diskAlone.latencyMicros.p50;
     return load.outstanding === 1 && isNearDisk ? DISK : null;
   }
-  const usual = (stage: string): number => stages[stage]?.p50Micros ?? 0;
+  const typical = (stage: string): number => stages[stage]?.p50Micros ?? 0;
   const waits: readonly (readonly [number, Limit])[] = [
-    [usual('queue'), QUEUE],
-    [usual('fsync'), DISK],
-    [usual('quorum') - usual('fsync'), NETWORK],
-    [usual('apply'), STATE_MACHINE],
+    [typical('queue'), QUEUE],
+    [typical('fsync'), DISK],
+    [typical('quorum') - typical('fsync'), NETWORK],
+    [typical('apply'), STATE_MACHINE],
   ];
   return [...waits].sort(([left], [right]) => right - left)[0]![1];
 }
@@ -125,14 +125,14 @@ export function unseenOf({ reader }: BenchReport): string[] {
 }
 
 /** Tells of the moment with the longest call. */
-function worstMomentOf(steps: readonly BenchReport[]): string {
-  const moments = steps.flatMap((step) => momentsOf(step).map((moment) => ({ ...moment, step })));
-  const [worst] = moments.toSorted((left, right) => right.longestMicros - left.longestMicros);
+function worstOutlierOf(steps: readonly BenchReport[]): string {
+  const outliers = steps.flatMap((step) => outliersOf(step).map((outlier) => ({ ...outlier, step })));
+  const [worst] = outliers.toSorted((left, right) => right.longestMicros - left.longestMicros);
   if (worst === undefined) return 'No second stands out from the others.';
   const more =
-    moments.length === 1
+    outliers.length === 1
       ? 'Other spikes are too small to be listed.'
-      : `A table below has all ${moments.length} such moments.`;
+      : `A table below has all ${outliers.length} such moments.`;
   return `At ${formatClock(worst.from)} of ${nameOf(worst.step, steps)}, ${worst.effect}. Seen meanwhile: ${worst.seen}. ${more}`;
 }
 
@@ -161,7 +161,7 @@ export function findingsOf(run: BenchRun): string[] {
     ...steps.filter((_, at) => at === 0 || at === steps.length - 1).map((step) => speedOf(step, steps)),
     ...limitFinding(run, steps.length - 1),
     ...(steps.length > 1 ? limitFinding(run, 0) : []),
-    worstMomentOf(steps),
+    worstOutlierOf(steps),
     ...steps.flatMap((step) =>
       [...lateCallsOf(step), ...unseenOf(step)].map((finding) => `${nameOf(step, steps)}: ${finding}.`),
     ),

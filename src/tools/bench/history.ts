@@ -1,7 +1,7 @@
 /** Puts reports of one machine in the order of time, to show how each load has changed from version to version. */
 import { formatCount, formatMicros } from '../../base/format.ts';
+import { type Chart, namedTicks, pageOf, type Table } from '../../web/report-page.ts';
 import { callersOf, timesAsMuch } from './findings.ts';
-import { type Chart, namedPlaces, pageOf, type Table } from '../../web/report-page.ts';
 import type { BenchReport } from './report.ts';
 import type { BenchRun } from './run.ts';
 
@@ -83,7 +83,7 @@ export const tableOfTrend = ({ title, points }: Trend): Table => ({
 });
 
 function chartsOf({ title, points }: Trend): Chart[] {
-  const x = { label: 'report', ...namedPlaces(points.map(({ name }) => name)) };
+  const x = { label: 'report', ...namedTicks(points.map(({ name }) => name)) };
   const line = (name: string, figure: (step: BenchReport) => number | undefined) => ({
     name,
     values: points.map(({ step }) => figure(step) || null),

@@ -1,5 +1,5 @@
 /** Writes a run as a HdrHistogram interval log: one histogram for each second. Many tools merge and draw such logs. */
-import { decodeFromCompressedBase64, HistogramLogWriter } from 'hdr-histogram-js';
+import { decodeFromCompressedBase64, HistogramLogWriter } from '../load/latencies.ts';
 import { nameOf } from './findings.ts';
 import type { BenchRun } from './run.ts';
 

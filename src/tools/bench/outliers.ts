@@ -1,11 +1,11 @@
 /** Finds the seconds of a load that stand out, and says what was seen in them. It must never name a cause that was not seen. */
 import { formatCount, formatMicros, formatShare } from '../../base/format.ts';
 import { median } from '../../base/median.ts';
-import type { Circumstances } from './system-samples.ts';
 import type { BenchReport } from './report.ts';
+import type { SystemSample } from './system-samples.ts';
 
 /** Adjacent seconds that stand out. */
-export interface Moment {
+export interface Outlier {
   /** Seconds since the beginning of the load; `to` is the first one after the moment. */
   readonly from: number;
   readonly to: number;
@@ -23,24 +23,24 @@ const MORE_SHARE = 0.15;
 /** A snapshot is reported when it is stored, which is some time after its work began. */
 const EVENT_SECONDS = 2;
 
-const usual = <T>(all: readonly T[], figure: (one: T) => number): number => median(all.map(figure)) ?? 0;
+const typical = <T>(all: readonly T[], figure: (one: T) => number): number => median(all.map(figure)) ?? 0;
 
-function seenIn({ circumstances, events }: BenchReport, from: number, to: number, longestMicros: number): string {
+function seenIn({ samples, events }: BenchReport, from: number, to: number, longestMicros: number): string {
   // A call counts in the second in which it ends. What has delayed it may lie in the second before.
   const first = Math.max(0, from - 1);
-  const during = circumstances.slice(first, to);
-  const most = (figure: (second: Circumstances) => number): number => Math.max(0, ...during.map(figure));
-  const fsyncMicros = most(({ longestFsyncMicros }) => longestFsyncMicros ?? 0);
-  const isNewFsync = fsyncMicros > (circumstances[first - 1]?.longestFsyncMicros ?? 0);
-  const blockedMicros = most((second) => second.blockedMicros);
-  const othersShare = most((second) => second.othersShare);
-  const isIdle = during.some(({ cpuSeconds }) => cpuSeconds < usual(circumstances, (it) => it.cpuSeconds) / 2);
+  const during = samples.slice(first, to);
+  const max = (figure: (second: SystemSample) => number): number => Math.max(0, ...during.map(figure));
+  const fsyncMicros = max(({ longestFsyncMicros }) => longestFsyncMicros ?? 0);
+  const isNewFsync = fsyncMicros > (samples[first - 1]?.longestFsyncMicros ?? 0);
+  const blockedMicros = max((second) => second.blockedMicros);
+  const othersShare = max((second) => second.othersShare);
+  const isIdle = during.some(({ cpuSeconds }) => cpuSeconds < typical(samples, (it) => it.cpuSeconds) / 2);
   const seen = [
     isNewFsync &&
       fsyncMicros > longestMicros / 2 &&
       `the disk of a scribe took ${formatMicros(fsyncMicros)} for a write`,
     blockedMicros > longestMicros / 2 && `the process of the load stood still for ${formatMicros(blockedMicros)}`,
-    othersShare > usual(circumstances, (it) => it.othersShare) + MORE_SHARE &&
+    othersShare > typical(samples, (it) => it.othersShare) + MORE_SHARE &&
       `other programs used ${formatShare(othersShare)} of the processors`,
     ...events.filter(({ seconds }) => seconds >= first && seconds < to + EVENT_SECONDS).map(({ text }) => text),
   ].filter((text) => text !== false);
@@ -49,11 +49,11 @@ function seenIn({ circumstances, events }: BenchReport, from: number, to: number
 }
 
 /** In the order of time. */
-export function momentsOf(step: BenchReport): Moment[] {
+export function outliersOf(step: BenchReport): Outlier[] {
   const { perSecond } = step.result;
-  const usualWrites = usual(perSecond, ({ acknowledged }) => acknowledged);
-  const usualMicros = usual(perSecond, ({ maxMicros }) => maxMicros);
-  const standsOut = perSecond.map((it) => it.acknowledged < usualWrites / 2 || it.maxMicros > SLOWER * usualMicros);
+  const typicalWrites = typical(perSecond, ({ acknowledged }) => acknowledged);
+  const typicalMicros = typical(perSecond, ({ maxMicros }) => maxMicros);
+  const standsOut = perSecond.map((it) => it.acknowledged < typicalWrites / 2 || it.maxMicros > SLOWER * typicalMicros);
   return standsOut.flatMap((stands, from) => {
     if (!stands || standsOut[from - 1] === true) return [];
     const to = [...standsOut, false].indexOf(false, from);
@@ -61,9 +61,10 @@ export function momentsOf(step: BenchReport): Moment[] {
     const longestMicros = Math.max(...seconds.map(({ maxMicros }) => maxMicros));
     const fewest = Math.min(...seconds.map(({ acknowledged }) => acknowledged));
     const effect = [
-      longestMicros > SLOWER * usualMicros &&
-        `a call took ${formatMicros(longestMicros)} (the longest of a usual second: ${formatMicros(usualMicros)})`,
-      fewest < usualWrites / 2 && `a second had ${formatCount(fewest)} writes instead of ${formatCount(usualWrites)}`,
+      longestMicros > SLOWER * typicalMicros &&
+        `a call took ${formatMicros(longestMicros)} (the longest of a usual second: ${formatMicros(typicalMicros)})`,
+      fewest < typicalWrites / 2 &&
+        `a second had ${formatCount(fewest)} writes instead of ${formatCount(typicalWrites)}`,
     ].filter((text) => text !== false);
     return [{ from, to, longestMicros, effect: effect.join(', and '), seen: seenIn(step, from, to, longestMicros) }];
   });

@@ -6,8 +6,8 @@ import { EventEmitter, once } from 'node:events';
 import { isScriptoriumError } from '../../errors.ts';
 import { type Latencies, LatencyHistogram } from '../load/latencies.ts';
 import type { Target } from '../load/load.ts';
-import { sequenceOf } from '../load/workload.ts';
 import type { Calls, Follow } from '../load/subject.ts';
+import { sequenceOf } from '../load/workload.ts';
 
 export interface ReaderFigures {
   readonly latencyMicros: Latencies;
@@ -18,7 +18,7 @@ export interface ReaderFigures {
 }
 
 /** How long a reader may be behind at the end of a load. */
-const PATIENCE_MILLIS = 15_000;
+const TIMEOUT_MILLIS = 15_000;
 
 export class Reader {
   readonly #ending = new AbortController();
@@ -60,10 +60,10 @@ export class Reader {
 
   /** Waits until the reader has all calls of a load that is over. */
   async finish(signal: AbortSignal): Promise<ReaderFigures> {
-    const patience = new AbortController();
-    const timer = setTimeout(() => patience.abort(), PATIENCE_MILLIS);
+    const timeout = new AbortController();
+    const timer = setTimeout(() => timeout.abort(), TIMEOUT_MILLIS);
     if (this.#due.size > 0 && this.#error === null)
-      await once(this.#events, 'idle', { signal: AbortSignal.any([signal, patience.signal]) }).catch(() => {});
+      await once(this.#events, 'idle', { signal: AbortSignal.any([signal, timeout.signal]) }).catch(() => {});
     clearTimeout(timer);
     const unseen = this.#due.size;
     for (const last of this.#due.keys()) this.#record(last);

@@ -1,15 +1,16 @@
 /** Runs one load on a system and reports the results as JSON. The schema is documented in docs/guides/benchmarking.md. */
-import type { MeasuredSystem } from '../load/subject.ts';
-import { type Circumstances, CircumstanceWatch } from './system-samples.ts';
+
 import { commandTarget } from '../load/command-target.ts';
 import { totalCpuSeconds } from '../load/cpu.ts';
+import { type LoadOptions, runLoad, type Target } from '../load/load.ts';
+import type { Recorded } from '../load/recorder.ts';
+import type { MeasuredSystem } from '../load/subject.ts';
+import type { Workload } from '../load/workload.ts';
 import type { DiskAlone } from './disk-alone.ts';
 import { describeEnvironment, type Environment } from './environment.ts';
-import { type LoadOptions, runLoad, type Target } from '../load/load.ts';
 import type { ReaderFigures } from './reader.ts';
-import type { Recorded } from '../load/recorder.ts';
+import { type SystemSample, SystemSampler } from './system-samples.ts';
 import type { TargetCluster } from './target-cluster.ts';
-import type { Workload } from '../load/workload.ts';
 
 export type WorkloadName = 'append' | 'kv' | 'journal';
 
@@ -28,7 +29,7 @@ export interface BenchReport {
   };
   readonly result: Recorded;
   /** For each second of `result.perSecond`. */
-  readonly circumstances: readonly Circumstances[];
+  readonly samples: readonly SystemSample[];
   /** What the scribes saw during the load, and how many seconds after its beginning. */
   readonly events: readonly { readonly seconds: number; readonly text: string }[];
   /** Absent if no reader has followed the log. */
@@ -75,7 +76,7 @@ export async function measureTarget<Answer>(
   let cpuBefore = 0;
   let writtenBefore = system.written();
   let startMillis = 0;
-  using watch = new CircumstanceWatch(system);
+  using watch = new SystemSampler(system);
   const result = await runLoad(target, {
     ...options,
     onStart: () => {
@@ -100,7 +101,7 @@ export async function measureTarget<Answer>(
   return {
     load: { workload, mode, outstanding, rate, batch, valueBytes, entropy },
     result,
-    circumstances: watch.seconds,
+    samples: watch.seconds,
     events: events.toReversed(),
     cpuSecondsPerMillion: system.directory === null || acknowledged === 0 ? null : (cpu / acknowledged) * 1e6,
     disk:

@@ -26,7 +26,7 @@ export class Series {
   readonly #acknowledged: readonly number[];
   /** All latencies that occurred, ascending, and for each second how often each of them did. */
   readonly #micros: Float64Array;
-  readonly #places: readonly (readonly { readonly place: number; readonly count: number }[])[];
+  readonly #locations: readonly (readonly { readonly place: number; readonly count: number }[])[];
   readonly #merged: Float64Array;
   /** Number of seconds that hang together. */
   readonly blockSeconds: number;
@@ -36,7 +36,9 @@ export class Series {
     this.#acknowledged = seconds.map(({ acknowledged }) => acknowledged);
     this.#micros = Float64Array.from(new Set(counts.flat().map(({ micros }) => micros))).sort();
     const placeOf = new Map([...this.#micros].map((micros, place) => [micros, place]));
-    this.#places = counts.map((second) => second.map(({ micros, count }) => ({ place: placeOf.get(micros)!, count })));
+    this.#locations = counts.map((second) =>
+      second.map(({ micros, count }) => ({ place: placeOf.get(micros)!, count })),
+    );
     this.#merged = new Float64Array(this.#micros.length);
     // In an open loop only the latencies show that something was slow.
     const latencies = seconds.map(({ p99Micros }) => p99Micros);
@@ -56,7 +58,7 @@ export class Series {
     for (const second of seconds) {
       length += 1;
       acknowledged += this.#acknowledged[second]!;
-      for (const { place, count } of this.#places[second]!) {
+      for (const { place, count } of this.#locations[second]!) {
         this.#merged[place]! += count;
         calls += count;
       }

@@ -1,9 +1,9 @@
 /** Draws a run as one HTML page: the findings in sentences, the charts, and the figures. */
 import { formatFailures, formatMicros } from '../../base/format.ts';
-import { callersOf, findingsOf, nameOf } from './findings.ts';
+import { type Chart, formatClock, namedTicks, type Page, pageOf, type Table, timeAxis } from '../../web/report-page.ts';
 import type { Latencies } from '../load/latencies.ts';
-import { momentsOf } from './outliers.ts';
-import { type Chart, formatClock, namedPlaces, type Page, pageOf, type Table, timeAxis } from '../../web/report-page.ts';
+import { callersOf, findingsOf, nameOf } from './findings.ts';
+import { outliersOf } from './outliers.ts';
 import type { BenchReport } from './report.ts';
 import type { BenchRun } from './run.ts';
 import { HEAD, isBeside, rowsOf } from './run-table.ts';
@@ -28,7 +28,7 @@ function latencyByPercentile(steps: readonly BenchReport[]): Chart {
     note: 'Read it like this: above “99 %” stands the time in which 99 % of the calls were answered. The scale is logarithmic.',
     unit: 'µs',
     isLogarithmic: true,
-    x: { label: 'share of the calls that were faster', ...namedPlaces(PERCENTILES.map(([, label]) => label)) },
+    x: { label: 'share of the calls that were faster', ...namedTicks(PERCENTILES.map(([, label]) => label)) },
     series: [
       ...steps.map((step) => ({ name: nameOf(step, steps), values: percentiles(step.result.latencyMicros) })),
       ...steps
@@ -58,7 +58,7 @@ function overTime(steps: readonly BenchReport[], figure: 'acknowledged' | 'p99Mi
     unit: isLatency ? 'µs' : 'writes per second',
     isLogarithmic: true,
     x: timeAxis(seconds),
-    bands: steps.flatMap((step) => momentsOf(step).map(({ from, to }) => ({ from, to, label: nameOf(step, steps) }))),
+    bands: steps.flatMap((step) => outliersOf(step).map(({ from, to }) => ({ from, to, label: nameOf(step, steps) }))),
     series: steps.map((step) => ({
       name: nameOf(step, steps),
       // A logarithmic scale has no place for 0.
@@ -79,7 +79,7 @@ function stagesOf(step: BenchReport): Chart[] {
       note: 'queue: waits for the batch before it. quorum: on its way until a majority of scribes has it on the disk; fsync is the part of that on a disk. apply: in the state machine.',
       unit: 'µs',
       isBars: true,
-      x: { label: 'stage', ...namedPlaces(names) },
+      x: { label: 'stage', ...namedTicks(names) },
       series: [
         { name: 'median', values: names.map((name) => stages[name]?.p50Micros ?? null) },
         { name: '99 %', values: names.map((name) => stages[name]?.p99Micros ?? null) },
@@ -96,7 +96,7 @@ function syncsOf(steps: readonly BenchReport[]): Chart[] {
       note: 'Writes that wait together share a sync (group commit). So the more calls are in flight, the lower the bar.',
       unit: 'for 1,000 acknowledged writes',
       isBars: true,
-      x: { label: 'load', ...namedPlaces(steps.map((step) => nameOf(step, steps))) },
+      x: { label: 'load', ...namedTicks(steps.map((step) => nameOf(step, steps))) },
       series: [{ name: 'syncs', values: steps.map(({ disk }) => disk?.syncsPerThousandEntries ?? null) }],
     },
   ];
@@ -105,7 +105,7 @@ function syncsOf(steps: readonly BenchReport[]): Chart[] {
 /** With more than two steps, one look should show where more load no longer helps. */
 function sweepOf(steps: readonly BenchReport[]): Chart[] {
   if (steps.length < 3) return [];
-  const x = { label: 'load', ...namedPlaces(steps.map((step) => nameOf(step, steps))) };
+  const x = { label: 'load', ...namedTicks(steps.map((step) => nameOf(step, steps))) };
   const latency = (percentile: 'p50' | 'p99') => steps.map(({ result }) => result.latencyMicros[percentile]);
   return [
     {
@@ -146,15 +146,15 @@ function othersOf({ steps, others }: BenchRun): Chart[] {
       note: 'All took the same load on the same disk, in turn. etcd has three copies of the data, each other store has one.',
       unit: 'writes per second',
       isBars: true,
-      x: { label: 'store', ...namedPlaces([...stores.keys()]) },
+      x: { label: 'store', ...namedTicks([...stores.keys()]) },
       series: [{ name: 'writes per second', values: [...stores.values()] }],
     },
   ];
 }
 
-function momentsTable(steps: readonly BenchReport[]): Table[] {
+function outliersTable(steps: readonly BenchReport[]): Table[] {
   const rows = steps.flatMap((step) =>
-    momentsOf(step).map(({ from, to, effect, seen }) => [
+    outliersOf(step).map(({ from, to, effect, seen }) => [
       nameOf(step, steps),
       formatClock(from),
       formatClock(to),
@@ -219,7 +219,7 @@ export function runPageOf(run: BenchRun): string {
         ? []
         : [
             { title: 'Figures', head: HEAD, rows: rowsOf(run) },
-            ...momentsTable(steps),
+            ...outliersTable(steps),
             percentileTable(steps),
             settingsTable(steps),
           ],

@@ -91,7 +91,7 @@ function diskRow({ diskAlone }: BenchReport): string[][] {
 const listOf = (details: readonly (string | null)[]): string => details.filter((detail) => detail !== null).join(', ');
 
 /** Describes in two lines what was measured and where. */
-export function surroundingsOf({ load, environment }: BenchReport): string[][] {
+export function environmentOf({ load, environment }: BenchReport): string[][] {
   const { scribes, writeMode, transport, directIo, fileSystem, device, loadAverage, cores } = environment;
   const writes = directIo === false ? `${writeMode}, buffered` : writeMode;
   return [

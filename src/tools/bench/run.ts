@@ -1,11 +1,11 @@
 /** Measures several loads in turn on the same system, each right after the disk alone. */
 import { isScriptoriumError } from '../../errors.ts';
-import { type DiskAlone, measureDiskAlone } from './disk-alone.ts';
 import type { ReadBack } from '../load/readback.ts';
-import { Reader } from './reader.ts';
 import type { Recorder } from '../load/recorder.ts';
-import { type BenchReport, measureTarget, type WorkloadName } from './report.ts';
 import type { Subject } from '../load/subject.ts';
+import { type DiskAlone, measureDiskAlone } from './disk-alone.ts';
+import { Reader } from './reader.ts';
+import { type BenchReport, measureTarget, type WorkloadName } from './report.ts';
 
 export const RUN_SCHEMA = 3;
 

@@ -1,10 +1,11 @@
 /** Notes in each second of a load what went on around it, so that a report can say why a second was slow. It must cost next to nothing. */
-import type { MeasuredSystem } from '../load/subject.ts';
+
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { totalCpuSeconds } from '../load/cpu.ts';
 import { OtherPrograms } from '../load/other-programs.ts';
+import type { MeasuredSystem } from '../load/subject.ts';
 
-export interface Circumstances {
+export interface SystemSample {
   /** CPU time of the load and of the servers on this machine. */
   readonly cpuSeconds: number;
   /** Part of the processors' time that other programs used, from 0 to 1. */
@@ -17,8 +18,8 @@ export interface Circumstances {
 
 const RESOLUTION_MILLIS = 10;
 
-export class CircumstanceWatch {
-  readonly seconds: Circumstances[] = [];
+export class SystemSampler {
+  readonly seconds: SystemSample[] = [];
   readonly #system: MeasuredSystem;
   readonly #delays = monitorEventLoopDelay({ resolution: RESOLUTION_MILLIS });
   #others: OtherPrograms;

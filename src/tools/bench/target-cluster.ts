@@ -2,20 +2,21 @@
  * Provides the cluster for a benchmark: a new one in a temporary directory, or one that is already running. In mode
  * `embedded` the worker runs inside the benchmark process; in mode `client` it runs in its own process.
  */
-import type { MeasuredSystem } from '../load/subject.ts';
+
 import { rm } from 'node:fs/promises';
 import { Client } from '../../client/client.ts';
 import type { LogService } from '../../client/log-service.ts';
-import { ANYBODY, awaitLeader, scribeStatus } from '../../rpc/status-queries.ts';
-import type { ScribeStatus, WorkerStatus } from '../../status/status.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import { KEY_VALUE_STORE } from '../../kv/store/module.ts';
 import { describeTransport } from '../../links/links.ts';
 import { type Access, openSecurity } from '../../net/security.ts';
-import { LocalCluster } from '../cluster/local-cluster.ts';
 import { type TimelineEvent, timelineOf } from '../../operator/monitor/timeline.ts';
+import { ANYBODY, awaitLeader, scribeStatus } from '../../rpc/status-queries.ts';
+import type { ScribeStatus, WorkerStatus } from '../../status/status.ts';
 import { makeScratchDirectory } from '../../storage/scratch-directory.ts';
 import { WorkerNode } from '../../worker/node.ts';
+import { LocalCluster } from '../cluster/local-cluster.ts';
+import type { MeasuredSystem } from '../load/subject.ts';
 
 export type Mode = 'embedded' | 'client';
 
@@ -100,8 +101,8 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
         ...shared,
         service: node,
         transport: transportOf(leader),
-        stages: () => node.record.stages.summary(),
-        resetStages: () => node.record.stages.reset(),
+        stages: () => node.metrics.stages.summary(),
+        resetStages: () => node.metrics.stages.reset(),
       };
     }
     const addresses = cluster.workers.map((worker) => worker.client);

@@ -7,14 +7,14 @@ import { join, relative } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { ScribeStatus, WorkerStatus } from '../../status/status.ts';
 import { scriptorium } from './command.ts';
-import { type DiskCondition, LazyDisk, USUAL_SYNC_MILLIS } from './lazy-disk.ts';
+import { type DiskCondition, LazyDisk, NORMAL_SYNC_MILLIS } from './lazy-disk.ts';
 import { freePorts } from './ports.ts';
 import { type Cut, Relay } from './relay.ts';
 import { scratchDirectory } from './scratch.ts';
 import { ServerProcess } from './server-process.ts';
 import { ownersOf } from './socket-owners.ts';
 import { until } from './until.ts';
-import type { Pace } from './wire.ts';
+import type { LinkSpeed } from './wire.ts';
 
 export interface ClusterOptions {
   /** Default 3. */
@@ -42,7 +42,7 @@ export interface ClusterOptions {
   /** The most descriptors each server may have (`ulimit -n`). */
   readonly descriptors?: number;
   /** What passing through these relays costs. */
-  readonly pace?: Pace;
+  readonly speed?: LinkSpeed;
   /** The scribes' disks forget what was not synced when `losePower` says so. Needs what `noLazyDisk` asks for. */
   readonly lazyDisk?: boolean;
   /** What each server prints is added to a file of its name there. */
@@ -91,7 +91,7 @@ export class Cluster {
   readonly #remove: () => void;
   readonly #machine: string | undefined;
   #disk: LazyDisk | null = null;
-  #newcomers = 0;
+  #nonVoters = 0;
 
   private constructor(options: ClusterOptions, ports: readonly number[]) {
     const scratch = scratchDirectory();
@@ -132,9 +132,9 @@ export class Cluster {
     if (code !== 0) throw new Error(`init: ${stderr}`);
     if (options.tls === true) for (const { id } of cluster.workers) await cluster.certify('worker', id);
     for (const { id, address, behind } of cluster.scribes)
-      if (behind !== undefined) cluster.#relays.set(id, await Relay.start(address, behind, options.pace));
+      if (behind !== undefined) cluster.#relays.set(id, await Relay.start(address, behind, options.speed));
     for (const { id, address, behind } of cluster.workers)
-      if (behind !== undefined) cluster.#workerRelays.set(id, await Relay.start(address, behind, options.pace));
+      if (behind !== undefined) cluster.#workerRelays.set(id, await Relay.start(address, behind, options.speed));
     return cluster;
   }
 
@@ -175,8 +175,8 @@ export class Cluster {
   }
 
   /** How many scribes were started on a blank directory. */
-  get newcomers(): number {
-    return this.#newcomers;
+  get nonVoters(): number {
+    return this.#nonVoters;
   }
 
   async startAll(): Promise<void> {
@@ -212,21 +212,21 @@ export class Cluster {
   }
 
   /** Starts a scribe that no configuration names, on a blank directory: at the address of `like`, or at one of its own. */
-  async startNewcomer(id: string, like?: string): Promise<ScribePlace> {
+  async startNonVoter(id: string, like?: string): Promise<ScribePlace> {
     const [port = 0, adminPort = 0, portBehind = 0] = await freePorts(3);
     const old = this.scribes.find((place) => place.id === like);
     const isRelayed = this.#relays.size > 0;
     const behind = old?.behind ?? `127.0.0.1:${portBehind}`;
     const address = old?.address ?? `127.0.0.1:${port}`;
-    this.#newcomers += 1;
+    this.#nonVoters += 1;
     const place: ScribePlace = {
       id,
       address,
       admin: `127.0.0.1:${adminPort}`,
-      directory: join(this.directory, `${id}-${this.#newcomers}`),
+      directory: join(this.directory, `${id}-${this.#nonVoters}`),
       ...(isRelayed ? { behind } : {}),
     };
-    if (isRelayed && old === undefined) this.#relays.set(id, await Relay.start(address, behind, this.#options.pace));
+    if (isRelayed && old === undefined) this.#relays.set(id, await Relay.start(address, behind, this.#options.speed));
     const known = this.scribes.findIndex((one) => one.id === id);
     this.scribes.splice(known < 0 ? this.scribes.length : known, known < 0 ? 0 : 1, place);
     const where = ['--dir', place.directory, '--admin', place.admin, '--listen', isRelayed ? behind : address];
@@ -259,12 +259,12 @@ export class Cluster {
   }
 
   /** A second process under the id of a worker, at an address of its own. */
-  async startTwin(id: string): Promise<ServerProcess> {
+  async startDuplicate(id: string): Promise<ServerProcess> {
     const [port] = await freePorts(1);
     const args = ['worker', '--cluster', this.clusterFile, '--id', id, '--listen', `127.0.0.1:${port}`];
-    const twin = await ServerProcess.start(args);
-    this.#processes.set(`${id} again`, twin);
-    return twin;
+    const duplicate = await ServerProcess.start(args);
+    this.#processes.set(`${id} again`, duplicate);
+    return duplicate;
   }
 
   /** The process last started for this scribe or worker. */
@@ -300,8 +300,8 @@ export class Cluster {
   }
 
   /** All that passes relays takes so long, until `heal`. */
-  slowDown(pace: Pace): void {
-    for (const relay of this.#allRelays()) relay.slowDown(pace);
+  slowDown(speed: LinkSpeed): void {
+    for (const relay of this.#allRelays()) relay.slowDown(speed);
   }
 
   /**
@@ -322,7 +322,7 @@ export class Cluster {
   }
 
   /** Sets how long each fsync of each scribe takes; without a time, as long as at first. Needs `lazyDisk`. */
-  setSyncMillis(millis = USUAL_SYNC_MILLIS): void {
+  setSyncMillis(millis = NORMAL_SYNC_MILLIS): void {
     this.#disk?.setSyncMillis(millis);
   }
 

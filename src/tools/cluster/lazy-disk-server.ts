@@ -44,7 +44,7 @@ import {
   serveMount,
   TRANSFER_HEADER_BYTES,
 } from './fuse.ts';
-import { USUAL_SYNC_MILLIS } from './lazy-disk.ts';
+import { NORMAL_SYNC_MILLIS } from './lazy-disk.ts';
 
 const [mountPoint, directory] = process.argv.slice(2) as [string, string];
 
@@ -60,7 +60,7 @@ const SIZE_CHANGES = 1 << 3;
 /** The kernel keeps no copy of the data, which would outlive the power. */
 const UNCACHED = 1;
 /** How long a sync takes, for all files. */
-let syncMillis = USUAL_SYNC_MILLIS;
+let syncMillis = NORMAL_SYNC_MILLIS;
 const ROOT = 1n;
 const CONTROL = '.control';
 
@@ -212,8 +212,8 @@ function trySync(file: File, unique: bigint): number | null {
   return 0;
 }
 
-function obey(order: string): void {
-  const [below = '', condition = '', figure = ''] = order.trim().split(' ');
+function obey(command: string): void {
+  const [below = '', condition = '', figure = ''] = command.trim().split(' ');
   if (condition === 'slow') syncMillis = Number(figure);
   else conditions.set(below, condition);
   if (condition === 'off') for (const file of files.values()) if (!hasPower(file)) lose(file, Number(figure));
@@ -226,14 +226,14 @@ function obey(order: string): void {
 }
 
 /** Entries of a directory from a place on, as many as fit. */
-function putNames(file: File, offset: number, most: number, at: number): number {
+function putNames(file: File, offset: number, max: number, at: number): number {
   let length = 0;
   const entries = readdirSync(real(file.path), { withFileTypes: true });
   for (const [place, entry] of entries.entries()) {
     const name = Buffer.from(entry.name);
     const padded = Math.ceil((24 + name.length) / 8) * 8;
     if (place < offset) continue;
-    if (length + padded > most) break;
+    if (length + padded > max) break;
     answer.fill(0, at + length, at + length + padded);
     answer.writeBigUInt64LE(BigInt(place + 2), at + length);
     answer.writeBigUInt64LE(BigInt(place + 1), at + length + 8);

@@ -8,7 +8,7 @@ import { endOnSignals } from './server-process.ts';
 const SERVER = join(import.meta.dirname, 'lazy-disk-server.js');
 
 /** How long an fsync takes at first: as on a fast disk. */
-export const USUAL_SYNC_MILLIS = 1;
+export const NORMAL_SYNC_MILLIS = 1;
 
 /** `frozen`: no fsync ends. `full`: writes fail with ENOSPC. `lying`: an fsync succeeds, but stores nothing. */
 export type DiskCondition = 'good' | 'frozen' | 'full' | 'lying';
@@ -59,17 +59,17 @@ export class LazyDisk {
 
   /** Sets how the files below a directory of the mount behave from now on. Their power is on then. */
   setCondition(below: string, condition: DiskCondition): void {
-    this.#order(`${below} ${condition}`);
+    this.#command(`${below} ${condition}`);
   }
 
   /** Forgets what was not synced below a directory of the mount, but for a share of its sectors, and fails from now on. */
   cutPower(below: string, share: number): void {
-    this.#order(`${below} off ${share}`);
+    this.#command(`${below} off ${share}`);
   }
 
   /** From now on, every fsync takes so long, and the disk does nothing else meanwhile. */
   setSyncMillis(millis: number): void {
-    this.#order(`* slow ${millis}`);
+    this.#command(`* slow ${millis}`);
   }
 
   async unmount(): Promise<void> {
@@ -79,7 +79,7 @@ export class LazyDisk {
     await ended;
   }
 
-  #order(text: string): void {
+  #command(text: string): void {
     writeFileSync(join(this.#mountPoint, '.control'), text);
   }
 }

@@ -8,8 +8,8 @@ import { MAX_SCRIBES } from '../../core/limits.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import { type ClusterFile, createCluster, readClusterFile } from '../../operator/files/cluster-file.ts';
 import { makeDirectory } from '../../operator/files/directories.ts';
-import { MemberProcess } from './member-process.ts';
 import { makeCluster } from '../../operator/offline/new-cluster.ts';
+import { MemberProcess } from './member-process.ts';
 
 export interface LocalClusterOptions {
   /** Path of the `scriptorium` script. */
@@ -59,7 +59,7 @@ const FIRST_WORKER_PORT = 20;
 /** Between the ports of two workers, there is one for a scribe. */
 const FIRST_SCRIBE_ADMIN_PORT = 25;
 export const MAX_LOCAL_WORKERS = 16;
-const STOP_PATIENCE_MILLIS = 10_000;
+const STOP_TIMEOUT_MILLIS = 10_000;
 
 const scribeName = (position: number): string => String.fromCharCode('a'.charCodeAt(0) + position);
 
@@ -157,8 +157,8 @@ export class LocalCluster {
   async stop(): Promise<void> {
     const isScribe = (id: string): boolean => this.#cluster.scribes.some(({ scribeId }) => scribeId === id);
     const members = this.members;
-    await Promise.all(members.filter(({ id }) => !isScribe(id)).map((member) => member.stop(STOP_PATIENCE_MILLIS)));
-    await Promise.all(members.filter(({ id }) => isScribe(id)).map((member) => member.stop(STOP_PATIENCE_MILLIS)));
+    await Promise.all(members.filter(({ id }) => !isScribe(id)).map((member) => member.stop(STOP_TIMEOUT_MILLIS)));
+    await Promise.all(members.filter(({ id }) => isScribe(id)).map((member) => member.stop(STOP_TIMEOUT_MILLIS)));
   }
 
   async #start(id: string, args: readonly string[]): Promise<void> {

@@ -25,7 +25,7 @@ export interface ReadyMessage {
 const isReady = (message: unknown): message is ReadyMessage =>
   typeof message === 'object' && message !== null && 'ready' in message;
 
-const LAST_WORDS_BYTES = 8 * 1024;
+const OUTPUT_TAIL_BYTES = 8 * 1024;
 
 export class MemberProcess {
   readonly id: string;
@@ -63,7 +63,7 @@ export class MemberProcess {
     });
     try {
       const told = await Promise.race([ready, exited.then(() => null)]);
-      if (told === null) throw startFailure(id, await exited, logFile, lastWords(log, before));
+      if (told === null) throw startFailure(id, await exited, logFile, outputTail(log, before));
       return new MemberProcess(id, child, told, exited);
     } finally {
       closeSync(log);
@@ -78,16 +78,16 @@ export class MemberProcess {
     if (this.running) this.#child.kill(signal);
   }
 
-  async stop(patienceMillis: number): Promise<Exit> {
+  async stop(timeoutMillis: number): Promise<Exit> {
     // A child process that has closed its IPC channel is already exiting, so it needs no SIGTERM.
     if (this.#child.connected) this.kill('SIGTERM');
     // A process that was paused by SIGSTOP cannot react to SIGTERM, so resume the process with SIGCONT.
     this.kill('SIGCONT');
-    const insist = setTimeout(() => this.kill('SIGKILL'), patienceMillis);
+    const retry = setTimeout(() => this.kill('SIGKILL'), timeoutMillis);
     try {
       return await this.exited;
     } finally {
-      clearTimeout(insist);
+      clearTimeout(retry);
     }
   }
 }
@@ -95,9 +95,9 @@ export class MemberProcess {
 const isErrorCode = (text: string): text is ErrorCode => Object.hasOwn(ERRORS, text);
 
 /** Reads the last output of a child from its log file. Skips the first `before` bytes, which earlier runs wrote. */
-function lastWords(log: number, before: number): string {
+function outputTail(log: number, before: number): string {
   const { size } = fstatSync(log);
-  const bytes = Buffer.alloc(Math.min(LAST_WORDS_BYTES, Math.max(0, size - before)));
+  const bytes = Buffer.alloc(Math.min(OUTPUT_TAIL_BYTES, Math.max(0, size - before)));
   return bytes.toString('utf8', 0, readSync(log, bytes, 0, bytes.length, size - bytes.length));
 }
 

@@ -5,12 +5,12 @@
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { type Owners, ownersOf } from './socket-owners.ts';
-import { type Pace, Wire } from './wire.ts';
+import { type LinkSpeed, Wire } from './wire.ts';
 
 /** What does not pass: everything, what the process says to the server, or what the server says to it. */
 export type Cut = 'both' | 'to-server' | 'from-server';
 
-interface Way {
+interface Direction {
   readonly near: Socket;
   readonly far: Socket;
   readonly toServer: Wire;
@@ -18,27 +18,27 @@ interface Way {
 }
 
 const portOf = (address: string): number => Number(address.split(':').at(-1));
-const isHeld = ({ toServer, fromServer }: Way): boolean => toServer.held || fromServer.held;
+const isHeld = ({ toServer, fromServer }: Direction): boolean => toServer.held || fromServer.held;
 
 export class Relay {
   readonly #server: Server;
   readonly #port: number;
-  readonly #ways = new Set<Way>();
-  readonly #usualPace: Pace;
-  #pace: Pace;
+  readonly #directions = new Set<Direction>();
+  readonly #defaultSpeed: LinkSpeed;
+  #speed: LinkSpeed;
   /** By process id. */
   readonly #cuts = new Map<number, Cut>();
 
-  private constructor(port: number, pace: Pace) {
+  private constructor(port: number, speed: LinkSpeed) {
     this.#port = port;
-    this.#usualPace = pace;
-    this.#pace = pace;
+    this.#defaultSpeed = speed;
+    this.#speed = speed;
     this.#server = createServer({ allowHalfOpen: true, pauseOnConnect: true }, (near) => this.#take(near));
   }
 
   /** Listens at the first address and passes on to the second, loopback both; nobody need listen there yet. */
-  static async start(from: string, to: string, pace: Pace = {}): Promise<Relay> {
-    const relay = new Relay(portOf(to), pace);
+  static async start(from: string, to: string, speed: LinkSpeed = {}): Promise<Relay> {
+    const relay = new Relay(portOf(to), speed);
     await new Promise<void>((resolve, reject) => {
       relay.#server.once('error', reject).listen(portOf(from), '127.0.0.1', resolve);
     });
@@ -48,61 +48,63 @@ export class Relay {
   /** From now on nothing passes between these processes and the server, or nothing in one direction. */
   cutOff(pids: readonly number[], cut: Cut = 'both', owners: Owners = ownersOf(pids)): void {
     for (const pid of pids) this.#cuts.set(pid, cut);
-    for (const way of this.#ways) this.#holdBack(way, owners);
+    for (const direction of this.#directions) this.#holdBack(direction, owners);
   }
 
   /** From now on everything takes so long, until `heal`. */
-  slowDown(pace: Pace): void {
-    this.#pace = pace;
-    for (const { toServer, fromServer } of this.#ways) for (const wire of [toServer, fromServer]) wire.pace = pace;
+  slowDown(speed: LinkSpeed): void {
+    this.#speed = speed;
+    for (const { toServer, fromServer } of this.#directions)
+      for (const wire of [toServer, fromServer]) wire.speed = speed;
   }
 
   /** Ends the connections that this process has now. What is under way to it is lost. */
   interrupt(pid: number): void {
     const owners = ownersOf([pid]);
-    for (const way of [...this.#ways]) if (owners.get(way.near.remotePort!) === pid) this.#end(way);
+    for (const direction of [...this.#directions])
+      if (owners.get(direction.near.remotePort!) === pid) this.#end(direction);
   }
 
   heal(): void {
     this.#cuts.clear();
-    this.slowDown(this.#usualPace);
-    for (const way of [...this.#ways].filter(isHeld)) {
-      way.toServer.release();
-      way.fromServer.release();
-      if (way.near.destroyed || way.far.destroyed) this.#end(way);
+    this.slowDown(this.#defaultSpeed);
+    for (const direction of [...this.#directions].filter(isHeld)) {
+      direction.toServer.release();
+      direction.fromServer.release();
+      if (direction.near.destroyed || direction.far.destroyed) this.#end(direction);
     }
   }
 
   close(): void {
     this.#server.close();
-    for (const way of [...this.#ways]) this.#end(way);
+    for (const direction of [...this.#directions]) this.#end(direction);
   }
 
   #take(near: Socket): void {
     const far = connect({ host: '127.0.0.1', port: this.#port, allowHalfOpen: true });
-    const way = { near, far, toServer: new Wire(this.#pace), fromServer: new Wire(this.#pace) };
-    this.#ways.add(way);
-    if (this.#cuts.size > 0) this.#holdBack(way, ownersOf([...this.#cuts.keys()]));
+    const direction = { near, far, toServer: new Wire(this.#speed), fromServer: new Wire(this.#speed) };
+    this.#directions.add(direction);
+    if (this.#cuts.size > 0) this.#holdBack(direction, ownersOf([...this.#cuts.keys()]));
     for (const socket of [near, far]) {
       socket.setNoDelay(true);
       socket.on('error', () => {}); // its close follows
       socket.on('close', () => {
-        if (!isHeld(way)) this.#end(way);
+        if (!isHeld(direction)) this.#end(direction);
       });
     }
-    near.pipe(way.toServer).pipe(far);
-    far.pipe(way.fromServer).pipe(near);
+    near.pipe(direction.toServer).pipe(far);
+    far.pipe(direction.fromServer).pipe(near);
   }
 
-  #holdBack({ near, toServer, fromServer }: Way, owners: Owners): void {
+  #holdBack({ near, toServer, fromServer }: Direction, owners: Owners): void {
     const cut = this.#cuts.get(owners.get(near.remotePort!) ?? -1);
     if (cut === undefined) return;
     if (cut !== 'from-server') toServer.hold();
     if (cut !== 'to-server') fromServer.hold();
   }
 
-  #end(way: Way): void {
-    this.#ways.delete(way);
-    for (const stream of [way.near, way.far, way.toServer, way.fromServer]) stream.destroy();
+  #end(direction: Direction): void {
+    this.#directions.delete(direction);
+    for (const stream of [direction.near, direction.far, direction.toServer, direction.fromServer]) stream.destroy();
   }
 }

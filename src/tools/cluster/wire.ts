@@ -2,7 +2,7 @@
 import { Transform, type TransformCallback } from 'node:stream';
 
 /** What passing through costs, each way. */
-export interface Pace {
+export interface LinkSpeed {
   /** Default 0. */
   readonly delayMillis?: number;
   /** Default without bound. */
@@ -10,7 +10,7 @@ export interface Pace {
 }
 
 export class Wire extends Transform {
-  pace: Pace;
+  speed: LinkSpeed;
   readonly #underWay: { readonly piece: Buffer; readonly due: number }[] = [];
   /** When everything that was taken so far has been sent, however long it is under way then. */
   #sentBy = 0;
@@ -20,9 +20,9 @@ export class Wire extends Transform {
   #ended: TransformCallback | null = null;
   #timer: NodeJS.Timeout | null = null;
 
-  constructor(pace: Pace) {
+  constructor(speed: LinkSpeed) {
     super();
-    this.pace = pace;
+    this.speed = speed;
   }
 
   get held(): boolean {
@@ -42,7 +42,7 @@ export class Wire extends Transform {
   }
 
   override _transform(piece: Buffer, _encoding: BufferEncoding, done: TransformCallback): void {
-    const { delayMillis = 0, bytesPerSecond = Number.POSITIVE_INFINITY } = this.pace;
+    const { delayMillis = 0, bytesPerSecond = Number.POSITIVE_INFINITY } = this.speed;
     const now = performance.now();
     this.#sentBy = Math.max(this.#sentBy, now) + (piece.length / bytesPerSecond) * 1000;
     const due = Math.max(this.#sentBy + delayMillis, this.#underWay.at(-1)?.due ?? 0);

@@ -7,6 +7,8 @@ import {
   JsHistogram,
 } from 'hdr-histogram-js';
 
+export { decodeFromCompressedBase64, HistogramLogWriter } from 'hdr-histogram-js';
+
 /** Percentiles in microseconds. */
 export interface Latencies {
   readonly p50: number;

@@ -32,7 +32,7 @@ export interface LoadOptions {
   /** The longest time in seconds for the load before the measurement. It ends when the throughput is steady. */
   readonly warmupSeconds: number;
   /** How long to wait, after the measured time, for calls that are still open. Default 15 s: longer than a client waits. */
-  readonly patienceSeconds?: number;
+  readonly timeoutSeconds?: number;
   /** Called when the warm-up ends and the measurement starts. */
   readonly onStart?: () => void;
   /** Called once a second with the results so far. */
@@ -44,7 +44,7 @@ export interface LoadOptions {
 /** Milliseconds that a caller pauses after a failed call, so that it does not flood an overloaded system. */
 const AFTER_FAILURE_MILLIS = 5;
 
-const PATIENCE_SECONDS = 15;
+const TIMEOUT_SECONDS = 15;
 
 const STEADY_WINDOW_MILLIS = 500;
 const STEADY_WINDOWS = 4;
@@ -82,18 +82,18 @@ class Load<Answer> {
     // An exception in a caller is a bug, not a failed call, so it ends the whole run at once.
     const broken = Promise.all(callers);
     await Promise.race([this.#keepTime(), broken]);
-    const outOfPatience = Symbol('out of patience');
+    const timedOut = Symbol('out of patience');
     const waiting = new AbortController();
-    const { signal, patienceSeconds = PATIENCE_SECONDS } = this.#options;
+    const { signal, timeoutSeconds = TIMEOUT_SECONDS } = this.#options;
     const told = signal === undefined ? waiting.signal : AbortSignal.any([signal, waiting.signal]);
-    const patience = delay(patienceSeconds * 1000, outOfPatience, { signal: told }).catch(() => null);
-    const ended = await Promise.race([broken, patience]);
+    const timeout = delay(timeoutSeconds * 1000, timedOut, { signal: told }).catch(() => null);
+    const ended = await Promise.race([broken, timeout]);
     waiting.abort();
     const now = performance.now();
     for (const [caller, due] of this.#dueAt.entries()) {
       if (Number.isNaN(due)) continue;
       this.#recorder.wait(due, this.#sentAt[caller]!, now);
-      if (ended === outOfPatience) this.#recorder.fail('DEADLINE_EXCEEDED');
+      if (ended === timedOut) this.#recorder.fail('DEADLINE_EXCEEDED');
     }
     for (const due of this.#schedule?.missed(this.#endMillis) ?? []) this.#recorder.missed(due, now);
     return this.#recorder.finish();

@@ -5,11 +5,11 @@
  */
 
 import { pause } from '../../base/clock.ts';
-import { type LogReaderOptions, readScribeLog } from '../../rpc/log-reader.ts';
-import { scribeStatus } from '../../rpc/status-queries.ts';
 import { isCommitQuorum } from '../../core/quorum.ts';
 import { isScriptoriumError } from '../../errors.ts';
 import type { ClusterFile } from '../../operator/files/cluster-file.ts';
+import { type LogReaderOptions, readScribeLog } from '../../rpc/log-reader.ts';
+import { scribeStatus } from '../../rpc/status-queries.ts';
 import { batchBody } from '../../wire/batch/batch.ts';
 import { iterateEntries } from '../../wire/batch/entries.ts';
 
@@ -123,7 +123,7 @@ export class Acknowledgements {
         }
       }
     } catch (error) {
-      if (!isScriptoriumError(error) || !['UNREACHABLE', 'RANGE_GONE', 'ROTTEN'].includes(error.code)) throw error;
+      if (!isScriptoriumError(error) || !['UNREACHABLE', 'RANGE_GONE', 'CORRUPT'].includes(error.code)) throw error;
       return error.code === 'UNREACHABLE';
     }
     return true;

@@ -1,9 +1,10 @@
 /** What a benchmark measures: a system, the calls that load it, and the proof that it kept what it acknowledged. */
+
+import type { TimelineEvent } from '../../operator/monitor/timeline.ts';
+import type { ScribeStatus } from '../../status/status.ts';
+import type { StageSummary } from '../../worker/health/stages.ts';
 import type { Target } from './load.ts';
 import type { ReadBack } from './readback.ts';
-import type { ScribeStatus } from '../../status/status.ts';
-import type { TimelineEvent } from '../../operator/monitor/timeline.ts';
-import type { StageSummary } from '../../worker/health/stages.ts';
 
 /** What a measurement asks of a system, besides the answers to its calls. */
 export interface MeasuredSystem {

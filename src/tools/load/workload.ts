@@ -33,7 +33,7 @@ export const removalWords = (prefix: string): Buffer[] => [
 export const removalOf = (prefix: string): Buffer => encodeCommand(removalWords(prefix));
 
 /** Random bytes are copied from this many different places, so that few values have the same. */
-const RANDOM_PLACES = 1 << 20;
+const RANDOM_OFFSETS = 1 << 20;
 
 /** Returns bytes that no disk can compress, always the same: a command must be repeatable, to be looked for later. */
 const randomBytes = (length: number): Buffer =>
@@ -63,13 +63,13 @@ export function keyValueWorkload(
   const valueOffset = pattern.lastIndexOf(value);
   const randomOffset = valueOffset + SEQUENCE_DIGITS;
   const randomLength = Math.round(padding * entropy);
-  const random = randomLength === 0 ? null : randomBytes(RANDOM_PLACES + randomLength);
+  const random = randomLength === 0 ? null : randomBytes(RANDOM_OFFSETS + randomLength);
   return (sequence, reused) => {
     const command = reused ?? Buffer.from(pattern);
     writeDigits(command, sequence % KEYS, keyOffset, 4);
     writeDigits(command, sequence, valueOffset, SEQUENCE_DIGITS);
     if (random !== null) {
-      const place = (sequence * 4099) % RANDOM_PLACES;
+      const place = (sequence * 4099) % RANDOM_OFFSETS;
       random.copy(command, randomOffset, place, place + randomLength);
     }
     return command;

@@ -20,7 +20,7 @@ export const ACCOUNTS = 5;
 const MAX_AMOUNT = 100;
 const MIN_DEADLINE_MILLIS = 50;
 const MAX_DEADLINE_MILLIS = 3_000;
-const FINAL_PATIENCE_MILLIS = 60_000;
+const FINAL_TIMEOUT_MILLIS = 60_000;
 const BETWEEN_ATTEMPTS_MILLIS = 50;
 
 export type BankAction =
@@ -43,7 +43,7 @@ export interface BankAnswer {
 export type BankOperation = Operation<BankAction, BankAnswer>;
 
 /** What happened to one bank. */
-export interface BankChapter {
+export interface BankPhase {
   readonly operations: readonly BankOperation[];
   /** The numbers of the transfers that took effect, each followed by a comma. */
   readonly ledger: string;
@@ -85,7 +85,7 @@ export class BankLoad {
   readonly #events = new EventEmitter();
   #bank: Bank;
   #running: Promise<unknown> = Promise.resolve();
-  #chapter = 0;
+  #phase = 0;
   #serial = 0;
   #stopped = false;
   #failure: unknown;
@@ -112,7 +112,7 @@ export class BankLoad {
   }
 
   /** Goes on with a new bank, and resolves to what happened to the old one. */
-  async closeChapter(): Promise<BankChapter> {
+  async closePhase(): Promise<BankPhase> {
     const old = this.#bank;
     this.#bank = this.#newBank();
     while (old.open > 0 && this.#failure === undefined) await once(this.#events, 'end');
@@ -123,12 +123,12 @@ export class BankLoad {
   }
 
   /** Stops the clients, and resolves to what happened to the last bank. */
-  async finish(): Promise<BankChapter> {
+  async finish(): Promise<BankPhase> {
     this.#stopped = true;
     await this.#running;
-    const chapter = await this.closeChapter();
+    const phase = await this.closePhase();
     await this.close();
-    return chapter;
+    return phase;
   }
 
   async close(): Promise<void> {
@@ -137,7 +137,7 @@ export class BankLoad {
   }
 
   #newBank(): Bank {
-    return { name: `bank:${this.#prefix}${this.#chapter++}`, recorder: new Recorder(), open: 0 };
+    return { name: `bank:${this.#prefix}${this.#phase++}`, recorder: new Recorder(), open: 0 };
   }
 
   async #run(name: string, client: Client): Promise<void> {
@@ -176,7 +176,7 @@ export class BankLoad {
   }
 
   async #readLedger({ name }: Bank, client: Client): Promise<string> {
-    const end = performance.now() + FINAL_PATIENCE_MILLIS;
+    const end = performance.now() + FINAL_TIMEOUT_MILLIS;
     for (;;) {
       try {
         const query = encodeQuery(0, [words('GET', `${name}:ledger`)]);

@@ -6,7 +6,7 @@ import { scriptorium } from '../cluster/command.ts';
 import { until } from '../cluster/until.ts';
 import type { Random } from './random.ts';
 
-const LOOK_BYTES = 4096;
+const SAMPLE_BYTES = 4096;
 
 /** Changes a bit of a byte that is not zero: most of a new segment holds nothing yet. Looks until it has found one. */
 export function flipBit(directory: string, random: Random): void {
@@ -18,9 +18,9 @@ export function flipBit(directory: string, random: Random): void {
 function flipBitIn(path: string, random: Random): boolean {
   const file = openSync(path, 'r+');
   try {
-    const start = LOOK_BYTES * random.integer(0, Math.max(1, Math.floor(fstatSync(file).size / LOOK_BYTES)));
-    const bytes = Buffer.alloc(LOOK_BYTES);
-    readSync(file, bytes, 0, LOOK_BYTES, start);
+    const start = SAMPLE_BYTES * random.integer(0, Math.max(1, Math.floor(fstatSync(file).size / SAMPLE_BYTES)));
+    const bytes = Buffer.alloc(SAMPLE_BYTES);
+    readSync(file, bytes, 0, SAMPLE_BYTES, start);
     const used = [...bytes.keys()].filter((at) => bytes[at] !== 0);
     if (used.length === 0) return false;
     const at = random.pick(used);
@@ -35,7 +35,7 @@ function flipBitIn(path: string, random: Random): boolean {
 /** Gives a scribe a blank disk, as an operator would do it. */
 export async function replaceDisk(cluster: Cluster, id: string): Promise<void> {
   await cluster.process(id).killHard();
-  await cluster.startNewcomer(id, id);
+  await cluster.startNonVoter(id, id);
   await until(`${id} to be replaced`, async () => {
     const { code } = await scriptorium('members', 'replace', '--scribe', id, '--cluster', cluster.clusterFile);
     return code === 0 ? true : undefined;

@@ -2,13 +2,14 @@
  * Repeats what Jepsen did to another system that promises replicated, acknowledged writes, and counts the writes that are lost.
  * An acknowledged write counts as found if a quorum of scribes holds exactly its bytes at its index when everything is over.
  */
+
+import { Client } from '../../client/client.ts';
+import { readClusterFile } from '../../operator/files/cluster-file.ts';
+import { Cluster, type ClusterOptions } from '../cluster/cluster.ts';
 import { commandTarget } from '../load/command-target.ts';
 import { runLoad } from '../load/load.ts';
 import { Acknowledgements } from '../load/readback.ts';
 import { keyValueWorkload } from '../load/workload.ts';
-import { Client } from '../../client/client.ts';
-import { readClusterFile } from '../../operator/files/cluster-file.ts';
-import { Cluster, type ClusterOptions } from '../cluster/cluster.ts';
 import { flipBit, restartOrReplace } from './damage.ts';
 import { whole } from './faults.ts';
 import { Random } from './random.ts';
@@ -24,7 +25,7 @@ export interface Experiment {
 
 const MINORITY = ['d', 'e'];
 /** So often a scribe with a damaged disk also starts again, and reads what it has. */
-const PLACES_FOR_A_RESTART = 25;
+const FAULTS_PER_RESTART = 25;
 
 export const EXPERIMENTS = {
   'power-loss': {
@@ -58,7 +59,7 @@ export const EXPERIMENTS = {
     strike: async (cluster, random, place) => {
       const id = random.pick(MINORITY);
       flipBit(cluster.scribes.find((scribe) => scribe.id === id)!.directory, random);
-      if (place % PLACES_FOR_A_RESTART === PLACES_FOR_A_RESTART - 1) await restartOrReplace(cluster, id);
+      if (place % FAULTS_PER_RESTART === FAULTS_PER_RESTART - 1) await restartOrReplace(cluster, id);
     },
   },
 } as const satisfies Readonly<Record<string, Experiment>>;
@@ -69,26 +70,26 @@ export interface ExperimentOptions {
   /** The least number of writes to be acknowledged. */
   readonly writes: number;
   /** How often the cluster is harmed, evenly over the writes. */
-  readonly places: number;
+  readonly faultCount: number;
   readonly seed: number;
   readonly signal: AbortSignal;
-  readonly onProgress: (acknowledged: number, places: number) => void;
+  readonly onProgress: (acknowledged: number, faultCount: number) => void;
 }
 
 export interface ExperimentResult {
   readonly acknowledged: number;
   readonly found: number;
-  readonly places: number;
+  readonly faultCount: number;
   readonly seconds: number;
 }
 
 const CALLS_IN_FLIGHT = 64;
 const BATCH = 20;
 const VALUE_BYTES = 16;
-const BETWEEN_LOOKS_MILLIS = 5;
+const BETWEEN_POLLS_MILLIS = 5;
 
 export async function runExperiment(name: ExperimentName, options: ExperimentOptions): Promise<ExperimentResult> {
-  const { writes, places, seed, signal, onProgress } = options;
+  const { writes, faultCount, seed, signal, onProgress } = options;
   const { cluster: shape, strike }: Experiment = EXPERIMENTS[name];
   const start = performance.now();
   const cluster = await Cluster.start({
@@ -116,12 +117,12 @@ export async function runExperiment(name: ExperimentName, options: ExperimentOpt
     });
     const random = new Random(seed);
     let struck = 0;
-    while ((acknowledgements.count < writes || struck < places) && !signal.aborted) {
-      if (struck < places && acknowledgements.count >= (writes * (struck + 1)) / (places + 1)) {
+    while ((acknowledgements.count < writes || struck < faultCount) && !signal.aborted) {
+      if (struck < faultCount && acknowledgements.count >= (writes * (struck + 1)) / (faultCount + 1)) {
         await strike(cluster, random, struck);
         struck += 1;
         onProgress(acknowledgements.count, struck);
-      } else await Promise.race([load, new Promise((resolve) => setTimeout(resolve, BETWEEN_LOOKS_MILLIS))]);
+      } else await Promise.race([load, new Promise((resolve) => setTimeout(resolve, BETWEEN_POLLS_MILLIS))]);
     }
     ending.abort();
     await load;
@@ -129,7 +130,7 @@ export async function runExperiment(name: ExperimentName, options: ExperimentOpt
     await whole(cluster);
     const found = await acknowledgements.countFound(await readClusterFile(cluster.clusterFile), command);
     const seconds = (performance.now() - start) / 1000;
-    return { acknowledged: acknowledgements.count, found, places: struck, seconds };
+    return { acknowledged: acknowledgements.count, found, faultCount: struck, seconds };
   } finally {
     await cluster.end();
   }

@@ -1,6 +1,7 @@
 /** What each kind of fault has cost the clients, why, and what an operator can do about it. */
-import { BUSY } from '../bench/findings.ts';
+
 import { median } from '../../base/median.ts';
+import { BUSY } from '../bench/findings.ts';
 import type { FaultName } from './faults.ts';
 import { RECOVERY, type SlowShare } from './slowest-calls.ts';
 import type { FaultRecord } from './timeline.ts';
@@ -19,7 +20,7 @@ export interface FaultCost extends Explanation {
 
 const SILENCE: Explanation = {
   waitsFor: 'the silence of the leader to be noticed, and an election',
-  remedy: 'a shorter --election-timeout-millis on all servers, and a shorter silenceMillis in clients',
+  remedy: 'a shorter --election-timeout-millis on all servers, and a shorter responseTimeoutMillis in clients',
 };
 const START: Explanation = {
   waitsFor: 'the servers to start, and to read the log since the last snapshot',

@@ -15,7 +15,7 @@ export type Fault = (cluster: Cluster, random: Random) => Promise<string>;
 /** Of an operator's command. */
 const ATTEMPTS = 5;
 
-const idsOf = (places: readonly { readonly id: string }[]): string[] => places.map(({ id }) => id);
+const idsOf = (servers: readonly { readonly id: string }[]): string[] => servers.map(({ id }) => id);
 const everyone = (cluster: Cluster): string[] => [...idsOf(cluster.scribes), ...idsOf(cluster.workers)];
 
 /** Half of the time the leader, otherwise anybody. */
@@ -35,7 +35,7 @@ async function hold(random: Random, from: number, to: number): Promise<string> {
 }
 
 /** Keeps the disks of one, some or all scribes in a condition for a while. */
-async function troubleDisks(cluster: Cluster, random: Random, condition: DiskCondition): Promise<string> {
+async function degradeDisks(cluster: Cluster, random: Random, condition: DiskCondition): Promise<string> {
   const scribes = idsOf(cluster.scribes);
   const first = random.integer(0, scribes.length);
   const ids = [...scribes, ...scribes].slice(first, first + random.integer(1, scribes.length + 1));
@@ -135,8 +135,8 @@ export const FAULTS = {
   members: async (cluster, random) => {
     const old = random.pick(idsOf(cluster.scribes));
     const id = nextName(cluster);
-    const { address } = await cluster.startNewcomer(id);
-    await command(cluster, 'members', 'add', '--newcomer', address);
+    const { address } = await cluster.startNonVoter(id);
+    await command(cluster, 'members', 'add', '--non-voter', address);
     await command(cluster, 'members', 'remove', '--scribe', old);
     await cluster.forgetScribe(old);
     return `scribe ${id} let in, ${old} taken out`;
@@ -159,8 +159,8 @@ export const FAULTS = {
     cluster.setSyncMillis();
     return `all scribes share a disk that takes ${millis} ms for each fsync, for ${time}`;
   },
-  'frozen-disk': async (cluster, random) => `no fsync ends at ${await troubleDisks(cluster, random, 'frozen')}`,
-  'full-disk': async (cluster, random) => `no byte can be written at ${await troubleDisks(cluster, random, 'full')}`,
+  'frozen-disk': async (cluster, random) => `no fsync ends at ${await degradeDisks(cluster, random, 'frozen')}`,
+  'full-disk': async (cluster, random) => `no byte can be written at ${await degradeDisks(cluster, random, 'full')}`,
   'lying-disk': async (cluster, random) => {
     const id = random.pick(idsOf(cluster.scribes));
     cluster.setDisks([id], 'lying');
@@ -196,10 +196,10 @@ export const MOUNTING_FAULTS: readonly FaultName[] = [
   'torn-tail',
   'power-loss',
 ];
-export const USUAL_FAULTS = FAULT_NAMES.filter((name) => !MOUNTING_FAULTS.includes(name));
+export const DEFAULT_FAULTS = FAULT_NAMES.filter((name) => !MOUNTING_FAULTS.includes(name));
 
 /** The first scribes are a, b and c; no name is used again. */
-const nextName = (cluster: Cluster): string => `s${cluster.newcomers + 1}`;
+const nextName = (cluster: Cluster): string => `s${cluster.nonVoters + 1}`;
 
 /** Resolves when a worker leads and everybody has what it had committed: the next fault finds a whole cluster. */
 export async function whole(cluster: Cluster): Promise<void> {

@@ -115,10 +115,10 @@ export class HistoryFiles {
     this.#lists = new JepsenFile(join(directory, 'lists.edn'), listEntry);
   }
 
-  write(chapter: number, operations: readonly Operation[], bank: readonly BankOperation[]): void {
+  write(phase: number, operations: readonly Operation[], bank: readonly BankOperation[]): void {
     const lines = [...operations, ...bank].map(({ client, key, action, startedAt, ending }) => {
       const answer = ending.kind === 'answered' ? { endedAt: ending.at, result: resultOf(ending.result) } : {};
-      return `${JSON.stringify({ chapter, client, key, action, startedAt, ending: ending.kind, ...answer })}\n`;
+      return `${JSON.stringify({ phase, client, key, action, startedAt, ending: ending.kind, ...answer })}\n`;
     });
     writeSync(this.#lines, lines.join(''));
     const keysOf = (kind: string): readonly Operation[] => operations.filter(({ key }) => key.startsWith(`${kind}:`));

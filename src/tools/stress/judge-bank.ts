@@ -4,7 +4,7 @@
  * effect before one that had ended when it began. Then the bank is linearizable, each call took effect once, and no money
  * appeared or went.
  */
-import { ACCOUNTS, type BankChapter, type BankOperation } from './bank.ts';
+import { ACCOUNTS, type BankOperation, type BankPhase } from './bank.ts';
 
 interface Place {
   readonly id: number;
@@ -23,16 +23,16 @@ const describe = ({ client, action, startedAt, ending }: BankOperation): string 
 };
 
 /** What is wrong, in words, or null. */
-export function judgeBank({ operations, ledger }: BankChapter): string | null {
+export function judgeBank({ operations, ledger }: BankPhase): string | null {
   const transfers = new Map<number, BankOperation>();
   for (const operation of operations)
     if (operation.action.kind === 'transfer') transfers.set(operation.action.id, operation);
 
   /** By the length of the ledger after each transfer. */
-  const places = new Map<number, Place>([[0, { id: 0, balances: new Array(ACCOUNTS).fill(0) }]]);
+  const locations = new Map<number, Place>([[0, { id: 0, balances: new Array(ACCOUNTS).fill(0) }]]);
   const found = new Set<number>();
   let bytes = 0;
-  let balances: readonly number[] = places.get(0)!.balances;
+  let balances: readonly number[] = locations.get(0)!.balances;
   for (const text of ledger.split(',').slice(0, -1)) {
     const id = Number(text);
     const operation = transfers.get(id);
@@ -43,7 +43,7 @@ export function judgeBank({ operations, ledger }: BankChapter): string | null {
     const { from, to, amount } = operation.action;
     balances = balances.map((balance, at) => balance + (at === to ? amount : 0) - (at === from ? amount : 0));
     bytes += text.length + 1;
-    places.set(bytes, { id, balances });
+    locations.set(bytes, { id, balances });
   }
 
   for (const operation of operations) {
@@ -51,7 +51,7 @@ export function judgeBank({ operations, ledger }: BankChapter): string | null {
     if (ending.kind !== 'answered') continue;
     const answer = ending.result;
     if (action.kind === 'transfer' && !found.has(action.id)) return `acknowledged and lost: ${describe(operation)}`;
-    const place = places.get(answer.ledgerBytes);
+    const place = locations.get(answer.ledgerBytes);
     if (place === undefined) return `no moment has a ledger of that length: ${describe(operation)}`;
     if (action.kind === 'transfer' && place.id !== action.id)
       return `${describe(operation)}, but the ledger has transfer ${place.id} there`;
@@ -60,7 +60,7 @@ export function judgeBank({ operations, ledger }: BankChapter): string | null {
     if (answer.balances.join() !== expected.join())
       return `${describe(operation)}, but the balances there were ${expected.join(' ')}`;
   }
-  return outOfOrder(operations, new Map([...places].map(([at, { id }]) => [id, at])));
+  return outOfOrder(operations, new Map([...locations].map(([at, { id }]) => [id, at])));
 }
 
 interface Effect {

@@ -15,10 +15,10 @@ const KEYS_OF_A_KIND = 3;
 const MIN_DEADLINE_MILLIS = 50;
 const MAX_DEADLINE_MILLIS = 3_000;
 /** A key that cannot be read for so long at the end of its chapter is unreadable. */
-const FINAL_PATIENCE_MILLIS = 60_000;
+const FINAL_TIMEOUT_MILLIS = 60_000;
 const BETWEEN_ATTEMPTS_MILLIS = 50;
 /** A cluster that acknowledges too few writes for so long does not serve. */
-const WRITE_PATIENCE_MILLIS = 60_000;
+const WRITE_TIMEOUT_MILLIS = 60_000;
 
 export interface LoadCounts {
   readonly acknowledgedWrites: number;
@@ -46,14 +46,14 @@ interface Planned {
 }
 
 /** What happens on some generations of keys, and on no others. */
-interface Chapter {
+interface Phase {
   readonly recorder: Recorder;
   readonly keys: Set<string>;
   /** Calls that have not ended. */
   open: number;
 }
 
-const emptyChapter = (): Chapter => ({ recorder: new Recorder(), keys: new Set(), open: 0 });
+const emptyPhase = (): Phase => ({ recorder: new Recorder(), keys: new Set(), open: 0 });
 
 interface LoadOptions {
   /** Makes the keys differ from those of any other load, for none is expected to be there. */
@@ -73,7 +73,7 @@ export class Load {
   readonly #events = new EventEmitter();
   readonly #prefix: string;
   readonly #observe: (call: Call) => void;
-  #chapter = emptyChapter();
+  #phase = emptyPhase();
   #clients: Promise<unknown> = Promise.resolve();
   #generation = 0;
   #serial = 0;
@@ -114,12 +114,12 @@ export class Load {
    */
   async moreWrites(count: number): Promise<void> {
     const target = this.counts.acknowledgedWrites + count;
-    const end = performance.now() + WRITE_PATIENCE_MILLIS;
-    const late = setTimeout(() => this.#events.emit('end'), WRITE_PATIENCE_MILLIS + 1);
+    const end = performance.now() + WRITE_TIMEOUT_MILLIS;
+    const late = setTimeout(() => this.#events.emit('end'), WRITE_TIMEOUT_MILLIS + 1);
     try {
       while (this.counts.acknowledgedWrites < target) {
         if (performance.now() > end)
-          throw new Error(`fewer than ${count} writes were acknowledged in ${WRITE_PATIENCE_MILLIS / 1000} s`);
+          throw new Error(`fewer than ${count} writes were acknowledged in ${WRITE_TIMEOUT_MILLIS / 1000} s`);
         await this.#nextEnd();
       }
     } finally {
@@ -128,9 +128,9 @@ export class Load {
   }
 
   /** Goes on with other keys. Resolves to everything that happened on those before, with a last read of each. */
-  async closeChapter(): Promise<Operation[]> {
-    const old = this.#chapter;
-    this.#chapter = emptyChapter();
+  async closePhase(): Promise<Operation[]> {
+    const old = this.#phase;
+    this.#phase = emptyPhase();
     this.nextGeneration();
     while (old.open > 0) await this.#nextEnd();
     const keys = old.keys.values();
@@ -146,7 +146,7 @@ export class Load {
   async finish(): Promise<Operation[]> {
     this.#stopped = true;
     await this.#clients;
-    const history = await this.closeChapter();
+    const history = await this.closePhase();
     await Promise.all([...this.#accesses, ...this.#readers].map((access) => access.close()));
     return history;
   }
@@ -170,30 +170,30 @@ export class Load {
       if (this.#stopped) return;
       const { key, action } = this.#readers.includes(access) ? this.#chooseRead(random) : this.#choose(name, random);
       const deadlineMillis = random.integer(MIN_DEADLINE_MILLIS, MAX_DEADLINE_MILLIS);
-      await this.#perform(this.#chapter, { name, access, key, action, deadlineMillis });
+      await this.#perform(this.#phase, { name, access, key, action, deadlineMillis });
     }
   }
 
   /** One call, recorded with the outcome the system claims for it. */
   async #perform(
-    chapter: Chapter,
+    phase: Phase,
     { name, access, key, action, deadlineMillis }: Planned & { readonly name: string; readonly access: StoreAccess },
   ): Promise<Said> {
-    chapter.keys.add(key);
-    chapter.open += 1;
+    phase.keys.add(key);
+    phase.open += 1;
     const startMillis = performance.now();
-    const pending = chapter.recorder.start(name, key, action);
+    const pending = phase.recorder.start(name, key, action);
     const said = await access.call(key, action, deadlineMillis);
     if (said.kind === 'answered') {
-      chapter.recorder.answered(pending, said.result);
+      phase.recorder.answered(pending, said.result);
       this.#countAnswer(key, action);
     } else {
-      chapter.recorder.failed(pending, said.kind);
+      phase.recorder.failed(pending, said.kind);
       this.counts[said.kind === 'unknown' ? 'unknown' : 'notExecuted'] += 1;
       this.errors.set(said.why, (this.errors.get(said.why) ?? 0) + 1);
     }
     this.#observe({ isWrite: action.kind !== 'get', startMillis, endMillis: performance.now(), said });
-    chapter.open -= 1;
+    phase.open -= 1;
     this.#events.emit('end');
     return said;
   }
@@ -243,13 +243,13 @@ export class Load {
     }
   }
 
-  async #readFinally(chapter: Chapter, name: string, access: StoreAccess, key: string): Promise<void> {
+  async #readFinally(phase: Phase, name: string, access: StoreAccess, key: string): Promise<void> {
     const action: Action = { kind: 'get' };
-    const end = performance.now() + FINAL_PATIENCE_MILLIS;
+    const end = performance.now() + FINAL_TIMEOUT_MILLIS;
     while (performance.now() < end) {
       await access.ready();
       const planned = { name, access, key, action, deadlineMillis: MAX_DEADLINE_MILLIS };
-      if ((await this.#perform(chapter, planned)).kind === 'answered') return;
+      if ((await this.#perform(phase, planned)).kind === 'answered') return;
       await pause(BETWEEN_ATTEMPTS_MILLIS);
     }
     throw new Error(`${key} cannot be read`);

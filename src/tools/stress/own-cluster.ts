@@ -1,8 +1,8 @@
 /** A cluster that is started for one run, and harmed once in each chapter. */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { ANYBODY } from '../../rpc/status-queries.ts';
 import { ScriptoriumError } from '../../errors.ts';
+import { ANYBODY } from '../../rpc/status-queries.ts';
 import { Cluster } from '../cluster/cluster.ts';
 import { FAULTS, type FaultName, MOUNTING_FAULTS, whole, writeMachine } from './faults.ts';
 import { Random } from './random.ts';
@@ -49,17 +49,17 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
     throw new ScriptoriumError('IO_ERROR', `the cluster did not start: ${cause.message}`, { cause });
   });
   const next = orderOf(options);
-  const pidsOf = (places: readonly { readonly id: string }[]): number[] =>
-    places.map(({ id }) => cluster.process(id).pid);
+  const pidsOf = (servers: readonly { readonly id: string }[]): number[] =>
+    servers.map(({ id }) => cluster.process(id).pid);
   return {
     clusterFile: cluster.clusterFile,
     workers: cluster.workers.map(({ address }) => address),
     access: ANYBODY,
     tls: undefined,
     prefix: '',
-    leastFaults: options.faults.length,
+    minFaults: options.faults.length,
     pids: () => ({ workers: pidsOf(cluster.workers), scribes: pidsOf(cluster.scribes) }),
-    chapter(timeline, served) {
+    phase(timeline, served) {
       const name = next();
       const random = new Random(options.seed + timeline.faults.length + 1);
       return timeline.during(

@@ -1,7 +1,8 @@
 /** The report of a run as a page: throughput and latency over time, each fault as a shaded part of it. */
-import { type Chart, formatClock, pageOf, timeAxis } from '../../web/report-page.ts';
+
 import { formatCount, formatMicros, formatShare, formatSpan } from '../../base/format.ts';
 import { median } from '../../base/median.ts';
+import { type Chart, formatClock, pageOf, timeAxis } from '../../web/report-page.ts';
 import { costsOf, explainSlowCalls, meaningOf } from './fault-costs.ts';
 import type { StressResult } from './run.ts';
 import { RECOVERY, type SlowShare, slowestCallsOf } from './slowest-calls.ts';
@@ -18,7 +19,7 @@ const VERDICTS: Readonly<Record<StressResult['verdict'], string>> = {
 
 /** A chart of latencies shows so long a part of the run, so that there is room for the name of each fault. */
 const PART_SECONDS = 120;
-const MOST_PARTS = 6;
+const MAX_PARTS = 6;
 
 const bandsOf = (faults: StressResult['faults']): NonNullable<Chart['bands']> =>
   faults.map(({ name, startSeconds, endSeconds }) => ({ from: startSeconds, to: endSeconds, label: name }));
@@ -29,7 +30,7 @@ function partsOf({ recorded: { perSecond } }: StressResult): number[] {
     Math.max(...perSecond.slice(from, from + PART_SECONDS).map(({ maxMicros }) => maxMicros));
   return Array.from({ length: Math.ceil(perSecond.length / PART_SECONDS) }, (_, part) => part * PART_SECONDS)
     .sort((left, right) => slowest(right) - slowest(left))
-    .slice(0, MOST_PARTS)
+    .slice(0, MAX_PARTS)
     .sort((left, right) => left - right);
 }
 
@@ -78,10 +79,10 @@ function memoryChart({ memory }: StressResult, x: Chart['x']): Chart {
     { name: 'largest scribe', values: memory.map(({ scribeBytes }) => mebibytes(scribeBytes)) },
   ].filter(({ values }) => values.some((value) => value !== null));
   const third = Math.ceil(memory.length / 3);
-  const usual = (values: readonly (number | null)[]): number =>
+  const typical = (values: readonly (number | null)[]): number =>
     Math.round(median(values.filter((it) => it !== null)) ?? 0);
   const changes = series.map(
-    ({ name, values }) => `${name} ${usual(values.slice(-2 * third, -third))} and ${usual(values.slice(-third))}`,
+    ({ name, values }) => `${name} ${typical(values.slice(-2 * third, -third))} and ${typical(values.slice(-third))}`,
   );
   const compared =
     memory.length < 3

@@ -3,12 +3,13 @@
  * happened in it is read once more, judged, written to files and forgotten, so a long run needs no more memory than a short
  * one. In the end some values of every chapter are read again, and the logs of the scribes are compared.
  */
-import type { Recorded } from '../load/recorder.ts';
+
 import { workerStatus } from '../../rpc/status-queries.ts';
-import { WrongAnswer } from './answers.ts';
-import { type BankChapter, BankLoad, keysOfBank } from './bank.ts';
 import { scriptorium } from '../cluster/command.ts';
 import { until } from '../cluster/until.ts';
+import type { Recorded } from '../load/recorder.ts';
+import { WrongAnswer } from './answers.ts';
+import { BankLoad, type BankPhase, keysOfBank } from './bank.ts';
 import { HistoryFiles } from './history-files.ts';
 import { judgeBank } from './judge-bank.ts';
 import { checkHistory } from './linearizability/check.ts';
@@ -39,7 +40,7 @@ export interface StressResult {
   /** Why it is not valid, in words. */
   readonly report: string;
   readonly calls: CallCounts;
-  readonly chapters: number;
+  readonly phases: number;
   readonly faults: readonly FaultRecord[];
   readonly recorded: Recorded;
   /** For each second, how busy the processors of the clients' machine were, from 0 to 1. */
@@ -70,7 +71,7 @@ class Stress {
   readonly #remover: ClientAccess;
   #verdict: StressResult['verdict'] = 'valid';
   #report = '';
-  #chapters = 0;
+  #phases = 0;
 
   constructor(options: StressOptions, target: Target, load: Load, bank: BankLoad, timeline: Timeline) {
     this.#options = options;
@@ -96,7 +97,7 @@ class Stress {
       verdict: this.#verdict,
       report: this.#report,
       calls: this.#timeline.calls,
-      chapters: this.#chapters,
+      phases: this.#phases,
       faults: this.#timeline.faults,
       recorded: this.#timeline.finish(),
       busyShares: this.#timeline.busyShares,
@@ -126,33 +127,33 @@ class Stress {
   async #harmAndJudge(): Promise<void> {
     const { seconds, signal, onFault } = this.#options;
     const isOver = (): boolean =>
-      this.#timeline.seconds >= seconds && this.#timeline.faults.length >= this.#target.leastFaults;
+      this.#timeline.seconds >= seconds && this.#timeline.faults.length >= this.#target.minFaults;
     this.#load.start();
     this.#bank.start();
     const served = (): Promise<void> => this.#load.moreWrites(WRITES_BETWEEN);
     await served();
     let judged = Promise.resolve();
     while (!isOver() && signal?.aborted !== true && this.#verdict === 'valid') {
-      const fault = await this.#target.chapter(this.#timeline, served);
+      const fault = await this.#target.phase(this.#timeline, served);
       if (fault !== null) onFault?.(fault);
       this.#memory.push(sampleMemory(this.#timeline.seconds, this.#target.pids()));
       // At most two chapters are in memory: the one that is judged and the one that goes on.
       await judged;
-      judged = this.#close(Promise.all([this.#load.closeChapter(), this.#bank.closeChapter()]));
+      judged = this.#close(Promise.all([this.#load.closePhase(), this.#bank.closePhase()]));
       judged.catch(() => {}); // awaited with the next one
     }
     await judged;
     if (signal?.aborted === true) this.#find('unknown', 'told to stop early; nothing wrong was found before');
   }
 
-  async #close(closed: Promise<[Operation[], BankChapter]>): Promise<void> {
+  async #close(closed: Promise<[Operation[], BankPhase]>): Promise<void> {
     const [operations, bank] = await closed;
-    this.#chapters += 1;
-    this.#files.write(this.#chapters, operations, bank.operations);
+    this.#phases += 1;
+    this.#files.write(this.#phases, operations, bank.operations);
     const { verdict, report } = checkHistory(operations);
     if (verdict !== 'valid') this.#find(verdict === 'invalid' ? 'invalid' : 'unknown', report);
     const wrong = judgeBank(bank);
-    if (wrong !== null) this.#find('invalid', `the bank of chapter ${this.#chapters}: ${wrong}`);
+    if (wrong !== null) this.#find('invalid', `the bank of chapter ${this.#phases}: ${wrong}`);
     const written = operations.filter(({ key, ending }) => key.startsWith('kept:') && ending.kind === 'answered');
     let kept = 0;
     for (const { key, action } of written) {

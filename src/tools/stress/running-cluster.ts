@@ -6,7 +6,7 @@ import { KEY_VALUE_STORE } from '../../kv/store/module.ts';
 import { type Contacts, findLeader } from '../../operator/control/members.ts';
 import type { Target } from './target.ts';
 
-const CHAPTER_MILLIS = 2_000;
+const PHASE_MILLIS = 2_000;
 
 /** Rejects with BAD_OPTION if the workers have another state machine than the key-value store, which would misread the calls. */
 export async function joinCluster(clusterFile: string, contacts: Contacts, tls: string | undefined): Promise<Target> {
@@ -22,9 +22,9 @@ export async function joinCluster(clusterFile: string, contacts: Contacts, tls: 
     access: contacts,
     tls,
     prefix: `stress-${randomHex(8)}:`,
-    leastFaults: 0,
+    minFaults: 0,
     pids: () => ({ workers: [], scribes: [] }),
-    chapter: (timeline, served) => timeline.watch(() => pause(CHAPTER_MILLIS).then(served)),
+    phase: (timeline, served) => timeline.watch(() => pause(PHASE_MILLIS).then(served)),
     end: async () => {},
   };
 }

@@ -13,10 +13,10 @@ export interface Target {
   /** Part of every key. No key of somebody else may have it. */
   readonly prefix: string;
   /** The run goes on until there were so many faults. */
-  readonly leastFaults: number;
+  readonly minFaults: number;
   /** Of the servers that run on this machine. */
   pids(): ServerPids;
   /** Lets a chapter pass, and resolves to its fault. `served` resolves when some more writes are acknowledged. */
-  chapter(timeline: Timeline, served: () => Promise<void>): Promise<FaultRecord | null>;
+  phase(timeline: Timeline, served: () => Promise<void>): Promise<FaultRecord | null>;
   end(): Promise<void>;
 }

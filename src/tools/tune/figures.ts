@@ -15,12 +15,12 @@ export function spread(figures: readonly number[]): number {
 
 export interface Range {
   readonly median: number;
-  readonly least: number;
-  readonly most: number;
+  readonly min: number;
+  readonly max: number;
 }
 
 /** Highest probability that the true median is outside a range. */
-const DOUBT = 0.05;
+const TOLERANCE = 0.05;
 
 /**
  * Returns the range that holds the true median with a probability of at least 95 %, however the figures are distributed:
@@ -33,14 +33,14 @@ export function rangeOfMedian(figures: readonly number[]): Range {
   let skipped = 0;
   // The probability that exactly `skipped` of the tosses show one side.
   let exactly = 2 ** -count;
-  while (2 * (outside + exactly) <= DOUBT) {
+  while (2 * (outside + exactly) <= TOLERANCE) {
     outside += exactly;
     exactly *= (count - skipped) / (skipped + 1);
     skipped += 1;
   }
   return {
     median: median(sorted),
-    least: skipped === 0 ? Number.NEGATIVE_INFINITY : sorted[skipped - 1]!,
-    most: skipped === 0 ? Number.POSITIVE_INFINITY : sorted[count - skipped]!,
+    min: skipped === 0 ? Number.NEGATIVE_INFINITY : sorted[skipped - 1]!,
+    max: skipped === 0 ? Number.POSITIVE_INFINITY : sorted[count - skipped]!,
   };
 }

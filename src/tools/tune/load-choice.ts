@@ -27,7 +27,7 @@ export const WORTH = 0.05;
 
 const inFlight = ({ outstanding, batch }: Point): number => outstanding * batch;
 
-const leastBy = (points: readonly Point[], figure: (point: Point) => number): Point | undefined =>
+const minBy = (points: readonly Point[], figure: (point: Point) => number): Point | undefined =>
   points.toSorted((left, right) => figure(left) - figure(right) || left.batch - right.batch)[0];
 
 /**
@@ -36,29 +36,29 @@ const leastBy = (points: readonly Point[], figure: (point: Point) => number): Po
  */
 export function chooseLoad(points: readonly Point[], goal: Goal): LoadChoice | null {
   const kept = points.filter(({ latencyMicros }) => keeps(goal, latencyMicros));
-  const best = leastBy(kept, ({ throughput }) => -throughput);
+  const best = minBy(kept, ({ throughput }) => -throughput);
   if (best !== undefined) {
-    const point = leastBy(
+    const point = minBy(
       kept.filter(({ throughput }) => throughput >= (1 - WORTH) * best.throughput),
       inFlight,
     );
     return { point: point ?? best, best, isKept: true };
   }
-  const point = leastBy(points, ({ latencyMicros }) => latencyMicros[goal?.percentile ?? 'p50']);
+  const point = minBy(points, ({ latencyMicros }) => latencyMicros[goal?.percentile ?? 'p50']);
   return point === undefined ? null : { point, best: point, isKept: false };
 }
 
 /** The first figures of a load may be wrong by this part. */
-const FIRST_DOUBT = 0.25;
+const FIRST_TOLERANCE = 0.25;
 
 /** The loads that may turn out to be the best when they are measured again. */
 export function contendersOf(points: readonly Point[], goal: Goal): readonly Point[] {
   const choice = chooseLoad(points, goal);
   if (choice === null) return [];
-  const loose = goal && { ...goal, belowMicros: goal.belowMicros * (1 + FIRST_DOUBT) };
-  const least = (1 - FIRST_DOUBT) * choice.best.throughput;
+  const loose = goal && { ...goal, belowMicros: goal.belowMicros * (1 + FIRST_TOLERANCE) };
+  const min = (1 - FIRST_TOLERANCE) * choice.best.throughput;
   return points.filter(
-    (point) => point === choice.point || (keeps(loose, point.latencyMicros) && point.throughput >= least),
+    (point) => point === choice.point || (keeps(loose, point.latencyMicros) && point.throughput >= min),
   );
 }
 

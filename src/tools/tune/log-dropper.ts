@@ -4,9 +4,9 @@
  * can follow.
  */
 import { createHash } from 'node:crypto';
-import { ANYBODY, connectTo } from '../../rpc/status-queries.ts';
-import { SnapshotUpload } from '../../rpc/snapshots.ts';
 import { ScriptoriumError } from '../../errors.ts';
+import { SnapshotUpload } from '../../rpc/snapshots.ts';
+import { ANYBODY, connectTo } from '../../rpc/status-queries.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { WorkerNode } from '../../worker/node.ts';
 

@@ -16,12 +16,12 @@ const throughputs = (values: readonly number[], points: readonly Point[], place:
   values.map((value) => points.find((point) => place(point) === value)?.throughput ?? null);
 
 /** Ticks at 1, 2 and 5 of each power of ten, for an axis of logarithms. */
-function ticksOfLatency(least: number, most: number): NonNullable<Chart['x']['ticks']> {
+function ticksOfLatency(min: number, max: number): NonNullable<Chart['x']['ticks']> {
   const ticks = [];
   for (let power = 0; power < 9; power += 1)
     for (const digit of [1, 2, 5]) {
       const at = Math.log10(digit) + power;
-      if (at >= least && at <= most) ticks.push({ at, label: latency(digit * 10 ** power) });
+      if (at >= min && at <= max) ticks.push({ at, label: latency(digit * 10 ** power) });
     }
   return ticks;
 }
@@ -31,7 +31,7 @@ function frontierChart(report: TuneReport): Chart {
   const percentile = goal?.percentile ?? 'p50';
   const place = ({ latencyMicros }: Point): number => Math.log10(latencyMicros[percentile]);
   const values = distinct(points.map(place));
-  const [least, most] = [values[0]!, values.at(-1)!];
+  const [min, max] = [values[0]!, values.at(-1)!];
   const best = frontierOf(points, percentile);
   const others = points.filter((point) => !best.includes(point) && point !== choice.point);
   return {
@@ -39,16 +39,14 @@ function frontierChart(report: TuneReport): Chart {
     note: 'Each dot is a load. The line joins those that no other load beats in both. Up and to the left is better.',
     unit: `${unitOf(report)}/s`,
     isConnected: true,
-    x: { label: `latency, ${percentile}`, values, ticks: ticksOfLatency(least, most) },
+    x: { label: `latency, ${percentile}`, values, ticks: ticksOfLatency(min, max) },
     series: [
       { name: 'best loads', values: throughputs(values, best, place) },
       { name: 'other loads', values: throughputs(values, others, place), isDots: true },
       { name: 'the choice', values: throughputs(values, [choice.point], place), isDots: true },
     ],
     bands:
-      goal === null
-        ? []
-        : [{ from: Math.min(most, Math.log10(goal.belowMicros)), to: most, label: `not ${goal.text}` }],
+      goal === null ? [] : [{ from: Math.min(max, Math.log10(goal.belowMicros)), to: max, label: `not ${goal.text}` }],
   };
 }
 
@@ -76,7 +74,7 @@ function heatMap(report: TuneReport): Table {
   const { points, goal, choice } = report;
   const percentile = goal?.percentile ?? 'p50';
   const batches = batchesOf(points);
-  const most = Math.max(...points.map(({ throughput }) => throughput));
+  const max = Math.max(...points.map(({ throughput }) => throughput));
   const rows = distinct(points.map(({ outstanding }) => outstanding)).map((outstanding) => ({
     outstanding,
     cells: batches.map((batch) => points.find((point) => point.batch === batch && point.outstanding === outstanding)),
@@ -90,7 +88,7 @@ function heatMap(report: TuneReport): Table {
       formatCount(outstanding),
       ...cells.map((point) => (point === undefined ? '' : cell(point))),
     ]),
-    shades: rows.map(({ cells }) => [0, ...cells.map((point) => (point?.throughput ?? 0) / most)]),
+    shades: rows.map(({ cells }) => [0, ...cells.map((point) => (point?.throughput ?? 0) / max)]),
   };
 }
 

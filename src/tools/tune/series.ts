@@ -1,7 +1,8 @@
 /** Measures one load again and again in short windows, and keeps the medians. */
+
+import { failedCalls } from '../bench/report.ts';
 import type { Latencies } from '../load/latencies.ts';
 import type { Recorded } from '../load/recorder.ts';
-import { failedCalls } from '../bench/report.ts';
 import { median, spread } from './figures.ts';
 import type { Point } from './load-choice.ts';
 import type { Load, Setting } from './subject.ts';

@@ -1,14 +1,15 @@
 /** What can be tuned: a program that calls a cluster, or one that embeds the journal. */
-import type { MeasuredSystem } from '../load/subject.ts';
+
 import { join } from 'node:path';
 import { WorkerNode } from '../../worker/node.ts';
-import { commandTarget } from '../load/command-target.ts';
 import { openLog, openTrimmed } from '../bench/subjects/journal-store.ts';
-import type { Store } from '../bench/subjects/store.ts';
-import type { Target } from '../load/load.ts';
-import type { TargetCluster } from '../bench/target-cluster.ts';
-import { keyValueWorkload } from '../load/workload.ts';
 import { UNOBSERVED } from '../bench/subjects/kv.ts';
+import type { Store } from '../bench/subjects/store.ts';
+import type { TargetCluster } from '../bench/target-cluster.ts';
+import { commandTarget } from '../load/command-target.ts';
+import type { Target } from '../load/load.ts';
+import type { MeasuredSystem } from '../load/subject.ts';
+import { keyValueWorkload } from '../load/workload.ts';
 import { LogDropper } from './log-dropper.ts';
 
 export interface Load {

@@ -7,9 +7,9 @@ import { ScriptoriumError } from '../../errors.ts';
 import { type DiskAlone, measureDiskAlone } from '../bench/disk-alone.ts';
 import { describeEnvironment, type Environment } from '../bench/environment.ts';
 import { type Limit, limitOfStep } from '../bench/findings.ts';
+import { measureTarget } from '../bench/report.ts';
 import { runLoad } from '../load/load.ts';
 import { OtherPrograms } from '../load/other-programs.ts';
-import { measureTarget } from '../bench/report.ts';
 import type { Goal } from './goal.ts';
 import { chooseLoad, contendersOf, isFarBeyond, isSameLoad, type LoadChoice, type Point } from './load-choice.ts';
 import { loadsFor } from './loads.ts';
@@ -54,7 +54,7 @@ export interface TuneReport {
   /** What each setting gave at the chosen load, the defaults first. */
   readonly settings: readonly SettingResult[];
   /** The best of these against the defaults, in pairs; null if the measurement ended before. */
-  readonly duel: { readonly setting: Setting; readonly verdict: Verdict } | null;
+  readonly abRun: { readonly setting: Setting; readonly verdict: Verdict } | null;
   /** What the chosen load waits for most; null if nothing tells. */
   readonly limit: Limit | null;
   /** The disk alone, before and after the measurement; null where it was not measured. */
@@ -77,7 +77,7 @@ const SETTINGS_UNTIL = 0.68;
 /** Length of a window. It is shortened so that there are at least three rounds. */
 const LONGEST_WINDOW_SECONDS = 0.6;
 const SHORTEST_WINDOW_SECONDS = 0.02;
-const LEAST_ROUNDS = 3;
+const MIN_ROUNDS = 3;
 /** Length of the load before each window, which does not count, as a part of the window. */
 const SETTLING_PART = 0.4;
 /** Length of the load that shows what limits the choice, as a part of the time. */
@@ -177,19 +177,19 @@ class Tuning {
     }
   }
 
-  async #compareSettings(load: Load): Promise<Pick<TuneReport, 'settings' | 'duel'>> {
+  async #compareSettings(load: Load): Promise<Pick<TuneReport, 'settings' | 'abRun'>> {
     const defaults = new Series(load);
     const fixed = this.#options.subject.settings.map((setting) => new Series(load, setting));
     await this.#takeTurns([defaults, ...fixed], SETTINGS_UNTIL);
     const settings = [defaults, ...fixed].flatMap(({ setting, point }) => (point === null ? [] : [{ setting, point }]));
     const throughput = ({ point }: Series): number => point?.throughput ?? 0;
     const best = fixed.toSorted((left, right) => throughput(right) - throughput(left))[0]?.setting ?? null;
-    if (best === null || this.#signal.aborted) return { settings, duel: null };
+    if (best === null || this.#signal.aborted) return { settings, abRun: null };
     const pair = [new Series(load), new Series(load, best)] as const;
     await this.#takeTurns(pair, 1);
     const [before, after] = [pair[0].throughputs, pair[1].throughputs];
     const ratios = after.map((throughput, round) => throughput / before[round]!).filter(Number.isFinite);
-    return { settings, duel: { setting: best, verdict: judge(ratios) } };
+    return { settings, abRun: { setting: best, verdict: judge(ratios) } };
   }
 
   /**
@@ -202,7 +202,7 @@ class Tuning {
     worthwhile: (series: Series) => boolean = () => true,
   ): Promise<void> {
     const end = this.#start + untilPart * this.#options.seconds * 1000;
-    const each = (end - performance.now()) / 1000 / all.filter(worthwhile).length / LEAST_ROUNDS;
+    const each = (end - performance.now()) / 1000 / all.filter(worthwhile).length / MIN_ROUNDS;
     const window = Math.min(LONGEST_WINDOW_SECONDS, Math.max(SHORTEST_WINDOW_SECONDS, each * (1 - SETTLING_PART)));
     for (let round = 1; all.some(worthwhile); round += 1) {
       for (const series of round % 2 === 1 ? all : all.toReversed()) {

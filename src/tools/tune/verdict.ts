@@ -15,7 +15,7 @@ export interface Verdict {
 /** `ratios`: for each pair of measurements, one right after the other, the throughput with fixed limits by the default. */
 export function judge(ratios: readonly number[]): Verdict {
   const ratio = rangeOfMedian(ratios);
-  if (ratio.least > 1 && ratio.median > 1 + WORTH) return { kind: 'behind', ratio };
-  const isLevel = ratio.median <= 1 + WORTH && ratio.most <= 1 + 2 * WORTH;
+  if (ratio.min > 1 && ratio.median > 1 + WORTH) return { kind: 'behind', ratio };
+  const isLevel = ratio.median <= 1 + WORTH && ratio.max <= 1 + 2 * WORTH;
   return { kind: isLevel ? 'level' : 'unsure', ratio };
 }

@@ -68,21 +68,21 @@ function whyThisManyPerCall(report: TuneReport): string {
 }
 
 /** Says why the table of settings and the verdict can differ: the best of many rough figures was also lucky. */
-function duelInWords({ duel }: TuneReport): readonly string[] {
-  if (duel === null || !Number.isFinite(duel.verdict.ratio.most)) return [];
-  const { median, least, most } = duel.verdict.ratio;
+function abRunInWords({ abRun }: TuneReport): readonly string[] {
+  if (abRun === null || !Number.isFinite(abRun.verdict.ratio.max)) return [];
+  const { median, min, max } = abRun.verdict.ratio;
   return [
-    `The table of other settings is rough, from a few rounds. Its best, ${settingInWords(duel.setting)}, was measured again in turns ` +
-      `with the defaults, and gave ${formatShare(median)} of their throughput (between ${formatShare(least)} and ${formatShare(most)}).`,
+    `The table of other settings is rough, from a few rounds. Its best, ${settingInWords(abRun.setting)}, was measured again in turns ` +
+      `with the defaults, and gave ${formatShare(median)} of their throughput (between ${formatShare(min)} and ${formatShare(max)}).`,
   ];
 }
 
 /** Says whether the defaults are good enough here. */
-function defaultsInWords({ subject, duel }: TuneReport): string {
+function defaultsInWords({ subject, abRun }: TuneReport): string {
   const defaults = `the defaults of ${NAMES[subject].owner}`;
-  if (duel === null) return 'The measurement ended before the defaults were compared with other settings.';
-  const { kind, ratio } = duel.verdict;
-  const other = settingInWords(duel.setting);
+  if (abRun === null) return 'The measurement ended before the defaults were compared with other settings.';
+  const { kind, ratio } = abRun.verdict;
+  const other = settingInWords(abRun.setting);
   if (kind === 'behind')
     return `With ${other}, throughput is ${formatShare(ratio.median - 1)} higher: ${defaults} are behind at this load.`;
   if (kind === 'level')
@@ -121,7 +121,7 @@ export function summaryOf(report: TuneReport): readonly string[] {
     `Best here: ${loadInWords(report, point)}. That gives ${gives}.`,
     ...(isKept ? [whyThisManyCalls(report), whyThisManyPerCall(report)] : []),
     ...(limit === null ? [] : [`What limits this load: ${limit.what}. What would help: ${limit.remedy}.`]),
-    ...duelInWords(report),
+    ...abRunInWords(report),
     defaultsInWords(report),
     ...(report.subject === 'cluster' ? [WITHOUT_SNAPSHOTS] : []),
     ...diskInWords(report),
@@ -129,7 +129,8 @@ export function summaryOf(report: TuneReport): readonly string[] {
 }
 
 /** The fixed setting that is clearly better than the defaults, or null. */
-const betterSetting = ({ duel }: TuneReport): Setting | null => (duel?.verdict.kind === 'behind' ? duel.setting : null);
+const betterSetting = ({ abRun }: TuneReport): Setting | null =>
+  abRun?.verdict.kind === 'behind' ? abRun.setting : null;
 
 /** What to paste into a program. */
 export function codeOf(report: TuneReport): string {

@@ -14,13 +14,13 @@ import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
 import { ByteReader } from '../byte-reader.ts';
 import { ByteWriter } from '../byte-writer.ts';
 import { decodeConfiguration, encodeConfiguration } from '../configuration.ts';
+import { FRAME_HEADROOM_BYTES, offerHeadroom } from '../frame-headroom.ts';
 import { countEntries, ENTRY_HEADER_BYTES, type EntryWriter, encodeEntry } from './entries.ts';
-import { FRAME_ROOM_BYTES, offerRoom } from '../frame-headroom.ts';
 import { MAX_CODE_BYTES, readCode, writeCode } from './machine-code.ts';
 
 export const BATCH_HEADER_BYTES = 56;
 /** Bytes that an EntryWriter must leave free in front of its entries for `encodeBatchInPlace`. */
-export const BATCH_ROOM_BYTES = FRAME_ROOM_BYTES + BATCH_HEADER_BYTES;
+export const BATCH_HEADROOM_BYTES = FRAME_HEADROOM_BYTES + BATCH_HEADER_BYTES;
 export const MAX_BODY_BYTES = MAX_BATCH_BYTES - BATCH_HEADER_BYTES;
 
 const MAGIC = 0x54414253;
@@ -62,21 +62,21 @@ export function encodeBatch(parts: BatchParts): Batch {
     bytes.set(piece, end);
     end += piece.length;
   }
-  sealBatch(bytes, new DataView(bytes.buffer, bytes.byteOffset), parts);
+  finishBatch(bytes, new DataView(bytes.buffer, bytes.byteOffset), parts);
   const { kind, term, firstIndex, count, timestampMillis } = parts;
   const batch: Batch = { kind, term, firstIndex, count, timestampMillis, bytes };
   return kind === 'configuration' ? { ...batch, configuration: readLoggedConfiguration(batch) } : batch;
 }
 
-/** Puts a batch header before the entries in `writer` without copying them. BATCH_ROOM_BYTES must be free there. */
+/** Puts a batch header before the entries in `writer` without copying them. BATCH_HEADROOM_BYTES must be free there. */
 export function encodeBatchInPlace(writer: EntryWriter, place: Omit<BatchHeader, 'group' | 'count'>): Batch {
   const { count, section } = writer.take();
   checkBodyBytes(section.length);
   const start = section.byteOffset - BATCH_HEADER_BYTES;
   const bytes = Buffer.from(section.buffer as ArrayBuffer, start, BATCH_HEADER_BYTES + section.length);
   const header = { ...place, count };
-  sealBatch(bytes, new DataView(bytes.buffer, bytes.byteOffset), header);
-  offerRoom(bytes);
+  finishBatch(bytes, new DataView(bytes.buffer, bytes.byteOffset), header);
+  offerHeadroom(bytes);
   return { ...header, bytes };
 }
 
@@ -86,7 +86,7 @@ function checkBodyBytes(bytes: number): void {
 }
 
 /** Writes the header and both checksums of a batch. `bytes` already holds the body. `view` covers the same memory. */
-function sealBatch(bytes: Uint8Array, view: DataView, header: BatchHeader): void {
+function finishBatch(bytes: Uint8Array, view: DataView, header: BatchHeader): void {
   writeBatchHeader(view, 0, bytes.length, header);
   view.setUint32(BODY_CRC_OFFSET, crc32c(bytes, BATCH_HEADER_BYTES, bytes.length), true);
   view.setUint32(HEADER_CRC_OFFSET, crc32c(bytes, 0, HEADER_CRC_OFFSET), true);

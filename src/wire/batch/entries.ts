@@ -21,16 +21,16 @@ const NO_BYTES = Buffer.alloc(0);
 /** Builds an entry section (an encoded list of entries) in a growing buffer. `take` returns it without copying. */
 export class EntryWriter {
   readonly #initialBytes: number;
-  readonly #roomBytes: number;
+  readonly #headroomBytes: number;
   #bytes = NO_BYTES;
   #end: number;
   #count = 0;
 
-  /** `initialBytes`: initial buffer size. `roomBytes`: bytes left free before the encoded entries, for a header. */
-  constructor(initialBytes = 4096, roomBytes = 0) {
-    this.#initialBytes = roomBytes + initialBytes;
-    this.#roomBytes = roomBytes;
-    this.#end = roomBytes;
+  /** `initialBytes`: initial buffer size. `headroomBytes`: bytes left free before the encoded entries, for a header. */
+  constructor(initialBytes = 4096, headroomBytes = 0) {
+    this.#initialBytes = headroomBytes + initialBytes;
+    this.#headroomBytes = headroomBytes;
+    this.#end = headroomBytes;
   }
 
   get count(): number {
@@ -38,7 +38,7 @@ export class EntryWriter {
   }
 
   get byteLength(): number {
-    return this.#end - this.#roomBytes;
+    return this.#end - this.#headroomBytes;
   }
 
   /**
@@ -66,9 +66,9 @@ export class EntryWriter {
   take(): { readonly count: number; readonly section: Uint8Array } {
     // If the log entries fill less than half of a large buffer, copy them to a smaller one: they may be kept for long.
     if (this.#bytes.length > Math.max(MAX_SPARE_BYTES, this.#end * 2)) this.#move(this.#end);
-    const taken = { count: this.#count, section: this.#bytes.subarray(this.#roomBytes, this.#end) };
+    const taken = { count: this.#count, section: this.#bytes.subarray(this.#headroomBytes, this.#end) };
     this.#bytes = NO_BYTES;
-    this.#end = this.#roomBytes;
+    this.#end = this.#headroomBytes;
     this.#count = 0;
     return taken;
   }
@@ -83,7 +83,7 @@ export class EntryWriter {
 
   #move(size: number): void {
     const moved = Buffer.allocUnsafe(size);
-    moved.set(this.#bytes.subarray(this.#roomBytes, this.#end), this.#roomBytes);
+    moved.set(this.#bytes.subarray(this.#headroomBytes, this.#end), this.#headroomBytes);
     this.#bytes = moved;
   }
 }

@@ -1,10 +1,10 @@
 /** Applies committed batches to the state machine. Runs each query once the index that it needs is applied (R19). */
 
 import type { Clock } from '../../base/clock.ts';
-import { type Batch, type Index, isNamingOrder, lastIndex, type Swap } from '../../core/types.ts';
+import { type Batch, type Index, isNamingCommand, lastIndex, type Swap } from '../../core/types.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
 import { type MachineBatch, machineBatch } from '../../machine/tasks.ts';
-import type { DeadlyEntries } from './poison-entries.ts';
+import type { PoisonEntries } from './poison-entries.ts';
 
 /** Maximum size in bytes of the log entries in one `apply` call. A larger batch gets a call of its own. */
 const RUN_BYTES = 512 * 1024;
@@ -17,8 +17,8 @@ const MAX_QUERIES = 1024;
 const SWEEP_MILLIS = 100;
 
 /** The thread that runs the state machine; see `MachineHost`. The simulator uses one that runs in virtual time. */
-export interface MachineThread {
-  onDeath(listener: (error: ScriptoriumError) => void): void;
+export interface ApplyTarget {
+  onCrash(listener: (error: ScriptoriumError) => void): void;
   apply(batches: readonly MachineBatch[]): PromiseLike<readonly (Uint8Array | null)[]>;
   swap(swap: Swap, index: Index): PromiseLike<void>;
   read(queries: readonly Uint8Array[]): PromiseLike<readonly (Uint8Array | ScriptoriumError)[]>;
@@ -46,7 +46,7 @@ export interface ApplierHandlers {
 }
 
 export class Applier {
-  readonly #host: MachineThread;
+  readonly #host: ApplyTarget;
   readonly #clock: Clock;
   readonly #handlers: ApplierHandlers;
   #cancelSweep: (() => void) | null = null;
@@ -56,7 +56,7 @@ export class Applier {
   #runs = 0;
   #applied: Index;
   #handed: Index;
-  readonly #deadly: DeadlyEntries;
+  readonly #poison: PoisonEntries;
   /** The last entry that ordered to replace the state machine, after this was done. */
   #swappedAt: Index = 0;
   #queries: Query[] = [];
@@ -65,16 +65,16 @@ export class Applier {
   #stopped: { readonly error: unknown } | null = null;
 
   /** `applied`: index of the last entry that the state machine has applied already, as part of a snapshot. */
-  constructor(host: MachineThread, clock: Clock, applied: Index, deadly: DeadlyEntries, handlers: ApplierHandlers) {
+  constructor(host: ApplyTarget, clock: Clock, applied: Index, poison: PoisonEntries, handlers: ApplierHandlers) {
     this.#taken = applied;
     this.#applied = applied;
     this.#handed = applied;
-    this.#deadly = deadly;
+    this.#poison = poison;
     this.#host = host;
     this.#clock = clock;
     this.#handlers = handlers;
     // The thread's death matters even if it was idle: a new thread has no state and must not serve reads (R19).
-    host.onDeath((error) => {
+    host.onCrash((error) => {
       if (this.#stopped === null) handlers.failed(error);
     });
   }
@@ -88,9 +88,9 @@ export class Applier {
     return this.#handed;
   }
 
-  /** Leaves out a deadly entry and all that follow, also when it is skipped: then the state machine starts again. */
+  /** Leaves out a poison entry and all that follow, also when it is skipped: then the state machine starts again. */
   push(batches: readonly Batch[]): void {
-    const stuckAt = this.#deadly.stuckAt ?? Number.POSITIVE_INFINITY;
+    const stuckAt = this.#poison.stuckAt ?? Number.POSITIVE_INFINITY;
     for (const batch of batches) {
       if (batch.firstIndex !== this.#taken + 1 || lastIndex(batch) >= stuckAt) continue;
       this.#queue.push(batch);
@@ -142,7 +142,7 @@ export class Applier {
           break;
         bytes += batch.bytes.length;
         if (wantsResults) wanted++;
-        batches.push(machineBatch(batch, wantsResults, this.#deadly.skippedIn(batch.firstIndex, lastIndex(batch))));
+        batches.push(machineBatch(batch, wantsResults, this.#poison.skippedIn(batch.firstIndex, lastIndex(batch))));
       }
       this.#run(this.#queue.splice(0, batches.length), batches);
     }
@@ -151,7 +151,7 @@ export class Applier {
   /** If the next entry orders to replace the state machine, does so after all earlier entries, and before any later one. */
   #mustSwap(): boolean {
     const { firstIndex: index, swap } = this.#queue[0] as Batch;
-    if (swap === undefined || this.#swappedAt === index || this.#deadly.skippedIn(index, index) !== undefined)
+    if (swap === undefined || this.#swappedAt === index || this.#poison.skippedIn(index, index) !== undefined)
       return false;
     if (this.#runs > 0) return true;
     this.#runs++;
@@ -166,7 +166,7 @@ export class Applier {
         if (this.#stopped !== null) return;
         // The order may be skipped by a later entry, so this worker goes on to read the log.
         if (isScriptoriumError(error) && error.code === 'CODE_MISSING') {
-          this.#deadly.stopBefore(index, error.message, !isNamingOrder(swap));
+          this.#poison.stopBefore(index, error.message, !isNamingCommand(swap));
           this.#handlers.failed(new ScriptoriumError('STATE_MACHINE_FAILED', error.message, { cause: error }));
         } else this.#handlers.failed(error);
       },

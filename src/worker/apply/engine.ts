@@ -4,10 +4,10 @@
  */
 import type { MachineCode, SnapshotBase, Term } from '../../core/types.ts';
 import type { CrashHistory } from '../../machine/crash-history.ts';
-import type { MachineThread } from './applier.ts';
+import type { ApplyTarget } from './applier.ts';
 
 /** What holds the state of a worker: the thread of a state machine, or the server of an engine. See `MachineHost`. */
-export interface StateHost extends MachineThread {
+export interface StateHost extends ApplyTarget {
   readonly machineName: string;
   readonly isNamed: boolean;
   readonly code: MachineCode;
@@ -24,7 +24,7 @@ export interface Engine {
   /** Whether that port asks for passwords. */
   readonly hasUsers: boolean;
   /** Starts a server with an empty state. Called again after the last one has stopped. */
-  start(deaths: CrashHistory): Promise<EngineHost>;
+  start(crashes: CrashHistory): Promise<EngineHost>;
 }
 
 export interface EngineHost extends StateHost {

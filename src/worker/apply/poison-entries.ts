@@ -5,7 +5,7 @@
 import type { Index } from '../../core/types.ts';
 import { ScriptoriumError } from '../../errors.ts';
 
-export class DeadlyEntries {
+export class PoisonEntries {
   readonly #skipped = new Set<Index>();
   #stuckAt: Index | null = null;
   #cause = '';
@@ -64,7 +64,7 @@ export class DeadlyEntries {
   }
 
   /** Why this worker serves nothing; null if it does. */
-  get trouble(): ScriptoriumError | null {
+  get unavailableReason(): ScriptoriumError | null {
     const at = this.#stuckAt;
     if (at === null) return null;
     if (!this.#maySkip) return new ScriptoriumError('HALTED', `this worker applies nothing: ${this.#cause}`);

@@ -23,7 +23,7 @@ export class WaitingReads {
   }
 
   /** Returns the number of the request for a read index. Returns null if there are too many; the reader then knows. */
-  add(query: Uint8Array, patienceMillis: number, reader: Reader): number | null {
+  add(query: Uint8Array, timeoutMillis: number, reader: Reader): number | null {
     if (this.#queryBytes + query.length > this.#maxBytes) {
       const waiting = `${this.#queryBytes} bytes of queries wait, the bound is ${this.#maxBytes}; slow down and retry`;
       reader.reject(new ScriptoriumError('OVERLOADED', waiting));
@@ -38,7 +38,7 @@ export class WaitingReads {
       resolve: (answer) => answered(() => reader.resolve(answer)),
       reject: (error) => answered(() => reader.reject(error)),
     };
-    this.#waiting.set(this.#next, { query, until: this.#clock.now() + patienceMillis, reader: counted });
+    this.#waiting.set(this.#next, { query, until: this.#clock.now() + timeoutMillis, reader: counted });
     return this.#next++;
   }
 

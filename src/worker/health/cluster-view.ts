@@ -1,16 +1,16 @@
 /** One worker's view of the cluster. A leader that has been silent for too long is left out. */
 
-import type { Lack } from '../../core/effects.ts';
+import type { MissingEntry } from '../../core/effects.ts';
 import { scribeKey } from '../../core/messages.ts';
 import { isVoteQuorum, votersOf } from '../../core/quorum.ts';
 import type { ScribeMember, StorageUuid, WorkerIdentity } from '../../core/types.ts';
-import type { WorkerMachine } from '../../core/worker/core.ts';
+import type { WorkerCore } from '../../core/worker/core.ts';
 import { ScriptoriumError } from '../../errors.ts';
 
-export interface Outlook {
+export interface ClusterView {
   readonly scribes: readonly (ScribeMember & { readonly isReached: boolean })[];
   /** Why this worker cannot serve reads and writes; null when it can. */
-  readonly trouble: ScriptoriumError | null;
+  readonly unavailableReason: ScriptoriumError | null;
   /** The current leader, which may be this worker itself; null if this worker knows of none. */
   readonly leader: (WorkerIdentity & { readonly term: number }) | null;
   readonly leads: boolean;
@@ -22,9 +22,9 @@ export interface Outlook {
 }
 
 /** A worker's view of the cluster before any scribe has answered. */
-export const outlookWithout = (trouble: ScriptoriumError): Outlook => ({
+export const unavailableView = (unavailableReason: ScriptoriumError): ClusterView => ({
   scribes: [],
-  trouble,
+  unavailableReason,
   leader: null,
   leads: false,
   tookOver: false,
@@ -35,16 +35,16 @@ export const outlookWithout = (trouble: ScriptoriumError): Outlook => ({
 /** After this many election timeouts without a leader, a worker reports the problem. Most elections end sooner. */
 const SILENCES = 4;
 
-export function outlookOf(machine: WorkerMachine, now: number): Outlook {
-  const { configuration, leader, role, halted, lack, heard, tookOver, commit, tail } = machine;
+export function clusterViewOf(core: WorkerCore, now: number): ClusterView {
+  const { configuration, leader, role, halted, missingEntry, heard, tookOver, commit, tail } = core;
   const leads = role === 'leader';
-  const isLed = leads || now - heard.at < SILENCES * heard.silenceMillis;
+  const isLed = leads || now - heard.at < SILENCES * heard.leaderTimeoutMillis;
   return {
     scribes: votersOf(configuration.configuration).map((scribe) => ({
       ...scribe,
-      isReached: machine.linked(scribeKey(scribe.storageUuid)),
+      isReached: core.linked(scribeKey(scribe.storageUuid)),
     })),
-    trouble: isLed && halted === null && lack === null ? null : whyNobodyServes(machine),
+    unavailableReason: isLed && halted === null && missingEntry === null ? null : whyNobodyServes(core),
     leader: isLed && leader !== null ? { ...leader.identity, term: leader.term } : null,
     leads,
     tookOver,
@@ -53,16 +53,16 @@ export function outlookOf(machine: WorkerMachine, now: number): Outlook {
   };
 }
 
-const whatIsMissing = ({ index, term, knownBy }: Lack): string =>
+const whatIsMissing = ({ index, term, knownBy }: MissingEntry): string =>
   `${knownBy} knows that entry ${index} of term ${term} is committed, and the scribes that elected this leader lack it`;
 
 /** The error if no worker can serve: committed entries are lost or unreadable (R31), or quorum or leader is missing. */
-export function whyNobodyServes(machine: WorkerMachine): ScriptoriumError {
-  const { configuration, halted, lack } = machine;
-  if (lack !== null) return new ScriptoriumError('HALTED', whatIsMissing(lack));
+export function whyNobodyServes(core: WorkerCore): ScriptoriumError {
+  const { configuration, halted, missingEntry } = core;
+  if (missingEntry !== null) return new ScriptoriumError('HALTED', whatIsMissing(missingEntry));
   if (halted !== null)
     return new ScriptoriumError('HALTED', `no scribe that answers can read entry ${halted}; nothing is skipped`);
-  const isReached = (uuid: StorageUuid): boolean => machine.linked(scribeKey(uuid));
+  const isReached = (uuid: StorageUuid): boolean => core.linked(scribeKey(uuid));
   if (isVoteQuorum(configuration.configuration, isReached))
     return new ScriptoriumError('NO_LEADER', 'no worker is known to lead at the moment');
   const voters = votersOf(configuration.configuration);

@@ -2,16 +2,16 @@
  * While this worker leads, sees that the log says which state machine it is for. Otherwise, tells in the log if the leader runs
  * other code for it: such workers may come to different states, and then they answer the same read differently.
  */
-import type { Log } from '../../base/log.ts';
-import { workerStatus } from '../../rpc/status-queries.ts';
+import type { Logger } from '../../base/log.ts';
+import { PeriodicTask, warnIn } from '../../base/periodic-task.ts';
 import type { Access } from '../../net/security.ts';
-import { RepeatedLook, warnIn } from '../../base/periodic-task.ts';
+import { workerStatus } from '../../rpc/status-queries.ts';
 
-const LOOK_MILLIS = 500;
+const POLL_MILLIS = 500;
 
 export interface CodeWatchOptions {
   readonly access: Access;
-  readonly log: Log;
+  readonly log: Logger;
   /** The hash of the module that runs here; null while none runs. */
   code(): string | null;
   /** Address of another worker that leads; null if this one does, or none is known. */
@@ -23,18 +23,18 @@ export interface CodeWatchOptions {
 export class CodeWatch {
   readonly #options: CodeWatchOptions;
   #asked: string | null = null;
-  readonly #looks: RepeatedLook;
+  readonly #polls: PeriodicTask;
 
   constructor(options: CodeWatchOptions) {
     this.#options = options;
-    this.#looks = new RepeatedLook(LOOK_MILLIS, () => this.#look(), warnIn(options.log));
+    this.#polls = new PeriodicTask(POLL_MILLIS, () => this.#poll(), warnIn(options.log));
   }
 
   stop(): void {
-    this.#looks.stop();
+    this.#polls.stop();
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     await this.#options.nameMachine().catch(() => {}); // another leader does it
     const { access, log, leader } = this.#options;
     const code = this.#options.code();

@@ -3,62 +3,62 @@
  * have removed data, and lets another worker lead if that one has more room.
  */
 import { systemClock } from '../../base/clock.ts';
-import type { Log } from '../../base/log.ts';
-import { isFull, memoryFull } from '../../status/memory-full.ts';
-import { workerStatus } from '../../rpc/status-queries.ts';
+import { Debounce } from '../../base/debounce.ts';
+import type { Logger } from '../../base/log.ts';
+import { PeriodicTask } from '../../base/periodic-task.ts';
 import type { Incarnation, Index } from '../../core/types.ts';
-import type { Access } from '../../net/security.ts';
 import type { MachineHost } from '../../machine/host.ts';
-import { News } from '../../base/debounce.ts';
-import { RepeatedLook } from '../../base/periodic-task.ts';
+import type { Access } from '../../net/security.ts';
+import { workerStatus } from '../../rpc/status-queries.ts';
+import { isFull, memoryFull } from '../../status/memory-full.ts';
 
-const LOOK_MILLIS = 1000;
+const POLL_MILLIS = 1000;
 /** Buffers that were removed may count until the second collection. */
 const MEASUREMENTS = 2;
 /** A measurement stops the state machine. After it, this many times as long must pass before the next one. */
 const PAUSES_BETWEEN = 10;
 /** Another worker has room if its state needed less than this at its last measurement, which may be a while ago. */
-const ROOM = 1 / 2;
+const HEADROOM = 1 / 2;
 
 export interface MemoryWatchOptions {
   readonly access: Access;
-  readonly log: Log;
+  readonly log: Logger;
   readonly host: Pick<MachineHost, 'memory' | 'appliedIndex' | 'collectGarbage'>;
   /** Addresses of the other workers; none while this one does not lead. */
   followers(): readonly string[];
-  handOver(to: Incarnation): Promise<unknown>;
+  transferLeadership(to: Incarnation): Promise<unknown>;
 }
 
 export class MemoryWatch {
   readonly #options: MemoryWatchOptions;
-  readonly #news = new News(false);
+  readonly #debounce = new Debounce(false);
   /** What was applied at the last measurement, how often it was measured, and the time before which there is no other. */
   #measured: { readonly index: Index; readonly times: number; readonly until: number } = {
     index: 0,
     times: 0,
     until: 0,
   };
-  readonly #looks: RepeatedLook;
+  readonly #polls: PeriodicTask;
 
   constructor(options: MemoryWatchOptions) {
     this.#options = options;
     // If the state machine has died, this watch ends with it.
-    this.#looks = new RepeatedLook(
-      LOOK_MILLIS,
-      () => this.#look(),
+    this.#polls = new PeriodicTask(
+      POLL_MILLIS,
+      () => this.#poll(),
       () => {},
     );
   }
 
   stop(): void {
-    this.#looks.stop();
+    this.#polls.stop();
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const { host, log } = this.#options;
     if (isFull(host.memory)) await this.#measure();
     const { memory } = host;
-    if (this.#news.isNews(isFull(memory), systemClock.now()))
+    if (this.#debounce.shouldReport(isFull(memory), systemClock.now()))
       log.warn({ memory }, isFull(memory) ? memoryFull(memory).message : 'the state machine has enough memory again');
     if (isFull(memory)) await this.#letOtherLead();
   }
@@ -75,9 +75,9 @@ export class MemoryWatch {
   }
 
   async #letOtherLead(): Promise<void> {
-    const { access, followers, handOver } = this.#options;
+    const { access, followers, transferLeadership } = this.#options;
     const statuses = await Promise.all(followers().map((address) => workerStatus(address, access)));
-    const fit = statuses.find((one) => one?.notReady === null && one.memory !== null && one.memory.share < ROOM);
-    if (fit) await handOver(fit.incarnation);
+    const fit = statuses.find((one) => one?.notReady === null && one.memory !== null && one.memory.share < HEADROOM);
+    if (fit) await transferLeadership(fit.incarnation);
   }
 }

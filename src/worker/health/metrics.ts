@@ -3,11 +3,11 @@
  * anyway. A crash of the state machine does not end the record.
  */
 import type { Clock } from '../../base/clock.ts';
-import { History } from '../../status/event-history.ts';
 import type { Role } from '../../core/effects.ts';
 import type { AppendReply, PeerKey } from '../../core/messages.ts';
 import { type Batch, lastIndex, type Term } from '../../core/types.ts';
 import type { KnownLeader } from '../../core/worker/state.ts';
+import { History } from '../../status/event-history.ts';
 import { Outcomes } from '../proposals/proposals.ts';
 import { ScribeDelays } from './scribe-delays.ts';
 import { Stages } from './stages.ts';
@@ -20,7 +20,7 @@ interface Position {
   readonly leader: KnownLeader | null;
 }
 
-export class WorkerRecord {
+export class WorkerMetrics {
   readonly stages = new Stages();
   readonly proposals = new Outcomes();
   readonly delays = new ScribeDelays();
@@ -51,10 +51,10 @@ export class WorkerRecord {
     );
   }
 
-  /** A batch that waited since `queuedSince` was encoded from `sealedAt` to `now`, and goes to the scribes. Times in ms. */
-  sent(batch: Batch, queuedSince: number, sealedAt: number, now: number): void {
-    this.stages.record('queue', (sealedAt - queuedSince) * 1000);
-    this.stages.record('encode', (now - sealedAt) * 1000);
+  /** A batch that waited since `queuedSince` was encoded from `encodedAt` to `now`, and goes to the scribes. Times in ms. */
+  sent(batch: Batch, queuedSince: number, encodedAt: number, now: number): void {
+    this.stages.record('queue', (encodedAt - queuedSince) * 1000);
+    this.stages.record('encode', (now - encodedAt) * 1000);
     this.delays.sent(lastIndex(batch), now);
   }
 
@@ -67,15 +67,15 @@ export class WorkerRecord {
 
   /** Notes elections and leaders. Called when the role, the term or the leader of this worker may have changed. */
   changed({ workerId, role, term, tookOver, leader }: Position): void {
-    const isNews = role !== this.#role || term !== this.#term;
+    const shouldReport = role !== this.#role || term !== this.#term;
     this.#role = role;
     this.#term = term;
-    if (isNews) this.delays.forget();
-    if (isNews && role === 'candidate') {
+    if (shouldReport) this.delays.forget();
+    if (shouldReport && role === 'candidate') {
       this.elections += 1;
       this.history.note('election', { term });
     }
-    if (isNews && role === 'leader') this.leaderships += 1;
+    if (shouldReport && role === 'leader') this.leaderships += 1;
     if (role === 'leader') this.history.led(workerId, term, tookOver ? 'handed over' : 'elected');
     else if (leader !== null) this.history.led(leader.identity.workerId, leader.term);
   }

@@ -2,21 +2,21 @@
  * While this worker leads, compares digests of the state with the other workers, and names in the log those whose state
  * differs. Two workers cannot know which of them is right, so both go on until an operator decides.
  */
-import type { Log } from '../../base/log.ts';
+import type { Logger } from '../../base/log.ts';
+import { PeriodicTask, warnIn } from '../../base/periodic-task.ts';
+import type { Incarnation, StateDigest } from '../../core/types.ts';
+import type { Access } from '../../net/security.ts';
+import { StatusLinks } from '../../rpc/status-links.ts';
 import { isScribe } from '../../rpc/status-queries.ts';
 import { describeDifference, findDifference } from '../../status/state-difference.ts';
 import type { WorkerStatus } from '../../status/status.ts';
-import { StatusLinks } from '../../rpc/status-links.ts';
-import type { Incarnation, StateDigest } from '../../core/types.ts';
-import type { Access } from '../../net/security.ts';
-import { RepeatedLook, warnIn } from '../../base/periodic-task.ts';
 
-const LOOK_MILLIS = 2000;
+const POLL_MILLIS = 2000;
 
 export interface StateComparisonOptions {
   readonly access: Access;
   readonly workerId: string;
-  readonly log: Log;
+  readonly log: Logger;
   digests(): readonly StateDigest[];
   /** Addresses of the other workers; none while this one does not lead. */
   followers(): readonly string[];
@@ -27,21 +27,21 @@ export class StateComparison {
   /** The workers that the log has named. */
   readonly #named = new Set<Incarnation>();
   #comparedAt = 0;
-  readonly #looks: RepeatedLook;
+  readonly #polls: PeriodicTask;
   readonly #followers: StatusLinks;
 
   constructor(options: StateComparisonOptions) {
     this.#options = options;
     this.#followers = new StatusLinks(options.access);
-    this.#looks = new RepeatedLook(LOOK_MILLIS, () => this.#look(), warnIn(options.log));
+    this.#polls = new PeriodicTask(POLL_MILLIS, () => this.#poll(), warnIn(options.log));
   }
 
   stop(): void {
-    this.#looks.stop();
+    this.#polls.stop();
     this.#followers.keepOnly([]);
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const followers = this.#options.followers();
     this.#followers.keepOnly(followers);
     const newest = this.#options.digests().at(-1)?.index ?? 0;

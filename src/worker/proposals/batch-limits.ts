@@ -18,8 +18,8 @@ export interface BatchLimits {
   readonly maxBatchesInFlight?: number | undefined;
 }
 
-export const BATCH_BYTES = { least: 4 * 1024, most: 1024 * 1024, usual: 128 * 1024 };
-export const BATCHES_IN_FLIGHT = { least: 1, most: 64, usual: 32 };
+export const BATCH_BYTES = { min: 4 * 1024, max: 1024 * 1024, default: 128 * 1024 };
+export const BATCHES_IN_FLIGHT = { min: 1, max: 64, default: 32 };
 const MAX_QUEUED_BYTES = 64 * 1024 * 1024;
 
 /** The leader, the scribes and the state machine can each work on a batch, if there is a processor for each. */
@@ -31,17 +31,15 @@ export const proposalLimits = (
   processors = availableParallelism(),
 ): ProposalLimits => ({
   stages: stagesOn(processors),
-  usualBatchBytes: checked('maxBatchBytes', maxBatchBytes, BATCH_BYTES),
-  maxBatchBytes: maxBatchBytes ?? BATCH_BYTES.most,
+  baseBatchBytes: checked('maxBatchBytes', maxBatchBytes, BATCH_BYTES),
+  maxBatchBytes: maxBatchBytes ?? BATCH_BYTES.max,
   maxBatchesInFlight: checked('maxBatchesInFlight', maxBatchesInFlight, BATCHES_IN_FLIGHT),
   maxQueuedBytes: MAX_QUEUED_BYTES,
 });
 
-function checked(name: string, given: number | undefined, { least, most, usual }: typeof BATCH_BYTES): number {
-  const value = given ?? usual;
-  if (Number.isInteger(value) && value >= least && value <= most) return value;
-  throw new ScriptoriumError(
-    'BAD_OPTION',
-    `${name} is a whole number from ${least} to ${most}; it was given as ${value}`,
-  );
+function checked(name: string, given: number | undefined, bounds: typeof BATCH_BYTES): number {
+  const { min, max } = bounds;
+  const value = given ?? bounds.default;
+  if (Number.isInteger(value) && value >= min && value <= max) return value;
+  throw new ScriptoriumError('BAD_OPTION', `${name} is a whole number from ${min} to ${max}; it was given as ${value}`);
 }

@@ -6,7 +6,7 @@ const RESULTS_BYTES = MAX_BATCH_RESULTS_BYTES / 4;
 
 export interface BatchSizes {
   /** Size in bytes up to which a batch may always grow. A batch of this size is worth its own write to the disk. */
-  readonly usualBatchBytes: number;
+  readonly baseBatchBytes: number;
   /** Size in bytes up to which it may grow under a heavy load. A larger proposal gets a batch of its own. */
   readonly maxBatchBytes: number;
   /** Number of batches that can be worked on at the same time. The load is spread over at least so many. */
@@ -25,15 +25,15 @@ export class BatchSize {
   }
 
   get limitBytes(): number {
-    const { usualBatchBytes, maxBatchBytes, stages } = this.#sizes;
+    const { baseBatchBytes, maxBatchBytes, stages } = this.#sizes;
     const grown = Math.min(this.#loadBytes / stages, RESULTS_BYTES / this.#resultsRatio, maxBatchBytes);
-    return Math.max(usualBatchBytes, grown);
+    return Math.max(baseBatchBytes, grown);
   }
 
   /** True if the load has made batches grow as far as they may. */
   get isFullyGrown(): boolean {
-    const { usualBatchBytes, maxBatchBytes } = this.#sizes;
-    return maxBatchBytes > usualBatchBytes && this.limitBytes === maxBatchBytes;
+    const { baseBatchBytes, maxBatchBytes } = this.#sizes;
+    return maxBatchBytes > baseBatchBytes && this.limitBytes === maxBatchBytes;
   }
 
   /** `bytes`: size of all proposals that have no answer yet. */

@@ -32,7 +32,7 @@ export class OwnProposal implements Proposal {
     return this.call.evenIfFull;
   }
 
-  get patienceMillis(): number {
+  get timeoutMillis(): number {
     return this.call.remainingMillis / 2;
   }
 

@@ -3,34 +3,34 @@ import type { Index } from '../../core/types.ts';
 import type { ScriptoriumError } from '../../errors.ts';
 
 /** An order to skip an entry takes effect when it is committed, one to swap the state machine when it is applied. */
-type OrderKind = 'skip' | 'swap';
+type AdminCommandKind = 'skip' | 'swap';
 
-interface Order {
-  readonly kind: OrderKind;
+interface AdminCommand {
+  readonly kind: AdminCommandKind;
   readonly index: Index;
   resolve(): void;
   reject(error: ScriptoriumError): void;
 }
 
-export class PendingOrders {
-  #orders: Order[] = [];
+export class PendingAdminCommands {
+  #adminCommands: AdminCommand[] = [];
 
   /** `index`: where the order is in the log. */
-  add(kind: OrderKind, index: Index): Promise<void> {
+  add(kind: AdminCommandKind, index: Index): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.#orders.push({ kind, index, resolve, reject });
+      this.#adminCommands.push({ kind, index, resolve, reject });
     });
   }
 
   /** All orders of this kind up to `index` have taken effect. */
-  done(kind: OrderKind, index: Index): void {
-    if (this.#orders.length === 0) return;
-    const isDone = (order: Order): boolean => order.kind === kind && order.index <= index;
-    for (const order of this.#orders) if (isDone(order)) order.resolve();
-    this.#orders = this.#orders.filter((order) => !isDone(order));
+  done(kind: AdminCommandKind, index: Index): void {
+    if (this.#adminCommands.length === 0) return;
+    const isDone = (order: AdminCommand): boolean => order.kind === kind && order.index <= index;
+    for (const order of this.#adminCommands) if (isDone(order)) order.resolve();
+    this.#adminCommands = this.#adminCommands.filter((order) => !isDone(order));
   }
 
   fail(error: () => ScriptoriumError): void {
-    for (const { reject } of this.#orders.splice(0)) reject(error());
+    for (const { reject } of this.#adminCommands.splice(0)) reject(error());
   }
 }

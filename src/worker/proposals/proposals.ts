@@ -5,7 +5,7 @@
 import type { Clock } from '../../base/clock.ts';
 import { type Batch, type Index, lastIndex } from '../../core/types.ts';
 import { type ErrorCode, ScriptoriumError } from '../../errors.ts';
-import { BATCH_ROOM_BYTES, encodeBatchInPlace } from '../../wire/batch/batch.ts';
+import { BATCH_HEADROOM_BYTES, encodeBatchInPlace } from '../../wire/batch/batch.ts';
 import { EntryWriter } from '../../wire/batch/entries.ts';
 import { splitResults } from '../../wire/results.ts';
 import { BatchSize, type BatchSizes } from './batch-size.ts';
@@ -25,7 +25,7 @@ export interface Proposal {
   /** True if a leader is to append the entries even if its memory is full. */
   readonly evenIfFull: boolean;
   /** How long the proposal may wait for a leader, in milliseconds. */
-  readonly patienceMillis: number;
+  readonly timeoutMillis: number;
   /** Copies the proposal's entries to `writer`. Called only while `propose` runs: their memory may be reused later. */
   write(writer: EntryWriter): void;
   settle(settlement: Settlement): void;
@@ -62,7 +62,7 @@ interface Forming {
 interface InFlight {
   readonly batch: Batch;
   readonly proposals: readonly Proposal[];
-  readonly sealedAt: number;
+  readonly encodedAt: number;
 }
 
 export class Proposals {
@@ -103,7 +103,7 @@ export class Proposals {
   get isHeldBack(): boolean {
     if (this.waiting !== 'some') return false;
     if (this.#size.isFullyGrown) return this.uncommitted > 0;
-    return this.uncommitted >= MAX_SMALL_BATCHES && this.#queuedBytes < this.#limits.usualBatchBytes;
+    return this.uncommitted >= MAX_SMALL_BATCHES && this.#queuedBytes < this.#limits.baseBatchBytes;
   }
 
   add(proposal: Proposal, clock: Pick<Clock, 'now'>): void {
@@ -116,7 +116,11 @@ export class Proposals {
     let forming = this.#forming.at(-1);
     const fits = forming !== undefined && forming.writer.byteLength + bytes <= this.#size.limitBytes;
     if (forming === undefined || !fits) {
-      forming = { writer: new EntryWriter(this.#typicalBytes, BATCH_ROOM_BYTES), proposals: [], since: clock.now() };
+      forming = {
+        writer: new EntryWriter(this.#typicalBytes, BATCH_HEADROOM_BYTES),
+        proposals: [],
+        since: clock.now(),
+      };
       this.#forming.push(forming);
     }
     proposal.write(forming.writer);
@@ -130,7 +134,7 @@ export class Proposals {
     this.#typicalBytes = Math.min(writer.byteLength, this.#size.limitBytes);
     this.#queuedBytes -= writer.byteLength;
     const batch = encodeBatchInPlace(writer, { kind: 'command', term, firstIndex, timestampMillis });
-    this.#uncommitted.push({ batch, proposals, sealedAt: now });
+    this.#uncommitted.push({ batch, proposals, encodedAt: now });
     this.#size.loaded(this.#queuedBytes + bytesOf(this.#uncommitted) + bytesOf(this.#committed));
     return { batch, queuedSince: since };
   }
@@ -161,7 +165,7 @@ export class Proposals {
     if (this.#displaced.length > 0) this.#displaced = this.#displaced.filter(decide);
     if (found === null) return null;
     this.#committed.push(found);
-    return (found as InFlight).sealedAt;
+    return (found as InFlight).encodedAt;
   }
 
   applied(batch: Batch, results: Uint8Array): void {

@@ -4,7 +4,7 @@ import type { Clock } from '../../base/clock.ts';
 /** Unused time that a leader may catch up on, so that a late timer does not slow down writes further. */
 const CATCH_UP_MILLIS = 50;
 
-export class Pace {
+export class WriteThrottle {
   readonly #clock: Pick<Clock, 'now' | 'setTimer'>;
   readonly #resume: () => void;
   #bytesPerMilli = Number.POSITIVE_INFINITY;

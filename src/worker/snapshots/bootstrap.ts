@@ -4,13 +4,13 @@
  */
 import { systemClock } from '../../base/clock.ts';
 import { formatBytes } from '../../base/format.ts';
-import type { Log } from '../../base/log.ts';
-import { connectTo } from '../../rpc/status-queries.ts';
-import { describeSnapshot } from '../../rpc/snapshots.ts';
+import type { Logger } from '../../base/log.ts';
 import type { PeerKey, ProbeReply } from '../../core/messages.ts';
 import type { Index, LoggedConfiguration } from '../../core/types.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../errors.ts';
 import type { Access } from '../../net/security.ts';
+import { describeSnapshot } from '../../rpc/snapshots.ts';
+import { connectTo } from '../../rpc/status-queries.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { StateHost } from '../apply/engine.ts';
 import { restoreFrom } from './restore.ts';
@@ -20,18 +20,18 @@ const AGAIN_MILLIS = 1000;
 /** Errors that no other scribe can cure. */
 const OWN_ERRORS: readonly ErrorCode[] = ['STATE_MACHINE_FAILED', 'SNAPSHOT_REFUSED', 'CODE_MISSING', 'CLOSED'];
 
-export interface FirstState {
+export interface InitialState {
   readonly configuration: LoggedConfiguration;
   /** The snapshot from which the state machine was restored; null if it is to apply the log from its first entry on. */
   readonly snapshot: Snapshot | null;
 }
 
-export interface FirstStateOptions {
+export interface BootstrapOptions {
   readonly access: Access;
   readonly host: StateHost;
   /** Index that the snapshot must cover: scribes have dropped the log up to there. 0: any state will do. */
   readonly needs: Index;
-  readonly log: Log;
+  readonly log: Logger;
   /** Returns the address at which a scribe is reached. */
   whereIs(scribe: PeerKey): string | null;
   /** Asks all linked scribes for a `ProbeReply`. */
@@ -44,15 +44,15 @@ interface Restoring {
   readBytes: number;
 }
 
-export class FirstStateSearch {
-  readonly #options: FirstStateOptions;
+export class Bootstrap {
+  readonly #options: BootstrapOptions;
   readonly #useless = new Set<PeerKey>();
   #needs: Index;
   #isBusy = false;
   #restoring: Restoring | null = null;
   #cancel: () => void = () => {};
 
-  constructor(options: FirstStateOptions) {
+  constructor(options: BootstrapOptions) {
     this.#options = options;
     this.#needs = options.needs;
     this.#askLater();
@@ -76,7 +76,7 @@ export class FirstStateSearch {
    * Resolves with null if this scribe does not help. Rejects with STATE_MACHINE_FAILED if the state machine cannot be
    * restored, with SNAPSHOT_REFUSED if it has no `restore`, and with CODE_MISSING if the log names another module.
    */
-  async heard(from: PeerKey, { configuration, logStart }: ProbeReply): Promise<FirstState | null> {
+  async heard(from: PeerKey, { configuration, logStart }: ProbeReply): Promise<InitialState | null> {
     if (this.#isBusy || this.#useless.has(from) || configuration.id.index === 0 || logStart.index < this.#needs)
       return null;
     this.#isBusy = true;

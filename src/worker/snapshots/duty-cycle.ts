@@ -7,7 +7,7 @@ import type { Clock } from '../../base/clock.ts';
 /** A rest lasts this many times as long as the work before it. */
 const REST_SHARE = 4;
 /** Shorter work goes on without a rest, since timers are no finer than this. */
-const LEAST_WORK_MILLIS = 2;
+const MIN_WORK_MILLIS = 2;
 /** Work that took longer has mostly waited, for a disk or another server. */
 const LONGEST_REST_MILLIS = 200;
 /** A worker that has served nothing for so long is idle: rests would make room for nobody. */
@@ -35,7 +35,7 @@ export class DutyCycle {
   }
 
   /** True while the work is spread, because the worker serves others and nothing is urgent. */
-  get makesRoom(): boolean {
+  get yields(): boolean {
     return !this.#demand.isUrgent() && !this.#isIdle();
   }
 
@@ -45,8 +45,8 @@ export class DutyCycle {
     for await (const item of items) {
       yield item;
       const worked = this.#clock.now() - since;
-      if (worked < LEAST_WORK_MILLIS) continue;
-      if (this.makesRoom) await this.#rest(Math.min(REST_SHARE * worked, LONGEST_REST_MILLIS));
+      if (worked < MIN_WORK_MILLIS) continue;
+      if (this.yields) await this.#rest(Math.min(REST_SHARE * worked, LONGEST_REST_MILLIS));
       since = this.#clock.now();
     }
   }

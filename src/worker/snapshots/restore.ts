@@ -1,7 +1,8 @@
 /** Restores a new state machine from a snapshot on a scribe. */
+
+import { namingCommand } from '../../machine/code.ts';
 import type { Connection } from '../../rpc/connection.ts';
 import { readSnapshot } from '../../rpc/snapshots.ts';
-import { namingOrder } from '../../machine/code.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { StateHost } from '../apply/engine.ts';
 
@@ -17,6 +18,6 @@ export async function restoreFrom(
 ): Promise<void> {
   const { code, machine } = snapshot;
   if (code !== null) await host.swap({ from: host.code, to: code }, 0);
-  else if (machine !== '') await host.swap(namingOrder(machine), 0); // without a name, any that can read the state may go on
+  else if (machine !== '') await host.swap(namingCommand(machine), 0); // without a name, any that can read the state may go on
   await host.restore(snapshot.id.index, through(readSnapshot(scribe, snapshot)));
 }

@@ -4,24 +4,24 @@
  * new ones.
  */
 import { systemClock } from '../../base/clock.ts';
-import type { Log } from '../../base/log.ts';
-import { connectTo, isScribe } from '../../rpc/status-queries.ts';
-import { describeSnapshot, orderSnapshot, readSnapshot, SnapshotUpload } from '../../rpc/snapshots.ts';
-import type { ScribeStatus } from '../../status/status.ts';
-import { StatusLinks } from '../../rpc/status-links.ts';
+import type { Logger } from '../../base/log.ts';
+import { PeriodicTask, warnIn } from '../../base/periodic-task.ts';
 import type { Access } from '../../net/security.ts';
+import { describeSnapshot, readSnapshot, requestSnapshot, SnapshotUpload } from '../../rpc/snapshots.ts';
+import { StatusLinks } from '../../rpc/status-links.ts';
+import { connectTo, isScribe } from '../../rpc/status-queries.ts';
+import type { ScribeStatus } from '../../status/status.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
-import type { Pace } from '../proposals/write-throttle.ts';
-import { RepeatedLook, warnIn } from '../../base/periodic-task.ts';
+import type { WriteThrottle } from '../proposals/write-throttle.ts';
 
-const LOOK_MILLIS = 1000;
+const POLL_MILLIS = 1000;
 /** The scribes are asked every so many looks. A scribe that lacks a snapshot may be the one that a commit needs. */
-const LOOKS_BETWEEN = 10;
+const POLLS_BETWEEN = 10;
 /** They are asked at once when this part of the allowed log has been committed since the last time. */
 const PART = 1 / 8;
 /** While a snapshot is taken, the log may grow freely by this many times the size at which one is taken. */
 const FREE_GROWTH = 2;
-const PACE_MILLIS = 100;
+const THROTTLE_MILLIS = 100;
 /** Writes never get slower than this part of their free rate: clients must not take a slow leader for a dead one. */
 const SLOWEST = 1 / 32;
 
@@ -32,7 +32,7 @@ export interface Leading {
   readonly workers: readonly string[];
   /** Bytes that were committed since this worker started. */
   readonly committedBytes: number;
-  readonly pace: Pick<Pace, 'limit'>;
+  readonly throttle: Pick<WriteThrottle, 'limit'>;
 }
 
 export interface SnapshotKeeperOptions {
@@ -43,21 +43,21 @@ export interface SnapshotKeeperOptions {
   leading(): Leading | null;
   /** Takes a snapshot on this worker. */
   take(): Promise<Snapshot>;
-  readonly log: Log;
+  readonly log: Logger;
 }
 
 export class SnapshotKeeper {
   readonly #options: SnapshotKeeperOptions;
   /** Committed bytes and scribes when these were last asked. */
   #asked: { readonly committedBytes: number; readonly scribes: string } | null = null;
-  #looks = 0;
-  readonly #repeated: RepeatedLook;
+  #polls = 0;
+  readonly #repeated: PeriodicTask;
   readonly #scribes: StatusLinks;
 
   constructor(options: SnapshotKeeperOptions) {
     this.#options = options;
     this.#scribes = new StatusLinks(options.access);
-    this.#repeated = new RepeatedLook(LOOK_MILLIS, () => this.#look(), warnIn(options.log));
+    this.#repeated = new PeriodicTask(POLL_MILLIS, () => this.#poll(), warnIn(options.log));
   }
 
   stop(): void {
@@ -65,7 +65,7 @@ export class SnapshotKeeper {
     this.#scribes.keepOnly([]);
   }
 
-  async #look(): Promise<void> {
+  async #poll(): Promise<void> {
     const leading = this.#options.leading();
     this.#scribes.keepOnly(leading?.scribes ?? []);
     if (leading === null) this.#asked = null;
@@ -81,10 +81,10 @@ export class SnapshotKeeper {
     const names = scribes.join(' ');
     const grown = Math.abs(committedBytes - (this.#asked?.committedBytes ?? 0)); // the count begins anew with a new leader
     const isTime =
-      ++this.#looks >= LOOKS_BETWEEN || this.#asked?.scribes !== names || grown > PART * this.#options.logBytes;
+      ++this.#polls >= POLLS_BETWEEN || this.#asked?.scribes !== names || grown > PART * this.#options.logBytes;
     if (!isTime) return false;
     this.#asked = { committedBytes, scribes: names };
-    this.#looks = 0;
+    this.#polls = 0;
     return true;
   }
 
@@ -98,9 +98,9 @@ export class SnapshotKeeper {
     const [newest, ...others] = answers.toSorted((one, other) => coveredBy(other.status) - coveredBy(one.status));
     if (newest === undefined) return;
     // A log that starts later needs a newer snapshot.
-    const lacking = others.filter(({ status }) => coveredBy(status) < covered && status.logStart.index <= covered);
+    const is_short = others.filter(({ status }) => coveredBy(status) < covered && status.logStart.index <= covered);
     await Promise.all(
-      lacking.map(({ at }) =>
+      is_short.map(({ at }) =>
         this.#copy(newest.at, at).catch((error: unknown) => {
           log.warn(
             { from: newest.at, to: at, error: String(error) },
@@ -112,8 +112,8 @@ export class SnapshotKeeper {
     // Writing a snapshot that is larger than the log would cost more than it saves.
     const enough = Math.max(logBytes, newest.status.snapshot?.bytes ?? 0);
     if (newest.status.logBytes < enough) return;
-    const endPacing = this.#paceWrites(enough);
-    const { id, bytes } = await this.#order(workers).finally(endPacing);
+    const endPacing = this.#throttleWrites(enough);
+    const { id, bytes } = await this.#request(workers).finally(endPacing);
     log.info({ index: id.index, bytes }, 'a snapshot was stored; the log before it is dropped');
   }
 
@@ -121,33 +121,33 @@ export class SnapshotKeeper {
    * Slows down writes, more and more, when the log grows by more than `FREE_GROWTH * logBytes` before the snapshot is stored.
    * On a busy machine, the snapshot would otherwise take longer than the disks have room. Returns a function that ends it.
    */
-  #paceWrites(logBytes: number): () => void {
+  #throttleWrites(logBytes: number): () => void {
     const since = systemClock.now();
     const first = this.#options.leading();
     if (first === null) return () => {};
     let freeRate: number | null = null;
-    const look = (): void => {
+    const poll = (): void => {
       const grown = (this.#options.leading()?.committedBytes ?? 0) - first.committedBytes;
       const excess = grown / logBytes - FREE_GROWTH;
       if (freeRate === null && excess > 0) {
         freeRate = (1000 * grown) / (systemClock.now() - since);
         this.#options.log.warn({ grown }, 'the log grows faster than a snapshot can be taken; writes are slowed down');
       }
-      if (freeRate !== null) first.pace.limit(freeRate * Math.max(SLOWEST, 2 ** -excess));
-      cancel = systemClock.setTimer(PACE_MILLIS, look);
+      if (freeRate !== null) first.throttle.limit(freeRate * Math.max(SLOWEST, 2 ** -excess));
+      cancel = systemClock.setTimer(THROTTLE_MILLIS, poll);
     };
-    let cancel = systemClock.setTimer(PACE_MILLIS, look);
+    let cancel = systemClock.setTimer(THROTTLE_MILLIS, poll);
     return () => {
       cancel();
-      first.pace.limit(Number.POSITIVE_INFINITY);
+      first.throttle.limit(Number.POSITIVE_INFINITY);
     };
   }
 
-  async #order(workers: readonly string[]): Promise<Snapshot> {
+  async #request(workers: readonly string[]): Promise<Snapshot> {
     for (const address of workers) {
       try {
         const worker = await connectTo(address, this.#options.access);
-        return await orderSnapshot(worker).finally(() => worker.close());
+        return await requestSnapshot(worker).finally(() => worker.close());
       } catch (error) {
         this.#options.log.debug({ address, error: String(error) }, 'another worker could not take a snapshot');
       }

@@ -3,20 +3,20 @@
  * scribes, so the copy that serves clients never waits for it.
  */
 
-import type { Connection } from '../../rpc/connection.ts';
-import { readClusterLog } from '../../rpc/log-reader.ts';
-import { describeSnapshot } from '../../rpc/snapshots.ts';
 import { type Index, lastIndex, type MachineCode, type SnapshotBase, type Swap } from '../../core/types.ts';
 import { ScriptoriumError } from '../../errors.ts';
-import type { Access } from '../../net/security.ts';
 import { isSameCode } from '../../machine/code.ts';
 import { MachineHost, type MachineHostOptions } from '../../machine/host.ts';
 import { type MachineBatch, machineBatch } from '../../machine/tasks.ts';
+import type { Access } from '../../net/security.ts';
+import type { Connection } from '../../rpc/connection.ts';
+import { readClusterLog } from '../../rpc/log-reader.ts';
+import { describeSnapshot } from '../../rpc/snapshots.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
-import type { DeadlyEntries } from '../apply/poison-entries.ts';
+import type { PoisonEntries } from '../apply/poison-entries.ts';
+import { baseAfter } from '../apply/snapshot-base.ts';
 import type { DutyCycle } from './duty-cycle.ts';
 import { restoreFrom } from './restore.ts';
-import { baseAfter } from '../apply/snapshot-base.ts';
 
 /**
  * Maximum size in bytes of the log entries in one `apply` call. A larger batch gets a call of its own. On a busy machine, the
@@ -25,12 +25,12 @@ import { baseAfter } from '../apply/snapshot-base.ts';
 const RUN_BYTES = 256 * 1024;
 
 /** New code is refused if its snapshot is this many times as large as that of the old code: it may never end. */
-const MOST_GROWTH = 10;
+const MAX_GROWTH = 10;
 const SMALL_SNAPSHOT_BLOCKS = 1000;
 
 export class Shadow {
   readonly #host: MachineHost;
-  readonly #deadly: DeadlyEntries;
+  readonly #poison: PoisonEntries;
   readonly #duty: DutyCycle;
   #base: SnapshotBase | null = null;
   #restoredIndex: Index = 0;
@@ -39,15 +39,15 @@ export class Shadow {
   #waitingBytes = 0;
   #applying: Promise<unknown> = Promise.resolve();
 
-  private constructor(host: MachineHost, deadly: DeadlyEntries, duty: DutyCycle) {
+  private constructor(host: MachineHost, poison: PoisonEntries, duty: DutyCycle) {
     this.#host = host;
-    this.#deadly = deadly;
+    this.#poison = poison;
     this.#duty = duty;
   }
 
   /** Rejects like `MachineHost.start`. */
-  static async start(machine: MachineHostOptions, deadly: DeadlyEntries, duty: DutyCycle): Promise<Shadow> {
-    return new Shadow(await MachineHost.start({ ...machine, isBackground: true }), deadly, duty);
+  static async start(machine: MachineHostOptions, poison: PoisonEntries, duty: DutyCycle): Promise<Shadow> {
+    return new Shadow(await MachineHost.start({ ...machine, isBackground: true }), poison, duty);
   }
 
   get canSnapshot(): boolean {
@@ -76,10 +76,10 @@ export class Shadow {
 
   /** Applies the log up to the last entry that the scribes know to be committed now. */
   async catchUp(access: Access, scribes: readonly string[]): Promise<void> {
-    const reading = { ...access, isGentle: () => this.#duty.makesRoom };
+    const reading = { ...access, isThrottled: () => this.#duty.yields };
     for await (const batch of this.#duty.spread(readClusterLog(reading, scribes, this.#base?.id))) {
       if (this.#waitingBytes + batch.bytes.length > RUN_BYTES) await this.#apply();
-      const skipped = this.#deadly.skippedIn(batch.firstIndex, lastIndex(batch));
+      const skipped = this.#poison.skippedIn(batch.firstIndex, lastIndex(batch));
       for (const index of skipped ?? []) this.#skipped.add(index);
       this.#checkSkipped(batch.skipped ?? 0);
       if (batch.swap !== undefined && skipped === undefined) await this.#swap(batch.swap, batch.firstIndex);
@@ -95,7 +95,7 @@ export class Shadow {
   async tryCode(to: MachineCode): Promise<void> {
     const before = await countBlocks(this.blocks(), Number.POSITIVE_INFINITY);
     await this.#swap({ from: this.#host.code, to }, this.#base?.id.index ?? 0);
-    await countBlocks(this.blocks(), MOST_GROWTH * before + SMALL_SNAPSHOT_BLOCKS);
+    await countBlocks(this.blocks(), MAX_GROWTH * before + SMALL_SNAPSHOT_BLOCKS);
   }
 
   /** Throws if the state was made by other code than the worker has, and the log does not say that this is right. */
@@ -107,7 +107,7 @@ export class Shadow {
 
   /** Throws if an operator has had an entry skipped that was applied here. */
   checkSkipped(): void {
-    for (const index of this.#deadly.skipped) if (index <= (this.#base?.id.index ?? 0)) this.#checkSkipped(index);
+    for (const index of this.#poison.skipped) if (index <= (this.#base?.id.index ?? 0)) this.#checkSkipped(index);
   }
 
   /** The module that runs now if the log names it, otherwise null. */

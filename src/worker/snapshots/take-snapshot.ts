@@ -1,25 +1,25 @@
 /** Works on a second copy of the state: stores a snapshot of it on the scribes, or tries other code on it. */
 import { createHash } from 'node:crypto';
 import { systemClock } from '../../base/clock.ts';
-import type { Connection } from '../../rpc/connection.ts';
-import { connectTo } from '../../rpc/status-queries.ts';
-import { describeSnapshot, SnapshotUpload } from '../../rpc/snapshots.ts';
 import type { MachineCode, SnapshotBase } from '../../core/types.ts';
 import { ScriptoriumError } from '../../errors.ts';
-import type { Access } from '../../net/security.ts';
 import type { MachineHostOptions } from '../../machine/host.ts';
+import type { Access } from '../../net/security.ts';
+import type { Connection } from '../../rpc/connection.ts';
+import { describeSnapshot, SnapshotUpload } from '../../rpc/snapshots.ts';
+import { connectTo } from '../../rpc/status-queries.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
-import type { DeadlyEntries } from '../apply/poison-entries.ts';
-import { type Demand, DutyCycle } from './duty-cycle.ts';
 import type { EngineHost, StateCopy } from '../apply/engine.ts';
+import type { PoisonEntries } from '../apply/poison-entries.ts';
+import { type Demand, DutyCycle } from './duty-cycle.ts';
 import { Shadow } from './shadow.ts';
 
-export interface SnapshotOrder {
+export interface SnapshotRequest {
   readonly access: Access;
   /** Addresses of the scribes that get the snapshot, as `host:port`. */
   readonly scribes: readonly string[];
   readonly machine: MachineHostOptions;
-  readonly deadly: DeadlyEntries;
+  readonly poison: PoisonEntries;
   /** The module that this worker was started with. */
   readonly code: MachineCode;
   /** Name of the state machine in `status`. */
@@ -33,12 +33,12 @@ export interface SnapshotOrder {
  * attempt. Rejects with SNAPSHOT_REFUSED if the state machine has no `snapshot`, with UNREACHABLE if no scribe answers, and
  * with the last scribe's error if none could store it.
  */
-export function takeSnapshot(order: SnapshotOrder, signal: AbortSignal): Promise<Snapshot> {
-  return withShadow(order, signal, async (shadow, scribes, newest) => {
+export function takeSnapshot(request: SnapshotRequest, signal: AbortSignal): Promise<Snapshot> {
+  return withShadow(request, signal, async (shadow, scribes, newest) => {
     if (newest !== null && newest.id.index === shadow.base?.id.index) return newest; // nothing has happened since
     const { base, loggedCode: code } = shadow;
     if (base === null) throw new ScriptoriumError('SNAPSHOT_REFUSED', 'the log is empty');
-    const described = { ...base, machine: code?.file ?? order.machineName, code };
+    const described = { ...base, machine: code?.file ?? request.machineName, code };
     return await store(scribes, described, shadow.blocks(), () => shadow.checkSkipped());
   });
 }
@@ -46,7 +46,7 @@ export function takeSnapshot(order: SnapshotOrder, signal: AbortSignal): Promise
 /** Like `takeSnapshot`, for a worker whose engine makes the copy of its state. */
 export async function takeEngineSnapshot(
   engine: EngineHost,
-  order: Pick<SnapshotOrder, 'access' | 'scribes'>,
+  request: Pick<SnapshotRequest, 'access' | 'scribes'>,
   signal: AbortSignal,
 ): Promise<Snapshot> {
   const copy = await copyUnlessAborted(engine, signal);
@@ -57,7 +57,7 @@ export async function takeEngineSnapshot(
   };
   signal.addEventListener('abort', end);
   try {
-    scribes = await connectToAll(order);
+    scribes = await connectToAll(request);
     signal.throwIfAborted();
     const stored = await Promise.all(scribes.map((scribe) => describeSnapshot(scribe).catch(() => null)));
     const covering = stored.find((snapshot) => snapshot !== null && snapshot.id.index >= copy.base.id.index);
@@ -84,14 +84,14 @@ function copyUnlessAborted(engine: EngineHost, signal: AbortSignal): Promise<Sta
  * Resolves if the state machine of another module takes over a copy of the state, and also applies the commands since the last
  * snapshot without dying. Rejects with the reason if not, and like `takeSnapshot`.
  */
-export async function trySwap(order: SnapshotOrder, to: MachineCode, signal: AbortSignal): Promise<void> {
-  const isSameAsBefore = await withShadow(order, signal, async (shadow, _, newest) => {
+export async function trySwap(request: SnapshotRequest, to: MachineCode, signal: AbortSignal): Promise<void> {
+  const isSameAsBefore = await withShadow(request, signal, async (shadow, _, newest) => {
     const [made, now] = [newest?.code?.hash, shadow.loggedCode?.hash];
     await shadow.tryCode(to);
     return made === now;
   });
   // The new code need only understand the snapshots of the code before it.
-  if (isSameAsBefore) await withShadow(order, signal, async () => {}, to);
+  if (isSameAsBefore) await withShadow(request, signal, async () => {}, to);
 }
 
 /**
@@ -99,12 +99,12 @@ export async function trySwap(order: SnapshotOrder, to: MachineCode, signal: Abo
  * commands since the last snapshot.
  */
 async function withShadow<T>(
-  order: SnapshotOrder,
+  request: SnapshotRequest,
   signal: AbortSignal,
   use: (shadow: Shadow, scribes: readonly Connection[], newest: Snapshot | null) => Promise<T>,
   code?: MachineCode,
 ): Promise<T> {
-  const scribes = await connectToAll(order);
+  const scribes = await connectToAll(request);
   let shadow: Shadow | null = null;
   const end = (): void => {
     void shadow?.stop();
@@ -112,16 +112,16 @@ async function withShadow<T>(
   };
   signal.addEventListener('abort', end);
   try {
-    shadow = await Shadow.start(order.machine, order.deadly, new DutyCycle(systemClock, order.demand));
+    shadow = await Shadow.start(request.machine, request.poison, new DutyCycle(systemClock, request.demand));
     signal.throwIfAborted();
     if (!shadow.canSnapshot) {
-      const message = `${order.machineName} has no \`snapshot\` and \`restore\`, so its state can only be built from the whole log`;
+      const message = `${request.machineName} has no \`snapshot\` and \`restore\`, so its state can only be built from the whole log`;
       throw new ScriptoriumError('SNAPSHOT_REFUSED', message);
     }
     const newest = await shadow.restore(scribes);
     if (code !== undefined) await shadow.tryCode(code);
-    await shadow.catchUp(order.access, order.scribes);
-    shadow.checkCode(order.code);
+    await shadow.catchUp(request.access, request.scribes);
+    shadow.checkCode(request.code);
     return await use(shadow, scribes, newest);
   } finally {
     signal.removeEventListener('abort', end);
@@ -133,7 +133,7 @@ async function withShadow<T>(
 async function connectToAll({
   access,
   scribes,
-}: Pick<SnapshotOrder, 'access' | 'scribes'>): Promise<readonly Connection[]> {
+}: Pick<SnapshotRequest, 'access' | 'scribes'>): Promise<readonly Connection[]> {
   const attempts = await Promise.allSettled(scribes.map((address) => connectTo(address, access)));
   const connected = attempts.flatMap((attempt) => (attempt.status === 'fulfilled' ? [attempt.value] : []));
   if (connected.length > 0) return connected;

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { ScribeEffects, ScribeEvent } from '../../../src/core/effects.ts';
 import type { Append, Message, PeerKey } from '../../../src/core/messages.ts';
-import { ScribeMachine } from '../../../src/core/scribe/core.ts';
+import { ScribeCore } from '../../../src/core/scribe/core.ts';
 import type { Batch, EntryId } from '../../../src/core/types.ts';
 import { at, batch, configuration } from '../worker/bench.ts';
 
@@ -11,7 +11,7 @@ import { at, batch, configuration } from '../worker/bench.ts';
 class Bench {
   now = 0;
   written = 0;
-  readonly machine: ScribeMachine;
+  readonly core: ScribeCore;
 
   constructor(term: number, terms: readonly number[]) {
     const runs = terms.map((each, position) => ({ term: each, firstIndex: position + 1 }));
@@ -26,11 +26,7 @@ class Bench {
       commit: at(0, 0),
       configurations: [{ id: at(1, 1), configuration }],
     };
-    this.machine = new ScribeMachine(
-      start,
-      { electionTimeoutMinMillis: 150, maxLeaseMillis: 0, presumedLeaseMillis: 0 },
-      0,
-    );
+    this.core = new ScribeCore(start, { electionTimeoutMinMillis: 150, maxLeaseMillis: 0, presumedLeaseMillis: 0 }, 0);
     this.step({ kind: 'linkUp', from: 'scribe:b', peer: { role: 'scribe', storageUuid: 'b', scribeId: 'b' } });
     for (const name of ['v', 'w']) {
       const identity = { workerId: name, incarnation: `${name}1`, address: `${name}:1` };
@@ -39,7 +35,7 @@ class Bench {
   }
 
   step(event: ScribeEvent): ScribeEffects {
-    const effects = this.machine.step(event, this.now);
+    const effects = this.core.step(event, this.now);
     this.written += effects.persists.length;
     return effects;
   }
@@ -57,7 +53,7 @@ class Bench {
   append(term: number, prev: EntryId, batches: readonly Batch[]): ScribeEffects {
     const message: Append = {
       kind: 'append',
-      silenceMillis: 0,
+      leaderTimeoutMillis: 0,
       leaseMillis: 0,
       term,
       incarnation: 'v1',
@@ -133,7 +129,14 @@ describe('a scribe', () => {
     const bench = new Bench(3, [1, 3]); // holds 2@3 where the leader of term 4 holds 2@4
     bench.append(4, at(2, 4), []);
     bench.durable();
-    const fetch = { kind: 'fetch', silenceMillis: 0, term: 4, incarnation: 'v1', source: 'b', upTo: at(2, 4) } as const;
+    const fetch = {
+      kind: 'fetch',
+      leaderTimeoutMillis: 0,
+      term: 4,
+      incarnation: 'v1',
+      source: 'b',
+      upTo: at(2, 4),
+    } as const;
     const [asked] = bench.receive('worker:v1', fetch).sends;
     assert.ok(asked?.to === 'scribe:b' && asked.message.kind === 'read');
     assert.deepEqual([asked.message.prev, asked.message.asOf], [at(2, 3), at(2, 4)]);
@@ -170,10 +173,10 @@ describe('a scribe', () => {
     assert.deepEqual(kinds(bench.append(2, at(1, 1), [batch(2, 1)])), []);
     // A batch said to be longer than the one held leaves a gap.
     assert.deepEqual(kinds(bench.append(2, at(2, 2), [{ ...batch(3, 2), count: 3 }, batch(6, 2)])), []);
-    assert.deepEqual(bench.machine.tail, at(3, 2));
+    assert.deepEqual(bench.core.tail, at(3, 2));
     const last = bench.receive('worker:v1', {
       kind: 'append',
-      silenceMillis: 0,
+      leaderTimeoutMillis: 0,
       leaseMillis: 0,
       term: 2,
       incarnation: 'v1',
@@ -183,7 +186,7 @@ describe('a scribe', () => {
       round: 0,
       echo: false,
     });
-    assert.deepEqual(bench.machine.commit, at(3, 2));
+    assert.deepEqual(bench.core.commit, at(3, 2));
     assert.deepEqual(kinds(last), ['commitHint']);
   });
 
@@ -191,14 +194,21 @@ describe('a scribe', () => {
     const bench = new Bench(3, [1, 3]);
     bench.append(4, at(3, 4), []);
     bench.durable();
-    const fetch = { kind: 'fetch', silenceMillis: 0, term: 4, incarnation: 'v1', source: 'b', upTo: at(3, 4) } as const;
+    const fetch = {
+      kind: 'fetch',
+      leaderTimeoutMillis: 0,
+      term: 4,
+      incarnation: 'v1',
+      source: 'b',
+      upTo: at(3, 4),
+    } as const;
     const [asked] = bench.receive('worker:v1', fetch).sends;
     assert.ok(asked?.message.kind === 'read');
     const { request, prev } = asked.message;
     assert.deepEqual(prev, at(2, 3));
     const reply = { kind: 'readReply', request, commit: at(0, 0), hint: at(0, 0), outcome: 'entries' } as const;
     assert.deepEqual(bench.receive('scribe:b', { ...reply, batches: [batch(3, 2)] }).persists, []);
-    assert.deepEqual(bench.machine.tail, at(2, 3));
+    assert.deepEqual(bench.core.tail, at(2, 3));
   });
 
   test('S27: what it has no room for it has not seen: it stores nothing, tells what it has, and goes on voting', () => {
@@ -212,7 +222,7 @@ describe('a scribe', () => {
     ] as const) {
       const message = {
         kind: 'append',
-        silenceMillis: 0,
+        leaderTimeoutMillis: 0,
         leaseMillis: 0,
         term: 2,
         incarnation: 'v1',
@@ -228,11 +238,11 @@ describe('a scribe', () => {
       assert.ok(reply?.kind === 'appendReply');
       assert.deepEqual([reply.durable, reply.conflict, reply.round], [at(3, 2), null, 7]);
     }
-    assert.deepEqual(bench.machine.tail, at(3, 2));
+    assert.deepEqual(bench.core.tail, at(3, 2));
     // A leader it has not heard of raises its term, which the reserve has room for.
     const newer = {
       kind: 'append',
-      silenceMillis: 0,
+      leaderTimeoutMillis: 0,
       leaseMillis: 0,
       term: 3,
       incarnation: 'w1',

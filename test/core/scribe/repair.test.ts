@@ -3,15 +3,15 @@ import assert from 'node:assert/strict';
 import { beforeEach, describe, test } from 'node:test';
 import type { ScribeEffects, ScribeEvent, ScribeStart } from '../../../src/core/effects.ts';
 import type { Message, PeerKey } from '../../../src/core/messages.ts';
-import { ScribeMachine } from '../../../src/core/scribe/core.ts';
+import { ScribeCore } from '../../../src/core/scribe/core.ts';
 import type { Batch, EntryId } from '../../../src/core/types.ts';
 import { at, batch, configuration } from '../worker/bench.ts';
 
 const ELECTION_MILLIS = 150;
 
 /** A scribe of term 1 that recovered this. */
-const recovered = (log: Pick<ScribeStart, 'tail' | 'commit' | 'configurations'>): ScribeMachine =>
-  new ScribeMachine(
+const recovered = (log: Pick<ScribeStart, 'tail' | 'commit' | 'configurations'>): ScribeCore =>
+  new ScribeCore(
     {
       scribeId: 'a',
       storageUuid: 'a',
@@ -26,16 +26,16 @@ const recovered = (log: Pick<ScribeStart, 'tail' | 'commit' | 'configurations'>)
   );
 
 describe('a scribe with entries 1 to 4 of term 1, 1 and 2 known to be committed', () => {
-  let machine: ScribeMachine;
+  let core: ScribeCore;
   let now = 0;
-  const step = (event: ScribeEvent): ScribeEffects => machine.step(event, now);
+  const step = (event: ScribeEvent): ScribeEffects => core.step(event, now);
   const receive = (from: PeerKey, message: Message): ScribeEffects => step({ kind: 'message', from, message });
   const readAfter = (prev: EntryId): ScribeEffects =>
     receive('worker:v1', { kind: 'read', request: 1, prev, asOf: null, maxBytes: 1000 });
   const append = (prev: EntryId, batches: readonly Batch[], term = 1, commit = 0): ScribeEffects =>
     receive('worker:v1', {
       kind: 'append',
-      silenceMillis: 0,
+      leaderTimeoutMillis: 0,
       term,
       incarnation: 'v1',
       prev,
@@ -57,7 +57,7 @@ describe('a scribe with entries 1 to 4 of term 1, 1 and 2 known to be committed'
 
   beforeEach(() => {
     now = 0;
-    machine = recovered({ tail: at(4, 1), commit: at(2, 1), configurations: [{ id: at(1, 1), configuration }] });
+    core = recovered({ tail: at(4, 1), commit: at(2, 1), configurations: [{ id: at(1, 1), configuration }] });
     for (const name of ['b', 'c'])
       step({ kind: 'linkUp', from: `scribe:${name}`, peer: { role: 'scribe', storageUuid: name, scribeId: name } });
     const identity = { workerId: 'v', incarnation: 'v1', address: 'v:1' };
@@ -108,9 +108,9 @@ describe('a scribe with entries 1 to 4 of term 1, 1 and 2 known to be committed'
 
   test('R29: word of damage that comes when another entry stands there, or none, is no damage of the log', () => {
     step({ kind: 'damaged', from: 4, to: 9 });
-    assert.deepEqual(machine.damaged, [{ from: 4, to: 4 }]);
+    assert.deepEqual(core.damaged, [{ from: 4, to: 4 }]);
     step({ kind: 'damaged', from: 6, to: 9 });
-    assert.deepEqual(machine.damaged, [{ from: 4, to: 4 }]);
+    assert.deepEqual(core.damaged, [{ from: 4, to: 4 }]);
   });
 
   test('R29: a part that nobody can give does not keep the next one from being asked for', () => {
@@ -143,9 +143,9 @@ describe('a scribe with entries 1 to 4 of term 1, 1 and 2 known to be committed'
     const second = asked(foreign);
     assert.equal(second.peer, 'scribe:c');
     assert.deepEqual(answer(second.peer, second.request, [batch(3, 1)]).repairs, [batch(3, 1)]);
-    assert.deepEqual(machine.damaged, [{ from: 3, to: 3 }]);
+    assert.deepEqual(core.damaged, [{ from: 3, to: 3 }]);
     step({ kind: 'repaired', batch: batch(3, 1) });
-    assert.deepEqual(machine.damaged, []);
+    assert.deepEqual(core.damaged, []);
   });
 
   test('R29: once all have been asked in vain it waits before it begins anew', () => {
@@ -161,23 +161,23 @@ describe('a scribe with entries 1 to 4 of term 1, 1 and 2 known to be committed'
   test('S07 R29: a later leader that has another entry there ends the damage', () => {
     step({ kind: 'damaged', from: 4, to: 4 });
     append(at(3, 1), [batch(4, 2)], 2);
-    assert.deepEqual(machine.damaged, []);
+    assert.deepEqual(core.damaged, []);
   });
 });
 
 describe('a scribe that cannot read its newest configuration', () => {
-  let machine: ScribeMachine;
-  const step = (event: ScribeEvent): ScribeEffects => machine.step(event, 1000);
+  let core: ScribeCore;
+  const step = (event: ScribeEvent): ScribeEffects => core.step(event, 1000);
   const receive = (from: PeerKey, message: Message): ScribeEffects => step({ kind: 'message', from, message });
   const lost = { id: at(2, 1), configuration: null };
   const identity = { workerId: 'v', incarnation: 'v1', address: 'v:1' };
   const start = (configurations: ScribeStart['configurations']): void => {
-    machine = recovered({ tail: at(3, 1), commit: at(3, 1), configurations });
+    core = recovered({ tail: at(3, 1), commit: at(3, 1), configurations });
     step({ kind: 'linkUp', from: 'worker:v1', peer: { role: 'worker', identity } });
   };
   const heartbeat: Message = {
     kind: 'append',
-    silenceMillis: 0,
+    leaderTimeoutMillis: 0,
     term: 1,
     incarnation: 'v1',
     prev: at(3, 1),
@@ -202,7 +202,7 @@ describe('a scribe that cannot read its newest configuration', () => {
 
   test('R29 R26: neither votes nor acknowledges by an older one, and asks the others of that one for the newest', () => {
     start([{ id: at(1, 1), configuration }, lost]);
-    assert.equal(machine.standing, 'unsure');
+    assert.equal(core.standing, 'unsure');
     assert.equal(vote(), 'storage');
     assert.deepEqual(kinds(receive('worker:v1', heartbeat)), ['probeReply']);
     const { sends } = step({ kind: 'damaged', from: 2, to: 2 });
@@ -228,13 +228,13 @@ describe('a scribe that cannot read its newest configuration', () => {
     start([{ id: at(1, 1), configuration }, lost]);
     step({ kind: 'damaged', from: 2, to: 2 });
     step({ kind: 'repaired', batch: batch(2, 1, 'configuration') });
-    assert.equal(machine.standing, 'ok');
+    assert.equal(core.standing, 'ok');
     assert.equal(vote(), 'granted');
   });
 
   test('R29: does not need one that a newer configuration has replaced', () => {
     start([lost, { id: at(3, 1), configuration }]);
-    assert.equal(machine.standing, 'ok');
+    assert.equal(core.standing, 'ok');
     assert.equal(vote(), 'granted');
   });
 });

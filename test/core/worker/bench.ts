@@ -2,7 +2,7 @@
 import type { WorkerEffects, WorkerOptions } from '../../../src/core/effects.ts';
 import type { Message, PeerKey, ProbeReply, Read, ReadReply } from '../../../src/core/messages.ts';
 import { type Batch, type EntryId, ORIGIN } from '../../../src/core/types.ts';
-import { WorkerMachine } from '../../../src/core/worker/core.ts';
+import { WorkerCore } from '../../../src/core/worker/core.ts';
 
 const SCRIBES = ['a', 'b', 'c'] as const;
 export const at = (index: number, term: number): EntryId => ({ index, term });
@@ -23,12 +23,12 @@ export const batch = (firstIndex: number, term: number, kind: Batch['kind'] = 'c
 /** A worker with links to three scribes and another worker, and its own clock. */
 export class Bench {
   now = 0;
-  readonly machine: WorkerMachine;
+  readonly core: WorkerCore;
   readonly #leaseMillis: number;
 
   constructor(leaseMillis = 0, options: Partial<WorkerOptions> = {}) {
     this.#leaseMillis = leaseMillis;
-    this.machine = new WorkerMachine({
+    this.core = new WorkerCore({
       identity: { workerId: 'w', incarnation: 'w1', address: 'w:1' },
       configuration: { id: at(1, 1), configuration },
       options: {
@@ -59,25 +59,25 @@ export class Bench {
     });
     for (const name of SCRIBES) {
       const peer = { role: 'scribe', storageUuid: name, scribeId: name } as const;
-      this.machine.step({ kind: 'linkUp', from: `scribe:${name}`, peer }, 0);
+      this.core.step({ kind: 'linkUp', from: `scribe:${name}`, peer }, 0);
     }
     this.linkWorker('v1');
   }
 
   linkWorker(incarnation: string): WorkerEffects {
     const peer = { role: 'worker', identity: { workerId: 'v', incarnation, address: 'v:1' } } as const;
-    return this.machine.step({ kind: 'linkUp', from: `worker:${incarnation}`, peer }, this.now);
+    return this.core.step({ kind: 'linkUp', from: `worker:${incarnation}`, peer }, this.now);
   }
 
   receive(from: PeerKey, message: Message): WorkerEffects {
-    return this.machine.step({ kind: 'message', from, message }, this.now);
+    return this.core.step({ kind: 'message', from, message }, this.now);
   }
 
   /** Of the worker `incarnation`, which leads `term`. */
   append(term: number, prev: EntryId, batches: readonly Batch[], commit: number, incarnation = 'v1'): WorkerEffects {
     return this.receive(`worker:${incarnation}`, {
       kind: 'append',
-      silenceMillis: 0,
+      leaderTimeoutMillis: 0,
       leaseMillis: 0,
       term,
       incarnation,
@@ -92,8 +92,8 @@ export class Bench {
   /** Let time pass until the machine probes; the round it asks with. */
   campaign(): number {
     for (;;) {
-      this.now = this.machine.wakeAt;
-      const { sends } = this.machine.step({ kind: 'tick' }, this.now);
+      this.now = this.core.wakeAt;
+      const { sends } = this.core.step({ kind: 'tick' }, this.now);
       const probe = sends.find(({ message }) => message.kind === 'probe');
       if (probe?.message.kind === 'probe') return probe.message.round;
     }
@@ -113,7 +113,7 @@ export class Bench {
 
   /** A scribe's word, in the leader's own term, that it holds everything up to `durable`; of the append of a `round`. */
   acknowledge(from: PeerKey, durable: EntryId, conflict: EntryId | null = null, round = 0): WorkerEffects {
-    const { term } = this.machine;
+    const { term } = this.core;
     const micros = { fsyncMicros: 0 };
     return this.receive(from, {
       kind: 'appendReply',
@@ -129,7 +129,7 @@ export class Bench {
 
   linkScribe(storageUuid: string, scribeId = storageUuid): WorkerEffects {
     const peer = { role: 'scribe', storageUuid, scribeId } as const;
-    return this.machine.step({ kind: 'linkUp', from: `scribe:${storageUuid}`, peer }, this.now);
+    return this.core.step({ kind: 'linkUp', from: `scribe:${storageUuid}`, peer }, this.now);
   }
 
   probeReply(from: PeerKey, round: number, tail: EntryId, term = tail.term): Read | undefined {

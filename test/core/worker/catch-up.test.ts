@@ -47,7 +47,7 @@ class Reader extends Bench {
   }
 
   fetch(source: string, upTo: EntryId): readonly Asked[] {
-    const fetch: Fetch = { kind: 'fetch', silenceMillis: 0, term: upTo.term, incarnation: 'v1', source, upTo };
+    const fetch: Fetch = { kind: 'fetch', leaderTimeoutMillis: 0, term: upTo.term, incarnation: 'v1', source, upTo };
     return asked(this.receive('worker:v1', fetch));
   }
 
@@ -62,12 +62,12 @@ class Reader extends Bench {
   }
 
   lose(from: PeerKey): WorkerEffects {
-    return this.machine.step({ kind: 'linkDown', from }, this.now);
+    return this.core.step({ kind: 'linkDown', from }, this.now);
   }
 
   tick(): WorkerEffects {
-    this.now = this.machine.wakeAt;
-    return this.machine.step({ kind: 'tick' }, this.now);
+    this.now = this.core.wakeAt;
+    return this.core.step({ kind: 'tick' }, this.now);
   }
 
   /** Answer everything, newest or oldest first, until nothing is asked any more; how often each donor was asked. */
@@ -102,7 +102,7 @@ describe('a candidate whose donor fails', () => {
     const [read] = asked(reader.tick()) as [Asked];
     assert.deepEqual([read.to, read.read.prev, read.read.asOf], [B, ORIGIN, at(4, 2)]);
     const effects = reader.answer(read, new Donor('b', TEN.slice(0, 6), at(4, 2)));
-    assert.deepEqual(reader.machine.tail, at(4, 2));
+    assert.deepEqual(reader.core.tail, at(4, 2));
     const [probe] = sent(effects, 'probe');
     const answer = reader.probeAnswer(probe?.round as number, at(9, 2));
     reader.receive(B, { ...answer, tail: at(6, 2), commit: at(4, 2) });
@@ -114,12 +114,12 @@ describe('a candidate whose donor fails', () => {
     const reader = new Reader();
     const [read] = reader.stand([A, at(9, 2)], [B, at(6, 2), at(4, 2)]) as [Asked];
     for (let turn = 0; turn < 100; turn++) {
-      reader.now = reader.machine.wakeAt - 1;
-      reader.machine.step({ kind: 'moving', from: A }, reader.now);
-      assert.deepEqual(asked(reader.machine.step({ kind: 'tick' }, reader.now + 1)), []);
+      reader.now = reader.core.wakeAt - 1;
+      reader.core.step({ kind: 'moving', from: A }, reader.now);
+      assert.deepEqual(asked(reader.core.step({ kind: 'tick' }, reader.now + 1)), []);
     }
     reader.finish([read], { [A]: new Donor('a', TEN.slice(0, 9)) });
-    assert.deepEqual(reader.machine.tail, at(9, 2));
+    assert.deepEqual(reader.core.tail, at(9, 2));
   });
 
   test('P15: if nobody can serve the best tail, those who make a vote quorum without it are asked for their votes', () => {
@@ -141,10 +141,10 @@ describe('a candidate whose donor fails', () => {
       reader.append(1, ORIGIN, [], 0); // the leader lives
       sizes.push(...asked(reader.tick()).map(({ read }) => read.maxBytes));
     }
-    const [least] = reader.fetch('b', upTo) as [Asked];
-    assert.deepEqual([...sizes, least.read.maxBytes], [65_536, 32_768, 16_384, 16_384]);
+    const [min] = reader.fetch('b', upTo) as [Asked];
+    assert.deepEqual([...sizes, min.read.maxBytes], [65_536, 32_768, 16_384, 16_384]);
     const big = log(new Array(40).fill(1)).map((each) => ({ ...each, bytes: new Uint8Array(4096) }));
-    const [next] = asked(reader.answer(least, new Donor('b', big))) as [Asked];
+    const [next] = asked(reader.answer(min, new Donor('b', big))) as [Asked];
     assert.ok(next.read.maxBytes > 16_384);
   });
 
@@ -180,7 +180,7 @@ describe('a candidate whose donor fails', () => {
     const [probe] = sent(reader.lose(A), 'probe');
     assert.ok(probe !== undefined);
     reader.tick();
-    assert.deepEqual([reader.machine.role, reader.machine.halted], ['learner', null]);
+    assert.deepEqual([reader.core.role, reader.core.halted], ['learner', null]);
   });
 });
 
@@ -193,7 +193,7 @@ test('P16: a candidate that came further and looks again gives way to a leader t
   const leader = { identity: { workerId: 'v', incarnation: 'v1', address: 'v:1' }, term: 3, silentMillis: 1 };
   const answer = { ...reader.probeAnswer(probe?.round as number, at(9, 3)), leader, leaderLive: true };
   for (const from of [B, C] as const) reader.receive(from, answer);
-  assert.deepEqual([reader.machine.role, reader.machine.tail], ['learner', at(4, 2)]);
+  assert.deepEqual([reader.core.role, reader.core.tail], ['learner', at(4, 2)]);
 });
 
 describe('a learner that was told to fetch', () => {
@@ -203,7 +203,7 @@ describe('a learner that was told to fetch', () => {
     assert.deepEqual(reader.fetch('b', at(8, 2)), []);
     const donors = { [A]: new Donor('a', TEN), [B]: new Donor('b', TEN), [C]: new Donor('c', TEN) };
     reader.finish([read], donors);
-    assert.deepEqual(reader.machine.tail, at(8, 2));
+    assert.deepEqual(reader.core.tail, at(8, 2));
   });
 
   test('P15 R16: turns to the other scribes when the source is gone, of which one that does not hold the entry says so', () => {
@@ -214,7 +214,7 @@ describe('a learner that was told to fetch', () => {
     const [third] = asked(reader.answer(second, new Donor('b', TEN.slice(0, 3)))) as [Asked];
     assert.equal(third.to, C);
     reader.finish([third], { [C]: new Donor('c', TEN) });
-    assert.deepEqual(reader.machine.tail, at(5, 2));
+    assert.deepEqual(reader.core.tail, at(5, 2));
   });
 
   test('P15 R16: begins anew with whom the leader names when all have failed', () => {
@@ -230,7 +230,7 @@ describe('a learner that was told to fetch', () => {
     const reader = new Reader();
     const [read] = reader.fetch('a', at(9, 2)) as [Asked];
     reader.answer(read, new Donor('a', TEN, at(8, 2)));
-    assert.deepEqual([reader.machine.tail.index, reader.machine.commit], [4, 4]);
+    assert.deepEqual([reader.core.tail.index, reader.core.commit], [4, 4]);
   });
 });
 
@@ -248,7 +248,7 @@ describe('a worker that is far behind', () => {
     test(`R6: reads stripes from all who have them and joins them in order, the ${newestFirst ? 'newest' : 'oldest'} answered first`, () => {
       const reader = new Reader();
       const counts = reader.finish(reader.fetch('a', end), donorsOf(LONG), newestFirst);
-      assert.deepEqual(reader.machine.tail, end);
+      assert.deepEqual(reader.core.tail, end);
       assert.deepEqual([...counts.keys()].sort(), [A, B, C]);
       for (const count of counts.values()) assert.ok(count >= 4, `${count} of ${[...counts.values()]}`);
       // What it has is what they have, batch by batch.
@@ -280,10 +280,10 @@ describe('a worker that is far behind', () => {
       open.push(...more);
       assert.ok(reads < 40, 'it reads on and on');
     }
-    assert.equal(reader.machine.tail.index, 12);
+    assert.equal(reader.core.tail.index, 12);
     assert.equal(reads, 2 * MAX_CATCH_UP_READS);
     reader.finish([head as Asked], donors);
-    assert.deepEqual(reader.machine.tail, end);
+    assert.deepEqual(reader.core.tail, end);
   });
 
   test('R18: is told the term of an entry that lies ahead by whom it named a wrong one to', () => {
@@ -315,7 +315,7 @@ describe('a worker that is far behind', () => {
     const donors = donorsOf(LONG);
     const [read] = reader.stand([A, end], [B, end]) as [Asked];
     const stripes = asked(reader.answer(read, donors[A]));
-    assert.equal(reader.machine.wakeAt, reader.now + MAX_CATCH_UP_READS * 150);
+    assert.equal(reader.core.wakeAt, reader.now + MAX_CATCH_UP_READS * 150);
     reader.now += 300;
     const heard = stripes.filter(({ to }) => to === A);
     const open = heard.flatMap((it) => asked(reader.answer(it, donors[A])));
@@ -324,7 +324,7 @@ describe('a worker that is far behind', () => {
       [...open, ...more].filter(({ to }) => to === A),
       donors,
     );
-    assert.deepEqual(reader.machine.tail, end);
+    assert.deepEqual(reader.core.tail, end);
     assert.equal(counts.has(B), false);
   });
 
@@ -335,7 +335,7 @@ describe('a worker that is far behind', () => {
     const stripes = asked(reader.answer(read, donors[A]));
     const open = [...stripes.filter(({ to }) => to !== B), ...asked(reader.lose(B))];
     const counts = reader.finish(open, donors);
-    assert.deepEqual(reader.machine.tail, end);
+    assert.deepEqual(reader.core.tail, end);
     assert.equal(counts.has(B), false);
   });
 
@@ -344,8 +344,8 @@ describe('a worker that is far behind', () => {
     const donors = { ...donorsOf(LONG), [A]: new Donor('a', LONG, end) };
     const [read] = reader.fetch('a', end) as [Asked];
     assert.deepEqual(asked(reader.answer(read, donors[A])), []);
-    assert.equal(reader.machine.commit, 12);
-    const effects = reader.machine.step({ kind: 'applied', index: 12 }, reader.now);
+    assert.equal(reader.core.commit, 12);
+    const effects = reader.core.step({ kind: 'applied', index: 12 }, reader.now);
     assert.equal(asked(effects).length, MAX_CATCH_UP_READS);
   });
 });
@@ -366,7 +366,7 @@ describe('a donor that lies', () => {
       const [read] = reader.stand([A, at(6, 2)], [B, at(6, 2)]) as [Asked];
       const honest = new Donor('a', TEN).answer(read.read);
       const [next] = asked(reader.receive(A, { ...honest, batches: lie(honest.batches) })) as [Asked];
-      assert.deepEqual(reader.machine.tail, ORIGIN);
+      assert.deepEqual(reader.core.tail, ORIGIN);
       assert.equal(next.to, B);
     });
   }
@@ -392,7 +392,7 @@ describe('a donor that lies', () => {
     reader.append(2, ORIGIN, TEN.slice(0, 4), 1);
     const [read] = reader.fetch('a', at(8, 2)) as [Asked];
     const [next] = asked(reader.readReply(A, read.read, { outcome: 'conflict', hint: at(2, 1) })) as [Asked];
-    assert.deepEqual([next.to, reader.machine.tail], [B, at(4, 2)]);
+    assert.deepEqual([next.to, reader.core.tail], [B, at(4, 2)]);
     const [reply] = sent(reader.append(2, at(4, 2), TEN.slice(4, 5), 1), 'appendReply');
     assert.deepEqual(reply?.durable, at(5, 2));
   });

@@ -49,11 +49,11 @@ describe('a worker that accepted entries of a leader and then campaigns', () => 
       hint: at(0, 0),
       commit: at(0, 0),
     });
-    assert.deepEqual(bench.machine.tail, at(3, 6));
+    assert.deepEqual(bench.core.tail, at(3, 6));
     // The leader of term 5 was thought gone and is not; it knows entries 2 and 3, its own, to be committed.
     const { commits } = bench.append(5, at(1, 1), [], 3);
     assert.deepEqual(commits, []);
-    assert.equal(bench.machine.commit, 1);
+    assert.equal(bench.core.commit, 1);
   });
 });
 
@@ -63,7 +63,7 @@ describe('a learner', () => {
     bench.append(5, at(0, 0), [batch(1, 1, 'configuration'), batch(2, 5)], 1);
     const probe = {
       kind: 'append',
-      silenceMillis: 0,
+      leaderTimeoutMillis: 0,
       leaseMillis: 0,
       term: 5,
       incarnation: 'v1',
@@ -84,7 +84,14 @@ describe('a learner that was told to fetch', () => {
   test('R16, R17: a new leader ends it, so a late answer never cuts what was accepted from that leader', () => {
     const bench = new Bench();
     bench.append(4, at(0, 0), [batch(1, 1), batch(2, 1), batch(3, 2)], 1);
-    const fetch = { kind: 'fetch', silenceMillis: 0, term: 4, incarnation: 'v1', source: 'a', upTo: at(6, 4) } as const;
+    const fetch = {
+      kind: 'fetch',
+      leaderTimeoutMillis: 0,
+      term: 4,
+      incarnation: 'v1',
+      source: 'a',
+      upTo: at(6, 4),
+    } as const;
     const [read] = sent(bench.receive('worker:v1', fetch), 'read');
     assert.deepEqual(read?.prev, at(3, 2));
     bench.linkWorker('x1');
@@ -106,7 +113,7 @@ describe('a worker that steps back to meet a donor', () => {
     const read = bench.probeReply('scribe:b', round, at(1, 1)) as Read;
     const { truncatedFrom, sends } = bench.readReply('scribe:a', read, { outcome: 'conflict', hint: at(3, 3) });
     assert.equal(truncatedFrom, 2);
-    assert.deepEqual(bench.machine.tail, at(1, 1));
+    assert.deepEqual(bench.core.tail, at(1, 1));
     const again = sends.find(({ to }) => to === scribeKey('a'))?.message as Read;
     assert.deepEqual(again.prev, at(1, 1));
   });
@@ -119,10 +126,17 @@ describe('a learner and what comes late', () => {
     const bench = new Bench();
     for (let index = 1; index <= 4; index++) {
       bench.append(1, index === 1 ? at(0, 0) : at(index - 1, 1), [big(index)], index);
-      bench.machine.step({ kind: 'applied', index }, bench.now);
+      bench.core.step({ kind: 'applied', index }, bench.now);
     }
     bench.append(1, at(4, 1), [batch(5, 1)], 4);
-    const late = { kind: 'fetch', silenceMillis: 0, term: 1, incarnation: 'v1', source: 'a', upTo: at(2, 1) } as const;
+    const late = {
+      kind: 'fetch',
+      leaderTimeoutMillis: 0,
+      term: 1,
+      incarnation: 'v1',
+      source: 'a',
+      upTo: at(2, 1),
+    } as const;
     const effects = bench.receive('worker:v1', late);
     assert.deepEqual(sent(effects, 'read'), []);
     assert.deepEqual(sent(effects, 'appendReply')[0]?.durable, at(5, 1));
@@ -131,12 +145,19 @@ describe('a learner and what comes late', () => {
   test('P03 R6: a conflict with an end that its log no longer has cuts nothing that the leader sent meanwhile', () => {
     const bench = new Bench();
     bench.append(1, at(0, 0), [batch(1, 1), batch(2, 1)], 1);
-    const fetch = { kind: 'fetch', silenceMillis: 0, term: 4, incarnation: 'v1', source: 'a', upTo: at(6, 4) } as const;
+    const fetch = {
+      kind: 'fetch',
+      leaderTimeoutMillis: 0,
+      term: 4,
+      incarnation: 'v1',
+      source: 'a',
+      upTo: at(6, 4),
+    } as const;
     const [read] = sent(bench.receive('worker:v1', fetch), 'read');
     assert.deepEqual(read?.prev, at(2, 1));
     bench.append(4, at(1, 1), [batch(2, 4), batch(3, 4)], 1);
     bench.readReply('scribe:a', read as Read, { outcome: 'conflict', hint: at(1, 1) });
-    assert.deepEqual(bench.machine.tail, at(3, 4));
+    assert.deepEqual(bench.core.tail, at(3, 4));
     assert.deepEqual(sent(bench.append(4, at(9, 4), [], 1), 'appendReply')[0]?.durable, at(3, 4));
   });
 });
@@ -145,7 +166,7 @@ describe('a read that waits for the leader it was passed to', () => {
   test('R20: a new link to the leader, without the loss of the old one, refuses it: the question may be lost', () => {
     const bench = new Bench();
     bench.append(1, at(0, 0), [batch(1, 1)], 1);
-    const asked = bench.machine.step({ kind: 'read', request: 7 }, bench.now);
+    const asked = bench.core.step({ kind: 'read', request: 7 }, bench.now);
     assert.equal(sent(asked, 'indexRequest').length, 1);
     assert.deepEqual(bench.linkWorker('v1').refusedReads, [7]);
   });
@@ -155,13 +176,13 @@ describe('a candidate', () => {
   test('R26, R27: what a scribe outside the configuration says decides nothing', () => {
     const bench = new Bench();
     const peer = { role: 'scribe', storageUuid: 'stray', scribeId: 'a' } as const;
-    bench.machine.step({ kind: 'linkUp', from: 'scribe:stray', peer }, bench.now);
+    bench.core.step({ kind: 'linkUp', from: 'scribe:stray', peer }, bench.now);
     const round = bench.campaign();
     bench.probeReply('scribe:stray', round, at(9, 9));
     bench.probeReply('scribe:a', round, at(1, 1));
     const read = bench.probeReply('scribe:b', round, at(1, 1));
     assert.equal(read?.asOf?.index, 1);
-    assert.equal(bench.machine.term, 0);
+    assert.equal(bench.core.term, 0);
   });
 
   test('R1: a vote that an earlier attempt at the same term won does not count for a shorter log', () => {
@@ -173,9 +194,9 @@ describe('a candidate', () => {
     const granted = { kind: 'voteReply', requestTerm: 2, term: 2, reason: 'granted' } as const;
     bench.receive('scribe:a', { ...granted, tail: at(2, 1) });
     bench.receive('scribe:b', { ...granted, tail: at(3, 1) });
-    assert.equal(bench.machine.role, 'candidate');
+    assert.equal(bench.core.role, 'candidate');
     bench.receive('scribe:c', { ...granted, tail: at(1, 1) });
-    assert.equal(bench.machine.role, 'leader');
+    assert.equal(bench.core.role, 'leader');
   });
 });
 
@@ -185,7 +206,7 @@ describe('a worker and what no honest peer sends', () => {
     bench.append(5, at(0, 0), [batch(1, 1), batch(2, 5)], 1);
     bench.append(5, at(1, 1), [batch(2, 5, 'command', 3), batch(5, 5)], 1);
     bench.append(5, at(1, 1), [batch(2, 4)], 1);
-    assert.deepEqual(bench.machine.tail, at(2, 5));
+    assert.deepEqual(bench.core.tail, at(2, 5));
     const [reply] = sent(bench.append(5, at(2, 5), [batch(3, 5)], 9), 'appendReply');
     assert.deepEqual(reply?.durable, at(3, 5));
   });
@@ -197,7 +218,7 @@ describe('a worker and what no honest peer sends', () => {
     bench.probeReply('scribe:a', round, at(3, 6));
     const read = bench.probeReply('scribe:b', round, at(1, 1)) as Read;
     bench.readReply('scribe:a', read, { batches: [batch(3, 4)] });
-    assert.deepEqual(bench.machine.tail, at(2, 5));
+    assert.deepEqual(bench.core.tail, at(2, 5));
   });
 
   test('P26: a term beyond any plausible leap is not believed', () => {
@@ -205,8 +226,8 @@ describe('a worker and what no honest peer sends', () => {
     const leader = { workerId: 'v', incarnation: 'v1', address: 'v:1' };
     bench.receive('scribe:a', { kind: 'leaderNotice', term: Number.MAX_SAFE_INTEGER, leader });
     bench.append(Number.MAX_SAFE_INTEGER, at(0, 0), [batch(1, 1)], 1);
-    assert.equal(bench.machine.term, 0);
-    assert.deepEqual(bench.machine.tail, at(0, 0));
+    assert.equal(bench.core.term, 0);
+    assert.deepEqual(bench.core.tail, at(0, 0));
   });
 
   test('P26: a term far ahead that one scribe alone reports keeps nobody from leading, and this scribe is named', () => {
@@ -226,7 +247,7 @@ test('N20 R19: a scribe that has answered what it was not asked yet confirms no 
   const term = bench.lead();
   for (const name of ['a', 'b']) bench.acknowledge(`scribe:${name}`, at(1, term));
   bench.acknowledge('scribe:a', at(1, term), null, 1000);
-  const asked = sent(bench.machine.step({ kind: 'read', request: 1 }, bench.now), 'append');
+  const asked = sent(bench.core.step({ kind: 'read', request: 1 }, bench.now), 'append');
   const round = asked[0]!.round;
   assert.deepEqual(bench.acknowledge('scribe:b', at(1, term), null, round).readable, []);
   assert.deepEqual(bench.acknowledge('scribe:c', at(1, term), null, round).readable, [{ request: 1, index: 1 }]);
@@ -238,18 +259,18 @@ test('P26: a learner that has heard of a leader whom nobody elected finds back t
   bench.append(5, at(0, 0), [batch(1, 5)], 1);
   bench.receive('scribe:a', { kind: 'leaderNotice', term: 1000, leader: liar });
   bench.append(5, at(1, 5), [batch(2, 5)], 2);
-  assert.deepEqual(bench.machine.tail, at(1, 5));
+  assert.deepEqual(bench.core.tail, at(1, 5));
   const round = bench.campaign();
   const leader = { identity: { workerId: 'v', incarnation: 'v1', address: 'v:1' }, term: 5, silentMillis: 0 };
   for (const name of ['a', 'b'])
     bench.receive(`scribe:${name}`, { ...bench.probeAnswer(round, at(2, 5)), leader, leaderLive: true });
   bench.append(5, at(1, 5), [batch(2, 5)], 2);
-  assert.deepEqual([bench.machine.tail, bench.machine.commit], [at(2, 5), 2]);
+  assert.deepEqual([bench.core.tail, bench.core.commit], [at(2, 5), 2]);
 });
 
 test('R8: a learner waits for a leader as long as that asks for, however it was sent its log', () => {
   const asked = 1000;
-  const told = { term: 1, incarnation: 'v1', silenceMillis: asked } as const;
+  const told = { term: 1, incarnation: 'v1', leaderTimeoutMillis: asked } as const;
   const place = { prev: at(0, 0), batches: [], commit: 0, round: 0, echo: false, leaseMillis: 0 };
   for (const message of [
     { kind: 'append', ...told, ...place },
@@ -258,10 +279,10 @@ test('R8: a learner waits for a leader as long as that asks for, however it was 
     const bench = new Bench();
     bench.receive('worker:v1', message);
     const until = bench.now + asked;
-    while (bench.machine.wakeAt < until) {
-      bench.now = bench.machine.wakeAt;
-      bench.machine.step({ kind: 'tick' }, bench.now);
-      assert.equal(bench.machine.role, 'learner', `${message.kind}: stands after ${bench.now} ms`);
+    while (bench.core.wakeAt < until) {
+      bench.now = bench.core.wakeAt;
+      bench.core.step({ kind: 'tick' }, bench.now);
+      assert.equal(bench.core.role, 'learner', `${message.kind}: stands after ${bench.now} ms`);
     }
   }
 });
@@ -272,14 +293,14 @@ test('R31: where no majority can do without an entry that cannot be read, it say
   bench.probeReply('scribe:a', round, at(2, 1));
   const read = bench.probeReply('scribe:b', round, at(2, 1));
   assert.ok(read !== undefined);
-  assert.equal(bench.machine.awaitsLeader, true);
+  assert.equal(bench.core.awaitsLeader, true);
   const [other] = sent(bench.readReply('scribe:a', read, { outcome: 'unknown' }), 'read');
   bench.readReply('scribe:b', other as Read, { outcome: 'unknown' });
-  bench.now = bench.machine.wakeAt;
-  bench.machine.step({ kind: 'tick' }, bench.now);
-  assert.equal(bench.machine.halted, 1);
+  bench.now = bench.core.wakeAt;
+  bench.core.step({ kind: 'tick' }, bench.now);
+  assert.equal(bench.core.halted, 1);
   bench.campaign();
-  assert.deepEqual([bench.machine.role, bench.machine.awaitsLeader], ['candidate', false]);
+  assert.deepEqual([bench.core.role, bench.core.awaitsLeader], ['candidate', false]);
 });
 
 test('R31: is not halted behind the best log there is, though a scribe could not read a part of it', () => {
@@ -293,7 +314,7 @@ test('R31: is not halted behind the best log there is, though a scribe could not
   bench.now += 1000;
   const [again] = sent(bench.readReply('scribe:c', other, { batches: [batch(1, 1), batch(2, 1)] }), 'probe');
   assert.ok(again !== undefined);
-  bench.now = bench.machine.wakeAt;
-  bench.machine.step({ kind: 'tick' }, bench.now);
-  assert.deepEqual([bench.machine.role, bench.machine.halted], ['learner', null]);
+  bench.now = bench.core.wakeAt;
+  bench.core.step({ kind: 'tick' }, bench.now);
+  assert.deepEqual([bench.core.role, bench.core.halted], ['learner', null]);
 });

@@ -10,9 +10,9 @@ const reconnected = (): { bench: Bench; round: number } => {
   bench.lead();
   bench.acknowledge('scribe:a', at(1, 1));
   bench.acknowledge('scribe:b', at(1, 1));
-  bench.machine.step({ kind: 'propose', batch: batch(2, 1) }, bench.now);
+  bench.core.step({ kind: 'propose', batch: batch(2, 1) }, bench.now);
   bench.acknowledge('scribe:a', at(2, 1));
-  assert.equal(bench.machine.commit, 1);
+  assert.equal(bench.core.commit, 1);
   const [probe] = sent(bench.linkScribe('a'), 'probe');
   assert.ok(probe !== undefined);
   return { bench, round: probe.round };
@@ -35,11 +35,11 @@ describe('a leader', () => {
       const expected = { kind: 'disk-went-back', scribeId: 'a', storageUuid: 'a' };
       assert.deepEqual(alarms, fenced ? [expected] : []);
       bench.acknowledge('scribe:b', at(2, 1));
-      assert.equal(bench.machine.commit, fenced ? 1 : 2);
+      assert.equal(bench.core.commit, fenced ? 1 : 2);
       bench.acknowledge('scribe:a', at(2, 1));
-      assert.equal(bench.machine.commit, fenced ? 1 : 2);
+      assert.equal(bench.core.commit, fenced ? 1 : 2);
       bench.acknowledge('scribe:c', at(2, 1));
-      assert.equal(bench.machine.commit, 2);
+      assert.equal(bench.core.commit, 2);
     });
   }
 
@@ -48,7 +48,7 @@ describe('a leader', () => {
     bench.linkScribe('a');
     assert.deepEqual(bench.receive('scribe:a', bench.probeAnswer(round, at(0, 0), 1)).alarms, []);
     bench.acknowledge('scribe:b', at(2, 1));
-    assert.equal(bench.machine.commit, 2);
+    assert.equal(bench.core.commit, 2);
   });
 
   test('R26: a fenced scribe is sent nothing, over no link', () => {
@@ -56,7 +56,7 @@ describe('a leader', () => {
     bench.receive('scribe:a', bench.probeAnswer(round, at(0, 0), 0));
     const { sends } = bench.linkScribe('a');
     assert.ok(sends.every(({ to }) => to !== 'scribe:a'));
-    const { sends: proposed } = bench.machine.step({ kind: 'propose', batch: batch(3, 1) }, bench.now);
+    const { sends: proposed } = bench.core.step({ kind: 'propose', batch: batch(3, 1) }, bench.now);
     assert.ok(proposed.every(({ to }) => to !== 'scribe:a'));
   });
 
@@ -67,6 +67,6 @@ describe('a leader', () => {
     assert.deepEqual(bench.linkScribe('z', 'a').alarms, []);
     bench.acknowledge('scribe:b', at(1, 1));
     bench.acknowledge('scribe:z', at(1, 1));
-    assert.equal(bench.machine.commit, 0);
+    assert.equal(bench.core.commit, 0);
   });
 });

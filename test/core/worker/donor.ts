@@ -1,19 +1,19 @@
 /** A scribe's machine on a log that stands still: what a reader asks, it answers as the real one does. */
 import type { Read, ReadReply } from '../../../src/core/messages.ts';
-import { ScribeMachine } from '../../../src/core/scribe/core.ts';
+import { ScribeCore } from '../../../src/core/scribe/core.ts';
 import { type Batch, type EntryId, lastIndex, ORIGIN } from '../../../src/core/types.ts';
 
 const READER = 'worker:w1';
 
 export class Donor {
   readonly #batches: readonly Batch[];
-  readonly #machine: ScribeMachine;
+  readonly #core: ScribeCore;
 
   constructor(name: string, batches: readonly Batch[], commit: EntryId = ORIGIN) {
     this.#batches = batches;
     const last = batches.at(-1) as Batch;
     const termRuns = batches.filter(({ term }, at) => term !== batches[at - 1]?.term);
-    this.#machine = new ScribeMachine(
+    this.#core = new ScribeCore(
       {
         scribeId: name,
         storageUuid: name,
@@ -29,11 +29,11 @@ export class Donor {
       0,
     );
     const identity = { workerId: 'w', incarnation: 'w1', address: 'w:1' };
-    this.#machine.step({ kind: 'linkUp', from: READER, peer: { role: 'worker', identity } }, 0);
+    this.#core.step({ kind: 'linkUp', from: READER, peer: { role: 'worker', identity } }, 0);
   }
 
   answer(read: Read): ReadReply {
-    const { sends, reads } = this.#machine.step({ kind: 'message', from: READER, message: read }, 0);
+    const { sends, reads } = this.#core.step({ kind: 'message', from: READER, message: read }, 0);
     const answers = reads.flatMap(({ token, from, to, maxBytes }) => {
       let bytes = 0;
       const batches = this.#batches.filter((batch) => {
@@ -41,7 +41,7 @@ export class Donor {
         bytes += batch.bytes.length;
         return bytes === batch.bytes.length || bytes <= maxBytes;
       });
-      return this.#machine.step({ kind: 'logRead', token, batches }, 0).sends;
+      return this.#core.step({ kind: 'logRead', token, batches }, 0).sends;
     });
     const message = [...sends, ...answers].find(({ message: { kind } }) => kind === 'readReply')?.message;
     if (message?.kind !== 'readReply') throw new Error('it did not answer');

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { Message } from '../../../src/core/messages.ts';
-import { ScribeMachine } from '../../../src/core/scribe/core.ts';
+import { ScribeCore } from '../../../src/core/scribe/core.ts';
 import type { Term } from '../../../src/core/types.ts';
 import { at, Bench, configuration, sent } from './bench.ts';
 
@@ -11,29 +11,25 @@ const LEASE = 150;
 const SPAN = (LEASE * 0.95) / 1.05;
 
 /** Scribe a of term 1, heard of by workers v and w since time 0. */
-function scribe(maxLeaseMillis: number, now: number, presumedLeaseMillis = maxLeaseMillis): ScribeMachine {
+function scribe(maxLeaseMillis: number, now: number, presumedLeaseMillis = maxLeaseMillis): ScribeCore {
   const start = {
     ...{ scribeId: 'a', storageUuid: 'a', hardState: { term: 1, votedFor: null }, commit: at(0, 0) },
     ...{ snapshot: null, logStart: at(0, 0), tail: at(1, 1), termRuns: [{ term: 1, firstIndex: 1 }] },
     configurations: [{ id: at(1, 1), configuration }],
   };
-  const machine = new ScribeMachine(
-    start,
-    { electionTimeoutMinMillis: LEASE, maxLeaseMillis, presumedLeaseMillis },
-    now,
-  );
+  const core = new ScribeCore(start, { electionTimeoutMinMillis: LEASE, maxLeaseMillis, presumedLeaseMillis }, now);
   for (const name of ['v', 'w']) {
     const identity = { workerId: name, incarnation: `${name}1`, address: `${name}:1` };
-    machine.step({ kind: 'linkUp', from: `worker:${name}1`, peer: { role: 'worker', identity } }, now);
+    core.step({ kind: 'linkUp', from: `worker:${name}1`, peer: { role: 'worker', identity } }, now);
   }
-  return machine;
+  return core;
 }
 
 /** A heartbeat of v, leader of term 1, that asks for a lease; what was promised. */
-function hear(machine: ScribeMachine, now: number): number {
+function hear(core: ScribeCore, now: number): number {
   const append = {
     kind: 'append',
-    silenceMillis: 0,
+    leaderTimeoutMillis: 0,
     term: 1,
     incarnation: 'v1',
     prev: at(1, 1),
@@ -41,38 +37,38 @@ function hear(machine: ScribeMachine, now: number): number {
     commit: 0,
   } as const;
   const message = { ...append, round: 1, echo: true, leaseMillis: LEASE };
-  const { sends } = machine.step({ kind: 'message', from: 'worker:v1', message }, now);
+  const { sends } = core.step({ kind: 'message', from: 'worker:v1', message }, now);
   return sends.flatMap((send) => (send.message.kind === 'appendReply' ? [send.message.leaseMillis] : []))[0] ?? -1;
 }
 
 /** What w's request for the vote of term 2 is answered once everything is durable. */
-function vote(machine: ScribeMachine, now: number, askedIn: Term | null = null): string | undefined {
+function vote(core: ScribeCore, now: number, askedIn: Term | null = null): string | undefined {
   const candidacy = { term: 2, incarnation: 'w1', tail: at(1, 1) };
   const message: Message =
     askedIn === null ? { kind: 'vote', ...candidacy } : { kind: 'transferVote', ...candidacy, askedIn };
-  const asked = machine.step({ kind: 'message', from: 'worker:w1', message }, now);
-  const written = machine.step({ kind: 'durable', write: asked.persists.length, fsyncMicros: 0 }, now);
+  const asked = core.step({ kind: 'message', from: 'worker:w1', message }, now);
+  const written = core.step({ kind: 'durable', write: asked.persists.length, fsyncMicros: 0 }, now);
   const answers = [...asked.sends, ...written.sends].map((send) => send.message);
   return answers.flatMap((answer) => (answer.kind === 'voteReply' ? [answer.reason] : []))[0];
 }
 
 describe('a scribe that has promised', () => {
   test('R9 R22: a closed connection ends no promise, and workers hear of it when the promise is over', () => {
-    const machine = scribe(LEASE, -LEASE);
-    assert.equal(hear(machine, 0), LEASE);
-    assert.deepEqual(machine.step({ kind: 'linkDown', from: 'worker:v1' }, 10).sends, []);
-    assert.equal(vote(machine, LEASE - 1), 'leader-live');
-    assert.equal(machine.wakeAt, LEASE);
-    const [notice] = machine.step({ kind: 'tick' }, LEASE).sends;
+    const core = scribe(LEASE, -LEASE);
+    assert.equal(hear(core, 0), LEASE);
+    assert.deepEqual(core.step({ kind: 'linkDown', from: 'worker:v1' }, 10).sends, []);
+    assert.equal(vote(core, LEASE - 1), 'leader-live');
+    assert.equal(core.wakeAt, LEASE);
+    const [notice] = core.step({ kind: 'tick' }, LEASE).sends;
     assert.equal(notice?.message.kind, 'leaderGone');
-    assert.equal(vote(machine, LEASE), 'granted');
+    assert.equal(vote(core, LEASE), 'granted');
   });
 
   test('R9: where leases are off a closed connection frees it at once', () => {
-    const machine = scribe(0, 0);
-    assert.equal(hear(machine, 0), 0);
-    assert.equal(machine.step({ kind: 'linkDown', from: 'worker:v1' }, 10).sends.length, 1);
-    assert.equal(vote(machine, 10), 'granted');
+    const core = scribe(0, 0);
+    assert.equal(hear(core, 0), 0);
+    assert.equal(core.step({ kind: 'linkDown', from: 'worker:v1' }, 10).sends.length, 1);
+    assert.equal(vote(core, 10), 'granted');
   });
 
   test('R10: one that may have promised before it started waits, whatever it promises now', () => {
@@ -88,9 +84,9 @@ describe('a scribe that has promised', () => {
       [0, 'leader-live'],
       [1, 'granted'],
     ] as const) {
-      const machine = scribe(LEASE, -LEASE);
-      hear(machine, 0);
-      assert.equal(vote(machine, 1, askedIn), reason);
+      const core = scribe(LEASE, -LEASE);
+      hear(core, 0);
+      assert.equal(vote(core, 1, askedIn), reason);
     }
   });
 
@@ -107,7 +103,7 @@ describe('a leader with a lease', () => {
     for (const key of ['scribe:a', 'scribe:b'] as const) bench.acknowledge(key, at(1, term), null, 1);
     return { bench, since };
   }
-  const read = (bench: Bench) => bench.machine.step({ kind: 'read', request: 7 }, bench.now);
+  const read = (bench: Bench) => bench.core.step({ kind: 'read', request: 7 }, bench.now);
 
   test('R22: serves a read without a single message, from when the round was sent and not from when it was answered', () => {
     const { bench, since } = leading();
@@ -124,7 +120,7 @@ describe('a leader with a lease', () => {
     const { bench } = leading();
     bench.receive('worker:v1', { kind: 'follow', tail: at(0, 0) });
     bench.acknowledge('worker:v1', at(1, 1));
-    const told = bench.machine.step({ kind: 'transfer', request: 1, to: 'v1' }, bench.now);
+    const told = bench.core.step({ kind: 'transfer', request: 1, to: 'v1' }, bench.now);
     assert.equal(sent(told, 'takeOver').length, 1);
     assert.deepEqual(read(bench).readable, []);
   });

@@ -4,13 +4,13 @@ import { describe, test } from 'node:test';
 import type { ScribeEvent, WorkerEffects } from '../../../src/core/effects.ts';
 import type { MembershipChange } from '../../../src/core/membership.ts';
 import type { Message } from '../../../src/core/messages.ts';
-import { ScribeMachine } from '../../../src/core/scribe/core.ts';
+import { ScribeCore } from '../../../src/core/scribe/core.ts';
 import type { Configuration } from '../../../src/core/types.ts';
 import { at, Bench, batch, configuration, sent } from './bench.ts';
 
-const newcomer = { scribeId: 'd', storageUuid: 'd', address: 'd:1' };
-const replaceC: MembershipChange = { kind: 'replace', scribeId: 'c', member: newcomer };
-const abd = [...configuration.scribes.slice(0, 2), newcomer];
+const nonVoter = { scribeId: 'd', storageUuid: 'd', address: 'd:1' };
+const replaceC: MembershipChange = { kind: 'replace', scribeId: 'c', member: nonVoter };
+const abd = [...configuration.scribes.slice(0, 2), nonVoter];
 
 /** Leads with entry 1 committed, and has been asked for a change as request 7. */
 const asked = (change: MembershipChange) => {
@@ -18,10 +18,10 @@ const asked = (change: MembershipChange) => {
   bench.lead();
   bench.acknowledge('scribe:a', at(1, 1));
   bench.acknowledge('scribe:b', at(1, 1));
-  bench.machine.step({ kind: 'change', request: 7, change }, bench.now);
+  bench.core.step({ kind: 'change', request: 7, change }, bench.now);
   return { bench };
 };
-const inForce = (bench: Bench): Configuration => bench.machine.configuration.configuration;
+const inForce = (bench: Bench): Configuration => bench.core.configuration.configuration;
 
 describe('a leader that changes the members', () => {
   test('P27 R26: replaces a disk: catch up, joint, done; each step after the one before is committed', () => {
@@ -32,43 +32,43 @@ describe('a leader that changes the members', () => {
     const { sends } = bench.acknowledge('scribe:b', at(2, 1), null, 1);
     const told = sends.filter(({ to }) => to === 'scribe:d').map(({ message }) => message.kind);
     assert.deepEqual(told, ['configurationNotice', 'append'], 'once it is sure to have led since d was linked');
-    assert.equal(bench.machine.commit, 2);
+    assert.equal(bench.core.commit, 2);
     bench.now += 50;
-    bench.machine.step({ kind: 'tick' }, bench.now);
+    bench.core.step({ kind: 'tick' }, bench.now);
     assert.deepEqual(inForce(bench), { ...configuration, target: { scribes: abd } }, 'd holds nothing yet');
     bench.acknowledge('scribe:d', at(2, 1));
     assert.deepEqual(inForce(bench), { scribes: abd, outgoing: configuration });
     bench.acknowledge('scribe:a', at(3, 1));
     bench.acknowledge('scribe:d', at(3, 1));
-    assert.equal(bench.machine.commit, 2, 'a majority of the new set alone decides nothing');
+    assert.equal(bench.core.commit, 2, 'a majority of the new set alone decides nothing');
     bench.acknowledge('scribe:c', at(3, 1));
-    assert.deepEqual([bench.machine.commit, inForce(bench)], [3, { scribes: abd }]);
+    assert.deepEqual([bench.core.commit, inForce(bench)], [3, { scribes: abd }]);
     bench.acknowledge('scribe:c', at(4, 1));
     bench.acknowledge('scribe:a', at(4, 1));
-    assert.equal(bench.machine.commit, 3, 'R27: who is out counts no more');
+    assert.equal(bench.core.commit, 3, 'R27: who is out counts no more');
     const { changes, sends: last } = bench.acknowledge('scribe:d', at(4, 1));
     assert.deepEqual(changes, [{ request: 7, outcome: 'done', reason: '' }]);
     const notice = last.find(({ to }) => to === 'scribe:c')?.message;
     assert.ok(notice?.kind === 'configurationNotice' && notice.committed, 'R27: and it is told');
   });
 
-  test('P21 R26: calls nobody a newcomer before the scribes say that it has led since that link came up', () => {
+  test('P21 R26: calls nobody a non-voter before the scribes say that it has led since that link came up', () => {
     const { bench } = asked(replaceC);
     const kinds = (effects: WorkerEffects) =>
       effects.sends.filter(({ to }) => to === 'scribe:d').map(({ message }) => message.kind);
     const heard = (name: string, round: number) => kinds(bench.acknowledge(`scribe:${name}`, at(2, 1), null, round));
     assert.ok(!kinds(bench.linkScribe('d')).includes('configurationNotice'));
-    bench.machine.step({ kind: 'linkDown', from: 'scribe:d' }, bench.now);
+    bench.core.step({ kind: 'linkDown', from: 'scribe:d' }, bench.now);
     assert.ok(!kinds(bench.linkScribe('d')).includes('configurationNotice'));
     assert.deepEqual([heard('a', 1), heard('b', 1)].flat(), ['append'], 'asked before the newer link: asks again');
     assert.deepEqual([heard('a', 2), heard('b', 2)].flat(), ['configurationNotice', 'append']);
   });
 
-  test('N18: a scribe that has moved is written down while a newcomer is awaited, which goes on and is waited for by its own', () => {
+  test('N18: a scribe that has moved is written down while a non-voter is awaited, which goes on and is waited for by its own', () => {
     const { bench } = asked(replaceC);
     const moved = { scribeId: 'b', storageUuid: 'b', address: 'b:9' };
     const change: MembershipChange = { kind: 'replace', scribeId: 'b', member: moved };
-    const early = bench.machine.step({ kind: 'change', request: 8, change }, bench.now);
+    const early = bench.core.step({ kind: 'change', request: 8, change }, bench.now);
     assert.deepEqual(
       early.changes.map(({ outcome }) => outcome),
       ['refused'],
@@ -76,9 +76,9 @@ describe('a leader that changes the members', () => {
     );
     bench.acknowledge('scribe:a', at(2, 1));
     bench.acknowledge('scribe:b', at(2, 1));
-    bench.machine.step({ kind: 'change', request: 9, change }, bench.now);
+    bench.core.step({ kind: 'change', request: 9, change }, bench.now);
     const { scribes, target } = inForce(bench);
-    assert.deepEqual([scribes[1], target?.scribes], [moved, [configuration.scribes[0], moved, newcomer]]);
+    assert.deepEqual([scribes[1], target?.scribes], [moved, [configuration.scribes[0], moved, nonVoter]]);
     bench.acknowledge('scribe:a', at(3, 1));
     const { changes } = bench.acknowledge('scribe:b', at(3, 1));
     assert.deepEqual(changes, [{ request: 9, outcome: 'done', reason: '' }]);
@@ -87,7 +87,7 @@ describe('a leader that changes the members', () => {
   test('P27: not before an entry of its own term is committed', () => {
     const bench = new Bench();
     bench.lead();
-    const { changes } = bench.machine.step({ kind: 'change', request: 1, change: replaceC }, bench.now);
+    const { changes } = bench.core.step({ kind: 'change', request: 1, change: replaceC }, bench.now);
     assert.deepEqual(
       changes.map(({ outcome }) => outcome),
       ['not-leader'],
@@ -99,7 +99,7 @@ describe('a leader that changes the members', () => {
     const { bench } = asked(replaceC);
     const other: MembershipChange = { kind: 'remove', scribeId: 'a' };
     const step = (request: number, change: MembershipChange) =>
-      bench.machine.step({ kind: 'change', request, change }, bench.now).changes;
+      bench.core.step({ kind: 'change', request, change }, bench.now).changes;
     assert.deepEqual(
       step(8, other).map(({ request, outcome }) => [request, outcome]),
       [[8, 'refused']],
@@ -121,9 +121,9 @@ describe('a leader that changes the members', () => {
     for (const name of ['a', 'b'] as const) bench.probeReply(`scribe:${name}`, round, at(2, 1));
     const grant = { kind: 'voteReply', requestTerm: 2, term: 2, reason: 'granted', tail: at(2, 1) } as const;
     for (const name of ['a', 'b'] as const) bench.receive(`scribe:${name}`, grant);
-    assert.equal(bench.machine.role, 'leader');
+    assert.equal(bench.core.role, 'leader');
     for (const name of ['a', 'b'] as const) bench.acknowledge(`scribe:${name}`, at(3, 2));
-    assert.deepEqual([bench.machine.commit, inForce(bench)], [3, { scribes: abd }]);
+    assert.deepEqual([bench.core.commit, inForce(bench)], [3, { scribes: abd }]);
   });
 });
 
@@ -161,7 +161,7 @@ describe('a worker', () => {
 
   test('R28: a configuration that a newer log lacks holds nobody up, however often it is told', () => {
     const bench = new Bench();
-    const never = { id: at(2, 1), configuration: { scribes: [newcomer], outgoing: configuration } };
+    const never = { id: at(2, 1), configuration: { scribes: [nonVoter], outgoing: configuration } };
     bench.receive('scribe:a', { ...bench.probeAnswer(bench.campaign(), at(2, 1)), configuration: never });
     assert.deepEqual(inForce(bench), never.configuration, 'd is nowhere');
     const again = sent(bench.receive('scribe:b', bench.probeAnswer(bench.campaign(), at(2, 3))), 'probe')[0];
@@ -175,10 +175,10 @@ describe('a worker', () => {
   test('R28: asks a scribe that it does not count, once all it counts may have been replaced', () => {
     const bench = new Bench();
     bench.linkScribe('d');
-    bench.now = bench.machine.wakeAt;
-    const probe = bench.machine.step({ kind: 'tick' }, bench.now).sends.find(({ to }) => to === 'scribe:d')?.message;
+    bench.now = bench.core.wakeAt;
+    const probe = bench.core.step({ kind: 'tick' }, bench.now).sends.find(({ to }) => to === 'scribe:d')?.message;
     assert.ok(probe?.kind === 'probe');
-    const newer = { id: at(9, 2), configuration: { scribes: [newcomer] } };
+    const newer = { id: at(9, 2), configuration: { scribes: [nonVoter] } };
     const { changed } = bench.receive('scribe:d', {
       ...bench.probeAnswer(probe.round, at(9, 2)),
       configuration: newer,
@@ -194,7 +194,7 @@ describe('a worker', () => {
     bench.linkScribe('d');
     const round = bench.campaign();
     // a and b are gone for good; c is stale and was let go, d is half of the two that are left.
-    const after = { id: at(7, 3), configuration: { scribes: [newcomer] } };
+    const after = { id: at(7, 3), configuration: { scribes: [nonVoter] } };
     const told = bench.receive('scribe:d', { ...bench.probeAnswer(round, at(7, 3)), configuration: after });
     assert.deepEqual(inForce(bench), after.configuration);
     assert.deepEqual(
@@ -256,20 +256,16 @@ describe('a scribe that its own log does not name', () => {
       commit: at(0, 0),
       configurations: [],
     };
-    const machine = new ScribeMachine(
-      start,
-      { electionTimeoutMinMillis: 150, maxLeaseMillis: 0, presumedLeaseMillis: 0 },
-      0,
-    );
-    const step = (event: ScribeEvent) => machine.step(event, 0);
+    const core = new ScribeCore(start, { electionTimeoutMinMillis: 150, maxLeaseMillis: 0, presumedLeaseMillis: 0 }, 0);
+    const step = (event: ScribeEvent) => core.step(event, 0);
     const identity = { workerId: 'w', incarnation: 'w1', address: 'w:1' };
     step({ kind: 'linkUp', from: 'worker:w1', peer: { role: 'worker', identity } });
     const receive = (message: Message) => step({ kind: 'message', from: 'worker:w1', message });
-    return { machine, receive };
+    return { core, receive };
   };
   const append = {
     kind: 'append',
-    silenceMillis: 0,
+    leaderTimeoutMillis: 0,
     leaseMillis: 0,
     term: 1,
     incarnation: 'w1',
@@ -294,8 +290,8 @@ describe('a scribe that its own log does not name', () => {
     assert.deepEqual(reasons(receive(vote)), ['storage']);
   });
 
-  test('R26: called a voter it is an old one that forgot; called a newcomer it takes the log, and still does not vote', () => {
-    const { machine, receive } = blank();
+  test('R26: called a voter it is an old one that forgot; called a non-voter it takes the log, and still does not vote', () => {
+    const { core, receive } = blank();
     receive(notice({ scribes: abd }));
     assert.deepEqual(receive({ ...append, batches: [batch(1, 1)] }).persists, []);
     receive(notice({ ...configuration, target: { scribes: abd } }));
@@ -303,21 +299,21 @@ describe('a scribe that its own log does not name', () => {
       receive({ ...append, batches: [batch(1, 1)] }).persists.map(({ kind }) => kind),
       ['hardState', 'append'],
     );
-    assert.equal(machine.standing, 'joining');
+    assert.equal(core.standing, 'joining');
   });
 
   test('R27: one that is out hears it, and from then on neither votes nor stores', () => {
-    const { machine, receive } = blank();
+    const { core, receive } = blank();
     receive(notice({ ...configuration, target: { scribes: abd } }));
     receive({
       ...append,
       batches: [{ ...batch(1, 1, 'configuration'), configuration: { ...configuration, target: { scribes: abd } } }],
     });
-    assert.equal(machine.standing, 'joining');
+    assert.equal(core.standing, 'joining');
     receive(notice(configuration, false));
-    assert.equal(machine.standing, 'joining', 'what may be truncated proves nothing');
+    assert.equal(core.standing, 'joining', 'what may be truncated proves nothing');
     receive(notice(configuration));
-    assert.equal(machine.standing, 'removed');
+    assert.equal(core.standing, 'removed');
     const [reply] = receive({ kind: 'probe', round: 1 }).sends;
     assert.ok(reply?.message.kind === 'probeReply');
     assert.deepEqual(reply.message.configuration.configuration, configuration, 'R28: and passes it on');
@@ -325,33 +321,33 @@ describe('a scribe that its own log does not name', () => {
   });
 
   test('R27: what a worker with an older log says of the members changes nothing; what is committed counts in any term', () => {
-    const { machine, receive } = blank();
-    const newcomers = { ...configuration, target: { scribes: abd } };
-    receive({ ...notice(newcomers, false), term: 3, configuration: { id: at(5, 3), configuration: newcomers } });
-    assert.equal(machine.standing, 'joining');
+    const { core, receive } = blank();
+    const nonVoters = { ...configuration, target: { scribes: abd } };
+    receive({ ...notice(nonVoters, false), term: 3, configuration: { id: at(5, 3), configuration: nonVoters } });
+    assert.equal(core.standing, 'joining');
     receive({ ...notice(configuration), term: 2 });
     receive({ ...notice(configuration), term: 3 });
-    assert.equal(machine.standing, 'joining', 'what it was told of in term 3 is newer than entry 2 of term 1');
+    assert.equal(core.standing, 'joining', 'what it was told of in term 3 is newer than entry 2 of term 1');
     receive({ ...append, term: 7, batches: [] });
-    const old = { ...notice(newcomers), term: 4, configuration: { id: at(6, 4), configuration } };
+    const old = { ...notice(nonVoters), term: 4, configuration: { id: at(6, 4), configuration } };
     receive({ ...old, committed: false });
-    assert.equal(machine.standing, 'joining');
+    assert.equal(core.standing, 'joining');
     receive(old);
-    assert.equal(machine.standing, 'not-member');
+    assert.equal(core.standing, 'not-member');
   });
 
-  test('§7: a new voter votes by the entry that made it a newcomer, whether or not the joint one has reached it', () => {
-    const { machine, receive } = blank();
+  test('§7: a new voter votes by the entry that made it a non-voter, whether or not the joint one has reached it', () => {
+    const { core, receive } = blank();
     const target = { ...configuration, target: { scribes: abd } };
     receive(notice(target, false));
     receive({ ...append, batches: [{ ...batch(1, 1, 'configuration'), configuration: target }] });
-    machine.step({ kind: 'durable', write: 2, fsyncMicros: 0 }, 0);
-    machine.step({ kind: 'linkDown', from: 'worker:w1' }, 0);
+    core.step({ kind: 'durable', write: 2, fsyncMicros: 0 }, 0);
+    core.step({ kind: 'linkDown', from: 'worker:w1' }, 0);
     const identity = { workerId: 'v', incarnation: 'v1', address: 'v:1' };
-    machine.step({ kind: 'linkUp', from: 'worker:v1', peer: { role: 'worker', identity } }, 0);
+    core.step({ kind: 'linkUp', from: 'worker:v1', peer: { role: 'worker', identity } }, 0);
     const vote = { kind: 'vote', term: 2, incarnation: 'v1', tail: at(2, 1) } as const;
-    machine.step({ kind: 'message', from: 'worker:v1', message: vote }, 0);
-    assert.deepEqual(reasons(machine.step({ kind: 'durable', write: 3, fsyncMicros: 0 }, 0)), ['granted']);
+    core.step({ kind: 'message', from: 'worker:v1', message: vote }, 0);
+    assert.deepEqual(reasons(core.step({ kind: 'durable', write: 3, fsyncMicros: 0 }, 0)), ['granted']);
   });
 
   const reasons = ({ sends }: { sends: readonly { message: Message }[] }) =>

@@ -27,16 +27,16 @@ class Leader extends Bench {
 
   propose(index: number): WorkerEffects {
     const proposed = { ...batch(index, 1), bytes: new Uint8Array(100) };
-    return this.machine.step({ kind: 'propose', batch: proposed }, this.now);
+    return this.core.step({ kind: 'propose', batch: proposed }, this.now);
   }
 
   beat(): WorkerEffects {
     this.now += HEARTBEAT_MILLIS;
-    return this.machine.step({ kind: 'tick' }, this.now);
+    return this.core.step({ kind: 'tick' }, this.now);
   }
 
   lose(from: PeerKey): WorkerEffects {
-    return this.machine.step({ kind: 'linkDown', from }, this.now);
+    return this.core.step({ kind: 'linkDown', from }, this.now);
   }
 }
 
@@ -106,7 +106,7 @@ describe('a leader with many learners', () => {
     const leader = new Leader();
     for (const name of ['fed', 'heir']) leader.follow(name);
     leader.propose(2);
-    const begun = leader.machine.step({ kind: 'transfer', request: 1, to: 'heir' }, leader.now);
+    const begun = leader.core.step({ kind: 'transfer', request: 1, to: 'heir' }, leader.now);
     assert.deepEqual(to(begun, 'heir'), ['append']);
     leader.acknowledge(workerKey('heir'), at(1, 1));
     assert.deepEqual(to(leader.acknowledge(workerKey('heir'), at(2, 1)), 'heir'), ['takeOver']);
@@ -118,7 +118,7 @@ describe('a leader with many learners', () => {
     leader.linkWorker('far');
     leader.receive(workerKey('far'), { kind: 'follow', tail: at(0, 0) });
     leader.now += HEARTBEAT_MILLIS;
-    assert.deepEqual(to(leader.machine.step({ kind: 'tick' }, leader.now), 'far'), ['append']);
+    assert.deepEqual(to(leader.core.step({ kind: 'tick' }, leader.now), 'far'), ['append']);
     const refused = leader.acknowledge(workerKey('far'), at(0, 0), at(0, 0));
     assert.deepEqual(to(refused, 'far'), []);
   });
@@ -130,17 +130,31 @@ describe('a learner that is named a scribe', () => {
     bench.linkWorker('x1');
     bench.append(3, at(0, 0), [batch(1, 3)], 0, 'x1');
     bench.campaign();
-    const fetch = { kind: 'fetch', silenceMillis: 0, term: 2, incarnation: 'v1', source: 'a', upTo: at(1, 2) } as const;
+    const fetch = {
+      kind: 'fetch',
+      leaderTimeoutMillis: 0,
+      term: 2,
+      incarnation: 'v1',
+      source: 'a',
+      upTo: at(1, 2),
+    } as const;
     bench.receive('worker:v1', fetch);
-    assert.equal(bench.machine.role, 'candidate');
+    assert.equal(bench.core.role, 'candidate');
   });
 
   test('R17 R20: applies as far as the leader says is committed, and reads there', () => {
     const bench = new Bench();
-    const fetch = { kind: 'fetch', silenceMillis: 0, term: 1, incarnation: 'v1', source: 'a', upTo: at(3, 1) } as const;
+    const fetch = {
+      kind: 'fetch',
+      leaderTimeoutMillis: 0,
+      term: 1,
+      incarnation: 'v1',
+      source: 'a',
+      upTo: at(3, 1),
+    } as const;
     const [read] = sent(bench.receive('worker:v1', fetch), 'read');
     assert.ok(read !== undefined);
-    const asked = bench.machine.step({ kind: 'read', request: 7 }, bench.now);
+    const asked = bench.core.step({ kind: 'read', request: 7 }, bench.now);
     assert.equal(sent(asked, 'indexRequest').length, 1);
     assert.deepEqual(bench.receive('worker:v1', { kind: 'indexReply', request: 7, index: 3 }).readable, [
       { request: 7, index: 3 },

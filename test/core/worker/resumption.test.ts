@@ -10,9 +10,9 @@ const TERM = 1;
 /** Let time pass with nobody answering until it leads no more; what the last step did. */
 function loseContact(bench: Bench): WorkerEffects {
   for (;;) {
-    bench.now = bench.machine.wakeAt;
-    const effects = bench.machine.step({ kind: 'tick' }, bench.now);
-    if (bench.machine.role !== 'leader') return effects;
+    bench.now = bench.core.wakeAt;
+    const effects = bench.core.step({ kind: 'tick' }, bench.now);
+    if (bench.core.role !== 'leader') return effects;
   }
 }
 
@@ -30,7 +30,7 @@ function suspended(proposed = 0, before: (bench: Bench) => void = () => {}): Sus
   for (const key of ['scribe:a', 'scribe:b'] as const) bench.acknowledge(key, at(1, TERM));
   before(bench);
   for (let more = 0; more < proposed; more++)
-    bench.machine.step({ kind: 'propose', batch: batch(bench.machine.tail.index + 1, TERM) }, bench.now);
+    bench.core.step({ kind: 'propose', batch: batch(bench.core.tail.index + 1, TERM) }, bench.now);
   const effects = loseContact(bench);
   return { bench, round: sent(effects, 'probe')[0]?.round ?? -1, effects };
 }
@@ -40,12 +40,12 @@ const answer = ({ bench, round }: Suspended, from: PeerKey, other: Partial<Probe
 
 describe('a leader that no majority answers', () => {
   test('R8: leads nobody, proposes nothing, refuses what is read, and asks every scribe by a probe', () => {
-    const { bench, effects } = suspended(0, ({ machine, now }) => machine.step({ kind: 'read', request: 4 }, now));
-    const { machine } = bench;
-    assert.deepEqual([machine.role, machine.leader, machine.canPropose], ['learner', null, false]);
-    assert.ok(machine.awaitsLeader);
+    const { bench, effects } = suspended(0, ({ core, now }) => core.step({ kind: 'read', request: 4 }, now));
+    const { core } = bench;
+    assert.deepEqual([core.role, core.leader, core.canPropose], ['learner', null, false]);
+    assert.ok(core.awaitsLeader);
     assert.deepEqual(effects.refusedReads, [4]);
-    assert.deepEqual(machine.step({ kind: 'read', request: 5 }, bench.now).refusedReads, [5]);
+    assert.deepEqual(core.step({ kind: 'read', request: 5 }, bench.now).refusedReads, [5]);
     assert.equal(sent(effects, 'probe').length, 3);
     assert.equal(sent(effects, 'append').length, 0);
   });
@@ -53,27 +53,27 @@ describe('a leader that no majority answers', () => {
   test('R8 R15: asks again with every heartbeat and on every new link, and does not stand', () => {
     const { bench, round } = suspended();
     for (let times = 0; times < 20; times++) {
-      bench.now = bench.machine.wakeAt;
-      const { sends } = bench.machine.step({ kind: 'tick' }, bench.now);
+      bench.now = bench.core.wakeAt;
+      const { sends } = bench.core.step({ kind: 'tick' }, bench.now);
       assert.deepEqual(
         sends.map(({ message }) => message),
         new Array(3).fill({ kind: 'probe', round }),
       );
     }
     assert.deepEqual(sent(bench.linkScribe('b'), 'probe'), [{ kind: 'probe', round }]);
-    assert.equal(bench.machine.role, 'learner');
+    assert.equal(bench.core.role, 'learner');
   });
 
   test('R8 P07: leads on in its term once a majority answers, and what it had proposed is committed then', () => {
     const lost = suspended(2);
     const { bench } = lost;
     answer(lost, 'scribe:a');
-    assert.equal(bench.machine.role, 'learner');
+    assert.equal(bench.core.role, 'learner');
     const { changed, sends } = answer(lost, 'scribe:b');
-    assert.deepEqual([bench.machine.role, bench.machine.term, changed], ['leader', TERM, true]);
+    assert.deepEqual([bench.core.role, bench.core.term, changed], ['leader', TERM, true]);
     assert.ok(sends.every(({ message }) => message.kind === 'append' && message.term === TERM));
     // Entries 2 and 3 are the proposals, 4 is the no-op that it leads on with.
-    assert.deepEqual(bench.machine.tail, at(4, TERM));
+    assert.deepEqual(bench.core.tail, at(4, TERM));
     bench.acknowledge('scribe:a', at(4, TERM));
     const { commits } = bench.acknowledge('scribe:c', at(4, TERM));
     assert.deepEqual(
@@ -87,7 +87,7 @@ describe('a leader that no majority answers', () => {
     const { bench } = lost;
     answer(lost, 'scribe:a');
     answer(lost, 'scribe:b');
-    assert.deepEqual(sent(bench.machine.step({ kind: 'read', request: 4 }, bench.now), 'append'), []);
+    assert.deepEqual(sent(bench.core.step({ kind: 'read', request: 4 }, bench.now), 'append'), []);
     bench.acknowledge('scribe:a', at(2, TERM));
     assert.ok(sent(bench.acknowledge('scribe:b', at(2, TERM)), 'append').some(({ echo }) => echo));
   });
@@ -95,14 +95,14 @@ describe('a leader that no majority answers', () => {
   test('R19: an answer from before confirms no read of after', () => {
     let round = 0;
     const lost = suspended(0, (bench) => {
-      const { sends } = bench.machine.step({ kind: 'read', request: 4 }, bench.now);
+      const { sends } = bench.core.step({ kind: 'read', request: 4 }, bench.now);
       round = Math.max(...sends.map(({ message }) => (message.kind === 'append' ? message.round : 0)));
     });
     const { bench } = lost;
     answer(lost, 'scribe:a');
     answer(lost, 'scribe:b');
     for (const key of ['scribe:a', 'scribe:b'] as const) bench.acknowledge(key, at(2, TERM));
-    bench.machine.step({ kind: 'read', request: 5 }, bench.now);
+    bench.core.step({ kind: 'read', request: 5 }, bench.now);
     for (const key of ['scribe:a', 'scribe:b'] as const)
       assert.deepEqual(bench.acknowledge(key, at(2, TERM), null, round).readable, []);
   });
@@ -112,7 +112,7 @@ describe('a leader that no majority answers', () => {
     answer(lost, 'scribe:a');
     lost.bench.now += 150;
     answer(lost, 'scribe:b');
-    assert.equal(lost.bench.machine.role, 'learner');
+    assert.equal(lost.bench.core.role, 'learner');
   });
 
   test('R8: a later term at a single scribe ends it for good, and then it may stand like anybody else', () => {
@@ -120,7 +120,7 @@ describe('a leader that no majority answers', () => {
     answer(lost, 'scribe:a', { term: TERM + 1 });
     answer(lost, 'scribe:b');
     answer(lost, 'scribe:c');
-    assert.equal(lost.bench.machine.role, 'learner');
+    assert.equal(lost.bench.core.role, 'learner');
     assert.notEqual(lost.bench.campaign(), lost.round);
   });
 
@@ -130,9 +130,9 @@ describe('a leader that no majority answers', () => {
     answer(lost, 'scribe:a', { storage: 'not-member' });
     answer(lost, 'scribe:x', { term: TERM + 5 });
     answer(lost, 'scribe:b');
-    assert.equal(lost.bench.machine.role, 'learner');
+    assert.equal(lost.bench.core.role, 'learner');
     answer(lost, 'scribe:c');
-    assert.equal(lost.bench.machine.role, 'leader');
+    assert.equal(lost.bench.core.role, 'leader');
   });
 
   test('R28: who was cut off until all its scribes were replaced hears of it from others, or from one that was told, and stands', () => {
@@ -144,15 +144,15 @@ describe('a leader that no majority answers', () => {
       const lost = suspended(1);
       const { bench } = lost;
       assert.ok(isAsked(bench.linkScribe('x')));
-      for (const name of ['a', 'b']) bench.machine.step({ kind: 'linkDown', from: `scribe:${name}` }, bench.now);
-      bench.now = bench.machine.wakeAt;
-      assert.ok(isAsked(bench.machine.step({ kind: 'tick' }, bench.now)));
+      for (const name of ['a', 'b']) bench.core.step({ kind: 'linkDown', from: `scribe:${name}` }, bench.now);
+      bench.now = bench.core.wakeAt;
+      assert.ok(isAsked(bench.core.step({ kind: 'tick' }, bench.now)));
       const tail = from === 'scribe:x' ? at(9, TERM + 1) : at(1, TERM);
       answer(lost, from, { tail, configuration: newer });
       const round = bench.campaign();
       assert.notEqual(round, lost.round);
       bench.receive('scribe:x', { ...bench.probeAnswer(round, at(9, TERM + 1)), configuration: newer });
-      assert.deepEqual(bench.machine.configuration, newer);
+      assert.deepEqual(bench.core.configuration, newer);
     }
   });
 
@@ -168,7 +168,7 @@ describe('a leader that no majority answers', () => {
     const { effects } = suspended(0, (bench) => {
       bench.receive('worker:v1', { kind: 'follow', tail: at(1, TERM) });
       bench.acknowledge('worker:v1', at(1, TERM));
-      const told = bench.machine.step({ kind: 'transfer', request: 1, to: 'v1' }, bench.now);
+      const told = bench.core.step({ kind: 'transfer', request: 1, to: 'v1' }, bench.now);
       assert.equal(sent(told, 'takeOver').length, 1);
     });
     assert.equal(sent(effects, 'probe').length, 0);
@@ -193,7 +193,7 @@ describe('a leader that no majority answers', () => {
       );
       answer(lost, 'scribe:b');
       answer(lost, 'scribe:c');
-      assert.equal(lost.bench.machine.role, 'learner');
+      assert.equal(lost.bench.core.role, 'learner');
       assert.notEqual(lost.bench.campaign(), lost.round);
     }
     const lost = suspended();
@@ -210,7 +210,7 @@ describe('a leader that no majority answers', () => {
     const { bench } = lost;
     bench.linkWorker('t1');
     assert.deepEqual(bench.receive('worker:t1', { kind: 'follow', tail: at(1, TERM) }).sends, []);
-    bench.machine.step({ kind: 'linkDown', from: 'worker:u1' }, bench.now);
+    bench.core.step({ kind: 'linkDown', from: 'worker:u1' }, bench.now);
     answer(lost, 'scribe:a');
     const { sends } = answer(lost, 'scribe:b');
     const workers = sends.filter(({ to, message }) => to.startsWith('worker:') && message.kind === 'append');
@@ -221,11 +221,11 @@ describe('a leader that no majority answers', () => {
     const lost = suspended(1);
     const { bench } = lost;
     assert.deepEqual(bench.append(TERM - 1, at(1, TERM - 1), [batch(2, TERM - 1)], 0).sends, []);
-    assert.deepEqual(bench.machine.tail, at(2, TERM));
+    assert.deepEqual(bench.core.tail, at(2, TERM));
     bench.append(TERM + 1, at(1, TERM), [batch(2, TERM + 1)], 1);
-    assert.deepEqual(bench.machine.tail, at(2, TERM + 1));
+    assert.deepEqual(bench.core.tail, at(2, TERM + 1));
     answer(lost, 'scribe:a');
     answer(lost, 'scribe:b');
-    assert.equal(bench.machine.role, 'learner');
+    assert.equal(bench.core.role, 'learner');
   });
 });

@@ -30,12 +30,12 @@ class Orphan extends Bench {
   }
 
   loseLink(): WorkerEffects {
-    return this.machine.step({ kind: 'linkDown', from: 'worker:v1' }, this.now);
+    return this.core.step({ kind: 'linkDown', from: 'worker:v1' }, this.now);
   }
 
   tickAt(now: number): WorkerEffects {
     this.now = now;
-    return this.machine.step({ kind: 'tick' }, now);
+    return this.core.step({ kind: 'tick' }, now);
   }
 }
 
@@ -58,7 +58,7 @@ describe('a worker whose leader is gone', () => {
     const worker = new Orphan();
     worker.tell('a', 0);
     assert.deepEqual(worker.tell('b', 0).sends, []);
-    assert.equal(worker.machine.wakeAt, TURN_MILLIS);
+    assert.equal(worker.core.wakeAt, TURN_MILLIS);
     assert.deepEqual(asked(worker.loseLink()), ALL);
   });
 
@@ -67,7 +67,7 @@ describe('a worker whose leader is gone', () => {
     worker.loseLink();
     worker.tell('a', 1);
     assert.deepEqual(worker.tell('b', 1).sends, []);
-    assert.equal(worker.machine.wakeAt, TURN_MILLIS);
+    assert.equal(worker.core.wakeAt, TURN_MILLIS);
     const effects = worker.tickAt(TURN_MILLIS);
     assert.deepEqual(asked(effects), ALL);
     assert.deepEqual(sent(effects, 'probe'), []);
@@ -80,7 +80,7 @@ describe('a worker whose leader is gone', () => {
     worker.tell('b', 1);
     const leader = { workerId: 'x', incarnation: 'x1', address: 'x:1' };
     worker.receive('scribe:a', { kind: 'leaderNotice', term: 2, leader });
-    assert.equal(worker.machine.awaitsLeader, false);
+    assert.equal(worker.core.awaitsLeader, false);
     assert.deepEqual(worker.tickAt(4 * TURN_MILLIS).sends, []);
   });
 
@@ -88,7 +88,7 @@ describe('a worker whose leader is gone', () => {
     const worker = new Orphan();
     worker.loseLink();
     worker.tell('a', 0);
-    const effects = worker.tickAt(worker.machine.wakeAt);
+    const effects = worker.tickAt(worker.core.wakeAt);
     assert.equal(sent(effects, 'probe').length, ALL.length);
     assert.deepEqual(asked(effects), []);
   });
@@ -96,18 +96,18 @@ describe('a worker whose leader is gone', () => {
   test('R9: a leader that only this worker has lost is probed for, found alive, and not deposed', () => {
     const worker = new Orphan();
     worker.loseLink();
-    assert.equal(worker.machine.awaitsLeader, true);
-    const round = sent(worker.tickAt(worker.machine.wakeAt), 'probe')[0]?.round ?? 0;
+    assert.equal(worker.core.awaitsLeader, true);
+    const round = sent(worker.tickAt(worker.core.wakeAt), 'probe')[0]?.round ?? 0;
     assert.deepEqual(worker.hearAlive(round).flatMap(asked), []);
-    assert.equal(worker.machine.role, 'learner');
+    assert.equal(worker.core.role, 'learner');
   });
 
   test('R9: a majority tells after it has tried in vain: it tries again at its turn, not at its time-out', () => {
     const worker = new Orphan();
     worker.loseLink();
-    const round = sent(worker.tickAt(worker.machine.wakeAt), 'probe')[0]?.round ?? 0;
+    const round = sent(worker.tickAt(worker.core.wakeAt), 'probe')[0]?.round ?? 0;
     worker.hearAlive(round);
-    assert.equal(worker.machine.role, 'learner');
+    assert.equal(worker.core.role, 'learner');
     worker.tell('a', 0);
     assert.deepEqual(asked(worker.tell('b', 0)), ALL);
   });
@@ -121,16 +121,16 @@ describe('a worker whose leader is gone', () => {
     assert.deepEqual(asked(effects), []);
     const round = sent(effects, 'probe')[0]?.round ?? 0;
     assert.deepEqual(worker.hearAlive(round).flatMap(asked), []);
-    assert.equal(worker.machine.role, 'learner');
+    assert.equal(worker.core.role, 'learner');
   });
 
   test('R9: the leader is heard again, and what waits for the next one is told so', () => {
     const worker = new Orphan();
     assert.equal(worker.loseLink().changed, false);
-    assert.equal(worker.machine.awaitsLeader, true);
+    assert.equal(worker.core.awaitsLeader, true);
     worker.linkWorker('v1');
     const { changed } = worker.append(1, at(2, 1), [], 2);
-    assert.deepEqual([worker.machine.awaitsLeader, changed], [false, true]);
+    assert.deepEqual([worker.core.awaitsLeader, changed], [false, true]);
   });
 
   test('R9: a leader it never heard of is missed once a majority says so, and late word of that one changes nothing', () => {
@@ -140,7 +140,7 @@ describe('a worker whose leader is gone', () => {
     worker.tell('b', 1, at(2, 1), 2);
     const leader = { workerId: 'u', incarnation: 'u1', address: 'u:1' };
     worker.receive('scribe:c', { kind: 'leaderNotice', term: 2, leader });
-    assert.equal(worker.machine.awaitsLeader, true);
+    assert.equal(worker.core.awaitsLeader, true);
     assert.deepEqual(asked(worker.tickAt(TURN_MILLIS)), ALL);
   });
 
@@ -153,9 +153,9 @@ describe('a worker whose leader is gone', () => {
     const newer = { id: at(3, 1), configuration: { scribes } };
     const answer = { ...worker.probeAnswer(0, at(3, 1)), configuration: newer };
     worker.receive('scribe:c', { kind: 'leaderGone', turn: 1, answer });
-    const effects = worker.tickAt(worker.machine.wakeAt);
+    const effects = worker.tickAt(worker.core.wakeAt);
     assert.deepEqual(asked(effects), []);
-    assert.deepEqual(worker.machine.configuration, newer);
+    assert.deepEqual(worker.core.configuration, newer);
   });
 
   test('§2.1: a log that lags waits longer, the more the longer, and reads before it asks', () => {
@@ -163,8 +163,8 @@ describe('a worker whose leader is gone', () => {
     worker.loseLink();
     worker.tell('a', 0, at(5, 1));
     worker.tell('b', 0, at(5, 1));
-    assert.equal(worker.machine.wakeAt, 150 * lagShare(3));
-    const effects = worker.tickAt(worker.machine.wakeAt);
+    assert.equal(worker.core.wakeAt, 150 * lagShare(3));
+    const effects = worker.tickAt(worker.core.wakeAt);
     assert.deepEqual(asked(effects), []);
     assert.deepEqual(sent(effects, 'read')[0]?.asOf, at(5, 1));
     assert.ok(lagShare(0) === 0 && lagShare(10) < lagShare(1000) && lagShare(1e9) === lagShare(1e12));
@@ -185,6 +185,6 @@ describe('a worker whose leader is gone', () => {
       });
     refuse('a', 2);
     assert.equal(sent(refuse('b', 2), 'probe').length, ALL.length);
-    assert.equal(worker.machine.role, 'candidate');
+    assert.equal(worker.core.role, 'candidate');
   });
 });

@@ -16,7 +16,7 @@ function leading(): Bench {
 }
 
 const transfer = (bench: Bench, to: string | null): WorkerEffects =>
-  bench.machine.step({ kind: 'transfer', request: 1, to }, bench.now);
+  bench.core.step({ kind: 'transfer', request: 1, to }, bench.now);
 
 const outcomes = ({ transfers }: WorkerEffects): readonly string[] => transfers.map(({ outcome }) => outcome);
 
@@ -24,10 +24,10 @@ const outcomes = ({ transfers }: WorkerEffects): readonly string[] => transfers.
 function outcomesInTime(bench: Bench): readonly string[] {
   const end = bench.now + 150;
   const seen: string[] = [];
-  while (seen.length === 0 && bench.machine.wakeAt <= end) {
-    bench.now = bench.machine.wakeAt;
-    assert.equal(bench.machine.canPropose, false);
-    seen.push(...outcomes(bench.machine.step({ kind: 'tick' }, bench.now)));
+  while (seen.length === 0 && bench.core.wakeAt <= end) {
+    bench.now = bench.core.wakeAt;
+    assert.equal(bench.core.canPropose, false);
+    seen.push(...outcomes(bench.core.step({ kind: 'tick' }, bench.now)));
     bench.acknowledge('scribe:a', at(1, 1));
     bench.acknowledge('scribe:b', at(1, 1));
   }
@@ -42,14 +42,14 @@ describe('a leader that hands over', () => {
       sent(effects, 'takeOver').map(({ tail, term }) => ({ tail, term })),
       [{ tail: at(1, 1), term: 1 }],
     );
-    assert.equal(bench.machine.canPropose, false);
-    bench.machine.step({ kind: 'propose', batch: batch(2, 1) }, bench.now);
-    assert.deepEqual(bench.machine.tail, at(1, 1));
+    assert.equal(bench.core.canPropose, false);
+    bench.core.step({ kind: 'propose', batch: batch(2, 1) }, bench.now);
+    assert.deepEqual(bench.core.tail, at(1, 1));
   });
 
   test('P38: waits for one that lags', () => {
     const bench = leading();
-    bench.machine.step({ kind: 'propose', batch: batch(2, 1) }, bench.now);
+    bench.core.step({ kind: 'propose', batch: batch(2, 1) }, bench.now);
     assert.deepEqual(sent(transfer(bench, 'v1'), 'takeOver'), []);
     assert.equal(sent(bench.acknowledge('worker:v1', at(2, 1)), 'takeOver').length, 1);
     assert.deepEqual(sent(bench.acknowledge('worker:v1', at(2, 1)), 'takeOver'), [], 'once');
@@ -59,8 +59,8 @@ describe('a leader that hands over', () => {
     const bench = leading();
     transfer(bench, 'v1');
     assert.deepEqual(outcomesInTime(bench), ['kept']);
-    assert.equal(bench.machine.role, 'leader');
-    assert.ok(bench.machine.canPropose);
+    assert.equal(bench.core.role, 'leader');
+    assert.ok(bench.core.canPropose);
   });
 
   test('P38: asks another worker after one that did not take over, and that one again only after all others', () => {
@@ -90,22 +90,22 @@ describe('a leader that hands over', () => {
       conflict: null,
     } as const;
     assert.deepEqual(outcomes(bench.receive('scribe:a', { ...reply, round: 0, ...micros })), ['done']);
-    assert.equal(bench.machine.role, 'learner');
+    assert.equal(bench.core.role, 'learner');
   });
 
   test('refuses what it cannot do: no follower of that name, two at once, a change of the members meanwhile', () => {
     const bench = leading();
     assert.deepEqual(outcomes(transfer(bench, 'x1')), ['refused']);
-    assert.ok(bench.machine.canPropose);
+    assert.ok(bench.core.canPropose);
     transfer(bench, 'v1');
     assert.deepEqual(outcomes(transfer(bench, 'v1')), ['refused']);
     const change = { kind: 'remove', scribeId: 'c' } as const;
-    const { changes } = bench.machine.step({ kind: 'change', request: 2, change }, bench.now);
+    const { changes } = bench.core.step({ kind: 'change', request: 2, change }, bench.now);
     assert.deepEqual(
       changes.map(({ outcome }) => outcome),
       ['refused'],
     );
-    assert.deepEqual(bench.machine.tail, at(1, 1));
+    assert.deepEqual(bench.core.tail, at(1, 1));
   });
 
   test('R11: not before an entry of its own term is committed, and not by one that does not lead', () => {
@@ -142,11 +142,11 @@ describe('a worker that is to take over', () => {
     const bench = following();
     bench.receive('worker:v1', { ...takeOver, tail: at(2, 1) });
     bench.append(1, at(2, 1), [], 2);
-    assert.equal(bench.machine.role, 'candidate');
-    assert.equal(bench.machine.commit, 2);
+    assert.equal(bench.core.role, 'candidate');
+    assert.equal(bench.core.commit, 2);
     bench.linkWorker('x1');
     bench.append(2, at(2, 1), [batch(3, 2)], 2, 'x1');
-    assert.equal(bench.machine.role, 'learner');
+    assert.equal(bench.core.role, 'learner');
   });
 
   test('P38: gives way to a newer one that a scribe has told it of before', () => {
@@ -155,9 +155,9 @@ describe('a worker that is to take over', () => {
     bench.linkWorker('x1');
     const leader = { workerId: 'v', incarnation: 'x1', address: 'v:1' };
     bench.receive('scribe:a', { kind: 'leaderNotice', term: 3, leader });
-    assert.equal(bench.machine.role, 'candidate');
+    assert.equal(bench.core.role, 'candidate');
     bench.append(3, at(2, 1), [batch(3, 3)], 2, 'x1');
-    assert.equal(bench.machine.role, 'learner');
+    assert.equal(bench.core.role, 'learner');
   });
 
   test('R17: keeps what it accepts meanwhile, although a scribe has other entries there', () => {
@@ -170,29 +170,36 @@ describe('a worker that is to take over', () => {
     assert.ok(read !== undefined);
     bench.readReply('scribe:a', read, { outcome: 'conflict', hint: at(2, 1) });
     const [reply] = sent(bench.append(1, at(4, 1), [batch(5, 1)], 1), 'appendReply');
-    assert.deepEqual([reply?.durable, bench.machine.tail], [at(5, 1), at(5, 1)]);
+    assert.deepEqual([reply?.durable, bench.core.tail], [at(5, 1), at(5, 1)]);
   });
 
   test('R16: reads nothing any more on the word of the leader before it once it leads', () => {
     const bench = following();
     const [probe] = sent(bench.receive('worker:v1', { ...takeOver, tail: at(2, 1) }), 'probe');
-    const fetch = { kind: 'fetch', silenceMillis: 0, term: 1, incarnation: 'v1', source: 'a', upTo: at(9, 1) } as const;
+    const fetch = {
+      kind: 'fetch',
+      leaderTimeoutMillis: 0,
+      term: 1,
+      incarnation: 'v1',
+      source: 'a',
+      upTo: at(9, 1),
+    } as const;
     const [read] = sent(bench.receive('worker:v1', fetch), 'read');
     assert.ok(probe !== undefined && read !== undefined);
     const grant = { kind: 'voteReply', requestTerm: 2, term: 2, reason: 'granted', tail: at(2, 1) } as const;
     for (const from of ['scribe:a', 'scribe:b'] as const) bench.probeReply(from, probe.round, at(2, 1));
     for (const from of ['scribe:a', 'scribe:b'] as const) bench.receive(from, grant);
-    assert.equal(bench.machine.role, 'leader');
+    assert.equal(bench.core.role, 'leader');
     assert.deepEqual(sent(bench.readReply('scribe:a', read, { outcome: 'unable' }), 'read'), []);
   });
 
   test('does nothing when its log ends elsewhere, or the leader is another', () => {
     const bench = following();
     bench.receive('worker:v1', { ...takeOver, tail: at(3, 1) });
-    assert.equal(bench.machine.role, 'learner');
+    assert.equal(bench.core.role, 'learner');
     bench.linkWorker('x1');
     bench.receive('worker:x1', { ...takeOver, incarnation: 'x1', tail: at(2, 1) });
     bench.receive('worker:v1', { ...takeOver, term: 9, tail: at(2, 1) });
-    assert.equal(bench.machine.role, 'learner');
+    assert.equal(bench.core.role, 'learner');
   });
 });

@@ -18,7 +18,7 @@ const withScribes = (scribes: readonly ScribeMember[]): Bench => {
 /** Answers of these to its probe, each with the log that it has itself. */
 const probed = (bench: Bench, names: readonly string[]) => {
   const round = bench.campaign();
-  const { id, configuration: newest } = bench.machine.configuration;
+  const { id, configuration: newest } = bench.core.configuration;
   return names.map((name) =>
     bench.receive(`scribe:${name}`, {
       ...bench.probeAnswer(round, at(2, 1)),
@@ -33,19 +33,19 @@ describe('who counts', () => {
     bench.lead();
     bench.acknowledge('scribe:a', at(1, 1));
     bench.acknowledge('scribe:b', at(1, 1));
-    bench.machine.step({ kind: 'change', request: 7, change: { kind: 'remove', scribeId: 'c' } }, bench.now);
-    const fewer = bench.machine.configuration;
+    bench.core.step({ kind: 'change', request: 7, change: { kind: 'remove', scribeId: 'c' } }, bench.now);
+    const fewer = bench.core.configuration;
     assert.equal(fewer.configuration.scribes.length, 2);
     const answers = [];
-    while (bench.machine.role === 'leader') {
+    while (bench.core.role === 'leader') {
       answers.push(...bench.acknowledge('scribe:a', at(2, 1)).changes);
-      bench.now = bench.machine.wakeAt;
-      answers.push(...bench.machine.step({ kind: 'tick' }, bench.now).changes);
+      bench.now = bench.core.wakeAt;
+      answers.push(...bench.core.step({ kind: 'tick' }, bench.now).changes);
     }
-    assert.deepEqual([bench.machine.commit, answers.map(({ outcome }) => outcome)], [1, ['unknown']]);
+    assert.deepEqual([bench.core.commit, answers.map(({ outcome }) => outcome)], [1, ['unknown']]);
     bench.linkWorker('u1');
     bench.append(2, at(1, 1), [batch(2, 2)], 2, 'u1');
-    assert.ok(bench.machine.configuration.id.index < fewer.id.index, 'the majority went on without it');
+    assert.ok(bench.core.configuration.id.index < fewer.id.index, 'the majority went on without it');
   });
 
   test("R28 R29: a scribe that cannot read who is a member changes nobody's mind, however long its log is", () => {
@@ -53,7 +53,7 @@ describe('who counts', () => {
     const round = bench.campaign();
     const unsure = { id: at(0, 0), configuration: { scribes: [] } };
     bench.receive('scribe:a', { ...bench.probeAnswer(round, at(2, 1)), configuration: unsure, storage: 'not-member' });
-    assert.deepEqual(bench.machine.configuration.id, at(1, 1));
+    assert.deepEqual(bench.core.configuration.id, at(1, 1));
     bench.probeReply('scribe:b', round, at(0, 0));
     assert.ok(bench.probeReply('scribe:c', round, at(0, 0)) !== undefined, 'it reads what the others lack');
   });
@@ -68,32 +68,32 @@ describe('who counts', () => {
     const term = sent(fromB!, 'vote')[0]?.term;
     assert.ok(term !== undefined);
     for (const name of ['c', 'a']) grant(bench, `scribe:${name}`, term);
-    assert.equal(bench.machine.role, 'candidate', 'nor here');
+    assert.equal(bench.core.role, 'candidate', 'nor here');
     grant(bench, 'scribe:d', term);
-    assert.equal(bench.machine.role, 'leader');
+    assert.equal(bench.core.role, 'leader');
   });
 
   test('R27: a leader looks for a removed scribe that is down until it was there, and tells it', () => {
     const bench = new Bench();
     bench.lead();
     for (const name of ['a', 'b']) bench.acknowledge(`scribe:${name}`, at(1, 1));
-    bench.machine.step({ kind: 'linkDown', from: 'scribe:c' }, bench.now);
-    bench.machine.step({ kind: 'change', request: 7, change: { kind: 'remove', scribeId: 'c' } }, bench.now);
+    bench.core.step({ kind: 'linkDown', from: 'scribe:c' }, bench.now);
+    bench.core.step({ kind: 'change', request: 7, change: { kind: 'remove', scribeId: 'c' } }, bench.now);
     for (const index of [2, 3]) for (const name of ['a', 'b']) bench.acknowledge(`scribe:${name}`, at(index, 1));
-    const wanted = () => bench.machine.scribes.map(({ scribeId }) => scribeId);
-    assert.deepEqual([bench.machine.commit, wanted()], [3, ['a', 'b', 'c']]);
+    const wanted = () => bench.core.scribes.map(({ scribeId }) => scribeId);
+    assert.deepEqual([bench.core.commit, wanted()], [3, ['a', 'b', 'c']]);
     const [notice] = sent(bench.linkScribe('c'), 'configurationNotice');
-    assert.deepEqual([notice?.committed, notice?.configuration], [true, bench.machine.configuration]);
-    bench.machine.step({ kind: 'propose', batch: batch(4, 1) }, bench.now);
+    assert.deepEqual([notice?.committed, notice?.configuration], [true, bench.core.configuration]);
+    bench.core.step({ kind: 'propose', batch: batch(4, 1) }, bench.now);
     for (const name of ['a', 'b']) bench.acknowledge(`scribe:${name}`, at(4, 1));
-    assert.deepEqual([bench.machine.commit, wanted()], [4, ['a', 'b']]);
+    assert.deepEqual([bench.core.commit, wanted()], [4, ['a', 'b']]);
   });
 
   test('R27: a worker that does not lead tells a removed scribe too, if it knows that to be committed', () => {
     const [a, b] = configuration.scribes as [ScribeMember, ScribeMember];
     const bench = withScribes([a, b]);
     const [notice] = sent(bench.linkScribe('c'), 'configurationNotice');
-    assert.deepEqual([notice?.committed, notice?.configuration], [true, bench.machine.configuration]);
+    assert.deepEqual([notice?.committed, notice?.configuration], [true, bench.core.configuration]);
     assert.deepEqual(sent(bench.linkScribe('b'), 'configurationNotice'), []);
     bench.append(2, at(2, 1), [{ ...batch(3, 2, 'configuration'), configuration: { scribes: [a] } }], 2);
     assert.deepEqual(sent(bench.linkScribe('b'), 'configurationNotice'), [], 'what may be truncated proves nothing');
@@ -106,10 +106,10 @@ describe('who counts', () => {
     const term = sent(answer!, 'vote')[0]?.term;
     assert.ok(term !== undefined);
     grant(bench, 'scribe:a', term);
-    assert.deepEqual([bench.machine.role, bench.machine.commit], ['leader', 2]);
+    assert.deepEqual([bench.core.role, bench.core.commit], ['leader', 2]);
     bench.acknowledge('scribe:b', at(3, term));
-    assert.equal(bench.machine.commit, 2);
+    assert.equal(bench.core.commit, 2);
     bench.acknowledge('scribe:a', at(3, term));
-    assert.equal(bench.machine.commit, 3);
+    assert.equal(bench.core.commit, 3);
   });
 });

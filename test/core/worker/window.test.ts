@@ -16,7 +16,7 @@ test('a follower that is far behind gets one full message, and then twice as man
   });
   leader.lead();
   for (let index = 2; index <= LAST_INDEX; index++)
-    leader.machine.step(
+    leader.core.step(
       { kind: 'propose', batch: { ...batch(index, 1), bytes: new Uint8Array(BATCH_BYTES) } },
       leader.now,
     );

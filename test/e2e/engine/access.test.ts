@@ -34,12 +34,12 @@ test('N09: over TLS, the users of a file may do what it says, through every work
   await Cluster.with(withEngine({ tls: true, flagsOf }), async (cluster) => {
     const { follower } = await roles(cluster);
     const ca = readFileSync(join(cluster.directory, follower.id, 'tls', 'ca.crt'));
-    const stranger = { ...splitAddress(follower.redis), tls: { ca, checkServerIdentity: () => undefined } };
-    const shop = { ...stranger, username: 'shop', password: 'secret' };
+    const anonymous = { ...splitAddress(follower.redis), tls: { ca, checkServerIdentity: () => undefined } };
+    const shop = { ...anonymous, username: 'shop', password: 'secret' };
     assert.equal(await ask(shop, 'INCR', 'shop:sales'), 1);
     assert.match(String(await ask(shop, 'INCR', 'other')), /NOPERM/);
     assert.match(String(await ask(shop, 'REPLICAOF', 'NO', 'ONE')), /NOPERM/);
-    assert.match(String(await ask(stranger, 'GET', 'shop:sales')), /NOAUTH/);
+    assert.match(String(await ask(anonymous, 'GET', 'shop:sales')), /NOAUTH/);
     const allSay = (text: string): Promise<true> =>
       until(`all workers to say "${text}"`, () =>
         cluster.workers.every(({ id }) => cluster.process(id).output.includes(text)) ? true : undefined,
@@ -67,7 +67,7 @@ test('N09: over TLS, the users of a file may do what it says, through every work
     await cluster.leader();
     await cluster.startWorker(second!.id);
     assert.match(
-      String(await ask({ ...stranger, ...splitAddress(second!.redis) }, 'GET', 'shop:sales')),
+      String(await ask({ ...anonymous, ...splitAddress(second!.redis) }, 'GET', 'shop:sales')),
       /CLUSTERDOWN|closed/,
     );
   });

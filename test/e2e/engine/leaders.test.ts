@@ -101,17 +101,17 @@ test('leaders with Redis servers', NEEDS_REDIS, (context) => {
         (await cluster.workerStatus(follower.id))?.role === 'leader' ? true : undefined,
       );
       cluster.process(leader.id).kill('SIGCONT');
-      let most = 0;
+      let max = 0;
       let isAnswered = false;
       const asked = connected(follower.redis)
         .catch(() => {})
         .finally(() => (isAnswered = true));
       await until('an answer', () => {
-        most = Math.max(most, descriptors());
+        max = Math.max(max, descriptors());
         return isAnswered ? true : undefined;
       });
       await asked;
-      assert.ok(most < before + 50, `${most} descriptors, after ${before}`);
+      assert.ok(max < before + 50, `${max} descriptors, after ${before}`);
       await sameState(cluster);
     });
 

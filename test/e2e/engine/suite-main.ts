@@ -14,7 +14,7 @@ import { portOf, roles, startPlainServer, withEngine } from './servers.ts';
 
 /** A test that prints nothing for so long counts as hanging. */
 const HANG_SECONDS = 240;
-const LEAST_SHARE = 0.95;
+const MIN_SHARE = 0.95;
 
 type Target = 'plain' | 'leader' | 'follower';
 
@@ -105,5 +105,5 @@ for (const target of ['leader', 'follower'] as const) {
   console.log(
     `${target}: ${counts[target]} of the ${counts.plain} that pass on a plain server, ${(100 * share).toFixed(1)} %`,
   );
-  if (!(share >= LEAST_SHARE)) process.exitCode = 1;
+  if (!(share >= MIN_SHARE)) process.exitCode = 1;
 }

@@ -109,8 +109,8 @@ export class Witnesses {
     this.#sawCount(Number(count), before);
   }
 
-  #sawCount(count: number, least: number): void {
-    assert.ok(count >= least, `the counter is ${count}, after it was ${least}`);
+  #sawCount(count: number, min: number): void {
+    assert.ok(count >= min, `the counter is ${count}, after it was ${min}`);
     this.#highestCount = Math.max(this.#highestCount, count);
   }
 

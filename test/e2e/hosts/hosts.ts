@@ -76,8 +76,8 @@ export class Hosts {
   /** With names, nobody needs to be told. */
   async tellWhereScribesAre(): Promise<void> {
     if (this.#hasNames) return;
-    const places = SCRIBES.map((id) => `${id}=10.0.0.${HOSTS[id]}:7101`);
-    await this.#guide.operate(`scriptorium members moved --cluster cluster/cluster.json --scribe ${places}`);
+    const locations = SCRIBES.map((id) => `${id}=10.0.0.${HOSTS[id]}:7101`);
+    await this.#guide.operate(`scriptorium members moved --cluster cluster/cluster.json --scribe ${locations}`);
   }
 
   get #hasNames(): boolean {

@@ -21,7 +21,7 @@ const ip = (...args: readonly string[]): void => {
 export class Network {
   readonly naming: Naming;
   /** Where each host is now, by the number that commands know it by. */
-  readonly #places = new Map<HostNumber, HostNumber>();
+  readonly #locations = new Map<HostNumber, HostNumber>();
   /** The namespace of the switch, and the start of the names of the others. */
   readonly #name = `scriptorium-${process.pid}`;
 
@@ -62,7 +62,7 @@ export class Network {
 
   /** Gives the host another address. It keeps its name. */
   move(host: HostNumber): void {
-    const to = this.#places.get(host)! + DISTANCE;
+    const to = this.#locations.get(host)! + DISTANCE;
     for (const family of ['-4', '-6']) ip('-n', this.#nameOf(host), family, 'addr', 'flush', 'dev', 'eth0');
     this.#settle(host, to);
   }
@@ -71,7 +71,7 @@ export class Network {
   translate(text: string): string {
     return text.replace(/\b10\.0\.0\.(\d+)(:?)/g, (_all, number: string, colon: string) => {
       if (this.naming === 'names') return `host${number}.example${colon}`;
-      const place = this.#places.get(Number(number)) ?? Number(number);
+      const place = this.#locations.get(Number(number)) ?? Number(number);
       if (this.naming === 'IPv4') return `10.0.0.${place}${colon}`;
       return colon === '' ? `fd00::${place}` : `[fd00::${place}]:`;
     });
@@ -79,7 +79,7 @@ export class Network {
 
   readonly remove = (): void => {
     process.off('exit', this.remove);
-    for (const host of this.#places.keys()) {
+    for (const host of this.#locations.keys()) {
       ip('netns', 'delete', this.#nameOf(host));
       rmSync(this.#filesOf(host), { recursive: true });
     }
@@ -89,10 +89,10 @@ export class Network {
   #settle(host: HostNumber, place: HostNumber): void {
     ip('-n', this.#nameOf(host), 'addr', 'add', `10.0.0.${place}/24`, 'dev', 'eth0');
     ip('-n', this.#nameOf(host), 'addr', 'add', `fd00::${place}/64`, 'dev', 'eth0', 'nodad');
-    this.#places.set(host, place);
-    for (const known of this.#places.keys()) {
+    this.#locations.set(host, place);
+    for (const known of this.#locations.keys()) {
       // Debian has the own name lead to 127.0.1.1.
-      const lines = [...this.#places].map(
+      const lines = [...this.#locations].map(
         ([number, at]) => `${number === known ? '127.0.1.1' : `10.0.0.${at}`} host${number}.example\n`,
       );
       writeFileSync(join(this.#filesOf(known), 'hosts'), lines.join(''));

@@ -2,7 +2,7 @@
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { Cluster } from '../../../src/tools/cluster/cluster.ts';
-import { callers, command, connect, PATIENT } from './load.ts';
+import { callers, command, connect, LONG_DEADLINE } from './load.ts';
 
 const MEBIBYTE = 1024 * 1024;
 const TOTAL_BYTES = 30 * 1024 * MEBIBYTE;
@@ -21,21 +21,21 @@ export const boundedDisks = (): Promise<void> =>
     const start = performance.now();
     let written = 0;
     for (let third = 1; third <= THIRDS; third++) {
-      let most = 0;
+      let max = 0;
       const watch = setInterval(() => {
-        most = Math.max(most, ...cluster.scribes.map(({ directory }) => sizeOf(directory)));
+        max = Math.max(max, ...cluster.scribes.map(({ directory }) => sizeOf(directory)));
       }, 500);
       await callers(
         WRITES.length,
         () => written < (third * TOTAL_BYTES) / THIRDS,
         async (caller) => {
-          await client.propose(WRITES[caller]!, PATIENT);
+          await client.propose(WRITES[caller]!, LONG_DEADLINE);
           written += WRITES[caller]!.length;
         },
       ).finally(() => clearInterval(watch));
       const seconds = Math.round((performance.now() - start) / 1000);
       console.log(
-        `${Math.round(written / MEBIBYTE)} MiB written after ${seconds} s: a scribe took at most ${Math.round(most / MEBIBYTE)} MiB`,
+        `${Math.round(written / MEBIBYTE)} MiB written after ${seconds} s: a scribe took at most ${Math.round(max / MEBIBYTE)} MiB`,
       );
     }
   });

@@ -5,7 +5,7 @@
 import type { StateMachine } from '../../../src/machine/contract.ts';
 
 const PIECE_BYTES = 16 * 1024;
-const LEAST_KEPT_BYTES = 1024;
+const MIN_KEPT_BYTES = 1024;
 
 export default function createByteStore(): StateMachine {
   const pieces: Uint8Array[] = [];
@@ -16,7 +16,7 @@ export default function createByteStore(): StateMachine {
   return {
     apply(command) {
       count[0]! += 1;
-      if (command.length < LEAST_KEPT_BYTES) return undefined;
+      if (command.length < MIN_KEPT_BYTES) return undefined;
       if (end + command.length > open.length) {
         pieces.push(open.subarray(0, end));
         open = Buffer.allocUnsafeSlow(Math.max(PIECE_BYTES, command.length));

@@ -1,8 +1,9 @@
 /** What a thousand named logs cost each process while nobody uses them. */
-import { cpuSeconds } from '../../../src/tools/load/cpu.ts';
+
 import { pause } from '../../../src/base/clock.ts';
 import { NamedLogs } from '../../../src/logs.ts';
 import { Cluster } from '../../../src/tools/cluster/cluster.ts';
+import { cpuSeconds } from '../../../src/tools/load/cpu.ts';
 import { residentBytes } from '../../../src/tools/stress/memory.ts';
 import { connect } from './load.ts';
 

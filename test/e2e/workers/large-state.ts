@@ -1,12 +1,12 @@
 /** With ten million entries and 1 GiB of values: what a snapshot does to writes, and how soon a new worker is ready. */
 import assert from 'node:assert/strict';
-import { commandTarget } from '../../../src/tools/load/command-target.ts';
-import { runLoad } from '../../../src/tools/load/load.ts';
-import { keyValueWorkload } from '../../../src/tools/load/workload.ts';
 import { pause } from '../../../src/base/clock.ts';
 import { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../../src/tools/cluster/command.ts';
-import { callers, command, connect, PATIENT } from './load.ts';
+import { commandTarget } from '../../../src/tools/load/command-target.ts';
+import { runLoad } from '../../../src/tools/load/load.ts';
+import { keyValueWorkload } from '../../../src/tools/load/workload.ts';
+import { callers, command, connect, LONG_DEADLINE } from './load.ts';
 
 const ENTRIES = 10_000_000;
 const KEYS = 1024 * 1024;
@@ -42,7 +42,7 @@ export const largeState = (machine?: string): Promise<void> =>
         written += BATCH;
         return client.proposeBatch(
           first < KEYS ? small.map((_, at) => command('set', `key:${first + at}`, VALUE)) : small,
-          PATIENT,
+          LONG_DEADLINE,
         );
       },
     );

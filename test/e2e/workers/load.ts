@@ -4,7 +4,7 @@ import { Client } from '../../../src/client/client.ts';
 import { encodeCommand } from '../../../src/kv/store/entry-codec.ts';
 import type { Cluster } from '../../../src/tools/cluster/cluster.ts';
 
-export const PATIENT = { deadlineMillis: 120_000 };
+export const LONG_DEADLINE = { deadlineMillis: 120_000 };
 
 export const command = (...words: readonly (string | Buffer)[]): Buffer =>
   encodeCommand(words.map((word) => Buffer.from(word)));

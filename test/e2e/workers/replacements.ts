@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
-import { callers, command, connect, described, PATIENT } from './load.ts';
+import { callers, command, connect, described, LONG_DEADLINE } from './load.ts';
 
 const ROUNDS = 10;
 const ACCOUNTS = 7;
@@ -22,7 +22,7 @@ export async function replacements(): Promise<void> {
         const [from, to, amount] = [caller % ACCOUNTS, transfers % ACCOUNTS, 1 + (transfers % 100)];
         await client.proposeBatch(
           [command('decrby', `${from}`, `${amount}`), command('incrby', `${to}`, `${amount}`), command('incr', 'n')],
-          PATIENT,
+          LONG_DEADLINE,
         );
         balances[from]! -= amount;
         balances[to]! += amount;
@@ -37,7 +37,7 @@ export async function replacements(): Promise<void> {
       await cluster.process(`w${round}`).killHard();
       await Promise.all([
         cluster.startWorker(`w${round + 1}`),
-        client.propose(command('set', 'first', 'write'), PATIENT),
+        client.propose(command('set', 'first', 'write'), LONG_DEADLINE),
       ]);
       gaps.push(performance.now() - start);
     }

@@ -4,7 +4,7 @@ import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../../src/tools/cluster/command.ts';
-import { callers, connect, described, PATIENT } from './load.ts';
+import { callers, connect, described, LONG_DEADLINE } from './load.ts';
 
 const ROUNDS = 10;
 
@@ -25,7 +25,7 @@ export const swaps = (): Promise<void> =>
       16,
       () => !isOver,
       async () => {
-        await client.propose(Buffer.from('count'), PATIENT);
+        await client.propose(Buffer.from('count'), LONG_DEADLINE);
         const now = performance.now();
         longest = Math.max(longest, now - lastAnswer);
         lastAnswer = now;

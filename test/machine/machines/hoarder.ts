@@ -6,10 +6,10 @@ import { createHash } from 'node:crypto';
 import type { StateMachine } from '../../../src/machine/contract.ts';
 
 const SLOW_MILLIS = 100;
-const MOST_WORDS = 32;
+const MAX_WORDS = 32;
 
 function misbehave(piece: Uint8Array, place: string): void {
-  if (piece.length > MOST_WORDS) return;
+  if (piece.length > MAX_WORDS) return;
   const [verb, , where] = Buffer.from(piece).toString().split(' ');
   if (where !== place) return;
   if (verb === 'throw') throw new Error(`no ${place} today`);

@@ -8,10 +8,10 @@
 #include <memory>
 
 #include "addon/addon_values.h"
-#include "testing/file_fault.h"
 #include "journal/journal.h"
-#include "tools/offline_repair.h"
 #include "stepped_queue.h"
+#include "testing/file_fault.h"
+#include "tools/offline_repair.h"
 
 namespace scriptorium::sim {
 namespace {
@@ -129,7 +129,7 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
     Result<std::span<const uint8_t>> bytes = ToBytes(value, "batch");
     if (!bytes.ok()) return bytes.status();
     std::vector<uint8_t> batch(bytes.value().begin(), bytes.value().end());
-    if (Result<BatchHeader> sealed = SealBatch(batch); !sealed.ok()) return sealed.status();
+    if (Result<BatchHeader> sealed = FinishBatch(batch); !sealed.ok()) return sealed.status();
     return batch;
   }
 
@@ -183,9 +183,9 @@ class EngineDisk final : public Napi::ObjectWrap<EngineDisk>, private JournalLis
   // Whole batches from the one that holds an index, about so many bytes.
   Napi::Value Read(const Napi::CallbackInfo& info) {
     Result<uint64_t> from = ToInteger(info[0], "from");
-    Result<uint64_t> most = ToInteger(info[1], "maxBytes");
-    if (!from.ok() || !most.ok()) return Throw(info.Env(), from.ok() ? most.status() : from.status());
-    Result<ReadPlan> plan = journal_->PlanRead(0, from.value(), most.value());
+    Result<uint64_t> max = ToInteger(info[1], "maxBytes");
+    if (!from.ok() || !max.ok()) return Throw(info.Env(), from.ok() ? max.status() : from.status());
+    Result<ReadPlan> plan = journal_->PlanRead(0, from.value(), max.value());
     if (!plan.ok()) return Throw(info.Env(), plan.status());
     Napi::Uint8Array bytes = Napi::Uint8Array::New(info.Env(), plan.value().bytes);
     Status status = journal_->Read(plan.value(), bytes.Data());

@@ -11,7 +11,8 @@
 
 namespace scriptorium::sim {
 
-// A bug to put in, to see that the simulator names it. The first two are of the queue, kEarly is of who calls the engine.
+// A bug to put in, to see that the simulator names it. The first two are of the queue, kEarly is of who calls the
+// engine.
 enum class Bug {
   kNone,
   kUnsynced,  // a write that was only written is told to be durable

@@ -15,8 +15,8 @@ export const DRIVER_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: 'scribe/driver.js',
-        find: 'this.#room.write(persists);',
-        replace: 'this.#room.write(persists.toReversed());',
+        find: 'this.#space.write(persists);',
+        replace: 'this.#space.write(persists.toReversed());',
       },
     ],
   },
@@ -36,7 +36,9 @@ export const DRIVER_MUTANTS: readonly Mutant[] = [
     name: 'a proposal that may still be committed is called not executed',
     rule: 'C12',
     caughtBy: 'refused-executed',
-    patches: [{ file: 'worker/proposals/proposals.js', find: '&& entry.batch.term >= batch.term', replace: '&& false' }],
+    patches: [
+      { file: 'worker/proposals/proposals.js', find: '&& entry.batch.term >= batch.term', replace: '&& false' },
+    ],
   },
   {
     name: 'a read is answered before the state machine has applied what the read must see',

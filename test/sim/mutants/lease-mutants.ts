@@ -1,8 +1,9 @@
 /** Bugs of lease reads (R9, R10, R22), and a clock that differs by more than is allowed: all must show as a stale read. */
+
+import { seedsOf } from '../run.ts';
 import { runDeposedReader, type Way } from '../scenarios/deposed-reader.ts';
 import type { Mutant } from './mutant.ts';
 import type { Patch } from './patched-core.ts';
-import { seedsOf } from '../run.ts';
 
 const run = seedsOf('leases');
 
@@ -19,7 +20,7 @@ const sceneMutant = (rule: string, name: string, way: Way, patches: readonly Pat
   rule,
   caughtBy: 'stale-read',
   patches,
-  run: (seed, machines) => runDeposedReader(seed, machines, way),
+  run: (seed, cores) => runDeposedReader(seed, cores, way),
 });
 
 export const LEASE_MUTANTS: readonly Mutant[] = [

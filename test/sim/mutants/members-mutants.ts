@@ -1,8 +1,9 @@
-/** Bugs of who the scribes are: of changes, of newcomers, of disks that forget or go back (§7, R26, R28). */
-import { runForgottenNewcomer } from '../scenarios/forgotten-non-voter.ts';
-import type { Mutant } from './mutant.ts';
-import { runRolledBack } from '../scenarios/rolled-back.ts';
+/** Bugs of who the scribes are: of changes, of non-voters, of disks that forget or go back (§7, R26, R28). */
+
 import { seedsOf } from '../run.ts';
+import { runForgottenNonVoter } from '../scenarios/forgotten-non-voter.ts';
+import { runRolledBack } from '../scenarios/rolled-back.ts';
+import type { Mutant } from './mutant.ts';
 
 const runMembers = seedsOf('members');
 
@@ -92,7 +93,7 @@ export const MEMBERS_MUTANTS: readonly Mutant[] = [
     run: runMembers,
   },
   {
-    name: 'a leader calls a newcomer what its log calls one, without asking whether it leads still',
+    name: 'a leader calls a non-voter what its log calls one, without asking whether it leads still',
     rule: 'R26',
     caughtBy: 'acknowledged-by-stranger',
     patches: [
@@ -102,7 +103,7 @@ export const MEMBERS_MUTANTS: readonly Mutant[] = [
         replace: 'this.#tellConfiguration(key);',
       },
     ],
-    run: runForgottenNewcomer,
+    run: runForgottenNonVoter,
   },
   {
     name: 'a candidate does not hear of newer configurations',

@@ -1,7 +1,7 @@
 /** A bug that is put into a copy of the compiled core, and the check that must name it. */
-import type { Machines } from '../cores.ts';
-import type { Patch } from './patched-core.ts';
+import type { Cores } from '../cores.ts';
 import type { Violation } from '../violation.ts';
+import type { Patch } from './patched-core.ts';
 
 export interface Mutant {
   readonly name: string;
@@ -11,5 +11,5 @@ export interface Mutant {
   readonly caughtBy: string;
   readonly patches: readonly Patch[];
   /** The runs that meet it, where the usual seeds do not. */
-  readonly run?: (seed: number, machines: Machines) => { readonly violation: Violation | null };
+  readonly run?: (seed: number, cores: Cores) => { readonly violation: Violation | null };
 }

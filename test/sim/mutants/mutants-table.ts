@@ -1,16 +1,17 @@
 /** `node dist/test/sim/mutants/mutants-table.js [seeds]` prints the table of docs/internals/testing/mutants.md. */
+
+import { runSeed } from '../run.ts';
 import { EVERY_MUTANT } from './every-mutant.ts';
 import { loadPatched } from './patched-core.ts';
-import { runSeed } from '../run.ts';
 
 const seeds = Number(process.argv[2] ?? 300);
 console.log('| mutant | rule | named by | first at seed | of the seeds |\n|---|---|---|---|---|');
 for (const mutant of EVERY_MUTANT) {
-  const { machines, remove } = await loadPatched(mutant.patches);
+  const { cores, remove } = await loadPatched(mutant.patches);
   const named = new Map<string, number>();
   let first = 0;
   for (let seed = 1; seed <= seeds; seed++) {
-    const { violation } = (mutant.run ?? runSeed)(seed, machines);
+    const { violation } = (mutant.run ?? runSeed)(seed, cores);
     if (violation === null) continue;
     if (first === 0) first = seed;
     named.set(violation.invariant, (named.get(violation.invariant) ?? 0) + 1);

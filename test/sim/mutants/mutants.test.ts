@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { describe, test } from 'node:test';
-import { EVERY_MUTANT } from './every-mutant.ts';
-import { realMachines } from '../cores.ts';
-import { loadPatched } from './patched-core.ts';
+import { realCores } from '../cores.ts';
 import { runSeed } from '../run.ts';
+import { EVERY_MUTANT } from './every-mutant.ts';
+import { loadPatched } from './patched-core.ts';
 
 /** The rarest is seen by about one seed in three hundred; a change of the core reshuffles which. */
-const MOST_SEEDS = 3000;
+const MAX_SEEDS = 3000;
 
 /** Seeds that have found rare bugs, by the name of the mutant. They are tried first; a change of the core may make them useless. */
 const KNOWN: Readonly<Record<string, number>> = JSON.parse(
@@ -18,35 +18,35 @@ const KNOWN: Readonly<Record<string, number>> = JSON.parse(
 function* seedsFor(mutant: string): Generator<number> {
   const known = KNOWN[mutant];
   if (known !== undefined) yield known;
-  for (let seed = 1; seed <= MOST_SEEDS; seed++) yield seed;
+  for (let seed = 1; seed <= MAX_SEEDS; seed++) yield seed;
 }
 
 describe('mutants', () => {
   for (const mutant of EVERY_MUTANT) {
     test(`${mutant.rule}: ${mutant.name} is caught by ${mutant.caughtBy}`, async (context) => {
-      const { machines, remove } = await loadPatched(mutant.patches);
+      const { cores, remove } = await loadPatched(mutant.patches);
       context.after(remove);
       const run = mutant.run ?? runSeed;
       const others = new Set<string>();
       for (const seed of seedsFor(mutant.name)) {
-        const { violation } = run(seed, machines);
+        const { violation } = run(seed, cores);
         if (violation === null) continue;
         if (violation.invariant === mutant.caughtBy) {
           context.diagnostic(`seed ${seed}; before it: ${[...others].join(', ') || 'nothing'}`);
-          assert.equal(run(seed, realMachines).violation, null, 'the core itself keeps this seed');
+          assert.equal(run(seed, realCores).violation, null, 'the core itself keeps this seed');
           return;
         }
         others.add(violation.invariant);
       }
       assert.fail(
-        `not caught in ${MOST_SEEDS} seeds by ${mutant.caughtBy}, but by ${[...others].join(', ') || 'nothing'}`,
+        `not caught in ${MAX_SEEDS} seeds by ${mutant.caughtBy}, but by ${[...others].join(', ') || 'nothing'}`,
       );
     });
   }
 
   test('a patch that does not match exactly once is refused', async () => {
     const patch = { file: 'core/scribe/core.js', find: 'no such text', replace: '' };
-    await assert.rejects(loadPatched([patch]), /0 matches in core.scribe.machine\.js/);
-    await assert.rejects(loadPatched([{ ...patch, find: 'this' }]), /matches in core.scribe.machine\.js/);
+    await assert.rejects(loadPatched([patch]), /0 matches in core.scribe.core\.js/);
+    await assert.rejects(loadPatched([{ ...patch, find: 'this' }]), /matches in core.scribe.core\.js/);
   });
 });

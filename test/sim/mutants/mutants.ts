@@ -3,9 +3,10 @@
  * switches for this: each mutant is a list of patches to dist/src/core/*.js, and a patch that does not match exactly once
  * fails, so a mutant can never silently become the original.
  */
+
+import { seedsOf } from '../run.ts';
 import { MEMBERS_MUTANTS } from './members-mutants.ts';
 import type { Mutant } from './mutant.ts';
-import { seedsOf } from '../run.ts';
 
 const runTransfers = seedsOf('transfers');
 
@@ -177,9 +178,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'a scribe shows a tail that is not durable',
     rule: 'R6',
     caughtBy: 'tail-not-durable',
-    patches: [
-      { file: 'core/scribe/core.js', find: 'tail: this.#log.durableTail,', replace: 'tail: this.#log.tail,' },
-    ],
+    patches: [{ file: 'core/scribe/core.js', find: 'tail: this.#log.durableTail,', replace: 'tail: this.#log.tail,' }],
   },
   {
     name: 'donors ranked by current term',
@@ -297,7 +296,7 @@ export const MUTANTS: readonly Mutant[] = [
       {
         file: 'core/worker/transfer.js',
         find: "this.#end('kept', 'the other worker did not take over in time; this one leads on');",
-        replace: 'this.#handover.deadline = Number.POSITIVE_INFINITY;',
+        replace: 'this.#pendingTransfer.deadline = Number.POSITIVE_INFINITY;',
       },
     ],
     run: runTransfers,

@@ -6,7 +6,7 @@ import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writ
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type { Machines } from '../cores.ts';
+import type { Cores } from '../cores.ts';
 
 export interface Patch {
   /** Under dist/src: a file of `COPIED`. */
@@ -30,7 +30,7 @@ const COPIED = [
 const ADDON = new URL('../../../src/addon/addon.js', import.meta.url);
 
 /** Make the changes in a folder of their own and load what is there; call `remove` when done. */
-async function loadChanged(change: (folder: string) => void): Promise<{ machines: Machines; remove: () => void }> {
+async function loadChanged(change: (folder: string) => void): Promise<{ cores: Cores; remove: () => void }> {
   const folder = mkdtempSync(join(tmpdir(), 'scriptorium-core-'));
   const remove = (): void => rmSync(folder, { recursive: true });
   try {
@@ -43,7 +43,7 @@ async function loadChanged(change: (folder: string) => void): Promise<{ machines
     const load = (file: string): Promise<unknown> => import(pathToFileURL(join(folder, file)).href);
     const files = ['core/scribe/core.js', 'core/worker/core.js', 'scribe/driver.js', 'worker/driver.js'];
     const loaded = await Promise.all(files.map(load));
-    return { machines: Object.assign({}, ...loaded) as Machines, remove };
+    return { cores: Object.assign({}, ...loaded) as Cores, remove };
   } catch (error) {
     remove();
     throw error;
@@ -60,11 +60,11 @@ export function applyPatches(folder: string, patches: readonly Patch[]): void {
   }
 }
 
-export const loadPatched = (patches: readonly Patch[]): Promise<{ machines: Machines; remove: () => void }> =>
+export const loadPatched = (patches: readonly Patch[]): Promise<{ cores: Cores; remove: () => void }> =>
   loadChanged((folder) => applyPatches(folder, patches));
 
 /** As `loadPatched`, with every private field `#name` made the public field `_name`. */
-export const loadOpened = (patches: readonly Patch[]): Promise<{ machines: Machines; remove: () => void }> =>
+export const loadOpened = (patches: readonly Patch[]): Promise<{ cores: Cores; remove: () => void }> =>
   loadChanged((folder) => {
     applyPatches(folder, patches);
     for (const file of readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter((name) =>

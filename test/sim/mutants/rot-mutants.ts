@@ -1,6 +1,7 @@
 /** Bugs that take a disk that rots to show (R29). */
-import type { Mutant } from './mutant.ts';
+
 import { seedsOf } from '../run.ts';
+import type { Mutant } from './mutant.ts';
 
 export const ROT_MUTANTS: readonly Mutant[] = [
   {
@@ -27,7 +28,7 @@ export const ROT_MUTANTS: readonly Mutant[] = [
     run: seedsOf('rot'),
   },
   {
-    name: 'torn and rotten confused: a tail that cannot be read is cut off',
+    name: 'torn and corrupt confused: a tail that cannot be read is cut off',
     rule: 'R29',
     caughtBy: 'truncated-matching',
     patches: [

@@ -1,6 +1,7 @@
 /** Bugs of scribes that drop their logs, and of workers that start from snapshots (R24, R25, P37, S49). */
-import type { Mutant } from './mutant.ts';
+
 import { seedsOf } from '../run.ts';
+import type { Mutant } from './mutant.ts';
 
 const run = seedsOf('snapshots');
 

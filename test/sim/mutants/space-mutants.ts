@@ -1,7 +1,7 @@
 /** Bugs that take a full disk to show (S27). */
 import type { Mutant } from './mutant.ts';
 
-export const ROOM_MUTANTS: readonly Mutant[] = [
+export const SPACE_MUTANTS: readonly Mutant[] = [
   {
     name: 'an append refused for want of space counts as durable',
     rule: 'S27',

@@ -1,7 +1,7 @@
 /** Bugs of workers that swap their state machines, or stop before an entry that ends them (M07, R33). */
 import { runMissingCode } from '../missing-code.ts';
-import type { Mutant } from './mutant.ts';
 import { seedsOf } from '../run.ts';
+import type { Mutant } from './mutant.ts';
 
 const run = seedsOf('swaps');
 
@@ -12,7 +12,11 @@ export const SWAP_MUTANTS: readonly Mutant[] = [
     caughtBy: 'answer-of-other-code',
     run,
     patches: [
-      { file: 'worker/apply/applier.js', find: 'if (batches.length > 0 && batch.swap !== undefined)', replace: 'if (false)' },
+      {
+        file: 'worker/apply/applier.js',
+        find: 'if (batches.length > 0 && batch.swap !== undefined)',
+        replace: 'if (false)',
+      },
     ],
   },
   {
@@ -37,7 +41,7 @@ export const SWAP_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: 'worker/driver.js',
-        find: 'if (isOffer && this.#options.deadly.trouble !== null)',
+        find: 'if (isOffer && this.#options.poison.unavailableReason !== null)',
         replace: 'if (false)',
       },
     ],

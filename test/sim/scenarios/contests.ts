@@ -5,7 +5,7 @@
  */
 
 import { Clients } from '../clients.ts';
-import type { Machines } from '../cores.ts';
+import type { Cores } from '../cores.ts';
 import type { Plan } from '../plan.ts';
 import { pass } from '../scene.ts';
 import { demand } from '../violation.ts';
@@ -33,12 +33,12 @@ const quiet =
     worker: { ...plan.worker, maxFedLearners: 64, maxUnappliedBytes: 1 << 20, ...timeouts },
   });
 
-function started(seed: number, machines: Machines, adapt: (plan: Plan) => Plan): World {
-  const world = new World(seed, machines, null, adapt);
+function started(seed: number, cores: Cores, adapt: (plan: Plan) => Plan): World {
+  const world = new World(seed, cores, null, adapt);
   for (const site of world.scribes) world.startScribe(site);
   for (const site of world.workers) world.startWorker(site);
   demand(
-    pass(world, GIVE_UP_MILLIS, () => world.leader?.machine.canPropose === true),
+    pass(world, GIVE_UP_MILLIS, () => world.leader?.core.canPropose === true),
     'no-leader-after-heal',
     () => 'at the start',
   );
@@ -63,16 +63,16 @@ const sitesOf = (world: World): readonly string[] => [
  * P12: the leader falls silent for so many workers besides it, whose time-outs have no range at all. Returns the milliseconds
  * until another leads.
  */
-export function contest(seed: number, workers: number, timeoutMillis: number, machines: Machines): number {
+export function contest(seed: number, workers: number, timeoutMillis: number, cores: Cores): number {
   const alike = { electionTimeoutMinMillis: timeoutMillis, electionTimeoutMaxMillis: timeoutMillis };
-  const world = started(seed, machines, quiet(workers + 1, 0, alike));
+  const world = started(seed, cores, quiet(workers + 1, 0, alike));
   pass(world, 500 + 50 * world.random.next());
   const lost = world.leader;
   if (lost === null) return GIVE_UP_MILLIS;
-  const { term } = lost.machine;
+  const { term } = lost.core;
   const from = world.schedule.now;
   separate(world, lost.site, sitesOf(world), 'cut');
-  pass(world, GIVE_UP_MILLIS, () => (world.leader?.machine.term ?? 0) > term);
+  pass(world, GIVE_UP_MILLIS, () => (world.leader?.core.term ?? 0) > term);
   return world.schedule.now - from;
 }
 
@@ -89,9 +89,9 @@ export function restartLoop(
   what: 'leader' | 'scribe',
   everyMillis: number,
   seconds: number,
-  machines: Machines,
+  cores: Cores,
 ): Loop {
-  const world = started(seed, machines, quiet(3, 4));
+  const world = started(seed, cores, quiet(3, 4));
   new Clients(world);
   pass(world, 1000);
   const worker = world.workers.find(({ process }) => process !== null && process === world.leader);
@@ -126,8 +126,8 @@ export function restartLoop(
  * P11: random sites clog one after the other, and open again in another order, several times over. Then a write must be
  * acknowledged as soon as after any other fault.
  */
-export function swizzle(seed: number, rounds: number, machines: Machines): void {
-  const world = started(seed, machines, quiet(3, 4));
+export function swizzle(seed: number, rounds: number, cores: Cores): void {
+  const world = started(seed, cores, quiet(3, 4));
   const clients = new Clients(world);
   const { random } = world;
   for (let round = 0; round < rounds; round++) {

@@ -3,13 +3,13 @@
  * Three ways that random seeds hardly meet: its connections close (R9), the scribes that promised start anew (R10), and what
  * they promised arrives late. What the old leader still reads must be current: the check is `stale-read`.
  */
-import type { Machines } from '../cores.ts';
+import type { Cores } from '../cores.ts';
 import { calm, playScene, type Scene } from '../scene.ts';
 import type { WorkerHost } from '../worker-host.ts';
 import type { World } from '../world.ts';
 
-export const WAYS = ['connections-close', 'scribes-restart', 'answers-late'] as const;
-export type Way = (typeof WAYS)[number];
+export const VARIANTS = ['connections-close', 'scribes-restart', 'answers-late'] as const;
+export type Way = (typeof VARIANTS)[number];
 
 const LEASE_MILLIS = 150;
 /** How late the answers are: later than a heartbeat, and before the lease that they are for is over. */
@@ -27,8 +27,8 @@ export interface Reads {
   readonly writesBeside: number;
 }
 
-export const runDeposedReader = (seed: number, machines: Machines, way: Way): Scene<Reads | null> =>
-  playScene(seed, machines, adapt, (world) => play(world, way));
+export const runDeposedReader = (seed: number, cores: Cores, way: Way): Scene<Reads | null> =>
+  playScene(seed, cores, adapt, (world) => play(world, way));
 
 function play(world: World, way: Way): Reads | null {
   for (const site of world.scribes) world.startScribe(site);
@@ -46,14 +46,14 @@ function play(world: World, way: Way): Reads | null {
   for (const end = world.schedule.now + 2 * LEASE_MILLIS; world.schedule.now < end; pass(1)) {
     old.read(
       world.operations.begin('read', ({ outcome }) => {
-        if (outcome === 'executed' && old.machine.role === 'leader') onLease++;
+        if (outcome === 'executed' && old.core.role === 'leader') onLease++;
       }),
     );
     const next = world.leader;
-    if (next === null || next === old || !next.machine.canPropose) continue;
+    if (next === null || next === old || !next.core.canPropose) continue;
     next.submit(
       world.operations.begin('write', ({ outcome }) => {
-        if (outcome === 'executed' && old.machine.role === 'leader') writesBeside++;
+        if (outcome === 'executed' && old.core.role === 'leader') writesBeside++;
       }),
     );
   }

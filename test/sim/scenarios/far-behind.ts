@@ -3,7 +3,7 @@
  * at once decides, not how fast anything is.
  */
 import { Clients } from '../clients.ts';
-import type { Machines } from '../cores.ts';
+import type { Cores } from '../cores.ts';
 import { calm, pass, playScene, type Scene } from '../scene.ts';
 import { demand } from '../violation.ts';
 import type { World } from '../world.ts';
@@ -30,8 +30,7 @@ export interface Arrival {
   readonly reads: number;
 }
 
-export const arriveFarBehind = (seed: number, machines: Machines): Scene<Arrival> =>
-  playScene(seed, machines, adapt, play);
+export const arriveFarBehind = (seed: number, cores: Cores): Scene<Arrival> => playScene(seed, cores, adapt, play);
 
 function play(world: World): Arrival {
   const [first, second] = world.workers;
@@ -43,12 +42,12 @@ function play(world: World): Arrival {
   clients.stop();
   pass(world, 1500);
   world.network.delays = { fromMillis: LATENCY_MILLIS, toMillis: LATENCY_MILLIS };
-  const { tail } = first.process!.machine;
+  const { tail } = first.process!.core;
   world.startWorker(second);
-  pass(world, GIVE_UP_MILLIS, () => (second.process?.machine.tail.index ?? 0) > 0);
+  pass(world, GIVE_UP_MILLIS, () => (second.process?.core.tail.index ?? 0) > 0);
   const from = world.schedule.now;
   const arrived = pass(world, GIVE_UP_MILLIS, () => (second.process?.appliedIndex ?? 0) >= tail.index);
-  demand(arrived, 'not-converged-after-heal', () => `the newcomer has applied ${second.process?.appliedIndex}`);
+  demand(arrived, 'not-converged-after-heal', () => `the non-voter has applied ${second.process?.appliedIndex}`);
   const bytes = world.rules.ghost.nodes.reduce((sum, { batch }) => sum + batch.bytes.length, 0);
   return { millis: world.schedule.now - from, reads: Math.ceil(bytes / world.plan.worker.maxAppendBytes) };
 }

@@ -4,7 +4,7 @@
  */
 import { MAX_TERM_LEAP } from '../../../src/core/limits.ts';
 import { Clients } from '../clients.ts';
-import type { Machines } from '../cores.ts';
+import type { Cores } from '../cores.ts';
 import { calm, pass, playScene, type Scene } from '../scene.ts';
 import type { World } from '../world.ts';
 
@@ -18,8 +18,7 @@ export interface Recovery {
   readonly executed: number;
 }
 
-export const runFarTerms = (seed: number, machines: Machines): Scene<Recovery | null> =>
-  playScene(seed, machines, adapt, play);
+export const runFarTerms = (seed: number, cores: Cores): Scene<Recovery | null> => playScene(seed, cores, adapt, play);
 
 function play(world: World): Recovery | null {
   for (const site of world.scribes) world.startScribe(site);
@@ -55,7 +54,7 @@ function claim({ random, scribes, network, leader }: World): void {
   });
   const liar = link?.ends.find((end) => end !== process)?.peer;
   if (process === null || link === undefined || liar?.role !== 'worker') return;
-  const { term } = process.machine.hardState;
+  const { term } = process.core.hardState;
   process.message(link, {
     kind: 'append',
     term: random.chance(0.8) ? term + MAX_TERM_LEAP : Number.MAX_SAFE_INTEGER,
@@ -66,6 +65,6 @@ function claim({ random, scribes, network, leader }: World): void {
     round: 0,
     echo: true,
     leaseMillis: 0,
-    silenceMillis: 0,
+    leaderTimeoutMillis: 0,
   });
 }

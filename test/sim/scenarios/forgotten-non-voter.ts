@@ -1,11 +1,11 @@
 /**
- * A newcomer that became a voter loses its disk, and a blank one under its uuid meets a leader that was deposed before that and
- * does not know. To that leader it is a newcomer still; told so it would take a log again, and by that log vote, with all that
+ * A non-voter that became a voter loses its disk, and a blank one under its uuid meets a leader that was deposed before that and
+ * does not know. To that leader it is a non-voter still; told so it would take a log again, and by that log vote, with all that
  * it promised as a voter forgotten (R26). The check for it is `acknowledged-by-stranger`.
  */
 import { Clients } from '../clients.ts';
+import type { Cores } from '../cores.ts';
 import { Image } from '../disk.ts';
-import type { Machines } from '../cores.ts';
 import { calm, playScene, type Scene } from '../scene.ts';
 import type { ScribeSite } from '../scribe-host.ts';
 import type { WorkerHost } from '../worker-host.ts';
@@ -14,8 +14,7 @@ import type { World } from '../world.ts';
 const adapt = calm({ workers: 2, clients: 2 }, { electionTimeoutMaxMillis: 600 });
 
 /** The outcome: whether the deposed leader still led when the blank disk was there. */
-export const runForgottenNewcomer = (seed: number, machines: Machines): Scene<boolean> =>
-  playScene(seed, machines, adapt, play);
+export const runForgottenNonVoter = (seed: number, cores: Cores): Scene<boolean> => playScene(seed, cores, adapt, play);
 
 function play(world: World): boolean {
   for (const site of world.scribes) world.startScribe(site);
@@ -38,11 +37,11 @@ function play(world: World): boolean {
   const storageUuid = world.random.hex128();
   const member = { scribeId: 'n', storageUuid, address: 'n:1' };
   let place = start(world, storageUuid, false);
-  cut(old.site, 'n'); // it lets the newcomer wait, and another leader goes on with the change
+  cut(old.site, 'n'); // it lets the non-voter wait, and another leader goes on with the change
   old.changeMembers(1, { kind: 'add', member }, () => {});
-  const waits = ({ machine }: WorkerHost): boolean => {
-    const { id, configuration } = machine.configuration;
-    return configuration.target !== undefined && machine.commit >= id.index;
+  const waits = ({ core }: WorkerHost): boolean => {
+    const { id, configuration } = core.configuration;
+    return configuration.target !== undefined && core.commit >= id.index;
   };
   if (!pass(500, () => waits(old))) return false;
   for (const { site } of world.network.links.flatMap(({ ends }) => ends)) if (site !== old.site) cut(old.site, site);
@@ -59,7 +58,7 @@ function play(world: World): boolean {
   world.network.heal('n', old.site);
   const linked = (): boolean =>
     world.network.links.some(({ ends }) => ends.every(({ site }) => site === old.site || site === 'n'));
-  const met = pass(300, linked) && old.machine.role === 'leader';
+  const met = pass(300, linked) && old.core.role === 'leader';
   pass(300);
   world.network.healAll();
   clients.stop();

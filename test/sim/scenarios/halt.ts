@@ -44,7 +44,7 @@ export class Halt {
     // Found when the scribe starts, or when it is read.
     const isFoundLate = this.#random.chance(0.5);
     if (isFoundLate) for (const site of world.scribes) world.startScribe(site);
-    for (const site of this.#holders) site.disk.image.rotten.add(this.#node);
+    for (const site of this.#holders) site.disk.image.corrupt.add(this.#node);
     for (const site of world.scribes) world.startScribe(site);
     for (const site of world.workers) world.startWorker(site);
   }
@@ -53,13 +53,13 @@ export class Halt {
   isTold(): boolean {
     const { liveWorkers, operations } = this.#world;
     const at = this.#node.firstIndex;
-    for (const { site, machine, appliedIndex } of liveWorkers) {
+    for (const { site, core, appliedIndex } of liveWorkers) {
       demand(
         appliedIndex < at,
         'applied-unreadable',
         () => `${site} has applied ${appliedIndex}, and nobody can read ${at}`,
       );
-      const { halted } = machine;
+      const { halted } = core;
       demand(halted === null || halted === at, 'halted-elsewhere', () => `${site} at ${halted}, damaged is ${at}`);
       if (halted === at) this.#told.add(site);
     }
@@ -72,7 +72,7 @@ export class Halt {
   end(): void {
     const site = this.#random.pick(this.#holders);
     this.#world.trace(() => `${site.scribeId} has ${describeId(idOf(this.#node))} again`);
-    site.disk.image.rotten.delete(this.#node);
+    site.disk.image.corrupt.delete(this.#node);
     site.process?.crash(false);
     this.#world.startScribe(site);
   }

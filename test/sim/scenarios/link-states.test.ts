@@ -1,8 +1,8 @@
 /** Every way in which the links between two workers and three scribes can be cut. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { realCores } from '../cores.ts';
 import { hasQuorum, LINK_STATES, runLinkState } from './link-states.ts';
-import { realMachines } from '../cores.ts';
 
 describe('link states', () => {
   for (const running of [false, true]) {
@@ -11,7 +11,7 @@ describe('link states', () => {
       const millis: number[] = [];
       for (let state = 0; state < LINK_STATES; state++) {
         if (!hasQuorum(state)) continue;
-        const result = runLinkState(state, running, realMachines);
+        const result = runLinkState(state, running, realCores);
         assert.equal(result.violation, null, result.violation?.message);
         millis.push(result.millis);
       }

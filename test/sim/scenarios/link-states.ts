@@ -2,7 +2,7 @@
  * Two workers and three scribes with any of the twelve directions between them cut, for ever: 4,096 states of the links.
  * Wherever a worker reaches a majority both ways, something must be committed within ten election timeouts (P07, P08).
  */
-import type { Machines } from '../cores.ts';
+import type { Cores } from '../cores.ts';
 import type { Plan } from '../plan.ts';
 import { demand, Violation } from '../violation.ts';
 import { World } from '../world.ts';
@@ -42,9 +42,9 @@ export function hasQuorum(state: number): boolean {
 export function runLinkState(
   state: number,
   running: boolean,
-  machines: Machines,
+  cores: Cores,
 ): { readonly violation: Violation | null; readonly millis: number } {
-  const world = new World(state + 1, machines, null, adapt);
+  const world = new World(state + 1, cores, null, adapt);
   try {
     return { violation: null, millis: play(world, state, running) };
   } catch (error) {
@@ -78,7 +78,7 @@ function play(world: World, state: number, running: boolean): number {
   let committed = false;
   const ask = (): void => {
     for (const host of world.liveWorkers) {
-      if (!host.machine.canPropose) continue;
+      if (!host.core.canPropose) continue;
       host.submit(world.operations.begin('write', ({ outcome }) => (committed ||= outcome === 'executed')));
     }
     schedule.after(ASK_EVERY_MILLIS, ask);

@@ -4,7 +4,7 @@
  * term, and what it had proposed is committed.
  */
 import { Clients } from '../clients.ts';
-import type { Machines } from '../cores.ts';
+import type { Cores } from '../cores.ts';
 import { calm, pass, playScene, type Scene } from '../scene.ts';
 import type { World } from '../world.ts';
 
@@ -21,8 +21,8 @@ export interface Contact {
   readonly executed: number;
 }
 
-export const runLostContact = (seed: number, machines: Machines): Scene<Contact | null> =>
-  playScene(seed, machines, adapt, play);
+export const runLostContact = (seed: number, cores: Cores): Scene<Contact | null> =>
+  playScene(seed, cores, adapt, play);
 
 function play(world: World): Contact | null {
   for (const site of world.scribes) world.startScribe(site);
@@ -30,7 +30,7 @@ function play(world: World): Contact | null {
   pass(world, 1500);
   const leader = world.leader;
   if (leader === null) return null;
-  const { term } = leader.machine;
+  const { term } = leader.core;
   const clients = new Clients(world);
   pass(world, 200);
   for (const { workerId } of world.workers) {
@@ -40,11 +40,11 @@ function play(world: World): Contact | null {
     }
   }
   pass(world, world.random.integer(500, 1500));
-  const suspended = leader.machine.role !== 'leader';
+  const suspended = leader.core.role !== 'leader';
   world.network.healAll();
   const from = world.schedule.now;
   const before = world.operations.executed.length;
-  const resumed = pass(world, 1000, () => leader.machine.role === 'leader') && leader.machine.term === term;
+  const resumed = pass(world, 1000, () => leader.core.role === 'leader') && leader.core.term === term;
   const millis = world.schedule.now - from;
   pass(world, 1000);
   clients.stop();

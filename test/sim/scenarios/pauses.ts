@@ -4,7 +4,7 @@
  * heartbeats are apart, and workers come anew and look for a leader at once.
  */
 import { Clients } from '../clients.ts';
-import type { Machines } from '../cores.ts';
+import type { Cores } from '../cores.ts';
 import type { Mutant } from '../mutants/mutant.ts';
 import { calm, playScene, type Scene } from '../scene.ts';
 import { demand } from '../violation.ts';
@@ -24,7 +24,7 @@ const timing = {
 const adapt = calm({ workers: 3, clients: 2, thinkMillis: 20, scribeTimeoutMillis: 150 }, timing);
 
 /** The outcome: operations done while it went on. */
-export const runPauses = (seed: number, machines: Machines): Scene<number> => playScene(seed, machines, adapt, play);
+export const runPauses = (seed: number, cores: Cores): Scene<number> => playScene(seed, cores, adapt, play);
 
 function play(world: World): number {
   for (const site of world.scribes) world.startScribe(site);
@@ -36,7 +36,7 @@ function play(world: World): number {
   pass(3 * TIMEOUT_MILLIS);
   const leader = world.leader;
   demand(leader !== null, 'no-leader-in-quiet', () => 'three election time-outs');
-  const { term } = leader.machine;
+  const { term } = leader.core;
   const clients = new Clients(world);
   const learners = world.workers.filter(({ process }) => process !== leader);
   for (let pause = 0; pause < PAUSES; pause++) {
@@ -49,7 +49,7 @@ function play(world: World): number {
     pass(millis / 2);
     leader.resume();
     pass(2 * HEARTBEAT_MILLIS);
-    const leads = world.leader === leader && leader.machine.term === term;
+    const leads = world.leader === leader && leader.core.term === term;
     demand(leads, 'leader-lost-in-pause', () => `${leader.site} of term ${term} after a pause of ${millis} ms`);
   }
   clients.stop();
@@ -66,8 +66,8 @@ export const PAUSE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: 'core/scribe/heard-leader.js',
-        find: 'Math.max(this.#silenceMillis, Math.min(silenceMillis, MAX_SILENCE_MILLIS))',
-        replace: 'this.#silenceMillis',
+        find: 'Math.max(this.#leaderTimeoutMillis, Math.min(leaderTimeoutMillis, MAX_LEADER_TIMEOUT_MILLIS))',
+        replace: 'this.#leaderTimeoutMillis',
       },
     ],
     run: runPauses,

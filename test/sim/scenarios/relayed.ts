@@ -3,7 +3,7 @@
  * everything, and how late.
  */
 import { Clients } from '../clients.ts';
-import type { Machines } from '../cores.ts';
+import type { Cores } from '../cores.ts';
 import { calm, pass, playScene, type Scene } from '../scene.ts';
 import { demand } from '../violation.ts';
 import type { World } from '../world.ts';
@@ -18,10 +18,10 @@ export interface Fed {
   readonly lateMillis: number;
 }
 
-export const leadMany = (seed: number, workers: number, machines: Machines): Scene<Fed> =>
+export const leadMany = (seed: number, workers: number, cores: Cores): Scene<Fed> =>
   playScene(
     seed,
-    machines,
+    cores,
     calm(
       {
         workers,

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { Sessions } from '../../../src/machine/sessions.ts';
-import { realMachines } from '../cores.ts';
+import { realCores } from '../cores.ts';
 import { reportFailure } from '../report.ts';
 import { runSeed } from '../run.ts';
 
@@ -14,7 +14,7 @@ function brokenBy(change: Partial<Pick<Sessions, 'begin' | 'applied'>>): string 
   Object.assign(Sessions.prototype, change);
   try {
     for (let seed = 1; seed <= 5; seed++) {
-      const { violation } = runSeed(seed, realMachines, 'repeats');
+      const { violation } = runSeed(seed, realCores, 'repeats');
       if (violation !== null) return violation.invariant;
     }
     return undefined;
@@ -27,8 +27,8 @@ describe('calls that are sent again', () => {
   test(`C01: in ${SEEDS} seeds each is applied once and answered alike`, () => {
     let answered = 0;
     for (let seed = 1; seed <= SEEDS; seed++) {
-      const result = runSeed(seed, realMachines, 'repeats');
-      if (result.violation !== null) assert.fail(reportFailure(result, realMachines));
+      const result = runSeed(seed, realCores, 'repeats');
+      if (result.violation !== null) assert.fail(reportFailure(result, realCores));
       answered += result.reached.get('call is answered twice') ?? 0;
     }
     assert.ok(answered > SEEDS / 2, `${answered} seeds had such calls`);

@@ -1,8 +1,8 @@
 /** A quorum of disks is put back on old copies, many times over. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { realMachines } from '../cores.ts';
-import { runRestored, WAYS, type Way } from './restored.ts';
+import { realCores } from '../cores.ts';
+import { runRestored, VARIANTS, type Way } from './restored.ts';
 
 const SEEDS = 100;
 
@@ -11,11 +11,11 @@ const WHAT: Record<Way, string> = {
   late: 'a scribe that comes back knowing more than the leader stops it, and keeps what it knows until somebody has decided',
 };
 
-for (const way of WAYS)
+for (const way of VARIANTS)
   test(`S40 R31: in ${SEEDS} seeds ${WHAT[way]}`, () => {
     let losing = 0;
     for (let seed = 1; seed <= SEEDS; seed++) {
-      const { violation, outcome, lines } = runRestored(seed, realMachines, way);
+      const { violation, outcome, lines } = runRestored(seed, realCores, way);
       assert.equal(violation, null, `seed ${seed}: ${violation?.message}\n${lines.join('\n')}`);
       if (outcome !== null && outcome > 0) losing++;
     }

@@ -5,25 +5,25 @@
  * acknowledged other entries meanwhile (`late`).
  */
 import { Clients } from '../clients.ts';
+import type { Cores } from '../cores.ts';
 import { idOf, type LogNode } from '../log-tree.ts';
-import type { Machines } from '../cores.ts';
 import type { Mutant } from '../mutants/mutant.ts';
 import { calm, playScene, type Scene } from '../scene.ts';
 import type { ScribeSite } from '../scribe-host.ts';
 import { demand } from '../violation.ts';
 import type { World } from '../world.ts';
 
-export const WAYS = ['together', 'late'] as const;
-export type Way = (typeof WAYS)[number];
+export const VARIANTS = ['together', 'late'] as const;
+export type Way = (typeof VARIANTS)[number];
 
 /** For an election, a write, or word of what is missing. */
-const PATIENCE_MILLIS = 3000;
+const TIMEOUT_MILLIS = 3000;
 
 /** The outcome: entries that a quorum lost. */
-export const runRestored = (seed: number, machines: Machines, way: Way): Scene<number> => {
+export const runRestored = (seed: number, cores: Cores, way: Way): Scene<number> => {
   const scribes = 3 + 2 * (seed % 2);
   const adapt = calm({ workers: 3, scribes, clients: 4, thinkMillis: 3 }, { hearingMillis: 75 });
-  return playScene(seed, machines, adapt, (world) => new Restored(world).play(way));
+  return playScene(seed, cores, adapt, (world) => new Restored(world).play(way));
 };
 
 class Restored {
@@ -88,7 +88,7 @@ class Restored {
   #halts(): void {
     const { random, scribes, workers, operations } = this.#world;
     for (let restarts = 0; ; restarts++) {
-      const isTold = this.#pass(PATIENCE_MILLIS, () => this.#isHalted());
+      const isTold = this.#pass(TIMEOUT_MILLIS, () => this.#isHalted());
       demand(isTold, 'missing-not-told', () => `${idOf(this.#newest).index} was committed`);
       this.#pass(100); // what was committed before is still applied, and answered
       const before = operations.executed.length;
@@ -109,8 +109,8 @@ class Restored {
   /** Whoever leads has been told; or nobody can, since all workers have come to know what most scribes lack. */
   #isHalted(): boolean {
     const { leader, workers } = this.#world;
-    if (leader !== null) return leader.machine.lack !== null;
-    return workers.some(({ process }) => (process?.machine.lack ?? null) !== null);
+    if (leader !== null) return leader.core.missingEntry !== null;
+    return workers.some(({ process }) => (process?.core.missingEntry ?? null) !== null);
   }
 
   /** Nobody who knew what was committed has let go of it. */
@@ -135,7 +135,7 @@ class Restored {
     this.#restartWorkers();
     world.operations.forget();
     this.#serve();
-    const tip = world.leader?.machine.tail.index ?? 0;
+    const tip = world.leader?.core.tail.index ?? 0;
     demand(forgets || tip > this.#newest.lastIndex, 'known-committed-cut', () => `the leader ends at ${tip}`);
     if (!forgets) this.#keepsWhatIsKnown();
   }
@@ -165,7 +165,7 @@ class Restored {
     const { operations } = this.#world;
     this.#clients ??= new Clients(this.#world);
     const before = operations.executed.length;
-    const isServed = this.#pass(PATIENCE_MILLIS, () => operations.executed.length > before + 5);
+    const isServed = this.#pass(TIMEOUT_MILLIS, () => operations.executed.length > before + 5);
     demand(isServed, 'no-write-after-heal', () => `${operations.executed.length - before} operations`);
   }
 
@@ -186,7 +186,7 @@ class Restored {
 const mutant = (way: Way, rest: Omit<Mutant, 'run' | 'rule'> & { readonly rule?: string }): Mutant => ({
   rule: 'R31',
   ...rest,
-  run: (seed, machines) => runRestored(seed, machines, way),
+  run: (seed, cores) => runRestored(seed, cores, way),
 });
 
 export const RESTORED_MUTANTS: readonly Mutant[] = [
@@ -241,7 +241,7 @@ export const RESTORED_MUTANTS: readonly Mutant[] = [
         replace: '#commitDurable() {',
       },
       // The driver refuses proposals then as well, and hides the bug: with several batches on their way, none waits.
-      { file: 'worker/driver.js', find: "=== 'leader' && this.#machine.lack === null", replace: "=== 'leader'" },
+      { file: 'worker/driver.js', find: "=== 'leader' && this.#core.missingEntry === null", replace: "=== 'leader'" },
     ],
   }),
 ];

@@ -4,7 +4,7 @@
  * old copy is beyond what the protocol promises (docs/concepts/durability.md).
  */
 import { Clients } from '../clients.ts';
-import type { Machines } from '../cores.ts';
+import type { Cores } from '../cores.ts';
 import { calm, playScene, type Scene } from '../scene.ts';
 import { demand } from '../violation.ts';
 import type { World } from '../world.ts';
@@ -12,8 +12,7 @@ import type { World } from '../world.ts';
 const adapt = calm({ workers: 1, clients: 6, thinkMillis: 3 });
 
 /** The outcome: entries that the copy lacked and the leader had been promised. */
-export const runRolledBack = (seed: number, machines: Machines): Scene<number> =>
-  playScene(seed, machines, adapt, play);
+export const runRolledBack = (seed: number, cores: Cores): Scene<number> => playScene(seed, cores, adapt, play);
 
 function play(world: World): number {
   for (const site of world.scribes) world.startScribe(site);
@@ -27,7 +26,7 @@ function play(world: World): number {
   const leader = world.leader;
   const [old, near, far] = world.scribes;
   if (leader === null || old === undefined || near === undefined || far === undefined) return 0;
-  const { term } = leader.machine;
+  const { term } = leader.core;
   const goBack = old.disk.image.copy();
   pass(world.random.integer(5, 60));
   // What the leader appends from here on only the one scribe holds, which acknowledges it and then forgets.
@@ -49,12 +48,8 @@ function play(world: World): number {
   world.network.healAll();
   pass(300);
   const lost = promised - (old.disk.image.tip?.lastIndex ?? 0);
-  const steady = leader.machine.role === 'leader' && leader.machine.term === term;
-  demand(
-    steady,
-    'leader-changes-after-heal',
-    () => `${leader.site} is ${leader.machine.role} of ${leader.machine.term}`,
-  );
+  const steady = leader.core.role === 'leader' && leader.core.term === term;
+  demand(steady, 'leader-changes-after-heal', () => `${leader.site} is ${leader.core.role} of ${leader.core.term}`);
   const told = leader.alarms.some((alarm) => alarm.kind === 'disk-went-back' && alarm.storageUuid === old.storageUuid);
   demand(told || lost <= 0, 'rolled-back-disk-unnoticed', () => `${old.scribeId} lost ${lost} entries`);
   clients.stop();

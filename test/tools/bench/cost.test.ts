@@ -6,9 +6,9 @@ import assert from 'node:assert/strict';
 import { Session } from 'node:inspector/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
+import { inspectDirectory } from '../../../src/journal.ts';
 import type { TargetCluster } from '../../../src/tools/bench/target-cluster.ts';
 import { keyValueWorkload } from '../../../src/tools/load/workload.ts';
-import { inspectDirectory } from '../../../src/journal.ts';
 import { startEmbeddedCluster } from './embedded-cluster.ts';
 
 /** Memory that the leader's process allocates for each of 64 writes in flight, measured at 2,600 bytes, and a tenth. */

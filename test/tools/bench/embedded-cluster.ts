@@ -1,7 +1,11 @@
 /** Three scribes in a temporary directory, and a worker in the process of the test. */
 import { tmpdir } from 'node:os';
-import { type OwnClusterOptions, startOwnCluster, type TargetCluster } from '../../../src/tools/bench/target-cluster.ts';
 import { PROGRAM } from '../../../src/cli/program-file.ts';
+import {
+  type OwnClusterOptions,
+  startOwnCluster,
+  type TargetCluster,
+} from '../../../src/tools/bench/target-cluster.ts';
 import { freeBasePort } from '../../cli/program.ts';
 
 export const startEmbeddedCluster = async (

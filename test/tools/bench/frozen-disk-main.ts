@@ -7,13 +7,13 @@ import { execFile, spawnSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { formatCount, formatMicros } from '../../../src/base/format.ts';
+import { formatFigures } from '../../../src/cli/output.ts';
 import { numberAt } from '../../../src/tools/bench/fio.ts';
 import { runSteps } from '../../../src/tools/bench/run.ts';
 import { runPageOf } from '../../../src/tools/bench/run-page.ts';
-import { startOwnCluster } from '../../../src/tools/bench/target-cluster.ts';
 import { appendSubject } from '../../../src/tools/bench/subjects/append.ts';
-import { formatCount, formatMicros } from '../../../src/base/format.ts';
-import { formatFigures } from '../../../src/cli/output.ts';
+import { startOwnCluster } from '../../../src/tools/bench/target-cluster.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { endOnSignals, PROGRAM } from '../../../src/tools/cluster/server-process.ts';
 

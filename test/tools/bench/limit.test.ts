@@ -9,7 +9,7 @@ function limitWith(loadAverage: number, othersShare: number): string {
   const steps = run.steps.map((step) => ({
     ...step,
     environment: { ...step.environment, loadAverage },
-    circumstances: step.circumstances.map((second) => ({ ...second, othersShare })),
+    samples: step.samples.map((second) => ({ ...second, othersShare })),
   }));
   return limitOf({ ...run, steps })?.what ?? '';
 }

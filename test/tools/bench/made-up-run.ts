@@ -1,7 +1,8 @@
 /** A run with known figures: each load answers all its calls after the same time. */
-import { Recorder } from '../../../src/tools/load/recorder.ts';
+
 import type { BenchReport } from '../../../src/tools/bench/report.ts';
 import type { BenchRun } from '../../../src/tools/bench/run.ts';
+import { Recorder } from '../../../src/tools/load/recorder.ts';
 
 export interface MadeUpStep {
   readonly outstanding: number;
@@ -31,7 +32,7 @@ export function madeUpStep({ outstanding, millis, callsPerSecond, stages = null,
       entropy: 1,
     },
     result: recorder.finish(),
-    circumstances: millis.map(() => ({ cpuSeconds: 1, othersShare: 0, blockedMicros: 0, longestFsyncMicros: 300 })),
+    samples: millis.map(() => ({ cpuSeconds: 1, othersShare: 0, blockedMicros: 0, longestFsyncMicros: 300 })),
     events: [],
     cpuSecondsPerMillion: 10,
     disk: { syncsPerThousandEntries: 31, bytesPerEntry: 412 },

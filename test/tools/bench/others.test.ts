@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { after, test } from 'node:test';
-import { Unavailable } from '../../../src/tools/bench/subjects/store.ts';
 import { ratiosOf, rowsOf } from '../../../src/tools/bench/run-table.ts';
 import { openOther } from '../../../src/tools/bench/subjects/others.ts';
+import { Unavailable } from '../../../src/tools/bench/subjects/store.ts';
 import { temporary } from '../../cli/program.ts';
 import { madeUpRun, madeUpStep } from './made-up-run.ts';
 

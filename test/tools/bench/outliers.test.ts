@@ -1,19 +1,19 @@
 /** The report says what happened in a second that stands out, and names only what was seen. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Circumstances } from '../../../src/tools/bench/system-samples.ts';
 import { findingsOf } from '../../../src/tools/bench/findings.ts';
-import { momentsOf } from '../../../src/tools/bench/outliers.ts';
+import { outliersOf } from '../../../src/tools/bench/outliers.ts';
 import type { BenchReport } from '../../../src/tools/bench/report.ts';
+import type { SystemSample } from '../../../src/tools/bench/system-samples.ts';
 import { madeUpRun, madeUpStep } from './made-up-run.ts';
 
 /** The calls of 00:42 and 00:43 take 200 ms, all others 2. */
 const millis = Array.from({ length: 60 }, (_, second) => (second === 42 || second === 43 ? 200 : 2));
 const stalled = madeUpStep({ outstanding: 64, callsPerSecond: 10, millis });
 
-const seeing = (seen: Partial<Circumstances>, from = 42, to = 43): BenchReport => ({
+const seeing = (seen: Partial<SystemSample>, from = 42, to = 43): BenchReport => ({
   ...stalled,
-  circumstances: stalled.circumstances.map((usual, at) => (at >= from && at < to ? { ...usual, ...seen } : usual)),
+  samples: stalled.samples.map((typical, at) => (at >= from && at < to ? { ...typical, ...seen } : typical)),
 });
 
 for (const [step, seen] of [
@@ -25,14 +25,14 @@ for (const [step, seen] of [
 ] as const)
   test(`two slow seconds are one moment, in which ${seen}`, () => {
     assert.deepEqual(
-      momentsOf(step).map(({ from, to, seen: said }) => [from, to, said]),
+      outliersOf(step).map(({ from, to, seen: said }) => [from, to, said]),
       [[42, 44, seen]],
     );
   });
 
 test('what happened at another time explains nothing', () => {
   const step = { ...seeing({ longestFsyncMicros: 190_000 }, 10, 60), events: [{ seconds: 10, text: 'a snapshot' }] };
-  assert.equal(momentsOf(step)[0]?.seen, 'nothing that explains it');
+  assert.equal(outliersOf(step)[0]?.seen, 'nothing that explains it');
 });
 
 test('the findings name the worst moment by its time, or say that there is none', () => {

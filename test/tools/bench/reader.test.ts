@@ -1,9 +1,10 @@
 /** The latency to a reader counts from when a call was due, and hides no call that the reader did not get. */
-import type { Follow } from '../../../src/tools/load/subject.ts';
+
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { Reader } from '../../../src/tools/bench/reader.ts';
 import { journalSubject } from '../../../src/tools/bench/subjects/journal.ts';
+import type { Follow } from '../../../src/tools/load/subject.ts';
 import { temporary } from '../../cli/program.ts';
 
 const folder = temporary();

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { after, before, test } from 'node:test';
+import { silentLogger } from '../../../src/base/log.ts';
+import { type RespServer, startRespServer } from '../../../src/kv/server/resp-server.ts';
+import createKeyValueStore from '../../../src/kv/store/machine.ts';
+import type { WorkerStatus } from '../../../src/status/status.ts';
 import { encodeRequest, RedisConnection } from '../../../src/tools/bench/redis-connection.ts';
 import { keyValueSubject, UNOBSERVED } from '../../../src/tools/bench/subjects/kv.ts';
-import { silentLog } from '../../../src/base/log.ts';
-import type { WorkerStatus } from '../../../src/status/status.ts';
-import createKeyValueStore from '../../../src/kv/store/machine.ts';
-import { type RespServer, startRespServer } from '../../../src/kv/server/resp-server.ts';
 import { OrderedLog } from '../../kv/ordered-log.ts';
 
 const words = (text: string): Buffer => encodeRequest(text.split(' ').map((word) => Buffer.from(word)));
@@ -24,7 +24,7 @@ before(async () => {
     service: log,
     describe: () => status as WorkerStatus,
     clock: { now: () => log.clockMillis, aheadMillis: 0 },
-    log: silentLog,
+    log: silentLogger,
   });
   control = await RedisConnection.open('127.0.0.1', server.port);
 });

@@ -5,10 +5,10 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Verdict } from '../../../src/tools/tune/verdict.ts';
 import { scriptorium } from '../../../src/tools/cluster/command.ts';
 import { LazyDisk, noLazyDisk } from '../../../src/tools/cluster/lazy-disk.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
+import type { Verdict } from '../../../src/tools/tune/verdict.ts';
 
 const SYNC_MILLIS = [0.1, 1, 2, 5];
 const GOAL = 0.95;
@@ -17,7 +17,7 @@ interface Report {
   readonly choice: { readonly point: { readonly outstanding: number; readonly batch: number } };
   readonly settings: readonly { readonly setting: object | null; readonly point: { readonly throughput: number } }[];
   /** The best other setting against the defaults, measured in turns. `ratio`: its throughput by theirs. */
-  readonly duel: { readonly setting: object; readonly verdict: Verdict } | null;
+  readonly abRun: { readonly setting: object; readonly verdict: Verdict } | null;
 }
 
 const why = noLazyDisk();
@@ -32,15 +32,15 @@ try {
     const flags = ['--dir', join(scratch.path, 'disk'), '--minutes', minutes, '--json', file, '--allow-buffered'];
     const { code, stderr } = await scriptorium('tune', ...flags);
     if (code !== 0) throw new Error(stderr);
-    const { settings, duel, choice } = JSON.parse(readFileSync(file, 'utf8')) as Report;
+    const { settings, abRun, choice } = JSON.parse(readFileSync(file, 'utf8')) as Report;
     const throughputs = settings.map(({ point }) => point.throughput);
     const [worst, best] = [Math.min(...throughputs), Math.max(...throughputs)];
-    if (duel === null) throw new Error('the defaults were not compared with another setting');
-    const { median, least, most } = duel.verdict.ratio;
+    if (abRun === null) throw new Error('the defaults were not compared with another setting');
+    const { median, min, max } = abRun.verdict.ratio;
     const percent = (ratio: number): number => Math.round(100 / ratio);
     const slowest = settings[throughputs.indexOf(worst)]?.setting;
     console.log(
-      `${millis} ms a sync, ${choice.point.outstanding} calls of ${choice.point.batch} in flight: the defaults reach ${percent(median)} % (${percent(most)} to ${percent(least)}) of ${JSON.stringify(duel.setting)}; ` +
+      `${millis} ms a sync, ${choice.point.outstanding} calls of ${choice.point.batch} in flight: the defaults reach ${percent(median)} % (${percent(max)} to ${percent(min)}) of ${JSON.stringify(abRun.setting)}; ` +
         `fixed settings differ by ${(best / worst).toFixed(1)} ×, the slowest is ${JSON.stringify(slowest)}`,
     );
     if (1 / median < GOAL) process.exitCode = 1;

@@ -33,7 +33,7 @@ test('every second is reported, the last one too', async () => {
 test('a call that nobody answers counts as failed, and with all the time that it has waited', async () => {
   const answer = (first: number): Promise<void> => (first === 3 ? new Promise(() => {}) : delay(1));
   const target = { caller: () => answer, acknowledged: () => undefined };
-  const options = { outstanding: 2, rate: null, batch: 1, seconds: 1, warmupSeconds: 0, patienceSeconds: 0.1 };
+  const options = { outstanding: 2, rate: null, batch: 1, seconds: 1, warmupSeconds: 0, timeoutSeconds: 0.1 };
   const { errors, latencyMicros, openAtEnd } = await runLoad(target, options);
   assert.deepEqual(errors, { DEADLINE_EXCEEDED: 1 });
   assert.ok(openAtEnd >= 1);

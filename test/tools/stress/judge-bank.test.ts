@@ -1,7 +1,7 @@
 /** The judge of the bank finds each way in which a transfer can go wrong. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import type { BankChapter, BankOperation } from '../../../src/tools/stress/bank.ts';
+import type { BankOperation, BankPhase } from '../../../src/tools/stress/bank.ts';
 import { judgeBank } from '../../../src/tools/stress/judge-bank.ts';
 
 /** A transfer from account 0 to account 1, answered with the balances given and the length of the ledger. */
@@ -32,7 +32,7 @@ const first = transfer(1, 10, [1, 2], [-10, 10, 2]);
 const second = transfer(2, 5, [3, 4], [-15, 15, 4]);
 
 describe('the judge of the bank', () => {
-  const cases: readonly (readonly [string, BankChapter, RegExp | null])[] = [
+  const cases: readonly (readonly [string, BankPhase, RegExp | null])[] = [
     [
       'accepts what the ledger explains',
       { operations: [first, second, balances(5, 6, [-15, 15, 0, 0, 0], 4)], ledger: '1,2,' },
@@ -71,9 +71,9 @@ describe('the judge of the bank', () => {
       /transfer 2.*\n {2}took effect before/,
     ],
   ];
-  for (const [name, chapter, expected] of cases)
+  for (const [name, phase, expected] of cases)
     test(name, () => {
-      const found = judgeBank(chapter);
+      const found = judgeBank(phase);
       if (expected === null) assert.equal(found, null);
       else assert.match(found ?? '', expected);
     });

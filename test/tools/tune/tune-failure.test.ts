@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
+import { ScriptoriumError } from '../../../src/errors.ts';
+import { UNOBSERVED } from '../../../src/tools/bench/subjects/kv.ts';
 import type { Subject } from '../../../src/tools/tune/subject.ts';
 import { type TuneReport, tune } from '../../../src/tools/tune/tune.ts';
-import { UNOBSERVED } from '../../../src/tools/bench/subjects/kv.ts';
-import { ScriptoriumError } from '../../../src/errors.ts';
 
 const FULL = new ScriptoriumError('NO_SPACE', 'the snapshot does not fit on the disk');
 
@@ -37,9 +37,9 @@ function tuneFailingAfter(windows: number, failures: unknown[]): Promise<TuneRep
 
 test('a failure ends tuning with a report of the loads that were measured', async () => {
   const failures: unknown[] = [];
-  const { points, isComplete, duel } = await tuneFailingAfter(3, failures); // the first window warms up
+  const { points, isComplete, abRun } = await tuneFailingAfter(3, failures); // the first window warms up
   assert.deepEqual(points.map(({ outstanding }) => outstanding).toSorted(), [1, 2]);
-  assert.deepEqual([isComplete, duel, failures], [false, null, [FULL]]);
+  assert.deepEqual([isComplete, abRun, failures], [false, null, [FULL]]);
 });
 
 test('a failure before the first result is the error of tuning', async () => {

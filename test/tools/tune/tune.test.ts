@@ -86,11 +86,11 @@ describe('tune', () => {
   test('knows how far a median can be trusted', () => {
     assert.equal(median([3, 1, 2]), 2);
     assert.equal(median([4, 1, 2, 3]), 2.5);
-    assert.deepEqual(rangeOfMedian([1, 2, 3, 4, 5]).most, Number.POSITIVE_INFINITY);
-    assert.deepEqual(rangeOfMedian([1, 2, 3, 4, 5, 6]), { median: 3.5, least: 1, most: 6 });
+    assert.deepEqual(rangeOfMedian([1, 2, 3, 4, 5]).max, Number.POSITIVE_INFINITY);
+    assert.deepEqual(rangeOfMedian([1, 2, 3, 4, 5, 6]), { median: 3.5, min: 1, max: 6 });
     // 20 tosses of a coin show 5 heads or fewer, or as few tails, in 4.1 % of all cases: textbooks give the 6th and 15th.
     const twenty = Array.from({ length: 20 }, (_, at) => at + 1);
-    assert.deepEqual(rangeOfMedian(twenty), { median: 10.5, least: 6, most: 15 });
+    assert.deepEqual(rangeOfMedian(twenty), { median: 10.5, min: 6, max: 15 });
   });
 
   test('says that defaults are behind only if that is clear', () => {

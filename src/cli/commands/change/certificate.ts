@@ -2,6 +2,8 @@
 import type { X509Certificate } from 'node:crypto';
 import { dirname, join } from 'node:path';
 import { ScriptoriumError } from '../../../errors.ts';
+import { readClusterFile } from '../../../operator/files/cluster-file.ts';
+import { answered, ClusterWatch } from '../../../operator/monitor/cluster-status.ts';
 import { Authority, holderOf, type IssuedCertificate } from '../../../operator/pki/authority.ts';
 import {
   certificateAt,
@@ -16,14 +18,12 @@ import {
   isDue,
   renew,
 } from '../../../operator/pki/certificates.ts';
-import { readClusterFile } from '../../../operator/files/cluster-file.ts';
-import { answered, ClusterWatch } from '../../../operator/monitor/cluster-status.ts';
 import { type CertifiedRole, hostsIn } from '../../../tls/certified-name.ts';
 import { type Command, type CommandGroup, defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { badOption, certificateHolder, hosts, identifier, integer, path, toggle } from '../../options/options.ts';
-import { formatTable, note, print, printJson } from '../../output.ts';
 import { cluster, json, readContacts } from '../../options/shared.ts';
+import { formatTable, note, print, printJson } from '../../output.ts';
 
 const group: CommandGroup = { name: 'certificate', summary: 'make and look after the certificates of a cluster' };
 
@@ -34,7 +34,7 @@ const common = {
   cluster,
   ca: path({
     description: 'Directory of the certificate authority; without it `ca` beside the cluster file.',
-    fallback: undefined,
+    defaultValue: undefined,
   }),
   json,
 };
@@ -80,7 +80,7 @@ const initCertificates = defineCommand({
 
 /** Rejects with CHANGE_REFUSED if a server would not be reached any more. */
 async function assertAllHaveTls(cluster: string, { directory }: Authority): Promise<void> {
-  const { scribes, workers } = await new ClusterWatch().look(await readContacts({ cluster, tls: undefined }));
+  const { scribes, workers } = await new ClusterWatch().poll(await readContacts({ cluster, tls: undefined }));
   const plain = [
     ...scribes.flatMap((scribe) =>
       answered(scribe) && scribe.links.transport === 'tls' ? [] : `scribe ${scribe.scribeId ?? scribe.address}`,
@@ -128,18 +128,18 @@ const makeCertificate = (role: CertifiedRole): Command =>
     summary: SUMMARIES[role],
     operands: ['name'],
     options: {
-      name: identifier({ description: `Name of the ${role}.`, fallback: undefined }),
+      name: identifier({ description: `Name of the ${role}.`, defaultValue: undefined }),
       ...common,
       out: path({
         description: 'Directory to make; without it NAME/tls beside the cluster file.',
-        fallback: undefined,
+        defaultValue: undefined,
       }),
       host: hosts({
         description: 'Host name or IP address at which Redis and HTTP clients reach the server; repeat for each.',
       }),
       days: integer({
         description: 'How long it is valid.',
-        fallback: DEFAULT_DAYS,
+        defaultValue: DEFAULT_DAYS,
         minimum: 1,
         maximum: 3650,
         unit: 'days',
@@ -155,8 +155,8 @@ const makeCertificate = (role: CertifiedRole): Command =>
       const member = role === 'scribe' ? scribes.find(({ scribeId }) => scribeId === id) : undefined;
       const own = member === undefined ? [] : [hostOf(member.address)];
       const known = host.length > 0 || before === null ? [...own, ...host] : hostsIn(before.certificate);
-      const order = { name: { clusterId, role, id }, hosts: [...new Set(known)], days };
-      const { certificate } = await certify(authority, directory, order);
+      const request = { name: { clusterId, role, id }, hosts: [...new Set(known)], days };
+      const { certificate } = await certify(authority, directory, request);
       if (settings.json) printJson({ directory, serial: certificate.serialNumber, ends: dayOf(certificate) });
       else print(`made a certificate for ${role}/${id} in ${directory}, valid until ${dayOf(certificate)}`);
       return EXIT.done;
@@ -227,7 +227,10 @@ const revokeCertificates = defineCommand({
   name: 'revoke',
   summary: 'withdraw all certificates that somebody has',
   operands: ['holder'],
-  options: { holder: certificateHolder({ description: 'Who, such as client/app.', fallback: undefined }), ...common },
+  options: {
+    holder: certificateHolder({ description: 'Who, such as client/app.', defaultValue: undefined }),
+    ...common,
+  },
   async run(settings) {
     const { holder } = settings;
     if (holder === undefined) throw badOption('the holder is needed');

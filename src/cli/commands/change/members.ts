@@ -1,13 +1,11 @@
 /** `members list | add | remove | replace | moved | quorums`: shows or changes the scribes of a running cluster. */
 
-import type { IndexedConfiguration } from '../../../status/status.ts';
 import { MAX_SCRIBES } from '../../../core/limits.ts';
 import type { MembershipChange } from '../../../core/membership.ts';
 import { membersOf, quorumsOf } from '../../../core/quorum.ts';
 import type { Voters } from '../../../core/types.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../errors.ts';
 import type { Access } from '../../../net/security.ts';
-import { writeContacts } from '../../../operator/files/cluster-file.ts';
 import {
   type Contacts,
   describeMembers,
@@ -16,36 +14,47 @@ import {
   type Leader,
   type Member,
   movedScribe,
-  newcomerAt,
+  nonVoterAt,
   seeThrough,
 } from '../../../operator/control/members.ts';
+import { writeContacts } from '../../../operator/files/cluster-file.ts';
+import type { IndexedConfiguration } from '../../../status/status.ts';
 import { type CommandGroup, defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { address, badOption, identifier, integer, parseScribe, path, type Settings, scribeList } from '../../options/options.ts';
-import { formatTable, note, print, printJson } from '../../output.ts';
+import {
+  address,
+  badOption,
+  identifier,
+  integer,
+  parseScribe,
+  path,
+  type Settings,
+  scribeList,
+} from '../../options/options.ts';
 import { chosenQuorums, quorumChoice } from '../../options/quorum-options.ts';
 import { json, readContacts, tls, workers } from '../../options/shared.ts';
+import { formatTable, note, print, printJson } from '../../output.ts';
 
 const group: CommandGroup = { name: 'members', summary: 'list or change the scribes of a running cluster' };
 
 const whom = {
   cluster: path({
     description: 'Cluster file; changes note in it where the scribes are.',
-    fallback: './data/cluster.json',
+    defaultValue: './data/cluster.json',
   }),
   workers,
   tls,
 };
 const waitSeconds = integer({
   description: 'How long to wait until the change is over; it goes on without anybody waiting.',
-  fallback: 600,
+  defaultValue: 600,
   minimum: 1,
   maximum: 600,
   unit: 's',
 });
 /** Scribes that have all moved look for the workers first. */
-const ELECTION_PATIENCE_MILLIS = 30_000;
-const newcomer = 'Where the newcomer listens, started with `scribe --join`';
+const ELECTION_TIMEOUT_MILLIS = 30_000;
+const nonVoter = 'Where the non-voter listens, started with `scribe --join`';
 
 const contacts = ({ workers: named, ...settings }: Settings<typeof whom>): Promise<Contacts> =>
   readContacts(settings, named);
@@ -128,7 +137,7 @@ async function noteContacts(file: string, configuration: IndexedConfiguration): 
   }
 }
 
-const unreachableNewcomer = (where: string, id: string, cause: unknown): ScriptoriumError =>
+const unreachableNonVoter = (where: string, id: string, cause: unknown): ScriptoriumError =>
   new ScriptoriumError(
     'UNREACHABLE',
     `no scribe answers at ${where}: start it on a blank directory with ` +
@@ -138,9 +147,9 @@ const unreachableNewcomer = (where: string, id: string, cause: unknown): Scripto
 
 async function member(where: string, access: Access, configuration: IndexedConfiguration, id: string) {
   try {
-    return await newcomerAt(where, access, configuration);
+    return await nonVoterAt(where, access, configuration);
   } catch (error) {
-    if (isScriptoriumError(error) && error.code === 'UNREACHABLE') throw unreachableNewcomer(where, id, error);
+    if (isScriptoriumError(error) && error.code === 'UNREACHABLE') throw unreachableNonVoter(where, id, error);
     throw error;
   }
 }
@@ -163,15 +172,15 @@ const addMember = defineCommand({
   summary: 'let one more scribe in',
   options: {
     ...whom,
-    newcomer: address({ description: `${newcomer}.`, fallback: undefined }),
+    nonVoter: address({ description: `${nonVoter}.`, defaultValue: undefined }),
     ...quorumChoice,
     waitSeconds,
     json,
   },
   async run(settings) {
-    const { newcomer: where } = settings;
+    const { nonVoter: where } = settings;
     if (where === undefined)
-      throw badOption('--newcomer is needed: the address of a scribe started with `scribe --join`');
+      throw badOption('--non-voter is needed: the address of a scribe started with `scribe --join`');
     const quorums = chosenQuorums(settings);
     return await carryOut(settings, async (configuration, access) => ({
       kind: 'add',
@@ -187,7 +196,7 @@ const removeMember = defineCommand({
   summary: 'take a scribe out, or call off that one joins',
   options: {
     ...whom,
-    scribe: identifier({ description: 'Who leaves.', fallback: undefined }),
+    scribe: identifier({ description: 'Who leaves.', defaultValue: undefined }),
     ...quorumChoice,
     waitSeconds,
     json,
@@ -210,10 +219,10 @@ const replaceMember = defineCommand({
   summary: "let a blank disk take a scribe's place",
   options: {
     ...whom,
-    scribe: identifier({ description: 'Whose disk is to go.', fallback: undefined }),
-    newcomer: address({
-      description: `${newcomer}; without it where the old one did.`,
-      fallback: undefined,
+    scribe: identifier({ description: 'Whose disk is to go.', defaultValue: undefined }),
+    nonVoter: address({
+      description: `${nonVoter}; without it where the old one did.`,
+      defaultValue: undefined,
     }),
     waitSeconds,
     json,
@@ -223,12 +232,12 @@ const replaceMember = defineCommand({
     if (scribe === undefined) throw badOption('--scribe is needed: whose disk is to go');
     return await carryOut(settings, async (configuration, access) => {
       const old = membersOf(configuration).find(({ scribeId }) => scribeId === scribe);
-      const where = settings.newcomer ?? old?.address;
+      const where = settings.nonVoter ?? old?.address;
       if (where === undefined) throw badOption(`--scribe: no scribe is called ${scribe}; see \`members list\``);
       const joining = await member(where, access, configuration, scribe);
       if (joining.storageUuid === old?.storageUuid)
         throw badOption(
-          `scribe ${scribe} runs on the disk that the configuration names; --newcomer says who takes its place, ` +
+          `scribe ${scribe} runs on the disk that the configuration names; --non-voter says who takes its place, ` +
             'and `members moved` where it is now',
         );
       return { kind: 'replace', scribeId: scribe, member: joining };
@@ -251,10 +260,10 @@ const moveMembers = defineCommand({
     const access = await contacts(settings);
     const moved = await Promise.all(settings.scribe.map((one) => movedScribe(parseScribe(one), access)));
     // Workers that were started with this file look there for scribes, and no worker can lead before it finds them.
-    const places = new Set([...moved.map((member) => member.address), ...access.scribes]);
-    await writeContacts(settings.cluster, [...places].slice(0, MAX_SCRIBES));
+    const addresses = new Set([...moved.map((member) => member.address), ...access.scribes]);
+    await writeContacts(settings.cluster, [...addresses].slice(0, MAX_SCRIBES));
     const known = await contacts(settings);
-    let leader = await findLeader(known, ELECTION_PATIENCE_MILLIS);
+    let leader = await findLeader(known, ELECTION_TIMEOUT_MILLIS);
     for (const member of moved) {
       const change = { kind: 'replace', scribeId: member.scribeId, member } as const;
       leader = await seeThrough(known, { leader, change, deadlineMillis: settings.waitSeconds * 1000 });

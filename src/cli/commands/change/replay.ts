@@ -1,24 +1,24 @@
 /** `replay`: applies the log of a cluster to a state machine, to check new code before it is deployed. */
 import { basename } from 'node:path';
-import { contactsOf, readClusterFile } from '../../../operator/files/cluster-file.ts';
 import { type History, withClusterHistory, withDirectoryHistory } from '../../../operator/control/log-source.ts';
 import { newestConfiguration } from '../../../operator/control/members.ts';
 import { type Replay, replay as replayHistory } from '../../../operator/control/replay.ts';
+import { contactsOf, readClusterFile } from '../../../operator/files/cluster-file.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { machineAt } from '../../options/machine-option.ts';
 import { badOption, path } from '../../options/options.ts';
-import { formatCount, print, printJson } from '../../output.ts';
 import { allowBuffered, type ClusterAccess, json, readAccess, tls } from '../../options/shared.ts';
+import { formatCount, print, printJson } from '../../output.ts';
 
 const options = {
-  machine: path({ description: 'State-machine module to check.', fallback: undefined }),
+  machine: path({ description: 'State-machine module to check.', defaultValue: undefined }),
   against: path({
     description: 'State-machine module that runs today: the answers of both are compared.',
-    fallback: undefined,
+    defaultValue: undefined,
   }),
-  dir: path({ description: 'Directory of a scribe that does not run, or a copy of one.', fallback: undefined }),
-  cluster: path({ description: "A running cluster's file: the log is read from a scribe.", fallback: undefined }),
+  dir: path({ description: 'Directory of a scribe that does not run, or a copy of one.', defaultValue: undefined }),
+  cluster: path({ description: "A running cluster's file: the log is read from a scribe.", defaultValue: undefined }),
   tls,
   allowBuffered,
   json,

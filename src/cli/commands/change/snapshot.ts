@@ -3,8 +3,8 @@ import { exportSnapshot, findSnapshots, takeSnapshot } from '../../../operator/c
 import { type CommandGroup, defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { badOption, path } from '../../options/options.ts';
-import { formatBytes, formatTable, print, printJson } from '../../output.ts';
 import { cluster, json, readContacts, tls } from '../../options/shared.ts';
+import { formatBytes, formatTable, print, printJson } from '../../output.ts';
 
 const group: CommandGroup = { name: 'snapshot', summary: 'take, list or export snapshots of the state machine' };
 
@@ -48,7 +48,12 @@ const exportSnapshotCommand = defineCommand({
   group,
   name: 'export',
   summary: 'write the newest snapshot to a file, from which `init --snapshot` makes a new cluster',
-  options: { cluster, tls, out: path({ description: 'File to write; it must not exist.', fallback: undefined }), json },
+  options: {
+    cluster,
+    tls,
+    out: path({ description: 'File to write; it must not exist.', defaultValue: undefined }),
+    json,
+  },
   async run({ out, json: asJson, ...access }) {
     if (out === undefined) throw badOption('--out is needed: the file to write');
     const { id, machine, bytes } = await exportSnapshot(await readContacts(access), out);

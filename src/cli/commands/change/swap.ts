@@ -7,13 +7,13 @@ import { swapMachine } from '../../../operator/control/swap.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { badOption, path } from '../../options/options.ts';
-import { print, printJson } from '../../output.ts';
 import { cluster, json, readContacts, tls, workers } from '../../options/shared.ts';
+import { print, printJson } from '../../output.ts';
 
 const options = {
   machine: path({
     description: 'The new state-machine module. It must lie beside the old one on the host of each worker.',
-    fallback: undefined,
+    defaultValue: undefined,
   }),
   cluster,
   workers,

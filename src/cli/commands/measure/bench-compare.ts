@@ -4,7 +4,7 @@ import {
   type Comparison,
   compareRuns,
   holds,
-  LEAST_SECONDS,
+  MIN_SECONDS,
   parseCondition,
   parseRun,
   verdictOf,
@@ -25,8 +25,8 @@ const conditions = list({
 });
 
 const options = {
-  before: path({ description: 'Report of `bench --json`.', fallback: undefined }),
-  after: path({ description: 'Report that is compared with it.', fallback: undefined }),
+  before: path({ description: 'Report of `bench --json`.', defaultValue: undefined }),
+  after: path({ description: 'Report that is compared with it.', defaultValue: undefined }),
   failIf: conditions({
     description: 'End with 5 if this holds for any load and is more than chance; throughput, p50, p90, p99 or p999.',
   }),
@@ -98,7 +98,7 @@ export const benchCompare = defineCommand({
       );
     }
     if (comparisons.length === 0)
-      throw badOption(`the reports have no load in common that was measured for ${LEAST_SECONDS} seconds in both`);
+      throw badOption(`the reports have no load in common that was measured for ${MIN_SECONDS} seconds in both`);
     const steps = comparisons.map((comparison) => comparison.before);
     const rows = comparisons.flatMap((it) => [...rowsOf(it, steps), ...diskRow(it, steps)]);
     print(formatFigures([['', 'before', 'after', 'change', 'with 95 % confidence', ''], ...rows]));

@@ -1,9 +1,9 @@
 /** `bench history`: shows how the reports in a directory have changed over time. */
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
+import { cannotMake } from '../../../storage/file-errors.ts';
 import { parseRun } from '../../../tools/bench/compare.ts';
 import { historyOf, historyPageOf, type NamedRun, tableOfTrend } from '../../../tools/bench/history.ts';
-import { cannotMake } from '../../../storage/file-errors.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { badOption, path } from '../../options/options.ts';
@@ -11,8 +11,8 @@ import { formatFigures, note, print } from '../../output.ts';
 import { BENCH } from './bench.ts';
 
 const options = {
-  reports: path({ description: 'Directory with reports of `bench --json`.', fallback: undefined }),
-  html: path({ description: 'Write a page with charts to this file.', fallback: undefined }),
+  reports: path({ description: 'Directory with reports of `bench --json`.', defaultValue: undefined }),
+  html: path({ description: 'Write a page with charts to this file.', defaultValue: undefined }),
 };
 
 async function readRuns(directory: string): Promise<NamedRun[]> {

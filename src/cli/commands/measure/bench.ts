@@ -2,26 +2,26 @@
 import { access, constants, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname } from 'node:path';
-import { fileSystemOf } from '../../../tools/bench/environment.ts';
-import { isComplete } from '../../../tools/bench/findings.ts';
-import { intervalLogOf } from '../../../tools/bench/interval-log.ts';
-import { Unavailable } from '../../../tools/bench/subjects/store.ts';
-import { failedCalls } from '../../../tools/bench/report.ts';
-import { type BenchRun, runSteps, type Step } from '../../../tools/bench/run.ts';
-import { runPageOf } from '../../../tools/bench/run-page.ts';
-import { joinCluster, startOwnCluster } from '../../../tools/bench/target-cluster.ts';
-import { KEYS, keyValueWorkload } from '../../../tools/load/workload.ts';
-import { appendSubject } from '../../../tools/bench/subjects/append.ts';
-import { journalSubject } from '../../../tools/bench/subjects/journal.ts';
-import { keyValueSubject, UNOBSERVED } from '../../../tools/bench/subjects/kv.ts';
-import { OTHERS, type Other, openOther } from '../../../tools/bench/subjects/others.ts';
-import type { Subject } from '../../../tools/load/subject.ts';
 import { randomHex } from '../../../base/random.ts';
 import { checkCommands } from '../../../client/commands.ts';
 import { MAX_ENTRY_BYTES, MAX_SCRIBES } from '../../../core/limits.ts';
 import { isScriptoriumError } from '../../../errors.ts';
 import { splitAddress } from '../../../net/address.ts';
 import { cannotMake } from '../../../storage/file-errors.ts';
+import { fileSystemOf } from '../../../tools/bench/environment.ts';
+import { isComplete } from '../../../tools/bench/findings.ts';
+import { intervalLogOf } from '../../../tools/bench/interval-log.ts';
+import { failedCalls } from '../../../tools/bench/report.ts';
+import { type BenchRun, runSteps, type Step } from '../../../tools/bench/run.ts';
+import { runPageOf } from '../../../tools/bench/run-page.ts';
+import { appendSubject } from '../../../tools/bench/subjects/append.ts';
+import { journalSubject } from '../../../tools/bench/subjects/journal.ts';
+import { keyValueSubject, UNOBSERVED } from '../../../tools/bench/subjects/kv.ts';
+import { OTHERS, type Other, openOther } from '../../../tools/bench/subjects/others.ts';
+import { Unavailable } from '../../../tools/bench/subjects/store.ts';
+import { joinCluster, startOwnCluster } from '../../../tools/bench/target-cluster.ts';
+import type { Subject } from '../../../tools/load/subject.ts';
+import { KEYS, keyValueWorkload } from '../../../tools/load/workload.ts';
 import { describeRun } from '../../bench-table.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
@@ -39,19 +39,19 @@ import {
   share,
   toggle,
 } from '../../options/options.ts';
+import { allowBuffered, transport } from '../../options/shared.ts';
 import { formatCount, formatMicros, note, print, progressLine } from '../../output.ts';
 import { PROGRAM } from '../../program-file.ts';
-import { allowBuffered, transport } from '../../options/shared.ts';
 
 const options = {
   workload: choice({
     description: 'append: commands to a cluster; kv: SET through the Redis protocol; journal: the log alone.',
-    fallback: 'append',
+    defaultValue: 'append',
     choices: ['append', 'kv', 'journal'],
   }),
   workers: addresses({ description: 'Workers of a running cluster; without them a cluster is made and removed.' }),
-  tls: path({ description: 'For --workers: directory with tls.key, tls.crt and ca.crt.', fallback: undefined }),
-  redis: address({ description: 'For kv: a running worker or Redis to measure.', fallback: undefined }),
+  tls: path({ description: 'For --workers: directory with tls.key, tls.crt and ca.crt.', defaultValue: undefined }),
+  redis: address({ description: 'For kv: a running worker or Redis to measure.', defaultValue: undefined }),
   against: list({
     placeholder: 'store',
     rule: `one of ${OTHERS.join(', ')}`,
@@ -59,40 +59,40 @@ const options = {
   })({ description: `Measure other stores in turn with this one: ${OTHERS.join(', ')}.` }),
   mode: choice({
     description: 'Where the worker of an own cluster runs: in this process, or apart with this process its client.',
-    fallback: 'embedded',
+    defaultValue: 'embedded',
     choices: ['embedded', 'client'],
   }),
   outstanding: integers({
     description: 'Calls in flight at any time; several numbers are measured in turn, as for the next two options.',
-    fallback: [1, 512],
+    defaultValue: [1, 512],
     minimum: 1,
     maximum: 100_000,
   }),
-  batch: integers({ description: 'Commands per call.', fallback: [1], minimum: 1, maximum: 10_000 }),
+  batch: integers({ description: 'Commands per call.', defaultValue: [1], minimum: 1, maximum: 10_000 }),
   valueBytes: integers({
     description: 'Size of each value written.',
-    fallback: [256],
+    defaultValue: [256],
     minimum: 16,
     maximum: MAX_ENTRY_BYTES - 1024,
     unit: 'bytes',
   }),
-  entropy: share({ description: 'Share of random bytes in each value.', fallback: 1 }),
+  entropy: share({ description: 'Share of random bytes in each value.', defaultValue: 1 }),
   rate: integer({
     description: 'Writes due each second, however long the answers take; without it every caller waits for its answer.',
-    fallback: undefined,
+    defaultValue: undefined,
     minimum: 1,
     maximum: 10_000_000,
   }),
   seconds: integer({
     description: 'How long to measure each load.',
-    fallback: 10,
+    defaultValue: 10,
     minimum: 1,
     maximum: 86_400,
     unit: 'seconds',
   }),
   warmupSeconds: integer({
     description: 'The longest load before measuring; it ends when the throughput is steady.',
-    fallback: 3,
+    defaultValue: 3,
     minimum: 0,
     maximum: 3600,
     unit: 'seconds',
@@ -101,29 +101,32 @@ const options = {
   verify: choice({
     description:
       'Read everything back at the end; auto: what this command has started, after at most a minute of load.',
-    fallback: 'auto',
+    defaultValue: 'auto',
     choices: ['auto', 'always', 'never'],
   }),
   dir: path({
     description:
       'The disk that is measured, and where an own cluster is put; without it the temporary directory, if that is a disk.',
-    fallback: undefined,
+    defaultValue: undefined,
   }),
-  scribes: integer({ description: 'Scribes of an own cluster.', fallback: 3, minimum: 1, maximum: MAX_SCRIBES }),
+  scribes: integer({ description: 'Scribes of an own cluster.', defaultValue: 3, minimum: 1, maximum: MAX_SCRIBES }),
   basePort: integer({
     description: 'Base port of an own cluster.',
-    fallback: 7300,
+    defaultValue: 7300,
     minimum: 1,
     maximum: 65_300,
     unit: 'port',
   }),
   transport,
   allowBuffered,
-  html: path({ description: 'Write a page with charts and findings to this file.', fallback: undefined }),
-  json: path({ description: 'Write the report to this file, for programs and `bench compare`.', fallback: undefined }),
+  html: path({ description: 'Write a page with charts and findings to this file.', defaultValue: undefined }),
+  json: path({
+    description: 'Write the report to this file, for programs and `bench compare`.',
+    defaultValue: undefined,
+  }),
   hlog: path({
     description: 'Write a HdrHistogram log to this file, with a histogram per second.',
-    fallback: undefined,
+    defaultValue: undefined,
   }),
 };
 

@@ -3,16 +3,16 @@ import { type DiskProbe, probeDisk } from '../../../storage/disk-probe.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { integer, path } from '../../options/options.ts';
-import { formatCount, formatMicros, formatTable, print, printJson } from '../../output.ts';
 import { json } from '../../options/shared.ts';
+import { formatCount, formatMicros, formatTable, print, printJson } from '../../output.ts';
 
 const options = {
-  dir: path({ description: 'A directory on the disk; a scratch file is made and removed there.', fallback: '.' }),
-  writes: integer({ description: 'Writes for each row.', fallback: 500, minimum: 10, maximum: 100_000 }),
+  dir: path({ description: 'A directory on the disk; a scratch file is made and removed there.', defaultValue: '.' }),
+  writes: integer({ description: 'Writes for each row.', defaultValue: 500, minimum: 10, maximum: 100_000 }),
   json,
 };
 
-function describe({ fileSystem, doubt, directIo, alignment, rows }: DiskProbe): string {
+function describe({ fileSystem, durabilityWarning, directIo, alignment, rows }: DiskProbe): string {
   const cells = rows.map((row) =>
     row.failure === null
       ? [
@@ -28,7 +28,7 @@ function describe({ fileSystem, doubt, directIo, alignment, rows }: DiskProbe): 
   );
   const heading = ['write mode', 'in flight', 'block', 'p50', 'p99', 'writes/s', 'MB/s'];
   const volume = `${fileSystem}, direct I/O ${directIo ? 'yes' : 'no'}, alignment ${alignment}`;
-  const warning = doubt === null ? '' : `\nNot to be relied on: ${doubt}.`;
+  const warning = durabilityWarning === null ? '' : `\nNot to be relied on: ${durabilityWarning}.`;
   return `${volume}${warning}\n\n${formatTable([heading, ...cells])}`;
 }
 

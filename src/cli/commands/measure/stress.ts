@@ -1,43 +1,43 @@
 /** `stress`: tries a cluster under faults, and judges whether it kept its promises. */
 import { mkdir, readdir, writeFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { formatClock } from '../../../web/report-page.ts';
+import { random } from '../../../base/random.ts';
+import { ScriptoriumError } from '../../../errors.ts';
+import { cannotMake } from '../../../storage/file-errors.ts';
 import { noLazyDisk } from '../../../tools/cluster/lazy-disk.ts';
 import { EXPERIMENTS, type Experiment, type ExperimentName, runExperiment } from '../../../tools/stress/experiments.ts';
-import { FAULT_NAMES, MOUNTING_FAULTS, USUAL_FAULTS } from '../../../tools/stress/faults.ts';
+import { DEFAULT_FAULTS, FAULT_NAMES, MOUNTING_FAULTS } from '../../../tools/stress/faults.ts';
 import { startOwnCluster } from '../../../tools/stress/own-cluster.ts';
 import { stressPage } from '../../../tools/stress/page.ts';
 import { runStress, type StressResult } from '../../../tools/stress/run.ts';
 import { joinCluster } from '../../../tools/stress/running-cluster.ts';
 import type { Target } from '../../../tools/stress/target.ts';
 import type { FaultRecord } from '../../../tools/stress/timeline.ts';
-import { random } from '../../../base/random.ts';
-import { ScriptoriumError } from '../../../errors.ts';
-import { cannotMake } from '../../../storage/file-errors.ts';
+import { formatClock } from '../../../web/report-page.ts';
 import { defineCommand } from '../../command.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
 import { badOption, choice, choices, integer, path, type Settings } from '../../options/options.ts';
-import { formatCount, formatTable, note, print, progressLine } from '../../output.ts';
 import { findCertificates, readContacts, tls } from '../../options/shared.ts';
+import { formatCount, formatTable, note, print, progressLine } from '../../output.ts';
 
 const options = {
   seconds: integer({
     description: 'How long at least; each fault comes once.',
-    fallback: 60,
+    defaultValue: 60,
     minimum: 1,
     maximum: 86_400,
     unit: 'seconds',
   }),
   minutes: integer({
     description: 'How long, instead of --seconds.',
-    fallback: undefined,
+    defaultValue: undefined,
     minimum: 1,
     maximum: 1_440,
     unit: 'minutes',
   }),
   seed: integer({
     description: 'Decides which faults come in which order; without it another one each time.',
-    fallback: undefined,
+    defaultValue: undefined,
     minimum: 0,
     maximum: 2 ** 32,
   }),
@@ -48,24 +48,24 @@ const options = {
   // Not called `cluster`: SCRIPTORIUM_CLUSTER, set for other commands, would have this one write to that cluster unasked.
   running: path({
     description: 'File of a running cluster to write to and judge instead; its faults are yours to make.',
-    fallback: undefined,
+    defaultValue: undefined,
   }),
   tls,
   experiment: choice({
     description: 'Repeat instead what Jepsen did to NATS 2.12.1, and count the acknowledged writes that are lost.',
-    fallback: 'none',
+    defaultValue: 'none',
     choices: ['none', 'power-loss', 'bit-flip-minority'],
   }),
   writes: integer({
     description: 'Acknowledged writes of an experiment.',
-    fallback: 100_000,
+    defaultValue: 100_000,
     minimum: 1,
     maximum: 10_000_000,
   }),
-  places: integer({ description: 'Faults of an experiment.', fallback: 20, minimum: 1, maximum: 100_000 }),
+  faultCount: integer({ description: 'Faults of an experiment.', defaultValue: 20, minimum: 1, maximum: 100_000 }),
   out: path({
     description: 'Directory for the histories, logs and report; without it `stress-SEED`.',
-    fallback: undefined,
+    defaultValue: undefined,
   }),
 };
 
@@ -91,21 +91,21 @@ const lineOf = ({ name, description, startSeconds, endSeconds, longestGapMillis 
 
 async function experiment(
   name: ExperimentName,
-  { writes, places, seed }: { readonly writes: number; readonly places: number; readonly seed: number },
+  { writes, faultCount, seed }: { readonly writes: number; readonly faultCount: number; readonly seed: number },
 ): Promise<number> {
   const { elsewhere, harm, cluster }: Experiment = EXPERIMENTS[name];
   const obstacle = cluster.lazyDisk === true ? noLazyDisk() : null;
   if (obstacle !== null) throw badOption(`--experiment ${name}: ${obstacle}`);
   const progress = progressLine();
-  note(`${name}: ${formatCount(writes)} writes, ${formatCount(places)} faults, seed ${seed}`);
+  note(`${name}: ${formatCount(writes)} writes, ${formatCount(faultCount)} faults, seed ${seed}`);
   const result = await runExperiment(name, {
     writes,
-    places,
+    faultCount,
     seed,
     signal: abortedWhenToldToStop(),
     onProgress: (acknowledged, struck) => {
-      if (struck % Math.ceil(places / PROGRESS_LINES) === 0)
-        progress.update(`${formatCount(acknowledged)} acknowledged, ${struck} of ${places} faults`);
+      if (struck % Math.ceil(faultCount / PROGRESS_LINES) === 0)
+        progress.update(`${formatCount(acknowledged)} acknowledged, ${struck} of ${faultCount} faults`);
     },
   });
   progress.end();
@@ -119,17 +119,17 @@ async function experiment(
         elsewhere.result,
         `${formatCount(lost)} of ${formatCount(result.acknowledged)} acknowledged writes lost`,
       ],
-      ['', elsewhere.source, `${result.places} faults in ${Math.round(result.seconds)} s`],
+      ['', elsewhere.source, `${result.faultCount} faults in ${Math.round(result.seconds)} s`],
     ]),
   );
   if (lost > 0) return EXIT_CODES.invalid;
-  return result.places < places || result.acknowledged < writes ? EXIT_CODES.unknown : EXIT_CODES.valid;
+  return result.faultCount < faultCount || result.acknowledged < writes ? EXIT_CODES.unknown : EXIT_CODES.valid;
 }
 
 async function openTarget(settings: Settings<typeof options>, seed: number, directory: string): Promise<Target> {
   const { running: cluster, faults } = settings;
   if (cluster === undefined)
-    return await startOwnCluster({ seed, faults: faults.length === 0 ? USUAL_FAULTS : faults, directory });
+    return await startOwnCluster({ seed, faults: faults.length === 0 ? DEFAULT_FAULTS : faults, directory });
   const contacts = await readContacts({ cluster, tls: settings.tls });
   const target = await joinCluster(cluster, contacts, findCertificates(settings.tls, dirname(cluster)) ?? undefined);
   note(`writing keys that contain ${target.prefix}; a valid run removes them, but they stay in the log`);
@@ -141,11 +141,11 @@ export const stress = defineCommand({
   summary: 'try a cluster under faults, and judge whether it kept its promises',
   options,
   async run(settings) {
-    const { seconds, minutes, seed: chosen, faults, running, out, experiment: repeated, writes, places } = settings;
+    const { seconds, minutes, seed: chosen, faults, running, out, experiment: repeated, writes, faultCount } = settings;
     if (running !== undefined && (faults.length > 0 || repeated !== 'none'))
       throw badOption('--faults and --experiment do not go with --running: this command harms only its own clusters');
     const seed = chosen ?? Math.floor(random() * 2 ** 32);
-    if (repeated !== 'none') return await experiment(repeated, { writes, places, seed });
+    if (repeated !== 'none') return await experiment(repeated, { writes, faultCount, seed });
     const mounting = faults.find((name) => MOUNTING_FAULTS.includes(name));
     const obstacle = mounting === undefined ? null : noLazyDisk();
     if (obstacle !== null) throw badOption(`--faults ${mounting}: ${obstacle}`);

@@ -2,6 +2,9 @@
 import { rmSync } from 'node:fs';
 import { access, constants, readFile, statfs, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import { ScriptoriumError } from '../../../errors.ts';
+import { cannotMake } from '../../../storage/file-errors.ts';
+import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
 import { startOwnCluster } from '../../../tools/bench/target-cluster.ts';
 import { earlierPoints } from '../../../tools/tune/earlier-report.ts';
 import { type Goal, MAX_THROUGHPUT, parseGoal } from '../../../tools/tune/goal.ts';
@@ -10,23 +13,20 @@ import { pageOfTuning } from '../../../tools/tune/page.ts';
 import { clusterSubject, journalSubject, type Subject } from '../../../tools/tune/subject.ts';
 import { tune as findBest, type TuneReport } from '../../../tools/tune/tune.ts';
 import { codeOf, settingInWords, summaryOf, unitOf, workerCommandOf } from '../../../tools/tune/words.ts';
-import { ScriptoriumError } from '../../../errors.ts';
-import { cannotMake } from '../../../storage/file-errors.ts';
-import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
 import { badOption, integer, type Option, path, refuse, type Settings, toggle } from '../../options/options.ts';
-import { formatCount, formatMicros, formatTable, note, print, progressLine } from '../../output.ts';
-import { defaultDiskDirectory } from './bench.ts';
-import { PROGRAM } from '../../program-file.ts';
 import { allowBuffered, transport } from '../../options/shared.ts';
+import { formatCount, formatMicros, formatTable, note, print, progressLine } from '../../output.ts';
+import { PROGRAM } from '../../program-file.ts';
+import { defaultDiskDirectory } from './bench.ts';
 
 const target: Option<Goal> = {
   kind: 'single',
   placeholder: 'goal',
   description: `The most throughput that keeps a latency, such as 'p99<2ms', or ${MAX_THROUGHPUT} (default).`,
-  fallback: null,
+  defaultValue: null,
   parse: (given) => {
     const goal = typeof given === 'string' ? parseGoal(given) : undefined;
     return goal === undefined
@@ -35,48 +35,48 @@ const target: Option<Goal> = {
   },
 };
 
-const MINUTES = { least: 0.05, most: 1440, usual: 5 };
+const MINUTES = { min: 0.05, max: 1440, default: 5 };
 
 const minutes: Option<number> = {
   kind: 'single',
   placeholder: 'minutes',
-  description: `How long it takes, about (${MINUTES.least} to ${MINUTES.most}, default ${MINUTES.usual}).`,
-  fallback: MINUTES.usual,
+  description: `How long it takes, about (${MINUTES.min} to ${MINUTES.max}, default ${MINUTES.default}).`,
+  defaultValue: MINUTES.default,
   parse: (given) => {
     const value = Number(given);
-    return value >= MINUTES.least && value <= MINUTES.most
+    return value >= MINUTES.min && value <= MINUTES.max
       ? value
-      : refuse(given, `a number from ${MINUTES.least} to ${MINUTES.most}`);
+      : refuse(given, `a number from ${MINUTES.min} to ${MINUTES.max}`);
   },
 };
 
 const options = {
   dir: path({
     description: 'The disk that is measured; without it the temporary directory, if that is a disk.',
-    fallback: undefined,
+    defaultValue: undefined,
   }),
   minutes,
   journal: toggle({ description: 'Tune a program that embeds DurableLog, instead of a cluster.' }),
   target,
   valueBytes: integer({
     description: 'Size of each value written.',
-    fallback: 256,
+    defaultValue: 256,
     minimum: 16,
     maximum: 64 * 1024,
     unit: 'bytes',
   }),
   basePort: integer({
     description: 'Base port of the cluster.',
-    fallback: 7300,
+    defaultValue: 7300,
     minimum: 1,
     maximum: 65_300,
     unit: 'port',
   }),
   transport,
   allowBuffered,
-  resume: path({ description: 'Go on from a report of --json, also with another --target.', fallback: undefined }),
-  json: path({ description: 'Write the report to this file.', fallback: undefined }),
-  html: path({ description: 'Write the report as a page with charts to this file.', fallback: undefined }),
+  resume: path({ description: 'Go on from a report of --json, also with another --target.', defaultValue: undefined }),
+  json: path({ description: 'Write the report to this file.', defaultValue: undefined }),
+  html: path({ description: 'Write the report as a page with charts to this file.', defaultValue: undefined }),
 };
 
 async function writing(file: string | undefined, action: (file: string) => Promise<void>): Promise<void> {

@@ -1,18 +1,24 @@
 /** `repair`: prints how to repair a stopped scribe's directory. Files change only with `--apply`. */
-import { type Cut, type CutPlace, planRepair, type RepairPlan, repairDirectory } from '../../../storage/journal-repair.ts';
+import {
+  type Cut,
+  type CutPlace,
+  planRepair,
+  type RepairPlan,
+  repairDirectory,
+} from '../../../storage/journal-repair.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { badOption, cutPlace, path, toggle } from '../../options/options.ts';
+import { json } from '../../options/shared.ts';
 import { formatTable, print, printJson } from '../../output.ts';
 import { describeVerdict, tellFailure } from '../watch/inspect.ts';
-import { json } from '../../options/shared.ts';
 
 const options = {
-  dir: path({ description: "A scribe's directory that no process has open.", fallback: undefined }),
+  dir: path({ description: "A scribe's directory that no process has open.", defaultValue: undefined }),
   apply: toggle({ description: 'Do what is listed; without it nothing is changed.' }),
   cut: cutPlace({
     description: 'End the log at this place, which must be the one listed; what it would lose is listed with it.',
-    fallback: undefined,
+    defaultValue: undefined,
   }),
   json,
 };

@@ -3,13 +3,13 @@ import { skipEntry } from '../../../operator/control/skip.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { badOption, integer } from '../../options/options.ts';
-import { print, printJson } from '../../output.ts';
 import { cluster, json, readContacts, tls, workers } from '../../options/shared.ts';
+import { print, printJson } from '../../output.ts';
 
 const options = {
   index: integer({
     description: 'Index of the entry, as errors and the logs of the workers name it.',
-    fallback: undefined,
+    defaultValue: undefined,
     minimum: 1,
     maximum: Number.MAX_SAFE_INTEGER,
   }),

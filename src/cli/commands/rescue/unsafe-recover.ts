@@ -3,19 +3,19 @@ import { planRecovery, type RecoveryPlan, recover } from '../../../operator/offl
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { badOption, clusterIdentifier, path, paths, planConfirmation } from '../../options/options.ts';
-import { formatTable, print, printJson } from '../../output.ts';
 import { allowBuffered, json } from '../../options/shared.ts';
+import { formatTable, print, printJson } from '../../output.ts';
 
 const options = {
   from: paths({ description: 'Directories of all scribes that are left, none of them running; repeat for each.' }),
-  into: path({ description: 'Directory to make the new cluster in, blank or absent.', fallback: undefined }),
+  into: path({ description: 'Directory to make the new cluster in, blank or absent.', defaultValue: undefined }),
   confirmCluster: clusterIdentifier({
     description: 'First confirmation: the id of the lost cluster.',
-    fallback: undefined,
+    defaultValue: undefined,
   }),
   confirmPlan: planConfirmation({
     description: 'Second confirmation: the number that is printed with what would be done.',
-    fallback: undefined,
+    defaultValue: undefined,
   }),
   allowBuffered,
   json,

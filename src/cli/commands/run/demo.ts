@@ -1,31 +1,37 @@
 /** `demo` (also `npm start`): writes to a cluster, kills its leader, and checks that no acknowledged entry is lost. */
 import { rm } from 'node:fs/promises';
-import { type Demonstration, demonstrate } from '../../../tools/bench/demonstration.ts';
-import { scribeStatus } from '../../../rpc/status-queries.ts';
 import { describeTransport } from '../../../links/links.ts';
-import { LocalCluster } from '../../../tools/cluster/local-cluster.ts';
+import { scribeStatus } from '../../../rpc/status-queries.ts';
 import { type DiskProbe, probeDisk } from '../../../storage/disk-probe.ts';
 import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
+import { type Demonstration, demonstrate } from '../../../tools/bench/demonstration.ts';
+import { LocalCluster } from '../../../tools/cluster/local-cluster.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
 import { integer } from '../../options/options.ts';
-import { formatCount, formatFailures, formatMicros, formatTable, note, print, progressLine } from '../../output.ts';
-import { defaultDiskDirectory } from '../measure/bench.ts';
-import { PROGRAM } from '../../program-file.ts';
 import { transport } from '../../options/shared.ts';
+import { formatCount, formatFailures, formatMicros, formatTable, note, print, progressLine } from '../../output.ts';
+import { PROGRAM } from '../../program-file.ts';
+import { defaultDiskDirectory } from '../measure/bench.ts';
 
 const options = {
-  seconds: integer({ description: 'Length of the load.', fallback: 10, minimum: 2, maximum: 3600, unit: 'seconds' }),
-  outstanding: integer({ description: 'Calls in flight at any time.', fallback: 512, minimum: 1, maximum: 10_000 }),
+  seconds: integer({
+    description: 'Length of the load.',
+    defaultValue: 10,
+    minimum: 2,
+    maximum: 3600,
+    unit: 'seconds',
+  }),
+  outstanding: integer({ description: 'Calls in flight at any time.', defaultValue: 512, minimum: 1, maximum: 10_000 }),
   valueBytes: integer({
     description: 'Size of each value.',
-    fallback: 256,
+    defaultValue: 256,
     minimum: 16,
     maximum: 65_536,
     unit: 'bytes',
   }),
-  basePort: integer({ description: 'Base port.', fallback: 7400, minimum: 1, maximum: 65_300, unit: 'port' }),
+  basePort: integer({ description: 'Base port.', defaultValue: 7400, minimum: 1, maximum: 65_300, unit: 'port' }),
   transport,
 };
 

@@ -1,36 +1,36 @@
 /** `dev`: runs a whole cluster on this machine, with one process per server. When `dev` ends, all servers end. */
 
 import { systemClock } from '../../../base/clock.ts';
-import { awaitLeader, type Replay } from '../../../rpc/status-queries.ts';
 import { MAX_SCRIBES } from '../../../core/limits.ts';
-import { LocalCluster, MAX_LOCAL_WORKERS } from '../../../tools/cluster/local-cluster.ts';
 import { SERVICE_NAME } from '../../../redis/sentinel.ts';
+import { awaitLeader, type Replay } from '../../../rpc/status-queries.ts';
+import { LocalCluster, MAX_LOCAL_WORKERS } from '../../../tools/cluster/local-cluster.ts';
 import { defineCommand } from '../../command.ts';
-import { checkEngineOptions, engineFlags, engineOptions } from '../../options/engine-options.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { toldToStop } from '../../lifetime.ts';
+import { checkEngineOptions, engineFlags, engineOptions } from '../../options/engine-options.ts';
 import { machineOption } from '../../options/machine-option.ts';
 import { badOption, integer, path } from '../../options/options.ts';
-import { formatCount, formatTable, note, print, printJson, printWithoutWaiting } from '../../output.ts';
-import { electionTimeoutMillis, heartbeatMillis } from '../../options/timing-options.ts';
-import { PROGRAM } from '../../program-file.ts';
 import { allowBuffered, json, logLevel, transport } from '../../options/shared.ts';
+import { electionTimeoutMillis, heartbeatMillis } from '../../options/timing-options.ts';
+import { formatCount, formatTable, note, print, printJson, printWithoutWaiting } from '../../output.ts';
+import { PROGRAM } from '../../program-file.ts';
 
-const REPLAY_NEWS_MILLIS = 2000;
+const REPLAY_PROGRESS_MILLIS = 2000;
 
 const options = {
-  dir: path({ description: 'Directory of the cluster; made when it is not there.', fallback: './data' }),
+  dir: path({ description: 'Directory of the cluster; made when it is not there.', defaultValue: './data' }),
   scribes: integer({
     description: 'Scribes; without it as many as the directory has, or 3.',
-    fallback: undefined,
+    defaultValue: undefined,
     minimum: 1,
     maximum: MAX_SCRIBES,
   }),
-  workers: integer({ description: 'Workers.', fallback: 2, minimum: 1, maximum: MAX_LOCAL_WORKERS }),
+  workers: integer({ description: 'Workers.', defaultValue: 2, minimum: 1, maximum: MAX_LOCAL_WORKERS }),
   basePort: integer({
     description:
       'Scribes listen on the ports above it, workers from 20 above on; without it what the directory has, or 7100.',
-    fallback: undefined,
+    defaultValue: undefined,
     minimum: 1,
     maximum: 65_535 - 200,
     unit: 'port',
@@ -70,7 +70,7 @@ function printReady(cluster: LocalCluster): void {
 function tellReplay(): (replay: Replay) => void {
   let told = systemClock.now();
   return ({ appliedIndex, tailIndex }) => {
-    if (systemClock.now() - told < REPLAY_NEWS_MILLIS) return;
+    if (systemClock.now() - told < REPLAY_PROGRESS_MILLIS) return;
     told = systemClock.now();
     note(`replaying the log: ${formatCount(appliedIndex)} of ${formatCount(tailIndex)} entries applied`);
   };

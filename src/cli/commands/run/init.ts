@@ -1,7 +1,6 @@
 /** `init`: creates the files of a new cluster, or only those of one of its scribes. Never overwrites data. */
 import { join } from 'node:path';
 import { isLoopback, splitAddress } from '../../../net/address.ts';
-import { certifyCluster } from '../../../operator/pki/certificates.ts';
 import {
   type ClusterFile,
   createCluster,
@@ -9,33 +8,43 @@ import {
   memberOf,
   readClusterFile,
 } from '../../../operator/files/cluster-file.ts';
+import { readSnapshotFile, type SnapshotFile } from '../../../operator/files/snapshot-file.ts';
 import { assertNotStarted } from '../../../operator/offline/first-start.ts';
 import { makeCluster } from '../../../operator/offline/new-cluster.ts';
 import { formatFromSnapshot, restoredFrom } from '../../../operator/offline/restored-cluster.ts';
-import { readSnapshotFile, type SnapshotFile } from '../../../operator/files/snapshot-file.ts';
+import { certifyCluster } from '../../../operator/pki/certificates.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { badOption, identifier, integer, parseScribe, path, type Settings, scribeList, toggle } from '../../options/options.ts';
-import { note, print, printJson } from '../../output.ts';
+import {
+  badOption,
+  identifier,
+  integer,
+  parseScribe,
+  path,
+  type Settings,
+  scribeList,
+  toggle,
+} from '../../options/options.ts';
 import { chosenNumbers, quorumNumbers } from '../../options/quorum-options.ts';
-import { describeCertified } from '../change/certificate.ts';
 import { findCertificates, readAccess } from '../../options/shared.ts';
+import { note, print, printJson } from '../../output.ts';
+import { describeCertified } from '../change/certificate.ts';
 
 const MEBIBYTE = 1024 * 1024;
 
 const options = {
-  dir: path({ description: 'Directory to make the cluster (or the one scribe) in.', fallback: './data' }),
+  dir: path({ description: 'Directory to make the cluster (or the one scribe) in.', defaultValue: './data' }),
   scribe: scribeList({ description: 'A scribe of the new cluster and where it will listen; repeat for each.' }),
-  cluster: path({ description: 'Cluster file of an existing cluster; with --only.', fallback: undefined }),
+  cluster: path({ description: 'Cluster file of an existing cluster; with --only.', defaultValue: undefined }),
   snapshot: path({
     description: 'Begin with the state in this file, which `snapshot export` has made.',
-    fallback: undefined,
+    defaultValue: undefined,
   }),
   ...quorumNumbers,
-  only: identifier({ description: 'Format only this scribe of --cluster, in --dir itself.', fallback: undefined }),
+  only: identifier({ description: 'Format only this scribe of --cluster, in --dir itself.', defaultValue: undefined }),
   segmentMebibytes: integer({
     description: 'Size of a journal segment file.',
-    fallback: 64,
+    defaultValue: 64,
     minimum: 16,
     maximum: 1024,
     unit: 'MiB',

@@ -2,46 +2,46 @@
 
 import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { createLog } from '../../../base/log.ts';
-import { isScriptoriumError } from '../../../errors.ts';
-import { isAnyHost, splitAddress } from '../../../net/address.ts';
-import { describeTransport } from '../../../links/links.ts';
-import { reserveDescriptors } from '../../../net/descriptor-budget.ts';
-import { type ClusterFile, formatNewcomer, readClusterFile } from '../../../operator/files/cluster-file.ts';
-import { ScribeNode, type ScribeNodeOptions } from '../../../scribe/node.ts';
 import { startAdminServer } from '../../../admin/admin-server.ts';
 import { adminOfScribe } from '../../../admin/nodes.ts';
+import { createLogger } from '../../../base/log.ts';
+import { isScriptoriumError } from '../../../errors.ts';
+import { describeTransport } from '../../../links/links.ts';
+import { isAnyHost, splitAddress } from '../../../net/address.ts';
+import { reserveDescriptors } from '../../../net/descriptor-budget.ts';
+import { type ClusterFile, formatNonVoter, readClusterFile } from '../../../operator/files/cluster-file.ts';
+import { ScribeNode, type ScribeNodeOptions } from '../../../scribe/node.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { lease } from '../../options/lease-option.ts';
 import { announce, orStop, serve } from '../../lifetime.ts';
+import { lease } from '../../options/lease-option.ts';
 import { address, badOption, identifier, path } from '../../options/options.ts';
-import { printWithoutWaiting } from '../../output.ts';
-import { electionTimeoutMillis } from '../../options/timing-options.ts';
 import { securityOf, securityOptions } from '../../options/security-options.ts';
 import { allowBuffered, json, logLevel, reservedDescriptors, transport } from '../../options/shared.ts';
+import { electionTimeoutMillis } from '../../options/timing-options.ts';
 import { writeOptions, writing } from '../../options/write-options.ts';
+import { printWithoutWaiting } from '../../output.ts';
 
 const options = {
-  dir: path({ description: 'Directory made by `scriptorium init`, or by --join.', fallback: undefined }),
+  dir: path({ description: 'Directory made by `scriptorium init`, or by --join.', defaultValue: undefined }),
   join: path({
     description:
-      'Cluster file: a blank --dir becomes the home of the newcomer --id, which waits for `members add` or `members replace`.',
-    fallback: undefined,
+      'Cluster file: a blank --dir becomes the home of the non-voter --id, which waits for `members add` or `members replace`.',
+    defaultValue: undefined,
   }),
-  id: identifier({ description: 'Name of the newcomer, with --join.', fallback: undefined }),
+  id: identifier({ description: 'Name of the non-voter, with --join.', defaultValue: undefined }),
   listen: address({
     description:
       'Address to listen on, without certificates a loopback address; by default the one in the cluster file beside the directory.',
-    fallback: undefined,
+    defaultValue: undefined,
   }),
   advertise: address({
     description: 'Address where others reach it, when a proxy or a forwarded port stands before the one it listens on.',
-    fallback: undefined,
+    defaultValue: undefined,
   }),
   admin: address({
     description: 'Address for the dashboard, /metrics, /status, /livez and /readyz; none without it.',
-    fallback: undefined,
+    defaultValue: undefined,
   }),
   ...securityOptions,
   reservedDescriptors,
@@ -76,12 +76,12 @@ const named = ({ clusterId, scribes }: ClusterFile, scribeId: string): Expected 
   address: scribes.find((member) => member.scribeId === scribeId)?.address,
 });
 
-async function startNode(options: ScribeNodeOptions, newcomer: (() => Promise<void>) | null): Promise<ScribeNode> {
+async function startNode(options: ScribeNodeOptions, nonVoter: (() => Promise<void>) | null): Promise<ScribeNode> {
   try {
     return await ScribeNode.start(options);
   } catch (error) {
-    if (newcomer === null || !isScriptoriumError(error) || error.code !== 'NOT_FORMATTED') throw error;
-    await newcomer();
+    if (nonVoter === null || !isScriptoriumError(error) || error.code !== 'NOT_FORMATTED') throw error;
+    await nonVoter();
     return await ScribeNode.start(options);
   }
 }
@@ -103,14 +103,14 @@ export const scribe = defineCommand({
       );
     if (cluster === null && !existsSync(dir)) throw badOption(`--dir: there is no directory ${dir}`);
     const expected = cluster === null || id === undefined ? await listed(dir) : named(cluster, id);
-    const newcomer =
+    const nonVoter =
       cluster === null || id === undefined
         ? null
-        : () => formatNewcomer(cluster, id, dir, { allowBuffered: settings.allowBuffered });
+        : () => formatNonVoter(cluster, id, dir, { allowBuffered: settings.allowBuffered });
     const listenAddress = listen ?? expected?.address;
     if (listenAddress === undefined)
       throw badOption(`--listen is needed: no cluster.json beside ${dir} names a scribe ${basename(resolve(dir))}`);
-    const log = createLog('scribe', settings.logLevel);
+    const log = createLogger('scribe', settings.logLevel);
     const security = await securityOf(settings, resolve(dir), {
       log,
       command: `scriptorium certificate scribe ${basename(resolve(dir))}`,
@@ -129,7 +129,7 @@ export const scribe = defineCommand({
       maxLeaseMillis: settings.maxLeaseMillis,
       log,
     };
-    const node = await startNode(nodeOptions, newcomer);
+    const node = await startNode(nodeOptions, nonVoter);
     const starting =
       admin === undefined
         ? null

@@ -1,23 +1,23 @@
 /** `worker`: a server that runs the state machine and can be elected leader. It stores nothing on disk. */
 import { dirname, join } from 'node:path';
 import { holdMemory } from '../../../addon/addon.ts';
-import { createLog } from '../../../base/log.ts';
-import { KEY_VALUE_STORE } from '../../../kv/store/module.ts';
-import { type RespServer, startRespServer } from '../../../kv/server/resp-server.ts';
-import { splitAddress } from '../../../net/address.ts';
-import { describeTransport } from '../../../links/links.ts';
-import { reserveDescriptors } from '../../../net/descriptor-budget.ts';
-import { contactsOf, readClusterFile } from '../../../operator/files/cluster-file.ts';
 import { type AdminServer, startAdminServer } from '../../../admin/admin-server.ts';
 import { adminOfWorker } from '../../../admin/nodes.ts';
-import { BATCH_BYTES, BATCHES_IN_FLIGHT } from '../../../worker/proposals/batch-limits.ts';
+import { createLogger } from '../../../base/log.ts';
+import { type RespServer, startRespServer } from '../../../kv/server/resp-server.ts';
+import { KEY_VALUE_STORE } from '../../../kv/store/module.ts';
+import { describeTransport } from '../../../links/links.ts';
+import { splitAddress } from '../../../net/address.ts';
+import { reserveDescriptors } from '../../../net/descriptor-budget.ts';
+import { contactsOf, readClusterFile } from '../../../operator/files/cluster-file.ts';
 import { WorkerNode } from '../../../worker/node.ts';
+import { BATCH_BYTES, BATCHES_IN_FLIGHT } from '../../../worker/proposals/batch-limits.ts';
 import { defineCommand } from '../../command.ts';
-import { checkEngineOptions, engineOptions } from '../../options/engine-options.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { followFile } from '../../follow-file.ts';
-import { lease } from '../../options/lease-option.ts';
 import { announce, orStop, serve } from '../../lifetime.ts';
+import { checkEngineOptions, engineOptions } from '../../options/engine-options.ts';
+import { lease } from '../../options/lease-option.ts';
 import { machineAt, machineOption } from '../../options/machine-option.ts';
 import {
   address,
@@ -29,50 +29,50 @@ import {
   path,
   type Settings,
 } from '../../options/options.ts';
-import { printWithoutWaiting } from '../../output.ts';
-import { electionTimeoutMillis, heartbeatMillis } from '../../options/timing-options.ts';
 import { securityOf, securityOptions } from '../../options/security-options.ts';
 import { json, logLevel, reservedDescriptors, transport } from '../../options/shared.ts';
+import { electionTimeoutMillis, heartbeatMillis } from '../../options/timing-options.ts';
+import { printWithoutWaiting } from '../../output.ts';
 
 const options = {
-  id: identifier({ description: 'Name of this worker, for people.', fallback: undefined }),
-  cluster: path({ description: 'Cluster file: the cluster id and first contacts.', fallback: undefined }),
-  clusterId: clusterIdentifier({ description: 'Cluster id, where there is no cluster file.', fallback: undefined }),
+  id: identifier({ description: 'Name of this worker, for people.', defaultValue: undefined }),
+  cluster: path({ description: 'Cluster file: the cluster id and first contacts.', defaultValue: undefined }),
+  clusterId: clusterIdentifier({ description: 'Cluster id, where there is no cluster file.', defaultValue: undefined }),
   scribes: addresses({ description: 'Scribes as first contacts, where there is no cluster file.' }),
   listen: address({
     description: 'Address for clients and other workers; without certificates a loopback address.',
-    fallback: undefined,
+    defaultValue: undefined,
   }),
   advertise: address({
     description: 'Address where others reach it, when a proxy or a forwarded port stands before the one it listens on.',
-    fallback: undefined,
+    defaultValue: undefined,
   }),
-  resp: address({ description: 'Address for Redis clients; none without it.', fallback: undefined }),
+  resp: address({ description: 'Address for Redis clients; none without it.', defaultValue: undefined }),
   redisUsers: path({
     description: "File with the users of Redis clients and their passwords, like Redis' aclfile.",
-    fallback: undefined,
+    defaultValue: undefined,
   }),
   maxMemory: integer({
     description:
       'Memory that the keys of Redis clients may take; without it two fifths of the heap this process may have.',
-    fallback: undefined,
+    defaultValue: undefined,
     minimum: 1,
     maximum: 1024 * 1024,
     unit: 'MiB',
   }),
   admin: address({
     description: 'Address for the dashboard, /metrics, /status, /livez and /readyz; none without it.',
-    fallback: undefined,
+    defaultValue: undefined,
   }),
   machine: machineOption,
   ...engineOptions,
   sentinel: address({
     description: 'Address for clients that ask a Redis Sentinel where the leader is; needs --engine.',
-    fallback: undefined,
+    defaultValue: undefined,
   }),
   snapshotLogMib: integer({
     description: 'Size of the log on a scribe at which a snapshot is taken and the log before it is dropped; 0: never.',
-    fallback: 256,
+    defaultValue: 256,
     minimum: 0,
     maximum: 1024 * 1024,
     unit: 'MiB',
@@ -80,16 +80,16 @@ const options = {
   maxBatchBytes: integer({
     description:
       'Largest batch of waiting commands when it leads; without it 128 KiB, and up to 1 MiB under a heavy load.',
-    fallback: undefined,
-    minimum: BATCH_BYTES.least,
-    maximum: BATCH_BYTES.most,
+    defaultValue: undefined,
+    minimum: BATCH_BYTES.min,
+    maximum: BATCH_BYTES.max,
     unit: 'bytes',
   }),
   maxBatchesInFlight: integer({
     description: 'Batches on their way to the scribes at a time when it leads.',
-    fallback: BATCHES_IN_FLIGHT.usual,
-    minimum: BATCHES_IN_FLIGHT.least,
-    maximum: BATCHES_IN_FLIGHT.most,
+    defaultValue: BATCHES_IN_FLIGHT.default,
+    minimum: BATCHES_IN_FLIGHT.min,
+    maximum: BATCHES_IN_FLIGHT.max,
   }),
   electionTimeoutMillis,
   heartbeatMillis,
@@ -136,7 +136,7 @@ export const worker = defineCommand({
     if (settings.engine !== undefined && settings.maxMemory !== undefined)
       throw badOption('--max-memory is for the key-value store; set `maxmemory` in the file of --engine-config');
     const stateMachine = machine === undefined ? KEY_VALUE_STORE : machineAt('--machine', machine);
-    const log = createLog(`worker ${id}`, settings.logLevel);
+    const log = createLogger(`worker ${id}`, settings.logLevel);
     holdMemory(); // makes connections close at once if this worker is killed, so that other servers notice (R9)
     const known = await contacts(settings);
     const { cluster } = settings;

@@ -6,29 +6,29 @@ import { writeReport } from '../../../operator/check/report.ts';
 import { answered } from '../../../operator/monitor/cluster-status.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { path } from '../../options/options.ts';
-import { note, print, printable, printJson } from '../../output.ts';
 import { clusterContacts, contactsIn } from '../../options/cluster-contacts.ts';
+import { path } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
+import { note, print, printable, printJson } from '../../output.ts';
 
 const options = {
   ...clusterContacts,
   report: path({
     description: 'Write what a bug report needs into this new file: no keys, commands or state.',
-    fallback: undefined,
+    defaultValue: undefined,
   }),
   json,
 };
 
 /** One line for all servers that have the same. */
 function linesOf(findings: readonly Finding[]): readonly string[] {
-  const places = new Map<string, string[]>();
+  const addresses = new Map<string, string[]>();
   for (const { severity, code, where, what, costs, remedy } of findings) {
     const rest = `${what}. Cost: ${costs}. Remedy: ${remedy}.`;
     const key = `${severity}: ${code}: \n: ${rest}`;
-    places.set(key, [...(places.get(key) ?? []), where]);
+    addresses.set(key, [...(addresses.get(key) ?? []), where]);
   }
-  return [...places].map(([line, where]) => printable(line.replace('\n', () => where.join(', '))));
+  return [...addresses].map(([line, where]) => printable(line.replace('\n', () => where.join(', '))));
 }
 
 function printVerdict({ findings, unknown, cluster }: Verdict): void {

@@ -4,12 +4,12 @@ import { CLUSTER_GROUP, SNAPSHOT_GROUP } from '../../../storage/journal-types.ts
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { badOption, integer, path } from '../../options/options.ts';
-import { formatBytes, formatCount, formatTable, print, printJson } from '../../output.ts';
 import { json } from '../../options/shared.ts';
+import { formatBytes, formatCount, formatTable, print, printJson } from '../../output.ts';
 
 const options = {
-  dir: path({ description: "A scribe's directory.", fallback: undefined }),
-  blocks: integer({ description: 'Newest blocks listed.', fallback: 10, minimum: 0, maximum: 100_000 }),
+  dir: path({ description: "A scribe's directory.", defaultValue: undefined }),
+  blocks: integer({ description: 'Newest blocks listed.', defaultValue: 10, minimum: 0, maximum: 100_000 }),
   json,
 };
 

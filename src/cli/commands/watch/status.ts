@@ -1,10 +1,6 @@
 /** `status`: shows what each server of a running cluster reports. */
 
 import { formatShare } from '../../../base/format.ts';
-import { isFull, memoryFull } from '../../../status/memory-full.ts';
-import { leaderAmong } from '../../../rpc/status-queries.ts';
-import { describeDifference, findDifference } from '../../../status/state-difference.ts';
-import type { ScribeStatus, WorkerStatus } from '../../../status/status.ts';
 import { ScriptoriumError } from '../../../errors.ts';
 import { describeTransport } from '../../../links/links.ts';
 import {
@@ -17,11 +13,15 @@ import {
   isFenced,
   type ScribeReport,
 } from '../../../operator/monitor/cluster-status.ts';
+import { leaderAmong } from '../../../rpc/status-queries.ts';
+import { isFull, memoryFull } from '../../../status/memory-full.ts';
+import { describeDifference, findDifference } from '../../../status/state-difference.ts';
+import type { ScribeStatus, WorkerStatus } from '../../../status/status.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { formatBytes, formatTable, note, print, printable, printJson } from '../../output.ts';
 import { clusterContacts, contactsIn } from '../../options/cluster-contacts.ts';
 import { json } from '../../options/shared.ts';
+import { formatBytes, formatTable, note, print, printable, printJson } from '../../output.ts';
 
 const DAY_MILLIS = 24 * 3600 * 1000;
 
@@ -94,7 +94,7 @@ function stateOf(it: ScribeStatus, leader: WorkerStatus | null): string {
   if (it.state !== 'ok') return it.state;
   if (isFenced(it, leader)) return 'fenced';
   if (!it.noSpace) return 'ok';
-  return it.lacks === 'RESOURCE_EXHAUSTED' ? 'no files' : 'no space';
+  return it.shortage === 'RESOURCE_EXHAUSTED' ? 'no files' : 'no space';
 }
 
 function printStatus(status: ClusterStatus): void {
@@ -162,7 +162,7 @@ export const status = defineCommand({
   async run(settings) {
     const { contacts, file } = await contactsIn(settings);
     const recovered = file?.recovered;
-    const found = await new ClusterWatch().look(contacts);
+    const found = await new ClusterWatch().poll(contacts);
     if (found.workers.length === 0 && !found.scribes.some(answered))
       throw new ScriptoriumError(
         'UNREACHABLE',

@@ -7,10 +7,10 @@ import { describeOverview } from '../../../operator/monitor/overview-text.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { toldToStop } from '../../lifetime.ts';
+import { clusterContacts, contactsIn } from '../../options/cluster-contacts.ts';
 import { toggle } from '../../options/options.ts';
 import { print } from '../../output.ts';
 import { screenOf } from '../../top-screen.ts';
-import { clusterContacts, contactsIn } from '../../options/cluster-contacts.ts';
 
 const REFRESH_MILLIS = 1000;
 /** A server that hangs is shown as silent after this time. */
@@ -35,7 +35,7 @@ export const top = defineCommand({
     const watch = new ClusterWatch(ANSWER_MILLIS);
     const { stdout } = process;
     const draw = async (): Promise<string> => {
-      const status = await watch.look(contacts);
+      const status = await watch.poll(contacts);
       if (status.workers.length === 0 && !status.scribes.some(answered))
         throw new ScriptoriumError(
           'UNREACHABLE',

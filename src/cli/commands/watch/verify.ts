@@ -1,23 +1,23 @@
 /** `verify`: checks one scribe's directory for damage, or compares the committed logs of all scribes in a cluster. */
 import { ScriptoriumError } from '../../../errors.ts';
-import { contactsOf, readClusterFile } from '../../../operator/files/cluster-file.ts';
 import { compareLogs } from '../../../operator/control/compare-logs.ts';
 import { newestConfiguration } from '../../../operator/control/members.ts';
+import { contactsOf, readClusterFile } from '../../../operator/files/cluster-file.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { badOption, path } from '../../options/options.ts';
+import { type ClusterAccess, json, readAccess, tls } from '../../options/shared.ts';
 import { formatTable, print, printJson } from '../../output.ts';
 import { describeVerdict, inspectJournal } from './inspect.ts';
-import { type ClusterAccess, json, readAccess, tls } from '../../options/shared.ts';
 
 const options = {
   dir: path({
     description: "A scribe's directory: every block of it is read and checked, nothing is written.",
-    fallback: undefined,
+    defaultValue: undefined,
   }),
   cluster: path({
     description: "A running cluster's file: the scribes' committed logs are compared.",
-    fallback: undefined,
+    defaultValue: undefined,
   }),
   tls,
   json,

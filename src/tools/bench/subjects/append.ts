@@ -1,10 +1,11 @@
 /** Commands to a cluster, through a client or a worker in this process. */
-import { readClusterFile } from '../../../operator/files/cluster-file.ts';
+
 import { committedCommands } from '../../../operator/control/committed-commands.ts';
+import { readClusterFile } from '../../../operator/files/cluster-file.ts';
 import { commandTarget } from '../../load/command-target.ts';
-import type { TargetCluster } from '../target-cluster.ts';
-import { keyValueWorkload, removalOf } from '../../load/workload.ts';
 import type { Calls, Subject } from '../../load/subject.ts';
+import { keyValueWorkload, removalOf } from '../../load/workload.ts';
+import type { TargetCluster } from '../target-cluster.ts';
 import { Written } from './written.ts';
 
 export interface AppendOptions {

@@ -23,7 +23,9 @@ const modified = (path: string): number => (existsSync(path) ? statSync(path).mt
 export async function buildEngineProgram(): Promise<string> {
   const program = join(ROOT, 'build', 'native-bench', 'journal_bench');
   const main = join(ROOT, 'native', 'bench', 'journal_bench.cc');
-  const all = readdirSync(join(ROOT, 'native'), { recursive: true, encoding: 'utf8' }).map((name) => join(ROOT, 'native', name));
+  const all = readdirSync(join(ROOT, 'native'), { recursive: true, encoding: 'utf8' }).map((name) =>
+    join(ROOT, 'native', name),
+  );
   if (modified(program) > Math.max(modified(main), ...all.map(modified))) return program;
   say('building the engine without Node');
   const engine = all.filter((path) => path.endsWith('.cc') && !/\/native\/(addon|bench|fuzz|test)\//.test(path));

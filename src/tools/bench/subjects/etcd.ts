@@ -7,10 +7,10 @@ import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node
 import { join } from 'node:path';
 import { ScriptoriumError } from '../../../errors.ts';
 import { freePorts } from '../../cluster/ports.ts';
+import type { Calls, Subject } from '../../load/subject.ts';
 import { keyValueWorkload } from '../../load/workload.ts';
 import { type ForeignServer, startServer, whenStarted } from './foreign-server.ts';
 import { UNOBSERVED } from './kv.ts';
-import type { Calls, Subject } from '../../load/subject.ts';
 
 const MEMBERS = ['a', 'b', 'c'];
 /** Room for the largest calls of `bench`, and for a long load: etcd keeps every old value. */

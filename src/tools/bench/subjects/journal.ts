@@ -3,8 +3,8 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { DurableLog } from '../../../journal.ts';
 import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
-import { keyValueWorkload } from '../../load/workload.ts';
 import type { Calls, Subject } from '../../load/subject.ts';
+import { keyValueWorkload } from '../../load/workload.ts';
 import { Written } from './written.ts';
 
 /** Old entries are dropped this often if they are not read back, so that a long load does not fill the disk. */

@@ -1,9 +1,9 @@
 /** SET commands through the Redis protocol, to a worker or to any Redis. */
-import type { MeasuredSystem } from '../../load/subject.ts';
+
 import { ScriptoriumError } from '../../../errors.ts';
-import { encodeRequest, RedisConnection, type Reply } from '../redis-connection.ts';
+import type { Calls, MeasuredSystem, Subject } from '../../load/subject.ts';
 import { KEYS, keyOf, keyValueWorkload, removalWords } from '../../load/workload.ts';
-import type { Calls, Subject } from '../../load/subject.ts';
+import { encodeRequest, RedisConnection, type Reply } from '../redis-connection.ts';
 
 /** More callers than this share the connections, as in programs whose Redis client pipelines by itself. */
 const CONNECTIONS = 16;

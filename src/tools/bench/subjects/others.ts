@@ -4,13 +4,13 @@ import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
 import { freePorts } from '../../cluster/ports.ts';
-import { classicLevel, lmdb, sqlite } from './database-stores.ts';
-import type { StoreKind } from './store.ts';
+import type { Calls, Subject } from '../../load/subject.ts';
 import { keyValueWorkload } from '../../load/workload.ts';
+import { classicLevel, lmdb, sqlite } from './database-stores.ts';
 import { startEtcd } from './etcd.ts';
 import { startServer, whenStarted } from './foreign-server.ts';
 import { keyValueSubject, UNOBSERVED } from './kv.ts';
-import type { Calls, Subject } from '../../load/subject.ts';
+import type { StoreKind } from './store.ts';
 
 const STORES = { lmdb, sqlite, level: classicLevel } as const satisfies Record<string, StoreKind>;
 

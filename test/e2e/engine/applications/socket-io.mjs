@@ -6,7 +6,7 @@ import { Server } from 'socket.io';
 import { io } from 'socket.io-client';
 
 /** A message that is published while its subscriber connects again is lost, as with any Redis. */
-const PATIENCE_MILLIS = 500;
+const TIMEOUT_MILLIS = 500;
 
 async function serve(address) {
   const publisher = new Redis(address).on('error', () => {});
@@ -23,7 +23,7 @@ export default async function start(address) {
   await once(browser, 'connect');
   return {
     async step(number) {
-      const heard = once(browser, `hello ${number}`, { signal: AbortSignal.timeout(PATIENCE_MILLIS) });
+      const heard = once(browser, `hello ${number}`, { signal: AbortSignal.timeout(TIMEOUT_MILLIS) });
       one.server.emit(`hello ${number}`);
       await heard;
     },
