@@ -1,4 +1,5 @@
 /** What `/metrics` prints, checked by the rules of the text format 0.0.4, and compared with the documentation. */
+
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -12,12 +13,13 @@ import { ScribeMetrics } from '../../src/scribe/metrics.ts';
 import { missing } from '../../src/tools/cluster/command.ts';
 import { WorkerMetrics } from '../../src/worker/health/metrics.ts';
 import { madeUpScribe, madeUpWorker } from '../harness/made-up-status.ts';
+import { ROOT } from '../harness/root.ts';
+import { UNLESS_SOAK } from '../harness/tier.ts';
 import { ManualClock } from '../manual-clock.ts';
-import { SOAK_MINUTES } from '../native/programs.ts';
 import { parseExposition } from './exposition-parser.ts';
 
 /** Compiled tests run from dist/test/server. */
-const DOCS = join(import.meta.dirname, '..', '..', '..', 'docs', 'operating');
+const DOCS = join(ROOT, 'docs', 'operating');
 const read = (...path: readonly string[]): string => readFileSync(join(DOCS, ...path), 'utf8');
 
 /** What a worker prints, and what a scribe does. */
@@ -54,7 +56,7 @@ describe('the metrics', () => {
     assert.deepEqual(documented.toSorted(), [...told].toSorted());
   });
 
-  test('and the alert rules pass the checks of promtool', { skip: SOAK_MINUTES === 0 || missing('promtool') }, () => {
+  test('and the alert rules pass the checks of promtool', { skip: UNLESS_SOAK || missing('promtool') }, () => {
     const check = (args: readonly string[], input = ''): void => {
       const { status, stdout, stderr } = spawnSync('promtool', ['check', ...args], { input, encoding: 'utf8' });
       assert.equal(status, 0, `${stdout}${stderr}`);

@@ -3,6 +3,7 @@
  * disks are made as a power cut would have left them at the moment of an acknowledgement, and mounted, and opened: all that had
  * been acknowledged is there. Where a file system cannot keep that promise, the directory must have been refused.
  */
+
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -13,14 +14,14 @@ import { DurableLog } from '../../src/journal.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { mountMemory } from '../harness/mount.ts';
-import { SOAK_MINUTES } from '../native/programs.ts';
+import { budget } from '../harness/tier.ts';
 import { command, FILE_SYSTEMS, type FileSystem, mountAll, notHere } from './mounts.ts';
 import { Recording, SMALL_BYTES } from './recorded-cuts.ts';
 
 const ENTRIES = 240;
-const CUTS = SOAK_MINUTES > 0 ? 200 : 60;
+const CUTS = budget(60, 200);
 /** Cuts under an overlay outside of a soak: the disk below is one of those that get all the cuts. */
-const CUTS_BELOW_AN_OVERLAY = SOAK_MINUTES > 0 ? CUTS : 20;
+const CUTS_BELOW_AN_OVERLAY = budget(20, CUTS);
 /** Disks that are looked at, at a time. */
 const WORKERS = 2;
 const MEMORY_BYTES = 2 ** 31;

@@ -1,4 +1,5 @@
 /** `check` in real clusters: it finds nothing wrong with a good one, and ten faults that are planted at once in another. */
+
 import assert from 'node:assert/strict';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,10 +16,10 @@ import { type ProcessOptions, ServerProcess } from '../../src/tools/cluster/serv
 import { until } from '../../src/tools/cluster/until.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { startLossyRelay } from '../harness/lossy-relay.ts';
+import { ROOT } from '../harness/root.ts';
+import { SOAK_MINUTES } from '../harness/tier.ts';
 import { connect } from './certificate-steps.ts';
 
-/** Compiled tests run from dist/test/e2e. */
-const ROOT = join(import.meta.dirname, '..', '..', '..');
 const SECRET = 'a-password-that-nobody-must-see';
 const DISK_MEBIBYTES = 64;
 
@@ -146,7 +147,7 @@ const NINE = [
 ];
 
 /** Starts a cluster of ten processes on three prepared disks, which takes too long for each run of the tests. */
-const isSoak = process.env.SCRIPTORIUM_SOAK_MINUTES !== undefined;
+const isSoak = SOAK_MINUTES > 0;
 
 describe('check', () => {
   test('finds nothing wrong with a good cluster that is busy, and names a worker that does not answer', () =>

@@ -2,6 +2,7 @@
  * Requests that are each within all limits, and would together cost the key-value store too much time or memory. After each kind,
  * both workers still have their first state machine, and the cluster serves. Runs in a soak.
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
@@ -9,7 +10,7 @@ import { ENTRY, QUERY } from '../../src/kv/store/entry-codec.ts';
 import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { RedisClient } from '../harness/redis-client.ts';
-import { SOAK_MINUTES } from '../native/programs.ts';
+import { UNLESS_SOAK } from '../harness/tier.ts';
 
 const KEYS = 200_000;
 const MEGABYTE = 'm'.repeat(1_000_000);
@@ -107,7 +108,7 @@ const VARIANTS: Readonly<Record<string, (redis: RedisClient, client: Client) => 
   },
 };
 
-test('M03 M04: no client ends the workers', { skip: SOAK_MINUTES === 0 && 'runs in npm run soak' }, (context) =>
+test('M03 M04: no client ends the workers', { skip: UNLESS_SOAK }, (context) =>
   Cluster.with(
     { workers: 2, workerNodeFlags: ['--max-old-space-size=450'], workerFlags: ['--election-timeout-millis', '3000'] },
     async (cluster) => {

@@ -2,13 +2,14 @@
  * Crowds at the ports of a cluster with certificates: connections that say nothing or half of something, and slow ones. Meanwhile
  * writes go on, and a scribe that was away finds its way back through the crowd.
  */
+
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
 import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { SOAK_MINUTES } from '../native/programs.ts';
+import { SOAK_MINUTES } from '../harness/tier.ts';
 import { Crowd } from './crowd.ts';
 import { INCREMENT } from './writers.ts';
 

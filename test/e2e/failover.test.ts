@@ -3,15 +3,16 @@
  * linearizable, and errors tell the truth. `not-executed` writes that show, and acknowledged ones that do not, both make the
  * history invalid.
  */
+
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
-import { SOAK_MINUTES } from '../native/programs.ts';
+import { budget } from '../harness/tier.ts';
 import { type Fault, killLeader, survive } from './survive.ts';
 
 /** How often something is killed: in a soak, more often. */
-const ROUNDS = SOAK_MINUTES > 0 ? 10 : 3;
-const FEWER = SOAK_MINUTES > 0 ? 5 : 3;
+const ROUNDS = budget(3, 10);
+const FEWER = budget(3, 5);
 
 async function killAndRestart(cluster: Cluster, scribes: readonly string[], workers: readonly string[]): Promise<void> {
   await Promise.all([...scribes, ...workers].map((id) => cluster.process(id).killHard()));

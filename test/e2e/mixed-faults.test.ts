@@ -3,6 +3,7 @@
  * deleted, and everything is killed in between. After every dozen faults the histories are judged and the logs compared; at the
  * end every process answers SIGTERM.
  */
+
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { rmSync } from 'node:fs';
@@ -15,7 +16,7 @@ import { until } from '../../src/tools/cluster/until.ts';
 import { checkHistory } from '../../src/tools/stress/linearizability/check.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
-import { SOAK_MINUTES } from '../native/programs.ts';
+import { SOAK_MINUTES, UNLESS_SOAK } from '../harness/tier.ts';
 import { assertRefused } from './refusals.ts';
 import { eightClients } from './survive.ts';
 
@@ -90,7 +91,7 @@ async function round(context: TestContext, cluster: Cluster, disk: LoopDisk, see
 }
 
 test('hours of mixed faults: nothing acknowledged is lost, and every process answers SIGTERM (P23, P24, O02)', {
-  skip: SOAK_MINUTES === 0 ? 'runs in npm run soak' : noLoopDisks(),
+  skip: UNLESS_SOAK || noLoopDisks(),
 }, async (context) => {
   const end = Date.now() + (SOAK_MINUTES / 4) * 60_000;
   const cluster = await Cluster.create({ initFlags: SMALL_SEGMENTS });

@@ -1,16 +1,17 @@
 /** More workers than a leader feeds: the others read the log from scribes, and miss nothing, whoever leads (§3). */
+
 import { describe, test } from 'node:test';
 import { workerTiming } from '../../src/core/timing.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { SOAK_MINUTES } from '../native/programs.ts';
+import { budget } from '../harness/tier.ts';
 import { killLeader, survive } from './survive.ts';
 
 const FED = workerTiming({}).maxFedLearners;
 /** A leader, those it feeds, and two that it does not. */
 const WORKERS = 1 + FED + 2;
 /** In a soak, every worker that is fed, and might be, is killed. */
-const KILLS = SOAK_MINUTES > 0 ? WORKERS - 1 : 2;
+const KILLS = budget(2, WORKERS - 1);
 
 /** Every worker has applied what the leader has committed by now. */
 async function allApply(cluster: Cluster): Promise<void> {

@@ -1,4 +1,5 @@
 /** Callers without a certificate of the cluster at a port that asks for one. */
+
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -11,12 +12,12 @@ import { silentLogger } from '../../src/base/log.ts';
 import { openPort } from '../../src/net/port.ts';
 import { Credentials } from '../../src/tls/credentials.ts';
 import { Random } from '../../src/tools/stress/random.ts';
-import { SOAK_MINUTES } from '../native/programs.ts';
+import { budget } from '../harness/tier.ts';
 import { certified, newAuthority } from '../tls/certified.ts';
 
 const CALLERS = 100_000;
 /** Callers of each kind that go through a whole handshake, beside 48 cheap ones: 4 % of all, and 40 % in a soak. */
-const WHOLE_HANDSHAKES = SOAK_MINUTES > 0 ? 16 : 1;
+const WHOLE_HANDSHAKES = budget(1, 16);
 const SEED = 7;
 /** The start of a TLS record with a ClientHello. */
 const TLS_RECORD = [0x16, 3, 1, 0, 200, 1, 0, 0, 196, 3, 3];

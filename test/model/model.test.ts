@@ -3,15 +3,17 @@
  * the situations in directed.ts as far as the budget reaches. Covers, besides the ids in the names of the situations, P01, P03,
  * P17, P21, P27, P32 and P37 as far as its events go.
  */
+
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
+import { SOAK_MINUTES } from '../harness/tier.ts';
 import { MUTANTS } from '../sim/mutants/mutants.ts';
 import { loadOpened } from '../sim/mutants/patched-core.ts';
 import { CLOSED, CLOSED_IN_SOAK, DIRECTED } from './directed.ts';
 import { FOUND_BY_MODEL } from './found.ts';
 import { explore } from './scope.ts';
 
-const isSoak = process.env.SCRIPTORIUM_SOAK_MINUTES !== undefined;
+const isSoak = SOAK_MINUTES > 0;
 /** States from each situation. Outside a soak they only show that the situation can still be played. */
 const STATES = isSoak ? 4_000_000 : 5_000;
 /** States within which a bug that was put in must be found. */

@@ -2,10 +2,12 @@
  * Every decoder of the engine, its index and its recovery under libFuzzer, from the kept inputs on: three seconds each, and in
  * a soak of eight hours half an hour each. Needs clang; where it is missing outside of continuous integration, skipped.
  */
+
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
-import { programsOf, runScript, SOAK_MINUTES } from './programs.ts';
+import { SOAK_MINUTES } from '../harness/tier.ts';
+import { programsOf, runScript } from './programs.ts';
 
 const SECONDS = SOAK_MINUTES > 0 ? Math.ceil((SOAK_MINUTES * 60) / 16) : 3;
 const missing =

@@ -2,9 +2,11 @@
  * Builds and runs the engine's own tests (native/test), each sentence of theirs a test here: every disk a crash can leave,
  * every fault at every operation, damage by hand, many threads, the frozen format.
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { programsOf, runScript, SOAK_MINUTES } from './programs.ts';
+import { SOAK_MINUTES } from '../harness/tier.ts';
+import { programsOf, runScript } from './programs.ts';
 
 // One after the other: they share the objects they are built from.
 test('the engine', { concurrency: 1 }, async (context) => {

@@ -1,13 +1,10 @@
 /** Runs the engine's own programs of tests and of fuzzing, whose lines `ok - …` are the sentences that passed. */
+
 import { spawn } from 'node:child_process';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-
-const ROOT = join(import.meta.dirname, '..', '..', '..');
-
-/** How long a soak lasts; 0 outside of one. */
-export const SOAK_MINUTES = Number(process.env.SCRIPTORIUM_SOAK_MINUTES ?? 0);
+import { ROOT } from '../harness/root.ts';
 
 export interface Outcome {
   readonly passed: readonly string[];

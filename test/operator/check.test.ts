@@ -1,4 +1,5 @@
 /** Each fault that `check` knows, in made-up statuses of servers; and none where all is well. */
+
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,6 +14,7 @@ import type { BrokenLink, ClusterStatus } from '../../src/operator/monitor/clust
 import type { HostStatus } from '../../src/status/process-status.ts';
 import type { DiskTimes, ScribeStatus, WorkerStatus } from '../../src/status/status.ts';
 import { madeUpCluster, madeUpScribe, madeUpWorker, uuidOf } from '../harness/made-up-status.ts';
+import { ROOT } from '../harness/root.ts';
 import { rowsUnder } from '../tidy/tables.ts';
 
 const DAY_MILLIS = 24 * 3_600_000;
@@ -272,7 +274,7 @@ describe('check', () => {
 
   test('says the same as docs/reference/check.md', () => {
     /** Compiled tests run from dist/test/operator. */
-    const page = readFileSync(join(import.meta.dirname, '..', '..', '..', 'docs', 'reference', 'check.md'), 'utf8');
+    const page = readFileSync(join(ROOT, 'docs', 'reference', 'check.md'), 'utf8');
     const told = rowsUnder(page, '## Findings').map(([code = '', severity, , costs, remedy]) => [
       code.slice(1, -1),
       { severity, costs, remedy },

@@ -1,4 +1,5 @@
 /** A backup in a file: whole or not there, and read only if every byte is as it was written. */
+
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -6,11 +7,12 @@ import { after, test } from 'node:test';
 import { ScriptoriumError } from '../../src/errors.ts';
 import { readSnapshotFile, writeSnapshotFile } from '../../src/operator/files/snapshot-file.ts';
 import { temporary } from '../cli/program.ts';
+import { ROOT } from '../harness/root.ts';
 import { bitFlips, prefixes } from '../wire/frames.ts';
 import { allOf, BLOCKS, sourceOf } from './snapshot-sources.ts';
 
 const CLUSTER = '00112233445566778899aabbccddeeff';
-const GOLDEN = join(import.meta.dirname, '..', '..', '..', 'test', 'golden', 'disk', 'snapshot-v1.hex');
+const GOLDEN = join(ROOT, 'test', 'golden', 'disk', 'snapshot-v1.hex');
 const golden = (): Buffer => Buffer.from(readFileSync(GOLDEN, 'ascii').replaceAll(/\s/g, ''), 'hex');
 const folder = temporary();
 after(() => folder.remove());

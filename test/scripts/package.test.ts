@@ -1,12 +1,11 @@
 /** What the npm package contains, and how its program behaves where something of it is missing. */
+
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, truncateSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-
-/** Compiled tests run from dist/test/scripts. */
-const ROOT = join(import.meta.dirname, '..', '..', '..');
+import { ROOT } from '../harness/root.ts';
 
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 const manifest = JSON.parse(read('package.json'));

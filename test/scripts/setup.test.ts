@@ -1,4 +1,5 @@
 /** `scripts/setup.mjs` on copies of this checkout whose packages are linked in. */
+
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
@@ -6,9 +7,7 @@ import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-
-/** Compiled tests run from dist/test/scripts. */
-const ROOT = join(import.meta.dirname, '..', '..', '..');
+import { ROOT } from '../harness/root.ts';
 
 interface Finished {
   readonly code: number;

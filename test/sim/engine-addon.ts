@@ -1,9 +1,11 @@
 /**
  * What the simulator knows of the real engine: the calls of its addon (engine/addon.cc), and a batch in the engine's own bytes.
  */
+
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import type { Batch, BatchKind, HardState } from '../../src/core/types.ts';
+import { ROOT } from '../harness/root.ts';
 
 /** Bugs to put in around the engine that the simulator must find: see stepped_queue.h. */
 export const ENGINE_BUGS = { none: 0, unsynced: 1, covers: 2, cuts: 3, tears: 4, raw: 5, early: 6 } as const;
@@ -55,7 +57,6 @@ export interface EngineAddon {
   readonly EngineDisk: new (scribeId: string, storageUuid: string, seed: number, depth: number) => NativeDisk;
 }
 
-const ROOT = join(import.meta.dirname, '..', '..', '..');
 const HEADER_BYTES = 56;
 const KINDS: readonly BatchKind[] = ['noop', 'command', 'configuration', 'skip', 'swap'];
 

@@ -2,14 +2,16 @@
  * Long lives: half an hour and more each of a cluster with little to do and a fault now and then, in virtual time, with timers
  * as people set them. What needs hours to go wrong (numbers that only grow, something forgotten at each election) shows here.
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { budget } from '../harness/tier.ts';
 import { realCores } from './cores.ts';
 import { reportFailure } from './report.ts';
 import { runSeed } from './run.ts';
 
 /** A life takes as long as two dozen of the usual seeds: most of them are for a soak. */
-const LONG_RUNS = process.env.SCRIPTORIUM_SOAK_MINUTES === undefined ? 30 : 500;
+const LONG_RUNS = budget(30, 500);
 const CLUSTER_DAYS = LONG_RUNS / 50;
 
 test(`P10 P22 P24: ${LONG_RUNS} long runs, ${CLUSTER_DAYS} cluster-days, keep every invariant`, (context) => {

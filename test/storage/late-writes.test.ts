@@ -3,6 +3,7 @@
  * next process, which is not slow, recovers and acknowledges. Each round kills one in the middle of its writes and goes on
  * at once without the limit.
  */
+
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -13,10 +14,11 @@ import { test } from 'node:test';
 import { DurableLog } from '../../src/journal.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
+import { budget } from '../harness/tier.ts';
 import { WriteLimit } from '../harness/write-limit.ts';
 import { SEGMENT_BYTES } from './temporary.ts';
 
-const ROUNDS = process.env.SCRIPTORIUM_SOAK_MINUTES === undefined ? 10 : 100;
+const ROUNDS = budget(10, 100);
 const DISK_MEBIBYTES = 256;
 /** A few blocks in flight take a quarter of a second. */
 const BYTES_PER_SECOND = 16 * 1024 * 1024;

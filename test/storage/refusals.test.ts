@@ -1,4 +1,5 @@
 /** Directories that must not be opened or formatted, on a real file system. */
+
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import {
@@ -17,6 +18,7 @@ import {
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { inspectDirectory, Journal } from '../../src/storage/journal.ts';
+import { ROOT } from '../harness/root.ts';
 import { freshJournal, IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal, temporaryDirectory } from './temporary.ts';
 
 const FIRST = 'segment-0000000000000001.log';
@@ -26,7 +28,7 @@ const TMPFS_MAGIC = 0x01021994;
 const hasTmpfs = existsSync('/dev/shm') && statfsSync('/dev/shm').type === TMPFS_MAGIC;
 
 test('the golden directory of format 1 opens to what was put into it', async (context) => {
-  const golden = join(import.meta.dirname, '..', '..', '..', 'test', 'golden', 'disk', 'v1');
+  const golden = join(ROOT, 'test', 'golden', 'disk', 'v1');
   const directory = temporaryDirectory();
   cpSync(golden, directory, { recursive: true });
   assert.equal((await inspectDirectory(directory)).verdict, 'clean');

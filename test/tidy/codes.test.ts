@@ -1,12 +1,13 @@
 /** Codes of rules and faults mean something: docs/internals/rules.md lists all that are cited, and none that nobody cites. */
+
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { ROOT } from '../harness/root.ts';
 import { EVERY_MUTANT } from '../sim/mutants/every-mutant.ts';
 import { bareSections, codesIn, listedCodes } from './codes.ts';
 
-const ROOT = join(import.meta.dirname, '..', '..', '..');
 const LISTED = listedCodes(join(ROOT, 'docs', 'internals', 'rules.md'));
 
 const filesIn = (...folders: readonly string[]): readonly string[] =>

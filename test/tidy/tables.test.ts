@@ -1,13 +1,13 @@
 /** What docs/ says of tests is so: each row of a table names tests that exist. */
+
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
+import { ROOT } from '../harness/root.ts';
 import { withTree } from './fixture.ts';
 import { brokenCitations, rowsUnder } from './tables.ts';
 
-/** Compiled tests run from dist/test/tidy. */
-const ROOT = join(import.meta.dirname, '..', '..', '..');
 const TESTS = join(ROOT, 'test');
 
 const page = (name: string): string => readFileSync(join(ROOT, 'docs', 'internals', name), 'utf8');

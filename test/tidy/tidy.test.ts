@@ -1,9 +1,11 @@
 /** The house rules, applied to this repository. A breach is fixed, not listed: there is no file of exceptions. */
+
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { ERRORS } from '../../src/errors.ts';
+import { ROOT } from '../harness/root.ts';
 import {
   checkFileSizes,
   checkFolderSizes,
@@ -14,9 +16,6 @@ import {
   unusedArrows,
 } from './check.ts';
 import { faultsInTestNames } from './faults.ts';
-
-/** Compiled tests run from dist/test/tidy. */
-const ROOT = join(import.meta.dirname, '..', '..', '..');
 
 test('src/ keeps its arrows, its purity, its sizes and its words', () => {
   assert.deepEqual(checkSourceTree(join(ROOT, 'src')), []);

@@ -2,16 +2,18 @@
  * A claim that nothing can break shows nothing: the known bugs of the simulator's list are put into the core, and the claims of
  * the transcripts must notice most of them. Which claim notices which is printed.
  */
+
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { ROOT } from '../harness/root.ts';
 import type { Cores } from '../sim/cores.ts';
 import { MUTANTS } from '../sim/mutants/mutants.ts';
 import { loadPatched } from '../sim/mutants/patched-core.ts';
 import { play } from './transcript.ts';
 
-const FOLDER = join(import.meta.dirname, '..', '..', '..', 'test', 'transcripts');
+const FOLDER = join(ROOT, 'test', 'transcripts');
 /** Of the bugs in the list, those that no transcript needs to notice: they take more processes and time than one can read. */
 const MAX_UNNOTICED = 5;
 

@@ -2,14 +2,16 @@
  * Every transcript must read as the machines of the core play it today. `UPDATE=1` writes those anew that do not; a claim in one
  * (`expect`) is never rewritten, so what a transcript shows cannot get lost in that.
  */
+
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
+import { ROOT } from '../harness/root.ts';
 import { claimsIn, play, titleOf } from './transcript.ts';
 
 /** Compiled tests run from dist/test/transcripts; the texts lie with the sources. */
-const FOLDER = join(import.meta.dirname, '..', '..', '..', 'test', 'transcripts');
+const FOLDER = join(ROOT, 'test', 'transcripts');
 const AT_LEAST = 40;
 
 const files = readdirSync(FOLDER)

@@ -1,12 +1,14 @@
 /** kill -9 under load, of the leading worker, of its Redis server, of both, and of everything. A soak does it 52 times. */
+
 import { test } from 'node:test';
 import { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { RedisClient } from '../../harness/redis-client.ts';
+import { budget } from '../../harness/tier.ts';
 import { NEEDS_REDIS, sameState, serverOf, withEngine } from './servers.ts';
 import { Witnesses } from './witnesses.ts';
 
-const ROUNDS = process.env.SCRIPTORIUM_SOAK_MINUTES === undefined ? 1 : 13;
+const ROUNDS = budget(1, 13);
 const ANSWERS_BETWEEN = 8000;
 
 function killServer(cluster: Cluster, id: string): void {

@@ -1,4 +1,5 @@
 /** Clusters whose workers have Redis servers, and plain Redis servers to compare them with. */
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -9,13 +10,14 @@ import type { Cluster, ClusterOptions } from '../../../src/tools/cluster/cluster
 import { missing, runCommand } from '../../../src/tools/cluster/command.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
+import { ROOT } from '../../harness/root.ts';
 
 /** The program under test. Another one, such as valkey-server, can be named in this variable. */
 export const REDIS_SERVER = process.env.REDIS_SERVER ?? 'redis-server';
 export const NEEDS_REDIS = { skip: missing(REDIS_SERVER) };
 
 /** This file runs from dist/test/e2e/engine. */
-export const SOURCES = join(import.meta.dirname, '..', '..', '..', '..', 'test', 'e2e', 'engine');
+export const SOURCES = join(ROOT, 'test', 'e2e', 'engine');
 
 /** Three scribes and two workers. Their servers allow `DEBUG`. */
 export const withEngine = (options: ClusterOptions = {}): ClusterOptions => ({

@@ -1,12 +1,14 @@
 /** Carries out the commands of docs/guides/several-hosts.md, each on the host where the guide has it run. */
+
 import { cpSync, mkdirSync, readFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { type Finished, runCommand } from '../../../src/tools/cluster/command.ts';
 import { PROGRAM, ServerProcess } from '../../../src/tools/cluster/server-process.ts';
+import { ROOT } from '../../harness/root.ts';
 import type { HostNumber, Network } from './network.ts';
 
 /** This file runs from dist/test/e2e/hosts. */
-const GUIDE = join(import.meta.dirname, '..', '..', '..', '..', 'docs', 'guides', 'several-hosts.md');
+const GUIDE = join(ROOT, 'docs', 'guides', 'several-hosts.md');
 
 /** The operator's own machine. */
 const OPERATOR: HostNumber = 100;

@@ -1,15 +1,16 @@
 /** etcd has what the load has put, and a call that it does not answer is a failure. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startEtcd } from '../../../src/tools/bench/subjects/etcd.ts';
 import { missing } from '../../../src/tools/cluster/command.ts';
 import { temporary } from '../../cli/program.ts';
-import { SOAK_MINUTES } from '../../native/programs.ts';
+import { UNLESS_SOAK } from '../../harness/tier.ts';
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
 test('etcd stores single puts and batches', {
-  skip: SOAK_MINUTES === 0 ? 'runs in npm run soak' : missing('etcd'),
+  skip: UNLESS_SOAK || missing('etcd'),
 }, async () => {
   const folder = temporary();
   const etcd = await startEtcd(folder.path, async () => folder.remove());

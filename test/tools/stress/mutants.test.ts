@@ -1,4 +1,5 @@
 /** A cluster with a known bug is found out under faults: a verdict of "valid" would prove little otherwise. */
+
 import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,14 +9,14 @@ import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { MOUNTING_FAULTS } from '../../../src/tools/stress/faults.ts';
 import { startOwnCluster } from '../../../src/tools/stress/own-cluster.ts';
 import { runStress } from '../../../src/tools/stress/run.ts';
-import { SOAK_MINUTES } from '../../native/programs.ts';
+import { UNLESS_SOAK } from '../../harness/tier.ts';
 import { buildMutant, SERVER_MUTANTS, type ServerMutant } from './mutants.ts';
 
 /** Chance decides whether a bug shows. */
 const SECONDS = 600;
 
 const whyNot = ({ faults }: ServerMutant): string | false => {
-  if (SOAK_MINUTES === 0) return 'runs in npm run soak';
+  if (UNLESS_SOAK) return UNLESS_SOAK;
   return faults.some((name) => MOUNTING_FAULTS.includes(name)) && (noLazyDisk() ?? false);
 };
 

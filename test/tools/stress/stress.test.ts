@@ -1,4 +1,5 @@
 /** `scriptorium stress`, short: a cluster under two faults keeps its promises, and everything that the run promises to write is there. */
+
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,7 +8,7 @@ import { scriptorium } from '../../../src/tools/cluster/command.ts';
 import { noLazyDisk } from '../../../src/tools/cluster/lazy-disk.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { FAULT_NAMES } from '../../../src/tools/stress/faults.ts';
-import { SOAK_MINUTES } from '../../native/programs.ts';
+import { SOAK_MINUTES, UNLESS_SOAK } from '../../harness/tier.ts';
 
 const DISK_FAULTS = ['bit-flip', 'slow-disk', 'frozen-disk', 'full-disk', 'lying-disk'];
 
@@ -61,7 +62,7 @@ test('disks that change a bit, are slow, freeze, fill up or lie: valid', {
 });
 
 test('a soak under all usual faults, and under cuts of the power: valid', {
-  skip: SOAK_MINUTES === 0 ? 'runs in npm run soak' : (noLazyDisk() ?? false),
+  skip: UNLESS_SOAK || (noLazyDisk() ?? false),
 }, async (context) => {
   const scratch = scratchDirectory();
   context.after(() => scratch.remove());
