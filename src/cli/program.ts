@@ -77,7 +77,7 @@ export async function runProgram(
   const program = new CommanderCommand('scriptorium')
     .description('A replicated log: scribes keep it, workers run the state machine.')
     .version(version)
-    .enablePositionalOptions() // or `bench` would take the --html of `bench history`
+    .enablePositionalOptions() // or `bench` would take the options of `bench compare`
     .addHelpText('after', EXIT_CODES);
   // Make commander throw errors instead of printing them: command-line.ts prints all errors in one format.
   const quiet = { writeErr: () => {}, outputError: () => {} };

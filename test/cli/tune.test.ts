@@ -1,6 +1,6 @@
 /** `tune` from end to end, in windows so short that its figures mean nothing. */
 import assert from 'node:assert/strict';
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe, test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
@@ -33,7 +33,7 @@ describe('tune', () => {
     assert.deepEqual(readdirSync(folder.path), ['tune.html', 'tune.json']);
   });
 
-  test('tells what it knows by then if it is told to stop, and goes on from there', async () => {
+  test('tells what it knows by then if it is told to stop', async () => {
     const file = join(folder.path, 'tune.json');
     const later = /round 1: (?!1 in flight, 1 per call)/; // the first load is measured by then
     const { code, stdout } = await interrupted(later, ...common, '--minutes', '1', '--journal', '--json', file);
@@ -41,15 +41,5 @@ describe('tune', () => {
     assert.match(stdout, /^The measurement ended before everything was tried\./m);
     assert.match(stdout, /^Best here: [\d,]+ calls? in flight with [\d,]+ entr(?:y|ies) each\./m);
     assert.deepEqual(readdirSync(folder.path), ['tune.html', 'tune.json']);
-
-    const report = JSON.parse(readFileSync(file, 'utf8'));
-    const earlier = { ...report.points[0], throughput: 1 }; // so slow that it is not measured again
-    writeFileSync(file, JSON.stringify({ ...report, points: [earlier] }));
-    const resumed = await run(...common, '--minutes', '0.05', '--journal', '--resume', file, '--json', file);
-    assert.equal(resumed.code, 0, resumed.stderr);
-    const { points } = JSON.parse(readFileSync(file, 'utf8'));
-    assert.ok(points.length > 1 && points.some((point: object) => isDeepStrictEqual(point, earlier)));
-    const ofCluster = await run(...common, '--resume', file);
-    assert.match(ofCluster.stderr, /needs the same --journal/);
   });
 });

@@ -19,7 +19,6 @@ export const COMMANDS: ReadonlyMap<string, () => Promise<readonly Command[]>> = 
     bench: async () => [
       (await import('./measure/bench.ts')).bench,
       (await import('./measure/bench-compare.ts')).benchCompare,
-      (await import('./measure/bench-history.ts')).benchHistory,
     ],
     tune: async () => [(await import('./measure/tune.ts')).tune],
     stress: async () => [(await import('./measure/stress.ts')).stress],

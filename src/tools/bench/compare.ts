@@ -1,6 +1,5 @@
 /** Compares two reports of `scriptorium bench`: how much each figure has changed, and whether that is more than chance. */
 import type { BenchReport } from './report.ts';
-import { isRecord, parseReport } from './report-file.ts';
 import { type Change, changesBetween, type Figures, Series } from './resampling.ts';
 import { type BenchRun, RUN_SCHEMA } from './run.ts';
 
@@ -20,6 +19,8 @@ export function verdictOf(figure: keyof Figures, { low, high }: Change): Verdict
   return low > 1 === (figure === 'throughput') ? 'faster' : 'slower';
 }
 
+const isRecord = (value: unknown): value is Record<string, unknown> => typeof value === 'object' && value !== null;
+
 const isStep = (step: unknown): boolean =>
   isRecord(step) &&
   isRecord(step.load) &&
@@ -36,9 +37,13 @@ const isStep = (step: unknown): boolean =>
 
 /** Returns null if the text is not a report of this version. */
 export function parseRun(text: string): BenchRun | null {
-  const run = parseReport(text, RUN_SCHEMA);
-  const isRun = run !== null && Array.isArray(run.steps) && run.steps.every(isStep);
-  return isRun ? (run as unknown as BenchRun) : null;
+  try {
+    const run: unknown = JSON.parse(text);
+    const isRun = isRecord(run) && run.schema === RUN_SCHEMA && Array.isArray(run.steps) && run.steps.every(isStep);
+    return isRun ? (run as unknown as BenchRun) : null;
+  } catch {
+    return null;
+  }
 }
 
 /** What must be equal for two loads to be comparable. The mode may differ: that can be what is compared. */

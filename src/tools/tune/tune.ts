@@ -17,7 +17,7 @@ import { Series } from './series.ts';
 import type { Load, Setting, Subject } from './subject.ts';
 import { judge, type Verdict } from './verdict.ts';
 
-export const TUNE_SCHEMA = 1;
+const TUNE_SCHEMA = 1;
 
 export interface TuneOptions {
   readonly subject: Subject;
@@ -25,8 +25,6 @@ export interface TuneOptions {
   readonly valueBytes: number;
   /** How long everything may take, about. */
   readonly seconds: number;
-  /** Figures of an earlier measurement. These loads are measured again only if they come near the best. */
-  readonly earlier: readonly Point[];
   /** Aborting ends the measurement and keeps the results so far. Before the first result, it rejects with ABORTED. */
   readonly signal: AbortSignal;
   onProgress(text: string): void;
@@ -107,11 +105,8 @@ class Tuning {
     this.#tell('warming up');
     await this.#measure(new Series({ outstanding: 64, batch: 1 }), seconds * WARMUP_UNTIL, SHORTEST_WINDOW_SECONDS);
     const loads = loadsFor(valueBytes);
-    const earlier = this.#options.earlier.filter((point) => loads.some((load) => isSameLoad(point, load)));
-    const sweep = loads
-      .filter((load) => !earlier.some((point) => isSameLoad(point, load)))
-      .map((load) => new Series(load));
-    const swept = (): readonly Point[] => [...earlier, ...pointsOf(sweep)];
+    const sweep = loads.map((load) => new Series(load));
+    const swept = (): readonly Point[] => pointsOf(sweep);
     await this.#takeTurns(sweep, SWEEP_UNTIL, ({ load, point }) => {
       const isNew = load.batch === 1 && point === null; // show the whole curve for single commands
       return isNew || !isFarBeyond(load, swept());

@@ -92,10 +92,7 @@ function defaultsInWords({ subject, abRun }: TuneReport): string {
 
 function warnings({ othersShare, spread, isComplete, choice, goal }: TuneReport): readonly string[] {
   const found: string[] = [];
-  if (!isComplete)
-    found.push(
-      'The measurement ended before everything was tried. Give it more time; --resume goes on from a report of --json.',
-    );
+  if (!isComplete) found.push('The measurement ended before everything was tried. Give it more time.');
   if (!choice.isKept) found.push(`No load keeps ${goal?.text}. The one below has the lowest latency.`);
   if (othersShare > BUSY_SHARE)
     found.push(

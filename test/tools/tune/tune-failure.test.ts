@@ -28,7 +28,6 @@ function tuneFailingAfter(windows: number, failures: unknown[]): Promise<TuneRep
     goal: null,
     valueBytes: 256,
     seconds: 20,
-    earlier: [],
     signal: new AbortController().signal,
     onProgress: () => {},
     onFailure: (error) => failures.push(error),

@@ -1,12 +1,11 @@
 /** `tune`: finds how many calls in flight and commands per call suit this machine, on a temporary cluster. */
 import { rmSync } from 'node:fs';
-import { access, constants, readFile, statfs, writeFile } from 'node:fs/promises';
+import { access, constants, statfs, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { ScriptoriumError } from '../../../errors.ts';
 import { cannotMake } from '../../../storage/file-errors.ts';
 import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
 import { startOwnCluster } from '../../../tools/bench/target-cluster.ts';
-import { earlierPoints } from '../../../tools/tune/earlier-report.ts';
 import { type Goal, MAX_THROUGHPUT, parseGoal } from '../../../tools/tune/goal.ts';
 import { frontierOf, type Point } from '../../../tools/tune/load-choice.ts';
 import { pageOfTuning } from '../../../tools/tune/page.ts';
@@ -16,7 +15,7 @@ import { codeOf, settingInWords, summaryOf, unitOf, workerCommandOf } from '../.
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
-import { badOption, integer, type Option, path, refuse, type Settings, toggle } from '../../options/options.ts';
+import { integer, type Option, path, refuse, type Settings, toggle } from '../../options/options.ts';
 import { allowBuffered, transport } from '../../options/shared.ts';
 import { formatCount, formatMicros, formatTable, note, print, progressLine } from '../../output.ts';
 import { PROGRAM } from '../../program-file.ts';
@@ -74,7 +73,6 @@ const options = {
   }),
   transport,
   allowBuffered,
-  resume: path({ description: 'Go on from a report of --json, also with another --target.', defaultValue: undefined }),
   json: path({ description: 'Write the report to this file.', defaultValue: undefined }),
   html: path({ description: 'Write the report as a page with charts to this file.', defaultValue: undefined }),
 };
@@ -125,14 +123,6 @@ async function checkSpace(directory: string): Promise<void> {
   throw new ScriptoriumError('NO_SPACE', `${directory} has less than ${NEEDED_GIB} GiB free: nothing was measured`);
 }
 
-async function readEarlier({ resume, journal, valueBytes }: Settings<typeof options>): Promise<readonly Point[]> {
-  if (resume === undefined) return [];
-  const text = await readFile(resume, 'utf8').catch((error: Error) => {
-    throw badOption(`--resume: ${error.message}`);
-  });
-  return earlierPoints(text, { subject: journal ? 'journal' : 'cluster', valueBytes });
-}
-
 async function openSubject(settings: Settings<typeof options>): Promise<Subject> {
   const parentDirectory = settings.dir ?? (await defaultDiskDirectory());
   await checkSpace(parentDirectory);
@@ -165,7 +155,6 @@ export const tune = defineCommand({
   async run(settings) {
     const { json, html, target: goal, valueBytes } = settings;
     for (const file of [json, html]) await writing(file, (path) => access(dirname(path), constants.W_OK));
-    const earlier = await readEarlier(settings);
     const signal = abortedWhenToldToStop();
     const subject = await openSubject(settings);
     const progress = progressLine();
@@ -178,7 +167,6 @@ export const tune = defineCommand({
         goal,
         valueBytes,
         seconds,
-        earlier,
         signal,
         onProgress: progress.update,
         onFailure: (error) => failures.push(error),
