@@ -7,6 +7,7 @@
 # Seen:    ended at once:        4 of 16 messages, code 1006
 #          ended after `drain`: 16 of 16 messages, code 4001
 # Matters: the last answer before a refusal or a shutdown is the one that is lost, and only where a client is slow.
+# Installs a third party's copy of the library, the one that the checkout pins, and not its makers' release: see SECURITY.md.
 # Exits 1 when this has changed.
 set -euo pipefail
 directory=$(mktemp -d)

@@ -20,12 +20,13 @@ import { ManualClock } from '../manual-clock.ts';
 import { MESSAGES, REQUESTS } from '../wire/samples.ts';
 import { dial, type End, Server } from './ends.ts';
 import { CLUSTER, LinkNode, type NodeOptions } from './link-nodes.ts';
+import { UWS_DOES_NOT_LOAD } from './uws-skip.ts';
 
 const CLIENT: LinkIdentity = { role: 'client', id: 'client', key: 'cc'.repeat(16), address: null };
 const WORKER: LinkIdentity = { role: 'worker', id: 'raw', key: 'dd'.repeat(16), address: '127.0.0.1:9' };
 
 for (const choice of ['uws', 'ws'] as const) {
-  describe(`links over ${choice}`, async () => {
+  describe(`links over ${choice}`, { skip: choice === 'uws' && UWS_DOES_NOT_LOAD }, async () => {
     const transport = await selectTransport(choice);
     const nodes: LinkNode[] = [];
     const node = (role: NodeOptions['role'], key: string, options: Partial<NodeOptions> = {}): LinkNode => {

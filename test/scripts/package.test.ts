@@ -65,6 +65,25 @@ describe('the npm package', () => {
     );
   });
 
+  test("recommends only the makers' releases of uWebSockets.js, and the same ones everywhere", () => {
+    const paths = [...files, 'CONTRIBUTING.md'].filter(
+      (path) => !/^(SECURITY\.md|package\.json|prebuilds\/)/.test(path),
+    );
+    // The copy on the registry is called `uwebsockets`, and an alias can give the makers' name to any package.
+    const copy = /npm:uwebsockets|\buwebsockets@|uWebSockets\.js@npm|\b(install|add|i) uwebsockets/i;
+    assert.deepEqual(
+      paths.filter((path) => copy.test(read(path))),
+      [],
+    );
+    const releasesIn = (text: string) => new Set(text.match(/uWebSockets\.js#v\d+\.\d+\.\d+/g));
+    assert.deepEqual(releasesIn(paths.map(read).join('\n')), releasesIn(read('SECURITY.md')));
+  });
+
+  test('makes npm ask no registry for uWebSockets.js, which it does even for an optional peer', () => {
+    const { dependencies, optionalDependencies, peerDependencies } = manifest;
+    assert.doesNotMatch(JSON.stringify([dependencies, optionalDependencies, peerDependencies]), /uwebsockets/i);
+  });
+
   test('runs nothing when it is installed', () => {
     const hooks = ['preinstall', 'install', 'postinstall', 'prepare'];
     assert.deepEqual(

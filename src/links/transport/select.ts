@@ -13,9 +13,14 @@ export type TransportChoice = 'auto' | 'uws' | 'ws';
 
 const ws: Transport = { name: 'ws', listen: listenWs, dial: dialWs };
 
+/** The makers publish on GitHub only. Each release has binaries for a few versions of Node.js: see SECURITY.md. */
+const UWS_RELEASE = process.versions.node.startsWith('20.')
+  ? 'github:uNetworking/uWebSockets.js#v20.52.0'
+  : 'github:uNetworking/uWebSockets.js#v20.67.0';
+
 function whyNotLoaded(error: Error): string {
   if ('code' in error && error.code === 'ERR_MODULE_NOT_FOUND')
-    return 'uWebSockets.js, which is faster, is not installed (npm install uWebSockets.js@npm:uwebsockets)';
+    return `uWebSockets.js, which is faster, is not installed (npm install ${UWS_RELEASE})`;
   return `uWebSockets.js, which is faster, does not load here: ${error.message.split('\n')[0]}`;
 }
 
@@ -29,9 +34,7 @@ export async function selectTransport(choice: TransportChoice, security: Securit
   const listen = await loadUws();
   if (!(listen instanceof Error)) return { name: 'uws', listen, dial: dialWs };
   if (choice === 'auto') return { ...ws, uwsUnavailableReason: whyNotLoaded(listen) };
-  throw new ScriptoriumError('BAD_OPTION', `transport uws: uWebSockets.js does not load here: ${listen.message}`, {
-    cause: listen,
-  });
+  throw new ScriptoriumError('BAD_OPTION', `transport uws: ${whyNotLoaded(listen)}`, { cause: listen });
 }
 
 function secureTransport(choice: TransportChoice, security: Security): Transport {
