@@ -1,97 +1,110 @@
 #!/usr/bin/env node
 /**
- * Runs the tests with node:test and prints `N passed, N failed` at the end. Exits with 1 if a test failed or none ran.
+ * Runs test files, two at a time, and ends with the line `N passed, N failed`. Exits with 1 if a test failed or none ran.
  *
- *   node scripts/test.mjs [folder-or-file …] [--soak [--minutes N]]
+ *   node scripts/test.mjs [--tier fast|default|system|soak] [--minutes N] [--verbose] [folder-or-file …]
  *
- * Finds test files among the sources, so a compiled leftover of a deleted test never runs. Tests that kill processes
- * run last and one at a time, so that other tests cannot cause timeouts. They leave much processor time unused, which
- * goes to tests in virtual time: these run beside all others at the lowest priority. `--soak` sets SCRIPTORIUM_SOAK_MINUTES
- * (default 480).
+ * Files that are named run whatever their tier is. They are found among the sources, so a compiled leftover of a deleted
+ * test never runs. `--minutes` is the length of a soak (default 480).
  */
 import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
-import { dirname, join, relative } from 'node:path';
-import { text } from 'node:stream/consumers';
-import { run } from 'node:test';
-import { spec } from 'node:test/reporters';
-import { fileURLToPath } from 'node:url';
-import { parseArgs } from 'node:util';
+import { join } from 'node:path';
+import { parseArgs, stripVTControlCharacters } from 'node:util';
+import { canRun, ROOT, say } from './steps.mjs';
+import { isNamed, NAMES, onlyComputes, RUNS, startsProcesses, tierOf } from './tiers.mjs';
 
-const ROOT = dirname(dirname(fileURLToPath(import.meta.url)));
-/** Folders of test/ whose files run one at a time. */
-const ALONE = new Set(['cli', 'crash', 'e2e', 'tools/stress']);
-/** Folders of test/ whose tests only compute, so that no delay can fail them. */
-const VIRTUAL_TIME = new Set(['model', 'sim', 'transcripts']);
+/** Outside of a soak, a file that takes longer hangs. */
+const FILE_TIMEOUT_MILLIS = 600_000;
+const LOWEST_PRIORITY = ['chrt', '-i', '0'];
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
-  options: { soak: { type: 'boolean', default: false }, minutes: { type: 'string', default: '480' } },
+  options: {
+    tier: { type: 'string', default: 'default' },
+    minutes: { type: 'string', default: '480' },
+    verbose: { type: 'boolean', default: false },
+  },
 });
+const isSoak = values.tier === 'soak';
+const totals = { passed: 0, failed: 0, skipped: 0 };
+const failedFiles = [];
 
-function testFiles(folder) {
-  return readdirSync(folder, { withFileTypes: true, recursive: true })
-    .filter((entry) => entry.isFile() && entry.name.endsWith('.test.ts'))
-    .map((entry) => relative(join(ROOT, 'test'), join(entry.parentPath, entry.name)))
-    .sort();
-}
-
-const named = (name, file) =>
-  [file, file.replace(/\.ts$/, '')].some((path) =>
-    `${path}/`.startsWith(`${name.replace(/^test\//, '').replace(/\/$/, '')}/`),
-  );
-const wanted = (file) => positionals.length === 0 || positionals.some((name) => named(name, file));
-const compiled = (file) => join(ROOT, 'dist', 'test', file.replace(/\.ts$/, '.js'));
-const runsAlone = (file) => [...ALONE].some((folder) => named(folder, file));
-const onlyComputes = (file) => VIRTUAL_TIME.has(file.split('/')[0]);
-
-/** Runs test files and counts passed and failed tests. A file that cannot be loaded counts as one failure. */
-async function runFiles(files, concurrency) {
-  const counts = { passed: 0, failed: 0 };
-  if (files.length === 0) return counts;
-  const stream = run({ files: files.map(compiled), concurrency });
-  stream.on('test:pass', (event) => {
-    if (event.details.type !== 'suite' && event.skip === undefined && event.todo === undefined) counts.passed += 1;
-  });
-  stream.on('test:fail', (event) => {
-    if (event.todo === undefined) counts.failed += 1;
-  });
-  const report = stream.compose(spec);
-  for await (const part of report) process.stdout.write(part);
-  return counts;
-}
-
-/** Runs test files in a second process of this script, with the processor time that nobody else wants. */
-async function runInBackground(files) {
-  if (files.length === 0) return { passed: 0, failed: 0, output: '' };
-  const command = ['-i', '0', process.execPath, fileURLToPath(import.meta.url), ...files];
-  const all = await text(spawn('chrt', command, { stdio: ['ignore', 'pipe', 'inherit'] }).stdout);
-  const [verdict = '', passed = 0, failed = 1] = /(\d+) passed, (\d+) failed\n$/.exec(all) ?? [];
-  return { passed: Number(passed), failed: Number(failed), output: all.slice(0, all.length - verdict.length) };
-}
-
-if (values.soak) process.env.SCRIPTORIUM_SOAK_MINUTES = values.minutes;
-const all = testFiles(join(ROOT, 'test'));
-const unknown = positionals.filter((name) => !all.some((file) => named(name, file)));
-if (unknown.length > 0) {
-  process.stderr.write(`no test is called ${unknown.join(', ')}\n`);
+function refuse(why) {
+  say(why);
   process.exit(64);
 }
-const chosen = all.filter(wanted);
-// A soak tries fresh seeds for a fixed time, so it would try fewer in the background.
-const isSoak = Number(process.env.SCRIPTORIUM_SOAK_MINUTES ?? 0) > 0;
-const inBackground = chosen.some(runsAlone) && !isSoak ? chosen.filter(onlyComputes) : [];
-const files = chosen.filter((file) => !inBackground.includes(file));
-const background = runInBackground(inBackground);
-const together = await runFiles(
-  files.filter((file) => !runsAlone(file)),
-  2,
-);
-const alone = await runFiles(files.filter(runsAlone), 1);
-const beside = await background;
-process.stdout.write(beside.output);
-const passed = together.passed + alone.passed + beside.passed;
-const failed = together.failed + alone.failed + beside.failed;
-process.stdout.write(`${passed} passed, ${failed} failed\n`);
-// The output may be a pipe that has not taken everything yet.
-process.stdout.write('', () => process.exit(failed === 0 && passed > 0 ? 0 : 1));
+
+function chooseFiles() {
+  const all = readdirSync(join(ROOT, 'test'), { recursive: true }).filter((name) => name.endsWith('.test.ts'));
+  const names = positionals.map((name) => name.replace(/^test\/|\/$/g, ''));
+  const unknown = [...names, ...NAMES].filter((name) => !all.some((file) => isNamed(name, file)));
+  if (unknown.length > 0) refuse(`no test is called ${unknown.join(', ')}`);
+  if (!Object.hasOwn(RUNS, values.tier)) refuse(`--tier is one of ${Object.keys(RUNS).join(', ')}`);
+  const isWanted = (file) =>
+    names.length > 0 ? names.some((name) => isNamed(name, file)) : RUNS[values.tier].includes(tierOf(file));
+  return all
+    .filter(isWanted)
+    .sort()
+    .sort((left, right) => startsProcesses(right) - startsProcesses(left));
+}
+
+/** Runs one file in a process of its own. A file that cannot be loaded, crashes or hangs counts as one failure. */
+async function runFile(file, prefix) {
+  const compiled = join(ROOT, 'dist', 'test', file.replace(/\.ts$/, '.js'));
+  const [command, ...args] = [...prefix, process.execPath, '--test-reporter=spec', compiled];
+  const child = spawn(command, args, { cwd: ROOT, stdio: ['ignore', 'pipe', 'pipe'] });
+  let output = '';
+  const pipes = [child.stdout, child.stderr];
+  for (const pipe of pipes)
+    pipe.setEncoding('utf8').on('data', (text) => {
+      output += text;
+    });
+  const giveUp = () => {
+    output += `\nthe file has not ended within ${FILE_TIMEOUT_MILLIS / 1000} s\n`;
+    child.kill('SIGKILL');
+    for (const pipe of pipes) pipe.destroy(); // a server that the test has left behind may hold them open
+  };
+  const timer = isSoak ? undefined : setTimeout(giveUp, FILE_TIMEOUT_MILLIS);
+  const [code] = await once(child, 'close');
+  clearTimeout(timer);
+  const plain = stripVTControlCharacters(output);
+  const count = (what) => Number([...plain.matchAll(new RegExp(`^ℹ ${what} (\\d+)$`, 'gm'))].at(-1)?.[1] ?? 0);
+  const failed = Math.max(count('fail') + count('cancelled'), code === 0 && count('tests') > 0 ? 0 : 1);
+  return { passed: count('pass'), skipped: count('skipped'), failed, output: plain };
+}
+
+function report(file, result, seconds) {
+  for (const key of Object.keys(totals)) totals[key] += result[key];
+  if (result.failed > 0) failedFiles.push(file);
+  console.log(`${result.failed > 0 ? '✖' : '✔'} ${file}: ${result.passed} tests in ${seconds.toFixed(1)} s`);
+  const lines = result.output.split('\n');
+  // Each skipped test says why, so that nobody takes it for passed.
+  const isShown = (line) =>
+    values.verbose || result.failed > 0 ? !line.startsWith('ℹ') : /^\s*﹣/.test(line) && !line.includes('npm run soak');
+  for (const line of lines.filter(isShown)) console.log(`    ${line}`);
+}
+
+/** Takes files from the queues, the first queue first, until all are empty. */
+async function runLane(queues, prefix = []) {
+  for (const queue of queues)
+    for (let file = queue.shift(); file !== undefined; file = queue.shift()) {
+      const begun = performance.now();
+      const result = await runFile(file, prefix);
+      report(file, result, (performance.now() - begun) / 1000);
+    }
+}
+
+if (isSoak) process.env.SCRIPTORIUM_SOAK_MINUTES = values.minutes;
+const files = chooseFiles();
+const computing = files.filter(onlyComputes);
+const queues = [files.filter((file) => !onlyComputes(file)), computing];
+// Tests of real processes often wait, and that time goes to the simulator. A soak has one lane: its loads fill the machine.
+const hasIdleLane = queues[0].length > 0 && canRun(LOWEST_PRIORITY[0], [...LOWEST_PRIORITY.slice(1), 'true']);
+const lanes = isSoak ? [[queues]] : [[queues], [queues], ...(hasIdleLane ? [[[computing], LOWEST_PRIORITY]] : [])];
+await Promise.all(lanes.map((lane) => runLane(...lane)));
+if (failedFiles.length > 0) console.log(`\nto run again: npm test -- ${failedFiles.join(' ')}`);
+console.log(`\n${totals.skipped} skipped, ${Math.round(performance.now() / 1000)} s`);
+console.log(`${totals.passed} passed, ${totals.failed} failed`);
+process.exitCode = totals.failed === 0 && totals.passed > 0 ? 0 : 1;

@@ -2,12 +2,14 @@
  * The pages in docs/api: the blocks of a page are one program, which prints what the comments `// →` say; and everything
  * that an entry point of the package offers is on its page.
  */
+
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
 import { compile, programsIn, ROOT, runProgram } from './document-programs.ts';
-import { freeBasePort, temporary } from './program.ts';
+import { temporary } from './program.ts';
 
 const PAGES = { machine: 'scriptorium/machine', journal: 'scriptorium/journal', scriptorium: 'scriptorium' } as const;
 /** Methods that only a worker calls on its own clients. */
@@ -34,7 +36,7 @@ describe('the API pages', { timeout: 120_000 }, () => {
 
   before(async () => {
     const [counter] = programsIn(pathOf('machine'));
-    await compile(folder.path, await freeBasePort(), { ...programs, counter: counter! });
+    await compile(folder.path, await reservePortBlock(), { ...programs, counter: counter! });
   });
 
   for (const [page, entryPoint] of Object.entries(PAGES)) {

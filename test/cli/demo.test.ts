@@ -1,14 +1,16 @@
 /** The demonstration, shortened: it must end by itself, lose nothing and leave nothing behind. */
+
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { test } from 'node:test';
-import { freeBasePort, run } from './program.ts';
+import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
+import { run } from './program.ts';
 
 test('demo kills the leader, finds everything again and cleans up', { timeout: 120_000 }, async () => {
   const left = (): string[] => readdirSync(tmpdir()).filter((name) => /^scriptorium-\w{6}$/.test(name));
   const before = left();
-  const { code, stdout, stderr } = await run('demo', '--seconds', '4', '--base-port', String(await freeBasePort()));
+  const { code, stdout, stderr } = await run('demo', '--seconds', '4', '--base-port', String(await reservePortBlock()));
   assert.equal(code, 0, stdout + stderr);
   assert.match(stderr, /kill -9 \d+ \(w\d, the leader\)/);
   const figure = (name: string): number =>

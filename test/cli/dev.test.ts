@@ -1,4 +1,5 @@
 /** `dev`: a whole cluster in one command, which ends as a whole and goes on with what its directory holds. */
+
 import assert from 'node:assert/strict';
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
@@ -10,7 +11,8 @@ import { Redis } from 'ioredis';
 import { Client } from '../../src/client/client.ts';
 import type { OverviewText } from '../../src/operator/monitor/overview-text.ts';
 import { awaitLeader } from '../../src/rpc/status-queries.ts';
-import { firstLine, freeBasePort, run, start, temporary } from './program.ts';
+import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
+import { firstLine, run, start, temporary } from './program.ts';
 
 interface Ready {
   readonly ready: true;
@@ -44,7 +46,7 @@ const appendOne = async (client: Client, text: string): Promise<void> => {
 describe('by hand', { timeout: 60_000 }, () => {
   test('scribes and a worker started with flags alone find each other', async () => {
     const folder = temporary();
-    const port = await freeBasePort();
+    const port = await reservePortBlock();
     const ids = ['a', 'b', 'c'];
     const addresses = ids.map((_, position) => `127.0.0.1:${port + position}`);
     const cluster = join(folder.path, 'cluster');
@@ -105,7 +107,7 @@ describe('dev', { timeout: 120_000 }, () => {
   const status = async () => JSON.parse((await run('status', '--json', '--cluster', file)).stdout);
 
   before(async () => {
-    basePort = await freeBasePort();
+    basePort = await reservePortBlock();
     await open();
   });
   after(async () => {

@@ -1,12 +1,14 @@
 /** Directories: made once, never over anything, and looked at without being touched (S04, S05, S41 of the fault list). */
+
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
 import { certified, newAuthority } from '../tls/certified.ts';
-import { firstLine, freeBasePort, run, start, temporary } from './program.ts';
+import { firstLine, run, start, temporary } from './program.ts';
 
 describe('directories', () => {
   const folder = temporary();
@@ -15,7 +17,7 @@ describe('directories', () => {
   const scribes = (): string[] => ['--scribe', `a=127.0.0.1:${port}`, '--scribe', `b=127.0.0.1:${port + 1}`];
 
   before(async () => {
-    port = await freeBasePort();
+    port = await reservePortBlock();
     assert.equal((await run('init', '--dir', cluster, ...scribes())).code, 0);
   });
   after(() => folder.remove());

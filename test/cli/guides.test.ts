@@ -1,12 +1,14 @@
 /** The programs in docs/guides, compiled against the package as it is installed and run on a cluster as they stand there. */
+
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
+import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 import { commandsIn, compile, programsIn, ROOT, runProgram, runShell, startShell } from './document-programs.ts';
-import { firstLine, freeBasePort, start, temporary } from './program.ts';
+import { firstLine, start, temporary } from './program.ts';
 
 const folder = temporary();
 const PROGRAMS = {
@@ -17,7 +19,7 @@ const MACHINES = { 'job-queue': join(folder.path, 'job-queue.js'), 'named-logs':
 let basePort = 0;
 
 before(async () => {
-  basePort = await freeBasePort();
+  basePort = await reservePortBlock();
   const queue = readFileSync(join(ROOT, 'examples', 'job-queue.ts'), 'utf8');
   const guides = Object.entries(PROGRAMS).map(([name, program]) => [`${name}-guide`, program]);
   await compile(folder.path, basePort, { 'job-queue': queue, ...Object.fromEntries(guides) });
@@ -39,7 +41,7 @@ for (const name of ['job-queue', 'named-logs'] as const)
   });
 
 test('the guide to backups brings back what was there, and not what came later', { timeout: 120_000 }, async () => {
-  const port = await freeBasePort();
+  const port = await reservePortBlock();
   const data = join(folder.path, 'data');
   const [takeAndExport = '', restore = '', again = ''] = commandsIn('docs/guides/back-up-and-restore.md', port);
   const dev = start('dev', '--dir', data, '--base-port', String(port), '--scribes', '1', '--workers', '1');

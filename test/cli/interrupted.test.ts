@@ -1,14 +1,16 @@
 /** Commands that make a cluster of their own remove it also when they are told to stop in the middle. */
+
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync } from 'node:fs';
 import { after, before, describe, test } from 'node:test';
-import { freeBasePort, interrupted, temporary } from './program.ts';
+import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
+import { interrupted, temporary } from './program.ts';
 
 describe('told to stop', () => {
   const folder = temporary();
   const ports: string[] = [];
   before(async () => {
-    ports.push('--base-port', String(await freeBasePort()));
+    ports.push('--base-port', String(await reservePortBlock()));
   });
   after(() => folder.remove());
 

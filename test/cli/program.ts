@@ -2,7 +2,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
-import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -73,20 +72,4 @@ export async function firstLine(child: ChildProcess): Promise<string> {
 export function temporary(): { readonly path: string; remove(): void } {
   const path = mkdtempSync(join(tmpdir(), 'scriptorium-cli-'));
   return { path, remove: () => rmSync(path, { recursive: true, force: true }) };
-}
-
-const canListen = (port: number): Promise<boolean> =>
-  new Promise((resolve) => {
-    const server = createServer();
-    server.once('error', () => resolve(false));
-    server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)));
-  });
-
-/** A base port whose next 60 ports nobody listens on at the moment. */
-export async function freeBasePort(): Promise<number> {
-  for (let base = 20_000 + (process.pid % 300) * 100; base < 60_000; base += 100) {
-    const ports = Array.from({ length: 60 }, (_, offset) => base + offset);
-    if ((await Promise.all(ports.map(canListen))).every((free) => free)) return base;
-  }
-  throw new Error('no free ports');
 }

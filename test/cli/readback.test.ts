@@ -1,4 +1,5 @@
 /** The proof behind the demonstration: it finds what is on the disks, and misses what is not. */
+
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
@@ -9,9 +10,10 @@ import { readClusterFile } from '../../src/operator/files/cluster-file.ts';
 import { readScribeLog } from '../../src/rpc/log-reader.ts';
 import { awaitLeader } from '../../src/rpc/status-queries.ts';
 import { LocalCluster } from '../../src/tools/cluster/local-cluster.ts';
+import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
 import { Acknowledgements } from '../../src/tools/load/readback.ts';
 import { keyValueWorkload } from '../../src/tools/load/workload.ts';
-import { freeBasePort, PROGRAM, run, temporary } from './program.ts';
+import { PROGRAM, run, temporary } from './program.ts';
 
 const ENTRIES = 200;
 
@@ -38,7 +40,7 @@ describe('reading the log back', { timeout: 120_000 }, () => {
       program: PROGRAM,
       directory: join(folder.path, 'data'),
       host: '127.0.0.1',
-      basePort: await freeBasePort(),
+      basePort: await reservePortBlock(),
       scribes: 3,
       workers: 1,
     });

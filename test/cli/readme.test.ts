@@ -1,10 +1,12 @@
 /** The programs in README.md, compiled against the package as it is installed and run as they stand there. */
+
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
+import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
 import { compile, programsIn, runProgram } from './document-programs.ts';
-import { firstLine, freeBasePort, start, temporary } from './program.ts';
+import { firstLine, start, temporary } from './program.ts';
 
 const NAMES = ['first', 'counter', 'client', 'worker', 'orders'];
 
@@ -15,7 +17,7 @@ describe('the README', { timeout: 120_000 }, () => {
   after(() => folder.remove());
 
   before(async () => {
-    port = await freeBasePort();
+    port = await reservePortBlock();
     const programs = programsIn('README.md');
     assert.equal(programs.length, NAMES.length);
     await compile(folder.path, port, Object.fromEntries(NAMES.map((name, position) => [name, programs[position]!])));

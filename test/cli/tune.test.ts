@@ -1,10 +1,12 @@
 /** `tune` from end to end, in windows so short that its figures mean nothing. */
+
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe, test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
-import { freeBasePort, interrupted, run, temporary } from './program.ts';
+import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
+import { interrupted, run, temporary } from './program.ts';
 
 describe('tune', () => {
   const folder = temporary();
@@ -13,7 +15,7 @@ describe('tune', () => {
 
   test('prints loads, a choice with its reasons and what to paste, and removes its cluster', async () => {
     const files = ['tune.html', 'tune.json'].map((name) => join(folder.path, name));
-    const where = ['--base-port', String(await freeBasePort()), '--html', files[0]!, '--json', files[1]!];
+    const where = ['--base-port', String(await reservePortBlock()), '--html', files[0]!, '--json', files[1]!];
     const { code, stdout, stderr } = await run(...common, '--minutes', '0.05', '--target', 'p99<60s', ...where);
     assert.equal(code, 0, stderr);
     assert.match(stdout, /^→ +[\d,]+ +[\d,]+ +[\d,]+\/s +[\d.]+ [µm]?s +[\d.]+ [µm]?s$/m);

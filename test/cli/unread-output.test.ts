@@ -1,4 +1,5 @@
 /** Servers whose output nobody takes (O06): they serve on, and end when they are told to. */
+
 import assert from 'node:assert/strict';
 import { execFileSync, type SpawnOptions, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -7,8 +8,9 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { LineOutput } from '../../src/base/line-output.ts';
 import { Client } from '../../src/client/client.ts';
+import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
 import { environment } from '../../src/tools/cluster/server-process.ts';
-import { freeBasePort, PROGRAM, run, temporary } from './program.ts';
+import { PROGRAM, run, temporary } from './program.ts';
 
 const { O_RDWR, O_NONBLOCK } = constants;
 
@@ -34,7 +36,7 @@ const machine = join(import.meta.dirname, 'talkative-machine.js');
 
 async function serveWith(output: 'pipe' | number): Promise<void> {
   const folder = temporary();
-  const port = await freeBasePort();
+  const port = await reservePortBlock();
   const directory = join(folder.path, 'cluster');
   const listen = `127.0.0.1:${port + 20}`;
   await run('init', '--dir', directory, '--scribe', `a=127.0.0.1:${port}`);

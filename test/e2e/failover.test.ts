@@ -11,8 +11,8 @@ import { budget } from '../harness/tier.ts';
 import { type Fault, killLeader, survive } from './survive.ts';
 
 /** How often something is killed: in a soak, more often. */
-const ROUNDS = budget(3, 10);
-const FEWER = budget(3, 5);
+const ROUNDS = budget(2, 10);
+const FEWER = budget(2, 5);
 
 async function killAndRestart(cluster: Cluster, scribes: readonly string[], workers: readonly string[]): Promise<void> {
   await Promise.all([...scribes, ...workers].map((id) => cluster.process(id).killHard()));

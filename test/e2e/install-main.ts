@@ -3,6 +3,7 @@
  * first program of the README. The cache of npm is empty, and there is no compiler on the PATH. Without TARBALL it runs `npm pack`.
  * Each `--node` names a Node.js to try instead of this one. Ends with 1 if it fails, or takes more than 30 s or 10 lines.
  */
+
 import assert from 'node:assert/strict';
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -10,9 +11,9 @@ import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { parseArgs } from 'node:util';
+import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { commandsIn, movePorts, programsIn, ROOT } from '../cli/document-programs.ts';
-import { freeBasePort } from '../cli/program.ts';
 
 const MAX_SECONDS = 30;
 const MAX_LINES = 10;
@@ -37,7 +38,7 @@ function makePath(directory: string, node: string): string {
 }
 
 async function tryReadme(directory: string, tarball: string, node: string): Promise<void> {
-  const port = await freeBasePort();
+  const port = await reservePortBlock();
   const commands = `${commandsIn('README.md', port)[0]}node first.mjs\n`;
   const program = movePorts(programsIn('README.md')[0]!, port);
   const lines = (commands + program).split('\n').filter((line) => line !== '').length;

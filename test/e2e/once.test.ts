@@ -43,6 +43,8 @@ test('C01: a counter counts each call once, over broken connections and killed l
     const all = Promise.all(callers);
     const answered = (count: number): Promise<true> =>
       until(`${count} answers`, () => (answers.length >= count ? true : undefined));
+    // A reader whose first connections all break says that no scribe answers.
+    await until('the live reader to have begun', () => followed.size > 0 || undefined);
     for (let kill = 0; kill < KILLS; kill++) {
       for (let interruption = 0; interruption < INTERRUPTIONS / KILLS; interruption++) {
         await answered(answers.length + CALLERS);

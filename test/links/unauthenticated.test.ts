@@ -15,7 +15,7 @@ import { Random } from '../../src/tools/stress/random.ts';
 import { budget } from '../harness/tier.ts';
 import { certified, newAuthority } from '../tls/certified.ts';
 
-const CALLERS = 100_000;
+const CALLERS = budget(2000, 100_000);
 /** Callers of each kind that go through a whole handshake, beside 48 cheap ones: 4 % of all, and 40 % in a soak. */
 const WHOLE_HANDSHAKES = budget(1, 16);
 const SEED = 7;

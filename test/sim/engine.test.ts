@@ -2,8 +2,10 @@
  * Whole clusters in virtual time whose scribes write with the real engine: what it recovers after each crash is what the
  * protocol goes on with, and the same checks hold it to account (R29, R30).
  */
+
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { budget } from '../harness/tier.ts';
 import { type Cores, realCores } from './cores.ts';
 import type { EngineBug } from './engine-addon.ts';
 import { engineDisks } from './engine-disk.ts';
@@ -12,9 +14,9 @@ import { type RunKind, type RunResult, runSeed } from './run.ts';
 
 /** A run takes three times as long as one on the disk of disk.ts. */
 const SEEDS: readonly (readonly [RunKind, number])[] = [
-  ['faults', 100],
-  ['members', 60],
-  ['rot', 20],
+  ['faults', budget(20, 100)],
+  ['members', budget(10, 60)],
+  ['rot', budget(6, 20)],
 ];
 /** A crash with writes in flight that are told to be durable too soon comes about every few seeds. */
 const MAX_SEEDS = 100;

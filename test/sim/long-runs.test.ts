@@ -11,7 +11,7 @@ import { reportFailure } from './report.ts';
 import { runSeed } from './run.ts';
 
 /** A life takes as long as two dozen of the usual seeds: most of them are for a soak. */
-const LONG_RUNS = budget(30, 500);
+const LONG_RUNS = budget(2, 500);
 const CLUSTER_DAYS = LONG_RUNS / 50;
 
 test(`P10 P22 P24: ${LONG_RUNS} long runs, ${CLUSTER_DAYS} cluster-days, keep every invariant`, (context) => {

@@ -2,13 +2,15 @@
  * Histories of changing members in virtual time: adds, removals, replacements, lost disks, and leaders that crash at every
  * step of a change, under partitions; in a fifth of them by quorums that are no majorities and change too. Covers P21, P27–P29.
  */
+
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { budget } from '../harness/tier.ts';
 import { realCores } from './cores.ts';
 import { reportFailure } from './report.ts';
 import { type RunResult, runSeed } from './run.ts';
 
-const HISTORIES = 300;
+const HISTORIES = budget(30, 300);
 
 describe('membership', () => {
   const results: RunResult[] = [];

@@ -1,11 +1,13 @@
 /** Clusters on disks that rot, among all other faults: everything is found, repaired from a peer, and nothing lost is counted. */
+
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { budget } from '../harness/tier.ts';
 import { realCores } from './cores.ts';
 import { reportFailure } from './report.ts';
 import { type RunResult, runSeed } from './run.ts';
 
-const SEEDS = 100;
+const SEEDS = budget(20, 100);
 
 describe('disks that rot', () => {
   const results: RunResult[] = [];

@@ -3,16 +3,17 @@
  * Covers of the catalogue, by the kinds of fault a seed may pick: P01–P03, P05–P08, P10–P15, P18–P20, P22–P25, P30, P32–P34,
  * P36, S23, S27, S44–S45.
  */
+
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { budget, SOAK_MINUTES, UNLESS_SOAK } from '../harness/tier.ts';
 import { realCores } from './cores.ts';
 import { STAGES } from './faults.ts';
 import { FAULT_KINDS } from './plan.ts';
 import { reportFailure } from './report.ts';
 import { type RunResult, runSeed } from './run.ts';
 
-const minutes = Number(process.env.SCRIPTORIUM_SOAK_MINUTES ?? 0);
-const SEEDS = minutes > 0 ? 2400 : 1200;
+const SEEDS = budget(200, 2400);
 
 /** Branches that matter and are not taken by a cluster in peace. */
 const RARE = [
@@ -54,14 +55,16 @@ describe('simulator', () => {
     assert.ok(sum(({ elections }) => elections) > 3 * SEEDS, 'elections');
     assert.ok(sum(({ executed }) => executed) > 50 * SEEDS, 'operations executed');
     assert.ok(results.filter(({ faults }) => faults.size === 0).length > SEEDS / 20, 'seeds without faults');
-    for (const branch of RARE)
-      assert.ok(sum(({ reached }) => reached.get(branch) ?? 0) > 0, `never reached: ${branch}`);
     context.diagnostic(
       `${sum(({ events }) => events)} events, ${Math.round(sum(({ simulatedMillis }) => simulatedMillis) / 1000)} s simulated`,
     );
   });
 
-  test('the atlas of faults has no white spot: every kind happened at every point of the protocol', (context) => {
+  test('the seeds reach every rare branch', { skip: UNLESS_SOAK }, () => {
+    for (const branch of RARE) assert.ok(results.some(({ reached }) => reached.has(branch)), `never reached: ${branch}`);
+  });
+
+  test('the atlas of faults has no white spot: every kind happened at every point of the protocol', { skip: UNLESS_SOAK }, (context) => {
     const atlas = new Map<string, number>();
     for (const result of results)
       for (const [place, times] of result.atlas) atlas.set(place, (atlas.get(place) ?? 0) + times);
@@ -78,8 +81,8 @@ describe('simulator', () => {
     }
   });
 
-  test('soak: fresh seeds for as long as asked', { skip: minutes === 0 }, (context) => {
-    const until = process.hrtime.bigint() + BigInt(Math.round(minutes * 60e9));
+  test('soak: fresh seeds for as long as asked', { skip: UNLESS_SOAK }, (context) => {
+    const until = process.hrtime.bigint() + BigInt(Math.round(SOAK_MINUTES * 60e9));
     let seed = SEEDS + Math.floor(Number(process.hrtime.bigint() % 2n ** 40n));
     const first = seed;
     for (; process.hrtime.bigint() < until; seed++) {

@@ -1,11 +1,13 @@
 /** Whole clusters whose scribes drop their logs again and again, while everything else goes wrong as usual. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { budget } from '../harness/tier.ts';
 import { realCores } from './cores.ts';
 import { reportFailure } from './report.ts';
 import { runSeed } from './run.ts';
 
-const SEEDS = 100;
+const SEEDS = budget(12, 100);
 /** What must have happened for these runs to mean anything. */
 const RARE = ['snapshot beyond the log', 'worker starts from a snapshot', 'worker needs a newer snapshot', 'read gone'];
 

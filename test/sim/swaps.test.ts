@@ -1,4 +1,5 @@
 /** Whole clusters whose state machine gets new code again and again, while everything else goes wrong as usual. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { realCores } from './cores.ts';

@@ -1,11 +1,13 @@
 /** Leadership handed over many times over, with every invariant of the usual runs. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { budget } from '../harness/tier.ts';
 import { realCores } from './cores.ts';
 import { reportFailure } from './report.ts';
 import { runSeed } from './run.ts';
 
-const SEEDS = 300;
+const SEEDS = budget(20, 300);
 
 test(`P38: in ${SEEDS} seeds every transfer ends in time, by another leader or by the old one going on`, (context) => {
   const totals = new Map<string, number>();

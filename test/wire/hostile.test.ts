@@ -2,15 +2,17 @@
  * Frames that somebody has made to do harm: the lengths and the checksum are right, and the fields are not. Whatever is in them, they
  * are read or refused, and nothing else happens. `npm run soak` tries a million of them.
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32c } from '../../src/addon/addon.ts';
 import { isScriptoriumError } from '../../src/errors.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { FRAME_HEADER_BYTES } from '../../src/wire/frame.ts';
+import { budget } from '../harness/tier.ts';
 import { SAMPLES } from './samples.ts';
 
-const FRAMES = 1_000_000;
+const FRAMES = budget(50_000, 1_000_000);
 const SEED = 19;
 /** Values at which lengths, counts and numbers turn. */
 const EDGES = [0, 1, 0x7f, 0x80, 0xff];

@@ -2,33 +2,53 @@
  * Ports for servers that will be killed and must come back on the same port. They lie below the range from which the
  * kernel takes ports for outgoing connections: otherwise a client's connection could sit on a dead server's port.
  */
+
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { createServer } from 'node:net';
+import { createServer, type ListenOptions, type Server } from 'node:net';
 
 const LOWEST = 10_000;
 const EPHEMERAL = '/proc/sys/net/ipv4/ip_local_port_range';
 
-const canListen = (port: number): Promise<boolean> =>
+const BLOCK_PORTS = 100;
+
+const listen = (address: ListenOptions): Promise<Server | null> =>
   new Promise((resolve) => {
     const server = createServer();
-    server.once('error', () => resolve(false));
-    server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)));
+    server.once('error', () => resolve(null));
+    server.listen(address, () => resolve(server));
   });
 
-let next: number | undefined;
+async function isFree(port: number): Promise<boolean> {
+  const server = await listen({ host: '127.0.0.1', port });
+  if (server !== null) await once(server.close(), 'close');
+  return server !== null;
+}
 
-/** `count` ports nobody listens on at the moment, never given out before by this process. */
-export async function freePorts(count: number): Promise<number[]> {
+const blockAt = (first: number): number[] => Array.from({ length: BLOCK_PORTS }, (_, offset) => first + offset);
+
+/**
+ * Returns the first of 100 adjacent free ports, which no other caller gets while this process runs. A port is free too while
+ * its server is down, so the block is locked by a socket with an abstract name, which the kernel removes with the process.
+ */
+export async function reservePortBlock(): Promise<number> {
   const end = Number(readFileSync(EPHEMERAL, 'utf8').split(/\s+/)[0]);
-  if (end <= LOWEST) throw new Error(`${EPHEMERAL} leaves no ports for servers between ${LOWEST} and ${end}`);
-  // Test files that run at the same time begin far from each other.
-  next ??= LOWEST + ((process.pid * 97) % (end - LOWEST));
-  const found: number[] = [];
-  for (let tried = 0; found.length < count; tried += 1) {
-    if (tried >= end - LOWEST) throw new Error('no free ports');
-    const port: number = next;
-    next = port + 1 < end ? port + 1 : LOWEST;
-    if (await canListen(port)) found.push(port);
+  const blocks = Math.floor((end - LOWEST) / BLOCK_PORTS);
+  for (let tried = 0; tried < blocks; tried += 1) {
+    const first = LOWEST + ((process.pid + tried) % blocks) * BLOCK_PORTS;
+    const lock = await listen({ path: `\0scriptorium-ports-${first}` });
+    if (lock === null) continue;
+    lock.unref();
+    if ((await Promise.all(blockAt(first).map(isFree))).every(Boolean)) return first;
+    lock.close();
   }
-  return found;
+  throw new Error(`no ${BLOCK_PORTS} adjacent ports are free between ${LOWEST} and ${end}, where ${EPHEMERAL} begins`);
+}
+
+const unused: number[] = [];
+
+/** `count` reserved ports that were never given out before. */
+export async function freePorts(count: number): Promise<number[]> {
+  while (unused.length < count) unused.push(...blockAt(await reservePortBlock()));
+  return unused.splice(0, count);
 }

@@ -98,9 +98,9 @@ export class SnapshotKeeper {
     const [newest, ...others] = answers.toSorted((one, other) => coveredBy(other.status) - coveredBy(one.status));
     if (newest === undefined) return;
     // A log that starts later needs a newer snapshot.
-    const is_short = others.filter(({ status }) => coveredBy(status) < covered && status.logStart.index <= covered);
+    const behind = others.filter(({ status }) => coveredBy(status) < covered && status.logStart.index <= covered);
     await Promise.all(
-      is_short.map(({ at }) =>
+      behind.map(({ at }) =>
         this.#copy(newest.at, at).catch((error: unknown) => {
           log.warn(
             { from: newest.at, to: at, error: String(error) },

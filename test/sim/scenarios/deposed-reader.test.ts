@@ -1,10 +1,12 @@
 /** A leader with a lease is cut off in the ways that lead closest to a stale read, many times over. */
+
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { budget } from '../../harness/tier.ts';
 import { realCores } from '../cores.ts';
 import { runDeposedReader, VARIANTS } from './deposed-reader.ts';
 
-const SEEDS = 50;
+const SEEDS = budget(8, 50);
 
 describe('a leader with a lease that is cut off', () => {
   for (const way of VARIANTS) {

@@ -1,4 +1,5 @@
 /** A worker far behind reads in stripes: how much sooner it arrives than one that reads one piece after the other. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { MAX_CATCH_UP_READS } from '../../../src/core/limits.ts';

@@ -1,11 +1,13 @@
 /** Clusters that lose every copy of a committed entry: they stop there, say so, and go on when one copy comes back. */
+
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { budget } from '../../harness/tier.ts';
 import { realCores } from '../cores.ts';
 import { reportFailure } from '../report.ts';
 import { runSeed } from '../run.ts';
 
-const SEEDS = 100;
+const SEEDS = budget(10, 100);
 
 describe('an entry that no disk can read', () => {
   test(`R31 S11: ${SEEDS} clusters halt at it, answer nothing that rests on it, and repair all copies from one`, () => {

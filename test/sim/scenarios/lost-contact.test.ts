@@ -1,10 +1,12 @@
 /** Contact with all scribes is lost for a moment, many times over: the same leader, the same term, and writes go on. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { budget } from '../../harness/tier.ts';
 import { realCores } from '../cores.ts';
 import { runLostContact } from './lost-contact.ts';
 
-const SEEDS = 50;
+const SEEDS = budget(6, 50);
 /** Two heartbeats: a probe each, and what is lost with one of them. */
 const MAX_MILLIS = 100;
 

@@ -1,10 +1,12 @@
 /** Leaders that stand still for less than their election time-out, many times over. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { budget } from '../../harness/tier.ts';
 import { realCores } from '../cores.ts';
 import { runPauses } from './pauses.ts';
 
-const SEEDS = 50;
+const SEEDS = budget(6, 50);
 
 test(`R8 P35: in ${SEEDS} seeds eight pauses below the time-out cost no election, whatever the scribes are set to`, () => {
   for (let seed = 1; seed <= SEEDS; seed++) {

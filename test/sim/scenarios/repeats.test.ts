@@ -1,12 +1,14 @@
 /** Whole clusters with clients whose first answers are all lost: each call is applied once, and its answers are the same. */
+
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { Sessions } from '../../../src/machine/sessions.ts';
+import { budget } from '../../harness/tier.ts';
 import { realCores } from '../cores.ts';
 import { reportFailure } from '../report.ts';
 import { runSeed } from '../run.ts';
 
-const SEEDS = 60;
+const SEEDS = budget(8, 60);
 
 /** The invariant that the first seeds break while `change` is made to the table of sessions. */
 function brokenBy(change: Partial<Pick<Sessions, 'begin' | 'applied'>>): string | undefined {

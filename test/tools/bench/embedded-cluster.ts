@@ -1,4 +1,5 @@
 /** Three scribes in a temporary directory, and a worker in the process of the test. */
+
 import { tmpdir } from 'node:os';
 import { PROGRAM } from '../../../src/cli/program-file.ts';
 import {
@@ -6,7 +7,7 @@ import {
   startOwnCluster,
   type TargetCluster,
 } from '../../../src/tools/bench/target-cluster.ts';
-import { freeBasePort } from '../../cli/program.ts';
+import { reservePortBlock } from '../../../src/tools/cluster/ports.ts';
 
 export const startEmbeddedCluster = async (
   options: Pick<OwnClusterOptions, 'snapshotLogBytes'> = {},
@@ -16,7 +17,7 @@ export const startEmbeddedCluster = async (
     program: PROGRAM,
     parentDirectory: tmpdir(),
     scribes: 3,
-    basePort: await freeBasePort(),
+    basePort: await reservePortBlock(),
     allowBuffered: true,
     transport: 'auto',
     ...options,

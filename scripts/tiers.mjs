@@ -1,0 +1,89 @@
+/**
+ * Says when a test file runs. A name is a file or a folder of test/; the longest name that fits decides.
+ *
+ * - `fast`: no server processes and no mounts. `npm run test:fast`, under a minute.
+ * - `default`: every kind of test in small. `npm test` runs it and `fast`, in at most 6 minutes on two cores.
+ * - `system`: needs root, or tools beyond a compiler. `.ci/run` runs it after `npm test`, 15 minutes in all.
+ * - `soak`: too slow for every change. `npm run soak` runs all tiers with large budgets (test/harness/tier.ts).
+ */
+const FILES = {
+  fast: [
+    'base',
+    'core',
+    'kv',
+    'logs',
+    'net',
+    'redis',
+    'resp',
+    'scribe',
+    'status',
+    'tidy',
+    'tools/linearizability',
+    'transcripts',
+    'wire',
+    'worker',
+  ],
+  default: [],
+  system: [
+    'crash',
+    'e2e/disks',
+    'e2e/engine',
+    'e2e/group-commit',
+    'e2e/redis',
+    'native/fuzz',
+    'native/sanitizers',
+    'storage/late-writes',
+    'storage/mounted',
+    'storage/volumes',
+    'tools/stress/stress',
+  ],
+  soak: [
+    'cli/interrupted',
+    'e2e/costly-commands',
+    'e2e/crowds',
+    'e2e/idle-sockets',
+    'e2e/leases',
+    'e2e/mixed-faults',
+    'e2e/moved',
+    'e2e/old-copy',
+    'e2e/outage',
+    'e2e/quorums',
+    'e2e/relayed',
+    'e2e/restored',
+    'e2e/slow-links',
+    'e2e/stopped',
+    'e2e/unsafe-recovery',
+    'e2e/unsteady',
+    'e2e/write-gap',
+    'model',
+    'sim/scenarios/far-behind',
+    'sim/scenarios/link-states',
+    'tools/bench/etcd',
+    'transcripts/mutants',
+  ],
+};
+
+/** The tiers that each value of `--tier` runs. */
+export const RUNS = {
+  fast: ['fast'],
+  default: ['fast', 'default'],
+  system: ['system'],
+  soak: ['fast', 'default', 'system', 'soak'],
+};
+
+export const NAMES = Object.values(FILES).flat();
+
+/** True if `name` is the test file `file`, with or without its ending, or a folder that contains it. */
+export const isNamed = (name, file) =>
+  [file, file.replace(/\.test\.ts$/, '')].some((path) => `${path}/`.startsWith(`${name}/`));
+
+export function tierOf(file) {
+  const [name] = NAMES.filter((one) => isNamed(one, file)).sort((left, right) => right.length - left.length);
+  return Object.keys(FILES).find((tier) => FILES[tier].includes(name)) ?? 'default';
+}
+
+/** Tests in virtual time only compute, so no delay can fail them. */
+export const onlyComputes = (file) => ['model', 'sim', 'transcripts'].some((name) => isNamed(name, file));
+
+/** These take longest, so they start first. */
+export const startsProcesses = (file) => ['native', 'e2e', 'crash', 'cli'].some((name) => isNamed(name, file));
