@@ -11,7 +11,7 @@ export interface Sample {
 export interface Metric {
   readonly name: string;
   readonly type: 'gauge' | 'counter' | 'histogram';
-  /** What it measures, in a sentence. docs/operating/monitoring.md has the same. */
+  /** What it measures, in a sentence. docs/reference/metrics.md has the same. */
   readonly help: string;
   readonly samples: readonly Sample[];
 }

@@ -12,6 +12,7 @@ import { silentLogger } from '../../src/base/log.ts';
 import { ScribeMetrics } from '../../src/scribe/metrics.ts';
 import { missing } from '../../src/tools/cluster/command.ts';
 import { WorkerMetrics } from '../../src/worker/health/metrics.ts';
+import { listItemsOf } from '../harness/list-items.ts';
 import { madeUpScribe, madeUpWorker } from '../harness/made-up-status.ts';
 import { ROOT } from '../harness/root.ts';
 import { UNLESS_SOAK } from '../harness/tier.ts';
@@ -50,9 +51,8 @@ describe('the metrics', () => {
   });
 
   test('are documented with their type and meaning, and no others are', () => {
-    const rows = [...read('monitoring.md').matchAll(/^\| `(\w+)` +\| (\w+) +\| (.*?) +\|$/gm)];
-    const documented = rows.map(([, name, type, help]) => [name, type, help].join(' | '));
-    const told = new Set(families.map(({ name, type, help }) => [name, type, help].join(' | ')));
+    const documented = listItemsOf('metrics.md').map(({ item }) => item);
+    const told = new Set(families.map(({ name, type, help }) => `\`${name}\` (${type}): ${help}`));
     assert.deepEqual(documented.toSorted(), [...told].toSorted());
   });
 

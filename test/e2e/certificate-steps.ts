@@ -1,4 +1,4 @@
-/** What docs/operating/README.md tells an operator to do with certificates, carried out in a cluster while clients write. */
+/** The steps of docs/operating/certificates.md, carried out in a cluster while clients write. */
 import assert from 'node:assert/strict';
 import { Client } from '../../src/client/client.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';

@@ -1,8 +1,6 @@
 /** Each fault that `check` knows, in made-up statuses of servers; and none where all is well. */
 
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { scribeKey } from '../../src/core/messages.ts';
 import type { LinksStatus } from '../../src/links/links.ts';
@@ -13,9 +11,8 @@ import { FINDINGS } from '../../src/operator/check/findings.ts';
 import type { BrokenLink, ClusterStatus } from '../../src/operator/monitor/cluster-status.ts';
 import type { HostStatus } from '../../src/status/process-status.ts';
 import type { DiskTimes, ScribeStatus, WorkerStatus } from '../../src/status/status.ts';
+import { listItemsOf } from '../harness/list-items.ts';
 import { madeUpCluster, madeUpScribe, madeUpWorker, uuidOf } from '../harness/made-up-status.ts';
-import { ROOT } from '../harness/root.ts';
-import { rowsUnder } from '../tidy/tables.ts';
 
 const DAY_MILLIS = 24 * 3_600_000;
 const NOW = Date.UTC(2026, 11, 1);
@@ -273,12 +270,10 @@ describe('check', () => {
   });
 
   test('says the same as docs/reference/check.md', () => {
-    /** Compiled tests run from dist/test/operator. */
-    const page = readFileSync(join(ROOT, 'docs', 'reference', 'check.md'), 'utf8');
-    const told = rowsUnder(page, '## Findings').map(([code = '', severity, , costs, remedy]) => [
-      code.slice(1, -1),
-      { severity, costs, remedy },
-    ]);
+    const told = listItemsOf('check.md').map(({ heading, item }) => {
+      const [, code, costs, remedy] = /^`(.+?)`: .+ Cost: (.+)\. Remedy: (.+)\.$/.exec(item) ?? [];
+      return [code, { severity: /`(\w+)`/.exec(heading)?.[1], costs, remedy }];
+    });
     assert.deepEqual(Object.fromEntries(told), FINDINGS);
   });
 });

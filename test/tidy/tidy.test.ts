@@ -5,6 +5,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { ERRORS } from '../../src/errors.ts';
+import { listItemsOf } from '../harness/list-items.ts';
 import { ROOT } from '../harness/root.ts';
 import {
   checkFileSizes,
@@ -73,18 +74,10 @@ test('each fault of a disk, S01 to S57, stands in the name of a test', () => {
 });
 
 test('every error stands in docs/reference/errors.md with its outcome and meaning, and nothing else does', () => {
-  const rows = readFileSync(join(ROOT, 'docs', 'reference', 'errors.md'), 'utf8')
-    .split('\n')
-    .filter((line) => line.startsWith('| `'))
-    .map((line) => line.split('|').map((cell) => cell.trim().replaceAll('\\', '')))
-    .map(([, code, outcome, retriable, meaning]) => ({ code: code?.slice(1, -1), outcome, retriable, meaning }));
-  const expected = Object.entries(ERRORS).map(([code, { outcome, retriable, meaning }]) => ({
-    code,
-    outcome,
-    retriable: retriable ? 'yes' : 'no',
-    meaning,
-  }));
-  const byCode = (left: { code?: string | undefined }, right: { code?: string | undefined }): number =>
-    (left.code ?? '').localeCompare(right.code ?? '');
-  assert.deepEqual(rows.sort(byCode), expected.sort(byCode));
+  const documented = listItemsOf('errors.md').map(({ heading, item }) => `${item} ${heading}`);
+  const expected = Object.entries(ERRORS).map(
+    ([code, { outcome, retriable, meaning }]) =>
+      `\`${code}\`${retriable ? ' (retriable)' : ''}: ${meaning} Outcome \`${outcome}\``,
+  );
+  assert.deepEqual(documented.toSorted(), expected.toSorted());
 });

@@ -28,7 +28,7 @@ export const FINDINGS = {
   'different-states': {
     severity: 'bad',
     costs: 'clients get different answers from different workers',
-    remedy: 'see "When workers have different states" in operations.md',
+    remedy: 'see docs/operating/state-divergence.md',
   },
   'full-memory': {
     severity: 'bad',
@@ -53,7 +53,7 @@ export const FINDINGS = {
   'idle-scribe': {
     severity: 'bad',
     costs: 'it counts for no quorum',
-    remedy: 'see its log, and "When something fails" in operations.md',
+    remedy: 'see its log, and docs/operating/server-failure.md',
   },
   'fenced-scribe': {
     severity: 'bad',

@@ -9,5 +9,5 @@ export const ALARMS: Record<Alarm['kind'], string> = {
   'far-term':
     'this scribe reports a term far above those of the others, so it takes no part; if that does not change, replace it',
   'lacks-committed':
-    'an entry is committed, as this scribe or worker knows, and the scribes that elected this leader have lost it; nothing is served before somebody decides what to go on with: see "When acknowledged entries are missing" in docs/operating/README.md',
+    'an entry is committed, as this scribe or worker knows, and the scribes that elected this leader have lost it; nothing is served before somebody decides what to go on with: see docs/operating/rolled-back-scribes.md',
 };

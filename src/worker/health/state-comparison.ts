@@ -59,7 +59,7 @@ export class StateComparison {
     this.#named.add(other.incarnation);
     log.error(
       { worker: other.workerId, address, index: difference.index },
-      `${describeDifference(difference)}; see "When workers have different states" in docs/operating/README.md`,
+      `${describeDifference(difference)}; see docs/operating/state-divergence.md`,
     );
   }
 }

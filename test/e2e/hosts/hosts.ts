@@ -64,7 +64,7 @@ export class Hosts {
     this.#network.heal(HOSTS[id]!);
   }
 
-  /** Gives the hosts of these scribes other addresses, and starts the scribes there as docs/operating/README.md says. */
+  /** Gives the hosts of these scribes other addresses, and starts them there (docs/operating/moving-a-scribe.md). */
   async move(...ids: readonly string[]): Promise<void> {
     for (const id of ids) {
       await this.#servers.get(id)!.stop();
@@ -128,7 +128,7 @@ export class Hosts {
 
   async #serve(id: string, [command]: readonly string[], more = ''): Promise<void> {
     const asked = `${command}${more}`;
-    // Where the own name leads to the own machine only, as docs/operating/README.md says.
+    // Where the own name leads to the own machine only, as docs/operating/deployment.md says.
     const everywhere = asked.replace(/--listen (10\S+):(\d+)/, '--listen 0.0.0.0:$2 --advertise $1:$2');
     this.#servers.set(id, await this.#guide.serve(HOSTS[id]!, this.#hasNames ? everywhere : asked));
   }

@@ -176,8 +176,7 @@ export const status = defineCommand({
     }
     const wrong = whatIsWrong(found);
     const difference = findDifference(found.workers);
-    if (difference !== null)
-      note(`${describeDifference(difference)}; see "When workers have different states" in docs/operating/README.md`);
+    if (difference !== null) note(`${describeDifference(difference)}; see docs/operating/state-divergence.md`);
     if (wrong !== null) throw wrong;
     return difference === null ? EXIT.done : EXIT.foundWrong;
   },
