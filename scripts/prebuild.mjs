@@ -1,34 +1,37 @@
 #!/usr/bin/env node
 /**
- * Compiles the native addon for every system that the npm package serves, into `prebuilds/`. Zig is the compiler,
- * because it has the headers and libraries of all these systems. What has not changed is taken from Zig's cache.
+ * Fills `prebuilds/` with the binaries of the npm package. Zig compiles them, because it has the headers and libraries
+ * of all these systems. What has not changed is taken from Zig's cache. No binary of an earlier run is left.
  *
- *   npm run prebuild
+ *   npm run prebuild                 all systems; without Zig only this machine's, as `npm run setup` has built it
+ *   npm run prebuild -- SYSTEM …     only these, with Zig
  */
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { runInNewContext } from 'node:vm';
-import { canRun, ROOT, runLong, runScript, StepError } from './steps.mjs';
+import { canRun, ROOT, runLong, runScript, StepError, say } from './steps.mjs';
+
+const PREBUILDS = join(ROOT, 'prebuilds');
+const GET_ZIG = 'install Zig (https://ziglang.org/download), and put it on the PATH or set ZIG to its path';
 
 /**
- * The addon loader (src/addon/binary.ts) finds a binary by its name. The CRC instruction must be allowed here, although
- * old processors do not have it: crc32c.cc asks the processor before it uses this instruction.
+ * The addon loader (src/addon/binary.ts) finds a binary by the name of its system. The CRC instruction must be allowed
+ * here, although old processors do not have it: crc32c.cc asks the processor before it uses this instruction.
  */
-const TARGETS = [
-  { name: 'linux-x64/scriptorium.glibc.node', flags: ['-target', 'x86_64-linux-gnu.2.31', '-mcpu=baseline+crc32'] },
-  { name: 'linux-x64/scriptorium.musl.node', flags: ['-target', 'x86_64-linux-musl', '-mcpu=baseline+crc32'] },
-  { name: 'linux-arm64/scriptorium.glibc.node', flags: ['-target', 'aarch64-linux-gnu.2.31', '-mcpu=baseline+crc'] },
-  { name: 'linux-arm64/scriptorium.musl.node', flags: ['-target', 'aarch64-linux-musl', '-mcpu=baseline+crc'] },
-];
+const SYSTEMS = new Map([
+  ['linux-x64-glibc', ['-target', 'x86_64-linux-gnu.2.31', '-mcpu=baseline+crc32']],
+  ['linux-x64-musl', ['-target', 'x86_64-linux-musl', '-mcpu=baseline+crc32']],
+  ['linux-arm64-glibc', ['-target', 'aarch64-linux-gnu.2.31', '-mcpu=baseline+crc']],
+  ['linux-arm64-musl', ['-target', 'aarch64-linux-musl', '-mcpu=baseline+crc']],
+]);
 
+/** Returns the command that runs Zig, or undefined if there is none. */
 function findZig() {
-  const python = process.env.PYTHON ?? 'python3';
-  const candidates = [[process.env.ZIG ?? 'zig'], [python, '-m', 'ziglang']];
+  const { ZIG, PYTHON = 'python3' } = process.env;
+  const candidates = ZIG ? [[ZIG]] : [['zig'], [PYTHON, '-m', 'ziglang']];
   const found = candidates.find(([command, ...args]) => canRun(command, [...args, 'version']));
-  if (found !== undefined) return found;
-  throw new StepError(
-    'the compiler Zig is not found. Install it from https://ziglang.org/download, or with `pip install ziglang`. If it is not on the PATH, set ZIG to its path',
-  );
+  if (found === undefined && ZIG) throw new StepError(`ZIG is ${ZIG}, which cannot be run`);
+  return found;
 }
 
 /** Reads what to compile from binding.gyp, so that both builds are the same. Its syntax is JavaScript's, but for `#`. */
@@ -44,8 +47,7 @@ function findHeaders() {
   return [join(ROOT, 'native'), join(nodedir, 'include', 'node'), join(ROOT, 'node_modules', 'node-addon-api')];
 }
 
-await runScript(async () => {
-  const [zig, ...first] = findZig();
+async function compile([zig, ...first], systems) {
   const { sources, defines, cflags_cc: flags, ldflags } = readTarget();
   const shared = [
     ...flags,
@@ -55,11 +57,39 @@ await runScript(async () => {
     ...['-fPIC', '-shared', '-s'],
     ...sources,
   ];
-  for (const { name, flags: own } of TARGETS) {
-    const path = join(ROOT, 'prebuilds', name);
-    mkdirSync(join(path, '..'), { recursive: true });
-    rmSync(path, { force: true });
-    await runLong(`compiling ${name}`, zig, [...first, 'c++', ...own, ...shared, '-o', `${path}.part`]);
+  for (const system of systems) {
+    const path = join(PREBUILDS, `${system}.node`);
+    await runLong(`compiling ${system}`, zig, [
+      ...first,
+      'c++',
+      ...SYSTEMS.get(system),
+      ...shared,
+      '-o',
+      `${path}.part`,
+    ]);
     renameSync(`${path}.part`, path);
   }
+}
+
+function copyOwnBinary() {
+  const built = join(ROOT, 'build', 'Release', 'scriptorium.node');
+  if (!existsSync(built)) throw new StepError('run `npm run setup` first: it builds the binary for this machine');
+  const glibc = process.report.getReport().header.glibcVersionRuntime;
+  const system = `${process.platform}-${process.arch}-${glibc === undefined ? 'musl' : 'glibc'}`;
+  copyFileSync(built, join(PREBUILDS, `${system}.node`));
+  say(`Zig is not found, so the package gets only this machine's binary: ${system}`);
+  say(`it serves systems whose C and C++ libraries are at least as new as here${glibc ? ` (glibc ${glibc})` : ''}`);
+  say(`for all of ${[...SYSTEMS.keys()].join(', ')}: ${GET_ZIG}`);
+}
+
+await runScript(async () => {
+  const named = process.argv.slice(2);
+  const unknown = named.find((system) => !SYSTEMS.has(system));
+  if (unknown !== undefined) throw new StepError(`${unknown} is not one of ${[...SYSTEMS.keys()].join(', ')}`);
+  const zig = findZig();
+  if (zig === undefined && named.length > 0) throw new StepError(`to compile for ${named.join(', ')}, ${GET_ZIG}`);
+  rmSync(PREBUILDS, { recursive: true, force: true });
+  mkdirSync(PREBUILDS);
+  if (zig === undefined) copyOwnBinary();
+  else await compile(zig, named.length > 0 ? named : SYSTEMS.keys());
 });

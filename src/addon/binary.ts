@@ -17,23 +17,19 @@ function cLibrary(): 'glibc' | 'musl' {
   }
 }
 
-function findBinary(): string {
-  const built = join(ROOT, 'build', 'Release', 'scriptorium.node');
-  if (existsSync(built)) return built;
-  return join(ROOT, 'prebuilds', `${process.platform}-${process.arch}`, `scriptorium.${cLibrary()}.node`);
-}
-
 const remedy = existsSync(join(ROOT, 'scripts', 'setup.mjs'))
   ? 'run `npm run setup` in the checkout'
   : `\`npm run compile --prefix ${ROOT}\` builds it, with a C++20 compiler, make and python3`;
 
 /** Loads the native binary. Throws NOT_BUILT, with what to do, if there is none or if it does not load here. */
 export function loadBinary(): unknown {
-  const path = findBinary();
+  const system = `${process.platform}-${process.arch}-${cLibrary()}`;
+  const built = join(ROOT, 'build', 'Release', 'scriptorium.node');
+  const path = existsSync(built) ? built : join(ROOT, 'prebuilds', `${system}.node`);
   try {
     return createRequire(import.meta.url)(path);
   } catch (cause) {
     const reason = cause instanceof Error ? cause.message.split('\n')[0] : cause;
-    throw new ScriptoriumError('NOT_BUILT', `no native journal for this system: ${remedy} (${reason})`, { cause });
+    throw new ScriptoriumError('NOT_BUILT', `no native journal for ${system}: ${remedy} (${reason})`, { cause });
   }
 }

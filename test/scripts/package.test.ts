@@ -2,7 +2,16 @@
 
 import assert from 'node:assert/strict';
 import { execFileSync, spawnSync } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, truncateSync } from 'node:fs';
+import {
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { ROOT } from '../harness/root.ts';
@@ -66,7 +75,7 @@ describe('the npm package', () => {
   });
 
   test("recommends only the makers' releases of uWebSockets.js, and the same ones everywhere", () => {
-    const paths = [...files, 'CONTRIBUTING.md'].filter(
+    const paths = [...files, 'CONTRIBUTING.md', '.github/workflows/ci.yml'].filter(
       (path) => !/^(SECURITY\.md|package\.json|prebuilds\/)/.test(path),
     );
     // The copy on the registry is called `uwebsockets`, and an alias can give the makers' name to any package.
@@ -111,16 +120,29 @@ describe('an installed package', () => {
   test('without a binary for this system names the command that builds it', () => {
     const { status, stderr } = start();
     assert.equal(status, 4);
-    assert.match(stderr, /^scriptorium: NOT_BUILT: no native journal .* `npm run compile --prefix \/.+` builds it/);
+    assert.match(
+      stderr,
+      /^scriptorium: NOT_BUILT: no native journal for linux-\w+-\w+: `npm run compile --prefix \/.+` builds it/,
+    );
     assert.equal(stderr.trim().split('\n').length, 1);
     assert.ok('compile' in manifest.scripts);
   });
 
-  test('uses the prebuilt binary for this system', () => {
-    const built = join(ROOT, 'build', 'Release', 'scriptorium.node');
-    const isMusl = existsSync('/etc/alpine-release');
-    const name = `scriptorium.${isMusl ? 'musl' : 'glibc'}.node`;
-    cpSync(built, join(folder, 'prebuilds', `linux-${process.arch}`, name));
+  test("made without Zig has only this machine's binary, says so, and uses it", () => {
+    const checkoutOnly = ['scripts', join('build', 'Release', 'scriptorium.node')];
+    for (const name of checkoutOnly) cpSync(join(ROOT, name), join(folder, name), { recursive: true });
+    const prebuilds = join(folder, 'prebuilds');
+    mkdirSync(prebuilds);
+    writeFileSync(join(prebuilds, 'linux-riscv64-glibc.node'), 'left by an earlier run');
+    const prebuild = (env: NodeJS.ProcessEnv, ...systems: readonly string[]) =>
+      spawnSync(process.execPath, [join(folder, 'scripts', 'prebuild.mjs'), ...systems], { env, encoding: 'utf8' });
+    const withoutZig = { PATH: prebuilds };
+    assert.equal(prebuild(withoutZig, 'linux-arm64-musl').status, 1);
+    assert.equal(prebuild({ ZIG: join(folder, 'misspelt') }).status, 1);
+    const [, system] = /only this machine's binary: (\S+)\n.*install Zig/s.exec(prebuild(withoutZig).stderr) ?? [];
+    assert.deepEqual(readdirSync(prebuilds), [`${system}.node`]);
+
+    for (const name of checkoutOnly) rmSync(join(folder, name), { recursive: true });
     const { status, stdout, stderr } = start();
     assert.deepEqual([status, stdout.trim(), stderr], [0, manifest.version, '']);
   });
