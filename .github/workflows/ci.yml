@@ -1,0 +1,96 @@
+# Tests every supported Node.js, and makes the npm package with its four binaries. After a change, run `actionlint`.
+name: ci
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  # What a user runs on a fresh clone, with the release of uWebSockets.js that SECURITY.md recommends.
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        node: [20, 22, 24, 26]
+    env:
+      UWS: ${{ matrix.node == 20 && 'uWebSockets.js#v20.52.0' || 'uWebSockets.js#v20.67.0' }}
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
+        with:
+          node-version: ${{ matrix.node }}
+      - name: Install the makers' uWebSockets.js, and see that it loads
+        run: |
+          npm install --ignore-scripts --allow-git=root "github:uNetworking/$UWS"
+          node --eval "require('uWebSockets.js')"
+      # Where CI is set, a missing tool fails its tests. The job `check` has all tools.
+      - run: env -u CI npm test
+
+  # .ci/run installs packages by their names in Debian 12, and mounts file systems on loop devices.
+  check:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    container:
+      image: node:20-bookworm
+      options: --privileged --init
+      # New loop devices appear only in the host's /dev. A volume puts the tests' data on a real file system.
+      volumes: ['/dev:/dev', 'scratch:/tmp']
+    steps:
+      - uses: actions/checkout@v7
+      # The checkout belongs to the runner's user. Git would refuse it to root.
+      - run: chown -R root:root .
+      - run: .ci/run
+
+  binary:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    strategy:
+      matrix:
+        system: [linux-x64-glibc, linux-x64-musl, linux-arm64-glibc, linux-arm64-musl]
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 20
+      - name: Install Zig, from its makers' Python package
+        run: |
+          python3 -m venv "$RUNNER_TEMP/zig"
+          "$RUNNER_TEMP/zig/bin/pip" install ziglang==0.15.2
+      - run: npm run setup -- --to-run
+      - run: PYTHON="$RUNNER_TEMP/zig/bin/python" npm run prebuild -- ${{ matrix.system }}
+      - uses: actions/upload-artifact@v7
+        with:
+          name: binary-${{ matrix.system }}
+          path: prebuilds/${{ matrix.system }}.node
+          if-no-files-found: error
+
+  package:
+    needs: binary
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 20
+      - uses: actions/download-artifact@v8
+        with:
+          pattern: binary-*
+          merge-multiple: true
+          path: prebuilds
+      - run: npm run setup
+      # The script `prepack` would replace the four binaries with this machine's.
+      - run: npm pack --ignore-scripts
+      - run: npm run e2e -- install scriptorium-*.tgz
+      - uses: actions/upload-artifact@v7
+        with:
+          name: package
+          path: scriptorium-*.tgz
+          if-no-files-found: error
