@@ -55,7 +55,7 @@ function sourcesIn(...folders) {
 
 function nativeSources() {
   if (!existsSync(join(ROOT, 'binding.gyp'))) return [];
-  const isProgram = (path) => /^\/native\/(bench|fuzz|test)\//.test(path.slice(ROOT.length));
+  const isProgram = (path) => /^\/native\/(fuzz|test)\//.test(path.slice(ROOT.length));
   return [join(ROOT, 'binding.gyp'), ...sourcesIn('native').filter((path) => !isProgram(path))];
 }
 

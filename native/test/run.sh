@@ -26,7 +26,7 @@ is_current() {
 objects=""
 if [ "$mode" = plain ]; then
   for source in native/*/*.cc; do
-    case $source in native/addon/* | native/bench/* | native/fuzz/* | native/test/*) continue ;; esac
+    case $source in native/addon/* | native/fuzz/* | native/test/*) continue ;; esac
     object=$out/$(basename "$source" .cc).o
     shipped=build/Release/obj.target/scriptorium/${source%.cc}.o
     if is_current "$shipped" "$source"; then

@@ -6,9 +6,6 @@ import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import type { Writers } from './writers.ts';
 
-/** Called after each step. The next step waits for it. */
-export type AfterStep = (step: string) => Promise<void>;
-
 /** Returns what the command has printed. */
 export async function run(cluster: Cluster, ...words: readonly string[]): Promise<string> {
   const { code, stdout, stderr } = await scriptorium(...words, '--cluster', cluster.clusterFile);
@@ -19,46 +16,41 @@ export async function run(cluster: Cluster, ...words: readonly string[]): Promis
 export const connect = (cluster: Cluster, tls?: string): Promise<Client> =>
   Client.connect({ workers: cluster.workers.map(({ address }) => address), tls });
 
-/** Resolves when no worker answers this client any more, to the time of the last answer in milliseconds since 1970. */
-export async function untilOut(client: Client): Promise<number> {
-  let answeredMillis = Date.now();
-  return await until('a client to be out', async () => {
-    try {
-      await client.status({ deadlineMillis: 1000 });
-    } catch {
-      return answeredMillis;
-    }
-    answeredMillis = Date.now();
-    return undefined;
-  });
-}
+/** Resolves when no worker answers this client any more. */
+export const untilOut = (client: Client): Promise<boolean> =>
+  until('a client to be out', () =>
+    client.status({ deadlineMillis: 1000 }).then(
+      () => undefined,
+      () => true,
+    ),
+  );
 
 /** Gives certificates to a cluster that has none, and to the writers. */
-export async function changeOver(cluster: Cluster, writers: Writers, after: AfterStep): Promise<void> {
+export async function changeOver(cluster: Cluster, writers: Writers): Promise<void> {
   await run(cluster, 'certificate', 'init');
   for (const { id } of cluster.workers) await cluster.certify('worker', id);
-  await after('certificate init');
+  await writers.more();
   for (const { id } of cluster.scribes) {
     await cluster.process(id).stop();
     await cluster.startScribe(id);
-    await after(`restart of scribe ${id}`);
+    await writers.more();
   }
   for (const { id } of cluster.workers) {
     await cluster.process(id).stop();
     await cluster.startWorker(id);
-    await after(`restart of worker ${id}`);
+    await writers.more();
   }
   await using plain = writers.client;
   writers.client = await connect(cluster, await cluster.certify('client', 'shop'));
-  await after('a client with a certificate');
+  await writers.more();
   await run(cluster, 'certificate', 'require');
   await untilOut(plain);
-  await after('certificate require');
+  await writers.more();
 }
 
-export async function replaceAuthority(cluster: Cluster, after: AfterStep): Promise<void> {
+export async function replaceAuthority(cluster: Cluster, writers: Writers): Promise<void> {
   for (const step of [['replace-ca'], ['renew', '--all'], ['replace-ca', '--finish']]) {
     await run(cluster, 'certificate', ...step);
-    await after(`certificate ${step.join(' ')}`);
+    await writers.more();
   }
 }

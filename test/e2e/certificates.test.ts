@@ -22,7 +22,7 @@ test('N09 N10: certificates are renewed, withdrawn and signed by a new authority
     await run(cluster, 'certificate', 'revoke', 'client/lost');
     await untilOut(withdrawn);
 
-    await replaceAuthority(cluster, () => writers.more());
+    await replaceAuthority(cluster, writers);
     const { id } = await cluster.leader();
     await cluster.process(id).killHard();
     await writers.more();
@@ -34,6 +34,6 @@ test('N09 N10: certificates are renewed, withdrawn and signed by a new authority
 test('a running cluster changes over to certificates without a failed call', () =>
   Cluster.with({ workers: 2 }, async (cluster) => {
     const writers = new Writers(await connect(cluster));
-    await changeOver(cluster, writers, () => writers.more());
+    await changeOver(cluster, writers);
     await writers.stop();
   }));

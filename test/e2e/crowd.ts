@@ -20,7 +20,6 @@ export class Crowd {
   readonly #target: { readonly host: string; readonly port: number };
   readonly #keys: ConnectionOptions | null;
   readonly #sockets = new Set<Socket>();
-  #slow = 0;
 
   /** With a directory of `certificates`, every other slow connection gets past the TLS handshake. */
   constructor(address: string, certificates: string | null) {
@@ -29,9 +28,9 @@ export class Crowd {
     this.#keys = certificates === null ? null : keysIn(certificates);
   }
 
-  /** Opens as many slow connections as are missing of `count`. */
-  async fillSlow(count: number): Promise<void> {
-    for (let number = this.#slow; number < count; number += 1) {
+  /** Opens `count` connections that send a byte every second. */
+  async addSlow(count: number): Promise<void> {
+    for (let number = 0; number < count; number += 1) {
       const keys = number % 2 === 0 ? this.#keys : null;
       if (keys === null) this.#dribble(await this.#anonymous(number), HALF_HANDSHAKE);
       else
@@ -67,12 +66,8 @@ export class Crowd {
 
   #dribble(socket: Socket, bytes: Buffer): void {
     if (socket.destroyed) return;
-    this.#slow += 1;
     let at = 0;
     const timer = setInterval(() => socket.write(bytes.subarray(at, ++at)), 1000);
-    socket.once('close', () => {
-      this.#slow -= 1;
-      clearInterval(timer);
-    });
+    socket.once('close', () => clearInterval(timer));
   }
 }

@@ -39,7 +39,7 @@ test('N11 N12 N14: crowds of silent and slow connections end no service, and loc
     const [scribe] = cluster.scribes;
     for (const address of [leader.address, leader.redis, leader.admin, scribe!.address]) {
       const crowd = new Crowd(address, address === leader.admin ? null : shop);
-      await crowd.fillSlow(SLOW);
+      await crowd.addSlow(SLOW);
       await crowd.addSilent(CROWD);
       await write();
       if (address === scribe!.address) {

@@ -1,5 +1,5 @@
 /**
- * `npm run e2e:install [TARBALL] [--node PROGRAM …]`: from an empty folder to the first durable append, by the first commands and the
+ * `npm run e2e -- install [TARBALL] [--node PROGRAM …]`: from an empty folder to the first durable append, by the first commands and the
  * first program of the README. The cache of npm is empty, and there is no compiler on the PATH. Without TARBALL it runs `npm pack`.
  * Each `--node` names a Node.js to try instead of this one. Ends with 1 if it fails, or takes more than 30 s or 10 lines.
  */

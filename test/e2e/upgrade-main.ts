@@ -1,5 +1,5 @@
 /**
- * `npm run e2e:upgrade [VERSION]`: changes a running cluster from another version to this one and back, one server after the
+ * `npm run e2e -- upgrade [VERSION]`: changes a running cluster from another version to this one and back, one server after the
  * other, while clients count. VERSION is a tag or commit, by default the last tag, or the directory of a built checkout.
  * Ends with 1 if a call fails or takes effect twice.
  */

@@ -1,6 +1,6 @@
 /**
  * Writes go on after the leader is gone, without anybody's help. The gaps are printed, not judged: a test that judges time
- * judges the machine. `npm run bench:failover` prints more of them.
+ * judges the machine. `npm run bench -- failover` prints more of them.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -13,7 +13,6 @@ export class Writers {
   answers = 0;
   client: Client;
   #stopped = false;
-  #longestMillis = 0;
   readonly #all: Promise<unknown>;
 
   constructor(client: Client) {
@@ -27,13 +26,6 @@ export class Writers {
     await Promise.race([this.#all, until('more answers', () => (this.answers >= target ? true : undefined))]);
   }
 
-  /** The longest that a caller has waited for an answer, since this was last asked. */
-  takeLongestMillis(): number {
-    const longest = this.#longestMillis;
-    this.#longestMillis = 0;
-    return longest;
-  }
-
   /** Rejects with the error of a call that has failed. */
   async stop(): Promise<void> {
     this.#stopped = true;
@@ -45,9 +37,7 @@ export class Writers {
 
   async #write(): Promise<void> {
     while (!this.#stopped) {
-      const began = performance.now();
       await this.client.propose(INCREMENT, { deadlineMillis });
-      this.#longestMillis = Math.max(this.#longestMillis, performance.now() - began);
       this.answers += 1;
     }
   }

@@ -65,9 +65,9 @@ describe('the npm package', () => {
     );
   });
 
-  test('has no tests, no fault injection, no source maps and no benchmark of the engine alone', () => {
+  test('has no tests, no fault injection, no source maps and no benchmarks of its own', () => {
     const unwanted =
-      /^(dist\/)?test\/|^native\/(bench|fuzz|test|testing)\/|_fault|_trace|\.map$|\.tsbuildinfo$|^scripts\/|^build\//;
+      /^(dist\/)?(test|bench)\/|^native\/(fuzz|test|testing)\/|_fault|_trace|\.map$|\.tsbuildinfo$|^scripts\/|^build\//;
     assert.deepEqual(
       [...files].filter((path) => unwanted.test(path)),
       [],

@@ -69,7 +69,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     'tools/load',
     'tools/bench',
   ],
-  'tools/tune': ['web', 'base', 'wire', 'rpc', 'worker', 'tools/load', 'tools/bench'],
+  'tools/tune': ['web', 'base', 'wire', 'rpc', 'worker', '', 'tools/load', 'tools/bench'],
   cli: [
     'addon',
     'core',

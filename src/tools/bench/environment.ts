@@ -3,6 +3,7 @@ import { readFileSync, realpathSync } from 'node:fs';
 import { stat, statfs } from 'node:fs/promises';
 import { availableParallelism, cpus, loadavg, release, totalmem } from 'node:os';
 import { basename, dirname, join } from 'node:path';
+import { VERSION } from '../../base/version.ts';
 
 export interface Environment {
   readonly time: string;
@@ -71,8 +72,6 @@ type Measured = Pick<Environment, 'transport' | 'directIo' | 'scribes' | 'writeM
 };
 
 export async function describeEnvironment(measured: Measured): Promise<Environment> {
-  const manifest: unknown = JSON.parse(readFileSync(new URL('../../../../package.json', import.meta.url), 'utf8'));
-  const version = typeof manifest === 'object' && manifest !== null && 'version' in manifest ? manifest.version : '';
   return {
     time: new Date().toISOString(),
     node: process.version,
@@ -87,6 +86,6 @@ export async function describeEnvironment(measured: Measured): Promise<Environme
     writeMode: measured.writeMode,
     transport: measured.transport,
     directIo: measured.directIo,
-    version: String(version),
+    version: VERSION,
   };
 }

@@ -3,7 +3,7 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import type { Latencies } from '../load/latencies.ts';
 
-export interface DiskFigures {
+interface DiskFigures {
   /** Time of one durable write. */
   readonly latencyMicros: Latencies;
   readonly writesPerSecond: number;
@@ -11,7 +11,7 @@ export interface DiskFigures {
 
 const run = promisify(execFile);
 
-export const numberAt = (value: unknown, path: readonly string[]): number => {
+const numberAt = (value: unknown, path: readonly string[]): number => {
   let at: unknown = value;
   for (const key of path) at = typeof at === 'object' && at !== null ? (at as Record<string, unknown>)[key] : undefined;
   if (typeof at !== 'number') throw new Error(`fio reported no ${path.join('.')}`);

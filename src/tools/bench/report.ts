@@ -1,16 +1,13 @@
 /** Runs one load on a system and reports the results as JSON. The schema is documented in docs/guides/benchmarking.md. */
 
-import { commandTarget } from '../load/command-target.ts';
 import { totalCpuSeconds } from '../load/cpu.ts';
 import { type LoadOptions, runLoad, type Target } from '../load/load.ts';
 import type { Recorded } from '../load/recorder.ts';
 import type { MeasuredSystem } from '../load/subject.ts';
-import type { Workload } from '../load/workload.ts';
 import type { DiskAlone } from './disk-alone.ts';
 import { describeEnvironment, type Environment } from './environment.ts';
 import type { ReaderFigures } from './reader.ts';
 import { type SystemSample, SystemSampler } from './system-samples.ts';
-import type { TargetCluster } from './target-cluster.ts';
 
 export type WorkloadName = 'append' | 'kv' | 'journal';
 
@@ -56,14 +53,6 @@ export interface MeasureOptions extends LoadOptions {
   readonly entropy?: number;
   readonly diskAlone?: DiskAlone | null;
 }
-
-export interface BenchOptions extends MeasureOptions {
-  readonly command: Workload;
-}
-
-/** Measures commands to a cluster. */
-export const measure = (cluster: TargetCluster, options: BenchOptions): Promise<BenchReport> =>
-  measureTarget(cluster, commandTarget({ service: cluster.service, ...options }), options);
 
 /** Measures calls of `target` while it watches the system that answers them. */
 export async function measureTarget<Answer>(

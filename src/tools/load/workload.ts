@@ -83,9 +83,3 @@ export function sequenceOf(command: Uint8Array, valueBytes: number): number {
   for (let at = start; at < start + SEQUENCE_DIGITS; at += 1) sequence = 10 * sequence + (command[at]! - 48);
   return sequence;
 }
-
-/** Returns the value size for which a whole encoded command has `commandBytes` bytes. */
-export function valueBytesFor(commandBytes: number): number {
-  const probe = 100;
-  return commandBytes - (keyValueWorkload(probe)(0).length - probe);
-}

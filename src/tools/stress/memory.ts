@@ -17,7 +17,7 @@ export interface MemorySample {
 }
 
 /** 0 for a process that has ended. */
-export function residentBytes(pid: number): number {
+function residentBytes(pid: number): number {
   try {
     return 1024 * Number(/^VmRSS:\s*(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1] ?? 0);
   } catch {

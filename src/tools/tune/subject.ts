@@ -1,10 +1,10 @@
 /** What can be tuned: a program that calls a cluster, or one that embeds the journal. */
 
 import { join } from 'node:path';
+import { DurableLog } from '../../journal.ts';
 import { WorkerNode } from '../../worker/node.ts';
-import { openLog, openTrimmed } from '../bench/subjects/journal-store.ts';
+import { startTrimming } from '../bench/subjects/journal.ts';
 import { UNOBSERVED } from '../bench/subjects/kv.ts';
-import type { Store } from '../bench/subjects/store.ts';
 import type { TargetCluster } from '../bench/target-cluster.ts';
 import { commandTarget } from '../load/command-target.ts';
 import type { Target } from '../load/load.ts';
@@ -77,31 +77,31 @@ export function clusterSubject(cluster: TargetCluster, valueBytes: number): Subj
 
 /** `directory`: a log is made in it. It is opened again for each setting, so all of them write to the same files. */
 export async function journalSubject(directory: string, entryBytes: number, allowBuffered: boolean): Promise<Subject> {
-  const path = join(directory, 'log');
-  const log = await openLog(path, { allowBuffered });
-  const { directIo, writeMode } = log.stats();
-  await log.close();
-  let open: { readonly setting: Setting | null; readonly store: Store } | null = null;
+  const open = async (setting: Setting | null) => {
+    const options = { directory: join(directory, 'log'), create: true, allowBuffered };
+    const log = await DurableLog.open({ ...options, ...(setting && { [setting.option]: setting.value }) });
+    const stopTrimming = startTrimming(log);
+    return { setting, log, close: () => stopTrimming().finally(() => log.close()) };
+  };
+  let current = await open(null);
+  const { directIo, writeMode } = current.log.stats();
   const entry = Buffer.alloc(entryBytes, 'entry ');
   return {
     kind: 'journal',
     system: { ...UNOBSERVED, transport: 'none', directIo, writeMode, directory },
     settings: [...valuesOf('maxBlockBytes', kibibytes(64, 256, 4096)), ...valuesOf('blocksInFlight', [1, 2, 8, 16])],
     async prepare({ batch }, setting) {
-      if (open?.setting !== setting) {
-        await open?.store.close();
-        open = {
-          setting,
-          store: await openTrimmed(path, { allowBuffered, ...(setting && { [setting.option]: setting.value }) }),
-        };
+      if (current.setting !== setting) {
+        await current.close();
+        current = await open(setting);
       }
-      const { store } = open!;
+      const { log } = current;
       const entries = new Array<Uint8Array>(batch).fill(entry);
       return {
-        caller: () => (batch === 1 ? () => store.append(entry) : () => store.appendBatch(entries)),
+        caller: () => (batch === 1 ? () => log.append(entry) : () => log.appendBatch(entries)),
         acknowledged: () => {},
       };
     },
-    close: async () => await open?.store.close(),
+    close: () => current.close(),
   };
 }

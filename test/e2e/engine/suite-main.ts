@@ -1,5 +1,5 @@
 /**
- * `npm run e2e:redis-suite -- SOURCES [UNIT…] [--without PATTERN]`: runs Redis' own tests against a plain server, a worker that leads and one that does
+ * `npm run e2e -- redis-suite SOURCES [UNIT…] [--without PATTERN]`: runs Redis' own tests against a plain server, a worker that leads and one that does
  * not, and lists what passes only on the plain server. SOURCES is a checkout of Redis in the version of the installed server,
  * with `redis-cli` and `redis-benchmark` in its folder `src`. Needs `tclsh`. Exits with 1 if a worker passes less than 95 %.
  *

@@ -1,5 +1,5 @@
 /**
- * `npm run e2e:hosts [IPv4|IPv6|names …]`, as root: the cluster of docs/guides/several-hosts.md, made by the commands of the
+ * `npm run e2e -- hosts [IPv4|IPv6|names …]`, as root: the cluster of docs/guides/several-hosts.md, made by the commands of the
  * guide on hosts that are network namespaces. A program writes while hosts are cut off and move.
  */
 import assert from 'node:assert/strict';

@@ -3,17 +3,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import createKeyValueStore from '../../../src/kv/store/machine.ts';
 import { Entry } from '../../../src/machine/entry.ts';
-import { keyValueWorkload, valueBytesFor } from '../../../src/tools/load/workload.ts';
+import { keyValueWorkload } from '../../../src/tools/load/workload.ts';
 
 test('the same number gives the same command, another number another', () => {
   const command = keyValueWorkload(64);
   assert.deepEqual(keyValueWorkload(64)(12_345), command(12_345));
   const texts = Array.from({ length: 25_000 }, (_, sequence) => command(sequence).toString('latin1'));
   assert.equal(new Set(texts).size, texts.length);
-});
-
-test('whole commands have the size that was asked for', () => {
-  for (const bytes of [64, 256, 65_536]) assert.equal(keyValueWorkload(valueBytesFor(bytes))(7).length, bytes);
 });
 
 test('the store takes them', () => {

@@ -5,7 +5,7 @@
 import { mkdir } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { buildSqlite } from './build.ts';
+import { buildSqlite } from './build-sqlite.ts';
 import { GroupedStore, type StoreKind, Unavailable } from './store.ts';
 
 const require = createRequire(import.meta.url);

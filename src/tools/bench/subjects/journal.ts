@@ -7,8 +7,22 @@ import type { Calls, Subject } from '../../load/subject.ts';
 import { keyValueWorkload } from '../../load/workload.ts';
 import { Written } from './written.ts';
 
-/** Old entries are dropped this often if they are not read back, so that a long load does not fill the disk. */
 const TRIM_MILLIS = 50;
+
+/**
+ * Keeps dropping the entries before `keepFrom()`, so that a long load does not fill the disk, and the log reuses its
+ * files as in production. Returns the function that stops it.
+ */
+export function startTrimming(log: DurableLog, keepFrom = (): number => log.lastIndex): () => Promise<void> {
+  let trimming = Promise.resolve();
+  const timer = setInterval(() => {
+    trimming = log.truncatePrefix(keepFrom());
+  }, TRIM_MILLIS);
+  return () => {
+    clearInterval(timer);
+    return trimming;
+  };
+}
 
 export interface JournalOptions {
   /** Where to create the temporary directory of the log. */
@@ -28,13 +42,9 @@ export async function journalSubject({ parentDirectory, allowBuffered, verify }:
     await remove();
     throw error;
   }
-  let trimming = Promise.resolve();
   /** The last entry that the reader has, if there is one. */
   let readIndex = Number.POSITIVE_INFINITY;
-  const trim = (): void => {
-    trimming = log.truncatePrefix(Math.min(log.lastIndex, readIndex));
-  };
-  const timer = verify ? undefined : setInterval(trim, TRIM_MILLIS);
+  const stopTrimming = verify ? null : startTrimming(log, () => Math.min(log.lastIndex, readIndex));
   const written = new Written();
   const { directIo, writeMode } = log.stats();
   return {
@@ -87,8 +97,7 @@ export async function journalSubject({ parentDirectory, allowBuffered, verify }:
       return { of: 'entries', acknowledged: acknowledgements.count, found, inSnapshot: 0 };
     },
     async close() {
-      clearInterval(timer);
-      await trimming;
+      await stopTrimming?.();
       await log.close();
       await remove();
     },

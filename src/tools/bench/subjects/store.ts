@@ -1,4 +1,4 @@
-/** The interface of all stores in the journal benchmark: append bytes, and learn when they are on disk. */
+/** The interface of the embedded stores of `bench --against`: append bytes, and learn when they are on disk. */
 export interface Store {
   /** Appends an entry and resolves when it is durable. */
   append(entry: Uint8Array): Promise<unknown>;

@@ -1,17 +1,17 @@
 /**
- * `npm run bench:tls [ROUNDS]`: what TLS costs of the throughput with 1,000 writes in flight. Three clusters of three scribes and a
+ * `npm run bench -- tls [ROUNDS]`: what TLS costs of the throughput with 1,000 writes in flight. Three clusters of three scribes and a
  * worker are measured in turn: without certificates, the same with `ws`, and with certificates. The second tells what the library
  * costs from what encryption does. Ends with 1 if TLS costs more than 15 %.
  */
 import assert from 'node:assert/strict';
-import { median } from '../../src/base/median.ts';
-import { Client } from '../../src/client/client.ts';
-import { describeTransport } from '../../src/links/links.ts';
-import { Cluster, type ClusterOptions } from '../../src/tools/cluster/cluster.ts';
-import { commandTarget } from '../../src/tools/load/command-target.ts';
-import { totalCpuSeconds } from '../../src/tools/load/cpu.ts';
-import { runLoad } from '../../src/tools/load/load.ts';
-import { keyValueWorkload } from '../../src/tools/load/workload.ts';
+import { median } from '../src/base/median.ts';
+import { Client } from '../src/client/client.ts';
+import { describeTransport } from '../src/links/links.ts';
+import { Cluster, type ClusterOptions } from '../src/tools/cluster/cluster.ts';
+import { commandTarget } from '../src/tools/load/command-target.ts';
+import { totalCpuSeconds } from '../src/tools/load/cpu.ts';
+import { runLoad } from '../src/tools/load/load.ts';
+import { keyValueWorkload } from '../src/tools/load/workload.ts';
 
 const MAX_COST = 0.15;
 const VALUE_BYTES = 256;

@@ -1,16 +1,16 @@
 /**
- * `npm run bench:redis [ROUNDS]`: `redis-benchmark` against a cluster with Redis servers, in turn with a plain server that fsyncs
+ * `npm run bench -- redis [ROUNDS]`: `redis-benchmark` against a cluster with Redis servers, in turn with a plain server that fsyncs
  * every write, and with that server behind a relay that only passes bytes on. Then the gap in writes when the leader is killed.
  */
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
-import { median } from '../../../src/base/median.ts';
-import { Cluster } from '../../../src/tools/cluster/cluster.ts';
-import { runCommand } from '../../../src/tools/cluster/command.ts';
-import { freePorts } from '../../../src/tools/cluster/ports.ts';
-import { until } from '../../../src/tools/cluster/until.ts';
-import { RedisClient } from '../../harness/redis-client.ts';
-import { portOf, roles, sameState, startPlainServer, withEngine } from './servers.ts';
+import { median } from '../src/base/median.ts';
+import { Cluster } from '../src/tools/cluster/cluster.ts';
+import { runCommand } from '../src/tools/cluster/command.ts';
+import { freePorts } from '../src/tools/cluster/ports.ts';
+import { until } from '../src/tools/cluster/until.ts';
+import { portOf, roles, sameState, startPlainServer, withEngine } from '../test/e2e/engine/servers.ts';
+import { RedisClient } from '../test/harness/redis-client.ts';
 
 const COMMANDS = ['SET', 'GET', 'LPUSH', 'HSET'];
 const LOADS = [

@@ -1,16 +1,14 @@
 /**
- * Microbenchmarks of the code that runs for every batch or entry: checksums, encoding, decoding, and the promises of
- * appends. Use them to find out why a larger benchmark changed; alone, these figures mean little.
- *
- *   node dist/bench/micro/hot-paths.js
+ * `npm run bench -- micro`: times the code that runs for every batch or entry: checksums, encoding, decoding, and the
+ * promises of appends. Use it to find out why a larger benchmark changed; alone, these figures mean little.
  */
 import { Bench } from 'tinybench';
-import { crc32c } from '../../src/addon/addon.ts';
-import { PendingAppends } from '../../src/storage/pending-appends.ts';
-import { decodeBatch, encodeBatch } from '../../src/wire/batch/batch.ts';
-import { BatchCursor } from '../../src/wire/batch/batch-cursor.ts';
-import { BatchStage } from '../../src/wire/batch/batch-stage.ts';
-import { EntryWriter } from '../../src/wire/batch/entries.ts';
+import { crc32c } from '../src/addon/addon.ts';
+import { PendingAppends } from '../src/storage/pending-appends.ts';
+import { decodeBatch, encodeBatch } from '../src/wire/batch/batch.ts';
+import { BatchCursor } from '../src/wire/batch/batch-cursor.ts';
+import { BatchStage } from '../src/wire/batch/batch-stage.ts';
+import { EntryWriter } from '../src/wire/batch/entries.ts';
 
 const COUNT = 1000;
 const entry = Buffer.alloc(128, 'entry ');

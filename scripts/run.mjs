@@ -1,0 +1,36 @@
+#!/usr/bin/env node
+/**
+ * `npm run bench -- NAME` and `npm run e2e -- NAME`: builds the checkout, then runs the program of this name with the
+ * remaining arguments. Without a known name it lists the names.
+ */
+import { spawnSync } from 'node:child_process';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { ROOT } from './steps.mjs';
+
+/** For each npm script: name, file under dist/, and what it does. */
+const PROGRAMS = {
+  bench: [
+    ['failover', 'bench/failover.js', 'how long writes stop when the leader is killed or frozen'],
+    ['tls', 'bench/tls.js', 'what TLS costs of the throughput'],
+    ['redis', 'bench/redis.js', 'Redis behind the log, beside a plain Redis that fsyncs every write'],
+    ['micro', 'bench/micro.js', 'the code that runs for each batch or entry'],
+  ],
+  e2e: [
+    ['hosts', 'test/e2e/hosts/main.js', 'the guide for several hosts, in network namespaces (as root)'],
+    ['upgrade', 'test/e2e/upgrade-main.js', 'a running cluster, from another version to this one and back'],
+    ['install', 'test/e2e/install-main.js', 'the package, from an empty folder to the first durable append'],
+    ['redis-suite', 'test/e2e/engine/suite-main.js', "Redis' own tests against a cluster"],
+  ],
+};
+
+const [script, wanted] = process.argv.splice(2, 2);
+const [, file] = PROGRAMS[script].find(([name]) => name === wanted) ?? [];
+if (file === undefined) {
+  const lines = PROGRAMS[script].map(([name, , summary]) => `  ${name.padEnd(12)} ${summary}`);
+  console.error(`usage: npm run ${script} -- NAME [ARGUMENT …]\n${lines.join('\n')}`);
+  process.exit(2);
+}
+const setup = spawnSync(process.execPath, [join(ROOT, 'scripts', 'setup.mjs')], { stdio: 'inherit' });
+if (setup.status !== 0) process.exit(1);
+await import(pathToFileURL(join(ROOT, 'dist', file)).href);
