@@ -4,6 +4,7 @@
  * client does; nobody tells it.
  */
 
+import { median } from '../../src/base/median.ts';
 import { Client } from '../../src/client/client.ts';
 import { encodeCommand } from '../../src/kv/store/entry-codec.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
@@ -112,5 +113,5 @@ export async function writeGaps(cluster: Cluster, loss: Loss, rounds: number): P
 /** `median`, `max` and all of them, in whole milliseconds. */
 export function describeGaps(loss: Loss, gaps: readonly number[]): string {
   const sorted = gaps.map(Math.round).toSorted((left, right) => left - right);
-  return `${loss.name}: median ${sorted[sorted.length >> 1]} ms, max ${sorted.at(-1)} ms of ${sorted.join(', ')}`;
+  return `${loss.name}: median ${median(sorted)} ms, max ${sorted.at(-1)} ms of ${sorted.join(', ')}`;
 }

@@ -1,4 +1,5 @@
 /** What a cluster did in the last minutes, as lines over time. Made from what each server remembers of itself. */
+import { median } from '../../base/median.ts';
 import type { Activity } from '../../status/event-history.ts';
 import type { WorkerStatus } from '../../status/status.ts';
 import { answered, type ScribeReport } from './cluster-status.ts';
@@ -27,8 +28,6 @@ function joined(lists: readonly Numbers[], join: (values: Numbers) => number | n
   return Array.from({ length }, (_, at) => join(lists.flatMap((list) => list.at(at - length) ?? [])));
 }
 
-const middle = (values: Numbers): number | null =>
-  values.toSorted((one, other) => one - other)[Math.floor(values.length / 2)] ?? null;
 const largest = (values: Numbers): number | null => Math.max(0, ...values) || null;
 
 /** Fills the beginning of the shorter lines, so that all have a value for each interval. */
@@ -54,7 +53,7 @@ export function chartsOf(scribes: readonly ScribeReport[], workers: readonly Wor
   const length = Math.max(0, ...[...written, ...led].map(({ amounts }) => amounts.length));
   const entries = joined(
     written.map(({ amounts }) => amounts),
-    (values) => (middle(values) ?? 0) / seconds,
+    (values) => (median(values) ?? 0) / seconds,
   );
   const percentile = (name: string, of: (activity: Activity) => Numbers): Line => ({
     name,

@@ -1,16 +1,10 @@
 /** Medians, and how far they can be trusted. */
+import { median } from '../../base/median.ts';
 
-/** Returns NaN if there are no figures. */
-export function median(figures: readonly number[]): number {
-  const sorted = figures.toSorted((left, right) => left - right);
-  const middle = sorted.length / 2;
-  return ((sorted[Math.ceil(middle) - 1] ?? Number.NaN) + (sorted[Math.floor(middle)] ?? Number.NaN)) / 2;
-}
-
-/** Half of the figures differ from their median by more than this part of it. */
+/** Half of the figures differ from their median by more than this part of it. 0 without any. */
 export function spread(figures: readonly number[]): number {
   const middle = median(figures);
-  return median(figures.map((figure) => Math.abs(figure - middle))) / middle;
+  return middle === null ? 0 : median(figures.map((figure) => Math.abs(figure - middle)))! / middle;
 }
 
 export interface Range {
@@ -39,7 +33,7 @@ export function rangeOfMedian(figures: readonly number[]): Range {
     skipped += 1;
   }
   return {
-    median: median(sorted),
+    median: median(sorted) ?? Number.NaN,
     min: skipped === 0 ? Number.NEGATIVE_INFINITY : sorted[skipped - 1]!,
     max: skipped === 0 ? Number.POSITIVE_INFINITY : sorted[count - skipped]!,
   };

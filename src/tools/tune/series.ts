@@ -1,9 +1,10 @@
 /** Measures one load again and again in short windows, and keeps the medians. */
 
+import { median } from '../../base/median.ts';
 import { failedCalls } from '../bench/report.ts';
 import type { Latencies } from '../load/latencies.ts';
 import type { Recorded } from '../load/recorder.ts';
-import { median, spread } from './figures.ts';
+import { spread } from './figures.ts';
 import type { Point } from './load-choice.ts';
 import type { Load, Setting } from './subject.ts';
 
@@ -35,7 +36,7 @@ export class Series {
 
   /** Of all windows, so that it shows every disturbance. 0 without any. */
   get spread(): number {
-    return this.#windows.length === 0 ? 0 : spread(this.throughputs);
+    return spread(this.throughputs);
   }
 
   /** Null without a window in which calls were answered and none failed: a load with errors is no result. */
@@ -43,10 +44,10 @@ export class Series {
     const counting = this.#counting;
     if (counting.length === 0) return null;
     const middle = (percentile: keyof Latencies): number =>
-      median(counting.map(({ latencyMicros }) => latencyMicros[percentile]));
+      median(counting.map(({ latencyMicros }) => latencyMicros[percentile]))!;
     return {
       ...this.load,
-      throughput: median(counting.map(({ throughput }) => throughput)),
+      throughput: median(counting.map(({ throughput }) => throughput))!,
       latencyMicros: {
         p50: middle('p50'),
         p90: middle('p90'),

@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { median } from '../../../src/base/median.ts';
 import { MAX_CATCH_UP_READS } from '../../../src/core/limits.ts';
 import { type Cores, realCores } from '../cores.ts';
 import { loadPatched } from '../mutants/patched-core.ts';
@@ -22,7 +23,7 @@ function medianOf(cores: Cores): number {
     assert.ok(outcome.reads > 50, `${outcome.reads} reads are not far`);
     return outcome.millis;
   });
-  return times.sort((left, right) => left - right)[SEEDS / 2] as number;
+  return median(times)!;
 }
 
 test(`P15: over links with latency a worker far behind arrives about ${MAX_CATCH_UP_READS} times sooner than by one read at a time`, async () => {

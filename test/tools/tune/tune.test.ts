@@ -1,8 +1,9 @@
 /** What `tune` concludes from figures: made-up ones, so that the right answer is known. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { median } from '../../../src/base/median.ts';
 import { diskInWords } from '../../../src/tools/tune/disk-words.ts';
-import { median, rangeOfMedian } from '../../../src/tools/tune/figures.ts';
+import { rangeOfMedian } from '../../../src/tools/tune/figures.ts';
 import { type Goal, keeps, parseGoal } from '../../../src/tools/tune/goal.ts';
 import { chooseLoad, contendersOf, frontierOf, isFarBeyond, type Point } from '../../../src/tools/tune/load-choice.ts';
 import { loadsFor } from '../../../src/tools/tune/loads.ts';
@@ -85,12 +86,12 @@ describe('tune', () => {
 
   test('knows how far a median can be trusted', () => {
     assert.equal(median([3, 1, 2]), 2);
-    assert.equal(median([4, 1, 2, 3]), 2.5);
+    assert.equal(median([4, 1, 2, 3]), 2);
     assert.deepEqual(rangeOfMedian([1, 2, 3, 4, 5]).max, Number.POSITIVE_INFINITY);
-    assert.deepEqual(rangeOfMedian([1, 2, 3, 4, 5, 6]), { median: 3.5, min: 1, max: 6 });
+    assert.deepEqual(rangeOfMedian([1, 2, 3, 4, 5, 6]), { median: 3, min: 1, max: 6 });
     // 20 tosses of a coin show 5 heads or fewer, or as few tails, in 4.1 % of all cases: textbooks give the 6th and 15th.
     const twenty = Array.from({ length: 20 }, (_, at) => at + 1);
-    assert.deepEqual(rangeOfMedian(twenty), { median: 10.5, min: 6, max: 15 });
+    assert.deepEqual(rangeOfMedian(twenty), { median: 10, min: 6, max: 15 });
   });
 
   test('says that defaults are behind only if that is clear', () => {
