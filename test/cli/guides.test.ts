@@ -11,29 +11,41 @@ import { commandsIn, compile, programsIn, ROOT, runProgram, runShell, startShell
 import { firstLine, start, temporary } from './program.ts';
 
 const folder = temporary();
+const [counter = '', ...counterClients] = programsIn('docs/guides/state-machine.md');
 const PROGRAMS = {
+  'embedded-journal': programsIn('docs/guides/embedded-journal.md').join('\n'),
   'job-queue': programsIn('docs/guides/job-queue.md').join('\n'),
   'named-logs': programsIn('docs/guides/named-logs.md').join('\n'),
+  'state-machine': counterClients.join('\n'),
 };
-const MACHINES = { 'job-queue': join(folder.path, 'job-queue.js'), 'named-logs': 'scriptorium/logs' };
 let basePort = 0;
 
 before(async () => {
   basePort = await reservePortBlock();
   const queue = readFileSync(join(ROOT, 'examples', 'job-queue.ts'), 'utf8');
   const guides = Object.entries(PROGRAMS).map(([name, program]) => [`${name}-guide`, program]);
-  await compile(folder.path, basePort, { 'job-queue': queue, ...Object.fromEntries(guides) });
+  await compile(folder.path, basePort, { counter, 'job-queue': queue, ...Object.fromEntries(guides) });
 });
 after(() => folder.remove());
 
-for (const name of ['job-queue', 'named-logs'] as const)
+async function printsWhatItPromises(name: keyof typeof PROGRAMS): Promise<void> {
+  const promised = [...PROGRAMS[name].matchAll(/\/\/ → (.*)$/gm)].map(([, line]) => line);
+  assert.deepEqual((await runProgram(folder.path, `${name}-guide`)).trimEnd().split('\n'), promised);
+}
+
+test('embedded-journal.md does what it says', () => printsWhatItPromises('embedded-journal'));
+
+for (const [name, directory, machine] of [
+  ['job-queue', 'jobs', join(folder.path, 'job-queue.js')],
+  ['named-logs', 'logs', 'scriptorium/logs'],
+  ['state-machine', 'counter', join(folder.path, 'counter.js')],
+] as const)
   test(`${name}.md does what it says`, { timeout: 120_000 }, async () => {
-    const flags = ['--dir', join(folder.path, name), '--base-port', String(basePort), '--scribes', '1'];
-    const dev = start('dev', ...flags, '--machine', MACHINES[name]);
+    const flags = ['--dir', join(folder.path, directory), '--base-port', String(basePort), '--scribes', '1'];
+    const dev = start('dev', ...flags, '--machine', machine);
     try {
       await firstLine(dev);
-      const promised = [...PROGRAMS[name].matchAll(/\/\/ → (.*)$/gm)].map(([, line]) => line);
-      assert.deepEqual((await runProgram(folder.path, `${name}-guide`)).trimEnd().split('\n'), promised);
+      await printsWhatItPromises(name);
     } finally {
       dev.kill('SIGTERM');
       await once(dev, 'close');

@@ -1,4 +1,4 @@
-/** Runs one load on a system and reports the results as JSON. The schema is documented in docs/guides/benchmarking.md. */
+/** Runs one load on a system and reports the results as JSON. See docs/reference/report-formats.md. */
 
 import { totalCpuSeconds } from '../load/cpu.ts';
 import { type LoadOptions, runLoad, type Target } from '../load/load.ts';

@@ -9,7 +9,7 @@ import { type BenchReport, measureTarget, type WorkloadName } from './report.ts'
 
 export const RUN_SCHEMA = 3;
 
-/** The result of `scriptorium bench`. The schema is documented in docs/guides/benchmarking.md. */
+/** The result of `scriptorium bench`. The schema is documented in docs/reference/report-formats.md. */
 export interface BenchRun {
   readonly schema: typeof RUN_SCHEMA;
   readonly steps: readonly BenchReport[];
