@@ -161,6 +161,13 @@ async function compileTypeScript(toRun) {
   else run('compiling TypeScript', process.execPath, args);
 }
 
+/** Puts the pages' style beside their compiled scripts. A current copy is left alone: a server may be reading it. */
+function copyStyle() {
+  const [source, copy] = [ROOT, join(ROOT, 'dist')].map((root) => join(root, 'src', 'web', 'browser', 'style.css'));
+  const style = readFileSync(source);
+  if (!existsSync(copy) || !style.equals(readFileSync(copy))) writeFileSync(copy, style);
+}
+
 /** Deletes what was compiled from sources that are gone, so that nothing loads it and no package contains it. */
 function deleteLeftovers() {
   for (const folder of ['src', 'bench', 'examples', 'test']) {
@@ -220,6 +227,7 @@ await runScript(() =>
     await buildNative();
     if (!toRun) await buildSimulatedEngine();
     await compileTypeScript(toRun);
+    copyStyle();
     deleteLeftovers();
   }),
 );

@@ -1,11 +1,9 @@
 /** The dashboard as a browser shows it, served by the admin server from made-up figures. */
 import assert from 'node:assert/strict';
-import { rmSync } from 'node:fs';
 import { test } from 'node:test';
 import { startAdminServer } from '../../src/admin/admin-server.ts';
 import type { OverviewText } from '../../src/operator/monitor/overview-text.ts';
-import { missing, runCommand } from '../../src/tools/cluster/command.ts';
-import { temporary } from '../cli/program.ts';
+import { NEEDS_BROWSER, withPage } from '../harness/browser.ts';
 
 const MARKUP = '<img src=x onerror="document.title=1">';
 
@@ -30,39 +28,27 @@ const FIGURES: OverviewText = {
   events: [{ kind: 'leader', ageMillis: 60_000, ago: '1 min', text: 'w2 leads instead of w1' }],
 };
 
-test('a browser shows the figures, the charts and the events, and takes no text for markup', {
-  skip: missing('chromium'),
-}, async () => {
-  const folder = temporary();
-  const server = await startAdminServer({
-    host: '127.0.0.1',
-    port: 0,
-    whyNotReady: () => null,
-    status: () => ({}),
-    metrics: () => '',
-    cluster: async () => FIGURES,
-  });
-  try {
-    const { stdout } = await runCommand(
-      'chromium',
-      ...[
-        '--headless',
-        '--no-sandbox',
-        '--disable-gpu',
-        `--user-data-dir=${folder.path}`,
-        '--virtual-time-budget=2000',
-      ],
-      '--dump-dom',
-      `http://${server.address}/`,
-    );
-    const shown = stdout.replace(/<(script|style)>[\s\S]*?<\/\1>/g, '');
-    assert.match(shown, /Leader<\/div><div class="value">w2<\/div><div class="note">since .*for 1 min</);
-    assert.match(shown, /<td class="state">slow: &lt;img/);
-    assert.match(shown, /w2 leads instead of w1<\/span>/);
-    assert.equal(shown.match(/<canvas/g)?.length, 3);
-    assert.doesNotMatch(shown, /<img/);
-  } finally {
-    await server.close();
-    rmSync(folder.path, { recursive: true, force: true, maxRetries: 5 });
-  }
-});
+test(
+  'a browser shows the figures, the charts and the events, and takes no text for markup',
+  NEEDS_BROWSER,
+  async (context) => {
+    const server = await startAdminServer({
+      host: '127.0.0.1',
+      port: 0,
+      whyNotReady: () => null,
+      status: () => ({}),
+      metrics: () => '',
+      cluster: async () => FIGURES,
+    });
+    context.after(() => server.close());
+    await withPage(async (page) => {
+      await page.goto(`http://${server.address}/`);
+      await page.locator('#delays canvas').waitFor();
+      assert.match((await page.locator('.figure').first().textContent())!, /^Leaderw2since .*for 1 min$/);
+      assert.equal(await page.locator('#scribes .state').textContent(), `slow: ${MARKUP}`);
+      assert.equal(await page.locator('#events span').textContent(), 'w2 leads instead of w1');
+      assert.equal(await page.locator('canvas').count(), 3);
+      assert.equal(await page.locator('img').count(), 0);
+    });
+  },
+);

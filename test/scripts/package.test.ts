@@ -55,6 +55,11 @@ describe('the npm package', () => {
     );
   });
 
+  test('has the scripts and the style of its pages', () => {
+    for (const name of ['dashboard.js', 'report.js', 'plots.js', 'style.css'])
+      assert.ok(files.has(`dist/src/web/browser/${name}`), name);
+  });
+
   test('has every source that the addon is compiled from', () => {
     const named = [...read('binding.gyp').matchAll(/'(native\/[^']+\.cc)'/g)].map(([, path]) => path!);
     const sources = filesFrom(named, [/^#include "([^"]+)"/gm], 'native');

@@ -144,7 +144,7 @@ function checkPurity(files: readonly SourceFile[]): string[] {
 /** Time and chance come from one file each. */
 function checkSources(files: readonly SourceFile[]): string[] {
   const breaches: string[] = [];
-  for (const file of files.filter(({ path }) => !path.startsWith(OUTSIDE_OF_SERVERS))) {
+  for (const file of files.filter(({ path }) => !OUTSIDE_OF_SERVERS.some((folder) => path.startsWith(folder)))) {
     const usesClock =
       /\bDate\s*\.\s*now\b|\bnew\s+Date\s*\(\s*\)|\bperformance\s*\.\s*now\b|\bhrtime\b|\bbootMillis\b/.test(file.code);
     if (usesClock && !CLOCK_FILES.includes(file.path)) breaches.push(`${file.path}: reads a clock`);

@@ -101,8 +101,8 @@ export const IMPORTED_BY_ALL: readonly string[] = ['errors.ts', 'core/limits.ts'
 
 /** The only files of src/ that may ask for the time or for chance; the addon has the clock that the first of them reads. */
 export const CLOCK_FILES: readonly string[] = ['base/clock.ts', 'addon/addon.ts'];
-/** The tools measure and disturb real processes from outside, so they may read clocks and draw lots themselves. */
-export const OUTSIDE_OF_SERVERS = 'tools/';
+/** Tools and browsers watch or disturb real processes from outside, so they may read clocks and draw lots themselves. */
+export const OUTSIDE_OF_SERVERS: readonly string[] = ['tools/', 'web/browser/'];
 export const RANDOM_FILES: readonly string[] = ['base/random.ts'];
 
 /** Words this project has another word for, and the other word. They are looked for in the parts of identifiers. */
@@ -207,6 +207,7 @@ export const STANDARD_PHRASES = /\b(at least|at most|in doubt)\b/g;
 /** Where a word of WORDS is somebody else's name: `file` (a prefix under src/) may use `word`. */
 export const WORDS_OF_OTHERS: readonly { readonly file: string; readonly word: string; readonly because: string }[] = [
   { file: 'cli/program.ts', word: 'err', because: "commander's own name for its standard error" },
+  { file: 'web/browser/', word: 'ctx', because: "uPlot's own name for the context of its canvas" },
   { file: 'redis/', word: 'replica', because: "Redis' own name for a server that is fed" },
   { file: 'kv/', word: 'master', because: "Redis' own name for the role in INFO replication" },
   { file: 'kv/', word: 'slave', because: "Redis' own name for the role in INFO replication" },

@@ -1,7 +1,7 @@
 /** Says in sentences what a run has found: how fast, compared with the disk, what limits it, and what would help. */
 import { formatCount, formatFailures, formatMicros, formatShare } from '../../base/format.ts';
 import { median } from '../../base/median.ts';
-import { formatClock } from '../../web/report-page.ts';
+import { formatClock } from '../../web/browser/data.ts';
 import type { ReadBack } from '../load/readback.ts';
 import { outliersOf } from './outliers.ts';
 import { type BenchReport, failedCalls } from './report.ts';

@@ -1,6 +1,7 @@
 /** Draws a run as one HTML page: the findings in sentences, the charts, and the figures. */
 import { formatFailures, formatMicros } from '../../base/format.ts';
-import { type Chart, formatClock, namedTicks, type Page, pageOf, type Table, timeAxis } from '../../web/report-page.ts';
+import { type Chart, formatClock } from '../../web/browser/data.ts';
+import { namedTicks, type Page, pageOf, type Table, timeAxis } from '../../web/report-page.ts';
 import type { Latencies } from '../load/latencies.ts';
 import { callersOf, findingsOf, nameOf } from './findings.ts';
 import { outliersOf } from './outliers.ts';

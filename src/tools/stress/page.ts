@@ -2,7 +2,8 @@
 
 import { formatCount, formatMicros, formatShare, formatSpan } from '../../base/format.ts';
 import { median } from '../../base/median.ts';
-import { type Chart, formatClock, pageOf, timeAxis } from '../../web/report-page.ts';
+import { type Chart, formatClock } from '../../web/browser/data.ts';
+import { pageOf, timeAxis } from '../../web/report-page.ts';
 import { costsOf, explainSlowCalls, meaningOf } from './fault-costs.ts';
 import type { StressResult } from './run.ts';
 import { RECOVERY, type SlowShare, slowestCallsOf } from './slowest-calls.ts';

@@ -1,6 +1,7 @@
 /** Draws the results of tuning: throughput against latency, throughput against calls, and a heat map of all loads. */
 import { formatCount } from '../../base/format.ts';
-import { type Chart, pageOf, type Table } from '../../web/report-page.ts';
+import type { Chart } from '../../web/browser/data.ts';
+import { pageOf, type Table } from '../../web/report-page.ts';
 import { frontierOf, type Point } from './load-choice.ts';
 import type { TuneReport } from './tune.ts';
 import { codeOf, latency, settingInWords, summaryOf, unitOf, workerCommandOf } from './words.ts';

@@ -1,15 +1,12 @@
 /** What a run is turned into: lines for a terminal, findings, a page that draws its charts, and an interval log. */
 import assert from 'node:assert/strict';
-import { rmSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { HistogramLogReader } from 'hdr-histogram-js';
 import { describeRun } from '../../../src/cli/bench-table.ts';
 import { findingsOf } from '../../../src/tools/bench/findings.ts';
 import { intervalLogOf } from '../../../src/tools/bench/interval-log.ts';
 import { runPageOf } from '../../../src/tools/bench/run-page.ts';
-import { missing, runCommand } from '../../../src/tools/cluster/command.ts';
-import { temporary } from '../../cli/program.ts';
+import { NEEDS_BROWSER, withPage } from '../../harness/browser.ts';
 import { madeUpRun, stagesWith } from './made-up-run.ts';
 
 const one = { outstanding: 1, callsPerSecond: 100, millis: [0.4, 0.4, 0.4] };
@@ -48,38 +45,29 @@ test('an interval log holds every call, and other tools can read it', () => {
   );
 });
 
-/** Tells for each chart how many pixels each of its series has coloured. */
-const COUNT_PIXELS = `<script>
-const pixelsOf = (plot, colour) => {
-  const [red, green, blue] = [1, 3, 5].map((at) => parseInt(colour.slice(at, at + 2), 16));
-  const { data } = plot.ctx.getImageData(0, 0, plot.ctx.canvas.width, plot.ctx.canvas.height);
-  let count = 0;
-  for (let at = 0; at < data.length; at += 4) if (data[at] === red && data[at + 1] === green && data[at + 2] === blue) count += 1;
-  return count;
-};
-setTimeout(() => {
-  const drawn = plots.map((plot) => plot.series.slice(1).map((series, at) => [series.label, pixelsOf(plot, COLOURS[at])]));
-  document.body.textContent = 'DRAWN' + JSON.stringify(drawn) + 'END';
-}, 500);
-</script>`;
-
-test('a browser draws every series of every chart', { skip: missing('chromium') }, async () => {
-  const folder = temporary();
-  try {
-    const page = join(folder.path, 'page.html');
-    writeFileSync(page, runPageOf(madeUpRun(one, many)).replace('</body>', `${COUNT_PIXELS}</body>`));
-    const flags = ['--headless', '--no-sandbox', '--disable-gpu', `--user-data-dir=${join(folder.path, 'browser')}`];
-    const { stdout, stderr } = await runCommand(
-      'chromium',
-      ...flags,
-      '--window-size=1280,1600',
-      '--virtual-time-budget=2000',
-      '--dump-dom',
-      `file://${page}`,
+test('a browser draws every series of every chart', NEEDS_BROWSER, () =>
+  withPage(async (page) => {
+    await page.setContent(runPageOf(madeUpRun(one, many)));
+    await page.locator('figure:last-of-type canvas').waitFor();
+    // For each chart: the series in its legend, and how many pixels of its canvas have the colour of each.
+    const charts = await page.locator('.plot').evaluateAll((plots) =>
+      plots.map((plot) => {
+        const canvas = plot.querySelector('canvas');
+        const pixels = new Uint32Array(
+          canvas.getContext('2d').getImageData(0, 0, canvas.width, canvas.height).data.buffer,
+        );
+        return [...plot.querySelectorAll('.u-series:not(:first-child) .u-marker')].map(({ style, nextSibling }) => {
+          const [red, green, blue] = (style.backgroundColor || style.borderColor).match(/\d+/g).map(Number);
+          const colour = red | (green << 8) | (blue << 16);
+          return {
+            name: nextSibling.textContent,
+            count: pixels.filter((pixel) => (pixel & 0xffffff) === colour).length,
+          };
+        });
+      }),
     );
-    const charts: [string, number][][] = JSON.parse(/DRAWN(.*)END/.exec(stdout)?.[1] ?? `"${stderr.length}"`);
     assert.deepEqual(
-      charts.map((series) => series.map(([name]) => name)),
+      charts.map((series) => series.map(({ name }) => name)),
       [
         ['1 at a time', '512 at once', 'the disk alone'],
         ['1 at a time', '512 at once'],
@@ -88,8 +76,6 @@ test('a browser draws every series of every chart', { skip: missing('chromium') 
         ['syncs'],
       ],
     );
-    for (const [name, pixels] of charts.flat()) assert.ok(pixels > 100, `${name} has ${pixels} pixels`);
-  } finally {
-    rmSync(folder.path, { recursive: true, force: true, maxRetries: 5 });
-  }
-});
+    for (const { name, count } of charts.flat()) assert.ok(count > 100, `${name} has ${count} pixels`);
+  }),
+);

@@ -13,7 +13,7 @@ import { runStress, type StressResult } from '../../../tools/stress/run.ts';
 import { joinCluster } from '../../../tools/stress/running-cluster.ts';
 import type { Target } from '../../../tools/stress/target.ts';
 import type { FaultRecord } from '../../../tools/stress/timeline.ts';
-import { formatClock } from '../../../web/report-page.ts';
+import { formatClock } from '../../../web/browser/data.ts';
 import { defineCommand } from '../../command.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
 import { badOption, choice, choices, integer, path, type Settings } from '../../options/options.ts';
