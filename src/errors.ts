@@ -133,7 +133,11 @@ export const ERRORS = {
     false,
     'Another process has this directory open, named by pid, or a killed one still writes to it after two minutes.',
   ),
-  NEWER_FORMAT: row('not-executed', false, 'The directory was written by a newer format; upgrade this program.'),
+  UNSUPPORTED_FORMAT: row(
+    'not-executed',
+    false,
+    'This version does not read the format of the files; use the version that wrote them.',
+  ),
   CORRUPT: row('not-executed', false, 'A record that was durable fails its checksum; file and offset are named.'),
   UNCERTAIN_TAIL: row(
     'not-executed',

@@ -22,7 +22,7 @@ enum class Code : uint8_t {
   kWrongIdentity,
   kLocked,
   kStillWritten,  // The kernel still writes data of a killed process to this directory. Try again later.
-  kNewerFormat,
+  kUnsupportedFormat,
   kCorrupt,
   kUncertainTail,
   kNoDirectIo,
@@ -59,8 +59,8 @@ constexpr const char* CodeName(Code code) {
       return "LOCKED";
     case Code::kStillWritten:
       return "STILL_WRITTEN";
-    case Code::kNewerFormat:
-      return "NEWER_FORMAT";
+    case Code::kUnsupportedFormat:
+      return "UNSUPPORTED_FORMAT";
     case Code::kCorrupt:
       return "CORRUPT";
     case Code::kUncertainTail:

@@ -74,10 +74,11 @@ Status WalkRecords(std::span<const uint8_t> block, const BlockHeader& header,
       case RecordType::kMovedBatch:
         break;
       default:
-        return Status(Code::kNewerFormat, "record type " + std::to_string(bytes[0]) + " is not known to this build");
+        return Status(Code::kUnsupportedFormat,
+                      "record type " + std::to_string(bytes[0]) + " is not known to this build");
     }
     if (bytes[1] != 0 || Load<uint16_t>(bytes + 2) != 0) {
-      return Status(Code::kNewerFormat, "record flags are not known to this build");
+      return Status(Code::kUnsupportedFormat, "record flags are not known to this build");
     }
     Record record{type, Load<uint64_t>(bytes + 8), Load<uint64_t>(bytes + 16),
                   block.subspan(at + kRecordHeaderBytes, payload_bytes),

@@ -25,6 +25,12 @@ std::string ToHex(const Id128& id) {
   return text;
 }
 
+Status CheckFormatVersion(uint32_t version, const std::string& path) {
+  if (version == kFormatVersion) return Status();
+  return Status(Code::kUnsupportedFormat, path + ": written in format " + std::to_string(version) +
+                                              ", this build reads only format " + std::to_string(kFormatVersion));
+}
+
 std::array<uint8_t, kIdentityBytes> EncodeIdentity(const Identity& identity) {
   std::array<uint8_t, kIdentityBytes> bytes{};
   uint8_t* to = bytes.data();
@@ -46,10 +52,7 @@ Result<Identity> DecodeIdentity(std::span<const uint8_t> bytes, const std::strin
   const uint8_t* at = bytes.data();
   if (Load<uint64_t>(at) != kIdentityMagic) return Status::At(Code::kCorrupt, path, 0, "is not an identity file");
   if (Load<uint32_t>(at + 124) != Crc32c(at, 124)) return Status::At(Code::kCorrupt, path, 0, "fails its checksum");
-  if (const auto version = Load<uint32_t>(at + 8); version > kFormatVersion) {
-    return Status(Code::kNewerFormat, path + ": written by format " + std::to_string(version) +
-                                          ", this build reads up to " + std::to_string(kFormatVersion));
-  }
+  if (Status status = CheckFormatVersion(Load<uint32_t>(at + 8), path); !status.ok()) return status;
   const auto id_bytes = Load<uint32_t>(at + 12);
   if (id_bytes == 0 || id_bytes > kMaxScribeIdBytes)
     return Status::At(Code::kCorrupt, path, 12, "bad scribe id length");

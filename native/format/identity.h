@@ -35,8 +35,11 @@ struct ExpectedIdentity {
   std::optional<Id128> storage_uuid;
 };
 
+// Returns UNSUPPORTED_FORMAT for every version but kFormatVersion.
+Status CheckFormatVersion(uint32_t version, const std::string& path);
+
 std::array<uint8_t, kIdentityBytes> EncodeIdentity(const Identity& identity);
-// Decodes an identity file. Returns NEWER_FORMAT if a newer version wrote the file, and CORRUPT if it is damaged.
+// Decodes an identity file. Returns UNSUPPORTED_FORMAT for another format, and CORRUPT if it is damaged.
 Result<Identity> DecodeIdentity(std::span<const uint8_t> bytes, const std::string& path);
 
 struct LoadedIdentity {

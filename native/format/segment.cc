@@ -15,13 +15,13 @@ constexpr size_t kNumberDigits = 16;
 // New segments are filled with zeros in chunks of this size. Small chunks delay block writes only briefly.
 constexpr size_t kZeroChunkBytes = 256 << 10;
 
-enum class HeaderVerdict { kGood, kBad, kNewer };
-
-HeaderVerdict DecodeSegmentHeader(const uint8_t* at, SegmentHeader* header, uint32_t* version) {
-  if (Load<uint64_t>(at) != kSegmentMagic) return HeaderVerdict::kBad;
-  if (Load<uint32_t>(at + kSegmentHeaderBytes - 4) != Crc32c(at, kSegmentHeaderBytes - 4)) return HeaderVerdict::kBad;
-  *version = Load<uint32_t>(at + 8);
-  if (*version > kFormatVersion) return HeaderVerdict::kNewer;
+Status DecodeSegmentHeader(const uint8_t* at, const std::string& path, SegmentHeader* header) {
+  const auto invalid = [&] {
+    return Status::At(Code::kCorrupt, path, 0, "neither copy of the segment header is valid");
+  };
+  if (Load<uint64_t>(at) != kSegmentMagic) return invalid();
+  if (Load<uint32_t>(at + kSegmentHeaderBytes - 4) != Crc32c(at, kSegmentHeaderBytes - 4)) return invalid();
+  if (Status status = CheckFormatVersion(Load<uint32_t>(at + 8), path); !status.ok()) return status;
   std::memcpy(header->cluster_id.data(), at + 16, 16);
   std::memcpy(header->storage_uuid.data(), at + 32, 16);
   header->number = Load<uint64_t>(at + 48);
@@ -29,16 +29,14 @@ HeaderVerdict DecodeSegmentHeader(const uint8_t* at, SegmentHeader* header, uint
   header->segment_bytes = Load<uint64_t>(at + 64);
   header->alignment = Load<uint32_t>(at + 72);
   header->created_millis = Load<uint64_t>(at + 80);
-  header->version = *version;
   const auto table_bytes = Load<uint32_t>(at + 88);
   header->used_before = table_bytes != 0;
   header->prior_crc = Load<uint32_t>(at + 92);
   const uint32_t alignment = header->alignment;
-  const bool sane =
-      header->segment_bytes >= kMinSegmentBytes && header->segment_bytes <= kMaxSegmentBytes &&
-      alignment >= kSectorBytes && alignment <= kMaxAlignment && (alignment & (alignment - 1)) == 0 &&
-      (table_bytes == 0 || (header->self_contained() && table_bytes == PriorTableBytes(header->segment_bytes)));
-  return sane ? HeaderVerdict::kGood : HeaderVerdict::kBad;
+  const bool sane = header->segment_bytes >= kMinSegmentBytes && header->segment_bytes <= kMaxSegmentBytes &&
+                    alignment >= kSectorBytes && alignment <= kMaxAlignment && (alignment & (alignment - 1)) == 0 &&
+                    (table_bytes == 0 || table_bytes == PriorTableBytes(header->segment_bytes));
+  return sane ? Status() : invalid();
 }
 
 }  // namespace
@@ -83,7 +81,7 @@ std::string JoinPath(const std::string& directory, const std::string& name) { re
 void EncodeSegmentHeader(const SegmentHeader& header, uint8_t* to) {
   std::memset(to, 0, kSegmentHeaderBytes);
   Store<uint64_t>(to, kSegmentMagic);
-  Store<uint32_t>(to + 8, header.version);
+  Store<uint32_t>(to + 8, kFormatVersion);
   Store<uint32_t>(to + 12, kSegmentHeaderBytes);
   std::memcpy(to + 16, header.cluster_id.data(), 16);
   std::memcpy(to + 32, header.storage_uuid.data(), 16);
@@ -104,19 +102,12 @@ Result<ReadSegmentHeader> LoadSegmentHeader(File& file, uint64_t number, const I
   if (Status status = ReadFully(file, bytes.data(), bytes.size(), 0); !status.ok()) return status;
   ReadSegmentHeader result;
   result.copies_differ = std::memcmp(bytes.data(), bytes.data() + kSegmentHeaderBytes, kSegmentHeaderBytes) != 0;
-  uint32_t version = 0;
-  HeaderVerdict verdict = DecodeSegmentHeader(bytes.data(), &result.header, &version);
-  if (verdict == HeaderVerdict::kBad) {
+  Status decoded = DecodeSegmentHeader(bytes.data(), file.path(), &result.header);
+  if (decoded.code() == Code::kCorrupt) {
     result.from_copy = true;
-    verdict = DecodeSegmentHeader(bytes.data() + kSegmentHeaderBytes, &result.header, &version);
+    decoded = DecodeSegmentHeader(bytes.data() + kSegmentHeaderBytes, file.path(), &result.header);
   }
-  if (verdict == HeaderVerdict::kNewer) {
-    return Status(Code::kNewerFormat, file.path() + ": written by format " + std::to_string(version) +
-                                          ", this build reads up to " + std::to_string(kFormatVersion));
-  }
-  if (verdict == HeaderVerdict::kBad) {
-    return Status::At(Code::kCorrupt, file.path(), 0, "neither copy of the segment header is valid");
-  }
+  if (!decoded.ok()) return decoded;
   const SegmentHeader& header = result.header;
   if (header.cluster_id != identity.cluster_id) {
     return Status(Code::kWrongIdentity, file.path() + ": belongs to cluster " + ToHex(header.cluster_id) +

@@ -28,11 +28,7 @@ inline constexpr uint64_t kMinSegmentBytes = kMaxAlignment;
 
 inline constexpr char kPrepareName[] = "prepare.tmp";
 
-// From this format version on, segments begin with the state of all groups and end with a list of their records.
-inline constexpr uint32_t kSelfContainedVersion = 2;
-
 struct SegmentHeader {
-  uint32_t version = kFormatVersion;
   Id128 cluster_id{};
   Id128 storage_uuid{};
   uint64_t number = 0;
@@ -43,11 +39,9 @@ struct SegmentHeader {
   bool used_before = false;  // True if the file was reused, so it may still contain data of an older segment.
   uint32_t prior_crc = 0;    // Checksum of the table that tells old data from new in a reused file.
 
-  bool self_contained() const { return version >= kSelfContainedVersion; }
   // New files reserve room for the table, too: positions of blocks must not depend on whether a file is used again.
   uint32_t blocks_begin() const {
-    const uint64_t table_bytes = self_contained() ? PriorTableBytes(segment_bytes) : 0;
-    return static_cast<uint32_t>(RoundUp(2 * kSegmentHeaderBytes + table_bytes, alignment));
+    return static_cast<uint32_t>(RoundUp(2 * kSegmentHeaderBytes + PriorTableBytes(segment_bytes), alignment));
   }
   uint32_t blocks_end() const {
     return static_cast<uint32_t>(RoundDown(segment_bytes - kSegmentFooterBytes, alignment));
@@ -72,7 +66,7 @@ struct ReadSegmentHeader {
   bool copies_differ = false;  // The two header copies differ, so one of them is damaged.
 };
 
-// Reads a segment's header. Errors: CORRUPT, NEWER_FORMAT, and WRONG_IDENTITY for a segment of another directory.
+// Reads a segment's header. Errors: CORRUPT, UNSUPPORTED_FORMAT, and WRONG_IDENTITY for a segment of another directory.
 Result<ReadSegmentHeader> LoadSegmentHeader(File& file, uint64_t number, const Identity& identity);
 
 // Loads the checksums of the data that the file contained before its reuse. Returns CORRUPT if they are damaged.

@@ -1,5 +1,5 @@
 // Locks a directory, so that only one journal uses it. Locking a file in it is not enough, because a file can be
-// replaced. The file LOCK is locked too, for old versions and for NFS, where other hosts see no locks on directories.
+// replaced. The file LOCK is locked too, for NFS, where other hosts see no locks on directories.
 #include <fcntl.h>
 #include <sys/file.h>
 #include <sys/stat.h>

@@ -37,7 +37,8 @@ Result<LoadedIdentity> LoadIdentity(FileSystem& files, const std::string& direct
   }
   Result<LoadedIdentity> identity = Status(Code::kNotFormatted, directory + ": not a journal, it has no file IDENTITY");
   if (has(kIdentityName)) identity = ReadIdentity(files, JoinPath(directory, kIdentityName));
-  if (identity.ok() || identity.status().is_short() || identity.status().code() == Code::kNewerFormat) return identity;
+  if (identity.ok() || identity.status().is_short() || identity.status().code() == Code::kUnsupportedFormat)
+    return identity;
   Result<std::optional<Witness>> witness = ReadWitness(files, directory);
   if (!witness.ok()) return witness.status();
   return witness.value() ? Result<LoadedIdentity>({witness.value()->identity, true}) : identity;

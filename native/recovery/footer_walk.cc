@@ -4,7 +4,6 @@ namespace scriptorium {
 
 Result<bool> ReadTrailer(SegmentScanner& scanner, Trailer* trailer) {
   const SegmentHeader& header = scanner.header();
-  if (!header.self_contained()) return false;
   const auto offset = static_cast<uint32_t>(header.segment_bytes - kSegmentFooterBytes);
   Result<std::span<const uint8_t>> bytes = scanner.View(offset, kSegmentFooterBytes);
   if (!bytes.ok()) return bytes.status();

@@ -240,7 +240,7 @@ Status Recovery::Keep(size_t at, SegmentScanner& scanner, const Found& found, Se
     return walk->Take(record, block, &result_.index);
   });
   if (!status.ok()) {
-    const Code code = status.code() == Code::kNewerFormat ? Code::kNewerFormat : Code::kCorrupt;
+    const Code code = status.code() == Code::kUnsupportedFormat ? Code::kUnsupportedFormat : Code::kCorrupt;
     return Status::At(code, scanner.file().path(), found.header.offset,
                       "block " + std::to_string(found.header.sequence) + " holds, but " + status.message());
   }
@@ -328,7 +328,7 @@ Status Recovery::JudgeTail() {
     }
     // Continue in the next segment if this one is full or ends with a torn write, which could be mistaken for new data.
     const bool full = at == current_ && result_.report.blocks > 0 && !open_;
-    if (!untouched || full || !header.self_contained() || header.alignment < options_.alignment) {
+    if (!untouched || full || header.alignment < options_.alignment) {
       result_.report.torn = result_.report.torn || !untouched;
       result_.resume = {static_cast<uint32_t>(header.number + 1), 0};
     } else if (result_.resume.segment == header.number && result_.resume.offset == 0) {

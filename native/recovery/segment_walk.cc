@@ -7,13 +7,13 @@ namespace scriptorium {
 
 Status SegmentWalk::Take(const Record& record, Position block, LogIndex* index) {
   next_ordinal_ = record.ordinal + 1;
-  if (header_.self_contained() && base_ != Base::kWhole) {
+  if (base_ != Base::kWhole) {
     if (Status status = TakeBase(record, index); !status.ok()) return status;
-  } else if (record.type == RecordType::kFooter && header_.self_contained()) {
+  } else if (record.type == RecordType::kFooter) {
     if (footer_.empty()) footer_offset_ = block.offset;
     footer_.emplace_back(record.payload.begin(), record.payload.end());
     return Status();
-  } else if (record.type == RecordType::kFooter || record.type == RecordType::kBase || !footer_.empty()) {
+  } else if (record.type == RecordType::kBase || !footer_.empty()) {
     return Status(Code::kCorrupt, "a record stands out of place");
   } else if (Status status = index->Replay(record, block); !status.ok()) {
     return status;
@@ -66,7 +66,6 @@ std::optional<Trailer> SegmentWalk::Finished() const {
 
 Result<std::optional<SegmentProgress>> AdoptBase(SegmentScanner& scanner, LogIndex* index) {
   const std::optional<SegmentProgress> none;
-  if (!scanner.header().self_contained()) return none;
   SegmentProgress start;
   BlockHeader last;
   uint64_t left = 1;  // Number of records still to read. The first record says how many others follow it.

@@ -24,7 +24,7 @@ class SegmentWalk {
 
   bool based() const { return base_ == Base::kWhole; }
   // True if the segment can take more records.
-  bool open() const { return header_.self_contained() && based() && footer_.empty(); }
+  bool open() const { return based() && footer_.empty(); }
   // Number of the oldest segment that is still needed; 0 if unknown. The journal records it before deleting older ones.
   uint64_t released() const { return released_; }
   const SegmentProgress& progress() const { return progress_; }

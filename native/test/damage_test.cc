@@ -255,7 +255,7 @@ TEST("S19: names that are not exactly those of segments are left alone") {
   CHECK_EQUAL(Describe(*journal.value()), healthy.holds);
 }
 
-TEST("S02 S04 S05: a newer format, another cluster, another storage and another scribe are refused by name") {
+TEST("S02 S04 S05: another format, another cluster, another storage and another scribe are refused by name") {
   const Healthy healthy = Make(2, true);
   const std::string path = JoinPath(kDirectory, kIdentityName);
   const Bytes identity = healthy.disk->Content(path);
@@ -263,8 +263,18 @@ TEST("S02 S04 S05: a newer format, another cluster, another storage and another 
     Store<uint32_t>(&bytes[124], Crc32c(bytes.data(), 124));
     return bytes;
   };
-  healthy.disk->SetContent(path, resealed(Patched(identity, 8, {kFormatVersion + 1})));
-  CheckRefused(*healthy.disk, Code::kNewerFormat, "", 0);
+  const std::string first = JoinPath(kDirectory, SegmentName(1));
+  const Bytes segment = healthy.disk->Content(first);
+  for (const uint8_t version : Bytes{1, kFormatVersion + 1}) {
+    healthy.disk->SetContent(path, resealed(Patched(identity, 8, {version})));
+    CheckRefused(*healthy.disk, Code::kUnsupportedFormat, "", 0);
+    healthy.disk->SetContent(path, identity);
+    Bytes other = Patched(segment, 8, {version});
+    Store<uint32_t>(&other[kSegmentHeaderBytes - 4], Crc32c(other.data(), kSegmentHeaderBytes - 4));
+    healthy.disk->SetContent(first, other);
+    CheckRefused(*healthy.disk, Code::kUnsupportedFormat, "", 0);
+    healthy.disk->SetContent(first, segment);
+  }
   healthy.disk->SetContent(path, resealed(Patched(identity, 16, Bytes(16, 0xc2))));
   CheckRefused(*healthy.disk, Code::kWrongIdentity, "", 0);
   healthy.disk->SetContent(path, resealed(Patched(identity, 32, Bytes(16, 0x52))));

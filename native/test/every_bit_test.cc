@@ -25,7 +25,7 @@ void Judge(const Healthy& healthy, uint64_t batches, bool sealed, Verdicts* verd
   Result<std::unique_ptr<Journal>> opened = Open(*healthy.disk);
   if (!opened.ok()) {
     const Code code = opened.status().code();
-    CHECK(code == Code::kCorrupt || code == Code::kUncertainTail || code == Code::kNewerFormat);
+    CHECK(code == Code::kCorrupt || code == Code::kUncertainTail || code == Code::kUnsupportedFormat);
     ++verdicts->refused;
     return;
   }

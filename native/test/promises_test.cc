@@ -222,9 +222,9 @@ TEST("S50: a record kept for snapshots, which this version does not write, is re
   const Bytes bytes = ReplaceVote(healthy, static_cast<RecordType>(6), Bytes(24));
   const uint64_t before = healthy.disk->Image().Fingerprint();
   const Status status = Open(*healthy.disk).status();
-  CHECK_CODE(status, Code::kNewerFormat);
+  CHECK_CODE(status, Code::kUnsupportedFormat);
   CHECK_EQUAL(status.offset(), uint64_t{healthy.blocks[1].header.offset});
-  CHECK_CODE(InspectDirectory(*healthy.disk, kDirectory, 0).verdict, Code::kNewerFormat);
+  CHECK_CODE(InspectDirectory(*healthy.disk, kDirectory, 0).verdict, Code::kUnsupportedFormat);
   CHECK(healthy.disk->Content(kFirst) == bytes);
   CHECK_EQUAL(healthy.disk->Image().Fingerprint(), before);
 }

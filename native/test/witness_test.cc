@@ -120,7 +120,7 @@ TEST("S03 S05: an identity that is lost, cut, zeroed, or has any bit turned is h
   }
   for (size_t bit = 0; bit < identity.size() * 8; bit += Stride()) {
     CheckOpens(healthy, set(kIdentity, Flipped(identity, bit)));
-    // Where there is no copy yet, as earlier versions left it.
+    // Also if the copy is lost.
     CheckOpens(healthy, [&](FaultFileSystem& disk) {
       disk.Erase(kWitness);
       disk.SetContent(kIdentity, Flipped(identity, bit));

@@ -17,7 +17,7 @@ const BY_CODE: Partial<Record<ErrorCode, number>> = {
   WRONG_IDENTITY: EXIT.refusedData,
   WRONG_CLUSTER: EXIT.refusedData,
   LOCKED: EXIT.refusedData,
-  NEWER_FORMAT: EXIT.refusedData,
+  UNSUPPORTED_FORMAT: EXIT.refusedData,
   CORRUPT: EXIT.refusedData,
   UNCERTAIN_TAIL: EXIT.refusedData,
   NOT_BUILT: EXIT.environment,

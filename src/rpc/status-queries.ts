@@ -39,34 +39,43 @@ export interface ClockReading {
   readonly withinMillis: number;
 }
 
-function readClock({ host }: ScribeStatus | WorkerStatus, askedMillis: number): ClockReading | null {
-  if (host === undefined) return null;
-  const answeredMillis = systemClock.wallMillis();
-  const withinMillis = Math.abs(answeredMillis - askedMillis) / 2;
-  return { aheadMillis: host.wallMillis - (askedMillis + answeredMillis) / 2, withinMillis };
-}
-
 /** Returns the status of one server. Rejects with UNREACHABLE after 4 s, or with the error that the server sent. */
 export async function askStatus(address: string, access: Access): Promise<ScribeStatus | WorkerStatus> {
-  return (await askStatusAndClock(address, access)).status;
+  const connection = await connectTo(address, access);
+  return await statusOver(connection).finally(() => connection.close());
 }
 
-/** The same, and what the clock of the server says; null if the server is too old to tell. */
+/** The same, and what the clock of the server says. Also rejects with UNREACHABLE if a part of the status is missing. */
 export async function askStatusAndClock(
   address: string,
   access: Access,
-): Promise<{ readonly status: ScribeStatus | WorkerStatus; readonly clock: ClockReading | null }> {
+): Promise<{ readonly status: ScribeStatus | WorkerStatus; readonly clock: ClockReading }> {
   const connection = await connectTo(address, access);
   const askedMillis = systemClock.wallMillis();
   const status = await statusOver(connection).finally(() => connection.close());
-  return { status, clock: readClock(status, askedMillis) };
+  if (!hasAllParts(status)) throw new ScriptoriumError('UNREACHABLE', `${address}: its status is malformed`);
+  const answeredMillis = systemClock.wallMillis();
+  const aheadMillis = status.host.wallMillis - (askedMillis + answeredMillis) / 2;
+  return { status, clock: { aheadMillis, withinMillis: Math.abs(answeredMillis - askedMillis) / 2 } };
+}
+
+const isObject = (value: unknown): boolean => typeof value === 'object' && value !== null;
+
+function hasAllParts(status: ScribeStatus | WorkerStatus): boolean {
+  const lists = isScribe(status) ? [status.damaged] : [status.digests, status.scribes];
+  const parts = isScribe(status) ? [status.logStart, status.tail, status.written, status.links] : [status.lease];
+  return (
+    [...lists, status.workers, status.configuration?.scribes, status.history?.events].every(Array.isArray) &&
+    [...parts, status.host, status.history.activity].every(isObject)
+  );
 }
 
 /** Returns the status of the server at the other end. If it gives none within 4 s, closes the connection and rejects. */
 export async function statusOver(connection: Connection): Promise<ScribeStatus | WorkerStatus> {
   const cancel = setStallAwareTimeout(systemClock, ANSWER_MILLIS, () => connection.close());
   const answer = await connection.request((request) => encodeRequest({ kind: 'status', request })).finally(cancel);
-  if (answer.kind !== 'statusReply') throw new ScriptoriumError('UNREACHABLE', `${connection.address} tells no status`);
+  if (answer.kind !== 'statusReply' || !isObject(answer.status))
+    throw new ScriptoriumError('UNREACHABLE', `${connection.address} tells no status`);
   return answer.status as ScribeStatus | WorkerStatus;
 }
 

@@ -58,10 +58,9 @@ export interface ScribeStatus {
   /** Longest lease that this scribe promises to a leader, in milliseconds (R22); 0: no leases. */
   readonly maxLeaseMillis: number;
   readonly history: HistoryStatus;
-  /** Absent from servers that are older than this field. */
-  readonly host?: HostStatus;
+  readonly host: HostStatus;
   /** Why a power cut may take from this disk what was acknowledged, as far as the kernel tells; null if nothing is known. */
-  readonly durabilityWarning?: string | null;
+  readonly durabilityWarning: string | null;
 }
 
 /** How long small synced writes took on the disk of a scribe, one after the other. */
@@ -74,8 +73,8 @@ export interface FollowingScribe {
   readonly scribeId: string;
   /** The last entry that it has reported as durable. */
   readonly durableIndex: number;
-  /** True if its disk has lost entries that it acknowledged, so that this leader no longer counts it. Older servers omit this. */
-  readonly isFenced?: boolean;
+  /** True if its disk has lost entries that it acknowledged, so that this leader no longer counts it. */
+  readonly isFenced: boolean;
   /** The median time in which it reported a batch as durable, for each interval of `history.activity`; 0 without any. */
   readonly delaysMicros: readonly number[];
 }
@@ -125,6 +124,5 @@ export interface WorkerStatus {
   /** What this leader knows of each scribe; empty unless this worker leads. */
   readonly scribes: readonly FollowingScribe[];
   readonly history: HistoryStatus;
-  /** Absent from servers that are older than this field. */
-  readonly host?: HostStatus;
+  readonly host: HostStatus;
 }

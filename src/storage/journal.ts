@@ -57,7 +57,7 @@ export class Journal {
 
   /**
    * Opens the journal: locks the directory and recovers its content. If the call rejects, the directory is unchanged.
-   * Errors: NOT_FORMATTED, WRONG_IDENTITY, LOCKED, NEWER_FORMAT, CORRUPT, UNCERTAIN_TAIL, NO_DIRECT_IO,
+   * Errors: NOT_FORMATTED, WRONG_IDENTITY, LOCKED, UNSUPPORTED_FORMAT, CORRUPT, UNCERTAIN_TAIL, NO_DIRECT_IO,
    * RESOURCE_EXHAUSTED, READ_ONLY, IO_ERROR, and NO_SPACE if the last segment is full and a new segment does not fit.
    */
   static open(options: JournalOptions): Promise<Journal> {

@@ -65,6 +65,6 @@ async function readManifest(journal: Journal, { from, to }: IndexRange): Promise
   } catch (error) {
     if (!isScriptoriumError(error)) throw error;
     // The journal has verified the checksum. So these bytes are what was written, and must not be dropped as incomplete.
-    throw new ScriptoriumError('NEWER_FORMAT', 'another version has written a snapshot here', { cause: error });
+    throw new ScriptoriumError('UNSUPPORTED_FORMAT', 'another version has written a snapshot here', { cause: error });
   }
 }

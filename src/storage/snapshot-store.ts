@@ -46,7 +46,7 @@ export class SnapshotStore {
   }
 
   /**
-   * Finds the complete snapshots in the journal, and drops an upload that was interrupted. Rejects with NEWER_FORMAT if
+   * Finds the complete snapshots in the journal, and drops an upload that was interrupted. Rejects with UNSUPPORTED_FORMAT if
    * another version has written a snapshot, and with the errors of `Journal.read` except for damage.
    */
   static async open(journal: Journal): Promise<SnapshotStore> {

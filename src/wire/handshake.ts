@@ -9,20 +9,7 @@ import { readErrorCode } from './client-protocol.ts';
 import { ADDRESS_PATTERN, ID_PATTERN, readChoice, writeChoice } from './fields.ts';
 import { FRAME_TYPES, finishFrame, openFrame, startFrame } from './frame.ts';
 
-/**
- * Lowest and highest protocol version that this build speaks. Older builds are refused. Changes since version 1:
- *   2: membership changes (configuration version 2, configurationNotice, changeMembers)
- *   3: leadership transfer (takeOver, transferVote)        4: leases in appends and their replies (R22)
- *   5: scribes report entries that they cannot read (outcome `unknown`, storage `repairing`)
- *   6: scribes report that the link to the leader closed (leaderGone)
- *   7: explicit quorum sizes (configuration version 3)
- *   8: leaders say after how much silence they count as lost; workers tell clients about other workers (watchWorkers)
- *   9: scribes object to a leader that lacks committed entries (objection)
- *  10: append replies carry the duration of the group commit
- *  11: session headers in log entries, and results of repeated calls
- *  12: scribes store snapshots (writeSnapshot, completeSnapshot, describeSnapshot, readSnapshot)
- *  13: proposals that a leader takes even if its memory is full
- */
+/** Lowest and highest protocol version that this build speaks. Builds without a common version refuse each other. */
 export const PROTOCOL_MIN = 13;
 export const PROTOCOL_MAX = 13;
 

@@ -29,7 +29,7 @@ function printed(): readonly string[] {
   for (const micros of [3, 64, 900, 10 ** 9]) record.stages.record('quorum', micros);
   record.proposals.applied = 3;
   record.proposals.failed.set('NOT_LEADER', 2);
-  const scribes = [{ scribeId: 'a', durableIndex: 2, delaysMicros: [] }];
+  const scribes = [{ scribeId: 'a', durableIndex: 2, isFenced: false, delaysMicros: [] }];
   const worker = workerMetrics(
     madeUpWorker({ role: 'leader', memory: { share: 0.5, limitBytes: 1 }, scribes }),
     record,

@@ -2,6 +2,7 @@
 
 import type { ClusterStatus } from '../../src/operator/monitor/cluster-status.ts';
 import type { HistoryStatus } from '../../src/status/event-history.ts';
+import { hostStatus } from '../../src/status/process-status.ts';
 import type { ScribeStatus, WorkerStatus } from '../../src/status/status.ts';
 
 const QUIET: HistoryStatus = {
@@ -48,6 +49,7 @@ export const madeUpWorker = (given: Partial<WorkerStatus>): WorkerStatus => {
     maxBatchesInFlight: 8,
     scribes: [],
     history: QUIET,
+    host: hostStatus(undefined),
     ...given,
   };
 };
@@ -89,6 +91,8 @@ export const madeUpScribe = (given: Partial<ScribeStatus>): ScribeStatus => {
     electionTimeoutMillis: 300,
     maxLeaseMillis: 0,
     history: QUIET,
+    host: hostStatus(undefined),
+    durabilityWarning: null,
     ...given,
   };
 };

@@ -42,7 +42,7 @@ const LEARNER = madeUpWorker({ workerId: 'w2', incarnation: '22'.repeat(16), lin
 const W2 = { workerId: 'w2', address: 'w2:1' };
 
 const scribe = (scribeId: string, given: Partial<ScribeStatus> = {}): ScribeStatus =>
-  madeUpScribe({ scribeId, durabilityWarning: null, freeBytes: 2 ** 36, workers: [W2], ...host({}), ...given });
+  madeUpScribe({ scribeId, freeBytes: 2 ** 36, workers: [W2], ...host({}), ...given });
 
 interface Planted extends Partial<ClusterStatus> {
   /** Changes to scribe `b`, the leader `w1` and the learner `w2`. */
@@ -228,7 +228,7 @@ const FAULTS: readonly (readonly [string, Planted, keyof typeof FINDINGS, string
   ['a damaged log', { b: { damaged: [{ from: 1, to: 2 }] } }, 'damaged-log', 'scribe b', /1 part/],
   [
     'a scribe that is behind',
-    { w1: { commitIndex: 900, scribes: [{ scribeId: 'b', durableIndex: 100, delaysMicros: [] }] } },
+    { w1: { commitIndex: 900, scribes: [{ scribeId: 'b', durableIndex: 100, isFenced: false, delaysMicros: [] }] } },
     'slow-scribe',
     'scribe b',
     /lacks 800/,
@@ -255,13 +255,7 @@ describe('check', () => {
     assert.deepEqual([...planted].toSorted(), Object.keys(FINDINGS).toSorted());
   });
 
-  test('takes a server that tells nothing of itself for an old one, and this machine for wrong if all others agree', () => {
-    const { host: _, ...old } = LEARNER;
-    const found = judge(factsWith({ workers: [LEADER, old as WorkerStatus] }));
-    assert.deepEqual(
-      found.map(({ code, where }) => [code, where]),
-      [['old-version', 'worker w2']],
-    );
+  test('takes this machine for wrong if all others agree', () => {
     const clocks = ['a', 'b'].map((server) => ({ server, aheadMillis: -90_000, withinMillis: 5 }));
     assert.deepEqual(
       judge(factsWith({ clocks })).map(({ where, what }) => [where, what]),

@@ -33,6 +33,7 @@ const leaderSince = (detail: 'elected' | 'handed over', delays: readonly number[
     scribes: ['a', 'b', 'c'].map((scribeId, at) => ({
       scribeId,
       durableIndex: 1000,
+      isFenced: false,
       delaysMicros: [delays[at] as number],
     })),
     history: remembers(LED_BY_W1, LOST_W1, event('leader', 60_000, { who: 'w2', term: 7, detail })),

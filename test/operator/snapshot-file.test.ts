@@ -45,7 +45,7 @@ test('a file is refused if it is cut, longer or changed in one bit', async () =>
   const path = join(folder.path, 'damaged');
   const refused = async (bytes: Uint8Array, what: string): Promise<void> => {
     writeFileSync(path, bytes);
-    await assert.rejects(readSnapshotFile(path), { code: /^(BAD_SNAPSHOT|BAD_OPTION|NEWER_FORMAT)$/ }, what);
+    await assert.rejects(readSnapshotFile(path), { code: /^(BAD_SNAPSHOT|BAD_OPTION|UNSUPPORTED_FORMAT)$/ }, what);
   };
   for (const prefix of prefixes(golden())) await refused(prefix, `${prefix.length} bytes`);
   await refused(Buffer.concat([golden(), Buffer.alloc(1)]), 'one byte more');

@@ -2,9 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { systemClock } from '../../src/base/clock.ts';
+import { ClusterWatch } from '../../src/operator/monitor/cluster-status.ts';
 import { awaitLeader } from '../../src/rpc/status-queries.ts';
 import { freePorts } from '../../src/tools/cluster/ports.ts';
 import { ScriptedWorker } from '../client/scripted-worker.ts';
+import { madeUpScribe, madeUpWorker } from '../harness/made-up-status.ts';
 
 test('whoever waits for a leader may stop waiting', async () => {
   const [port] = await freePorts(1);
@@ -55,4 +57,19 @@ test('a worker that still reads its log is waited for, however long that takes',
 test('a worker that does not move is given up', async () => {
   await using worker = await replayingWorker(Number.MAX_SAFE_INTEGER);
   await assert.rejects(awaitLeader([worker.address], { timeoutMillis: 0 }), { code: 'NO_LEADER' });
+});
+
+test('a server whose status makes no sense counts as unreachable', async () => {
+  await using worker = await ScriptedWorker.start();
+  worker.welcomeAll();
+  const lacking = [
+    { ...madeUpWorker({}), history: undefined },
+    { ...madeUpScribe({}), host: undefined },
+  ];
+  for (const status of [null, 5, {}, ...lacking]) {
+    const polled = new ClusterWatch().poll({ scribes: [], workers: [worker.address] });
+    const { request, answer } = await worker.request();
+    answer({ kind: 'statusReply', request: request.request, status });
+    assert.deepEqual((await polled).unreachableWorkers, [worker.address]);
+  }
 });

@@ -39,7 +39,14 @@ interface Written {
   readonly bytes: Buffer;
 }
 
-const REFUSALS = new Set(['CORRUPT', 'UNCERTAIN_TAIL', 'NEWER_FORMAT', 'WRONG_IDENTITY', 'NOT_FORMATTED', 'IO_ERROR']);
+const REFUSALS = new Set([
+  'CORRUPT',
+  'UNCERTAIN_TAIL',
+  'UNSUPPORTED_FORMAT',
+  'WRONG_IDENTITY',
+  'NOT_FORMATTED',
+  'IO_ERROR',
+]);
 const GROUPS = [0, 7];
 const COPIED = new Date(2000, 0, 1);
 

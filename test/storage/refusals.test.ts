@@ -3,7 +3,6 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import {
-  cpSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -18,7 +17,6 @@ import {
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { inspectDirectory, Journal } from '../../src/storage/journal.ts';
-import { ROOT } from '../harness/root.ts';
 import { freshJournal, IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal, temporaryDirectory } from './temporary.ts';
 
 const FIRST = 'segment-0000000000000001.log';
@@ -26,36 +24,6 @@ const FIRST = 'segment-0000000000000001.log';
 const FIRST_BLOCK = 8192 + SEGMENT_BYTES / 128;
 const TMPFS_MAGIC = 0x01021994;
 const hasTmpfs = existsSync('/dev/shm') && statfsSync('/dev/shm').type === TMPFS_MAGIC;
-
-test('the golden directory of format 1 opens to what was put into it', async (context) => {
-  const golden = join(ROOT, 'test', 'golden', 'disk', 'v1');
-  const directory = temporaryDirectory();
-  cpSync(golden, directory, { recursive: true });
-  assert.equal((await inspectDirectory(directory)).verdict, 'clean');
-  const { journal } = await TestJournal.open(directory);
-  context.after(() => journal.close());
-  assert.deepEqual(journal.identity, {
-    clusterId: 'c1'.repeat(16),
-    scribeId: 'scribe-1',
-    storageUuid: '51'.repeat(16),
-  });
-  assert.deepEqual(journal.group(0), {
-    logStart: { index: 0, term: 0 },
-    tail: { index: 8, term: 3 },
-    hardState: { term: 3, votedFor: null },
-    commitHint: { index: 6, term: 3 },
-    termRuns: [
-      { term: 1, firstIndex: 1 },
-      { term: 2, firstIndex: 2 },
-      { term: 3, firstIndex: 6 },
-    ],
-    configurations: [1],
-    batches: 5,
-    bytes: 108 + 60 + 368 + 21060 + 12064,
-  });
-  assert.deepEqual(journal.group(9).logStart, { index: 1, term: 2 });
-  assert.equal((await journal.read(0, 1, 1 << 20)).length, 108 + 60 + 368 + 21060 + 12064);
-});
 
 test('S04 S05: a directory of another cluster, scribe or storage is refused, both named', async () => {
   const directory = temporaryDirectory();

@@ -40,10 +40,9 @@ function unknownOf(facts: Facts): readonly string[] {
 }
 
 async function timeDisks(cluster: ClusterStatus, access: Access): Promise<Facts['diskTimes']> {
-  // A server that tells nothing of its host is older, and would close the link.
-  const able = cluster.scribes.filter(answered).filter(({ host }) => host !== undefined);
-  const times = await Promise.all(able.map((scribe) => measureDisk(foundAt(cluster, scribe), access)));
-  return new Map(able.flatMap(({ scribeId }, at) => (times[at] == null ? [] : [[scribeId, times[at]]])));
+  const scribes = cluster.scribes.filter(answered);
+  const times = await Promise.all(scribes.map((scribe) => measureDisk(foundAt(cluster, scribe), access)));
+  return new Map(scribes.flatMap(({ scribeId }, at) => (times[at] == null ? [] : [[scribeId, times[at]]])));
 }
 
 const isSame = (one: Found, other: Found): boolean => one.code === other.code && one.where === other.where;

@@ -34,7 +34,7 @@ export function checkDisks(facts: Facts): readonly Found[] {
     const where = `disk of scribe ${it.scribeId}`;
     const slow = whySlow(facts, it);
     if (slow !== null) found.push({ code: 'slow-disk', where, what: slow });
-    if (it.durabilityWarning != null) found.push({ code: 'unsynced-disk', where, what: it.durabilityWarning });
+    if (it.durabilityWarning !== null) found.push({ code: 'unsynced-disk', where, what: it.durabilityWarning });
     if (it.shortage === 'NO_SPACE')
       found.push({ code: 'full-disk', where, what: 'there is no room for the next log file' });
     else if (it.freeBytes !== null && it.freeBytes < LITTLE_BYTES)

@@ -38,7 +38,7 @@ function isOlder(one: string, other: string): boolean {
   return at >= 0 && left[at]! < right[at]!;
 }
 
-function checkVersion({ version }: Pick<HostStatus, 'version'>, newest: string, where: string): readonly Found[] {
+function checkVersion({ version }: HostStatus, newest: string, where: string): readonly Found[] {
   return isOlder(version, newest) ? [{ code: 'old-version', where, what: `it runs ${version}, not ${newest}` }] : [];
 }
 
@@ -64,10 +64,7 @@ function checkCertificate({ certificate }: HostStatus, nowMillis: number, where:
 export function checkHosts(facts: Facts): readonly Found[] {
   const { own } = facts;
   const servers = serversIn(facts);
-  const newest = servers.reduce(
-    (best, { host }) => (isOlder(best, host?.version ?? best) ? host!.version : best),
-    own.version,
-  );
+  const newest = servers.reduce((best, { host }) => (isOlder(best, host.version) ? host.version : best), own.version);
   return [
     ...checkClocks(facts),
     ...checkVersion(own, newest, HERE),
@@ -75,10 +72,6 @@ export function checkHosts(facts: Facts): readonly Found[] {
     ...servers.flatMap((server) => {
       const { host } = server;
       const where = titleOf(server);
-      if (host === undefined)
-        return [
-          { code: 'old-version', where, what: `it is older than ${newest}, and tells little of itself` } as const,
-        ];
       return [
         ...checkVersion(host, newest, where),
         ...checkDescriptors(host, where),

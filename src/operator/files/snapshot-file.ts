@@ -50,7 +50,7 @@ function u32(value: number): Uint8Array {
 }
 
 /**
- * Reads a file to its end and checks it. Rejects with BAD_OPTION if it cannot be opened or is no snapshot, with NEWER_FORMAT, and
+ * Reads a file to its end and checks it. Rejects with BAD_OPTION if it cannot be opened or is no snapshot, with UNSUPPORTED_FORMAT, and
  * with BAD_SNAPSHOT if it is damaged or incomplete.
  */
 export async function readSnapshotFile(path: string): Promise<SnapshotFile> {
@@ -81,7 +81,7 @@ async function readHead(file: FileHandle, path: string): Promise<Pick<SnapshotFi
   const head = await take(file, HEAD_BYTES, path);
   if (!head.subarray(0, MAGIC.length).equals(MAGIC)) throw new ScriptoriumError('BAD_OPTION', `${path} is no snapshot`);
   const version = u32At(head, 8);
-  if (version !== VERSION) throw newer(path, `has format ${version}; this program reads ${VERSION}`);
+  if (version !== VERSION) throw unsupported(path, `has format ${version}; this program reads ${VERSION}`);
   const length = u32At(head, 12);
   if (length > MAX_MANIFEST_BYTES) throw damaged(path, 'its manifest is too long');
   const manifest = await take(file, length, path);
@@ -91,7 +91,7 @@ async function readHead(file: FileHandle, path: string): Promise<Pick<SnapshotFi
     return { clusterId: head.toString('hex', 16, HEAD_BYTES), snapshot: decodeSnapshot(manifest) };
   } catch (cause) {
     if (!isScriptoriumError(cause)) throw cause;
-    throw newer(path, 'was written by another version', cause); // the checksum has shown that it is undamaged
+    throw unsupported(path, 'was written by another version', cause); // the checksum has shown that it is undamaged
   }
 }
 
@@ -118,5 +118,5 @@ const cannotRead = (code: ErrorCode, path: string, cause: Error): ScriptoriumErr
 const damaged = (path: string, why: string): ScriptoriumError =>
   new ScriptoriumError('BAD_SNAPSHOT', `${path} is damaged: ${why}`);
 
-const newer = (path: string, why: string, cause?: unknown): ScriptoriumError =>
-  new ScriptoriumError('NEWER_FORMAT', `${path} ${why}`, { cause });
+const unsupported = (path: string, why: string, cause?: unknown): ScriptoriumError =>
+  new ScriptoriumError('UNSUPPORTED_FORMAT', `${path} ${why}`, { cause });

@@ -4,7 +4,6 @@ import { isCommitQuorum, membersOf } from '../../core/quorum.ts';
 import type { ScribeMember } from '../../core/types.ts';
 import type { Access } from '../../net/security.ts';
 import { ANYBODY, askStatusAndClock, type ClockReading, isScribe, leaderAmong } from '../../rpc/status-queries.ts';
-import type { HistoryStatus } from '../../status/event-history.ts';
 import type { IndexedConfiguration, ScribeStatus, WorkerStatus } from '../../status/status.ts';
 import { ANY_CLUSTER } from '../../wire/handshake.ts';
 import { newestAmong } from '../control/members.ts';
@@ -67,7 +66,7 @@ export const FENCED = 'its disk has lost entries that it acknowledged';
 
 /** True if the leader no longer counts this scribe, because its disk has lost entries that it acknowledged (R26). */
 export const isFenced = ({ scribeId }: ScribeStatus, leader: WorkerStatus | null): boolean =>
-  leader?.scribes.some((it) => it.scribeId === scribeId && it.isFenced === true) === true;
+  leader?.scribes.some((it) => it.scribeId === scribeId && it.isFenced) === true;
 
 /** True if the scribe can store new entries, and the leader counts them. */
 export const canStore = (it: ScribeStatus, leader: WorkerStatus | null): boolean =>
@@ -112,10 +111,7 @@ export class ClusterWatch {
         answers.delete(address); // it has moved, or has left
       }
     const clusterId = access.clusterId === ANY_CLUSTER ? undefined : access.clusterId;
-    const clocks = statuses().flatMap((status) => {
-      const clock = this.#clocks.get(status);
-      return clock === undefined ? [] : { server: nameOf(status), ...clock };
-    });
+    const clocks = statuses().map((status) => ({ server: nameOf(status), ...this.#clocks.get(status)! }));
     return { ...summarize({ clusterId, configuration, scribes, answers, elsewhere }), clocks };
   }
 
@@ -124,9 +120,8 @@ export class ClusterWatch {
     if (asked === undefined) {
       asked = askStatusAndClock(address, access)
         .then(({ status, clock }) => {
-          const whole = completed(status);
-          if (clock !== null) this.#clocks.set(whole, clock);
-          return whole;
+          this.#clocks.set(status, clock);
+          return status;
         })
         .catch((error: unknown) => ({ why: whyNot(address, error) }))
         .finally(() => this.#asked.delete(address));
@@ -137,26 +132,6 @@ export class ClusterWatch {
     return Promise.race([asked, pause(this.#timeoutMillis).then(() => ({ why }))]);
   }
 }
-
-const NO_HISTORY: HistoryStatus = {
-  runsMillis: 0,
-  events: [],
-  activity: { intervalMillis: 2000, ageMillis: 0, amounts: [], p50Micros: [], p99Micros: [] },
-};
-const NOTHING_KNOWN = {
-  history: NO_HISTORY,
-  scribes: [],
-  freeBytes: null,
-  sessions: 0,
-  batchesInFlight: 0,
-  maxBatchesInFlight: 0,
-};
-
-/** Servers of older versions do not tell everything. */
-const completed = (status: ScribeStatus | WorkerStatus): ScribeStatus | WorkerStatus => ({
-  ...NOTHING_KNOWN,
-  ...status,
-});
 
 /** The address stands beside the reason already. */
 function whyNot(address: string, error: unknown): string {

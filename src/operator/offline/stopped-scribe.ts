@@ -23,7 +23,7 @@ export class StoppedScribe {
     this.log = logAfter(opened.journal.group(CLUSTER_GROUP), runs.at(-1)?.snapshot);
   }
 
-  /** Rejects with NEWER_FORMAT if another version has written a snapshot, and with the errors of `Journal.read`. */
+  /** Rejects with UNSUPPORTED_FORMAT if another version has written a snapshot, and with the errors of `Journal.read`. */
   static async of(opened: OfflineJournal): Promise<StoppedScribe> {
     const { runs } = await findSnapshots(opened.journal);
     return new StoppedScribe(
