@@ -1,4 +1,4 @@
-/** A broken promise of the protocol. docs/internals/testing/invariants.md lists the names of the invariants. */
+/** A broken promise of the protocol. docs/internals/testing/invariants.md explains the invariants. */
 export class Violation extends Error {
   readonly invariant: string;
 

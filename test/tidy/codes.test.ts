@@ -36,18 +36,13 @@ test('every code that is cited stands in docs/internals/rules.md, and every code
   );
 });
 
-test('docs/internals/rules.md names files that are there, and mutants that there are', () => {
-  const mutants = EVERY_MUTANT.map(({ name }) => name);
-  const wrong: string[] = [];
-  for (const [code, [, decidedIn = '', triedBy = '']] of LISTED) {
-    if (!code.startsWith('R')) continue;
-    const paths = [decidedIn, triedBy].flatMap((cell) =>
-      [...cell.matchAll(/`([^`]+)`/g)].map(([, path]) => path as string),
-    );
-    for (const path of paths)
-      if (!['src', 'test', '.'].some((folder) => existsSync(join(ROOT, folder, path)))) wrong.push(`${code}: ${path}`);
-    if (!triedBy.includes('`') && !mutants.some((name) => name.startsWith(triedBy))) wrong.push(`${code}: ${triedBy}`);
-  }
+test('each rule of docs/internals/rules.md names a file that is there, and a test or a mutant that is there', () => {
+  const isFile = (path = ''): boolean => path !== '' && existsSync(join(ROOT, path));
+  const wrong = [...LISTED].filter(([code, text]) => {
+    const [, decidedIn, triedBy, mutant] = /\(`(\S+)`; (?:`(\S+)`|mutant "(.+)")\)$/.exec(text) ?? [];
+    const isTried = mutant === undefined ? isFile(triedBy) : EVERY_MUTANT.some(({ name }) => name.startsWith(mutant));
+    return code.startsWith('R') && !(isFile(decidedIn) && isTried);
+  });
   assert.deepEqual(wrong, []);
 });
 

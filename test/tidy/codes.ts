@@ -9,13 +9,12 @@ const BARE_SECTION = /(?<!(?:Raft|thesis|RFC \d+) )§/;
 
 export const codesIn = (text: string): readonly string[] => text.match(CODE) ?? [];
 
-/** Code to the cells after it, from the tables of docs/internals/rules.md. */
-export function listedCodes(path: string): ReadonlyMap<string, readonly string[]> {
-  const rows = readFileSync(path, 'utf8')
-    .split('\n')
-    .map((line) => line.split('|').map((cell) => cell.trim()))
-    .filter(([, code = '']) => codesIn(code).length === 1);
-  return new Map(rows.map(([, code, ...rest]) => [code as string, rest]));
+/** Code to what docs/internals/rules.md says of it: the list item of a rule, or the table row of a fault. */
+export function listedCodes(path: string): ReadonlyMap<string, string> {
+  const text = readFileSync(path, 'utf8').replaceAll(/\n +/g, ' ');
+  return new Map(
+    [...text.matchAll(/^(?:- \*\*|\| )([A-Z]\d+) (.*)/gm)].map(([, code = '', rest = '']) => [code, rest]),
+  );
 }
 
 /** Lines of `text` that name a section and not its document. */

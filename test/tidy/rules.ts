@@ -1,6 +1,6 @@
 /**
  * The rules of the house as data: which folder may import which, which words are not used, how long a file may be. The
- * checker in check.ts applies them to a source tree; a rule changes here and in docs/concepts/architecture.md, together.
+ * checker in check.ts applies them to a source tree; a rule changes here and in docs/internals/code-map.md, together.
  */
 
 /** A file longer than this does more than one thing. */

@@ -64,11 +64,12 @@ test('every test file has a test', () => {
   assert.deepEqual(checkTestFiles(join(ROOT, 'test')), []);
 });
 
-test('each fault of a disk, S01 to S57, stands in the name of a test', () => {
+test('each fault of a disk, S01 to S57, and of the protocol, P01 to P39, stands in the name of a test', () => {
   const named = faultsInTestNames([join(ROOT, 'test'), join(ROOT, 'native', 'test')]);
-  const all = Array.from({ length: 57 }, (_, at) => `S${String(at + 1).padStart(2, '0')}`);
+  const codes = (letter: string, length: number): string[] =>
+    Array.from({ length }, (_, at) => `${letter}${String(at + 1).padStart(2, '0')}`);
   assert.deepEqual(
-    all.filter((fault) => !named.has(fault)),
+    [...codes('S', 57), ...codes('P', 39)].filter((fault) => !named.has(fault)),
     [],
   );
 });

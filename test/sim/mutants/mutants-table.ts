@@ -1,4 +1,4 @@
-/** `node dist/test/sim/mutants/mutants-table.js [seeds]` prints the table of docs/internals/testing/mutants.md. */
+/** `node dist/test/sim/mutants/mutants-table.js [seeds]` prints which invariants find which mutant. */
 
 import { runSeed } from '../run.ts';
 import { EVERY_MUTANT } from './every-mutant.ts';
