@@ -1,12 +1,10 @@
 /** Runs a `scriptorium` command. An error without a code is a bug in scriptorium, so its stack trace is printed. */
-import { VERSION } from '../base/version.ts';
 import { isScriptoriumError } from '../errors.ts';
-import type { Command } from './command.ts';
-import { COMMANDS } from './commands/index.ts';
+import { loadCommands } from './commands/index.ts';
 import { EXIT, exitCodeOf } from './exit-codes.ts';
 import { allowHeapGrowth } from './heap-growth.ts';
-import { note } from './output.ts';
-import { runProgram } from './program.ts';
+import { note, print, printWithoutWaiting } from './output.ts';
+import { parseCommandLine } from './program.ts';
 
 /** Handles write errors on standard output. EPIPE is ignored: `| head -1` causes it. Other errors end the process. */
 function watchOutput(): void {
@@ -18,26 +16,21 @@ function watchOutput(): void {
   });
 }
 
-/** Loads only the command that is named, if that is enough. */
-async function commandsFor(
-  [name = '', ...rest]: readonly string[],
-  environment: NodeJS.ProcessEnv,
-): Promise<readonly Command[]> {
-  // Settings from outside the command line are checked against the options of all commands.
-  const isPlain = !rest.some((word) => word.startsWith('--config')) && !Object.keys(environment).some(isSetting);
-  const load = isPlain ? COMMANDS.get(name) : undefined;
-  return load === undefined ? (await Promise.all([...COMMANDS.values()].map((each) => each()))).flat() : await load();
-}
-
-const isSetting = (variable: string): boolean => variable.startsWith('SCRIPTORIUM_');
-
 /** Rejects only if a module cannot be loaded. Other errors are printed, and become the exit code that it returns. */
 export async function runCommandLine(args: readonly string[], environment: NodeJS.ProcessEnv): Promise<number> {
   watchOutput();
   allowHeapGrowth();
-  const commands = await commandsFor(args, environment);
+  // The tables of a settings file are checked against the names of all commands.
+  const hasFile = environment.SCRIPTORIUM_CONFIG !== undefined || args.some((word) => word.startsWith('--config'));
+  const commands = await loadCommands(hasFile ? undefined : args[0]);
   try {
-    return await runProgram(commands, VERSION, args, environment);
+    const parsed = parseCommandLine(commands, args, environment);
+    if ('text' in parsed) {
+      print(parsed.text);
+      return parsed.exitCode;
+    }
+    if (parsed.command.isServer === true) printWithoutWaiting();
+    return await parsed.command.run(parsed.settings);
   } catch (error) {
     if (isScriptoriumError(error)) {
       note(`scriptorium: ${error.code}: ${error.message}`);

@@ -11,17 +11,23 @@ export interface Command<O extends Options = Options> {
   readonly group?: CommandGroup;
   readonly name: string;
   readonly summary: string;
+  /** For `--help`: what follows the name of the command in a shell. */
+  readonly examples: readonly [string, ...string[]];
   readonly options: O;
   /** Options whose values are given by their place and not by a flag: `scriptorium COMMAND A B`. All are needed. */
   readonly operands?: readonly (keyof O & string)[];
   readonly hidden?: boolean;
+  /** True if it runs until it is stopped: output that nobody reads must not block it. */
+  readonly isServer?: boolean;
   /** Run the command. Resolves to the exit code of the process. */
   run(settings: Settings<O>): Promise<number>;
 }
 
+/** Returns the words that name a command in a shell, such as `dev` or `members add`. */
+export const fullNameOf = ({ group, name }: Command): string => (group === undefined ? name : `${group.name} ${name}`);
+
 /** Returns the name of a command's table in the TOML settings file, such as `dev` or `members-add`. */
-export const tableOf = ({ group, name }: Pick<Command, 'group' | 'name'>): string =>
-  group === undefined ? name : `${group.name}-${name}`;
+export const tableOf = (command: Command): string => fullNameOf(command).replace(' ', '-');
 
 /** Defines a command. The compiler checks that the parameter of `run` matches the command's options. */
 export const defineCommand = <O extends Options>(command: Command<O>): Command => command as unknown as Command;

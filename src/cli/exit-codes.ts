@@ -1,4 +1,4 @@
-/** Exit codes of the process; documented in docs/reference/errors.md and in `scriptorium --help`. */
+/** Exit codes of the process; documented in docs/reference/cli.md and in `scriptorium --help`. */
 import type { ErrorCode } from '../errors.ts';
 
 export const EXIT = {

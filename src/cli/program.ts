@@ -1,119 +1,152 @@
-/** Parses the command line with the library commander. No other file uses commander. */
+/** Parses the command line, and never runs or prints anything. No other file uses the library commander. */
 import { Command as CommanderCommand, CommanderError, Option as CommanderOption } from 'commander';
-import { type Command, type CommandGroup, tableOf } from './command.ts';
-import { badOption, type Options } from './options/options.ts';
+import { VERSION } from '../base/version.ts';
+import { type Command, type CommandGroup, fullNameOf, tableOf } from './command.ts';
+import type { ListedCommand } from './commands/index.ts';
+import { EXIT } from './exit-codes.ts';
+import { badOption, type Options, type Settings } from './options/options.ts';
 import { dashed, resolveSettings } from './options/settings.ts';
-import { print } from './output.ts';
 
-const EXIT_CODES = `
-Exit codes: 0 done, 1 failed, 2 wrong usage, 3 refused data (damage, identity, lock), 4 surroundings (port, disk, network),
-5 ran and found something wrong. stress: 0 valid, 1 invalid, 2 unknown.
-Settings: flags before variables (SCRIPTORIUM_DEV_WORKERS for dev alone, SCRIPTORIUM_WORKERS for every command) before
---config FILE (TOML, one table per command) before defaults.`;
+const EPILOGUE = `
+scriptorium COMMAND --help shows the flags of a command, and an example.
+Settings: a flag (worker --listen), else its variable
+  (SCRIPTORIUM_WORKER_LISTEN), else the file of --config, else the default.
+Exit codes: 0 done, 1 failed, 2 wrong usage, 3 refused data,
+  4 environment (port, disk, network), 5 ran and found something wrong.`;
 
-function declare({ options, operands = [] }: Command, target: CommanderCommand): void {
-  for (const name of operands) target.argument(`<${dashed(name)}>`, options[name]!.description);
+/** A flag that a command does not have → the option that the user probably means, if the command has that one. */
+const MEANT: ReadonlyMap<string, string> = new Map([
+  ['--workers', 'workerCount'],
+  ['--scribes', 'scribeCount'],
+  ['--scribe', 'id'],
+  ['--tls', 'certificates'],
+  ['--json', 'out'],
+  ['--report', 'out'],
+  ['--out', 'outDir'],
+  ['--against', 'baseline'],
+  ['--minutes', 'seconds'],
+  ['--running', 'cluster'],
+]);
+
+/** What is printed instead of running a command, such as the help. */
+export interface Printout {
+  readonly text: string;
+  readonly exitCode: number;
+}
+
+export interface GivenFlags {
+  readonly command: Command;
+  readonly flags: Readonly<Record<string, unknown>> & { readonly config?: string; readonly printConfig?: boolean };
+}
+
+export const examplesOf = (command: Command): readonly string[] =>
+  command.examples.map((example) => `scriptorium ${fullNameOf(command)} ${example}`.trimEnd());
+
+const examplesHelp = (commands: readonly Command[]): string =>
+  ['\nExamples:', ...commands.flatMap(examplesOf)].join('\n  ');
+
+/** Commander suggests flags that are spelled alike; this names the one that means the same. */
+function withMeantFlag(error: CommanderError, command: Command): Error {
+  const [, given = ''] = /unknown option '([\w-]+)/.exec(error.message) ?? [];
+  const meant = MEANT.get(given) ?? '';
+  const option = command.options[meant];
+  if (option === undefined) return error;
+  return badOption(`${fullNameOf(command)} has no ${given}; use --${dashed(meant)}: ${option.description}`);
+}
+
+function addCommand(parent: CommanderCommand, command: Command, chosen: (given: GivenFlags) => void): CommanderCommand {
+  const { options, operands = [] } = command;
+  const added = parent
+    .command(command.name, { hidden: command.hidden === true })
+    .description(command.summary)
+    .allowExcessArguments(false)
+    .addHelpText('after', examplesHelp([command]))
+    .exitOverride((error) => {
+      throw withMeantFlag(error, command);
+    });
+  for (const name of operands) added.argument(`<${dashed(name)}>`, options[name]!.description);
   for (const [name, option] of Object.entries(options)) {
     if (operands.includes(name)) continue;
     const value = option.placeholder === '' ? '' : ` <${option.placeholder}>`;
     const declared = new CommanderOption(`--${dashed(name)}${value}`, option.description);
     if (option.kind === 'list')
       declared.argParser((given: string, before: readonly string[] | undefined) => [...(before ?? []), given]);
-    target.addOption(declared);
+    added.addOption(declared);
   }
-  target.option('--config <path>', 'settings file (TOML); also SCRIPTORIUM_CONFIG');
-  target.option('--print-config', 'print every setting with where it came from, and end');
+  return added
+    .option('--config <file>', 'Settings file (TOML); also SCRIPTORIUM_CONFIG.')
+    .option('--print-config', 'Print every setting with where it came from, and end.')
+    .action((...given: unknown[]) => {
+      const named = Object.fromEntries(operands.map((name, at) => [name, given[at]]));
+      chosen({ command, flags: { ...(given[operands.length] as GivenFlags['flags']), ...named } });
+    });
 }
 
-interface CommonFlags {
-  readonly config?: string;
-  readonly printConfig?: boolean;
+function addGroup(
+  program: CommanderCommand,
+  { name, summary }: CommandGroup,
+  all: readonly Command[],
+): CommanderCommand {
+  const commands = all.filter(({ group }) => group?.name === name);
+  const added = program.command(name).description(summary).addHelpText('after', examplesHelp(commands));
+  return added.allowExcessArguments(true).action(() => {
+    const names = commands.map((command) => command.name).join(', ');
+    const [given] = added.args;
+    throw badOption(`${name} needs one of ${names}${given === undefined ? '' : `, not ${given}`}`);
+  });
 }
 
-async function runCommand(
-  command: Command,
-  flags: Readonly<Record<string, unknown>> & CommonFlags,
-  commands: Readonly<Record<string, Options>>,
+/** Finds the command and the flags in `args` (without node and script name). Throws BAD_OPTION if one is unknown. */
+export function parseFlags(commands: readonly ListedCommand[], args: readonly string[]): GivenFlags | Printout {
+  let text = '';
+  let given: GivenFlags | undefined;
+  const program = new CommanderCommand('scriptorium')
+    .description('A replicated log: scribes keep it, workers run the state machine.')
+    .version(VERSION)
+    .enablePositionalOptions() // or `bench` would take the --config of `bench compare`
+    .addHelpText('after', EPILOGUE)
+    .configureHelp({ subcommandTerm: (command) => command.name() })
+    // Commander throws errors instead of printing them: command-line.ts prints all errors in one format.
+    .exitOverride()
+    .configureOutput({ writeOut: (more) => (text += more), writeErr: () => {}, outputError: () => {} });
+  for (const command of commands) {
+    const { group, heading } = command;
+    program.commandsGroup(heading);
+    // A command can be a group too: `bench` and `bench compare`.
+    const known = program.commands.find((added) => added.name() === group?.name);
+    const parent = group === undefined ? program : (known ?? addGroup(program, group, commands));
+    addCommand(parent, command, (chosen) => (given = chosen));
+  }
+  program.commandsGroup('Help:').helpCommand(true);
+  try {
+    program.parse(args.length === 0 ? ['--help'] : args, { from: 'user' });
+  } catch (error) {
+    if (!(error instanceof CommanderError)) throw error;
+    if (error.code === 'commander.help' && error.exitCode !== 0) throw badOption(`unknown command '${args[1]}'`);
+    if (error.exitCode !== 0) throw badOption(error.message.replace(/^error: /, '').replaceAll('\n', ' '));
+  }
+  return given ?? { text: text.trimEnd(), exitCode: args.length === 0 ? EXIT.usage : EXIT.done };
+}
+
+/** Finds the command and the values of all its options. Throws BAD_OPTION. */
+export function parseCommandLine(
+  commands: readonly ListedCommand[],
+  args: readonly string[],
   environment: NodeJS.ProcessEnv,
-): Promise<number> {
+): { readonly command: Command; readonly settings: Settings<Options> } | Printout {
+  const parsed = parseFlags(commands, args);
+  if ('text' in parsed) return parsed;
+  const { command, flags } = parsed;
   const { settings, origins } = resolveSettings(command.options, {
     command: tableOf(command),
-    commands,
+    tables: commands.map(tableOf),
     flags,
     environment,
     file: flags.config ?? environment.SCRIPTORIUM_CONFIG,
   });
-  if (flags.printConfig !== true) return command.run(settings);
-  for (const [name, value] of Object.entries(settings))
-    print(`${dashed(name)} = ${JSON.stringify(value) ?? 'unset'}  # ${origins[name]}`);
-  return 0;
-}
-
-function groupOf(
-  groups: Map<string, CommanderCommand>,
-  program: CommanderCommand,
-  { name, summary }: CommandGroup,
-): CommanderCommand {
-  const known = groups.get(name);
-  if (known !== undefined) return known;
-  const added = program.command(name).description(summary).exitOverride();
-  added.allowExcessArguments(true).action(() => {
-    const names = added.commands.map((command) => command.name()).join(', ');
-    const [given] = added.args;
-    throw badOption(`${name} needs one of ${names}${given === undefined ? '' : `, not ${given}`}`);
-  });
-  groups.set(name, added);
-  return added;
-}
-
-/** Parses `args` (without node and script name) and runs the command. Resolves to the exit code of the command. */
-export async function runProgram(
-  commands: readonly Command[],
-  version: string,
-  args: readonly string[],
-  environment: NodeJS.ProcessEnv,
-): Promise<number> {
-  let code = 0;
-  const program = new CommanderCommand('scriptorium')
-    .description('A replicated log: scribes keep it, workers run the state machine.')
-    .version(version)
-    .enablePositionalOptions() // or `bench` would take the options of `bench compare`
-    .addHelpText('after', EXIT_CODES);
-  // Make commander throw errors instead of printing them: command-line.ts prints all errors in one format.
-  const quiet = { writeErr: () => {}, outputError: () => {} };
-  program.exitOverride().configureOutput(quiet);
-  const tables = Object.fromEntries(commands.map((command) => [tableOf(command), command.options]));
-  const groups = new Map<string, CommanderCommand>();
-  for (const command of commands) {
-    const parent =
-      command.group === undefined ? program : groupOf(groups, program, command.group).configureOutput(quiet);
-    const added = parent
-      .command(command.name, { hidden: command.hidden === true })
-      .description(command.summary)
-      .allowExcessArguments(false)
-      .enablePositionalOptions()
-      .exitOverride()
-      .configureOutput(quiet);
-    // A command can be a group too: `bench` and `bench compare`.
-    if (command.group === undefined) groups.set(command.name, added);
-    declare(command, added);
-    added.action(async (...given: unknown[]) => {
-      const { operands = [] } = command;
-      const flags = given[operands.length] as CommonFlags;
-      const named = Object.fromEntries(operands.map((name, at) => [name, given[at]]));
-      code = await runCommand(command, { ...flags, ...named }, tables, environment);
-    });
-  }
-  try {
-    await program.parseAsync([...args], { from: 'user' });
-  } catch (error) {
-    if (!(error instanceof CommanderError)) throw error;
-    if (error.exitCode === 0) return 0;
-    if (args.length === 0) {
-      program.outputHelp();
-      return 2;
-    }
-    throw badOption(error.message.replace(/^error: /, '').replaceAll('\n', ' '));
-  }
-  return code;
+  if (flags.printConfig !== true) return { command, settings };
+  const lines = Object.entries(settings).map(
+    ([name, value]) => `${dashed(name)} = ${JSON.stringify(value) ?? 'unset'}  # ${origins[name]}`,
+  );
+  return { text: lines.join('\n'), exitCode: EXIT.done };
 }

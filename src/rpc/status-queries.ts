@@ -5,7 +5,7 @@ import { randomHex } from '../base/random.ts';
 import { ScriptoriumError } from '../errors.ts';
 import { selectTransport } from '../links/transport/select.ts';
 import type { Access } from '../net/security.ts';
-import type { DiskTimes, ScribeStatus, WorkerStatus } from '../status/status.ts';
+import { type DiskTimes, type ScribeStatus, type WorkerStatus, WRONG_MACHINE } from '../status/status.ts';
 import { encodeRequest } from '../wire/client-protocol.ts';
 import { ANY_CLUSTER } from '../wire/handshake.ts';
 import { Connection } from './connection.ts';
@@ -156,7 +156,8 @@ export interface AwaitLeaderOptions {
 
 /**
  * Wait for a leader that has applied all committed entries. The leader need not be listed in `workers`. Rejects with
- * NO_LEADER if no worker reads or applies more of the log for `timeoutMillis`.
+ * NO_LEADER if no worker reads or applies more of the log for `timeoutMillis`, and at once with HALTED if the log is
+ * for another state machine than the leader runs.
  */
 export async function awaitLeader(
   workers: readonly string[],
@@ -166,6 +167,7 @@ export async function awaitLeader(
   let before: Replay = { appliedIndex: 0, tailIndex: 0 };
   let end = systemClock.now() + timeoutMillis;
   let reasons = '';
+  let firstSeen: WorkerStatus | undefined;
   while (systemClock.now() < end) {
     if (signal?.aborted === true)
       throw new ScriptoriumError('ABORTED', 'nobody waits for a leader any more', { outcome: 'not-executed' });
@@ -173,7 +175,11 @@ export async function awaitLeader(
       (it) => it !== null,
     );
     const leader = leaderAmong(statuses);
-    if (leader !== null && leader.appliedIndex >= leader.commitIndex) return leader;
+    const [, mismatch] = leader?.notReady?.split(`${WRONG_MACHINE}: `) ?? [];
+    if (mismatch !== undefined) throw new ScriptoriumError('HALTED', mismatch, { outcome: 'not-executed' });
+    // A new leader does not know yet how much of its log is committed, so all that it had must be applied.
+    if (leader !== null && leader.term !== firstSeen?.term) firstSeen = leader;
+    if (leader !== null && leader.appliedIndex >= Math.max(leader.commitIndex, firstSeen?.tailIndex ?? 0)) return leader;
     reasons = statuses.map(({ workerId, notReady }) => `; ${workerId}: ${notReady}`).join('');
     for (const status of statuses) if (status.leader !== null) known.add(status.leader.address);
     const appliedIndex = Math.max(0, ...statuses.map((status) => status.appliedIndex));

@@ -126,3 +126,6 @@ export interface WorkerStatus {
   readonly history: HistoryStatus;
   readonly host: HostStatus;
 }
+
+/** Part of `notReady` if the log is for another state machine than the worker runs. Waiting does not change that. */
+export const WRONG_MACHINE = 'this worker applies nothing';

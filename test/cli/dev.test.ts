@@ -9,10 +9,12 @@ import { after, before, describe, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { Client } from '../../src/client/client.ts';
+import { KEY_VALUE_STORE } from '../../src/kv/store/module.ts';
+import { until } from '../../src/tools/cluster/until.ts';
 import type { OverviewText } from '../../src/operator/monitor/overview-text.ts';
 import { awaitLeader } from '../../src/rpc/status-queries.ts';
 import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
-import { firstLine, run, start, temporary } from './program.ts';
+import { firstLine, run, start, startWith, temporary } from './program.ts';
 
 interface Ready {
   readonly ready: true;
@@ -216,7 +218,7 @@ describe('dev', { timeout: 120_000 }, () => {
       '0',
       '--outstanding',
       '64',
-      '--json',
+      '--out',
       path,
     );
     assert.equal(code, 0, stderr);
@@ -235,4 +237,23 @@ describe('dev', { timeout: 120_000 }, () => {
     assert.equal(await redis.dbsize(), 0);
     redis.disconnect();
   });
+});
+
+test('dev refuses the directory of another state machine, and its workers ignore the variables of `worker`', {
+  timeout: 60_000,
+}, async (context) => {
+  const folder = temporary();
+  context.after(() => folder.remove());
+  const port = String(await reservePortBlock());
+  const flags = ['--dir', folder.path, '--base-port', port, '--scribe-count', '1', '--worker-count', '1'];
+  const first = startWith({ SCRIPTORIUM_WORKER_ENGINE: 'absent' }, 'dev', ...flags);
+  context.after(() => first.kill('SIGKILL'));
+  await firstLine(first);
+  const segment = join(folder.path, 'a', 'segment-0000000000000001.log');
+  await until('the log names its state machine', async () => readFileSync(segment).includes(KEY_VALUE_STORE.name) || undefined);
+  first.kill('SIGTERM');
+  await once(first, 'close');
+  const second = start('dev', ...flags, '--machine', 'scriptorium/logs');
+  context.after(() => second.kill('SIGKILL'));
+  await assert.rejects(firstLine(second), /ended with 2 .*: the log is for the state machine .* another --dir/s);
 });

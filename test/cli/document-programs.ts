@@ -9,6 +9,10 @@ import { PROGRAM } from './program.ts';
 /** Compiled tests run from dist/test/cli. */
 export const ROOT = join(import.meta.dirname, '..', '..', '..');
 
+/** `scriptorium` where a shell takes it for a command, and its arguments up to a comment, a pipe or the like. */
+const COMMAND_LINE =
+  /(?:^|[;&|(]|\b(?:npx|do|exec|sudo(?: -u \S+)?|ssh \S+) )\s*(?:\w+=\S* )*scriptorium((?: +(?!\d>)(?:'[^'\n]*'|"[^"\n]*"|[^\s#;&|<>)])+)+)/gm;
+
 const blocksIn = (document: string, language: string): string[] => {
   const blocks = new RegExp(`^\`\`\`${language}\\n(.*?)^\`\`\`$`, 'gms');
   return [...readFileSync(join(ROOT, document), 'utf8').matchAll(blocks)].map(([, text]) => text!);
@@ -26,6 +30,12 @@ export const movePorts = (text: string, basePort: number): string =>
 /** The blocks of shell commands of a document, in order, on the ports above `basePort`. */
 export const commandsIn = (document: string, basePort: number): string[] =>
   blocksIn(document, 'sh').map((text) => movePorts(text, basePort));
+
+/** The arguments of each `scriptorium` command in a shell script. */
+export const commandLinesIn = (script: string): string[][] =>
+  [...script.replaceAll('\\\n', ' ').matchAll(COMMAND_LINE)].map(([, line]) =>
+    (line!.match(/(?:'[^']*'|"[^"]*"|\S)+/g) ?? []).map((word) => word.replaceAll(/['"]/g, '')),
+  );
 
 /** Compiles the programs, by name, in `folder`, to use the ports above `basePort`. */
 export async function compile(

@@ -41,7 +41,7 @@ for (const [name, directory, machine] of [
   ['state-machine', 'counter', join(folder.path, 'counter.js')],
 ] as const)
   test(`${name}.md does what it says`, { timeout: 120_000 }, async () => {
-    const flags = ['--dir', join(folder.path, directory), '--base-port', String(basePort), '--scribes', '1'];
+    const flags = ['--dir', join(folder.path, directory), '--base-port', String(basePort), '--scribe-count', '1'];
     const dev = start('dev', ...flags, '--machine', machine);
     try {
       await firstLine(dev);
@@ -56,7 +56,7 @@ test('the guide to backups brings back what was there, and not what came later',
   const port = await reservePortBlock();
   const data = join(folder.path, 'data');
   const [takeAndExport = '', restore = '', again = ''] = commandsIn('docs/guides/back-up-and-restore.md', port);
-  const dev = start('dev', '--dir', data, '--base-port', String(port), '--scribes', '1', '--workers', '1');
+  const dev = start('dev', '--dir', data, '--base-port', String(port), '--scribe-count', '1', '--worker-count', '1');
   try {
     await firstLine(dev);
     const redis = await RedisClient.connect(`127.0.0.1:${port + 21}`);

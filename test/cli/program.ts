@@ -20,8 +20,13 @@ const environment = (): NodeJS.ProcessEnv =>
   Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('SCRIPTORIUM_')));
 
 /** Starts the command and leaves it running; its standard output is piped. */
-export const start = (...args: readonly string[]): ChildProcess =>
-  spawn(process.execPath, [PROGRAM, ...args], { stdio: ['ignore', 'pipe', 'pipe'], env: environment() });
+export const start = (...args: readonly string[]): ChildProcess => startWith({}, ...args);
+
+export const startWith = (variables: NodeJS.ProcessEnv, ...args: readonly string[]): ChildProcess =>
+  spawn(process.execPath, [PROGRAM, ...args], {
+    stdio: ['ignore', 'pipe', 'pipe'],
+    env: { ...environment(), ...variables },
+  });
 
 /** Runs the command to its end. */
 export async function run(...args: readonly string[]): Promise<Finished> {

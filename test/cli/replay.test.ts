@@ -33,13 +33,13 @@ test('M08: replay finds where new code answers an old log differently, from a ru
       );
     const replay = (...flags: string[]) => run('replay', '--json', '--machine', ...flags);
 
-    const same = await replay(COUNTER, '--against', COUNTER, '--cluster', cluster.clusterFile);
+    const same = await replay(COUNTER, '--baseline', COUNTER, '--cluster', cluster.clusterFile);
     assert.equal(same.code, 0, same.stderr);
     const { thrown, firstThrown, firstDifference } = JSON.parse(same.stdout);
     assert.deepEqual([thrown, firstThrown.index, firstDifference], [1, (indexes[0] as number) + 1, null]);
 
     await cluster.process('a').stop();
-    const different = await replay(other, '--against', COUNTER, '--dir', join(cluster.directory, 'a'));
+    const different = await replay(other, '--baseline', COUNTER, '--dir', join(cluster.directory, 'a'));
     assert.equal(different.code, 5, different.stderr);
     const found = JSON.parse(different.stdout).firstDifference;
     assert.deepEqual([found.index, found.before], [(indexes[0] as number) + 1, 'error: Cannot convert x to a BigInt']);

@@ -33,13 +33,7 @@ const resolve = (
 ): ReturnType<typeof resolveSettings<typeof options>> =>
   resolveSettings(options, {
     command: 'dev',
-    commands: {
-      dev: options,
-      worker: {
-        id: toggle({ description: '' }),
-        transport: integer({ description: '', defaultValue: 0, minimum: 0, maximum: 9 }),
-      },
-    },
+    tables: ['dev', 'worker'],
     flags: from.flags ?? {},
     environment: from.environment ?? {},
     file: from.file,
@@ -48,12 +42,12 @@ const resolve = (
 describe('settings', () => {
   test('names are spelled alike everywhere', () => {
     assert.equal(dashed('electionTimeoutMinMillis'), 'election-timeout-min-millis');
-    assert.equal(variable('basePort'), 'SCRIPTORIUM_BASE_PORT');
+    assert.equal(variable('dev', 'basePort'), 'SCRIPTORIUM_DEV_BASE_PORT');
   });
 
   test('flags win over variables, variables over the file, the file over defaults', () => {
     const path = file('[dev]\nbase-port = 1\nid = "file"\ntransport = "ws"\n[worker]\nanything = 1\n');
-    const environment = { SCRIPTORIUM_BASE_PORT: '2', SCRIPTORIUM_ID: 'variable' };
+    const environment = { SCRIPTORIUM_DEV_BASE_PORT: '2', SCRIPTORIUM_DEV_ID: 'variable' };
     const { settings, origins } = resolve({ flags: { basePort: '3' }, environment, file: path });
     assert.equal(settings.basePort, 3);
     assert.equal(settings.id, 'variable');
@@ -61,21 +55,12 @@ describe('settings', () => {
     assert.equal(settings.json, false);
     assert.deepEqual(origins, {
       basePort: 'flag',
-      id: 'SCRIPTORIUM_ID',
+      id: 'SCRIPTORIUM_DEV_ID',
       transport: path,
       json: 'default',
       scribe: 'default',
       scribes: 'default',
     });
-  });
-
-  test('a variable may be meant for one command alone, and one that only another command understands breaks none', () => {
-    const environment = { SCRIPTORIUM_DEV_BASE_PORT: '3', SCRIPTORIUM_BASE_PORT: '2', SCRIPTORIUM_TRANSPORT: '7' };
-    const { settings, origins } = resolve({ environment });
-    assert.deepEqual([settings.basePort, origins.basePort], [3, 'SCRIPTORIUM_DEV_BASE_PORT']);
-    assert.deepEqual([settings.transport, origins.transport], ['auto', 'default']);
-    assert.throws(() => resolve({ environment: { SCRIPTORIUM_TRANSPORT: 'udp' } }), { code: 'BAD_OPTION' });
-    assert.equal(resolve({ environment: { SCRIPTORIUM_ID: 'true' } }).origins.id, 'default', 'a switch elsewhere');
   });
 
   test('a list may be repeated, separated by commas, or an array', () => {
@@ -84,7 +69,7 @@ describe('settings', () => {
       'b=h:2',
       'c=h:3',
     ]);
-    assert.deepEqual(resolve({ environment: { SCRIPTORIUM_SCRIBES: 'h:1,h:2' } }).settings.scribes, ['h:1', 'h:2']);
+    assert.deepEqual(resolve({ environment: { SCRIPTORIUM_DEV_SCRIBES: 'h:1,h:2' } }).settings.scribes, ['h:1', 'h:2']);
     assert.deepEqual(resolve({ file: file('[dev]\nscribes = ["h:1"]\n') }).settings.scribes, ['h:1']);
   });
 
@@ -104,10 +89,10 @@ describe('settings', () => {
     ],
     [
       'a number with a unit',
-      { environment: { SCRIPTORIUM_BASE_PORT: '1k' } },
-      /^SCRIPTORIUM_BASE_PORT: "1k" is not a whole number/,
+      { environment: { SCRIPTORIUM_DEV_BASE_PORT: '1k' } },
+      /^SCRIPTORIUM_DEV_BASE_PORT: "1k" is not a whole number/,
     ],
-    ['an empty variable', { environment: { SCRIPTORIUM_BASE_PORT: '' } }, /is not a whole number/],
+    ['an empty variable', { environment: { SCRIPTORIUM_DEV_BASE_PORT: '' } }, /is not a whole number/],
     ['a fraction in the file', { file: file('[dev]\nbase-port = 1.5\n') }, /settings\.toml: base-port: 1\.5 is not/],
     ['a word that is no choice', { flags: { transport: 'udp' } }, /^--transport: "udp" is not one of auto, ws$/],
     [
@@ -119,7 +104,7 @@ describe('settings', () => {
     ['a scribe without an id', { flags: { scribe: ['=h:1'] } }, /is not a scribe like a=127/],
     ['an id with a slash', { flags: { id: '../x' } }, /^--id: "..\/x" is not an id/],
     ['an id that is too long', { flags: { id: 'x'.repeat(65) } }, /is not an id/],
-    ['a switch that is neither', { environment: { SCRIPTORIUM_JSON: 'maybe' } }, /is not true or false/],
+    ['a switch that is neither', { environment: { SCRIPTORIUM_DEV_JSON: 'maybe' } }, /is not true or false/],
   ];
   for (const [name, from, message] of refusals)
     test(`refuses ${name}`, () => {

@@ -15,8 +15,8 @@ describe('tune', () => {
 
   test('prints loads, a choice with its reasons and what to paste, and removes its cluster', async () => {
     const files = ['tune.html', 'tune.json'].map((name) => join(folder.path, name));
-    const where = ['--base-port', String(await reservePortBlock()), '--html', files[0]!, '--json', files[1]!];
-    const { code, stdout, stderr } = await run(...common, '--minutes', '0.05', '--target', 'p99<60s', ...where);
+    const where = ['--base-port', String(await reservePortBlock()), '--html', files[0]!, '--out', files[1]!];
+    const { code, stdout, stderr } = await run(...common, '--seconds', '3', '--target', 'p99<60s', ...where);
     assert.equal(code, 0, stderr);
     assert.match(stdout, /^→ +[\d,]+ +[\d,]+ +[\d,]+\/s +[\d.]+ [µm]?s +[\d.]+ [µm]?s$/m);
     assert.match(stdout, /^Best here: [\d,]+ calls? in flight with [\d,]+ commands? each\./m);
@@ -38,7 +38,7 @@ describe('tune', () => {
   test('tells what it knows by then if it is told to stop', async () => {
     const file = join(folder.path, 'tune.json');
     const later = /round 1: (?!1 in flight, 1 per call)/; // the first load is measured by then
-    const { code, stdout } = await interrupted(later, ...common, '--minutes', '1', '--journal', '--json', file);
+    const { code, stdout } = await interrupted(later, ...common, '--seconds', '60', '--journal', '--out', file);
     assert.equal(code, 1);
     assert.match(stdout, /^The measurement ended before everything was tried\./m);
     assert.match(stdout, /^Best here: [\d,]+ calls? in flight with [\d,]+ entr(?:y|ies) each\./m);

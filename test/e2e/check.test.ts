@@ -122,7 +122,7 @@ async function plantTen(planted: Planted): Promise<readonly string[]> {
     planted.worker('w9', ['--listen', second!], {
       descriptors: 256,
       program: oldProgram(old),
-      nodeFlags: ['--import', join(ROOT, 'dist', 'stress', 'cluster', 'clock-jump.js')],
+      nodeFlags: ['--import', join(ROOT, 'dist', 'src', 'tools', 'cluster', 'clock-jump.js')],
     }),
   ]);
   last.kill('SIGUSR2');
@@ -162,7 +162,7 @@ describe('check', () => {
       const report = join(cluster.directory, 'report.json');
       const check = (...flags: readonly string[]) => scriptorium('check', '--cluster', cluster.clusterFile, ...flags);
       const nobody = `127.0.0.1:${(await freePorts(1))[0]}`;
-      const [good, bad] = await Promise.all([check('--report', report), check('--workers', nobody)]);
+      const [good, bad] = await Promise.all([check('--out', report), check('--workers', nobody)]);
       isOver = true;
       await Promise.all(writing);
       assert.deepEqual([good.code, good.stdout], [0, 'good: nothing is wrong with 3 scribes and 1 worker\n']);
@@ -187,7 +187,7 @@ describe('check', () => {
         const { code, stdout } = await scriptorium(
           'check',
           '--json',
-          '--report',
+          '--out',
           report,
           '--cluster',
           cluster.clusterFile,

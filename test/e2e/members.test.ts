@@ -72,7 +72,7 @@ describe('the members of a running cluster', () => {
           'b voter ok',
           'c voter another-disk',
         ]);
-        const changed = await members(cluster, 'replace', '--scribe', 'c');
+        const changed = await members(cluster, 'replace', '--id', 'c');
         assert.deepEqual(described(changed), ['a voter ok', 'b voter ok', 'c voter ok']);
         assert.equal(changed.changing, false);
         await load.moreWrites(WRITES_BETWEEN);
@@ -89,7 +89,7 @@ describe('the members of a running cluster', () => {
       await underLoad(cluster, async (load) => {
         await cluster.process('c').killHard();
         const { address } = await cluster.startNonVoter('d');
-        await members(cluster, 'replace', '--scribe', 'c', '--non-voter', address);
+        await members(cluster, 'replace', '--id', 'c', '--non-voter', address);
         const { id, term } = await leaderOf(cluster);
         await cluster.startScribe('c');
         await until('c to hear that it is out', async () =>
@@ -114,7 +114,7 @@ describe('the members of a running cluster', () => {
       await cluster.process('b').killHard();
       rmSync(lost.directory, { recursive: true });
       const again = ['init', '--cluster', cluster.clusterFile, '--only', 'b', '--dir', lost.directory];
-      await assertRefused(again, { exit: 1, code: 'CHANGE_REFUSED', reason: /--join.* members replace --scribe b/ });
+      await assertRefused(again, { exit: 1, code: 'CHANGE_REFUSED', reason: /--join.* members replace --id b/ });
       assert.ok(!existsSync(lost.directory));
     }));
 
@@ -122,7 +122,7 @@ describe('the members of a running cluster', () => {
     Cluster.with({ workers: 1 }, async (cluster) => {
       const { clusterFile } = cluster;
       const c = cluster.scribes[2]!;
-      await members(cluster, 'remove', '--scribe', 'c');
+      await members(cluster, 'remove', '--id', 'c');
       await cluster.process('c').stop();
       const before = snapshot(c.directory);
       const join = (directory: string) => [
@@ -147,8 +147,8 @@ describe('the members of a running cluster', () => {
         code: 'BAD_OPTION',
         reason: /is a worker/,
       });
-      await members(cluster, 'remove', '--scribe', 'b');
-      const remove = ['members', 'remove', '--cluster', clusterFile, '--scribe', 'a'];
+      await members(cluster, 'remove', '--id', 'b');
+      const remove = ['members', 'remove', '--cluster', clusterFile, '--id', 'a'];
       await assertRefused(remove, { exit: 1, code: 'CHANGE_REFUSED', reason: /the last scribe/ });
     }));
 });

@@ -58,14 +58,14 @@ describe('quorums that are not majorities', () => {
         await members(cluster, 'quorums', ...ONE_OF_THREE),
         /^quorums: 1 of 3 commit, 3 elect \(by choice\)$/m,
       );
-      const remove = ['members', 'remove', '--cluster', cluster.clusterFile, '--scribe', 'c'];
+      const remove = ['members', 'remove', '--cluster', cluster.clusterFile, '--id', 'c'];
       await assertRefused(remove, {
         exit: 1,
         code: 'CHANGE_REFUSED',
         reason: /were chosen for 3 scribes: say .* for 2, /,
       });
       await members(cluster, 'quorums', ...ONE_OF_THREE); // asked twice
-      const fewer = await members(cluster, 'remove', '--scribe', 'c', '--commit-quorum', '1', '--vote-quorum', '2');
+      const fewer = await members(cluster, 'remove', '--id', 'c', '--commit-quorum', '1', '--vote-quorum', '2');
       assert.match(fewer, /^quorums: 1 of 2 commit, 2 elect \(by choice\)$/m);
       const listed = JSON.parse(await members(cluster, 'quorums', '--majorities', '--json'));
       assert.deepEqual([listed.quorums, listed.changing], [{ commit: 2, vote: 2, chosen: false }, false]);

@@ -60,7 +60,7 @@ test('R24 R25 P37 S49: logs are dropped under load; what was away, is new or has
 
     await cluster.process('b').killHard();
     await cluster.startNonVoter('b', 'b');
-    const replaced = await scriptorium('members', 'replace', '--cluster', cluster.clusterFile, '--scribe', 'b');
+    const replaced = await scriptorium('members', 'replace', '--cluster', cluster.clusterFile, '--id', 'b');
     assert.equal(replaced.code, 0, replaced.stderr);
     await covered('b', first);
     await cluster.process('a').killHard(); // from here on, nothing is written without the new scribe

@@ -1,4 +1,4 @@
-/** What `check --report` writes: what helps to find a fault, and nothing that is secret. */
+/** What `check --out` writes: what helps to find a fault, and nothing that is secret. */
 import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';

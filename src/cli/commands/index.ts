@@ -1,35 +1,59 @@
 /**
- * All `scriptorium` commands by their first word, in the order of the `--help` output. Each is loaded when it is needed: all
- * together take twice as long to start as most of them alone.
+ * All `scriptorium` commands by their first word, in the groups and the order of `--help`. Each is loaded when it is
+ * needed: all together take twice as long to start as most of them alone.
  */
 import type { Command } from '../command.ts';
 
-export const COMMANDS: ReadonlyMap<string, () => Promise<readonly Command[]>> = new Map(
-  Object.entries({
+const BY_HEADING: Readonly<Record<string, Readonly<Record<string, () => Promise<readonly Command[]>>>>> = {
+  'Run:': {
+    dev: async () => [(await import('./run/dev.ts')).dev],
     init: async () => [(await import('./run/init.ts')).init],
     scribe: async () => [(await import('./run/scribe.ts')).scribe],
     worker: async () => [(await import('./run/worker.ts')).worker],
-    dev: async () => [(await import('./run/dev.ts')).dev],
+    demo: async () => [(await import('./run/demo.ts')).demo],
+  },
+  'Watch:': {
     status: async () => [(await import('./watch/status.ts')).status],
-    check: async () => [(await import('./watch/check.ts')).check],
     top: async () => [(await import('./watch/top.ts')).top],
-    members: async () => (await import('./change/members.ts')).MEMBERS_COMMANDS,
-    snapshot: async () => (await import('./change/snapshot.ts')).SNAPSHOT_COMMANDS,
-    certificate: async () => (await import('./change/certificate.ts')).CERTIFICATE_COMMANDS,
+    check: async () => [(await import('./watch/check.ts')).check],
+    inspect: async () => [(await import('./watch/inspect.ts')).inspect],
+    verify: async () => [(await import('./watch/verify.ts')).verify],
+  },
+  'Measure:': {
     bench: async () => [
       (await import('./measure/bench.ts')).bench,
       (await import('./measure/bench-compare.ts')).benchCompare,
     ],
     tune: async () => [(await import('./measure/tune.ts')).tune],
     stress: async () => [(await import('./measure/stress.ts')).stress],
-    inspect: async () => [(await import('./watch/inspect.ts')).inspect],
-    verify: async () => [(await import('./watch/verify.ts')).verify],
-    repair: async () => [(await import('./rescue/repair.ts')).repair],
+    'probe-disk': async () => [(await import('./measure/probe-disk.ts')).probeDiskCommand],
+  },
+  'Change:': {
+    members: async () => (await import('./change/members.ts')).MEMBERS_COMMANDS,
+    snapshot: async () => (await import('./change/snapshot.ts')).SNAPSHOT_COMMANDS,
+    certificate: async () => (await import('./change/certificate.ts')).CERTIFICATE_COMMANDS,
     replay: async () => [(await import('./change/replay.ts')).replay],
     swap: async () => [(await import('./change/swap.ts')).swap],
+  },
+  'Rescue:': {
+    repair: async () => [(await import('./rescue/repair.ts')).repair],
     skip: async () => [(await import('./rescue/skip.ts')).skip],
     'unsafe-recover': async () => [(await import('./rescue/unsafe-recover.ts')).unsafeRecover],
-    'probe-disk': async () => [(await import('./measure/probe-disk.ts')).probeDiskCommand],
-    demo: async () => [(await import('./run/demo.ts')).demo],
-  }),
-);
+  },
+};
+
+export interface ListedCommand extends Command {
+  readonly heading: string;
+}
+
+/** Loads the commands that begin with this word, or all if there are none. */
+export async function loadCommands(firstWord?: string): Promise<readonly ListedCommand[]> {
+  const all = Object.entries(BY_HEADING).flatMap(([heading, loaders]) =>
+    Object.entries(loaders).map(([word, load]) => ({ heading, word, load })),
+  );
+  const named = all.filter(({ word }) => word === firstWord);
+  const loading = (named.length > 0 ? named : all).map(async ({ heading, load }) =>
+    (await load()).map((command) => ({ ...command, heading })),
+  );
+  return (await Promise.all(loading)).flat();
+}

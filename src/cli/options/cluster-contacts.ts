@@ -1,16 +1,24 @@
 /** Options of the commands that look at a running cluster: where its servers are. */
 
+import { dirname } from 'node:path';
+import { ScriptoriumError } from '../../errors.ts';
 import { openSecurity } from '../../net/security.ts';
+import type { Contacts } from '../../operator/control/members.ts';
 import { type ClusterFile, contactsOf, readClusterFile } from '../../operator/files/cluster-file.ts';
-import type { ClusterContacts } from '../../operator/monitor/cluster-status.ts';
+import {
+  answered,
+  type ClusterContacts,
+  type ClusterStatus,
+  ClusterWatch,
+} from '../../operator/monitor/cluster-status.ts';
 import { ANYBODY } from '../../rpc/status-queries.ts';
-import { addresses, path, type Settings } from './options.ts';
-import { readAccess, tls } from './shared.ts';
+import { addresses, filePath, type Settings } from './options.ts';
+import { findCertificates, readAccess, tls } from './shared.ts';
 
 const DEFAULT_CLUSTER_FILE = './data/cluster.json';
 
 export const clusterContacts = {
-  cluster: path({
+  cluster: filePath({
     description: `Cluster file: where the scribes are; without any address ${DEFAULT_CLUSTER_FILE}.`,
     defaultValue: undefined,
   }),
@@ -36,4 +44,23 @@ export async function contactsIn({ cluster, scribes, workers, tls }: Settings<ty
     contacts: { access: await readAccess({ cluster: path, tls }), scribes: [...contactsOf(file), ...scribes], workers },
     file,
   };
+}
+
+/** Throws UNREACHABLE, with the reason for each address, if no server has answered. */
+export function assertReached({ scribes, workers, brokenLinks }: ClusterStatus): void {
+  if (workers.length > 0 || scribes.some(answered)) return;
+  const reasons = brokenLinks.map(({ address, why }) => `${address}: ${why}`).join('; ');
+  const remedy = reasons.includes('certificate') ? '; --tls names the directory with yours' : '';
+  throw new ScriptoriumError('UNREACHABLE', `nobody answers at ${reasons}${remedy}`);
+}
+
+/** For commands that put load on a running cluster: its servers, and the directory with the certificates for it. */
+export async function reachCluster(
+  settings: Omit<Settings<typeof clusterContacts>, 'scribes'>,
+): Promise<{ readonly contacts: Contacts; readonly tls: string | undefined }> {
+  const { contacts } = await contactsIn({ ...settings, scribes: [] });
+  assertReached(await new ClusterWatch().poll(contacts));
+  const { access = ANYBODY, ...addressed } = contacts;
+  const certificates = findCertificates(settings.tls, settings.cluster && dirname(settings.cluster));
+  return { contacts: { ...access, ...addressed }, tls: certificates ?? undefined };
 }

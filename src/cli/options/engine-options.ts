@@ -1,13 +1,13 @@
 /** The options that put a Redis server in the place of the state machine. */
-import { badOption, integer, path, type Settings } from './options.ts';
+import { badOption, filePath, integer, type Settings } from './options.ts';
 
 export const engineOptions = {
-  engine: path({
+  engine: filePath({
     description:
       'Redis server that holds the state: redis-server, valkey-server, the path of such a program, or unix:SOCKET of one that runs.',
     defaultValue: undefined,
   }),
-  engineConfig: path({
+  engineConfig: filePath({
     description: 'File with settings for the program of --engine, like redis.conf.',
     defaultValue: undefined,
   }),

@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { NAMED_LOGS } from '../../logs/module.ts';
-import { badOption, path } from './options.ts';
+import { badOption, filePath } from './options.ts';
 
 /** The name by which programs import what belongs to the state machine. */
 const NAMED_LOGS_PACKAGE = 'scriptorium/logs';
@@ -12,7 +12,7 @@ export interface MachineModule {
   readonly module: URL;
 }
 
-export const machineOption = path({
+export const machineOption = filePath({
   description: `State-machine module, or ${NAMED_LOGS_PACKAGE} for named logs; without it the key-value store.`,
   defaultValue: undefined,
 });

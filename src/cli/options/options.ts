@@ -5,7 +5,7 @@ import { ScriptoriumError } from '../../errors.ts';
 
 export interface Option<T> {
   readonly kind: 'switch' | 'single' | 'list';
-  /** Placeholder for the option's value in the help text, such as `host:port`; empty for a switch. */
+  /** The kind of value in the help text, such as `host:port`; empty for a switch. A flag has one in all commands. */
   readonly placeholder: string;
   readonly description: string;
   readonly defaultValue: T;
@@ -126,11 +126,11 @@ const IDENTIFIER: TextRule = {
   test: (value) => value.length <= MAX_ID_LENGTH && /^[\w.-]+$/.test(value),
 };
 
-const PATH: TextRule = {
-  placeholder: 'path',
-  rule: 'a path',
+const pathOf = (placeholder: string): TextRule => ({
+  placeholder,
+  rule: `the path of a ${placeholder}`,
   test: (value) => value !== '' && !value.includes('\0'),
-};
+});
 
 /** A scribe's id and address. Port 0 (any free port) is invalid, because other servers must know the port. */
 const SCRIBE: TextRule = {
@@ -208,13 +208,14 @@ export const list =
 
 export const address = text(ADDRESS);
 export const identifier = text(IDENTIFIER);
-export const path = text(PATH);
+export const filePath = text(pathOf('file'));
+export const directoryPath = text(pathOf('directory'));
 export const clusterIdentifier = text(CLUSTER_ID);
 export const cutPlace = text(CUT);
 export const planConfirmation = text(PLAN);
 export const certificateHolder = text(HOLDER);
 export const hosts = list(HOST);
-export const paths = list(PATH);
+export const directoryPaths = list(pathOf('directory'));
 export const addresses = list(ADDRESS);
 export const scribeList = list(SCRIBE);
 

@@ -1,11 +1,11 @@
 /** Finds the value of each option. Tried in this order: flag, environment variable, settings file, default. */
-import { type Option, type Options, parseOption, type Settings } from './options.ts';
+import { type Options, parseOption, type Settings } from './options.ts';
 import { readSettingsFile } from './settings-file.ts';
 
 export interface Sources {
   readonly command: string;
-  /** Name of a command's table in the settings file → the options of this command. */
-  readonly commands: Readonly<Record<string, Options>>;
+  /** The tables that a settings file may have: one for each command. */
+  readonly tables: readonly string[];
   readonly flags: Readonly<Record<string, unknown>>;
   readonly environment: Readonly<Record<string, string | undefined>>;
   readonly file: string | undefined;
@@ -19,49 +19,24 @@ export interface Resolved<O extends Options> {
 
 export const dashed = (name: string): string => name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 
-/** An option's environment variable, such as `SCRIPTORIUM_DIR` for `--dir` or `SCRIPTORIUM_DEV_DIR` for `dev --dir`. */
-export const variable = (name: string, command?: string): string =>
-  ['scriptorium', ...(command === undefined ? [] : [command]), dashed(name)]
-    .join('_')
-    .replaceAll('-', '_')
-    .toUpperCase();
-
-function fits(option: Option<unknown>, given: string): boolean {
-  try {
-    option.parse(given);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
 /**
- * True if an environment variable is meant for another command. For example, `SCRIPTORIUM_WORKERS=3` sets the number of
- * workers for `dev`. The `status` command ignores this value, because its option `workers` takes addresses.
+ * The environment variable of a flag, such as `SCRIPTORIUM_DEV_DIR` for `dev --dir`. It always names the command: one
+ * for all commands would have `bench` write to the cluster that was named for `status`.
  */
-function isForAnother(option: Option<unknown>, given: string, namesakes: readonly Option<unknown>[]): boolean {
-  const taken = namesakes.filter((other) => fits(other, given));
-  return taken.some(({ kind }) => kind === 'switch')
-    ? option.kind !== 'switch'
-    : !fits(option, given) && taken.length > 0;
-}
+export const variable = (command: string, name: string): string =>
+  `scriptorium-${command}-${dashed(name)}`.replaceAll('-', '_').toUpperCase();
 
 export function resolveSettings<O extends Options>(options: O, sources: Sources): Resolved<O> {
   const names = Object.keys(options);
-  const { file, command, commands, environment } = sources;
-  const table = file === undefined ? {} : readSettingsFile(file, command, Object.keys(commands), names.map(dashed));
+  const { file, command, tables, environment } = sources;
+  const table = file === undefined ? {} : readSettingsFile(file, command, tables, names.map(dashed));
   const origins: Record<string, string> = {};
   const settings: Record<string, unknown> = {};
   for (const [name, option] of Object.entries(options)) {
-    const own = variable(name, command);
-    const shared = variable(name);
-    const given = environment[shared];
-    const namesakes = Object.values(commands).flatMap((other) => other[name] ?? []);
-    const forAnother = given !== undefined && isForAnother(option, given, namesakes);
+    const own = variable(command, name);
     const candidates: readonly (readonly [unknown, string, string])[] = [
       [sources.flags[name], 'flag', `--${dashed(name)}`],
       [environment[own], own, own],
-      [forAnother ? undefined : given, shared, shared],
       [table[dashed(name)], `${file}`, `${file}: ${dashed(name)}`],
     ];
     const found = candidates.find(([value]) => value !== undefined);

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import { type Access, openSecurity } from '../../net/security.ts';
 import type { Contacts } from '../../operator/control/members.ts';
 import { contactsOf, readClusterFile } from '../../operator/files/cluster-file.ts';
-import { addresses, choice, integer, path, toggle } from './options.ts';
+import { addresses, choice, directoryPath, filePath, integer, toggle } from './options.ts';
 
 export const transport = choice({
   description: 'What serves links: uWebSockets.js, ws, or the first that loads.',
@@ -32,11 +32,11 @@ export const allowBuffered = toggle({
 
 export const json = toggle({ description: 'Print JSON for scripts.' });
 
-export const cluster = path({ description: 'Cluster file.', defaultValue: './data/cluster.json' });
+export const cluster = filePath({ description: 'Cluster file.', defaultValue: './data/cluster.json' });
 
 export const workers = addresses({ description: 'Workers to ask, where the scribes of the file are all gone.' });
 
-export const tls = path({
+export const tls = directoryPath({
   description:
     'Directory with tls.key, tls.crt and ca.crt; without it the directory `tls` beside the cluster file, if there is one.',
   defaultValue: undefined,

@@ -21,6 +21,6 @@ export async function assertNotStarted(file: ClusterFile, scribeId: ScribeId, ac
   throw new ScriptoriumError(
     'CHANGE_REFUSED',
     `the cluster lives (${living.scribeId} at ${living.address} is in term ${living.term}), and ${scribeId} on a blank disk would ` +
-      `have forgotten what it promised; start it as a non-voter, scribe --join, and then members replace --scribe ${scribeId}`,
+      `have forgotten what it promised; start it as a non-voter, scribe --join, and then members replace --id ${scribeId}`,
   );
 }

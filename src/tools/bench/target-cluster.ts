@@ -9,9 +9,10 @@ import type { LogService } from '../../client/log-service.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import { KEY_VALUE_STORE } from '../../kv/store/module.ts';
 import { describeTransport } from '../../links/links.ts';
-import { type Access, openSecurity } from '../../net/security.ts';
+import type { Access } from '../../net/security.ts';
+import { type Contacts, findLeader } from '../../operator/control/members.ts';
 import { type TimelineEvent, timelineOf } from '../../operator/monitor/timeline.ts';
-import { ANYBODY, awaitLeader, scribeStatus } from '../../rpc/status-queries.ts';
+import { awaitLeader, scribeStatus } from '../../rpc/status-queries.ts';
 import type { ScribeStatus, WorkerStatus } from '../../status/status.ts';
 import { makeScratchDirectory } from '../../storage/scratch-directory.ts';
 import { WorkerNode } from '../../worker/node.ts';
@@ -132,13 +133,12 @@ const startWorkerHere = (
   });
 
 /**
- * Connects to a running cluster through its workers. Rejects with BAD_OPTION if they do not run the key-value store:
+ * Connects to a running cluster. Rejects with BAD_OPTION if its workers do not run the key-value store:
  * another state machine would misread the benchmark's commands, and these would stay in its log. `tls`: the directory with the
  * certificates, if the cluster needs any. They are used until this process ends.
  */
-export async function joinCluster(workers: readonly string[], tls?: string): Promise<TargetCluster> {
-  const access = { ...ANYBODY, security: (await openSecurity(tls)).security };
-  const leader = await awaitLeader(workers, { access });
+export async function joinCluster(contacts: Contacts, tls: string | undefined): Promise<TargetCluster> {
+  const { address: leading, status: leader } = await findLeader(contacts);
   if (leader.machine !== KEY_VALUE_STORE.name)
     throw new ScriptoriumError(
       'BAD_OPTION',
@@ -146,7 +146,8 @@ export async function joinCluster(workers: readonly string[], tls?: string): Pro
     );
   const { scribes } = leader.configuration;
   const address = scribes[0]?.address ?? '';
-  const scribe = await scribeStatus(address, { ...access, clusterId: leader.clusterId });
+  const scribe = await scribeStatus(address, { ...contacts, clusterId: leader.clusterId });
+  const workers = [leading, ...leader.workers.map((worker) => worker.address)];
   const client = await Client.connect({ workers, tls });
   return {
     service: client,
@@ -157,8 +158,8 @@ export async function joinCluster(workers: readonly string[], tls?: string): Pro
     directIo: scribe?.directIo ?? null,
     writeMode: scribe?.writeMode ?? null,
     directory: null,
-    written: () => writtenBy(address, access),
-    events: () => eventsOf(scribes, access),
+    written: () => writtenBy(address, contacts),
+    events: () => eventsOf(scribes, contacts),
     stages: () => null,
     resetStages: () => {},
     close: () => client.close(),

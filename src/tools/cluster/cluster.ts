@@ -126,7 +126,7 @@ export class Cluster {
       '--dir',
       cluster.directory,
       ...scribes,
-      ...(options.tls === true ? ['--tls'] : []),
+      ...(options.tls === true ? ['--certificates'] : []),
       ...(options.initFlags ?? []),
     );
     if (code !== 0) throw new Error(`init: ${stderr}`);

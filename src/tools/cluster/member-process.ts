@@ -5,6 +5,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { ERRORS, type ErrorCode, ScriptoriumError } from '../../errors.ts';
+import { environment } from './server-process.ts';
 
 export interface Exit {
   readonly code: number | null;
@@ -51,7 +52,7 @@ export class MemberProcess {
   static async start({ id, args, logFile }: MemberOptions): Promise<MemberProcess> {
     const log = openSync(logFile, 'a+');
     const before = fstatSync(log).size;
-    const child = spawn(process.execPath, args, { stdio: ['ignore', log, log, 'ipc'] });
+    const child = spawn(process.execPath, args, { stdio: ['ignore', log, log, 'ipc'], env: environment() });
     const exited = new Promise<Exit>((resolve) => {
       child.once('exit', (code, signal) => resolve({ code, signal }));
       child.once('error', () => resolve({ code: null, signal: null }));

@@ -37,7 +37,7 @@ export async function replaceDisk(cluster: Cluster, id: string): Promise<void> {
   await cluster.process(id).killHard();
   await cluster.startNonVoter(id, id);
   await until(`${id} to be replaced`, async () => {
-    const { code } = await scriptorium('members', 'replace', '--scribe', id, '--cluster', cluster.clusterFile);
+    const { code } = await scriptorium('members', 'replace', '--id', id, '--cluster', cluster.clusterFile);
     return code === 0 ? true : undefined;
   });
 }

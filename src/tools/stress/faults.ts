@@ -137,7 +137,7 @@ export const FAULTS = {
     const id = nextName(cluster);
     const { address } = await cluster.startNonVoter(id);
     await command(cluster, 'members', 'add', '--non-voter', address);
-    await command(cluster, 'members', 'remove', '--scribe', old);
+    await command(cluster, 'members', 'remove', '--id', old);
     await cluster.forgetScribe(old);
     return `scribe ${id} let in, ${old} taken out`;
   },

@@ -4,6 +4,7 @@
  */
 import type { Index } from '../../core/types.ts';
 import { ScriptoriumError } from '../../errors.ts';
+import { WRONG_MACHINE } from '../../status/status.ts';
 
 export class PoisonEntries {
   readonly #skipped = new Set<Index>();
@@ -67,7 +68,7 @@ export class PoisonEntries {
   get unavailableReason(): ScriptoriumError | null {
     const at = this.#stuckAt;
     if (at === null) return null;
-    if (!this.#maySkip) return new ScriptoriumError('HALTED', `this worker applies nothing: ${this.#cause}`);
+    if (!this.#maySkip) return new ScriptoriumError('HALTED', `${WRONG_MACHINE}: ${this.#cause}`);
     const remedy = `have it skipped with \`scriptorium skip --index ${at}\`, or correct what is named here`;
     const message = `the state machine does not get past the entry at index ${at} (${this.#cause}); ${remedy}`;
     return new ScriptoriumError('HALTED', message);

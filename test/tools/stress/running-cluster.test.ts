@@ -1,4 +1,4 @@
-/** `stress --running` and `bench --workers` work on a cluster that others run and harm, and leave the keys of its users as they were. */
+/** `stress --cluster` and `bench --cluster` work on a cluster that others run and harm, and leave the keys of its users as they were. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,17 +20,18 @@ test('a cluster with certificates that loses its leader is valid, can be measure
     await client.propose(encodeCommand(words('SET', 'bank:0:0', 'mine')));
 
     const out = join(cluster.directory, 'results');
-    const running = scriptorium('stress', '--running', cluster.clusterFile, '--seconds', '1', '--out', out);
+    const running = scriptorium('stress', '--cluster', cluster.clusterFile, '--seconds', '1', '--out-dir', out);
     await until('keys of the run', async () => ((await read('DBSIZE')) === ':1\r\n' ? undefined : true));
     await cluster.process((await cluster.leader()).id).killHard();
     const { code, stdout, stderr } = await running;
 
     assert.equal(code, 0, stdout + stderr);
     assert.match(readFileSync(join(out, 'history.jsonl'), 'utf8'), /"client":"watcher1",.*"ending":"answered"/);
-    const tls = join(cluster.directory, 'tls');
     const load = ['--outstanding', '4', '--seconds', '1', '--warmup-seconds', '0'];
-    const measured = await scriptorium('bench', '--workers', workers.join(), '--tls', tls, ...load);
+    const measured = await scriptorium('bench', '--cluster', cluster.clusterFile, ...load);
     assert.equal(measured.code, 0, measured.stderr);
     assert.match(measured.stdout, /^syncs, bytes /m, 'the scribes were asked too');
+    const plain = await scriptorium('bench', '--workers', workers.join(), ...load);
+    assert.match(plain.stderr, /UNREACHABLE: .*may want a certificate.*; --tls names/);
     assert.deepEqual([await read('DBSIZE'), await read('GET', 'bank:0:0')], [':1\r\n', '$4\r\nmine\r\n']);
   }));

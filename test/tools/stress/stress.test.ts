@@ -16,7 +16,7 @@ test('P23: all servers killed at once, and a cut link: valid, with histories, lo
   const scratch = scratchDirectory();
   context.after(() => scratch.remove());
   const out = join(scratch.path, 'results');
-  const args = ['--seconds', '1', '--seed', '7', '--faults', 'kill-all,partition', '--out', out];
+  const args = ['--seconds', '1', '--seed', '7', '--faults', 'kill-all,partition', '--out-dir', out];
   const { code, stdout, stderr } = await scriptorium('stress', ...args);
   assert.equal(code, 0, stdout + stderr);
   assert.match(stdout, /kill-all: all servers.*\nfaults +2\nvalid\n$/s);
@@ -53,7 +53,7 @@ test('disks that change a bit, are slow, freeze, fill up or lie: valid', {
     '7',
     '--faults',
     DISK_FAULTS.join(),
-    '--out',
+    '--out-dir',
     join(scratch.path, 'results'),
   ];
   const { code, stdout, stderr } = await scriptorium('stress', ...args);
@@ -67,7 +67,7 @@ test('a soak under all usual faults, and under cuts of the power: valid', {
   const scratch = scratchDirectory();
   context.after(() => scratch.remove());
   const out = join(scratch.path, 'results');
-  const args = ['--minutes', String(SOAK_MINUTES), '--faults', FAULT_NAMES.join(), '--out', out];
+  const args = ['--seconds', String(SOAK_MINUTES * 60), '--faults', FAULT_NAMES.join(), '--out-dir', out];
   const { code, stdout, stderr } = await scriptorium('stress', ...args);
   context.diagnostic(stderr);
   assert.equal(code, 0, stdout + stderr);

@@ -21,7 +21,15 @@ import {
 import { type CertifiedRole, hostsIn } from '../../../tls/certified-name.ts';
 import { type Command, type CommandGroup, defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { badOption, certificateHolder, hosts, identifier, integer, path, toggle } from '../../options/options.ts';
+import {
+  badOption,
+  certificateHolder,
+  directoryPath,
+  hosts,
+  identifier,
+  integer,
+  toggle,
+} from '../../options/options.ts';
 import { cluster, json, readContacts } from '../../options/shared.ts';
 import { formatTable, note, print, printJson } from '../../output.ts';
 
@@ -32,7 +40,7 @@ const YEAR_MILLIS = 365 * 24 * 3600 * 1000;
 
 const common = {
   cluster,
-  ca: path({
+  ca: directoryPath({
     description: 'Directory of the certificate authority; without it `ca` beside the cluster file.',
     defaultValue: undefined,
   }),
@@ -61,6 +69,7 @@ const initCertificates = defineCommand({
   group,
   name: 'init',
   summary: 'make an authority, and certificates for the scribes and the operator, for a running cluster without',
+  examples: ['--cluster data/cluster.json'],
   options: common,
   async run(settings) {
     const authority = authorityDirectory(settings);
@@ -99,6 +108,7 @@ const requireCertificates = defineCommand({
   group,
   name: 'require',
   summary: 'accept no more connections without certificates, once all servers and clients have some',
+  examples: ['--cluster data/cluster.json'],
   options: common,
   async run(settings) {
     const authority = await openAuthority(settings);
@@ -116,21 +126,24 @@ const requireCertificates = defineCommand({
 
 const SUMMARIES: Readonly<Record<CertifiedRole, string>> = {
   scribe: 'make a certificate for a scribe, or a new one with a new key',
-  worker: 'the same for a worker',
-  client: 'the same for a program that reads and writes',
-  admin: 'the same for an operator, who may also change the cluster',
+  worker: 'make a certificate for a worker',
+  client: 'make a certificate for a program that reads and writes',
+  admin: 'make a certificate for an operator, who may also change the cluster',
 };
+
+const EXAMPLE_NAMES = { scribe: 'd', worker: 'w1', client: 'app', admin: 'alice' } as const;
 
 const makeCertificate = (role: CertifiedRole): Command =>
   defineCommand({
     group,
     name: role,
     summary: SUMMARIES[role],
+    examples: [`${EXAMPLE_NAMES[role]} --cluster data/cluster.json`],
     operands: ['name'],
     options: {
       name: identifier({ description: `Name of the ${role}.`, defaultValue: undefined }),
       ...common,
-      out: path({
+      outDir: directoryPath({
         description: 'Directory to make; without it NAME/tls beside the cluster file.',
         defaultValue: undefined,
       }),
@@ -150,7 +163,7 @@ const makeCertificate = (role: CertifiedRole): Command =>
       if (id === undefined) throw badOption('the name is needed');
       const { clusterId, scribes } = await readClusterFile(settings.cluster);
       const authority = await openAuthority(settings);
-      const directory = settings.out ?? join(dirname(settings.cluster), id, 'tls');
+      const directory = settings.outDir ?? join(dirname(settings.cluster), id, 'tls');
       const before = await certificateAt(directory);
       const member = role === 'scribe' ? scribes.find(({ scribeId }) => scribeId === id) : undefined;
       const own = member === undefined ? [] : [hostOf(member.address)];
@@ -174,6 +187,7 @@ const listCertificates = defineCommand({
   group,
   name: 'list',
   summary: 'show the newest certificate of each holder, and when it ends',
+  examples: ['--cluster data/cluster.json'],
   options: common,
   async run(settings) {
     const authority = await openAuthority(settings);
@@ -196,6 +210,7 @@ const renewCertificates = defineCommand({
   group,
   name: 'renew',
   summary: 'renew the certificates beside the cluster file that have a third of their life left; for a timer',
+  examples: ['--cluster data/cluster.json'],
   options: { ...common, all: toggle({ description: 'Renew all, also those that are valid for long.' }) },
   async run(settings) {
     const root = dirname(settings.cluster);
@@ -226,6 +241,7 @@ const revokeCertificates = defineCommand({
   group,
   name: 'revoke',
   summary: 'withdraw all certificates that somebody has',
+  examples: ['client/app --cluster data/cluster.json'],
   operands: ['holder'],
   options: {
     holder: certificateHolder({ description: 'Who, such as client/app.', defaultValue: undefined }),
@@ -253,6 +269,7 @@ const replaceAuthority = defineCommand({
   group,
   name: 'replace-ca',
   summary: 'make a new authority beside the present one; --finish removes the former',
+  examples: ['--cluster data/cluster.json'],
   options: {
     ...common,
     finish: toggle({ description: 'Trust the former authority no longer, once nobody has a certificate of it.' }),

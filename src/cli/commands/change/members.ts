@@ -24,10 +24,10 @@ import { EXIT } from '../../exit-codes.ts';
 import {
   address,
   badOption,
+  filePath,
   identifier,
   integer,
   parseScribe,
-  path,
   type Settings,
   scribeList,
 } from '../../options/options.ts';
@@ -38,7 +38,7 @@ import { formatTable, note, print, printJson } from '../../output.ts';
 const group: CommandGroup = { name: 'members', summary: 'list or change the scribes of a running cluster' };
 
 const whom = {
-  cluster: path({
+  cluster: filePath({
     description: 'Cluster file; changes note in it where the scribes are.',
     defaultValue: './data/cluster.json',
   }),
@@ -109,7 +109,7 @@ async function show(access: Access, { status }: Leader, asJson: boolean): Promis
   for (const member of members.filter((one) => stateOf(one) === 'another-disk'))
     note(
       `${member.scribeId}: the disk ${member.status?.storageUuid} answers there, which no vote counts; ` +
-        `\`members replace --scribe ${member.scribeId}\` lets it in where the old one is lost`,
+        `\`members replace --id ${member.scribeId}\` lets it in where the old one is lost`,
     );
 }
 
@@ -158,6 +158,7 @@ const listMembers = defineCommand({
   group,
   name: 'list',
   summary: 'show the scribes by the word of the leader, and what each of them says',
+  examples: ['--cluster data/cluster.json'],
   options: { ...whom, json },
   async run(settings) {
     const known = await contacts(settings);
@@ -170,6 +171,7 @@ const addMember = defineCommand({
   group,
   name: 'add',
   summary: 'let one more scribe in',
+  examples: ['--cluster data/cluster.json --non-voter 127.0.0.1:7104'],
   options: {
     ...whom,
     nonVoter: address({ description: `${nonVoter}.`, defaultValue: undefined }),
@@ -194,16 +196,17 @@ const removeMember = defineCommand({
   group,
   name: 'remove',
   summary: 'take a scribe out, or call off that one joins',
+  examples: ['--cluster data/cluster.json --id c'],
   options: {
     ...whom,
-    scribe: identifier({ description: 'Who leaves.', defaultValue: undefined }),
+    id: identifier({ description: 'The scribe that leaves.', defaultValue: undefined }),
     ...quorumChoice,
     waitSeconds,
     json,
   },
   async run(settings) {
-    const { scribe } = settings;
-    if (scribe === undefined) throw badOption('--scribe is needed: who is to leave');
+    const { id: scribe } = settings;
+    if (scribe === undefined) throw badOption('--id is needed: who is to leave');
     const quorums = chosenQuorums(settings);
     return await carryOut(settings, async () => ({
       kind: 'remove',
@@ -217,9 +220,10 @@ const replaceMember = defineCommand({
   group,
   name: 'replace',
   summary: "let a blank disk take a scribe's place",
+  examples: ['--cluster data/cluster.json --id c --non-voter 127.0.0.1:7104'],
   options: {
     ...whom,
-    scribe: identifier({ description: 'Whose disk is to go.', defaultValue: undefined }),
+    id: identifier({ description: 'The scribe whose disk is to go.', defaultValue: undefined }),
     nonVoter: address({
       description: `${nonVoter}; without it where the old one did.`,
       defaultValue: undefined,
@@ -228,12 +232,12 @@ const replaceMember = defineCommand({
     json,
   },
   async run(settings) {
-    const { scribe } = settings;
-    if (scribe === undefined) throw badOption('--scribe is needed: whose disk is to go');
+    const { id: scribe } = settings;
+    if (scribe === undefined) throw badOption('--id is needed: whose disk is to go');
     return await carryOut(settings, async (configuration, access) => {
       const old = membersOf(configuration).find(({ scribeId }) => scribeId === scribe);
       const where = settings.nonVoter ?? old?.address;
-      if (where === undefined) throw badOption(`--scribe: no scribe is called ${scribe}; see \`members list\``);
+      if (where === undefined) throw badOption(`--id: no scribe is called ${scribe}; see \`members list\``);
       const joining = await member(where, access, configuration, scribe);
       if (joining.storageUuid === old?.storageUuid)
         throw badOption(
@@ -249,6 +253,7 @@ const moveMembers = defineCommand({
   group,
   name: 'moved',
   summary: 'say where scribes are now, one or all of them',
+  examples: ['--cluster data/cluster.json --scribe c=10.0.0.7:7101'],
   options: {
     ...whom,
     scribe: scribeList({ description: 'A scribe that runs at another address, and this address; repeat for each.' }),
@@ -278,6 +283,7 @@ const setQuorums = defineCommand({
   group,
   name: 'quorums',
   summary: 'say how many scribes commit and how many elect, or let majorities decide',
+  examples: ['--cluster data/cluster.json --commit-quorum 2 --vote-quorum 4'],
   options: { ...whom, ...quorumChoice, waitSeconds, json },
   async run(settings) {
     const quorums = chosenQuorums(settings);

@@ -7,18 +7,24 @@ import { contactsOf, readClusterFile } from '../../../operator/files/cluster-fil
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { machineAt } from '../../options/machine-option.ts';
-import { badOption, path } from '../../options/options.ts';
+import { badOption, directoryPath, filePath } from '../../options/options.ts';
 import { allowBuffered, type ClusterAccess, json, readAccess, tls } from '../../options/shared.ts';
 import { formatCount, print, printJson } from '../../output.ts';
 
 const options = {
-  machine: path({ description: 'State-machine module to check.', defaultValue: undefined }),
-  against: path({
+  machine: filePath({ description: 'State-machine module to check.', defaultValue: undefined }),
+  baseline: filePath({
     description: 'State-machine module that runs today: the answers of both are compared.',
     defaultValue: undefined,
   }),
-  dir: path({ description: 'Directory of a scribe that does not run, or a copy of one.', defaultValue: undefined }),
-  cluster: path({ description: "A running cluster's file: the log is read from a scribe.", defaultValue: undefined }),
+  dir: directoryPath({
+    description: 'Directory of a scribe that does not run, or a copy of one.',
+    defaultValue: undefined,
+  }),
+  cluster: filePath({
+    description: "A running cluster's file: the log is read from a scribe.",
+    defaultValue: undefined,
+  }),
   tls,
   allowBuffered,
   json,
@@ -40,13 +46,14 @@ function describe({ restoredIndex, entries, commands, ...found }: Replay, name: 
 export const replay = defineCommand({
   name: 'replay',
   summary: 'apply the log to new state-machine code, and compare its answers',
+  examples: ['--cluster data/cluster.json --machine counter-2.js --baseline counter.js'],
   options,
-  async run({ machine, against, dir, cluster, tls: directory, allowBuffered: buffered, json: asJson }) {
+  async run({ machine, baseline, dir, cluster, tls: directory, allowBuffered: buffered, json: asJson }) {
     if (machine === undefined) throw badOption('--machine is needed');
     if ((dir === undefined) === (cluster === undefined)) throw badOption('either --dir or --cluster is needed');
     const modules = [
       machineAt('--machine', machine).module,
-      against === undefined ? null : machineAt('--against', against).module,
+      baseline === undefined ? null : machineAt('--baseline', baseline).module,
     ] as const;
     const use = (history: History): Promise<Replay> => replayHistory(history, ...modules);
     const found =

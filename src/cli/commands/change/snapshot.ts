@@ -2,7 +2,7 @@
 import { exportSnapshot, findSnapshots, takeSnapshot } from '../../../operator/control/snapshots.ts';
 import { type CommandGroup, defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { badOption, path } from '../../options/options.ts';
+import { badOption, filePath } from '../../options/options.ts';
 import { cluster, json, readContacts, tls } from '../../options/shared.ts';
 import { formatBytes, formatTable, print, printJson } from '../../output.ts';
 
@@ -12,6 +12,7 @@ const takeSnapshotCommand = defineCommand({
   group,
   name: 'take',
   summary: 'have a worker take a snapshot now; the scribes then drop the log before it',
+  examples: ['--cluster data/cluster.json'],
   options: { cluster, tls, json },
   async run({ json: asJson, ...access }) {
     const { id, machine, bytes } = await takeSnapshot(await readContacts(access));
@@ -25,6 +26,7 @@ const listSnapshots = defineCommand({
   group,
   name: 'list',
   summary: 'show the newest snapshot on each scribe',
+  examples: ['--cluster data/cluster.json'],
   options: { cluster, tls, json },
   async run({ json: asJson, ...access }) {
     const found = (await findSnapshots(await readContacts(access))).map(({ address, status }) => {
@@ -48,10 +50,11 @@ const exportSnapshotCommand = defineCommand({
   group,
   name: 'export',
   summary: 'write the newest snapshot to a file, from which `init --snapshot` makes a new cluster',
+  examples: ['--cluster data/cluster.json --out backup.snapshot'],
   options: {
     cluster,
     tls,
-    out: path({ description: 'File to write; it must not exist.', defaultValue: undefined }),
+    out: filePath({ description: 'File to write; it must not exist.', defaultValue: undefined }),
     json,
   },
   async run({ out, json: asJson, ...access }) {

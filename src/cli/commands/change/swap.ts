@@ -6,12 +6,12 @@ import { findLeader } from '../../../operator/control/members.ts';
 import { swapMachine } from '../../../operator/control/swap.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { badOption, path } from '../../options/options.ts';
+import { badOption, filePath } from '../../options/options.ts';
 import { cluster, json, readContacts, tls, workers } from '../../options/shared.ts';
 import { print, printJson } from '../../output.ts';
 
 const options = {
-  machine: path({
+  machine: filePath({
     description: 'The new state-machine module. It must lie beside the old one on the host of each worker.',
     defaultValue: undefined,
   }),
@@ -24,6 +24,7 @@ const options = {
 export const swap = defineCommand({
   name: 'swap',
   summary: 'replace the state machine of all workers at one place in the log',
+  examples: ['--cluster data/cluster.json --machine counter-2.js'],
   options,
   async run({ machine, workers: named, json: asJson, ...access }) {
     if (machine === undefined) throw badOption('--machine is needed');

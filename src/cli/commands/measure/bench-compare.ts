@@ -14,7 +14,7 @@ import type { Figures } from '../../../tools/bench/resampling.ts';
 import type { BenchRun } from '../../../tools/bench/run.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { badOption, list, path } from '../../options/options.ts';
+import { badOption, filePath, list } from '../../options/options.ts';
 import { formatCount, formatFigures, formatMicros, print } from '../../output.ts';
 import { BENCH } from './bench.ts';
 
@@ -25,8 +25,8 @@ const conditions = list({
 });
 
 const options = {
-  before: path({ description: 'Report of `bench --json`.', defaultValue: undefined }),
-  after: path({ description: 'Report that is compared with it.', defaultValue: undefined }),
+  before: filePath({ description: 'Report of `bench --out`.', defaultValue: undefined }),
+  after: filePath({ description: 'Report that is compared with it.', defaultValue: undefined }),
   failIf: conditions({
     description: 'End with 5 if this holds for any load and is more than chance; throughput, p50, p90, p99 or p999.',
   }),
@@ -40,7 +40,7 @@ async function read(file: string): Promise<BenchRun> {
     throw badOption(`cannot read ${file}: ${error instanceof Error ? error.message : error}`);
   }
   const run = parseRun(text);
-  if (run === null) throw badOption(`${file} is not a report that this version of \`bench --json\` writes`);
+  if (run === null) throw badOption(`${file} is not a report that this version of \`bench --out\` writes`);
   return run;
 }
 
@@ -85,6 +85,7 @@ export const benchCompare = defineCommand({
   group: BENCH,
   name: 'compare',
   summary: 'compare two reports, and tell change from chance',
+  examples: ["before.json after.json --fail-if 'p99>+10%'"],
   operands: ['before', 'after'],
   options,
   async run({ before, after, failIf }) {

@@ -26,20 +26,22 @@ import { describeRun } from '../../bench-table.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
+import { reachCluster } from '../../options/cluster-contacts.ts';
 import {
   address,
   addresses,
   badOption,
   choice,
+  directoryPath,
+  filePath,
   integer,
   integers,
   list,
-  path,
   type Settings,
   share,
   toggle,
 } from '../../options/options.ts';
-import { allowBuffered, transport } from '../../options/shared.ts';
+import { allowBuffered, tls, transport } from '../../options/shared.ts';
 import { formatCount, formatMicros, note, print, progressLine } from '../../output.ts';
 import { PROGRAM } from '../../program-file.ts';
 
@@ -49,8 +51,12 @@ const options = {
     defaultValue: 'append',
     choices: ['append', 'kv', 'journal'],
   }),
-  workers: addresses({ description: 'Workers of a running cluster; without them a cluster is made and removed.' }),
-  tls: path({ description: 'For --workers: directory with tls.key, tls.crt and ca.crt.', defaultValue: undefined }),
+  cluster: filePath({
+    description: 'Cluster file: measure this running cluster; without it a cluster is made and removed.',
+    defaultValue: undefined,
+  }),
+  workers: addresses({ description: 'Workers of a running cluster, where there is no cluster file.' }),
+  tls,
   redis: address({ description: 'For kv: a running worker or Redis to measure.', defaultValue: undefined }),
   against: list({
     placeholder: 'store',
@@ -104,12 +110,17 @@ const options = {
     defaultValue: 'auto',
     choices: ['auto', 'always', 'never'],
   }),
-  dir: path({
+  dir: directoryPath({
     description:
       'The disk that is measured, and where an own cluster is put; without it the temporary directory, if that is a disk.',
     defaultValue: undefined,
   }),
-  scribes: integer({ description: 'Scribes of an own cluster.', defaultValue: 3, minimum: 1, maximum: MAX_SCRIBES }),
+  scribeCount: integer({
+    description: 'Number of scribes of an own cluster.',
+    defaultValue: 3,
+    minimum: 1,
+    maximum: MAX_SCRIBES,
+  }),
   basePort: integer({
     description: 'Base port of an own cluster.',
     defaultValue: 7300,
@@ -119,12 +130,12 @@ const options = {
   }),
   transport,
   allowBuffered,
-  html: path({ description: 'Write a page with charts and findings to this file.', defaultValue: undefined }),
-  json: path({
-    description: 'Write the report to this file, for programs and `bench compare`.',
+  html: filePath({ description: 'Write a page with charts and findings to this file.', defaultValue: undefined }),
+  out: filePath({
+    description: 'Write the report to this file, as JSON for programs and `bench compare`.',
     defaultValue: undefined,
   }),
-  hlog: path({
+  hlog: filePath({
     description: 'Write a HdrHistogram log to this file, with a histogram per second.',
     defaultValue: undefined,
   }),
@@ -141,8 +152,10 @@ const stepsOf = ({ outstanding, batch, valueBytes }: BenchSettings): Step[] =>
     batch.flatMap((entries) => outstanding.map((calls) => ({ outstanding: calls, batch: entries, valueBytes: bytes }))),
   );
 
+const namesCluster = ({ cluster, workers }: BenchSettings): boolean => cluster !== undefined || workers.length > 0;
+
 /** Whether the load runs on a system of somebody else. */
-const isJoined = ({ workers, redis }: BenchSettings): boolean => workers.length > 0 || redis !== undefined;
+const isJoined = (settings: BenchSettings): boolean => namesCluster(settings) || settings.redis !== undefined;
 
 /** Reading back is cheap while the log is short. It is impossible for entries in the log of somebody else. */
 function isVerified(settings: BenchSettings): boolean {
@@ -152,7 +165,7 @@ function isVerified(settings: BenchSettings): boolean {
 }
 
 async function openSubject(settings: BenchSettings, parentDirectory: string): Promise<Subject> {
-  const { workload, workers, redis, scribes, basePort, transport: wanted } = settings;
+  const { workload, redis, scribeCount: scribes, basePort, transport: wanted } = settings;
   const joined = isJoined(settings);
   const verify = isVerified(settings);
   const prefix = joined ? `bench:${randomHex(8)}:` : 'bench:';
@@ -162,8 +175,9 @@ async function openSubject(settings: BenchSettings, parentDirectory: string): Pr
     note(`writing keys that begin with ${prefix}; they are removed afterwards`);
     return subject;
   }
-  if (workers.length > 0) {
-    const cluster = await joinCluster(workers, settings.tls);
+  if (joined) {
+    const { contacts, tls: certificates } = await reachCluster(settings);
+    const cluster = await joinCluster(contacts, certificates);
     note(`writing keys that begin with ${prefix}; they are removed afterwards, but stay in the log`);
     return appendSubject({ cluster, mode: 'running cluster', prefix, verify });
   }
@@ -206,13 +220,15 @@ async function openOthers(names: readonly string[], parentDirectory: string): Pr
 
 /** Checks the options before the benchmark starts, so that an invalid option does not waste a long measurement. */
 async function check(settings: BenchSettings): Promise<void> {
-  const { workload, workers, redis, verify } = settings;
+  const { workload, redis, verify } = settings;
+  const isRunning = namesCluster(settings);
+  const flag = settings.cluster === undefined ? '--workers' : '--cluster';
   if (redis !== undefined && workload !== 'kv') throw badOption('--redis goes with --workload kv');
-  if (workers.length > 0 && workload !== 'append')
-    throw badOption(`--workers goes with --workload append${workload === 'kv' ? '; for kv give --redis' : ''}`);
-  if (settings.reader && (workload === 'kv' || workers.length > 0))
-    throw badOption('--reader needs a log of its own: it goes neither with --workload kv nor with --workers');
-  if (verify === 'always' && workers.length > 0)
+  if (isRunning && workload !== 'append')
+    throw badOption(`${flag} goes with --workload append${workload === 'kv' ? '; for kv give --redis' : ''}`);
+  if (settings.reader && (workload === 'kv' || isRunning))
+    throw badOption('--reader needs a log of its own: it goes neither with --workload kv nor with a running cluster');
+  if (verify === 'always' && isRunning)
     throw badOption('--verify always needs an own cluster: it reads the whole log of the scribes');
   for (const { batch, valueBytes, outstanding } of stepsOf(settings)) {
     if (verify === 'always' && workload === 'kv' && batch * outstanding > KEYS)
@@ -223,7 +239,7 @@ async function check(settings: BenchSettings): Promise<void> {
       throw isScriptoriumError(error) ? badOption(`--batch with --value-bytes: ${error.message}`) : error;
     }
   }
-  for (const file of [settings.html, settings.json, settings.hlog])
+  for (const file of [settings.html, settings.out, settings.hlog])
     if (file !== undefined) await writing(file, () => access(dirname(file), constants.W_OK));
 }
 
@@ -275,9 +291,9 @@ async function measureAll(settings: BenchSettings, signal: AbortSignal): Promise
   }
 }
 
-async function writeReports(run: BenchRun, { html, json, hlog }: BenchSettings): Promise<void> {
+async function writeReports(run: BenchRun, { html, out, hlog }: BenchSettings): Promise<void> {
   if (html !== undefined) await writing(html, () => writeFile(html, runPageOf(run)));
-  if (json !== undefined) await writing(json, () => writeFile(json, `${JSON.stringify(run, null, 2)}\n`));
+  if (out !== undefined) await writing(out, () => writeFile(out, `${JSON.stringify(run, null, 2)}\n`));
   if (hlog !== undefined) await writing(hlog, () => writeFile(hlog, intervalLogOf(run)));
 }
 
@@ -285,6 +301,7 @@ export const BENCH = { name: 'bench', summary: 'measure writes, compared with th
 
 export const bench = defineCommand({
   ...BENCH,
+  examples: ['--outstanding 1,64,512 --html bench.html', '--cluster data/cluster.json --out before.json'],
   options,
   async run(settings) {
     await check(settings);

@@ -2,12 +2,15 @@
 import { type DiskProbe, probeDisk } from '../../../storage/disk-probe.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { integer, path } from '../../options/options.ts';
+import { directoryPath, integer } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
 import { formatCount, formatMicros, formatTable, print, printJson } from '../../output.ts';
 
 const options = {
-  dir: path({ description: 'A directory on the disk; a scratch file is made and removed there.', defaultValue: '.' }),
+  dir: directoryPath({
+    description: 'A directory on the disk; a scratch file is made and removed there.',
+    defaultValue: '.',
+  }),
   writes: integer({ description: 'Writes for each row.', defaultValue: 500, minimum: 10, maximum: 100_000 }),
   json,
 };
@@ -35,6 +38,7 @@ function describe({ fileSystem, durabilityWarning, directIo, alignment, rows }: 
 export const probeDiskCommand = defineCommand({
   name: 'probe-disk',
   summary: 'measure the disk in every write mode',
+  examples: ['--dir /var/lib/scriptorium'],
   options,
   async run(settings) {
     const probe = await probeDisk(settings.dir, settings.writes);

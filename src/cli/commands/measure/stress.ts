@@ -1,6 +1,6 @@
 /** `stress`: tries a cluster under faults, and judges whether it kept its promises. */
 import { mkdir, readdir, writeFile } from 'node:fs/promises';
-import { dirname, join, resolve } from 'node:path';
+import { join, resolve } from 'node:path';
 import { random } from '../../../base/random.ts';
 import { ScriptoriumError } from '../../../errors.ts';
 import { cannotMake } from '../../../storage/file-errors.ts';
@@ -15,9 +15,11 @@ import type { Target } from '../../../tools/stress/target.ts';
 import type { FaultRecord } from '../../../tools/stress/timeline.ts';
 import { formatClock } from '../../../web/browser/data.ts';
 import { defineCommand } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
-import { badOption, choice, choices, integer, path, type Settings } from '../../options/options.ts';
-import { findCertificates, readContacts, tls } from '../../options/shared.ts';
+import { reachCluster } from '../../options/cluster-contacts.ts';
+import { badOption, choice, choices, directoryPath, filePath, integer, type Settings } from '../../options/options.ts';
+import { tls } from '../../options/shared.ts';
 import { formatCount, formatTable, note, print, progressLine } from '../../output.ts';
 
 const options = {
@@ -27,13 +29,6 @@ const options = {
     minimum: 1,
     maximum: 86_400,
     unit: 'seconds',
-  }),
-  minutes: integer({
-    description: 'How long, instead of --seconds.',
-    defaultValue: undefined,
-    minimum: 1,
-    maximum: 1_440,
-    unit: 'minutes',
   }),
   seed: integer({
     description: 'Decides which faults come in which order; without it another one each time.',
@@ -45,9 +40,8 @@ const options = {
     description: 'Which faults; without it all that do not mount a file system',
     choices: FAULT_NAMES,
   }),
-  // Not called `cluster`: SCRIPTORIUM_CLUSTER, set for other commands, would have this one write to that cluster unasked.
-  running: path({
-    description: 'File of a running cluster to write to and judge instead; its faults are yours to make.',
+  cluster: filePath({
+    description: 'Cluster file: write to this running cluster and judge it instead; its faults are yours to make.',
     defaultValue: undefined,
   }),
   tls,
@@ -63,14 +57,17 @@ const options = {
     maximum: 10_000_000,
   }),
   faultCount: integer({ description: 'Faults of an experiment.', defaultValue: 20, minimum: 1, maximum: 100_000 }),
-  out: path({
+  outDir: directoryPath({
     description: 'Directory for the histories, logs and report; without it `stress-SEED`.',
     defaultValue: undefined,
   }),
 };
 
-/** A run that cannot be judged ends like wrong usage: neither says anything about the cluster. */
-const EXIT_CODES: Readonly<Record<StressResult['verdict'], number>> = { valid: 0, invalid: 1, unknown: 2 };
+const EXIT_CODES: Readonly<Record<StressResult['verdict'], number>> = {
+  valid: EXIT.done,
+  invalid: EXIT.foundWrong,
+  unknown: EXIT.failed,
+};
 
 /** Of an experiment. */
 const PROGRESS_LINES = 20;
@@ -82,7 +79,7 @@ async function makeEmpty(directory: string): Promise<void> {
     throw cannotMake(directory, cause);
   }
   if ((await readdir(directory)).length > 0)
-    throw new ScriptoriumError('NOT_EMPTY', `${directory} holds files; --out names another directory`);
+    throw new ScriptoriumError('NOT_EMPTY', `${directory} holds files; --out-dir names another directory`);
 }
 
 const lineOf = ({ name, description, startSeconds, endSeconds, longestGapMillis }: FaultRecord): string =>
@@ -127,11 +124,11 @@ async function experiment(
 }
 
 async function openTarget(settings: Settings<typeof options>, seed: number, directory: string): Promise<Target> {
-  const { running: cluster, faults } = settings;
+  const { cluster, faults } = settings;
   if (cluster === undefined)
     return await startOwnCluster({ seed, faults: faults.length === 0 ? DEFAULT_FAULTS : faults, directory });
-  const contacts = await readContacts({ cluster, tls: settings.tls });
-  const target = await joinCluster(cluster, contacts, findCertificates(settings.tls, dirname(cluster)) ?? undefined);
+  const { contacts, tls: certificates } = await reachCluster({ cluster, workers: [], tls: settings.tls });
+  const target = await joinCluster(cluster, contacts, certificates);
   note(`writing keys that contain ${target.prefix}; a valid run removes them, but they stay in the log`);
   return target;
 }
@@ -139,32 +136,32 @@ async function openTarget(settings: Settings<typeof options>, seed: number, dire
 export const stress = defineCommand({
   name: 'stress',
   summary: 'try a cluster under faults, and judge whether it kept its promises',
+  examples: ['--seconds 300 --faults kill-all,partition', '--cluster data/cluster.json'],
   options,
   async run(settings) {
-    const { seconds, minutes, seed: chosen, faults, running, out, experiment: repeated, writes, faultCount } = settings;
-    if (running !== undefined && (faults.length > 0 || repeated !== 'none'))
-      throw badOption('--faults and --experiment do not go with --running: this command harms only its own clusters');
+    const { seconds, seed: chosen, faults, cluster, outDir, experiment: repeated, writes, faultCount } = settings;
+    if (cluster !== undefined && (faults.length > 0 || repeated !== 'none'))
+      throw badOption('--faults and --experiment do not go with --cluster: this command harms only its own clusters');
     const seed = chosen ?? Math.floor(random() * 2 ** 32);
     if (repeated !== 'none') return await experiment(repeated, { writes, faultCount, seed });
     const mounting = faults.find((name) => MOUNTING_FAULTS.includes(name));
     const obstacle = mounting === undefined ? null : noLazyDisk();
     if (obstacle !== null) throw badOption(`--faults ${mounting}: ${obstacle}`);
-    const directory = resolve(out ?? `stress-${seed}`);
+    const directory = resolve(outDir ?? `stress-${seed}`);
     await makeEmpty(directory);
     note(`seed ${seed}; results in ${directory}`);
-    const length = minutes === undefined ? seconds : minutes * 60;
     const signal = abortedWhenToldToStop();
     const result = await runStress(await openTarget(settings, seed, directory), {
-      seconds: length,
+      seconds,
       seed,
       directory,
       signal,
       onFault: (fault) => print(lineOf(fault)),
     });
     const again = [
-      `scriptorium stress --seed ${seed} --seconds ${length}`,
+      `scriptorium stress --seed ${seed} --seconds ${seconds}`,
       ...(faults.length === 0 ? [] : [`--faults ${faults.join()}`]),
-      ...(running === undefined ? [] : [`--running ${running}`]),
+      ...(cluster === undefined ? [] : [`--cluster ${cluster}`]),
     ].join(' ');
     await writeFile(join(directory, 'timeline.json'), `${JSON.stringify({ seed, ...result }, null, 2)}\n`);
     await writeFile(join(directory, 'report.html'), stressPage(result, seed, again));

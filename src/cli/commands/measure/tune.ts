@@ -15,7 +15,7 @@ import { codeOf, settingInWords, summaryOf, unitOf, workerCommandOf } from '../.
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
-import { integer, type Option, path, refuse, type Settings, toggle } from '../../options/options.ts';
+import { directoryPath, filePath, integer, type Option, refuse, type Settings, toggle } from '../../options/options.ts';
 import { allowBuffered, transport } from '../../options/shared.ts';
 import { formatCount, formatMicros, formatTable, note, print, progressLine } from '../../output.ts';
 import { PROGRAM } from '../../program-file.ts';
@@ -34,27 +34,18 @@ const target: Option<Goal> = {
   },
 };
 
-const MINUTES = { min: 0.05, max: 1440, default: 5 };
-
-const minutes: Option<number> = {
-  kind: 'single',
-  placeholder: 'minutes',
-  description: `How long it takes, about (${MINUTES.min} to ${MINUTES.max}, default ${MINUTES.default}).`,
-  defaultValue: MINUTES.default,
-  parse: (given) => {
-    const value = Number(given);
-    return value >= MINUTES.min && value <= MINUTES.max
-      ? value
-      : refuse(given, `a number from ${MINUTES.min} to ${MINUTES.max}`);
-  },
-};
-
 const options = {
-  dir: path({
+  dir: directoryPath({
     description: 'The disk that is measured; without it the temporary directory, if that is a disk.',
     defaultValue: undefined,
   }),
-  minutes,
+  seconds: integer({
+    description: 'How long it takes, about.',
+    defaultValue: 300,
+    minimum: 3,
+    maximum: 86_400,
+    unit: 'seconds',
+  }),
   journal: toggle({ description: 'Tune a program that embeds DurableLog, instead of a cluster.' }),
   target,
   valueBytes: integer({
@@ -73,8 +64,8 @@ const options = {
   }),
   transport,
   allowBuffered,
-  json: path({ description: 'Write the report to this file.', defaultValue: undefined }),
-  html: path({ description: 'Write the report as a page with charts to this file.', defaultValue: undefined }),
+  out: filePath({ description: 'Write the report to this file, as JSON.', defaultValue: undefined }),
+  html: filePath({ description: 'Write the report as a page with charts to this file.', defaultValue: undefined }),
 };
 
 async function writing(file: string | undefined, action: (file: string) => Promise<void>): Promise<void> {
@@ -151,16 +142,16 @@ async function openSubject(settings: Settings<typeof options>): Promise<Subject>
 export const tune = defineCommand({
   name: 'tune',
   summary: 'find the calls in flight and batch sizes that suit this machine and disk',
+  examples: ["--target 'p99<2ms' --seconds 120 --html tune.html"],
   options,
   async run(settings) {
-    const { json, html, target: goal, valueBytes } = settings;
-    for (const file of [json, html]) await writing(file, (path) => access(dirname(path), constants.W_OK));
+    const { out, html, target: goal, valueBytes, seconds } = settings;
+    for (const file of [out, html]) await writing(file, (path) => access(dirname(path), constants.W_OK));
     const signal = abortedWhenToldToStop();
     const subject = await openSubject(settings);
     const progress = progressLine();
     const failures: unknown[] = [];
     try {
-      const seconds = Math.round(settings.minutes * 60);
       note(`tune: keeps the disk and the processors busy for about ${seconds} s; Ctrl-C shows what is known by then`);
       const report = await findBest({
         subject,
@@ -173,7 +164,7 @@ export const tune = defineCommand({
       });
       progress.end();
       printReport(report);
-      await writing(json, (file) => writeFile(file, `${JSON.stringify(report, null, 2)}\n`));
+      await writing(out, (file) => writeFile(file, `${JSON.stringify(report, null, 2)}\n`));
       await writing(html, (file) => writeFile(file, pageOfTuning(report)));
       if (failures.length > 0) throw failures[0];
       return signal.aborted ? EXIT.failed : EXIT.done;

@@ -8,13 +8,13 @@ import {
 } from '../../../storage/journal-repair.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { badOption, cutPlace, path, toggle } from '../../options/options.ts';
+import { badOption, cutPlace, directoryPath, toggle } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
 import { formatTable, print, printJson } from '../../output.ts';
 import { describeVerdict, tellFailure } from '../watch/inspect.ts';
 
 const options = {
-  dir: path({ description: "A scribe's directory that no process has open.", defaultValue: undefined }),
+  dir: directoryPath({ description: "A scribe's directory that no process has open.", defaultValue: undefined }),
   apply: toggle({ description: 'Do what is listed; without it nothing is changed.' }),
   cut: cutPlace({
     description: 'End the log at this place, which must be the one listed; what it would lose is listed with it.',
@@ -69,6 +69,7 @@ const told = ({ failure, blocks, ...plan }: RepairPlan): object => ({ ...plan, f
 export const repair = defineCommand({
   name: 'repair',
   summary: 'say what would make a damaged directory open, and do it when told to',
+  examples: ['--dir data/a', '--dir data/a --apply'],
   options,
   async run({ dir, apply, cut, json: asJson }) {
     if (dir === undefined) throw badOption('--dir is needed');

@@ -2,13 +2,24 @@
 import { planRecovery, type RecoveryPlan, recover } from '../../../operator/offline/unsafe-recovery.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { badOption, clusterIdentifier, path, paths, planConfirmation } from '../../options/options.ts';
+import {
+  badOption,
+  clusterIdentifier,
+  directoryPath,
+  directoryPaths,
+  planConfirmation,
+} from '../../options/options.ts';
 import { allowBuffered, json } from '../../options/shared.ts';
 import { formatTable, print, printJson } from '../../output.ts';
 
 const options = {
-  from: paths({ description: 'Directories of all scribes that are left, none of them running; repeat for each.' }),
-  into: path({ description: 'Directory to make the new cluster in, blank or absent.', defaultValue: undefined }),
+  from: directoryPaths({
+    description: 'Directories of all scribes that are left, none of them running; repeat for each.',
+  }),
+  into: directoryPath({
+    description: 'Directory to make the new cluster in, blank or absent.',
+    defaultValue: undefined,
+  }),
   confirmCluster: clusterIdentifier({
     description: 'First confirmation: the id of the lost cluster.',
     defaultValue: undefined,
@@ -60,6 +71,7 @@ function printPlan({ survivors, chosen, missing, snapshot, through, lost, confir
 export const unsafeRecover = defineCommand({
   name: 'unsafe-recover',
   summary: 'go on with one scribe when a quorum is lost for ever; acknowledged entries may be lost',
+  examples: ['--from data/a'],
   options,
   async run({ from, into, confirmCluster, confirmPlan, allowBuffered: buffered, json: asJson }) {
     if (from.length === 0) throw badOption('--from is needed, once for each scribe that is left');

@@ -88,6 +88,7 @@ function printResult(
 export const demo = defineCommand({
   name: 'demo',
   summary: 'show a cluster take load, lose its leader and go on',
+  examples: ['--seconds 20'],
   hidden: true,
   options,
   async run(settings) {

@@ -2,6 +2,7 @@
 
 import { systemClock } from '../../../base/clock.ts';
 import { MAX_SCRIBES } from '../../../core/limits.ts';
+import { isScriptoriumError } from '../../../errors.ts';
 import { SERVICE_NAME } from '../../../redis/sentinel.ts';
 import { awaitLeader, type Replay } from '../../../rpc/status-queries.ts';
 import { LocalCluster, MAX_LOCAL_WORKERS } from '../../../tools/cluster/local-cluster.ts';
@@ -10,23 +11,23 @@ import { EXIT } from '../../exit-codes.ts';
 import { toldToStop } from '../../lifetime.ts';
 import { checkEngineOptions, engineFlags, engineOptions } from '../../options/engine-options.ts';
 import { machineOption } from '../../options/machine-option.ts';
-import { badOption, integer, path } from '../../options/options.ts';
+import { badOption, directoryPath, integer } from '../../options/options.ts';
 import { allowBuffered, json, logLevel, transport } from '../../options/shared.ts';
 import { electionTimeoutMillis, heartbeatMillis } from '../../options/timing-options.ts';
-import { formatCount, formatTable, note, print, printJson, printWithoutWaiting } from '../../output.ts';
+import { formatCount, formatTable, note, print, printJson } from '../../output.ts';
 import { PROGRAM } from '../../program-file.ts';
 
 const REPLAY_PROGRESS_MILLIS = 2000;
 
 const options = {
-  dir: path({ description: 'Directory of the cluster; made when it is not there.', defaultValue: './data' }),
-  scribes: integer({
-    description: 'Scribes; without it as many as the directory has, or 3.',
+  dir: directoryPath({ description: 'Directory of the cluster; made when it is not there.', defaultValue: './data' }),
+  scribeCount: integer({
+    description: 'Number of scribes; without it as many as the directory has, or 3.',
     defaultValue: undefined,
     minimum: 1,
     maximum: MAX_SCRIBES,
   }),
-  workers: integer({ description: 'Workers.', defaultValue: 2, minimum: 1, maximum: MAX_LOCAL_WORKERS }),
+  workerCount: integer({ description: 'Number of workers.', defaultValue: 2, minimum: 1, maximum: MAX_LOCAL_WORKERS }),
   basePort: integer({
     description:
       'Scribes listen on the ports above it, workers from 20 above on; without it what the directory has, or 7100.',
@@ -79,14 +80,15 @@ function tellReplay(): (replay: Replay) => void {
 export const dev = defineCommand({
   name: 'dev',
   summary: 'run a whole cluster on this machine',
+  examples: ['', '--dir counter-data --machine counter.js --worker-count 3'],
   options,
+  isServer: true,
   async run(settings) {
-    printWithoutWaiting();
     checkEngineOptions(settings);
     if (settings.engine?.startsWith('unix:') === true)
       throw badOption('--engine: each worker needs a server of its own; name the program');
     const stopped = toldToStop();
-    const { dir, scribes, workers, basePort, allowBuffered: buffered } = settings;
+    const { dir, scribeCount: scribes, workerCount: workers, basePort, allowBuffered: buffered } = settings;
     const cluster = await LocalCluster.start({
       program: PROGRAM,
       directory: dir,
@@ -118,6 +120,9 @@ export const dev = defineCommand({
           );
         await stopped;
       }
+    } catch (error) {
+      if (!isScriptoriumError(error) || error.code !== 'HALTED') throw error;
+      throw badOption(`--dir ${dir}: ${error.message}, or name another --dir for a new cluster`);
     } finally {
       await cluster.stop();
     }

@@ -17,26 +17,27 @@ import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import {
   badOption,
+  directoryPath,
+  filePath,
   identifier,
   integer,
   parseScribe,
-  path,
   type Settings,
   scribeList,
   toggle,
 } from '../../options/options.ts';
 import { chosenNumbers, quorumNumbers } from '../../options/quorum-options.ts';
-import { findCertificates, readAccess } from '../../options/shared.ts';
+import { allowBuffered, findCertificates, json, readAccess } from '../../options/shared.ts';
 import { note, print, printJson } from '../../output.ts';
 import { describeCertified } from '../change/certificate.ts';
 
 const MEBIBYTE = 1024 * 1024;
 
 const options = {
-  dir: path({ description: 'Directory to make the cluster (or the one scribe) in.', defaultValue: './data' }),
+  dir: directoryPath({ description: 'Directory to make the cluster (or the one scribe) in.', defaultValue: './data' }),
   scribe: scribeList({ description: 'A scribe of the new cluster and where it will listen; repeat for each.' }),
-  cluster: path({ description: 'Cluster file of an existing cluster; with --only.', defaultValue: undefined }),
-  snapshot: path({
+  cluster: filePath({ description: 'Cluster file of an existing cluster; with --only.', defaultValue: undefined }),
+  snapshot: filePath({
     description: 'Begin with the state in this file, which `snapshot export` has made.',
     defaultValue: undefined,
   }),
@@ -49,15 +50,17 @@ const options = {
     maximum: 1024,
     unit: 'MiB',
   }),
-  tls: toggle({ description: 'Make certificates also if all scribes are on this host; elsewhere they are needed.' }),
+  certificates: toggle({
+    description: 'Make certificates also if all scribes are on this host; elsewhere they are needed.',
+  }),
   insecure: toggle({ description: 'Make no certificates: whoever reaches a server can read and change everything.' }),
-  allowBuffered: toggle({ description: 'Go on where the file system has no O_DIRECT.' }),
-  json: toggle({ description: 'Print JSON.' }),
+  allowBuffered,
+  json,
 };
 
-const formatOptions = ({ segmentMebibytes, allowBuffered }: Settings<typeof options>) => ({
-  segmentBytes: segmentMebibytes * MEBIBYTE,
-  allowBuffered,
+const formatOptions = (settings: Settings<typeof options>) => ({
+  segmentBytes: settings.segmentMebibytes * MEBIBYTE,
+  allowBuffered: settings.allowBuffered,
 });
 
 const isLocal = ({ scribes }: ClusterFile): boolean =>
@@ -68,9 +71,9 @@ const authorityIn = (directory: string): string => join(directory, 'ca');
 /** Returns the directories of the certificates that it has made. */
 async function certificatesFor(
   cluster: ClusterFile,
-  { dir, tls, insecure }: Settings<typeof options>,
+  { dir, certificates, insecure }: Settings<typeof options>,
 ): Promise<readonly string[]> {
-  if (!tls && (insecure || isLocal(cluster))) return [];
+  if (!certificates && (insecure || isLocal(cluster))) return [];
   try {
     return await certifyCluster(cluster, dir, authorityIn(dir));
   } catch (error) {
@@ -97,7 +100,8 @@ async function formatOne(
   if (settings.scribe.length > 0) throw badOption('--scribe makes a new cluster; it does not go with --cluster');
   if (chosenNumbers(settings) !== null)
     throw badOption('--commit-quorum and --vote-quorum make a new cluster; `members quorums` changes one');
-  if (settings.tls) throw badOption('--tls makes a new cluster; `certificate init` makes certificates for one');
+  if (settings.certificates)
+    throw badOption('--certificates makes a new cluster; `certificate init` makes certificates for one');
   const cluster = await readClusterFile(file);
   memberOf(cluster, only);
   await assertNotStarted(
@@ -113,11 +117,15 @@ async function formatOne(
 export const init = defineCommand({
   name: 'init',
   summary: 'make a cluster, or one scribe of it on another host',
+  examples: [
+    '--dir data --scribe a=10.0.0.1:7101,b=10.0.0.2:7101,c=10.0.0.3:7101',
+    '--cluster cluster.json --only b --dir /var/lib/scriptorium/b',
+  ],
   options,
   async run(settings) {
     const { cluster: file, only } = settings;
     if ((file === undefined) !== (only === undefined)) throw badOption('--cluster and --only go together');
-    if (settings.tls && settings.insecure) throw badOption('--tls and --insecure exclude each other');
+    if (settings.certificates && settings.insecure) throw badOption('--certificates and --insecure exclude each other');
     const backup = settings.snapshot === undefined ? null : await readSnapshotFile(settings.snapshot);
     const cluster =
       file === undefined || only === undefined

@@ -15,16 +15,15 @@ import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { announce, orStop, serve } from '../../lifetime.ts';
 import { lease } from '../../options/lease-option.ts';
-import { address, badOption, identifier, path } from '../../options/options.ts';
+import { address, badOption, directoryPath, filePath, identifier } from '../../options/options.ts';
 import { securityOf, securityOptions } from '../../options/security-options.ts';
 import { allowBuffered, json, logLevel, reservedDescriptors, transport } from '../../options/shared.ts';
 import { electionTimeoutMillis } from '../../options/timing-options.ts';
 import { writeOptions, writing } from '../../options/write-options.ts';
-import { printWithoutWaiting } from '../../output.ts';
 
 const options = {
-  dir: path({ description: 'Directory made by `scriptorium init`, or by --join.', defaultValue: undefined }),
-  join: path({
+  dir: directoryPath({ description: 'Directory made by `scriptorium init`, or by --join.', defaultValue: undefined }),
+  join: filePath({
     description:
       'Cluster file: a blank --dir becomes the home of the non-voter --id, which waits for `members add` or `members replace`.',
     defaultValue: undefined,
@@ -89,9 +88,10 @@ async function startNode(options: ScribeNodeOptions, nonVoter: (() => Promise<vo
 export const scribe = defineCommand({
   name: 'scribe',
   summary: 'keep a copy of the log',
+  examples: ['--dir data/a', '--dir data/d --join data/cluster.json --id d --listen 127.0.0.1:7104'],
   options,
+  isServer: true,
   async run(settings) {
-    printWithoutWaiting();
     reserveDescriptors(settings.reservedDescriptors ?? null);
     const { dir, admin, listen, join: clusterFile, id } = settings;
     if (dir === undefined) throw badOption('--dir is needed');

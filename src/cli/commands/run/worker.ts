@@ -24,19 +24,18 @@ import {
   addresses,
   badOption,
   clusterIdentifier,
+  filePath,
   identifier,
   integer,
-  path,
   type Settings,
 } from '../../options/options.ts';
 import { securityOf, securityOptions } from '../../options/security-options.ts';
 import { json, logLevel, reservedDescriptors, transport } from '../../options/shared.ts';
 import { electionTimeoutMillis, heartbeatMillis } from '../../options/timing-options.ts';
-import { printWithoutWaiting } from '../../output.ts';
 
 const options = {
   id: identifier({ description: 'Name of this worker, for people.', defaultValue: undefined }),
-  cluster: path({ description: 'Cluster file: the cluster id and first contacts.', defaultValue: undefined }),
+  cluster: filePath({ description: 'Cluster file: the cluster id and first contacts.', defaultValue: undefined }),
   clusterId: clusterIdentifier({ description: 'Cluster id, where there is no cluster file.', defaultValue: undefined }),
   scribes: addresses({ description: 'Scribes as first contacts, where there is no cluster file.' }),
   listen: address({
@@ -48,7 +47,7 @@ const options = {
     defaultValue: undefined,
   }),
   resp: address({ description: 'Address for Redis clients; none without it.', defaultValue: undefined }),
-  redisUsers: path({
+  redisUsers: filePath({
     description: "File with the users of Redis clients and their passwords, like Redis' aclfile.",
     defaultValue: undefined,
   }),
@@ -119,9 +118,10 @@ async function contacts(
 export const worker = defineCommand({
   name: 'worker',
   summary: 'run the state machine, lead or follow',
+  examples: ['--cluster data/cluster.json --id w1 --listen 127.0.0.1:7120 --resp 127.0.0.1:7121'],
   options,
+  isServer: true,
   async run(settings) {
-    printWithoutWaiting();
     reserveDescriptors(settings.reservedDescriptors ?? null);
     const { id, listen, resp, admin, machine } = settings;
     if (id === undefined) throw badOption('--id is needed');
@@ -137,8 +137,8 @@ export const worker = defineCommand({
       throw badOption('--max-memory is for the key-value store; set `maxmemory` in the file of --engine-config');
     const stateMachine = machine === undefined ? KEY_VALUE_STORE : machineAt('--machine', machine);
     const log = createLogger(`worker ${id}`, settings.logLevel);
-    holdMemory(); // makes connections close at once if this worker is killed, so that other servers notice (R9)
     const known = await contacts(settings);
+    holdMemory(); // makes connections close at once if this worker is killed, so that other servers notice (R9)
     const { cluster } = settings;
     const security = await securityOf(settings, cluster && join(dirname(cluster), id), {
       log,

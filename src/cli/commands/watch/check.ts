@@ -1,19 +1,17 @@
 /** `check`: says what is wrong with a running cluster, what it costs, and what to do. */
-import { ScriptoriumError } from '../../../errors.ts';
 import { checkCluster, type Verdict } from '../../../operator/check/check.ts';
 import type { Finding } from '../../../operator/check/findings.ts';
 import { writeReport } from '../../../operator/check/report.ts';
-import { answered } from '../../../operator/monitor/cluster-status.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { clusterContacts, contactsIn } from '../../options/cluster-contacts.ts';
-import { path } from '../../options/options.ts';
+import { assertReached, clusterContacts, contactsIn } from '../../options/cluster-contacts.ts';
+import { filePath } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
 import { note, print, printable, printJson } from '../../output.ts';
 
 const options = {
   ...clusterContacts,
-  report: path({
+  out: filePath({
     description: 'Write what a bug report needs into this new file: no keys, commands or state.',
     defaultValue: undefined,
   }),
@@ -43,22 +41,18 @@ function printVerdict({ findings, unknown, cluster }: Verdict): void {
 export const check = defineCommand({
   name: 'check',
   summary: 'say what is wrong with a running cluster, what it costs, and what to do',
+  examples: ['--cluster data/cluster.json'],
   options,
   async run(settings) {
     const { contacts, file } = await contactsIn(settings);
     const verdict = await checkCluster(contacts);
-    const { findings, cluster } = verdict;
-    if (cluster.workers.length === 0 && !cluster.scribes.some(answered))
-      throw new ScriptoriumError(
-        'UNREACHABLE',
-        `nobody answers at ${cluster.brokenLinks.map(({ address }) => address).join(', ')}`,
-      );
+    assertReached(verdict.cluster);
     if (settings.json) printJson(verdict);
     else printVerdict(verdict);
-    if (settings.report !== undefined) {
-      await writeReport(settings.report, verdict, file);
-      note(`wrote ${settings.report}`);
+    if (settings.out !== undefined) {
+      await writeReport(settings.out, verdict, file);
+      note(`wrote ${settings.out}`);
     }
-    return findings.length === 0 ? EXIT.done : EXIT.foundWrong;
+    return verdict.findings.length === 0 ? EXIT.done : EXIT.foundWrong;
   },
 });

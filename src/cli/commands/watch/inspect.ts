@@ -3,12 +3,12 @@ import { type InspectReport, inspectDirectory } from '../../../storage/journal-i
 import { CLUSTER_GROUP, SNAPSHOT_GROUP } from '../../../storage/journal-types.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { badOption, integer, path } from '../../options/options.ts';
+import { badOption, directoryPath, integer } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
 import { formatBytes, formatCount, formatTable, print, printJson } from '../../output.ts';
 
 const options = {
-  dir: path({ description: "A scribe's directory.", defaultValue: undefined }),
+  dir: directoryPath({ description: "A scribe's directory.", defaultValue: undefined }),
   blocks: integer({ description: 'Newest blocks listed.', defaultValue: 10, minimum: 0, maximum: 100_000 }),
   json,
 };
@@ -88,6 +88,7 @@ function printFound(found: InspectReport): void {
 export const inspect = defineCommand({
   name: 'inspect',
   summary: "show what a scribe's directory holds",
+  examples: ['--dir data/a'],
   options,
   async run(settings) {
     if (settings.dir === undefined) throw badOption('--dir is needed');

@@ -19,7 +19,7 @@ import { describeDifference, findDifference } from '../../../status/state-differ
 import type { ScribeStatus, WorkerStatus } from '../../../status/status.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { clusterContacts, contactsIn } from '../../options/cluster-contacts.ts';
+import { assertReached, clusterContacts, contactsIn } from '../../options/cluster-contacts.ts';
 import { json } from '../../options/shared.ts';
 import { formatBytes, formatTable, note, print, printable, printJson } from '../../output.ts';
 
@@ -158,16 +158,13 @@ function printStatus(status: ClusterStatus): void {
 export const status = defineCommand({
   name: 'status',
   summary: 'show what the servers of a running cluster say',
+  examples: ['--cluster data/cluster.json', '--scribes 127.0.0.1:7101,127.0.0.1:7102 --json'],
   options,
   async run(settings) {
     const { contacts, file } = await contactsIn(settings);
     const recovered = file?.recovered;
     const found = await new ClusterWatch().poll(contacts);
-    if (found.workers.length === 0 && !found.scribes.some(answered))
-      throw new ScriptoriumError(
-        'UNREACHABLE',
-        `nobody answers: ${found.brokenLinks.map(({ address, why }) => `${address}: ${why}`).join('; ')}`,
-      );
+    assertReached(found);
     if (settings.json) printJson(recovered === undefined ? found : { ...found, recovered });
     else {
       printStatus(found);

@@ -1,13 +1,12 @@
 /** `top`: shows in the terminal what the dashboard shows, and refreshes it each second. */
 import { pause } from '../../../base/clock.ts';
-import { ScriptoriumError } from '../../../errors.ts';
-import { answered, ClusterWatch } from '../../../operator/monitor/cluster-status.ts';
+import { ClusterWatch } from '../../../operator/monitor/cluster-status.ts';
 import { overviewOf } from '../../../operator/monitor/overview.ts';
 import { describeOverview } from '../../../operator/monitor/overview-text.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { toldToStop } from '../../lifetime.ts';
-import { clusterContacts, contactsIn } from '../../options/cluster-contacts.ts';
+import { assertReached, clusterContacts, contactsIn } from '../../options/cluster-contacts.ts';
 import { toggle } from '../../options/options.ts';
 import { print } from '../../output.ts';
 import { screenOf } from '../../top-screen.ts';
@@ -29,6 +28,7 @@ const options = {
 export const top = defineCommand({
   name: 'top',
   summary: 'watch a running cluster: leader, scribes, writes, and what happened',
+  examples: ['--cluster data/cluster.json'],
   options,
   async run(settings) {
     const { contacts } = await contactsIn(settings);
@@ -36,11 +36,7 @@ export const top = defineCommand({
     const { stdout } = process;
     const draw = async (): Promise<string> => {
       const status = await watch.poll(contacts);
-      if (status.workers.length === 0 && !status.scribes.some(answered))
-        throw new ScriptoriumError(
-          'UNREACHABLE',
-          `nobody answers at ${status.brokenLinks.map(({ address }) => address).join(', ')}`,
-        );
+      assertReached(status);
       const isScreen = stdout.isTTY && !settings.once;
       const { columns = 120, rows = 40 } = stdout;
       const size = isScreen ? { columns, rows: rows - 1 } : { columns: 500, rows: 500 };

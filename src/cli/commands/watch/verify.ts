@@ -5,17 +5,17 @@ import { newestConfiguration } from '../../../operator/control/members.ts';
 import { contactsOf, readClusterFile } from '../../../operator/files/cluster-file.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { badOption, path } from '../../options/options.ts';
+import { badOption, directoryPath, filePath } from '../../options/options.ts';
 import { type ClusterAccess, json, readAccess, tls } from '../../options/shared.ts';
 import { formatTable, print, printJson } from '../../output.ts';
 import { describeVerdict, inspectJournal } from './inspect.ts';
 
 const options = {
-  dir: path({
+  dir: directoryPath({
     description: "A scribe's directory: every block of it is read and checked, nothing is written.",
     defaultValue: undefined,
   }),
-  cluster: path({
+  cluster: filePath({
     description: "A running cluster's file: the scribes' committed logs are compared.",
     defaultValue: undefined,
   }),
@@ -68,6 +68,7 @@ async function verifyCluster(settings: ClusterAccess, asJson: boolean): Promise<
 export const verify = defineCommand({
   name: 'verify',
   summary: 'check a directory, or compare the logs of a running cluster',
+  examples: ['--dir data/a', '--cluster data/cluster.json'],
   options,
   async run({ dir, cluster, tls: directory, json: asJson }) {
     if (dir !== undefined && cluster !== undefined) throw badOption('--dir does not go with --cluster');

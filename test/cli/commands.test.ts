@@ -1,0 +1,66 @@
+/** What holds for all commands: each has an example, a flag has one meaning, a variable reaches one command. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { fullNameOf, tableOf } from '../../src/cli/command.ts';
+import { loadCommands } from '../../src/cli/commands/index.ts';
+import { dashed, variable } from '../../src/cli/options/settings.ts';
+import { parseCommandLine } from '../../src/cli/program.ts';
+import { commandLinesIn } from './document-programs.ts';
+
+const commands = await loadCommands();
+const flags = commands.flatMap((command) =>
+  Object.entries(command.options).map(([name, option]) => ({ command, name, option })),
+);
+
+function examplesInHelp(name: string): readonly string[][] {
+  const help = parseCommandLine(commands, [...name.split(' '), '--help'], {});
+  assert.ok('text' in help);
+  const examples = commandLinesIn(help.text.split('\nExamples:\n')[1] ?? '');
+  assert.ok(examples.length > 0, `${name} has no example`);
+  return examples;
+}
+
+test('the help of each command and group has examples, and they are accepted', () => {
+  for (const command of commands) {
+    if (command.group !== undefined) examplesInHelp(command.group.name);
+    for (const args of examplesInHelp(fullNameOf(command))) {
+      const parsed = parseCommandLine(commands, args, {});
+      assert.equal('command' in parsed && parsed.command, command, args.join(' '));
+    }
+  }
+});
+
+test('a flag takes the same kind of value in all commands', () => {
+  const kinds = new Map<string, string>();
+  for (const { command, name, option } of flags) {
+    const kind = option.placeholder.replace(',…', ''); // `bench` measures several values in turn
+    assert.equal(kind, kinds.get(name) ?? kind, `${fullNameOf(command)} --${dashed(name)}`);
+    kinds.set(name, kind);
+  }
+});
+
+test('a command that can connect to a cluster takes --cluster', () => {
+  for (const command of commands.filter(({ name, options }) => name !== 'scribe' && 'tls' in options))
+    assert.ok('cluster' in command.options, fullNameOf(command));
+});
+
+test('a command ignores the variables of all others, those that name no command, and those of Kubernetes', () => {
+  const ofServices = ['SCRIPTORIUM', ...commands.map((command) => `SCRIPTORIUM_${command.name.toUpperCase()}`)].flatMap(
+    (service) => ['PORT', 'SERVICE_HOST', 'SERVICE_PORT', 'PORT_7101_TCP'].map((end) => `${service}_${end}`),
+  );
+  const unnamed = flags.map(({ name }) => `SCRIPTORIUM_${dashed(name).replaceAll('-', '_').toUpperCase()}`);
+  for (const command of commands) {
+    const ofOthers = flags.flatMap((it) => (it.command === command ? [] : variable(tableOf(it.command), it.name)));
+    const environment = Object.fromEntries([...ofServices, ...unnamed, ...ofOthers].map((name) => [name, '1']));
+    const args = examplesInHelp(fullNameOf(command))[0]!;
+    assert.deepEqual(parseCommandLine(commands, args, environment), parseCommandLine(commands, args, {}));
+  }
+});
+
+test('a command reads its own variables, as the units of systemd set them', () => {
+  const environment = { SCRIPTORIUM_WORKER_LISTEN: 'h:7120', SCRIPTORIUM_MEMBERS_LIST_CLUSTER: 'other.json' };
+  const worker = parseCommandLine(commands, ['worker', '--id', 'w1'], environment);
+  assert.equal('settings' in worker && worker.settings.listen, 'h:7120');
+  const members = parseCommandLine(commands, ['members', 'list'], environment);
+  assert.equal('settings' in members && members.settings.cluster, 'other.json');
+});
