@@ -179,7 +179,8 @@ export async function awaitLeader(
     if (mismatch !== undefined) throw new ScriptoriumError('HALTED', mismatch, { outcome: 'not-executed' });
     // A new leader does not know yet how much of its log is committed, so all that it had must be applied.
     if (leader !== null && leader.term !== firstSeen?.term) firstSeen = leader;
-    if (leader !== null && leader.appliedIndex >= Math.max(leader.commitIndex, firstSeen?.tailIndex ?? 0)) return leader;
+    if (leader !== null && leader.appliedIndex >= Math.max(leader.commitIndex, firstSeen?.tailIndex ?? 0))
+      return leader;
     reasons = statuses.map(({ workerId, notReady }) => `; ${workerId}: ${notReady}`).join('');
     for (const status of statuses) if (status.leader !== null) known.add(status.leader.address);
     const appliedIndex = Math.max(0, ...statuses.map((status) => status.appliedIndex));

@@ -1,10 +1,13 @@
 /** What holds for all commands: each has an example, a flag has one meaning, a variable reaches one command. */
 import assert from 'node:assert/strict';
+import { readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { fullNameOf, tableOf } from '../../src/cli/command.ts';
 import { loadCommands } from '../../src/cli/commands/index.ts';
 import { dashed, variable } from '../../src/cli/options/settings.ts';
-import { parseCommandLine } from '../../src/cli/program.ts';
+import { parseCommandLine, parseFlags } from '../../src/cli/program.ts';
+import { ROOT } from '../harness/root.ts';
 import { commandLinesIn } from './document-programs.ts';
 
 const commands = await loadCommands();
@@ -63,4 +66,27 @@ test('a command reads its own variables, as the units of systemd set them', () =
   assert.equal('settings' in worker && worker.settings.listen, 'h:7120');
   const members = parseCommandLine(commands, ['members', 'list'], environment);
   assert.equal('settings' in members && members.settings.cluster, 'other.json');
+});
+
+test('the documents and the units of systemd use only commands and flags that exist', () => {
+  const filesIn = (folder: string, ending: string): string[] =>
+    readdirSync(join(ROOT, folder), { recursive: true, encoding: 'utf8' })
+      .filter((name) => name.endsWith(ending))
+      .map((name) => join(folder, name));
+  const scripts = /^ *```sh\n(.*?)^ *```$|^ExecStart=(.*?)$/gms;
+  const lines = ['README.md', ...filesIn('docs', '.md'), ...filesIn('packaging', '.service')].flatMap((file) =>
+    [...readFileSync(join(ROOT, file), 'utf8').matchAll(scripts)]
+      .flatMap(([, block, unit]) => commandLinesIn(block ?? unit!))
+      .map((args) => ({ file, args })),
+  );
+  const refused = lines.flatMap(({ file, args }) => {
+    try {
+      parseFlags(commands, args);
+      return [];
+    } catch (error) {
+      return `${file}: ${args.join(' ')}: ${error}`;
+    }
+  });
+  assert.deepEqual(refused, []);
+  assert.ok(lines.length > 40, `only ${lines.length} command lines were found`);
 });

@@ -10,10 +10,10 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { Client } from '../../src/client/client.ts';
 import { KEY_VALUE_STORE } from '../../src/kv/store/module.ts';
-import { until } from '../../src/tools/cluster/until.ts';
 import type { OverviewText } from '../../src/operator/monitor/overview-text.ts';
 import { awaitLeader } from '../../src/rpc/status-queries.ts';
 import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
+import { until } from '../../src/tools/cluster/until.ts';
 import { firstLine, run, start, startWith, temporary } from './program.ts';
 
 interface Ready {
@@ -250,7 +250,10 @@ test('dev refuses the directory of another state machine, and its workers ignore
   context.after(() => first.kill('SIGKILL'));
   await firstLine(first);
   const segment = join(folder.path, 'a', 'segment-0000000000000001.log');
-  await until('the log names its state machine', async () => readFileSync(segment).includes(KEY_VALUE_STORE.name) || undefined);
+  await until(
+    'the log names its state machine',
+    async () => readFileSync(segment).includes(KEY_VALUE_STORE.name) || undefined,
+  );
   first.kill('SIGTERM');
   await once(first, 'close');
   const second = start('dev', ...flags, '--machine', 'scriptorium/logs');
