@@ -31,16 +31,10 @@ export const lmdb: StoreKind = {
     const { open } = load<{ open(options: object): LmdbDatabase }>('lmdb');
     const database = open({ path: directory, keyEncoding: 'uint32', encoding: 'binary', mapSize: 4 * 1024 ** 3 });
     let next = 1;
-    const flushed = async (puts: Promise<boolean>): Promise<void> => {
-      await puts;
-      await database.flushed;
-    };
     return {
-      append: (entry) => flushed(database.put(next++, entry)),
-      appendBatch: (entries) => {
-        let last: Promise<boolean> = Promise.resolve(true);
-        for (const entry of entries) last = database.put(next++, entry);
-        return flushed(last);
+      async append(entries) {
+        await entries.map((entry) => database.put(next++, entry)).at(-1);
+        await database.flushed;
       },
       close: () => database.close(),
     };

@@ -45,7 +45,7 @@ async function openStore(kind: StoreKind, directory: string, remove: () => Promi
           const entries = Array.from({ length: batch }, () => command(0));
           return async (first: number) => {
             for (let at = 0; at < batch; at += 1) command(first + at, entries[at]);
-            await (batch === 1 ? store.append(entries[0]!) : store.appendBatch(entries));
+            await store.append(entries);
             turn ??= setImmediate().then(() => {
               turn = null;
             });

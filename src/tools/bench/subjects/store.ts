@@ -1,9 +1,7 @@
 /** The interface of the embedded stores of `bench --against`: append bytes, and learn when they are on disk. */
 export interface Store {
-  /** Appends an entry and resolves when it is durable. */
-  append(entry: Uint8Array): Promise<unknown>;
-  /** Appends several entries and resolves when all of them are durable. */
-  appendBatch(entries: readonly Uint8Array[]): Promise<unknown>;
+  /** Resolves when all entries are durable. */
+  append(entries: readonly Uint8Array[]): Promise<unknown>;
   close(): Promise<void>;
 }
 
@@ -17,8 +15,6 @@ export interface StoreKind {
 export class Unavailable extends Error {}
 
 type Commit = (entries: readonly Uint8Array[]) => Promise<void> | void;
-const flatten = (entries: readonly Uint8Array[][]): readonly Uint8Array[] =>
-  entries.length === 1 ? (entries[0] as Uint8Array[]) : entries.flat();
 
 /**
  * Adds group commit to a store that has none: entries that arrive during one commit form the next commit. Careful users
@@ -27,9 +23,8 @@ const flatten = (entries: readonly Uint8Array[][]): readonly Uint8Array[] =>
 export class GroupedStore implements Store {
   readonly #commit: Commit;
   readonly #end: () => Promise<void> | void;
-  #entries: Uint8Array[][] = [];
-  #singles: Uint8Array[] = [];
-  #waiting: { resolve(): void; reject(error: unknown): void }[] = [];
+  readonly #entries: Uint8Array[] = [];
+  readonly #waiting: { resolve(): void; reject(error: unknown): void }[] = [];
   #running: Promise<void> | null = null;
 
   constructor(commit: Commit, end: () => Promise<void> | void) {
@@ -37,14 +32,10 @@ export class GroupedStore implements Store {
     this.#end = end;
   }
 
-  append(entry: Uint8Array): Promise<void> {
-    this.#singles.push(entry);
-    return this.#wait();
-  }
-
-  appendBatch(entries: readonly Uint8Array[]): Promise<void> {
-    this.#entries.push(entries as Uint8Array[]);
-    return this.#wait();
+  append(entries: readonly Uint8Array[]): Promise<void> {
+    this.#entries.push(...entries);
+    this.#running ??= this.#run();
+    return new Promise((resolve, reject) => this.#waiting.push({ resolve, reject }));
   }
 
   async close(): Promise<void> {
@@ -52,22 +43,13 @@ export class GroupedStore implements Store {
     await this.#end();
   }
 
-  #wait(): Promise<void> {
-    this.#running ??= this.#run();
-    return new Promise((resolve, reject) => this.#waiting.push({ resolve, reject }));
-  }
-
   async #run(): Promise<void> {
     // Wait one tick, so that all appends of this tick share the first commit.
     await new Promise<void>((resolve) => process.nextTick(resolve));
     while (this.#waiting.length > 0) {
-      const waiting = this.#waiting;
-      const entries = this.#singles.length > 0 ? [...this.#entries, this.#singles] : this.#entries;
-      this.#waiting = [];
-      this.#singles = [];
-      this.#entries = [];
+      const [waiting, entries] = [this.#waiting.splice(0), this.#entries.splice(0)];
       try {
-        await this.#commit(flatten(entries));
+        await this.#commit(entries);
         for (const { resolve } of waiting) resolve();
       } catch (error) {
         for (const { reject } of waiting) reject(error);
