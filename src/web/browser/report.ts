@@ -30,8 +30,12 @@ function ticksOf(x: Chart['x']): uPlot.Axis {
 /** What the legend calls the position under the pointer. */
 function positionName({ x, bands = [] }: Chart, at: number | null): string {
   if (at === null) return '';
-  if (!x.isTime) return x.ticks?.find((tick) => Math.abs(tick.at - at) < 1e-9)?.label ?? precise(at);
-  return `${formatClock(at)} ${bands.find(({ from, to }) => from <= at + 0.5 && to > at - 0.5)?.label ?? ''}`;
+  if (x.isTime)
+    return `${formatClock(at)} ${bands.find(({ from, to }) => from <= at + 0.5 && to > at - 0.5)?.label ?? ''}`;
+  // Between named ticks the position itself means nothing to a reader: it may be a logarithm.
+  const [nearest] = x.ticks?.toSorted((one, other) => Math.abs(one.at - at) - Math.abs(other.at - at)) ?? [];
+  if (nearest === undefined) return precise(at);
+  return Math.abs(nearest.at - at) < 1e-9 ? nearest.label : `about ${nearest.label}`;
 }
 
 function seriesOf({ series, unit, x, isBars, isConnected = false }: Chart): uPlot.Series[] {
