@@ -10,11 +10,10 @@
  * Answer: `u8`, 1 if an expired key must be deleted first. Then `u32 count` and the replies; for WATCH `f64 log index`.
  */
 
-/** Kinds of log entries. Only old logs have `oldTransaction`, with watched keys as `u32 length, key, f64 version`. */
+/** Kinds of log entries. */
 export const ENTRY = {
   tick: 0,
   command: 1,
-  oldTransaction: 2,
   place: 3,
   transaction: 4,
   memory: 5,

@@ -7,7 +7,7 @@ import { commandNamed } from './commands.ts';
 import { Databases } from './databases.ts';
 import { ENTRY, encodeAnswer, encodeWatchAnswer, QUERY, WordReader } from './entry-codec.ts';
 import { SearchBudget, SearchTooLong } from './search-budget.ts';
-import { ClockBehind, type Store } from './store.ts';
+import { ClockBehind } from './store.ts';
 
 const MEBIBYTE = 1024 * 1024;
 /** Maximum size of all replies to a pipeline, in bytes. The limit is low, as a log batch may hold 1000 pipelines. */
@@ -62,9 +62,8 @@ function apply(databases: Databases, entry: Uint8Array, { index, timestampMillis
       reader.end();
       return executeSome(commands, context);
     }
-    case ENTRY.transaction:
-    case ENTRY.oldTransaction: {
-      const watched = reader.list(kind === ENTRY.transaction ? watch(databases, reader) : oldWatch(store, reader));
+    case ENTRY.transaction: {
+      const watched = reader.list(watch(databases, reader));
       const commands = reader.list(() => reader.words());
       reader.end();
       return Buffer.from(watched.includes('changed') ? resp.NIL_ARRAY : executeAll(commands, context), 'latin1');
@@ -80,11 +79,6 @@ const watch = (databases: Databases, reader: WordReader) => (): Watched => {
   const store = databases.at(reader.byte());
   const key = reader.word();
   return store.changedAfter(key, reader.float()) ? 'changed' : 'same';
-};
-
-const oldWatch = (store: Store, reader: WordReader) => (): Watched => {
-  const key = reader.word();
-  return store.versionOf(key) === reader.float() ? 'same' : 'changed';
 };
 
 function executeAll(commands: readonly (readonly string[])[], context: CommandContext): string {

@@ -173,10 +173,6 @@ export class Store {
     return this.#order.from(sequence, steps);
   }
 
-  versionOf(key: string): number {
-    return this.#current(key)?.version ?? 0;
-  }
-
   changedAfter(key: string, index: number): boolean {
     return Math.max(this.#allChanged, this.#lastChange(key)) > index;
   }
