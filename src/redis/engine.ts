@@ -17,9 +17,7 @@ import { ENGINE_NAME, RedisHost } from './host.ts';
 import { watchForLogin } from './login-watch.ts';
 import { capabilitiesOf, covers, MIN_CAPABILITIES } from './process/capabilities.ts';
 import type { Control } from './process/control.ts';
-import { takeGivenServer } from './process/given-server.ts';
-import { startOwnServer } from './process/own-server.ts';
-import { connectWhenUp, type Server } from './process/server.ts';
+import { connectWhenUp, startServer } from './process/server.ts';
 import { applySettings, checkNoPorts } from './process/settings.ts';
 import { Users } from './process/users.ts';
 import { CrashIsolation } from './replication/crash-isolation.ts';
@@ -32,15 +30,12 @@ const MAX_CLIENTS = 10_000;
 /** A client needs two file descriptors, and may hold a third at the Sentinel port. */
 const DESCRIPTORS_PER_CLIENT = 3;
 const TIMEOUT_MILLIS = 500;
-/** Stands before the path of a socket. */
-const GIVEN = 'unix:';
 
 export interface RedisEngineOptions {
   readonly clusterId: string;
-  readonly workerId: string;
   /** `host:port` at which others reach the worker. */
   readonly workerAddress: string;
-  /** The name or path of the server's program, or `unix:` and the socket of a server that runs already. */
+  /** The name or path of the server's program. */
   readonly server: string;
   /** File with settings for the program. */
   readonly config?: string | undefined;
@@ -111,8 +106,8 @@ export class RedisEngine implements Engine {
   }
 
   async start(crashes: CrashHistory): Promise<RedisHost> {
-    const { timeoutMillis, log } = this.#options;
-    const server = await this.#startServer();
+    const { config, timeoutMillis, log } = this.#options;
+    const server = await startServer(this.#options.server, config, log);
     let control: Control | null = null;
     try {
       control = await connectWhenUp(server);
@@ -156,14 +151,6 @@ export class RedisEngine implements Engine {
     for (const socket of this.#sockets) socket.destroySoon();
     await soon(closed);
     for (const socket of this.#sockets) socket.destroy();
-  }
-
-  #startServer(): Promise<Server> {
-    const { server, config, clusterId, workerId, log } = this.#options;
-    if (!server.startsWith(GIVEN)) return startOwnServer(server, config, log);
-    if (config !== undefined)
-      throw new ScriptoriumError('BAD_OPTION', `the server at ${server} runs already, so it reads no ${config}`);
-    return takeGivenServer(server.slice(GIVEN.length), `worker ${workerId} of the cluster ${clusterId}`);
   }
 
   async #listen(

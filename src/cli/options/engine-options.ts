@@ -3,8 +3,7 @@ import { badOption, filePath, integer, type Settings } from './options.ts';
 
 export const engineOptions = {
   engine: filePath({
-    description:
-      'Redis server that holds the state: redis-server, valkey-server, the path of such a program, or unix:SOCKET of one that runs.',
+    description: 'Redis server that holds the state: redis-server, valkey-server, or the path of such a program.',
     defaultValue: undefined,
   }),
   engineConfig: filePath({

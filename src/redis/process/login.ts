@@ -7,13 +7,13 @@ export const WORKER_USER = 'scriptorium';
 export interface Login {
   /** Path of the server's Unix socket. */
   readonly socket: string;
-  /** Password of WORKER_USER; null to connect as the default user. */
-  readonly secret: string | null;
+  /** Password of WORKER_USER. */
+  readonly secret: string;
 }
 
 /** Connects and sends one command that logs in. Its reply is one line, which begins with `+` if it has succeeded. */
 export function dial({ socket: path, secret }: Login): Socket {
   const socket = connect(path);
-  socket.write(secret === null ? command('PING') : command('AUTH', WORKER_USER, secret));
+  socket.write(command('AUTH', WORKER_USER, secret));
   return socket;
 }

@@ -6,12 +6,9 @@ import { test } from 'node:test';
 import { Redis, type RedisOptions } from 'ioredis';
 import { splitAddress } from '../../../src/net/address.ts';
 import { Cluster } from '../../../src/tools/cluster/cluster.ts';
-import { runCommand } from '../../../src/tools/cluster/command.ts';
-import { freePorts } from '../../../src/tools/cluster/ports.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
-import { RedisClient } from '../../harness/redis-client.ts';
-import { NEEDS_REDIS, roles, serverOf, startPlainServer, withEngine } from './servers.ts';
+import { NEEDS_REDIS, roles, serverOf, withEngine } from './servers.ts';
 
 /** The reply to one command on a new connection, or its error as text. */
 async function ask(options: RedisOptions, name: string, ...words: readonly string[]): Promise<unknown> {
@@ -72,35 +69,6 @@ test('N09: over TLS, the users of a file may do what it says, through every work
     );
   });
 });
-
-test(
-  'a server that runs already is taken only if nothing is lost by that, and again after a kill',
-  NEEDS_REDIS,
-  async (context) => {
-    const server = await startPlainServer();
-    context.after(server.stop);
-    const cli = (...words: readonly string[]) => runCommand('redis-cli', '-s', server.socket, ...words);
-    const cluster = await Cluster.create({ workers: 2, workerFlags: ['--engine', `unix:${server.socket}`] });
-    context.after(() => cluster.end());
-    await Promise.all(cluster.scribes.map(({ id }) => cluster.startScribe(id)));
-
-    await cli('set', 'precious', 'yes');
-    await assert.rejects(cluster.startWorker('w1'), /BAD_OPTION.*has keys/);
-    assert.equal((await cli('getdel', 'precious')).stdout.trim(), 'yes');
-    await cli('config', 'set', 'port', `${(await freePorts(1))[0]}`);
-    await assert.rejects(cluster.startWorker('w1'), /BAD_OPTION.*listens on TCP/);
-    await cli('config', 'set', 'port', '0');
-
-    await cluster.startWorker('w1');
-    await assert.rejects(cluster.startWorker('w2'), /BAD_OPTION.*belongs to worker w1/);
-    const { redis } = cluster.workers[0]!;
-    assert.equal(await (await RedisClient.connect(redis)).call('INCR', 'n'), 1);
-    await cluster.process('w1').killHard();
-    assert.equal((await cli('incr', 'n')).stdout.trim(), '2');
-    await cluster.startWorker('w1');
-    assert.equal(await (await RedisClient.connect(redis)).call('GET', 'n'), '1');
-  },
-);
 
 test('without the program, a worker says how to get one', async (context) => {
   const cluster = await Cluster.create({ scribes: 1, workers: 1, workerFlags: ['--engine', 'no-such-server'] });

@@ -5,7 +5,6 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { splitAddress } from '../../../src/net/address.ts';
-import { Control } from '../../../src/redis/process/control.ts';
 import type { Cluster, ClusterOptions } from '../../../src/tools/cluster/cluster.ts';
 import { missing, runCommand } from '../../../src/tools/cluster/command.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
@@ -84,9 +83,10 @@ export async function startPlainServer(...flags: readonly string[]): Promise<Pla
   const where = ['--dir', directory.path, '--unixsocket', socket, '--port', '0', '--save', ''];
   const child = spawn(REDIS_SERVER, [join(SOURCES, 'debug.conf'), ...where, ...flags], { stdio: 'ignore' });
   const ended = once(child, 'exit');
-  const control = new Control({ socket, secret: null });
-  await until('a plain server', () => control.call('PING').catch(() => undefined));
-  control.close();
+  await until(
+    'a plain server',
+    async () => (await runCommand('redis-cli', '-s', socket, 'ping')).stdout === 'PONG\n' || undefined,
+  );
   const stop = async (): Promise<void> => {
     child.kill('SIGKILL');
     await ended;

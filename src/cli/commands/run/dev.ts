@@ -85,8 +85,6 @@ export const dev = defineCommand({
   isServer: true,
   async run(settings) {
     checkEngineOptions(settings);
-    if (settings.engine?.startsWith('unix:') === true)
-      throw badOption('--engine: each worker needs a server of its own; name the program');
     const stopped = toldToStop();
     const { dir, scribeCount: scribes, workerCount: workers, basePort, allowBuffered: buffered } = settings;
     const cluster = await LocalCluster.start({

@@ -149,7 +149,6 @@ export const worker = defineCommand({
         ? null
         : await (await import('../../../redis/engine.ts')).RedisEngine.open({
             clusterId: known.clusterId,
-            workerId: id,
             workerAddress: settings.advertise ?? listen,
             server: settings.engine,
             config: settings.engineConfig,
