@@ -2,32 +2,22 @@
 import RedisParser from 'redis-parser';
 import { command } from './encode-command.ts';
 
-export interface ReplyHandlers {
-  reply(reply: unknown): void;
-  /** Called for an error reply, with its text. */
-  refusal(message: string): void;
-  /** Called if the bytes are no reply. */
-  failed(error: Error): void;
-}
+/** Text is read as UTF-8. An error reply is an Error with its text; nil is null. */
+export type Reply = string | number | null | Error | readonly Reply[];
 
-/** Returns a function that takes the next bytes. */
-export function replyParser({ reply, refusal, failed }: ReplyHandlers): (bytes: Buffer) => void {
-  const parser = new RedisParser({
-    returnReply: reply,
-    returnError: ({ message }) => refusal(message),
-    returnFatalError: failed,
-  });
+/** Returns a function that takes the next bytes. `failed` is called if they are no reply. */
+export function replyParser(take: (reply: Reply) => void, failed: (error: Error) => void): (bytes: Buffer) => void {
+  const parser = new RedisParser({ returnReply: take, returnError: take, returnFatalError: failed });
   return (bytes) => parser.execute(bytes);
 }
 
 /** The `SELECT` commands among these effects. They must not be skipped, because they say which database later effects are for. */
 export function selectionsIn(effects: readonly Uint8Array[]): readonly Uint8Array[] {
   const selections: Uint8Array[] = [];
-  const ignore = (): void => {};
-  const reply = (words: unknown): void => {
+  const reply = (words: Reply): void => {
     if (Array.isArray(words) && words[0] === 'SELECT') selections.push(command('SELECT', String(words[1])));
   };
-  const parse = replyParser({ reply, refusal: ignore, failed: ignore });
+  const parse = replyParser(reply, () => {});
   for (const bytes of effects) parse(Buffer.from(bytes));
   return selections;
 }

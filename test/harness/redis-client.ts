@@ -1,20 +1,24 @@
 /**
  * A Redis client that never retries, never reconnects and keeps nothing back: one command out, one reply in, and a
- * rejection when the connection ends. Tests must know exactly what was sent. Words and replies are ASCII.
+ * rejection when the connection ends. Tests must know exactly what was sent.
  */
 import { connect, type Socket } from 'node:net';
-import { parseReply, type Reply } from '../../src/tools/stress/redis-reply.ts';
+import { command } from '../../src/resp/encode-command.ts';
+import { type Reply, replyParser } from '../../src/resp/reply-parser.ts';
 
 export class RedisClient {
   readonly #socket: Socket;
   readonly #waiting: { resolve(reply: Reply): void; reject(cause: Error): void }[] = [];
-  #received = '';
   #ended: Error | undefined;
 
   private constructor(socket: Socket) {
     this.#socket = socket;
     socket.setNoDelay(true);
-    socket.setEncoding('latin1').on('data', (text: string) => this.#take(text));
+    const parse = replyParser(
+      (reply) => this.#waiting.shift()?.resolve(reply),
+      (error) => socket.destroy(error),
+    );
+    socket.on('data', parse);
     socket.on('error', (error) => this.#end(error));
     socket.on('close', () => this.#end(new Error('the connection closed')));
   }
@@ -32,10 +36,9 @@ export class RedisClient {
   /** Resolves to the reply, also when it is an error reply; rejects when the connection ended first. */
   call(...words: readonly string[]): Promise<Reply> {
     if (this.#ended !== undefined) return Promise.reject(this.#ended);
-    const lines = words.map((word) => `$${Buffer.byteLength(word)}\r\n${word}\r\n`);
     return new Promise((resolve, reject) => {
       this.#waiting.push({ resolve, reject });
-      this.#socket.write(`*${words.length}\r\n${lines.join('')}`);
+      this.#socket.write(command(...words));
     });
   }
 
@@ -50,14 +53,6 @@ export class RedisClient {
 
   close(): void {
     this.#socket.destroy();
-  }
-
-  #take(text: string): void {
-    this.#received += text;
-    for (let next = parseReply(this.#received, 0); next !== undefined; next = parseReply(this.#received, 0)) {
-      this.#received = this.#received.slice(next.end);
-      this.#waiting.shift()?.resolve(next.reply);
-    }
   }
 
   #end(cause: Error): void {

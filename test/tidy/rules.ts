@@ -41,6 +41,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   'tools/cluster': ['status', 'operator'],
   'tools/load': ['core', 'base', 'wire', 'status', 'rpc', 'client', 'kv', 'operator', 'worker'],
   'tools/bench': [
+    'resp',
     'web',
     'base',
     'storage',
@@ -57,6 +58,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     'tools/load',
   ],
   'tools/stress': [
+    'resp',
     'web',
     'base',
     'wire',

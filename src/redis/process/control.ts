@@ -2,7 +2,7 @@
 import type { Socket } from 'node:net';
 import { pause } from '../../base/clock.ts';
 import { command } from '../../resp/encode-command.ts';
-import { replyParser } from '../../resp/reply-parser.ts';
+import { type Reply, replyParser } from '../../resp/reply-parser.ts';
 import { dial, type Login } from './login.ts';
 
 /** The server has refused a command. The message is its reply, such as `BUSY Redis is busy running a script`. */
@@ -77,17 +77,14 @@ export class Control {
     this.#socket = socket;
     let isLoggedIn = false;
     let failure = new Error('the Redis server closed the connection');
-    const parse = replyParser({
-      reply: (reply) => {
+    const take = (reply: Reply): void => {
+      if (!(reply instanceof Error)) {
         if (isLoggedIn) this.#calls.shift()?.resolve(reply);
         isLoggedIn = !socket.destroyed;
-      },
-      refusal: (message) => {
-        if (isLoggedIn) this.#calls.shift()?.reject(new Refusal(message));
-        else socket.destroy(new Refusal(message));
-      },
-      failed: (error) => socket.destroy(error),
-    });
+      } else if (isLoggedIn) this.#calls.shift()?.reject(new Refusal(reply.message));
+      else socket.destroy(new Refusal(reply.message));
+    };
+    const parse = replyParser(take, (error) => socket.destroy(error));
     socket.on('data', parse);
     socket.on('error', (error) => {
       failure = error;

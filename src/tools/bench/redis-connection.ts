@@ -2,19 +2,13 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { ScriptoriumError } from '../../errors.ts';
+import { type Reply, replyParser } from '../../resp/reply-parser.ts';
 
-/** The text of a reply; null for a nil reply. The items of an array are replies of their own. */
-export type Reply = string | null;
-
-/** No reply that a benchmark asks for is longer. */
-const MAX_REPLY_BYTES = 4 * 1024 * 1024;
 const CONNECT_MILLIS = 4000;
-const CR_LF = 2;
 
 interface Waiting {
-  missing: number;
+  readonly count: number;
   readonly replies: Reply[];
-  failure: string | null;
   resolve(replies: Reply[]): void;
   reject(error: Error): void;
 }
@@ -28,14 +22,17 @@ export function encodeRequest(words: readonly Buffer[]): Buffer {
 export class RedisConnection {
   readonly #socket: Socket;
   readonly #waiting: Waiting[] = [];
-  #unread: Buffer = Buffer.alloc(0);
   #isCorked = false;
   #ended: ScriptoriumError | null = null;
 
   private constructor(socket: Socket) {
     this.#socket = socket;
     socket.setNoDelay(true);
-    socket.on('data', (bytes) => this.#read(bytes));
+    const parse = replyParser(
+      (reply) => this.#take(reply),
+      (error) => this.#end(error.message),
+    );
+    socket.on('data', parse);
     socket.on('error', (error) => this.#end(error.message));
     socket.on('close', () => this.#end('the server closed the connection'));
   }
@@ -68,41 +65,11 @@ export class RedisConnection {
       });
     }
     this.#socket.write(requests);
-    return new Promise((resolve, reject) =>
-      this.#waiting.push({ missing: count, replies: [], failure: null, resolve, reject }),
-    );
+    return new Promise((resolve, reject) => this.#waiting.push({ count, replies: [], resolve, reject }));
   }
 
   close(): void {
     this.#socket.destroy();
-  }
-
-  #read(bytes: Buffer): void {
-    this.#unread = this.#unread.length === 0 ? bytes : Buffer.concat([this.#unread, bytes]);
-    let at = 0;
-    for (let end = this.#readReply(at); end !== null; end = this.#readReply(at)) at = end;
-    this.#unread = this.#unread.subarray(at);
-    if (this.#unread.length > MAX_REPLY_BYTES) this.#end('a reply is longer than anything that was asked for');
-  }
-
-  /** Takes the reply that begins at `start`. Returns where it ends; null if it is not all there yet. */
-  #readReply(start: number): number | null {
-    const lineEnd = this.#unread.indexOf('\r\n', start);
-    if (lineEnd < 0) return null;
-    const kind = String.fromCharCode(this.#unread[start]!);
-    const line = this.#unread.toString('latin1', start + 1, lineEnd);
-    const next = lineEnd + CR_LF;
-    const length = Number(line);
-    if (kind === '$' && length >= 0) {
-      if (this.#unread.length < next + length + CR_LF) return null;
-      this.#take(this.#unread.toString('latin1', next, next + length));
-      return next + length + CR_LF;
-    }
-    const [call] = this.#waiting;
-    if (kind === '*' && call !== undefined) call.missing += Math.max(0, length);
-    if (kind === '-' && call !== undefined) call.failure ??= line;
-    this.#take(kind === '$' || kind === '*' ? null : line);
-    return next;
   }
 
   #take(reply: Reply): void {
@@ -111,12 +78,11 @@ export class RedisConnection {
       this.#end('a reply came that nobody had asked for');
       return;
     }
-    call.replies.push(reply);
-    call.missing -= 1;
-    if (call.missing > 0) return;
+    if (call.replies.push(reply) < call.count) return;
     this.#waiting.shift();
-    if (call.failure === null) call.resolve(call.replies);
-    else call.reject(new ScriptoriumError('COMMAND_FAILED', `Redis answered: ${call.failure}`));
+    const failure = call.replies.find((it) => it instanceof Error);
+    if (failure === undefined) call.resolve(call.replies);
+    else call.reject(new ScriptoriumError('COMMAND_FAILED', `Redis answered: ${failure.message}`));
   }
 
   #end(why: string): void {

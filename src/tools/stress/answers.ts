@@ -1,8 +1,10 @@
 /** Reads what the key-value store has answered. Bytes that it can never answer are a verdict about the cluster, not an accident. */
 import { decodeAnswer } from '../../kv/store/entry-codec.ts';
-import { parseReply, type Reply } from './redis-reply.ts';
+import { type Reply, replyParser } from '../../resp/reply-parser.ts';
 
 const SHOWN_CHARACTERS = 80;
+/** Parsed after an answer. It comes out whole only if the answer ends where a reply ends. */
+const END = 'end of the answer';
 
 /** The store gave an answer that no state of it gives. */
 export class WrongAnswer extends Error {}
@@ -16,25 +18,21 @@ export const repliesToQuery = (answer: Uint8Array, count: number): Reply[] =>
 
 function exactly(count: number, answer: Uint8Array, replies: () => Uint8Array): Reply[] {
   const wrong = (cause?: unknown): WrongAnswer => {
-    const shown = JSON.stringify(textOf(answer).slice(0, SHOWN_CHARACTERS));
+    const shown = JSON.stringify(Buffer.from(answer).toString('latin1', 0, SHOWN_CHARACTERS));
     return new WrongAnswer(
       `the store answered ${shown}, which is not ${count === 1 ? 'one reply' : `${count} replies`}`,
       { cause },
     );
   };
   const found: Reply[] = [];
-  let rest: string;
+  const fail = (error: Error): never => {
+    throw error;
+  };
   try {
-    rest = textOf(replies());
-    for (let next = parseReply(rest, 0); next !== undefined; next = parseReply(rest, 0)) {
-      found.push(next.reply);
-      rest = rest.slice(next.end);
-    }
+    replyParser((reply) => found.push(reply), fail)(Buffer.concat([replies(), Buffer.from(`+${END}\r\n`)]));
   } catch (cause) {
     throw wrong(cause);
   }
-  if (found.length !== count || rest !== '') throw wrong();
+  if (found.pop() !== END || found.length !== count) throw wrong();
   return found;
 }
-
-const textOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('latin1');

@@ -8,12 +8,12 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { Client, type ClientOptions } from '../../client/client.ts';
 import { isScriptoriumError } from '../../errors.ts';
 import { encodeQuery, encodeTransaction } from '../../kv/store/entry-codec.ts';
+import type { Reply } from '../../resp/reply-parser.ts';
 import { repliesToQuery, replyToCommand, WrongAnswer } from './answers.ts';
 import type { Operation } from './linearizability/history.ts';
 import { Recorder } from './linearizability/recorder.ts';
 import type { Call } from './load.ts';
 import type { Random } from './random.ts';
-import type { Reply } from './redis-reply.ts';
 import type { Said } from './store-access.ts';
 
 export const ACCOUNTS = 5;

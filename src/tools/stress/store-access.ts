@@ -5,9 +5,9 @@
 import { Client } from '../../client/client.ts';
 import { isScriptoriumError } from '../../errors.ts';
 import { encodeCommand, encodeQuery } from '../../kv/store/entry-codec.ts';
+import type { Reply } from '../../resp/reply-parser.ts';
 import { repliesToQuery, replyToCommand, WrongAnswer } from './answers.ts';
 import { type Action, REFUSED, type Result } from './linearizability/history.ts';
-import type { Reply } from './redis-reply.ts';
 
 const KEYS_AT_ONCE = 1000;
 

@@ -45,7 +45,7 @@ test('a key that lost its last value is missed, and all keys are removed', async
   assert.equal((await subject.readBack())?.found, 28);
   await control.send(words('SET somebody else'));
   await subject.close();
-  assert.deepEqual(await control.send(words('DBSIZE')), ['1']);
+  assert.deepEqual(await control.send(words('DBSIZE')), [1]);
 });
 
 /** Answers every request with the same bytes, in pieces. */
@@ -69,7 +69,7 @@ async function answering(pieces: readonly string[]): Promise<{ readonly port: nu
 test('replies are understood however they are cut', async () => {
   const fake = await answering(['*2\r\n$', '5\r\nhe', 'llo\r', '\n$-1\r\n+O', 'K\r\n']);
   const connection = await RedisConnection.open('127.0.0.1', fake.port);
-  assert.deepEqual(await connection.send(words('ANY'), 2), [null, 'hello', null, 'OK']);
+  assert.deepEqual(await connection.send(words('ANY'), 2), [['hello', null], 'OK']);
   connection.close();
   fake.close();
 });

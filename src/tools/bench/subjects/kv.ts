@@ -1,9 +1,11 @@
 /** SET commands through the Redis protocol, to a worker or to any Redis. */
 
 import { ScriptoriumError } from '../../../errors.ts';
+import { command as encode } from '../../../resp/encode-command.ts';
+import type { Reply } from '../../../resp/reply-parser.ts';
 import type { Calls, MeasuredSystem, Subject } from '../../load/subject.ts';
 import { KEYS, keyOf, keyValueWorkload, removalWords } from '../../load/workload.ts';
-import { encodeRequest, RedisConnection, type Reply } from '../redis-connection.ts';
+import { encodeRequest, RedisConnection } from '../redis-connection.ts';
 
 /** More callers than this share the connections, as in programs whose Redis client pipelines by itself. */
 const CONNECTIONS = 16;
@@ -12,7 +14,7 @@ const SEQUENCE_DIGITS = 16;
 const KEYS_AT_ONCE = 50;
 
 const isAsNew = (value: Reply, sequence: number): boolean =>
-  value !== null && Number(value.slice(0, SEQUENCE_DIGITS)) >= sequence;
+  typeof value === 'string' && Number(value.slice(0, SEQUENCE_DIGITS)) >= sequence;
 
 /** A system that shows nothing but its answers, such as a Redis that somebody else runs. */
 export const UNOBSERVED: MeasuredSystem = {
@@ -98,7 +100,7 @@ export async function keyValueSubject(options: KeyValueOptions): Promise<Subject
       let found = 0;
       for (let at = 0; at < keys.length; at += KEYS_AT_ONCE) {
         const some = keys.slice(at, at + KEYS_AT_ONCE);
-        const requests = some.map((key) => encodeRequest([Buffer.from('GET'), Buffer.from(keyOf(prefix, key))]));
+        const requests = some.map((key) => encode('GET', keyOf(prefix, key)));
         const values = await control.send(Buffer.concat(requests), some.length);
         found += some.filter((key, place) => isAsNew(values[place] ?? null, newest[key]!)).length;
       }
@@ -107,7 +109,7 @@ export async function keyValueSubject(options: KeyValueOptions): Promise<Subject
     async close() {
       try {
         // Writes without an answer would come after the removal. The server answers each connection in order.
-        const ping = encodeRequest([Buffer.from('PING')]);
+        const ping = encode('PING');
         await Promise.allSettled(connections.map((connection) => connection.send(ping)));
         if (hasWritten) await control.send(encodeRequest(removalWords(prefix)));
       } finally {
@@ -120,14 +122,15 @@ export async function keyValueSubject(options: KeyValueOptions): Promise<Subject
 
 /** Names the server, and says what its acknowledgements are worth. */
 async function describeServer(control: RedisConnection): Promise<string> {
-  const [information = ''] = await control.send(encodeRequest([Buffer.from('INFO')]));
-  const field = (name: string): string | undefined => new RegExp(`^${name}:(.*)\r?$`, 'm').exec(information ?? '')?.[1];
+  const [information] = await control.send(encode('INFO'));
+  const field = (name: string): string | undefined =>
+    new RegExp(`^${name}:(.*)\r?$`, 'm').exec(String(information))?.[1];
   if (field('scriptorium_cluster_id') !== undefined) return 'worker, Redis protocol';
   const name = `Redis ${field('redis_version') ?? 'of an unknown version'}`;
   if (field('aof_enabled')?.startsWith('1') !== true) return `${name}, not durable (appendonly no)`;
   const [, fsync = 'unknown'] = await control
-    .send(encodeRequest(['CONFIG', 'GET', 'appendfsync'].map((word) => Buffer.from(word))))
-    .then((replies) => replies.filter((reply) => reply !== null))
+    .send(encode('CONFIG', 'GET', 'appendfsync'))
+    .then((replies) => replies.flat())
     .catch((error: unknown) => {
       if (error instanceof ScriptoriumError && error.code === 'COMMAND_FAILED') return [];
       throw error;
