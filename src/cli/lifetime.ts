@@ -1,5 +1,4 @@
 /** Keeps a server process running until it gets a signal, its parent process ends, or the server fails. */
-import type { ReadyMessage } from '../tools/cluster/member-process.ts';
 import { print, printJson } from './output.ts';
 
 /**
@@ -27,9 +26,8 @@ export function abortedWhenToldToStop(): AbortSignal {
   return controller.signal;
 }
 
-export function announce(fields: ReadyMessage['ready'], json: boolean, words: string): void {
-  const message: ReadyMessage = { ready: fields };
-  if (process.send !== undefined) process.send(message);
+export function announce(fields: Readonly<Record<string, unknown>>, json: boolean, words: string): void {
+  if (process.send !== undefined) process.send('ready');
   else if (json) printJson({ ready: true, ...fields });
   else print(words);
 }

@@ -9,11 +9,11 @@ import { compareLogs } from '../../src/operator/control/compare-logs.ts';
 import { readClusterFile } from '../../src/operator/files/cluster-file.ts';
 import { readScribeLog } from '../../src/rpc/log-reader.ts';
 import { awaitLeader } from '../../src/rpc/status-queries.ts';
-import { LocalCluster } from '../../src/tools/cluster/local-cluster.ts';
+import { type LocalCluster, startLocalCluster } from '../../src/tools/cluster/local-cluster.ts';
 import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
 import { Acknowledgements } from '../../src/tools/load/readback.ts';
 import { keyValueWorkload } from '../../src/tools/load/workload.ts';
-import { PROGRAM, run, temporary } from './program.ts';
+import { run, temporary } from './program.ts';
 
 const ENTRIES = 200;
 
@@ -36,15 +36,13 @@ describe('reading the log back', { timeout: 120_000 }, () => {
   };
 
   before(async () => {
-    cluster = await LocalCluster.start({
-      program: PROGRAM,
+    cluster = await startLocalCluster({
       directory: join(folder.path, 'data'),
-      host: '127.0.0.1',
       basePort: await reservePortBlock(),
       scribes: 3,
       workers: 1,
     });
-    const workers = cluster.workers.map((worker) => worker.client);
+    const workers = cluster.workers.map(({ address }) => address);
     await awaitLeader(workers);
     const client = await Client.connect({ workers });
     for (let sequence = 0; sequence < ENTRIES; sequence += 1)
@@ -96,8 +94,8 @@ describe('reading the log back', { timeout: 120_000 }, () => {
     const whole = await compareLogs(cluster, file);
     assert.equal(whole.sound, true);
     assert.ok(whole.commitIndex >= indexes.at(-1)!);
-    cluster.member('c').kill('SIGKILL');
-    await cluster.member('c').exited;
+    cluster.process('c').kill('SIGKILL');
+    await cluster.process('c').exited;
     const without = await compareLogs(cluster, file);
     assert.equal(without.sound, true);
     const byAll = await compareLogs(cluster, { ...file, quorums: { commit: 3, vote: 3 } });
@@ -123,14 +121,14 @@ describe('reading the log back', { timeout: 120_000 }, () => {
   });
 
   test('with one scribe of three, nothing is found on a majority and nothing is sound', async () => {
-    cluster.member('b').kill('SIGKILL');
-    await cluster.member('b').exited;
+    cluster.process('b').kill('SIGKILL');
+    await cluster.process('b').exited;
     assert.equal(await found(indexes.map((index, sequence) => [index, sequence])), 0);
     const { code, stdout } = await run('verify', '--cluster', cluster.clusterFile);
     assert.equal(code, 5);
     assert.match(stdout, /NOT sound/);
-    cluster.member('a').kill('SIGKILL');
-    await cluster.member('a').exited;
+    cluster.process('a').kill('SIGKILL');
+    await cluster.process('a').exited;
     const nobody = await run('verify', '--cluster', cluster.clusterFile);
     assert.equal(nobody.code, 4, 'nothing was compared, so nothing was found wrong');
     assert.match(nobody.stderr, /^scriptorium: UNREACHABLE: nobody answers at .*nothing was compared\n$/);

@@ -6,7 +6,8 @@ import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
 import { encodeCommand } from '../../src/kv/store/entry-codec.ts';
-import { Cluster, type WorkerPlace } from '../../src/tools/cluster/cluster.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import type { LocalWorker } from '../../src/tools/cluster/local-cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 
@@ -18,8 +19,8 @@ const CRASHES = 3;
 describe('three scribes and two workers, the leader left in peace', () => {
   let cluster: Cluster;
   let client: Client;
-  let leader: WorkerPlace;
-  let learner: WorkerPlace;
+  let leader: LocalWorker;
+  let learner: LocalWorker;
   let term: number;
 
   before(async () => {

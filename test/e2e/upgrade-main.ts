@@ -53,12 +53,11 @@ const version = process.argv[2] ?? shell('.', 'git', 'describe', '--tags', '--ab
 const other = existsSync(version) ? { directory: version, remove: () => {} } : build(version);
 try {
   const before = join(other.directory, 'dist', 'src', 'cli', 'main.js');
-  const options = { workers: 2, program: before };
-  await Cluster.with(options, async (cluster) => {
+  await Cluster.with({ workers: 2, program: before }, async (cluster) => {
     const writers = new Writers(await Client.connect({ workers: cluster.workers.map(({ address }) => address) }));
     await writers.more();
     for (const program of [PROGRAM, before]) {
-      options.program = program;
+      cluster.program = program;
       await restartAll(cluster, writers, before);
       console.log(`all servers run ${program === PROGRAM ? 'this version' : version}; ${writers.answers} calls so far`);
     }

@@ -34,7 +34,7 @@ export interface Demonstration {
 
 export async function demonstrate(options: DemonstrationOptions): Promise<Demonstration> {
   const { cluster, seconds, signal } = options;
-  const workers = cluster.workers.map(({ client }) => client);
+  const workers = cluster.workers.map(({ address }) => address);
   const leader = await awaitLeader(workers, { signal });
   const client = await Client.connect({ workers, clusterId: cluster.clusterId });
   const acknowledgements = new Acknowledgements();
@@ -52,8 +52,8 @@ export async function demonstrate(options: DemonstrationOptions): Promise<Demons
     });
     const killed = delay((seconds * 1000) / 2, undefined, { signal }).then(
       () => {
-        options.onKill(leader.workerId, cluster.member(leader.workerId).pid);
-        cluster.member(leader.workerId).kill('SIGKILL');
+        options.onKill(leader.workerId, cluster.process(leader.workerId).pid);
+        cluster.process(leader.workerId).kill('SIGKILL');
       },
       () => {}, // aborted: the load stops too, so kill no leader
     );

@@ -16,7 +16,7 @@ import { awaitLeader, scribeStatus } from '../../rpc/status-queries.ts';
 import type { ScribeStatus, WorkerStatus } from '../../status/status.ts';
 import { makeScratchDirectory } from '../../storage/scratch-directory.ts';
 import { WorkerNode } from '../../worker/node.ts';
-import { LocalCluster } from '../cluster/local-cluster.ts';
+import { type LocalCluster, startLocalCluster } from '../cluster/local-cluster.ts';
 import type { MeasuredSystem } from '../load/subject.ts';
 
 export type Mode = 'embedded' | 'client';
@@ -32,8 +32,6 @@ export interface TargetCluster extends MeasuredSystem {
 
 export interface OwnClusterOptions {
   readonly mode: Mode;
-  /** Path of the `scriptorium` command-line script. */
-  readonly program: string;
   /** Where to create the temporary directory. The benchmark measures the disk that holds it. */
   readonly parentDirectory: string;
   readonly scribes: number;
@@ -61,7 +59,7 @@ async function eventsOf(
 const WORKER_PORT = 20;
 
 export async function startOwnCluster(options: OwnClusterOptions): Promise<TargetCluster> {
-  const { mode, program, parentDirectory, scribes, basePort, allowBuffered, transport } = options;
+  const { mode, parentDirectory, scribes, basePort, allowBuffered, transport } = options;
   const directory = await makeScratchDirectory(parentDirectory);
   const workers = mode === 'client' ? 1 : 0;
   const flags = ['--transport', transport];
@@ -70,18 +68,9 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
     for (let closer = closers.pop(); closer !== undefined; closer = closers.pop()) await closer();
   };
   try {
-    const cluster = await LocalCluster.start({
-      program,
-      directory,
-      host: HOST,
-      basePort,
-      scribes,
-      workers,
-      allowBuffered,
-      flags,
-    });
+    const cluster = await startLocalCluster({ directory, basePort, scribes, workers, allowBuffered, flags });
     closers.push(() => cluster.stop());
-    const pids = [process.pid, ...cluster.scribes.map(({ pid }) => pid), ...cluster.workers.map(({ pid }) => pid)];
+    const pids = [process.pid, ...[...cluster.processes.values()].map(({ pid }) => pid)];
     const measured = await scribeStatus(cluster.scribes[0]!.address);
     const shared = {
       local: cluster,
@@ -106,7 +95,7 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
         resetStages: () => node.metrics.stages.reset(),
       };
     }
-    const addresses = cluster.workers.map((worker) => worker.client);
+    const addresses = cluster.workers.map(({ address }) => address);
     const leader = await awaitLeader(addresses);
     const client = await Client.connect({ workers: addresses });
     closers.push(() => client.close());

@@ -1,22 +1,32 @@
 /**
- * A cluster of real processes: scribes and workers started one by one through the command line, on ports and directories
- * they keep over restarts. Restarts nothing by itself.
+ * A local cluster to be harmed: in a temporary directory, on ports that are free, and on request with relays between
+ * its servers and with disks that can lose power.
  */
 import { rmSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { readClusterFile } from '../../operator/files/cluster-file.ts';
 import type { ScribeStatus, WorkerStatus } from '../../status/status.ts';
 import { scriptorium } from './command.ts';
 import { type DiskCondition, LazyDisk, NORMAL_SYNC_MILLIS } from './lazy-disk.ts';
+import {
+  clusterFileIn,
+  type Layout,
+  LocalCluster,
+  type LocalScribe,
+  type LocalWorker,
+  type ServerOptions,
+  scribeName,
+} from './local-cluster.ts';
 import { freePorts } from './ports.ts';
 import { type Cut, Relay } from './relay.ts';
 import { scratchDirectory } from './scratch.ts';
-import { ServerProcess } from './server-process.ts';
+import type { ServerProcess } from './server-process.ts';
 import { ownersOf } from './socket-owners.ts';
 import { until } from './until.ts';
 import type { LinkSpeed } from './wire.ts';
 
-export interface ClusterOptions {
+export interface ClusterOptions extends Omit<ServerOptions, 'machine' | 'foreground'> {
   /** Default 3. */
   readonly scribes?: number;
   /** Default 3. */
@@ -30,107 +40,70 @@ export interface ClusterOptions {
   readonly tls?: boolean;
   /** Further flags for `init`. */
   readonly initFlags?: readonly string[];
-  /** Flags for Node itself in every worker. */
-  readonly workerNodeFlags?: readonly string[];
-  /** Further flags for every worker, and for every scribe. */
-  readonly workerFlags?: readonly string[];
-  readonly scribeFlags?: readonly string[];
-  /** Further flags for the worker with this id. */
-  flagsOf?(id: string): readonly string[];
   /** The scribes are reached through relays, so that a worker can be cut off from them; with `all` the workers too. */
   readonly relayed?: boolean | 'all';
-  /** The most descriptors each server may have (`ulimit -n`). */
-  readonly descriptors?: number;
   /** What passing through these relays costs. */
   readonly speed?: LinkSpeed;
   /** The scribes' disks forget what was not synced when `losePower` says so. Needs what `noLazyDisk` asks for. */
   readonly lazyDisk?: boolean;
-  /** What each server prints is added to a file of its name there. */
-  readonly logDirectory?: string;
-  /** The `scriptorium` script that the servers run. Default: the one beside this folder. */
-  readonly program?: string;
-}
-
-/** A server's place: what stays when its process is killed and started again. */
-interface Place {
-  readonly id: string;
-  /** `host:port` for links and clients. */
-  readonly address: string;
-  /** `host:port` of /status. */
-  readonly admin: string;
-  /** Where it listens behind its relay; without it, at its address. */
-  readonly behind?: string;
-}
-
-export interface ScribePlace extends Place {
-  /** May be changed before the scribe is started, to one on another disk. */
-  directory: string;
-}
-
-export interface WorkerPlace extends Place {
-  /** `host:port` for Redis clients. */
-  readonly redis: string;
 }
 
 /** Clients get many answers in this time, if servers give any. */
 const STALL_MILLIS = 250;
 
-const letter = (position: number): string => String.fromCharCode('a'.charCodeAt(0) + position);
+type Scratch = ReturnType<typeof scratchDirectory>;
 
-export class Cluster {
-  readonly directory: string;
+async function layOut(directory: string, options: ClusterOptions): Promise<Omit<Layout, 'clusterId'>> {
+  const { scribes = 3, workers = 3, relayed = false } = options;
+  const ports = await freePorts(3 * scribes + 4 * workers);
+  const take = (): string => `127.0.0.1:${ports.pop()}`;
+  const addresses = (isRelayed: boolean) => ({ address: take(), admin: take(), ...(isRelayed && { behind: take() }) });
+  return {
+    directory,
+    scribes: Array.from({ length: scribes }, (_, position) => {
+      const id = scribeName(position);
+      return { id, ...addresses(relayed !== false), directory: join(directory, id) };
+    }),
+    workers: Array.from({ length: workers }, (_, position) => {
+      return { id: `w${position + 1}`, ...addresses(relayed === 'all'), redis: take() };
+    }),
+  };
+}
+
+export class Cluster extends LocalCluster {
   /** Where modules of the state machine lie. */
   readonly machineDirectory: string;
-  readonly scribes: ScribePlace[];
-  readonly workers: readonly WorkerPlace[];
-  readonly #options: ClusterOptions;
-  readonly #processes = new Map<string, ServerProcess>();
+  readonly #speed: LinkSpeed | undefined;
   /** In front of scribes, by id. */
   readonly #relays = new Map<string, Relay>();
   readonly #workerRelays = new Map<string, Relay>();
   readonly #remove: () => void;
-  readonly #machine: string | undefined;
-  #disk: LazyDisk | null = null;
+  readonly #disk: LazyDisk | null;
   #nonVoters = 0;
 
-  private constructor(options: ClusterOptions, ports: readonly number[]) {
-    const scratch = scratchDirectory();
-    this.directory = options.lazyDisk === true ? join(scratch.path, 'lazy') : scratch.path;
+  private constructor(layout: Layout, options: ClusterOptions, scratch: Scratch, disk: LazyDisk | null) {
+    const { machine } = options;
+    super(layout, { ...options, machine: typeof machine === 'function' ? machine(scratch.path) : machine });
     this.machineDirectory = scratch.path;
     this.#remove = scratch.remove;
-    this.#options = options;
-    this.#machine = typeof options.machine === 'function' ? options.machine(scratch.path) : options.machine;
-    const addresses = ports.map((port) => `127.0.0.1:${port}`);
-    const take = (): string => addresses.pop()!;
-    const isRelayed = options.relayed === true || options.relayed === 'all';
-    this.scribes = Array.from({ length: options.scribes ?? 3 }, (_, position) => {
-      const id = letter(position);
-      const place = { id, address: take(), admin: take(), directory: join(this.directory, id) };
-      return isRelayed ? { ...place, behind: take() } : place;
-    });
-    this.workers = Array.from({ length: options.workers ?? 3 }, (_, position) => {
-      const place = { id: `w${position + 1}`, address: take(), admin: take(), redis: take() };
-      return options.relayed === 'all' ? { ...place, behind: take() } : place;
-    });
+    this.#speed = options.speed;
+    this.#disk = disk;
   }
 
   /** Makes the directories and starts nothing. */
   static async create(options: ClusterOptions = {}): Promise<Cluster> {
-    const ports = await freePorts(3 * (options.scribes ?? 3) + 4 * (options.workers ?? 3));
-    const cluster = new Cluster(options, ports);
-    if (options.lazyDisk === true)
-      cluster.#disk = await LazyDisk.mount(cluster.directory, join(cluster.machineDirectory, 'synced'));
-    const scribes = cluster.scribes.flatMap(({ id, address }) => ['--scribe', `${id}=${address}`]);
-    const { code, stderr } = await scriptorium(
-      'init',
-      '--dir',
-      cluster.directory,
-      ...scribes,
-      ...(options.tls === true ? ['--certificates'] : []),
-      ...(options.initFlags ?? []),
-    );
+    const { tls = false, lazyDisk = false, initFlags = [] } = options;
+    const scratch = scratchDirectory();
+    const directory = lazyDisk ? join(scratch.path, 'lazy') : scratch.path;
+    const layout = await layOut(directory, options);
+    const disk = lazyDisk ? await LazyDisk.mount(directory, join(scratch.path, 'synced')) : null;
+    const scribes = layout.scribes.flatMap(({ id, address }) => ['--scribe', `${id}=${address}`]);
+    const flags = [...scribes, ...(tls ? ['--certificates'] : []), ...initFlags];
+    const { code, stderr } = await scriptorium('init', '--dir', directory, ...flags);
     if (code !== 0) throw new Error(`init: ${stderr}`);
-    if (options.tls === true) for (const { id } of cluster.workers) await cluster.certify('worker', id);
+    const { clusterId } = await readClusterFile(clusterFileIn(directory));
+    const cluster = new Cluster({ clusterId, ...layout }, options, scratch, disk);
+    if (tls) for (const { id } of cluster.workers) await cluster.certify('worker', id);
     for (const { id, address, behind } of cluster.scribes)
       if (behind !== undefined) cluster.#relays.set(id, await Relay.start(address, behind, options.speed));
     for (const { id, address, behind } of cluster.workers)
@@ -170,40 +143,13 @@ export class Cluster {
     return join(this.directory, name, 'tls');
   }
 
-  get clusterFile(): string {
-    return join(this.directory, 'cluster.json');
-  }
-
   /** How many scribes were started on a blank directory. */
   get nonVoters(): number {
     return this.#nonVoters;
   }
 
-  async startAll(): Promise<void> {
-    await Promise.all(this.scribes.map(({ id }) => this.startScribe(id)));
-    await Promise.all(this.workers.map(({ id }) => this.startWorker(id)));
-  }
-
-  async startScribe(id: string): Promise<void> {
-    const { directory, address, behind, admin } = this.scribes.find((place) => place.id === id)!;
-    const flags = this.#options.scribeFlags ?? [];
-    const args = [
-      'scribe',
-      '--dir',
-      directory,
-      '--listen',
-      behind ?? address,
-      '--advertise',
-      address,
-      '--admin',
-      admin,
-      ...flags,
-    ];
-    await this.#start(id, args);
-  }
-
   /** From its next start on it listens elsewhere: at `address`, or at a port that is free. No file is told. */
-  async moveScribe(id: string, address?: string): Promise<ScribePlace> {
+  async moveScribe(id: string, address?: string): Promise<LocalScribe> {
     const [port = 0] = address === undefined ? await freePorts(1) : [];
     const at = this.scribes.findIndex((place) => place.id === id);
     const place = { ...this.scribes[at]!, address: address ?? `127.0.0.1:${port}` };
@@ -212,26 +158,24 @@ export class Cluster {
   }
 
   /** Starts a scribe that no configuration names, on a blank directory: at the address of `like`, or at one of its own. */
-  async startNonVoter(id: string, like?: string): Promise<ScribePlace> {
+  async startNonVoter(id: string, like?: string): Promise<LocalScribe> {
     const [port = 0, adminPort = 0, portBehind = 0] = await freePorts(3);
     const old = this.scribes.find((place) => place.id === like);
     const isRelayed = this.#relays.size > 0;
     const behind = old?.behind ?? `127.0.0.1:${portBehind}`;
     const address = old?.address ?? `127.0.0.1:${port}`;
     this.#nonVoters += 1;
-    const place: ScribePlace = {
+    const place: LocalScribe = {
       id,
       address,
       admin: `127.0.0.1:${adminPort}`,
       directory: join(this.directory, `${id}-${this.#nonVoters}`),
       ...(isRelayed ? { behind } : {}),
     };
-    if (isRelayed && old === undefined) this.#relays.set(id, await Relay.start(address, behind, this.#options.speed));
+    if (isRelayed && old === undefined) this.#relays.set(id, await Relay.start(address, behind, this.#speed));
     const known = this.scribes.findIndex((one) => one.id === id);
     this.scribes.splice(known < 0 ? this.scribes.length : known, known < 0 ? 0 : 1, place);
-    const where = ['--dir', place.directory, '--admin', place.admin, '--listen', isRelayed ? behind : address];
-    const joining = ['--advertise', address, '--join', this.clusterFile, '--id', id];
-    await this.#start(id, ['scribe', ...where, ...joining, ...(this.#options.scribeFlags ?? [])]);
+    await this.startScribe(id, ['--join', this.clusterFile, '--id', id]);
     return place;
   }
 
@@ -245,33 +189,12 @@ export class Cluster {
     rmSync(directory, { recursive: true });
   }
 
-  async startWorker(id: string, nodeFlags = this.#options.workerNodeFlags ?? []): Promise<void> {
-    const { address, admin, redis, behind } = this.workers.find((place) => place.id === id)!;
-    const { workerFlags = [] } = this.#options;
-    const serving = this.#machine === undefined ? ['--resp', redis] : ['--machine', this.#machine];
-    const args = ['worker', '--cluster', this.clusterFile, '--id', id, '--listen', behind ?? address, '--admin', admin];
-    const advertised = behind === undefined ? [] : ['--advertise', address];
-    await this.#start(
-      id,
-      [...args, ...advertised, ...serving, ...workerFlags, ...(this.#options.flagsOf?.(id) ?? [])],
-      nodeFlags,
-    );
-  }
-
   /** A second process under the id of a worker, at an address of its own. */
   async startDuplicate(id: string): Promise<ServerProcess> {
     const [port] = await freePorts(1);
     const args = ['worker', '--cluster', this.clusterFile, '--id', id, '--listen', `127.0.0.1:${port}`];
-    const duplicate = await ServerProcess.start(args);
-    this.#processes.set(`${id} again`, duplicate);
-    return duplicate;
-  }
-
-  /** The process last started for this scribe or worker. */
-  process(id: string): ServerProcess {
-    const server = this.#processes.get(id);
-    if (server === undefined) throw new Error(`${id} was never started`);
-    return server;
+    await this.launch(`${id} again`, args);
+    return this.process(`${id} again`);
   }
 
   /**
@@ -336,7 +259,7 @@ export class Cluster {
   }
 
   isRunning(id: string): boolean {
-    return this.#processes.get(id)?.running === true;
+    return this.processes.get(id)?.running === true;
   }
 
   /** What it says of itself; undefined when it does not answer. */
@@ -349,7 +272,7 @@ export class Cluster {
   }
 
   /** Waits for a worker, none of `except`, that leads and has applied what was committed before. */
-  async leader(except: readonly string[] = []): Promise<WorkerPlace> {
+  async leader(except: readonly string[] = []): Promise<LocalWorker> {
     return await until('a leader', async () => {
       const candidates = this.workers.filter(({ id }) => this.isRunning(id) && !except.includes(id));
       const statuses = await Promise.all(candidates.map(({ id }) => this.workerStatus(id)));
@@ -371,13 +294,13 @@ export class Cluster {
 
   /** What the servers printed, each under its name. */
   output(): string {
-    const printed = [...this.#processes].filter(([, server]) => server.output !== '');
+    const printed = [...this.processes].filter(([, server]) => server.output !== '');
     return printed.map(([id, server]) => `--- ${id}\n${server.output}`).join('\n');
   }
 
   /** Kills what still runs and removes the directory. */
   async end(): Promise<void> {
-    await Promise.all([...this.#processes.values()].map((server) => server.killHard()));
+    await Promise.all([...this.processes.values()].map((server) => server.killHard()));
     for (const relay of this.#allRelays()) relay.close();
     await this.#disk?.unmount();
     this.#remove();
@@ -391,13 +314,7 @@ export class Cluster {
     return [...this.#relays.values(), ...this.#workerRelays.values()];
   }
 
-  async #start(id: string, args: readonly string[], nodeFlags: readonly string[] = []): Promise<void> {
-    const { descriptors, program, logDirectory } = this.#options;
-    const logFile = logDirectory === undefined ? undefined : join(logDirectory, `${id}.log`);
-    this.#processes.set(id, await ServerProcess.start(args, { nodeFlags, descriptors, program, logFile }));
-  }
-
-  async #status<T>(place: Place): Promise<T | undefined> {
+  async #status<T>(place: LocalScribe | LocalWorker): Promise<T | undefined> {
     try {
       // A frozen process takes the connection and says nothing.
       const response = await fetch(`http://${place.admin}/status`, { signal: AbortSignal.timeout(1_000) });

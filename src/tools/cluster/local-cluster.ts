@@ -1,6 +1,6 @@
 /**
- * Runs a cluster on this machine, with one process per scribe and worker. If the directory already holds a cluster,
- * that cluster is started again. Failed processes are not restarted, so that the user sees the effect of a failure.
+ * A cluster on this machine, with one process per scribe and worker, on ports and directories that they keep over
+ * restarts. Restarts nothing by itself, so that the effect of a failure is seen.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,187 +9,134 @@ import { ScriptoriumError } from '../../errors.ts';
 import { type ClusterFile, createCluster, readClusterFile } from '../../operator/files/cluster-file.ts';
 import { makeDirectory } from '../../operator/files/directories.ts';
 import { makeCluster } from '../../operator/offline/new-cluster.ts';
-import { MemberProcess } from './member-process.ts';
+import { type ProcessOptions, ServerProcess } from './server-process.ts';
 
-export interface LocalClusterOptions {
-  /** Path of the `scriptorium` script. */
-  readonly program: string;
-  readonly directory: string;
-  readonly host: string;
-  /** Scribes use ports from `basePort` + 1 on, workers from `basePort` + 20 on. Default 7100 for a new cluster. */
-  readonly basePort?: number | undefined;
-  /** Number of scribes. Default 3 for a new cluster. */
-  readonly scribes?: number | undefined;
-  readonly workers: number;
-  /** Module of the state machine. Default: the built-in key-value store with its Redis front end. */
-  readonly machine?: string | undefined;
-  /** Flags that give every worker a Redis server instead of a state machine. */
-  readonly engineFlags?: readonly string[] | undefined;
-  /** Timing of every scribe and worker in milliseconds, as in `WorkerNodeOptions`; undefined: the defaults. */
-  readonly electionTimeoutMillis?: number | undefined;
-  readonly heartbeatMillis?: number | undefined;
-  readonly flags?: readonly string[];
-  /** Whether scribes may store data on a file system without direct I/O (O_DIRECT). */
-  readonly allowBuffered?: boolean;
-}
-
-export interface ScribeMemberProcess {
+/** What stays of a server when its process is killed and started again. */
+interface LocalServer {
   readonly id: string;
-  readonly pid: number;
+  /** `host:port` for links and clients. */
   readonly address: string;
+  /** `host:port` of /status. */
   readonly admin: string;
-  readonly dir: string;
+  /** Where it listens behind a relay; without it, at its address. */
+  readonly behind?: string;
 }
 
-export interface WorkerMemberProcess {
-  readonly id: string;
-  readonly pid: number;
-  readonly client: string;
-  /** Address of the Redis front end. Null if the state machine is not the key-value store. */
-  readonly resp: string | null;
-  /** Address at which it answers like a Redis Sentinel. Only with an engine. */
+export interface LocalScribe extends LocalServer {
+  /** May be changed before the scribe is started, to one on another disk. */
+  directory: string;
+}
+
+export interface LocalWorker extends LocalServer {
+  /** `host:port` for Redis clients. Nobody listens there if the workers have a `machine`. */
+  readonly redis: string;
+  /** `host:port` at which it answers like a Redis Sentinel. Only with an engine. */
   readonly sentinel?: string;
-  readonly admin: string;
 }
 
-const DEFAULT_BASE_PORT = 7100;
-const DEFAULT_SCRIBES = 3;
-const WORKER_PORT_STEP = 10;
-const FIRST_WORKER_PORT = 20;
-/** Between the ports of two workers, there is one for a scribe. */
-const FIRST_SCRIBE_ADMIN_PORT = 25;
-export const MAX_LOCAL_WORKERS = 16;
+export interface ServerOptions extends Pick<ProcessOptions, 'program' | 'descriptors' | 'foreground'> {
+  /** Module of the state machine. Default: the key-value store, with Redis ports. */
+  readonly machine?: string | undefined;
+  /** Further flags for every server, for every scribe, and for every worker. */
+  readonly flags?: readonly string[];
+  readonly scribeFlags?: readonly string[];
+  readonly workerFlags?: readonly string[];
+  /** Further flags for the worker with this id. */
+  flagsOf?(id: string): readonly string[];
+  /** Flags for Node itself in every worker. */
+  readonly workerNodeFlags?: readonly string[];
+  /** What each server prints is added to a file of its name there. */
+  readonly logDirectory?: string;
+}
+
+export interface Layout {
+  readonly clusterId: string;
+  /** Holds the cluster file. */
+  readonly directory: string;
+  readonly scribes: LocalScribe[];
+  readonly workers: readonly LocalWorker[];
+}
+
 const STOP_TIMEOUT_MILLIS = 10_000;
 
-const scribeName = (position: number): string => String.fromCharCode('a'.charCodeAt(0) + position);
+export const scribeName = (position: number): string => String.fromCharCode('a'.charCodeAt(0) + position);
+export const clusterFileIn = (directory: string): string => join(directory, 'cluster.json');
 
 export class LocalCluster {
   readonly clusterId: string;
+  readonly directory: string;
   readonly clusterFile: string;
-  readonly #members = new Map<string, MemberProcess>();
-  readonly #options: LocalClusterOptions;
-  readonly #cluster: ClusterFile;
-  readonly #basePort: number;
+  readonly scribes: LocalScribe[];
+  readonly workers: readonly LocalWorker[];
+  /** The process last started under each name. */
+  readonly processes = new Map<string, ServerProcess>();
+  /** The script that servers run from their next start on. */
+  program: string | undefined;
+  readonly #options: ServerOptions;
 
-  private constructor(options: LocalClusterOptions, cluster: ClusterFile) {
+  /** Starts nothing. */
+  constructor({ clusterId, directory, scribes, workers }: Layout, options: ServerOptions) {
+    this.clusterId = clusterId;
+    this.directory = directory;
+    this.clusterFile = clusterFileIn(directory);
+    this.scribes = scribes;
+    this.workers = workers;
+    this.program = options.program;
     this.#options = options;
-    this.#cluster = cluster;
-    this.clusterId = cluster.clusterId;
-    this.clusterFile = join(options.directory, 'cluster.json');
-    this.#basePort = basePortOf(cluster);
   }
 
-  static async start(options: LocalClusterOptions): Promise<LocalCluster> {
-    const cluster = await openOrCreate(options);
-    const local = new LocalCluster(options, cluster);
-    makeDirectory(local.#path('logs'));
-    try {
-      await allStarted(cluster.scribes.map(({ scribeId }) => local.startScribe(scribeId)));
-      await allStarted(local.#workerIds().map((workerId) => local.startWorker(workerId)));
-    } catch (error) {
-      await local.stop();
-      throw error;
-    }
-    return local;
+  async startAll(): Promise<void> {
+    await allStarted(this.scribes.map(({ id }) => this.startScribe(id)));
+    await allStarted(this.workers.map(({ id }) => this.startWorker(id)));
   }
 
-  get scribes(): readonly ScribeMemberProcess[] {
-    return this.#cluster.scribes.flatMap(({ scribeId: id, address }) => {
-      const member = this.#members.get(id);
-      if (member === undefined) return [];
-      return [{ id, pid: member.pid, address, admin: this.#scribeAdmin(id), dir: this.#path(id) }];
-    });
+  async startScribe(id: string, moreFlags: readonly string[] = []): Promise<void> {
+    const scribe = this.scribes.find((it) => it.id === id)!;
+    const { scribeFlags = [] } = this.#options;
+    await this.launch(id, ['scribe', '--dir', scribe.directory, ...addressFlags(scribe), ...moreFlags, ...scribeFlags]);
   }
 
-  get workers(): readonly WorkerMemberProcess[] {
-    return this.#workerIds().flatMap((id) => {
-      const member = this.#members.get(id);
-      return member === undefined ? [] : [{ id, pid: member.pid, ...this.#workerAddresses(id) }];
-    });
-  }
-
-  member(id: string): MemberProcess {
-    const member = this.#members.get(id);
-    if (member === undefined) throw new ScriptoriumError('BAD_OPTION', `${id} is no scribe or worker of this cluster`);
-    return member;
-  }
-
-  get members(): readonly MemberProcess[] {
-    return [...this.#members.values()];
-  }
-
-  async startScribe(id: string): Promise<void> {
-    const { flags = [], allowBuffered, electionTimeoutMillis } = this.#options;
-    const buffered = allowBuffered === true ? ['--allow-buffered'] : [];
-    const timing = millis('--election-timeout-millis', electionTimeoutMillis);
-    const listen = this.#cluster.scribes.find(({ scribeId }) => scribeId === id)!.address;
-    await this.#start(id, [
-      'scribe',
-      '--dir',
-      this.#path(id),
-      '--listen',
-      listen,
-      '--admin',
-      this.#scribeAdmin(id),
-      ...buffered,
-      ...timing,
-      ...flags,
-    ]);
-  }
-
-  async startWorker(id: string): Promise<void> {
-    const { client, resp, sentinel, admin } = this.#workerAddresses(id);
-    const { machine, engineFlags = [], flags = [], electionTimeoutMillis, heartbeatMillis } = this.#options;
-    const serving = [
-      ...(resp === null ? [] : ['--resp', resp]),
-      ...(machine === undefined ? [] : ['--machine', machine]),
-      ...(sentinel === undefined ? [] : ['--sentinel', sentinel, ...engineFlags]),
+  async startWorker(id: string, nodeFlags = this.#options.workerNodeFlags ?? []): Promise<void> {
+    const worker = this.workers.find((it) => it.id === id)!;
+    const { machine, workerFlags = [], flagsOf } = this.#options;
+    const args = [
+      ...['worker', '--cluster', this.clusterFile, '--id', id, ...addressFlags(worker)],
+      ...(machine === undefined ? ['--resp', worker.redis] : ['--machine', machine]),
+      ...(worker.sentinel === undefined ? [] : ['--sentinel', worker.sentinel]),
     ];
-    const addresses = ['--listen', client, '--admin', admin, ...serving];
-    const timing = [
-      ...millis('--election-timeout-millis', electionTimeoutMillis),
-      ...millis('--heartbeat-millis', heartbeatMillis),
-    ];
-    await this.#start(id, ['worker', '--cluster', this.clusterFile, '--id', id, ...addresses, ...timing, ...flags]);
+    await this.launch(id, [...args, ...workerFlags, ...(flagsOf?.(id) ?? [])], nodeFlags);
   }
 
-  /** Stops the workers before the scribes, so that workers can still finish their commands. */
+  /** The process last started for this scribe or worker. */
+  process(id: string): ServerProcess {
+    const server = this.processes.get(id);
+    if (server === undefined) throw new Error(`${id} was never started`);
+    return server;
+  }
+
+  /** Stops the workers before the scribes, so that workers can still finish their commands. Kills those that hang. */
   async stop(): Promise<void> {
-    const isScribe = (id: string): boolean => this.#cluster.scribes.some(({ scribeId }) => scribeId === id);
-    const members = this.members;
-    await Promise.all(members.filter(({ id }) => !isScribe(id)).map((member) => member.stop(STOP_TIMEOUT_MILLIS)));
-    await Promise.all(members.filter(({ id }) => isScribe(id)).map((member) => member.stop(STOP_TIMEOUT_MILLIS)));
+    const stopOrKill = async (server: ServerProcess): Promise<void> => {
+      const timer = setTimeout(() => server.kill('SIGKILL'), STOP_TIMEOUT_MILLIS);
+      await server.stop();
+      clearTimeout(timer);
+    };
+    for (const servers of [this.workers, this.scribes])
+      await Promise.all(servers.flatMap(({ id }) => this.processes.get(id) ?? []).map(stopOrKill));
   }
 
-  async #start(id: string, args: readonly string[]): Promise<void> {
-    const logFile = this.#path('logs', `${id}.log`);
-    this.#members.set(id, await MemberProcess.start({ id, args: [this.#options.program, ...args], logFile }));
-  }
-
-  #path(...parts: readonly string[]): string {
-    return join(this.#options.directory, ...parts);
-  }
-
-  #workerIds(): readonly string[] {
-    return Array.from({ length: this.#options.workers }, (_, position) => `w${position + 1}`);
-  }
-
-  #scribeAdmin(id: string): string {
-    const position = this.#cluster.scribes.findIndex(({ scribeId }) => scribeId === id);
-    return `${this.#options.host}:${this.#basePort + FIRST_SCRIBE_ADMIN_PORT + position * WORKER_PORT_STEP}`;
-  }
-
-  #workerAddresses(id: string): Pick<WorkerMemberProcess, 'client' | 'resp' | 'sentinel' | 'admin'> {
-    const { host, machine, engineFlags } = this.#options;
-    const first = this.#basePort + FIRST_WORKER_PORT + this.#workerIds().indexOf(id) * WORKER_PORT_STEP;
-    const resp = machine === undefined ? `${host}:${first + 1}` : null;
-    const sentinel = engineFlags === undefined ? {} : { sentinel: `${host}:${first + 3}` };
-    return { client: `${host}:${first}`, resp, ...sentinel, admin: `${host}:${first + 2}` };
+  protected async launch(name: string, args: readonly string[], nodeFlags: readonly string[] = []): Promise<void> {
+    const { flags = [], descriptors, foreground, logDirectory } = this.#options;
+    const logFile = logDirectory === undefined ? undefined : join(logDirectory, `${name}.log`);
+    const options = { name, nodeFlags, descriptors, foreground, logFile, program: this.program };
+    this.processes.set(name, await ServerProcess.start([...args, ...flags], options));
   }
 }
 
-const millis = (flag: string, value: number | undefined): readonly string[] =>
-  value === undefined ? [] : [flag, `${value}`];
+const addressFlags = ({ address, behind, admin }: LocalServer): readonly string[] =>
+  behind === undefined
+    ? ['--listen', address, '--admin', admin]
+    : ['--listen', behind, '--advertise', address, '--admin', admin];
 
 /** Waits until every start has succeeded or failed. Otherwise, a process that starts late would never be stopped. */
 async function allStarted(starts: readonly Promise<void>[]): Promise<void> {
@@ -197,13 +144,68 @@ async function allStarted(starts: readonly Promise<void>[]): Promise<void> {
   if (failed !== undefined) throw failed.reason;
 }
 
+export interface LocalClusterOptions extends Pick<ServerOptions, 'machine' | 'flags' | 'workerFlags'> {
+  readonly directory: string;
+  /** Scribes use ports from `basePort` + 1 on, workers from `basePort` + 20 on. Default 7100 for a new cluster. */
+  readonly basePort?: number | undefined;
+  /** Number of scribes. Default 3 for a new cluster. */
+  readonly scribes?: number | undefined;
+  readonly workers: number;
+  /** Flags that give every worker a Redis server instead of a state machine. */
+  readonly engineFlags?: readonly string[] | undefined;
+  /** Whether scribes may store data on a file system without direct I/O (O_DIRECT). */
+  readonly allowBuffered?: boolean;
+}
+
+const HOST = '127.0.0.1';
+const DEFAULT_BASE_PORT = 7100;
+const DEFAULT_SCRIBES = 3;
+const FIRST_WORKER_PORT = 20;
+/** Between the ports of two workers, there is one for a scribe. */
+const FIRST_SCRIBE_ADMIN_PORT = 25;
+const PORT_STEP = 10;
+export const MAX_LOCAL_WORKERS = 16;
+
+/** Starts the cluster that the directory holds, or a new one, on fixed ports. The caller must stop it. */
+export async function startLocalCluster(options: LocalClusterOptions): Promise<LocalCluster> {
+  const { directory, engineFlags, workerFlags = [], allowBuffered = false } = options;
+  const file = await openOrCreate(options);
+  const at = (offset: number, position: number): string =>
+    `${HOST}:${basePortOf(file) + offset + position * PORT_STEP}`;
+  const scribes = file.scribes.map(({ scribeId: id, address }, position) => {
+    return { id, address, admin: at(FIRST_SCRIBE_ADMIN_PORT, position), directory: join(directory, id) };
+  });
+  const workers = Array.from({ length: options.workers }, (_, position) => ({
+    id: `w${position + 1}`,
+    address: at(FIRST_WORKER_PORT, position),
+    redis: at(FIRST_WORKER_PORT + 1, position),
+    admin: at(FIRST_WORKER_PORT + 2, position),
+    ...(engineFlags !== undefined && { sentinel: at(FIRST_WORKER_PORT + 3, position) }),
+  }));
+  const logDirectory = join(directory, 'logs');
+  makeDirectory(logDirectory);
+  const flags = {
+    scribeFlags: allowBuffered ? ['--allow-buffered'] : [],
+    workerFlags: [...(engineFlags ?? []), ...workerFlags],
+  };
+  const layout = { clusterId: file.clusterId, directory, scribes, workers };
+  const cluster = new LocalCluster(layout, { ...options, ...flags, logDirectory, foreground: true });
+  try {
+    await cluster.startAll();
+  } catch (error) {
+    await cluster.stop();
+    throw error;
+  }
+  return cluster;
+}
+
 const portOf = (address: string): number => Number(address.slice(address.lastIndexOf(':') + 1));
 
 const basePortOf = (cluster: ClusterFile): number => portOf(cluster.scribes[0]!.address) - 1;
 
 async function openOrCreate(options: LocalClusterOptions): Promise<ClusterFile> {
-  const { directory, host, basePort, scribes, allowBuffered = false } = options;
-  const path = join(directory, 'cluster.json');
+  const { directory, basePort, scribes, allowBuffered = false } = options;
+  const path = clusterFileIn(directory);
   if (existsSync(path)) {
     const cluster = await readClusterFile(path);
     if (scribes !== undefined && scribes !== cluster.scribes.length)
@@ -219,7 +221,7 @@ async function openOrCreate(options: LocalClusterOptions): Promise<ClusterFile> 
   const cluster = createCluster(
     Array.from({ length: count }, (_, position) => ({
       scribeId: scribeName(position),
-      address: `${host}:${(basePort ?? DEFAULT_BASE_PORT) + 1 + position}`,
+      address: `${HOST}:${(basePort ?? DEFAULT_BASE_PORT) + 1 + position}`,
     })),
   );
   await makeCluster(directory, cluster, { allowBuffered });

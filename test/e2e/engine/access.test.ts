@@ -73,5 +73,8 @@ test('N09: over TLS, the users of a file may do what it says, through every work
 test('without the program, a worker says how to get one', async (context) => {
   const cluster = await Cluster.create({ scribes: 1, workers: 1, workerFlags: ['--engine', 'no-such-server'] });
   context.after(() => cluster.end());
-  await assert.rejects(cluster.startWorker('w1'), /BAD_OPTION: there is no no-such-server; install Redis 7/);
+  await assert.rejects(cluster.startWorker('w1'), {
+    code: 'BAD_OPTION',
+    message: /^w1: there is no no-such-server; install Redis 7/,
+  });
 });

@@ -1,7 +1,6 @@
 /** Three scribes in a temporary directory, and a worker in the process of the test. */
 
 import { tmpdir } from 'node:os';
-import { PROGRAM } from '../../../src/cli/program-file.ts';
 import {
   type OwnClusterOptions,
   startOwnCluster,
@@ -14,7 +13,6 @@ export const startEmbeddedCluster = async (
 ): Promise<TargetCluster> =>
   await startOwnCluster({
     mode: 'embedded',
-    program: PROGRAM,
     parentDirectory: tmpdir(),
     scribes: 3,
     basePort: await reservePortBlock(),

@@ -43,7 +43,6 @@ import {
 } from '../../options/options.ts';
 import { allowBuffered, tls, transport } from '../../options/shared.ts';
 import { formatCount, formatMicros, note, print, progressLine } from '../../output.ts';
-import { PROGRAM } from '../../program-file.ts';
 
 const options = {
   workload: choice({
@@ -184,7 +183,6 @@ async function openSubject(settings: BenchSettings, parentDirectory: string): Pr
   const mode = workload === 'kv' ? 'client' : settings.mode;
   const cluster = await startOwnCluster({
     mode,
-    program: PROGRAM,
     parentDirectory,
     scribes,
     basePort,
@@ -193,7 +191,7 @@ async function openSubject(settings: BenchSettings, parentDirectory: string): Pr
   });
   if (workload === 'append') return appendSubject({ cluster, mode, prefix, verify });
   try {
-    const { host, port } = splitAddress(cluster.local!.workers[0]!.resp!);
+    const { host, port } = splitAddress(cluster.local!.workers[0]!.redis);
     return await keyValueSubject({ host, port, system: cluster, prefix, verify, onClose: () => cluster.close() });
   } catch (error) {
     await cluster.close();

@@ -18,7 +18,6 @@ import { abortedWhenToldToStop } from '../../lifetime.ts';
 import { directoryPath, filePath, integer, type Option, refuse, type Settings, toggle } from '../../options/options.ts';
 import { allowBuffered, transport } from '../../options/shared.ts';
 import { formatCount, formatMicros, formatTable, note, print, progressLine } from '../../output.ts';
-import { PROGRAM } from '../../program-file.ts';
 import { defaultDiskDirectory } from './bench.ts';
 
 const target: Option<Goal> = {
@@ -131,7 +130,6 @@ async function openSubject(settings: Settings<typeof options>): Promise<Subject>
   const cluster = await startOwnCluster({
     ...settings,
     mode: 'embedded',
-    program: PROGRAM,
     parentDirectory,
     scribes: 3,
     snapshotLogBytes: 0,

@@ -5,14 +5,13 @@ import { scribeStatus } from '../../../rpc/status-queries.ts';
 import { type DiskProbe, probeDisk } from '../../../storage/disk-probe.ts';
 import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
 import { type Demonstration, demonstrate } from '../../../tools/bench/demonstration.ts';
-import { LocalCluster } from '../../../tools/cluster/local-cluster.ts';
+import { type LocalCluster, startLocalCluster } from '../../../tools/cluster/local-cluster.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
 import { integer } from '../../options/options.ts';
 import { transport } from '../../options/shared.ts';
 import { formatCount, formatFailures, formatMicros, formatTable, note, print, progressLine } from '../../output.ts';
-import { PROGRAM } from '../../program-file.ts';
 import { defaultDiskDirectory } from '../measure/bench.ts';
 
 const options = {
@@ -98,10 +97,8 @@ export const demo = defineCommand({
     const progress = progressLine();
     let cluster: LocalCluster | null = null;
     try {
-      cluster = await LocalCluster.start({
-        program: PROGRAM,
+      cluster = await startLocalCluster({
         directory,
-        host: '127.0.0.1',
         basePort,
         scribes: 3,
         workers: 3,

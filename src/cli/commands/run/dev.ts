@@ -5,7 +5,7 @@ import { MAX_SCRIBES } from '../../../core/limits.ts';
 import { isScriptoriumError } from '../../../errors.ts';
 import { SERVICE_NAME } from '../../../redis/sentinel.ts';
 import { awaitLeader, type Replay } from '../../../rpc/status-queries.ts';
-import { LocalCluster, MAX_LOCAL_WORKERS } from '../../../tools/cluster/local-cluster.ts';
+import { type LocalCluster, MAX_LOCAL_WORKERS, startLocalCluster } from '../../../tools/cluster/local-cluster.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { toldToStop } from '../../lifetime.ts';
@@ -15,7 +15,6 @@ import { badOption, directoryPath, integer } from '../../options/options.ts';
 import { allowBuffered, json, logLevel, transport } from '../../options/shared.ts';
 import { electionTimeoutMillis, heartbeatMillis } from '../../options/timing-options.ts';
 import { formatCount, formatTable, note, print, printJson } from '../../output.ts';
-import { PROGRAM } from '../../program-file.ts';
 
 const REPLAY_PROGRESS_MILLIS = 2000;
 
@@ -46,26 +45,40 @@ const options = {
   json,
 };
 
-function printReady(cluster: LocalCluster): void {
-  print(`cluster ${cluster.clusterId} is ready`);
+function describe(cluster: LocalCluster, hasRedisPorts: boolean) {
+  const named = (id: string) => ({ id, pid: cluster.process(id).pid });
+  return {
+    clusterId: cluster.clusterId,
+    scribes: cluster.scribes.map(({ id, address, admin, directory: dir }) => ({ ...named(id), address, admin, dir })),
+    workers: cluster.workers.map(({ id, address, redis, sentinel, admin }) => {
+      return { ...named(id), client: address, resp: hasRedisPorts ? redis : null, sentinel, admin };
+    }),
+  };
+}
+
+const millis = (flag: string, value: number | undefined): readonly string[] =>
+  value === undefined ? [] : [flag, `${value}`];
+
+function printReady({ clusterId, scribes, workers }: ReturnType<typeof describe>, clusterFile: string): void {
+  print(`cluster ${clusterId} is ready`);
   print(
     formatTable([
       ['scribe', 'pid', 'address', 'admin', 'directory'],
-      ...cluster.scribes.map((it) => [it.id, it.pid, it.address, it.admin, it.dir]),
+      ...scribes.map((it) => [it.id, it.pid, it.address, it.admin, it.dir]),
     ]),
   );
   print(
     formatTable([
       ['worker', 'pid', 'clients', 'redis', 'admin'],
-      ...cluster.workers.map((it) => [it.id, it.pid, it.client, it.resp ?? '-', it.admin]),
+      ...workers.map((it) => [it.id, it.pid, it.client, it.resp ?? '-', it.admin]),
     ]),
   );
-  const redisPort = cluster.workers[0]?.resp?.split(':').at(-1);
+  const redisPort = workers[0]?.resp?.split(':').at(-1);
   if (redisPort !== undefined) print(`\n  redis-cli -p ${redisPort} set greeting hello`);
-  const sentinels = cluster.workers.flatMap(({ sentinel }) => sentinel ?? []);
+  const sentinels = workers.flatMap(({ sentinel }) => sentinel ?? []);
   if (sentinels.length > 0) print(`  Sentinels for the name ${SERVICE_NAME}: ${sentinels.join(' ')}`);
-  print(`  npx scriptorium top --cluster ${cluster.clusterFile}`);
-  print(`  dashboard: http://${cluster.workers[0]?.admin}/`);
+  print(`  npx scriptorium top --cluster ${clusterFile}`);
+  print(`  dashboard: http://${workers[0]?.admin}/`);
 }
 
 function tellReplay(): (replay: Replay) => void {
@@ -87,35 +100,31 @@ export const dev = defineCommand({
     checkEngineOptions(settings);
     const stopped = toldToStop();
     const { dir, scribeCount: scribes, workerCount: workers, basePort, allowBuffered: buffered } = settings;
-    const cluster = await LocalCluster.start({
-      program: PROGRAM,
+    const timeout = millis('--election-timeout-millis', settings.electionTimeoutMillis);
+    const cluster = await startLocalCluster({
       directory: dir,
-      host: '127.0.0.1',
       basePort,
       scribes,
       workers,
       machine: settings.machine,
       engineFlags: engineFlags(settings),
-      electionTimeoutMillis: settings.electionTimeoutMillis,
-      heartbeatMillis: settings.heartbeatMillis,
       allowBuffered: buffered,
-      flags: ['--transport', settings.transport, '--log-level', settings.logLevel],
+      flags: ['--transport', settings.transport, '--log-level', settings.logLevel, ...timeout],
+      workerFlags: millis('--heartbeat-millis', settings.heartbeatMillis),
     });
     try {
       const giveUp = new AbortController();
       void stopped.then(() => giveUp.abort());
       const serving = awaitLeader(
-        cluster.workers.map(({ client }) => client),
+        cluster.workers.map(({ address }) => address),
         { signal: giveUp.signal, onReplay: tellReplay() },
       );
       if ((await Promise.race([serving, stopped])) !== undefined) {
-        if (settings.json)
-          printJson({ ready: true, clusterId: cluster.clusterId, scribes: cluster.scribes, workers: cluster.workers });
-        else printReady(cluster);
-        for (const member of cluster.members)
-          void member.exited.then(({ code, signal }) =>
-            note(`${member.id} (pid ${member.pid}) ended: ${signal ?? code}`),
-          );
+        const described = describe(cluster, settings.machine === undefined);
+        if (settings.json) printJson({ ready: true, ...described });
+        else printReady(described, cluster.clusterFile);
+        for (const [id, { pid, exited }] of cluster.processes)
+          void exited.then(({ code, signal }) => note(`${id} (pid ${pid}) ended: ${signal ?? code}`));
         await stopped;
       }
     } catch (error) {
