@@ -1,5 +1,5 @@
-/** Encodes commands for a Redis server. */
-import * as resp from './encode.ts';
-
-export const command = (...words: readonly string[]): Buffer =>
-  Buffer.from(resp.array(words.map((word) => resp.bulk(Buffer.from(word).toString('latin1')))), 'latin1');
+/** Encodes commands for a Redis server, of any size. Text is sent as UTF-8. */
+export function command(...words: readonly (string | Uint8Array)[]): Buffer {
+  const parts = words.flatMap((word) => [`$${Buffer.byteLength(word)}\r\n`, word, '\r\n']);
+  return Buffer.concat([`*${words.length}\r\n`, ...parts].map((part) => Buffer.from(part)));
+}

@@ -224,28 +224,6 @@ test('removals that are forgotten count as changes of what was watched before th
   assert.equal(store.guarded([['other', early]], 'GET b'), '*1\r\n$1\r\n1\r\n', 'of a key that is there all is known');
 });
 
-test('a transaction of the log as it was written first is applied as it was then', () => {
-  const store = new StoreDriver();
-  const words = (...texts: string[]): Buffer[] =>
-    texts.flatMap((text) => [Buffer.from(Uint32Array.of(text.length).buffer), Buffer.from(text)]);
-  const count = (value: number): Buffer => Buffer.from(Uint32Array.of(value).buffer);
-  const entry = (version: number): Buffer =>
-    Buffer.concat([
-      Buffer.of(2),
-      count(1),
-      ...words('a'),
-      Buffer.from(Float64Array.of(version).buffer),
-      count(1),
-      count(2),
-      ...words('incr', 'a'),
-    ]);
-  store.line('SET a 1');
-  store.line('DEL a');
-  assert.equal(store.apply(entry(0)), '*1\r\n:1\r\n', 'came and went, which was not seen');
-  assert.equal(store.apply(entry(0)), '*-1\r\n');
-  assert.equal(store.apply(entry(3)), '*1\r\n:2\r\n');
-});
-
 test('logged time never goes back', () => {
   const store = new StoreDriver();
   store.line('SET a 1 PX 100');

@@ -13,12 +13,6 @@ interface Waiting {
   reject(error: Error): void;
 }
 
-/** Encodes a command as the Redis protocol sends it. */
-export function encodeRequest(words: readonly Buffer[]): Buffer {
-  const parts = words.flatMap((word) => [Buffer.from(`$${word.length}\r\n`), word, Buffer.from('\r\n')]);
-  return Buffer.concat([Buffer.from(`*${words.length}\r\n`), ...parts]);
-}
-
 export class RedisConnection {
   readonly #socket: Socket;
   readonly #waiting: Waiting[] = [];

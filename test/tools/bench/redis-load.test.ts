@@ -6,12 +6,13 @@ import { after, before, test } from 'node:test';
 import { silentLogger } from '../../../src/base/log.ts';
 import { type RespServer, startRespServer } from '../../../src/kv/server/resp-server.ts';
 import createKeyValueStore from '../../../src/kv/store/machine.ts';
+import { command } from '../../../src/resp/encode-command.ts';
 import type { WorkerStatus } from '../../../src/status/status.ts';
-import { encodeRequest, RedisConnection } from '../../../src/tools/bench/redis-connection.ts';
+import { RedisConnection } from '../../../src/tools/bench/redis-connection.ts';
 import { keyValueSubject, UNOBSERVED } from '../../../src/tools/bench/subjects/kv.ts';
 import { OrderedLog } from '../../kv/ordered-log.ts';
 
-const words = (text: string): Buffer => encodeRequest(text.split(' ').map((word) => Buffer.from(word)));
+const words = (text: string): Buffer => command(...text.split(' '));
 
 let server: RespServer;
 let control: RedisConnection;

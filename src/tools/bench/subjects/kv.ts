@@ -5,7 +5,7 @@ import { command as encode } from '../../../resp/encode-command.ts';
 import type { Reply } from '../../../resp/reply-parser.ts';
 import type { Calls, MeasuredSystem, Subject } from '../../load/subject.ts';
 import { KEYS, keyOf, keyValueWorkload, removalWords } from '../../load/workload.ts';
-import { encodeRequest, RedisConnection } from '../redis-connection.ts';
+import { RedisConnection } from '../redis-connection.ts';
 
 /** More callers than this share the connections, as in programs whose Redis client pipelines by itself. */
 const CONNECTIONS = 16;
@@ -70,7 +70,7 @@ export async function keyValueSubject(options: KeyValueOptions): Promise<Subject
     mode,
     system,
     target({ batch, valueBytes, entropy }: Calls) {
-      const command = keyValueWorkload(valueBytes, prefix, { entropy, encode: encodeRequest });
+      const command = keyValueWorkload(valueBytes, prefix, { entropy, encode: (words) => encode(...words) });
       newest = new Float64Array(KEYS).fill(-1);
       hasWritten = true;
       inFlight = 0;
@@ -111,7 +111,7 @@ export async function keyValueSubject(options: KeyValueOptions): Promise<Subject
         // Writes without an answer would come after the removal. The server answers each connection in order.
         const ping = encode('PING');
         await Promise.allSettled(connections.map((connection) => connection.send(ping)));
-        if (hasWritten) await control.send(encodeRequest(removalWords(prefix)));
+        if (hasWritten) await control.send(encode(...removalWords(prefix)));
       } finally {
         disconnect();
         await options.onClose?.();
