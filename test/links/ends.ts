@@ -121,7 +121,8 @@ export async function rawExchange(port: number, bytes: string | Uint8Array, cont
   socket.on('data', (data) => received.push(data));
   socket.on('error', () => undefined);
   socket.write(bytes);
-  await once(socket, 'close');
+  // `once` would reject at a reset, which is how a connection ends if the other side has not read all of it.
+  await new Promise((resolve) => socket.once('close', resolve));
   return Buffer.concat(received).toString('latin1');
 }
 
