@@ -53,7 +53,7 @@ async function tryReadme(directory: string, tarball: string, node: string): Prom
   writeFileSync(join(cwd, 'first.mjs'), program);
 
   const began = performance.now();
-  const script = `exec 2>&1\n${commands.replace('npm install scriptorium', `npm install "${tarball}"`)}`;
+  const script = `exec 2>&1\n${commands.replace(/^npm install .*/m, `npm install "${tarball}"`)}`;
   const shell = spawn('sh', ['-e', '-c', script], { cwd, env, detached: true, stdio: ['ignore', 'pipe', 'inherit'] });
   const printed = text(shell.stdout);
   await once(shell, 'exit');

@@ -50,7 +50,7 @@ test('no file elsewhere is too long', () => {
 
 test('what is loaded or compiled where the package is installed is a dependency of it, and none for its developers alone', () => {
   const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
-  const declared = new Set(Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies }));
+  const declared = new Set(Object.keys({ ...manifest.dependencies, ...manifest.peerDependenciesMeta }));
   const required = readFileSync(join(ROOT, 'binding.gyp'), 'utf8').matchAll(/\brequire\('([^']+)'\)/g);
   const wanted = new Set([...packagesOf(join(ROOT, 'src')), ...[...required].map(([, name]) => name as string)]);
   assert.ok(wanted.has('node-addon-api') && wanted.has('ws'), 'the search finds nothing');
