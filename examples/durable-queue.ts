@@ -7,7 +7,7 @@
  */
 import { argv } from 'node:process';
 import { pathToFileURL } from 'node:url';
-import { DurableLog, type ReadOptions } from 'scriptorium/journal';
+import { DurableLog } from 'scriptorium/journal';
 
 export class DurableQueue {
   readonly #log: DurableLog;
@@ -29,9 +29,9 @@ export class DurableQueue {
     await this.#log.append(Buffer.from(task));
   }
 
-  /** Works on one task after the other; `live: true` waits for more, which this process puts, until aborted or closed. */
-  async work(handle: (task: string) => Promise<void>, options: ReadOptions = {}): Promise<void> {
-    for await (const { index, bytes } of this.#log.read(options)) {
+  /** Works on one task after the other. With `until`, waits for more, which this process puts, until that is aborted. */
+  async work(handle: (task: string) => Promise<void>, until?: AbortSignal): Promise<void> {
+    for await (const { index, bytes } of until ? this.#log.follow({ signal: until }) : this.#log.read()) {
       await handle(Buffer.from(bytes).toString());
       await this.#log.truncatePrefix(index);
     }

@@ -6,7 +6,8 @@
 /** Whether the failed operation took effect. `unknown`: it may have taken effect, or may still do so. */
 export type Outcome = 'not-executed' | 'executed' | 'unknown';
 
-interface ErrorEntry {
+/** What holds for all errors with one code. */
+export interface ErrorEntry {
   readonly outcome: Outcome;
   /** True if the same call may succeed when it is repeated later, without any other change. */
   readonly retriable: boolean;
@@ -16,6 +17,7 @@ interface ErrorEntry {
 
 const row = (outcome: Outcome, retriable: boolean, meaning: string): ErrorEntry => ({ outcome, retriable, meaning });
 
+/** Every error code, with its usual outcome and its meaning. */
 export const ERRORS = {
   // Errors of proposals and reads
   NOT_LEADER: row('not-executed', true, 'This worker does not lead; the client follows the hint to the leader.'),
@@ -163,7 +165,7 @@ export const ERRORS = {
   FULL: row(
     'not-executed',
     true,
-    'The named logs have all the memory, or one of them all the cursors, that is allowed; trim or delete some.',
+    'The named logs have all the memory, or one of them all the cursors, that is allowed; truncate or delete some.',
   ),
   TOO_MANY_LOGS: row(
     'not-executed',
@@ -190,6 +192,7 @@ export const ERRORS = {
   BEYOND_TAIL: row('not-executed', true, 'The entries asked for do not exist yet.'),
 } as const satisfies Record<string, ErrorEntry>;
 
+/** The `code` of a `ScriptoriumError`. */
 export type ErrorCode = keyof typeof ERRORS;
 
 /** The only error class of this package. `cause` holds the original error of the operating system or a peer. */
@@ -200,6 +203,11 @@ export class ScriptoriumError extends Error {
   /** Only with INDEX_TAKEN: the index that the next entry or record gets. */
   declare readonly nextIndex?: number;
 
+  /**
+   * Makes an error like those of this package, for example for a test double of `LogService`.
+   * @example throw new ScriptoriumError('NO_LEADER', 'no worker leads');
+   * @throws Never.
+   */
   constructor(code: ErrorCode, message: string, options?: { cause?: unknown; outcome?: Outcome; nextIndex?: number }) {
     super(message, options?.cause === undefined ? undefined : { cause: options.cause });
     this.name = 'ScriptoriumError';
@@ -210,7 +218,11 @@ export class ScriptoriumError extends Error {
   }
 }
 
-/** Whether `value` is a ScriptoriumError. Recognizes it by `code`, even from another realm or package copy. */
+/**
+ * Whether `value` is a ScriptoriumError. Recognizes it by `code`, even from another copy of this package.
+ * @example if (isScriptoriumError(error) && error.outcome === 'unknown') console.log('read before you repeat it');
+ * @throws Never.
+ */
 export function isScriptoriumError(value: unknown): value is ScriptoriumError {
   return (
     value instanceof Error && 'code' in value && typeof value.code === 'string' && Object.hasOwn(ERRORS, value.code)

@@ -1,12 +1,47 @@
-/** Scriptorium's public API. The journal is in `scriptorium/journal`, state machines are in `scriptorium/machine`. */
+/**
+ * Clients, workers and scribes of a cluster.
+ * @packageDocumentation
+ */
 
+export type { JournalIdentity, RecoveryReport } from './addon/values.ts';
 export type { Logger } from './base/log.ts';
 export { Client, type ClientOptions } from './client/client.ts';
 export type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from './client/log-service.ts';
+export type { MissingEntry, Role } from './core/effects.ts';
 export type { MembershipChange, QuorumChoice } from './core/membership.ts';
-export type { Configuration, Quorums, ScribeMember } from './core/types.ts';
-export { ERRORS, type ErrorCode, isScriptoriumError, type Outcome, ScriptoriumError } from './errors.ts';
+export type { PeerKey } from './core/messages.ts';
+export type {
+  Configuration,
+  EntryId,
+  Index,
+  LoggedConfiguration,
+  MachineCode,
+  MemoryUse,
+  Named,
+  Quorums,
+  ScribeId,
+  ScribeMember,
+  SnapshotBase,
+  Standing,
+  StateDigest,
+  StorageUuid,
+  Term,
+  Voters,
+} from './core/types.ts';
+export {
+  ERRORS,
+  type ErrorCode,
+  type ErrorEntry,
+  isScriptoriumError,
+  type Outcome,
+  ScriptoriumError,
+} from './errors.ts';
+export type { WantedState } from './links/dialer.ts';
+export type { LinksStatus } from './links/links.ts';
+export type { TcpStatus } from './links/tcp-statistics.ts';
+export type { TransportChoice } from './links/transport/select.ts';
 export type { EntryContext, StateMachine, StateMachineFactory } from './machine/contract.ts';
+export type { MachineOptions } from './machine/host.ts';
 export {
   type CommittedCommand,
   type CommittedOptions,
@@ -15,10 +50,21 @@ export {
 export {
   type ClusterFile,
   createCluster,
+  type FormatOptions,
   formatScribe,
+  type RecoveredFrom,
+  type RestoredFrom,
   readClusterFile,
   writeClusterFile,
 } from './operator/files/cluster-file.ts';
-export { ScribeNode, type ScribeNodeOptions } from './scribe/node.ts';
-export type { ScribeStatus, WorkerStatus } from './status/status.ts';
-export { WorkerNode, type WorkerNodeOptions } from './worker/node.ts';
+export type { ServerOptions } from './rpc/server-options.ts';
+export { ScribeNode } from './scribe/node.ts';
+export type { ScribeNodeOptions } from './scribe/options.ts';
+export type { Activity, EventKind, HistoryStatus, PastEvent } from './status/event-history.ts';
+export type { HostStatus } from './status/process-status.ts';
+export type { FollowingScribe, IndexedConfiguration, ScribeStatus, WorkerStatus } from './status/status.ts';
+export type { WriteOptions } from './storage/journal-types.ts';
+export type { Snapshot } from './wire/snapshot.ts';
+export { WorkerNode } from './worker/node.ts';
+export type { WorkerNodeOptions } from './worker/options.ts';
+export type { BatchLimits } from './worker/proposals/batch-limits.ts';

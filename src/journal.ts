@@ -1,12 +1,31 @@
 /**
- * The storage engine, usable without a cluster. `DurableLog` is a log for any program. `Journal` is the layer below,
- * which the scribes use. This module loads no code for network, threads or logging.
+ * The storage engine as a durable log for any program, without a cluster. Loads no code for network, threads or logging.
+ * @packageDocumentation
  */
-export { isScriptoriumError, ScriptoriumError } from './errors.ts';
-export * from './storage/durable-log.ts';
-export * from './storage/journal.ts';
-export type { AppendOptions, LogGroup } from './storage/log-group.ts';
-export type { LogEntry, ReadOptions } from './storage/log-reader.ts';
-export { encodeBatch } from './wire/batch/batch.ts';
-export { BatchCursor } from './wire/batch/batch-cursor.ts';
-export { EntryWriter } from './wire/batch/entries.ts';
+export type {
+  Cut,
+  CutPlace,
+  DamagedRange,
+  IndexTerm,
+  InspectedBlock,
+  InspectedLog,
+  InspectedSegment,
+  JournalIdentity,
+  JournalStats,
+  RecoveryReport,
+  Repaired,
+} from './addon/values.ts';
+export {
+  ERRORS,
+  type ErrorCode,
+  type ErrorEntry,
+  isScriptoriumError,
+  type Outcome,
+  ScriptoriumError,
+} from './errors.ts';
+export { DurableLog, type DurableLogStats } from './storage/durable-log.ts';
+export { type InspectReport, inspectDirectory } from './storage/journal-inspect.ts';
+export { planRepair, type RepairPlan, repairDirectory } from './storage/journal-repair.ts';
+export type { DurableLogOptions, WriteOptions } from './storage/journal-types.ts';
+export type { AppendOptions, FollowOptions, LogGroup, ReadOptions } from './storage/log-group.ts';
+export type { LogEntry } from './storage/log-reader.ts';

@@ -143,8 +143,11 @@ export interface InspectedSegment {
 }
 
 /** A log of a journal. Its entries up to `logStart` were dropped. */
-export interface InspectedLog extends Pick<GroupState, 'logStart' | 'tail' | 'bytes'> {
+export interface InspectedLog {
   readonly group: number;
+  readonly logStart: IndexTerm;
+  readonly tail: IndexTerm;
+  readonly bytes: number;
 }
 
 /** A block of the journal, which was written to the disk in one piece. */

@@ -3,12 +3,12 @@
 import { type Clock, systemClock } from '../base/clock.ts';
 import { random } from '../base/random.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
+import type { OptionsCheck } from '../options.ts';
 import type { SessionHeader } from '../wire/batch/session-header.ts';
-import type { ProposeOptions } from './log-service.ts';
+import { checkCallOptions, type ProposeOptions } from './log-service.ts';
 import type { Session } from './session.ts';
 
 const DEFAULT_DEADLINE_MILLIS = 5_000;
-const MAX_DEADLINE_MILLIS = 600_000;
 const SWEEP_MILLIS = 20;
 const FIRST_PAUSE_MILLIS = 2;
 const LONGEST_PAUSE_MILLIS = 25;
@@ -91,16 +91,19 @@ export class Call<T> {
     this.#convert = convert;
   }
 
-  /** Applies the caller's deadline and abort signal. Throws BAD_OPTION or DEADLINE_BEFORE_SEND. */
-  expect(options: ProposeOptions): void {
-    const deadlineMillis = checkedDeadlineMillis(options);
-    this.evenIfFull = options.evenIfFull === true;
+  /** Applies the caller's deadline and abort signal. Throws DEADLINE_BEFORE_SEND. */
+  expect({ deadlineMillis = DEFAULT_DEADLINE_MILLIS, signal, evenIfFull = false }: ProposeOptions): void {
+    if (deadlineMillis === 0 || signal?.aborted === true) {
+      const message = 'the deadline had passed, or the call was aborted, before anything was sent';
+      throw new ScriptoriumError('DEADLINE_BEFORE_SEND', message);
+    }
+    this.evenIfFull = evenIfFull;
     this.beganAt = systemClock.now();
     this.deadlineAt = this.beganAt + deadlineMillis;
-    this.#signal = options.signal;
+    this.#signal = signal;
     if (this.#signal === undefined) return;
     const abort = (): void => this.giveUp('aborted', 'ABORTED');
-    this.#signal.addEventListener('abort', abort); // throws if the caller gave something else than a signal
+    this.#signal.addEventListener('abort', abort);
     this.#abort = abort;
   }
 
@@ -232,12 +235,14 @@ export class Calls {
     options: ProposeOptions,
     begin: (call: Call<T>) => void,
     convert: (answer: T) => Result = unchanged as (answer: T) => Result,
+    check: OptionsCheck = checkCallOptions,
   ): Promise<Result> {
     const promise = new Promise<Result>(keepSettlers);
     const call = new Call<T>(this, convert);
     this.#add(call as Call<never>);
     if (this.#cancelSweep === null) this.#sweepLater();
     try {
+      check(options);
       call.expect(options);
       begin(call);
     } catch (error) {
@@ -306,18 +311,3 @@ const inDoubt = (error: ScriptoriumError): ScriptoriumError =>
   });
 
 const unchanged = (answer: unknown): unknown => answer;
-
-function checkedDeadlineMillis({ deadlineMillis = DEFAULT_DEADLINE_MILLIS, signal }: ProposeOptions): number {
-  if (typeof deadlineMillis !== 'number' || !(deadlineMillis >= 0 && deadlineMillis <= MAX_DEADLINE_MILLIS)) {
-    const given = typeof deadlineMillis === 'number' ? `${deadlineMillis}` : `a ${typeof deadlineMillis}`;
-    const rule = `give a number of milliseconds, 1 to ${MAX_DEADLINE_MILLIS}`;
-    throw new ScriptoriumError('BAD_OPTION', `deadlineMillis is ${given}; ${rule}`);
-  }
-  if (deadlineMillis === 0 || signal?.aborted === true) {
-    throw new ScriptoriumError(
-      'DEADLINE_BEFORE_SEND',
-      'the deadline had passed, or the call was aborted, before anything was sent',
-    );
-  }
-  return deadlineMillis;
-}

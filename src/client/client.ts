@@ -1,15 +1,14 @@
-/**
- * A client for programs outside the worker processes. It retries calls until their deadline. A command takes effect
- * once, even if it is sent again because its answer was lost.
- */
+/** Sends calls to the leader, and sends them again until they are answered or their deadline passes. */
 
 import { randomHex } from '../base/random.ts';
 import type { MembershipChange } from '../core/membership.ts';
 import { type ErrorCode, ScriptoriumError } from '../errors.ts';
-import { selectTransport, type TransportChoice } from '../links/transport/select.ts';
+import { selectTransport } from '../links/transport/select.ts';
 import type { Transport } from '../links/transport/transport.ts';
-import { openSecurity, type TlsOption } from '../net/security.ts';
+import { openSecurity, type SharingSecurity, TLS } from '../net/security.ts';
+import { BOOLEAN, optionsCheck, required, rule } from '../options.ts';
 import { type Answer, type Connection, DEFAULT_RESPONSE_TIMEOUT_MILLIS } from '../rpc/connection.ts';
+import { ADDRESSES, CLUSTER_ID } from '../rpc/option-rules.ts';
 import type { WorkerStatus } from '../status/status.ts';
 import { EntryWriter } from '../wire/batch/entries.ts';
 import { type ClientRequest, encodeRequest } from '../wire/client-protocol.ts';
@@ -18,24 +17,41 @@ import { splitResults } from '../wire/results.ts';
 import { Backoff, type Call, Calls } from './calls.ts';
 import { checkChange, checkQuery } from './commands.ts';
 import { LeaderFinder } from './leader-finder.ts';
-import type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from './log-service.ts';
-import { checkClusterId, checkContacts } from './names.ts';
+import {
+  type Applied,
+  type AppliedBatch,
+  type CallOptions,
+  checkCallOptions,
+  type LogService,
+  type ProposeOptions,
+} from './log-service.ts';
 import { appendCall, Proposer } from './proposer.ts';
 import type { Proposed } from './results.ts';
 
+/** Options of `Client.connect`. */
 export interface ClientOptions {
   /** Workers to contact first, as `host:port`; at least one. The client finds the leader from any of them. */
   readonly workers: readonly string[];
-  /** Default true: learn up to 32 other workers, in case all of `workers` are gone. False: learn only the leader. */
+  /**
+   * Learn up to 32 other workers, in case all of `workers` are gone. If false, the client learns only the leader.
+   * @defaultValue true
+   */
   readonly discover?: boolean;
-  /** A worker that owes an answer is lost after this silence, plus 3 round trips: 100 to 60000 ms, default 400. */
+  /**
+   * A worker that owes an answer counts as lost after this many milliseconds of silence, plus 3 round trips: 100 to 60000.
+   * @defaultValue 400 ms
+   */
   readonly responseTimeoutMillis?: number;
-  /** Cluster id, 32 lower-case hex digits. Workers of other clusters are refused. Default: accept any cluster. */
+  /**
+   * Cluster id, 32 lower-case hex digits. Workers of other clusters are refused.
+   * @defaultValue any cluster
+   */
   readonly clusterId?: string;
-  /** WebSocket library for incoming connections. A client has none, so there is no need to set this option. */
-  readonly transport?: TransportChoice;
-  /** Certificates: a directory with `tls.key`, `tls.crt` and `ca.crt`. Default: connect without TLS. */
-  readonly tls?: TlsOption | undefined;
+  /**
+   * Directory with this client's `tls.key`, `tls.crt` and `ca.crt`.
+   * @defaultValue none: no TLS
+   */
+  readonly tls?: string | undefined;
 }
 
 /** The commands of one call. They are kept until the call ends, so that refused commands can be sent again. */
@@ -52,9 +68,22 @@ const MAX_FRAME_FILL_BYTES = 256 * 1024;
 /** Error codes after which the client tries another worker, which may know the leader or reach more scribes. */
 const ASKS_WRONG_ONE: ReadonlySet<ErrorCode> = new Set(['NOT_LEADER', 'NO_LEADER', 'NO_QUORUM', 'HALTED']);
 const CHANGE_DEADLINE_MILLIS = 60_000;
-const MIN_RESPONSE_TIMEOUT_MILLIS = 100;
-const MAX_RESPONSE_TIMEOUT_MILLIS = 60_000;
 
+const checkOptions = optionsCheck<ClientOptions>({
+  workers: required(ADDRESSES),
+  discover: BOOLEAN,
+  responseTimeoutMillis: rule(
+    'a number of milliseconds, 100 to 60000',
+    (value) => typeof value === 'number' && value >= 100 && value <= 60_000,
+  ),
+  clusterId: CLUSTER_ID,
+  tls: TLS,
+});
+
+/**
+ * A client for programs outside the workers. It finds the leader and retries calls until their deadline. A command takes
+ * effect once, even if it is sent again because its answer was lost.
+ */
 export class Client implements LogService {
   readonly #calls = new Calls();
   readonly #proposer = new Proposer(this.#calls, (call, commands, bytes) => this.#propose(call, commands, bytes));
@@ -64,23 +93,30 @@ export class Client implements LogService {
   #gathering: Outgoing[] = [];
   #closed = false;
 
-  private constructor(options: ClientOptions, transport: Transport, release: () => void) {
+  private constructor(options: SharingSecurity<ClientOptions>, transport: Transport, release: () => void) {
     this.#releaseSecurity = release;
     this.#finder = new LeaderFinder(options.workers, {
       transport,
       clusterId: options.clusterId ?? ANY_CLUSTER,
       discover: options.discover ?? true,
-      responseTimeoutMillis: checkResponseTimeout(options.responseTimeoutMillis),
+      responseTimeoutMillis: options.responseTimeoutMillis ?? DEFAULT_RESPONSE_TIMEOUT_MILLIS,
       identity: { role: 'client', id: 'client', key: randomHex(16), address: null },
     });
   }
 
-  /** Create a client. It connects when the first call is made. Rejects with BAD_OPTION if an option is malformed. */
-  static async connect(options: ClientOptions): Promise<Client> {
-    checkContacts('workers', options.workers);
-    if (options.clusterId !== undefined) checkClusterId(options.clusterId);
+  /**
+   * Creates a client. It is lazy: it connects with its first call, so this resolves even if no worker runs. Call
+   * `ready` to wait for the cluster.
+   * @example const client = await Client.connect({ workers: ['127.0.0.1:7120', '127.0.0.1:7130'] });
+   * @throws BAD_OPTION, BAD_CERTIFICATE.
+   */
+  static connect(options: ClientOptions): Promise<Client>;
+  /** @internal */
+  static connect(options: SharingSecurity<ClientOptions>): Promise<Client>;
+  static async connect(options: SharingSecurity<ClientOptions>): Promise<Client> {
+    checkOptions(options);
     const { security, release } = await openSecurity(options.tls);
-    return new Client(options, await selectTransport(options.transport ?? 'auto', security), release);
+    return new Client(options, await selectTransport('ws', security), release); // only ws can dial
   }
 
   propose(command: Uint8Array, options?: ProposeOptions): Promise<Applied> {
@@ -92,8 +128,9 @@ export class Client implements LogService {
   }
 
   /**
-   * Resolves when this caller has a session, which the first call opens through a quorum. At the deadline, rejects with
-   * NO_QUORUM if too few scribes could be reached, else with DEADLINE_BEFORE_SEND.
+   * Resolves when a quorum has answered and opened this caller's session. Once there is one, it resolves at once.
+   * @example await client.ready({ deadlineMillis: 30_000 });
+   * @throws NO_QUORUM or DEADLINE_BEFORE_SEND at the deadline; BAD_OPTION, CLOSED.
    */
   async ready(options?: CallOptions): Promise<void> {
     this.#checkOpen();
@@ -112,7 +149,11 @@ export class Client implements LogService {
     return answer.result;
   }
 
-  /** The status of the worker that the client is connected to. This worker may or may not be the leader. */
+  /**
+   * The status of the worker that the client is connected to, which may or may not be the leader.
+   * @example const { role, commitIndex } = await client.status();
+   * @throws DEADLINE_BEFORE_SEND if no worker answers in time; BAD_OPTION, CLOSED.
+   */
   async status(options: CallOptions = {}): Promise<WorkerStatus> {
     const answer = await this.#ask(options, 'at-will', (request) => ({ kind: 'status', request }));
     if (answer.kind !== 'statusReply') throw mismatch('a status request', answer);
@@ -120,20 +161,26 @@ export class Client implements LogService {
   }
 
   /**
-   * Change the scribes or the quorum sizes, one change at a time. If quorum sizes are set, `add` and `remove` must give
-   * new sizes. A new scribe must be running, empty and reachable, and votes only once it has the log. Resolves when the
-   * change is committed. Repeating a completed change has no effect. Rejects with BAD_OPTION if the change is
-   * malformed, and with CHANGE_REFUSED if nothing was changed. After DEADLINE_EXCEEDED, LEADERSHIP_LOST or
-   * CONNECTION_LOST, the change may still complete: check the members or repeat the call. The default deadline is 60 s,
-   * because copying a long log takes time.
+   * Changes the scribes or the quorum sizes, one change at a time, and resolves when the change is committed. A new
+   * scribe must be running, empty and reachable, and votes only once it has the log. Repeating a completed change has
+   * no effect. The default deadline is 60 s, because copying a long log takes time.
+   * @example await client.changeMembers({ kind: 'remove', scribeId: 'c' });
+   * @throws CHANGE_REFUSED, FORBIDDEN, BAD_OPTION or CLOSED if nothing was changed. After DEADLINE_EXCEEDED,
+   * LEADERSHIP_LOST or CONNECTION_LOST, the change may still complete: check the members or repeat the call.
    */
   async changeMembers(change: MembershipChange, options: CallOptions = {}): Promise<void> {
     checkChange(change);
-    const withDeadline = { deadlineMillis: CHANGE_DEADLINE_MILLIS, ...options };
+    checkCallOptions(options);
+    const withDeadline = { ...options, deadlineMillis: options.deadlineMillis ?? CHANGE_DEADLINE_MILLIS };
     const answer = await this.#ask(withDeadline, 'once', (request) => ({ kind: 'changeMembers', request, change }));
     if (answer.kind !== 'membersChanged') throw mismatch('a change of the members', answer);
   }
 
+  /**
+   * Closes the connections. Open calls reject with CLOSED; a command that was sent may still take effect.
+   * @example await client.close();
+   * @throws Never.
+   */
   async close(): Promise<void> {
     this.#closed = true;
     this.#calls.rejectAll('the client was closed');
@@ -145,12 +192,18 @@ export class Client implements LogService {
     return this.close();
   }
 
-  /** Send the commands of `call` once. An error is passed to `failed`, and the caller decides whether to retry. */
+  /**
+   * Sends the commands of `call` once. An error is passed to `failed`, and the caller decides whether to retry.
+   * @internal
+   */
   passOn(call: Call<Proposed>, commands: readonly Uint8Array[], bytes: number, failed: (error: unknown) => void): void {
     this.#gather({ call, commands, count: commands.length, bytes, failed });
   }
 
-  /** Close the client after all requests that were already sent are answered. All other calls are refused. */
+  /**
+   * Closes the client after all requests that were already sent are answered. All other calls are refused.
+   * @internal
+   */
   closeWhenIdle(): void {
     this.#closed = true;
     this.#finder.closeWhenIdle();
@@ -242,13 +295,6 @@ export class Client implements LogService {
   #checkOpen(): void {
     if (this.#closed) throw new ScriptoriumError('CLOSED', 'the client was closed');
   }
-}
-
-function checkResponseTimeout(millis = DEFAULT_RESPONSE_TIMEOUT_MILLIS): number {
-  if (Number.isFinite(millis) && millis >= MIN_RESPONSE_TIMEOUT_MILLIS && millis <= MAX_RESPONSE_TIMEOUT_MILLIS)
-    return millis;
-  const rule = `a number of milliseconds, ${MIN_RESPONSE_TIMEOUT_MILLIS} to ${MAX_RESPONSE_TIMEOUT_MILLIS}`;
-  throw new ScriptoriumError('BAD_OPTION', `responseTimeoutMillis is ${millis}; give ${rule}`);
 }
 
 function proposalOf(frame: readonly Outgoing[]): (request: number) => ClientRequest {

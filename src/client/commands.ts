@@ -1,8 +1,10 @@
 /** Checks commands, queries and membership changes before they are queued (C04). */
+
 import { types } from 'node:util';
 import { MAX_ENTRY_BYTES } from '../core/limits.ts';
 import type { MembershipChange } from '../core/membership.ts';
 import { ScriptoriumError } from '../errors.ts';
+import { ANYTHING, optionsCheck } from '../options.ts';
 import { MAX_BODY_BYTES } from '../wire/batch/batch.ts';
 import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
 import { SESSION_HEADER_BYTES } from '../wire/batch/session-header.ts';
@@ -38,9 +40,12 @@ export function checkQuery(query: Uint8Array): void {
     throw new ScriptoriumError('TOO_LARGE', `a query has ${length} bytes, the bound is ${MAX_QUERY_BYTES}`);
 }
 
+const checkChangeNames = optionsCheck({ kind: ANYTHING, scribeId: ANYTHING, member: ANYTHING, quorums: ANYTHING });
+
 /** Throws BAD_OPTION for a malformed membership change. The leader would close the link on receiving such a change. */
 export function checkChange(change: MembershipChange): void {
   try {
+    checkChangeNames(change, 'change');
     decodeRequest(encodeRequest({ kind: 'changeMembers', request: 1, change }));
   } catch (cause) {
     const rule =

@@ -8,7 +8,13 @@ import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import type { EntryWriter } from '../wire/batch/entries.ts';
 import type { Call, Calls } from './calls.ts';
 import { checkCommands } from './commands.ts';
-import type { Applied, AppliedBatch, CallOptions, ProposeOptions } from './log-service.ts';
+import {
+  type Applied,
+  type AppliedBatch,
+  type CallOptions,
+  checkProposeOptions,
+  type ProposeOptions,
+} from './log-service.ts';
 import { asApplied, asBatchResult, type Proposed } from './results.ts';
 import { Session } from './session.ts';
 
@@ -45,7 +51,12 @@ export class Proposer {
   }
 
   propose(command: Uint8Array, options: ProposeOptions = NO_OPTIONS): Promise<Applied> {
-    return this.#calls.start<Proposed, Applied>(options, (call) => this.#begin(call, [command]), asApplied);
+    return this.#calls.start<Proposed, Applied>(
+      options,
+      (call) => this.#begin(call, [command]),
+      asApplied,
+      checkProposeOptions,
+    );
   }
 
   proposeBatch(commands: readonly Uint8Array[], options: ProposeOptions = NO_OPTIONS): Promise<AppliedBatch> {
@@ -55,6 +66,7 @@ export class Proposer {
       options,
       (call) => this.#begin(call, own),
       (proposed) => asBatchResult(proposed, own.length),
+      checkProposeOptions,
     );
   }
 
@@ -103,8 +115,8 @@ export class Proposer {
     const key = Number.parseInt(randomHex(4), 16);
     let deadlineMillis = MIN_OPENING_MILLIS;
     for (const { call } of this.#waiting) deadlineMillis = Math.max(deadlineMillis, call.remainingMillis);
-    // The call that waits for the session may be one that removes data.
-    const opened = this.#calls.start<Proposed>({ deadlineMillis, evenIfFull: true }, (opening) => {
+    const opened = this.#calls.start<Proposed>({ deadlineMillis }, (opening) => {
+      opening.evenIfFull = true; // the call that waits for the session may be one that removes data
       this.#opening = opening;
       for (const { call } of this.#waiting) call.waitFor(opening);
       opening.assignNumber(new Session(0, key, 0));

@@ -1,7 +1,7 @@
 /** Basic types. Indexes and terms are below 2^53. Times are in milliseconds; compare only those of one clock. */
 
 /** A number or string type with its own name. The compiler rejects a term as an index, but accepts a plain number. */
-type Named<Value, Name extends string> = Value & { readonly is?: Name };
+export type Named<Value, Name extends string> = Value & { readonly is?: Name };
 
 /** Position of an entry in the log: 1, 2, 3 and so on, without gaps. 0 means "before the first entry". */
 export type Index = Named<number, 'index'>;

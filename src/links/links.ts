@@ -60,8 +60,8 @@ export interface LinksOptions {
 }
 
 export interface LinksStatus {
-  /** The library that serves this node's links. */
-  readonly transport: Transport['name'];
+  /** What serves the links of this node: `uws`, `ws`, or `tls`, which is ws with certificates. */
+  readonly transport: string;
   /** Why this is `ws` although uWebSockets.js is faster; null if uWebSockets.js serves, or if `ws` was asked for. */
   readonly uwsUnavailableReason: string | null;
   readonly peers: readonly {

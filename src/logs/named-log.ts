@@ -1,6 +1,7 @@
 /** One named log, as its writers and readers see it. */
 import { types } from 'node:util';
 import { ScriptoriumError } from '../errors.ts';
+import { checkArgument, INDEX, integer, matching, nested, optionsCheck, required, SIGNAL, TIME } from '../options.ts';
 import { type Cursor, NAME, OPERATION } from './operations.ts';
 import {
   decodePage,
@@ -14,20 +15,52 @@ import {
 import type { Sender } from './sender.ts';
 import { nullIfPassing, type TailWatcher } from './tail-watcher.ts';
 
+/** Options of `append` and `appendBatch`. */
 export interface AppendOptions {
-  /** Appends only if the first record gets this index. Else rejects with INDEX_TAKEN and `nextIndex` in the error. */
+  /**
+   * Appends only if the record, or the first of a batch, gets this index. Otherwise rejects with INDEX_TAKEN and
+   * `nextIndex` in the error.
+   * @defaultValue any index
+   */
   readonly at?: number;
-  /** The number that `acquire` gave this writer. */
+  /**
+   * The number that `acquire` gave this writer.
+   * @defaultValue none, which is refused once somebody has acquired the log
+   */
   readonly fence?: number;
-  /** A cursor to set in the same step: both take effect, or neither. */
+  /**
+   * A cursor to set in the same step: both take effect, or neither.
+   * @defaultValue none
+   */
   readonly cursor?: Cursor;
 }
 
+/** Options of `read`. */
 export interface ReadOptions {
-  /** Index of the first record that is wanted. Default: the oldest one. */
+  /**
+   * Index of the first record that is wanted.
+   * @defaultValue `firstIndex`
+   */
   readonly from?: number;
-  /** Only records of this time or later by the cluster's clock: a Date, or milliseconds since 1970. */
+  /**
+   * Only records of this time or later by the cluster's clock: a Date, or milliseconds since 1970.
+   * @defaultValue any time
+   */
   readonly since?: number | Date;
+  /**
+   * Maximum number of records.
+   * @defaultValue all
+   */
+  readonly limit?: number;
+}
+
+/** Options of `follow`. */
+export interface FollowOptions extends Pick<ReadOptions, 'from' | 'since'> {
+  /**
+   * Ends the iteration, without an error.
+   * @defaultValue none
+   */
+  readonly signal?: AbortSignal;
 }
 
 /** The way to the cluster that all logs of one client share. */
@@ -47,68 +80,110 @@ interface Start {
 /** The most records that a query can ask for. */
 const MAX_LIMIT = 2 ** 32 - 1;
 
+const LOG_NAME = matching('1 to 200 characters of ASCII without spaces', NAME);
+const POSITION = integer(0);
+const checkCursor = optionsCheck<Cursor>({ name: required(LOG_NAME), position: required(POSITION) });
+const checkAppendOptions = optionsCheck<AppendOptions>({ at: INDEX, fence: integer(0), cursor: nested(checkCursor) });
+const checkReadOptions = optionsCheck<ReadOptions>({ from: INDEX, since: TIME, limit: integer(1, MAX_LIMIT) });
+const checkFollowOptions = optionsCheck<FollowOptions>({ from: INDEX, since: TIME, signal: SIGNAL });
+
+/** One log of `NamedLogs`. Indexes start at 1 and have no gaps. */
 export class NamedLog {
   readonly name: string;
   readonly #access: Access;
 
+  /** @internal */
   constructor(name: string, access: Access) {
-    this.name = checkName(name);
+    checkArgument('name', name, LOG_NAME);
+    this.name = name;
     this.#access = access;
   }
 
   /**
-   * Appends records, all or none, and resolves with the index of the first one. Together they have almost 1 MiB. They
-   * are copied before the call returns. Rejects with INDEX_TAKEN, FENCED, FULL or TOO_LARGE, and like
-   * `LogService.propose`.
+   * Appends one record of almost 1 MiB at most, and resolves with its index once a quorum of scribes has fsynced it.
+   * Copies it before returning.
+   * @example const index = await orders.append(Buffer.from('created'), { at: 1 });
+   * @throws INDEX_TAKEN, FENCED, FULL, TOO_LARGE, BAD_OPTION, and like `LogService.propose`.
    */
-  async append(records: readonly Uint8Array[], { at, fence = 0, cursor }: AppendOptions = {}): Promise<number> {
-    if (!Array.isArray(records) || !records.every(types.isUint8Array))
-      throw badOption('records are an array of Uint8Array, such as [Buffer.from(text)]');
-    if (at === 0) throw badOption('at is 0; the first index is 1');
-    if (cursor !== undefined) checkName(cursor.name);
-    const conditions = { at: at ?? 0, fence, cursor: cursor ?? null };
-    return await this.#access.sender.ask({ kind: OPERATION.append, log: this.name, ...conditions, records });
+  append(bytes: Uint8Array, options?: AppendOptions): Promise<number> {
+    if (Array.isArray(bytes)) return Promise.reject(badOption('append takes one record; use appendBatch'));
+    return this.appendBatch([bytes], options);
   }
 
   /**
-   * Makes the caller the only writer. Resolves with a number that its appends must carry as `fence`. From now on,
-   * appends with an older number or with none are refused with FENCED.
+   * Appends several records, all or none, and resolves with the index of the first one. Together they have almost 1 MiB
+   * at most. An empty batch only checks `at` and `fence`, and sets `cursor`.
+   * @example const first = await orders.appendBatch([Buffer.from('paid'), Buffer.from('shipped')]);
+   * @throws INDEX_TAKEN, FENCED, FULL, TOO_LARGE, BAD_OPTION, and like `LogService.propose`.
+   */
+  async appendBatch(records: readonly Uint8Array[], options: AppendOptions = {}): Promise<number> {
+    if (!Array.isArray(records)) throw badOption('a batch must be an array of records');
+    if (!records.every(types.isUint8Array)) throw badOption('a record must be a Uint8Array, such as Buffer.from(text)');
+    checkAppendOptions(options);
+    const { at = 0, fence = 0, cursor = null } = options;
+    return await this.#access.sender.ask({ kind: OPERATION.append, log: this.name, at, fence, cursor, records });
+  }
+
+  /**
+   * Makes the caller the only one who can append. Resolves with the number that its appends must carry as `fence`. From
+   * now on, appends with an older number or with none are refused with FENCED.
+   * @example await orders.append(Buffer.from('mine'), { fence: await orders.acquire() });
+   * @throws FULL, and like `LogService.propose`.
    */
   acquire(): Promise<number> {
     return this.#access.sender.ask({ kind: OPERATION.acquire, log: this.name });
   }
 
-  /** Remembers how far a reader has come, under a name. `status` has all cursors. Position 0 removes the cursor. */
+  /**
+   * Remembers under a name how far a reader has come. `status` has all cursors. Position 0 removes the cursor.
+   * @example await orders.setCursor('mailer', 3);
+   * @throws FULL, also beyond 1,000 cursors in a log; BAD_OPTION, and like `LogService.propose`.
+   */
   async setCursor(name: string, position: number): Promise<void> {
-    const cursor = { name: checkName(name), position };
+    const cursor = { name, position };
+    checkCursor(cursor);
     await this.#access.sender.ask({ kind: OPERATION.setCursor, log: this.name, cursor });
   }
 
-  /** Drops the records up to and including the index `upTo`, which frees their memory. */
-  async trim(upTo: number): Promise<void> {
-    await this.#access.sender.ask({ kind: OPERATION.trim, log: this.name, upTo });
+  /**
+   * Drops the records up to and including `index`, which frees their memory. An index above `lastIndex` drops all.
+   * @example await orders.truncatePrefix(100);
+   * @throws BAD_OPTION, and like `LogService.propose`.
+   */
+  async truncatePrefix(index: number): Promise<void> {
+    checkArgument('index', index, POSITION);
+    await this.#access.sender.ask({ kind: OPERATION.truncatePrefix, log: this.name, upTo: index });
   }
 
-  /** Removes the log with its fence and its cursors. If something is appended later, its indexes begin at 1 again. */
+  /**
+   * Removes the log with its fence and its cursors. If something is appended later, its indexes begin at 1 again.
+   * @example await orders.delete();
+   * @throws DEADLINE_EXCEEDED and others, like `LogService.propose`.
+   */
   async delete(): Promise<void> {
     await this.#access.sender.ask({ kind: OPERATION.delete, log: this.name });
   }
 
-  /** A log that nobody has written to is like an empty one. */
+  /**
+   * The indexes, fence and cursors of the log. A log that nobody has written to is like an empty one.
+   * @example const { firstIndex, lastIndex, cursors } = await orders.status();
+   * @throws DEADLINE_BEFORE_SEND and others, like `LogService.read`.
+   */
   async status(): Promise<LogStatus> {
     return decodeStatus(await this.#access.read(encodeStatus(this.name)));
   }
 
   /**
-   * Yields records in order: all that were there when the first answer came, or `limit` of them. Asks for about 1 MiB
-   * at a time, and each answer is linearizable. Throws RANGE_GONE if `from` was trimmed, BEYOND_TAIL if it is above the
-   * next index, and like `LogService.read`.
+   * Yields records in order, up to the one that was last when the first answer came. Asks for about 1 MiB at a time,
+   * and each answer is linearizable.
+   * @example for await (const { index, bytes } of orders.read({ from: 2, limit: 10 })) console.log(index, bytes);
+   * @throws RANGE_GONE if `from` was dropped; BEYOND_TAIL if it is above `lastIndex + 1`; BAD_OPTION, and like
+   * `LogService.read`.
    */
-  async *read(options: ReadOptions & { readonly limit?: number } = {}): AsyncGenerator<LogRecord, void> {
+  async *read(options: ReadOptions = {}): AsyncGenerator<LogRecord, void> {
+    checkReadOptions(options);
     let start = startOf(options);
     let { limit: left = MAX_LIMIT } = options;
-    if (!Number.isSafeInteger(left) || left < 1 || left > MAX_LIMIT)
-      throw badOption(`limit is ${left}; give a number of records`);
     for (let last = Number.POSITIVE_INFINITY; left > 0 && start.from < last; ) {
       const page = inRange(await this.#page(start, left), start);
       for (const record of page.records) yield record;
@@ -119,11 +194,14 @@ export class NamedLog {
   }
 
   /**
-   * Yields records in order, and waits for new ones until `signal` is aborted. A new record is seen within about 10 ms
-   * if another one came just before, and within about 260 ms if the log was quiet. Throws like `read`, but outlives a
-   * time without a leader.
+   * Yields records in order and waits for new ones, until `signal` is aborted. It outlives a time without a leader. A
+   * new record is seen within about 10 ms if another one came just before, and within about 260 ms if the log was
+   * quiet.
+   * @example for await (const { index, bytes } of orders.follow({ from: 2, signal })) console.log(index, bytes);
+   * @throws RANGE_GONE, BEYOND_TAIL, BAD_OPTION, CLOSED.
    */
-  async *follow(options: ReadOptions & { readonly signal?: AbortSignal } = {}): AsyncGenerator<LogRecord, void> {
+  async *follow(options: FollowOptions = {}): AsyncGenerator<LogRecord, void> {
+    checkFollowOptions(options);
     const isOver = (): boolean => options.signal?.aborted === true;
     let start = startOf(options);
     while (!isOver()) {
@@ -145,31 +223,14 @@ export class NamedLog {
   }
 }
 
-function startOf({ from = 0, since = 0 }: ReadOptions): Start {
-  const start = { from, sinceMillis: Number(since) };
-  const isValid =
-    Number.isSafeInteger(from) && from >= 0 && Number.isSafeInteger(start.sinceMillis) && start.sinceMillis >= 0;
-  if (!isValid)
-    throw badOption(
-      `from is ${from} and since is ${since}; give an index, and a Date or whole milliseconds since 1970`,
-    );
-  return start;
-}
+const startOf = ({ from = 0, since = 0 }: ReadOptions): Start => ({ from, sinceMillis: Number(since) });
 
 function inRange(page: Page, { from }: Start): Page {
   const { firstIndex, nextIndex } = page;
   if (from > nextIndex)
     throw new ScriptoriumError('BEYOND_TAIL', `the next record gets index ${nextIndex}, not ${from}`);
   if (from === 0 || from >= firstIndex) return page;
-  throw new ScriptoriumError(
-    'RANGE_GONE',
-    `the log was trimmed; its first record has index ${firstIndex}, not ${from}`,
-  );
-}
-
-export function checkName(name: string): string {
-  if (NAME.test(name)) return name;
-  throw badOption(`${JSON.stringify(name)} is no name; give 1 to 200 characters of ASCII without spaces`);
+  throw new ScriptoriumError('RANGE_GONE', `record ${from} was dropped; the first one has index ${firstIndex}`);
 }
 
 const badOption = (message: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', message);

@@ -1,31 +1,66 @@
-/** The named logs of a cluster. Its workers run the state machine `NAMED_LOGS`. */
-import type { LogService } from '../client/log-service.ts';
-import { type Access, checkName, NamedLog } from './named-log.ts';
-import { OPERATION } from './operations.ts';
+/** The client of named logs: hands out single logs, which share one way to the cluster. */
+import { CALL_RULES, type LogService } from '../client/log-service.ts';
+import { checkArgument, integer, matching, optionsCheck, withMethods } from '../options.ts';
+import { type Access, NamedLog } from './named-log.ts';
+import { NAME_OR_NOTHING, OPERATION } from './operations.ts';
 import { decodeNames, encodeList } from './queries.ts';
 import { type LogsOptions, Sender } from './sender.ts';
 import { TailWatcher } from './tail-watcher.ts';
 
+/** Options of `NamedLogs.list`. */
+export interface ListOptions {
+  /**
+   * Only names that begin with this.
+   * @defaultValue `''`
+   */
+  readonly prefix?: string;
+  /**
+   * Only names that come after this one.
+   * @defaultValue `''`
+   */
+  readonly after?: string;
+}
+
+const SERVICE = withMethods('a Client or a WorkerNode', 'propose', 'read');
+const PART_OF_NAME = matching('up to 200 characters of ASCII without spaces', NAME_OR_NOTHING);
+const checkOptions = optionsCheck<LogsOptions>({ deadlineMillis: CALL_RULES.deadlineMillis });
+const checkListOptions = optionsCheck<ListOptions>({ prefix: PART_OF_NAME, after: PART_OF_NAME });
+
+/** The named logs of a cluster whose workers run the state machine `NAMED_LOGS`. */
 export class NamedLogs {
   readonly #access: Access;
 
-  /** `service` is a `Client` or a `WorkerNode`. */
+  /**
+   * `service` is a `Client` or a `WorkerNode`. Appends that wait at the same time travel in one command, so share this
+   * object.
+   * @example const logs = new NamedLogs(client, { deadlineMillis: 10_000 });
+   * @throws BAD_OPTION.
+   */
   constructor(service: LogService, options: LogsOptions = {}) {
+    checkArgument('service', service, SERVICE);
+    checkOptions(options);
     const read = (query: Uint8Array): Promise<Uint8Array> => service.read(query, options);
     this.#access = { sender: new Sender(service, options), tails: new TailWatcher(read), read };
   }
 
   /**
-   * The log of that name: 1 to 200 characters of ASCII without spaces. A log is there as soon as something is
-   * written to it. This call does not ask the cluster.
+   * The log of that name: 1 to 200 characters of ASCII without spaces. A log exists as soon as something is written to
+   * it. This call does not ask the cluster.
+   * @example const orders = logs.log('orders');
+   * @throws BAD_OPTION.
    */
   log(name: string): NamedLog {
     return new NamedLog(name, this.#access);
   }
 
-  /** Yields the names that begin with `prefix` and come after `after`, in order. Asks for 1,000 at a time. */
-  async *list({ prefix = '', after = '' } = {}): AsyncGenerator<string, void> {
-    for (const name of [prefix, after]) if (name !== '') checkName(name);
+  /**
+   * Yields the names of logs in order. Asks for 1,000 at a time.
+   * @example for await (const name of logs.list({ prefix: 'order-' })) console.log(name);
+   * @throws BAD_OPTION, and like `LogService.read`.
+   */
+  async *list(options: ListOptions = {}): AsyncGenerator<string, void> {
+    checkListOptions(options);
+    const { prefix = '', after = '' } = options;
     for (let last = after; ; ) {
       const names = decodeNames(await this.#access.read(encodeList(prefix, last)));
       if (names.length === 0) return;
@@ -36,9 +71,12 @@ export class NamedLogs {
 
   /**
    * Sets how many bytes the logs may take in the memory of each worker: 1 GiB unless it was set before. Beyond that,
-   * what needs memory is refused with FULL, and `trim` and `delete` still work.
+   * what needs memory is refused with FULL, and `truncatePrefix` and `delete` still work.
+   * @example await logs.limitMemory(256 * 1024 * 1024);
+   * @throws BAD_OPTION, and like `LogService.propose`.
    */
   async limitMemory(bytes: number): Promise<void> {
+    checkArgument('bytes', bytes, integer(0));
     await this.#access.sender.ask({ kind: OPERATION.limit, bytes });
   }
 }

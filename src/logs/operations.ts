@@ -4,7 +4,7 @@
  *
  *   append: u64 at, u64 fence, the cursor, u32 count, and for each record `u32 length, bytes`. What was not given is 0,
  *     and the name of the cursor empty.
- *   acquire, delete: nothing. trim: u64 index. setCursor: the cursor, which is a name and `u64 position`.
+ *   acquire, delete: nothing. truncatePrefix: u64 index. setCursor: the cursor, which is a name and `u64 position`.
  *   limit: u64 bytes. It has no name of a log.
  *
  * The result has `u8 status, u64 value` for each operation.
@@ -13,7 +13,7 @@ import { ScriptoriumError } from '../errors.ts';
 import { ByteReader } from '../wire/byte-reader.ts';
 import { ByteWriter } from '../wire/byte-writer.ts';
 
-export const OPERATION = { append: 1, acquire: 2, delete: 3, trim: 4, setCursor: 5, limit: 6 } as const;
+export const OPERATION = { append: 1, acquire: 2, delete: 3, truncatePrefix: 4, setCursor: 5, limit: 6 } as const;
 /** What became of an operation. Only `done` has changed anything. */
 export const STATUS = { done: 0, indexTaken: 1, fenced: 2, full: 3, tooManyCursors: 4 } as const;
 
@@ -22,6 +22,7 @@ export const MAX_OPERATIONS = 4096;
 export const NAME = /^[!-~]{1,200}$/;
 export const NAME_OR_NOTHING = /^[!-~]{0,200}$/;
 
+/** A number that a log keeps under a name, usually how far a reader has come. Position 0 removes it. */
 export interface Cursor {
   readonly name: string;
   readonly position: number;
@@ -41,7 +42,7 @@ export interface Append {
 export type Operation =
   | Append
   | { readonly kind: typeof OPERATION.acquire | typeof OPERATION.delete; readonly log: string }
-  | { readonly kind: typeof OPERATION.trim; readonly log: string; readonly upTo: number }
+  | { readonly kind: typeof OPERATION.truncatePrefix; readonly log: string; readonly upTo: number }
   | { readonly kind: typeof OPERATION.setCursor; readonly log: string; readonly cursor: Cursor }
   | { readonly kind: typeof OPERATION.limit; readonly bytes: number };
 
@@ -74,7 +75,7 @@ export function encodeOperation(operation: Operation): Uint8Array {
         writer.raw(record);
       }
       break;
-    case OPERATION.trim:
+    case OPERATION.truncatePrefix:
       writer.u64(operation.upTo);
       break;
     case OPERATION.setCursor:
@@ -135,7 +136,7 @@ function readOperation(reader: ByteReader): Operation {
     case OPERATION.acquire:
     case OPERATION.delete:
       return { kind, log };
-    case OPERATION.trim:
+    case OPERATION.truncatePrefix:
       return { kind, log, upTo: reader.u64() };
     case OPERATION.setCursor:
       return { kind, log, cursor: readCursor(reader) };

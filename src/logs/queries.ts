@@ -31,6 +31,7 @@ export interface LogPosition {
   readonly nextIndex: number;
 }
 
+/** What `read` and `follow` yield. */
 export interface LogRecord {
   readonly index: number;
   /** The leader's clock when it was appended, in milliseconds since 1970. It never decreases. */
@@ -47,11 +48,12 @@ export interface Page {
   readonly end: number;
 }
 
+/** The state of one named log. */
 export interface LogStatus {
   /** Index of the oldest record; if there is none, of the next one. */
   readonly firstIndex: number;
-  /** Index that the next record gets. */
-  readonly nextIndex: number;
+  /** Index of the newest record, or `firstIndex - 1` if there is none. */
+  readonly lastIndex: number;
   /** The newest fence that `acquire` has given out; 0 if nobody has called it. */
   readonly fence: number;
   /** Memory of the records on each worker. */
@@ -93,7 +95,7 @@ export const encodeStatus = (log: string): Uint8Array => begin(QUERY.status, log
 
 export function decodeStatus(answer: Uint8Array): LogStatus {
   const reader = new ByteReader(answer);
-  const numbers = { firstIndex: reader.u64(), nextIndex: reader.u64(), fence: reader.u64(), bytes: reader.u64() };
+  const numbers = { firstIndex: reader.u64(), lastIndex: reader.u64() - 1, fence: reader.u64(), bytes: reader.u64() };
   const cursors = new Map<string, number>();
   while (reader.offset < answer.length) {
     const { name, position } = readCursor(reader);

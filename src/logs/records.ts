@@ -55,7 +55,7 @@ export class Records {
   }
 
   /** Drops the records up to and including `index`. */
-  trim(index: number): void {
+  truncatePrefix(index: number): void {
     const first = Math.min(index + 1, this.#nextIndex);
     if (first <= this.#firstIndex) return;
     this.#firstIndex = first;

@@ -3,7 +3,7 @@
  * than one, and each of them still has its own answer.
  */
 import { systemClock } from '../base/clock.ts';
-import type { CallOptions, LogService } from '../client/log-service.ts';
+import type { LogService } from '../client/log-service.ts';
 import { MAX_ENTRY_BYTES } from '../core/limits.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import {
@@ -16,8 +16,14 @@ import {
   STATUS,
 } from './operations.ts';
 
-/** Holds for each call: appends travel together, so they have one deadline. */
-export type LogsOptions = Pick<CallOptions, 'deadlineMillis'>;
+/** Options of `NamedLogs`. */
+export interface LogsOptions {
+  /**
+   * Milliseconds that each call waits for its answer: 1 to 600000. Appends travel together, so they have one deadline.
+   * @defaultValue 5000 ms
+   */
+  readonly deadlineMillis?: number;
+}
 
 interface Waiting {
   readonly operation: Uint8Array;
@@ -59,7 +65,7 @@ export class Sender {
     this.#bytes = 0;
     const command = Buffer.concat(sent.map(({ operation }) => operation));
     this.#service
-      .propose(command, { ...this.#options, evenIfFull: true }) // the logs have a limit of their own, and still take `trim`
+      .propose(command, { ...this.#options, evenIfFull: true }) // the logs have a limit of their own
       .then(({ result }) => decodeAnswers(result, sent.length))
       .then(
         (answers) => {
@@ -79,12 +85,7 @@ const inDoubt = (error: unknown): unknown =>
     : error;
 
 function encode(operation: Operation): Uint8Array {
-  let encoded: Uint8Array;
-  try {
-    encoded = encodeOperation(operation);
-  } catch (cause) {
-    throw new ScriptoriumError('BAD_OPTION', `a number is out of bounds: ${(cause as Error).message}`, { cause });
-  }
+  const encoded = encodeOperation(operation);
   if (encoded.length <= MAX_ENTRY_BYTES) return encoded;
   const message = `the records of an append take ${encoded.length} bytes, the bound is ${MAX_ENTRY_BYTES}; split them`;
   throw new ScriptoriumError('TOO_LARGE', message);

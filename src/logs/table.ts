@@ -67,8 +67,8 @@ export class LogTable {
         return this.#acquire(operation.log);
       case OPERATION.setCursor:
         return this.#setCursor(operation.log, operation.cursor);
-      case OPERATION.trim:
-        this.#trim(operation.log, operation.upTo);
+      case OPERATION.truncatePrefix:
+        this.#truncatePrefix(operation.log, operation.upTo);
         break;
       case OPERATION.delete:
         this.#delete(operation.log);
@@ -112,10 +112,10 @@ export class LogTable {
     return DONE;
   }
 
-  #trim(name: string, upTo: number): void {
+  #truncatePrefix(name: string, upTo: number): void {
     const { records } = this.at(name);
     const before = records.byteLength;
-    records.trim(upTo);
+    records.truncatePrefix(upTo);
     this.#bytes -= before - records.byteLength;
   }
 

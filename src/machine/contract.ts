@@ -42,5 +42,5 @@ export interface StateMachine {
   digest?(): string;
 }
 
-/** The default export of a state machine's module: creates a state machine in its initial state. */
+/** The default export of a state machine's module: creates it in its initial state, from `machine.options`. */
 export type StateMachineFactory = (options: unknown) => StateMachine;

@@ -33,19 +33,35 @@ const KEPT_DIGESTS = 10;
 
 const MORE_MEMORY = '; start the worker with a larger heap: NODE_OPTIONS=--max-old-space-size=<MiB>';
 
-export interface MachineHostOptions {
+/** Which state machine a worker runs, and within which limits. */
+export interface MachineOptions {
   /** File URL of the module whose default export is a `StateMachineFactory`. */
   readonly module: URL;
-  /** Name of the state machine in `status`; default: the file name of its module. */
+  /**
+   * Name of the state machine in the log and in `status`.
+   * @defaultValue the file name of its module
+   */
   readonly name?: string;
-  /** Options for the state machine's factory. They must survive structured cloning. */
+  /**
+   * The argument of the state machine's factory. It must survive structured cloning.
+   * @defaultValue undefined
+   */
   readonly options?: unknown;
-  /** Memory limits of the state machine's thread, as in `node:worker_threads`; default none. */
+  /**
+   * Memory limits of the state machine's thread, as in `node:worker_threads`.
+   * @defaultValue those of Node.js
+   */
   readonly resourceLimits?: ResourceLimits;
-  /** True for a state machine that serves nobody: it gets less processor time than others. Default false. */
-  readonly isBackground?: boolean;
-  /** Time limit per command or query: 100 to 600000 ms, default 10000. The thread is ended at 1 to 1.5 times this. */
+  /**
+   * Time limit per command or query in milliseconds: 100 to 600000. The thread is ended at 1 to 1.5 times this.
+   * @defaultValue 10000 ms
+   */
   readonly runDeadlineMillis?: number;
+}
+
+export interface MachineHostOptions extends MachineOptions {
+  /** True for a state machine that serves nobody: it gets less processor time than others. */
+  readonly isBackground?: boolean;
 }
 
 interface Run {

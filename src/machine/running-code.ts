@@ -44,7 +44,10 @@ export class RunningCode {
       this.#isNamed = true;
       if (wasNamed || from.file === namingCommand(this.name).from.file) return false;
       const message = `the log is for the state machine "${from.file}", and this worker runs "${this.name}"`;
-      throw new ScriptoriumError('CODE_MISSING', `${message}; start it with the right --machine or --engine`);
+      throw new ScriptoriumError(
+        'CODE_MISSING',
+        `${message}; start it with the right option machine (--machine or --engine)`,
+      );
     }
     if (isSameCode(this.#now, from)) return true;
     if (this.#isLogged) return false;

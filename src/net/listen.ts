@@ -7,7 +7,9 @@ import type { Security } from './security.ts';
 /** Throws BAD_OPTION if other machines could reach `host` without a certificate. `what` names the server. */
 export function checkHost(host: string, what: string, { credentials, insecure }: Security): void {
   if (credentials !== null || insecure || isLoopback(host)) return;
-  const remedy = 'make certificates with `scriptorium certificate`, or say `--insecure` to let everybody in';
+  const remedy =
+    'make them with `scriptorium certificate` and give their directory as `tls`, ' +
+    'or let everybody in with the option `insecure` (on the command line: --tls, --insecure)';
   throw new ScriptoriumError('BAD_OPTION', `${what} listens on ${host} only with certificates: ${remedy}`);
 }
 

@@ -1,5 +1,7 @@
 /** How servers and clients protect their connections. */
+
 import { type Logger, silentLogger } from '../base/log.ts';
+import { OBJECT, rule, TEXT } from '../options.ts';
 import { Credentials } from '../tls/credentials.ts';
 
 export interface Security {
@@ -21,6 +23,9 @@ export interface Access {
 /** A directory with `tls.key`, `tls.crt` and `ca.crt`, or what several objects of this process share. */
 export type TlsOption = string | Security;
 
+/** Public options name a directory as `tls`. Inside this package, they may share credentials that are open already. */
+export type SharingSecurity<Options> = Omit<Options, 'tls'> & { readonly tls?: TlsOption | undefined };
+
 export interface OpenedSecurity {
   readonly security: Security;
   release(): void;
@@ -38,3 +43,8 @@ export async function openSecurity(
   const credentials = await Credentials.open(tls, log);
   return { security: { credentials, insecure: false }, release: () => credentials.close() };
 }
+
+export const TLS = rule(
+  'the path of a directory with tls.key, tls.crt and ca.crt',
+  (value) => TEXT.accepts(value) || (OBJECT.accepts(value) && 'credentials' in (value as object)),
+);

@@ -1,23 +1,18 @@
 /** A complete scribe: its journal, its protocol machine and its links, started and stopped together. */
 
 import { systemClock } from '../base/clock.ts';
-import { type Logger, silentLogger } from '../base/log.ts';
+import { silentLogger } from '../base/log.ts';
 import { scribeTiming } from '../core/timing.ts';
 import { Links } from '../links/links.ts';
-import { selectTransport, type TransportChoice } from '../links/transport/select.ts';
+import { selectTransport } from '../links/transport/select.ts';
 import type { Listener } from '../links/transport/transport.ts';
 import { addressOf } from '../net/address.ts';
-import { type OpenedSecurity, openSecurity, type TlsOption } from '../net/security.ts';
+import type { OpenedSecurity, SharingSecurity } from '../net/security.ts';
+import { openServerSecurity } from '../rpc/server-options.ts';
 import { hostStatus } from '../status/process-status.ts';
 import type { ScribeStatus } from '../status/status.ts';
 import { Journal, type RecoveryReport } from '../storage/journal.ts';
-import {
-  CLUSTER_GROUP,
-  type JournalIdentity,
-  type JournalOptions,
-  SNAPSHOT_GROUP,
-  type WriteOptions,
-} from '../storage/journal-types.ts';
+import { CLUSTER_GROUP, type JournalOptions, SNAPSHOT_GROUP } from '../storage/journal-types.ts';
 import { retry } from '../storage/retry.ts';
 import { SnapshotStore } from '../storage/snapshot-store.ts';
 import { openClientConnection } from './client-connection.ts';
@@ -27,49 +22,17 @@ import { KnownWorkers } from './known-workers.ts';
 import { LogStart } from './log-start.ts';
 import { JournalStore, recoverLog } from './log-store.ts';
 import { ScribeMetrics } from './metrics.ts';
+import { checkScribeOptions, type ScribeNodeOptions } from './options.ts';
 import { WorkerSearch } from './worker-search.ts';
 
-export interface ScribeNodeOptions {
-  /** The data directory, created by `formatScribe`. */
-  readonly directory: string;
-  /** Expected identity of the data directory. `start` rejects with WRONG_IDENTITY if it differs. Default: any. */
-  readonly identity?: Partial<JournalIdentity>;
-  /** Address to listen on. */
-  readonly host: string;
-  /** Port to listen on. 0 picks a free port. */
-  readonly port: number;
-  /** `host:port` at which other nodes reach this scribe, for example through a proxy. Default: `host` and `port`. */
-  readonly advertise?: string | undefined;
-  /** WebSocket library. Default `auto`: uWebSockets.js if it can be loaded, otherwise ws. */
-  readonly transport?: TransportChoice;
-  /** Start even if the file system does not support O_DIRECT. Default false. */
-  readonly allowBuffered?: boolean;
-  /** How the journal writes to the disk, see `WriteOptions`. Default: as fast as the disk allows. */
-  readonly writing?: WriteOptions;
-  /**
-   * How long a silent leader counts as alive while its link is open, in milliseconds: 100 to 60,000, default 300. The
-   * scribe uses the leader's own election timeout if that is longer.
-   */
-  readonly electionTimeoutMillis?: number;
-  /**
-   * Longest lease that this scribe grants to a leader (R22), in milliseconds: 100 to 300, or 0 for none (default).
-   * Until a granted lease expires, the scribe votes for no other worker, even if the leader has crashed.
-   */
-  readonly maxLeaseMillis?: number;
-  /** Receives diagnostic messages, such as warnings. Default: they are discarded. */
-  readonly log?: Logger;
-  /**
-   * Certificates: a directory with `tls.key`, `tls.crt` and `ca.crt`. Without them, only this machine can connect, unless
-   * a `Security` allows others too.
-   */
-  readonly tls?: TlsOption | undefined;
-}
-
+/** A scribe in this process: it keeps a copy of the log in one directory, and votes in elections. */
 export class ScribeNode {
   /** `host:port` on which this scribe listens. */
   readonly address: string;
   readonly #reachedAt: string;
+  /** What recovery found in the directory. */
   readonly report: RecoveryReport;
+  /** @internal */
   readonly metrics: ScribeMetrics;
   /** Resolves with the error when the journal has failed. The scribe acknowledges nothing after that (R30). */
   readonly failed: Promise<unknown>;
@@ -121,8 +84,18 @@ export class ScribeNode {
     });
   }
 
-  static async start(options: ScribeNodeOptions): Promise<ScribeNode> {
-    const opened = await openSecurity(options.tls, options.log);
+  /**
+   * Locks the directory, recovers its log and listens.
+   * @example await ScribeNode.start({ directory: './data/a', host: '127.0.0.1', port: 7101 });
+   * @throws BAD_OPTION, BAD_CERTIFICATE, PORT_IN_USE, NOT_FORMATTED, WRONG_IDENTITY, LOCKED, CORRUPT, UNCERTAIN_TAIL,
+   * NEWER_FORMAT, NO_DIRECT_IO, NO_SPACE, READ_ONLY, IO_ERROR.
+   */
+  static start(options: ScribeNodeOptions): Promise<ScribeNode>;
+  /** @internal */
+  static start(options: SharingSecurity<ScribeNodeOptions>): Promise<ScribeNode>;
+  static async start(options: SharingSecurity<ScribeNodeOptions>): Promise<ScribeNode> {
+    checkScribeOptions(options);
+    const opened = await openServerSecurity(options);
     try {
       return await ScribeNode.#start(options, opened);
     } catch (error) {
@@ -131,8 +104,8 @@ export class ScribeNode {
     }
   }
 
-  static async #start(options: ScribeNodeOptions, opened: OpenedSecurity): Promise<ScribeNode> {
-    const log = options.log ?? silentLogger;
+  static async #start(options: SharingSecurity<ScribeNodeOptions>, opened: OpenedSecurity): Promise<ScribeNode> {
+    const log = options.logger ?? silentLogger;
     // Reject bad options before any file or port is opened.
     const { electionTimeoutMinMillis: electionTimeoutMillis, maxLeaseMillis } = scribeTiming(options, 0);
     const transport = await selectTransport(options.transport ?? 'auto', opened.security);
@@ -282,10 +255,16 @@ export class ScribeNode {
     }
   }
 
+  /** Id of the cluster that the directory belongs to. */
   get clusterId(): string {
     return this.#journal.identity.clusterId;
   }
 
+  /**
+   * What `scriptorium status --json` shows of this scribe.
+   * @example const { durableIndex, freeBytes } = scribe.status();
+   * @throws CLOSED after `stop`.
+   */
   status(): ScribeStatus {
     const { hardState, tail, durableTail, commit, configuration, standing, leader, damaged } = this.#driver.core;
     const { scribeId, storageUuid } = this.#journal.identity;
@@ -324,7 +303,11 @@ export class ScribeNode {
     };
   }
 
-  /** Close the links, write out pending records and release the directory. Calling it again is harmless. */
+  /**
+   * Closes the links, writes out what is pending and unlocks the directory. Calling it again is harmless.
+   * @example await scribe.stop();
+   * @throws JOURNAL_FAILED if a write has failed.
+   */
   async stop(): Promise<void> {
     this.#search.stop();
     this.metrics.stop();

@@ -3,7 +3,6 @@
 import type { MissingEntry, Role } from '../core/effects.ts';
 import type { Configuration, EntryId, MemoryUse, Standing, StateDigest } from '../core/types.ts';
 import type { LinksStatus } from '../links/links.ts';
-import type { JournalStats } from '../storage/journal-types.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
 import type { HistoryStatus } from './event-history.ts';
 import type { HostStatus } from './process-status.ts';
@@ -36,13 +35,13 @@ export interface ScribeStatus {
   /** The newest configuration (members and quorum sizes) in this scribe's log. */
   readonly configuration: IndexedConfiguration;
   readonly directIo: boolean;
-  readonly writeMode: JournalStats['writeMode'];
+  readonly writeMode: 'io_uring' | 'dsync' | 'fdatasync';
   /** What this scribe has written to its disk since it started: the bytes, and how often it waited for the disk's cache. */
   readonly written: { readonly bytes: number; readonly syncs: number };
   /** True if the scribe has no space for another log file. It refuses new entries now, or will do so soon. */
   readonly noSpace: boolean;
   /** Reason for `noSpace`: NO_SPACE (the disk is full), RESOURCE_EXHAUSTED (no file can be opened) or null. */
-  readonly shortage: JournalStats['shortage'];
+  readonly shortage: 'NO_SPACE' | 'RESOURCE_EXHAUSTED' | null;
   /** Index ranges of log entries that the disk cannot read back. Other scribes provide the data to repair them. */
   readonly damaged: readonly { readonly from: number; readonly to: number }[];
   /** Number of damaged log batches repaired since this scribe started. */

@@ -1,24 +1,20 @@
-/**
- * Durable log for one process. One directory holds up to 65,536 numbered logs. They share one journal, so that their
- * appends share disk writes. The methods of `DurableLog` itself use log 0.
- */
+/** Opens and closes the journal that the numbered logs of one directory share. */
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
+import { BOOLEAN, checkArgument, FUNCTION, integer, NUMBER, optionsCheck, required, TEXT } from '../options.ts';
 import { Journal } from './journal.ts';
-import type { JournalOptions, JournalStats, RecoveryReport } from './journal-types.ts';
+import {
+  type DurableLogOptions,
+  type JournalOptions,
+  type JournalStats,
+  type RecoveryReport,
+  WRITE_RULES,
+} from './journal-types.ts';
 import { LogCountLimit } from './log-count-limit.ts';
-import { type AppendOptions, LogGroup } from './log-group.ts';
-import type { LogEntry, ReadOptions } from './log-reader.ts';
+import { LogGroup } from './log-group.ts';
 import { retry } from './retry.ts';
 import { TickCommit } from './tick-commit.ts';
 
-export interface DurableLogOptions
-  extends Omit<JournalOptions, 'identity' | 'maxPendingBytes' | 'onDurable' | 'onFailure' | 'onBlockedOnSpace'> {
-  /** Create the log if the directory is absent or empty. If false (default), opening rejects with NOT_FORMATTED. */
-  readonly create?: boolean;
-  /** Maximum bytes waiting for the disk. Further appends reject with OVERLOADED. Default 64 MiB, from 4 to 512 MiB. */
-  readonly maxPendingBytes?: number;
-}
-
+/** What a `DurableLog` has written since it was opened, and what its disk can do. */
 export interface DurableLogStats extends JournalStats {
   /** Bytes of entries that are appended but not durable yet. */
   readonly pendingBytes: number;
@@ -27,34 +23,54 @@ export interface DurableLogStats extends JournalStats {
 /** Owner name stored in the files of a `DurableLog`. Files of another owner, such as a scribe, are refused. */
 const OWNER = 'durable-log';
 const MEBIBYTE = 1024 * 1024;
+const GROUP = integer(0);
 
-export class DurableLog {
+const checkOptions = optionsCheck<DurableLogOptions>({
+  ...WRITE_RULES,
+  directory: required(TEXT),
+  create: BOOLEAN,
+  segmentBytes: NUMBER,
+  spareSegments: NUMBER,
+  maxPendingBytes: integer(4 * MEBIBYTE, 512 * MEBIBYTE),
+  allowBuffered: BOOLEAN,
+  scrubBytesPerSecond: NUMBER,
+  onDamage: FUNCTION,
+  onSpace: FUNCTION,
+  onWaiting: FUNCTION,
+});
+
+/**
+ * A durable log for one process. Its directory holds up to 65,536 numbered logs, whose appends share disk writes. This
+ * object is log 0; `group` gives the others.
+ */
+export class DurableLog extends LogGroup {
+  /** What recovery found in the directory. */
   readonly report: RecoveryReport;
   readonly #journal: Journal;
   readonly #commit: TickCommit;
   readonly #logLimit: LogCountLimit;
   readonly #groups: Map<number, LogGroup>;
-  readonly #main: LogGroup;
   #closing: Promise<void> | null = null;
 
   private constructor(journal: Journal, commit: TickCommit, groups: Map<number, LogGroup>) {
+    const logLimit = new LogCountLimit(journal.groups().length);
+    super(0, journal, commit, logLimit);
     this.report = journal.report;
     this.#journal = journal;
     this.#commit = commit;
-    this.#logLimit = new LogCountLimit(journal.groups().length);
-    this.#groups = groups;
-    this.#main = this.group(0);
+    this.#logLimit = logLimit;
+    this.#groups = groups.set(0, this);
   }
 
   /**
-   * Locks the directory and recovers its logs. If the call rejects, the directory is unchanged. Errors include
-   * NOT_FORMATTED, NOT_EMPTY, LOCKED, CORRUPT, UNCERTAIN_TAIL, and WRONG_IDENTITY if the directory belongs to a scribe.
+   * Locks the directory and recovers its logs. If the call rejects, the directory is unchanged.
+   * @example const log = await DurableLog.open({ directory: './orders', create: true });
+   * @throws BAD_OPTION, NOT_FORMATTED, NOT_EMPTY, LOCKED, CORRUPT, UNCERTAIN_TAIL, NEWER_FORMAT, NO_DIRECT_IO,
+   * NO_SPACE, READ_ONLY, IO_ERROR; WRONG_IDENTITY if the directory belongs to a scribe.
    */
   static async open(options: DurableLogOptions): Promise<DurableLog> {
+    checkOptions(options);
     const { create = false, maxPendingBytes = 64 * MEBIBYTE, ...rest } = options;
-    if (!(maxPendingBytes >= 4 * MEBIBYTE && maxPendingBytes <= 512 * MEBIBYTE)) {
-      throw new ScriptoriumError('BAD_OPTION', 'maxPendingBytes must be from 4 MiB to 512 MiB');
-    }
     const commit = new TickCommit(() => journal, maxPendingBytes);
     const groups = new Map<number, LogGroup>();
     const journalOptions: JournalOptions = {
@@ -74,51 +90,43 @@ export class DurableLog {
   }
 
   /**
-   * Returns the log with this number (0 or higher). The first append creates the log. A directory holds up to 65,536
-   * logs. An emptied log still counts towards this limit, so reuse emptied logs.
+   * The log with this number, 0 or higher. Its first append creates it. An emptied log still counts towards the limit
+   * of 65,536, so reuse emptied logs.
+   * @example await log.group(7).append(Buffer.from('order 1'));
+   * @throws BAD_OPTION, CLOSED.
    */
   group(number: number): LogGroup {
     const known = this.#groups.get(number);
     if (known !== undefined) return known;
+    checkArgument('number', number, GROUP);
     const group = new LogGroup(number, this.#journal, this.#commit, this.#logLimit);
     this.#groups.set(number, group);
     return group;
   }
 
-  /** Numbers of all logs that have ever had an entry, in ascending order. Emptied logs are included. */
+  /**
+   * Numbers of all logs that have ever had an entry, in ascending order. Emptied logs are included.
+   * @example for (const number of log.groups()) console.log(log.group(number).lastIndex);
+   * @throws CLOSED.
+   */
   groups(): number[] {
     return this.#journal.groups();
   }
 
-  get firstIndex(): number {
-    return this.#main.firstIndex;
-  }
-
-  get lastIndex(): number {
-    return this.#main.lastIndex;
-  }
-
-  append(entry: Uint8Array, options?: AppendOptions): Promise<number> {
-    return this.#main.append(entry, options);
-  }
-
-  appendBatch(entries: readonly Uint8Array[], options?: AppendOptions): Promise<number> {
-    return this.#main.appendBatch(entries, options);
-  }
-
-  read(options?: ReadOptions): AsyncGenerator<LogEntry, void, undefined> {
-    return this.#main.read(options);
-  }
-
-  truncatePrefix(index: number): Promise<void> {
-    return this.#main.truncatePrefix(index);
-  }
-
+  /**
+   * Counts since the directory was opened, for all of its logs together.
+   * @example const { syncs, pendingBytes } = log.stats();
+   * @throws CLOSED.
+   */
   stats(): DurableLogStats {
     return { ...this.#journal.stats(), pendingBytes: this.#commit.pendingBytes };
   }
 
-  /** Waits until all entries are durable, ends live reads and unlocks the directory. Rejects if the journal failed. */
+  /**
+   * Waits until all entries are durable, ends each `follow` and unlocks the directory.
+   * @example await log.close();
+   * @throws JOURNAL_FAILED if a write has failed.
+   */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;

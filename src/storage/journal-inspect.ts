@@ -11,6 +11,7 @@ import type {
   RecoveryReport,
 } from './journal-types.ts';
 
+/** What a directory holds, and whether it can be opened. */
 export interface InspectReport {
   /** Identity of the journal, or null if the directory is not a journal. */
   readonly identity: JournalIdentity | null;
@@ -29,9 +30,14 @@ export interface InspectReport {
   readonly failure: { readonly error: ScriptoriumError; readonly file?: string; readonly offset?: number } | null;
 }
 
-/** Inspects a journal directory. Writes nothing, not even a lock file. Reports at most `maxBlocks` blocks. */
-export const inspectDirectory = (directory: string, maxBlocks = 100): Promise<InspectReport> =>
-  promising(async () => toReport(await addon.inspect(directory, maxBlocks)));
+/**
+ * Inspects the directory of a `DurableLog` or a scribe, and lists its newest `maxBlocks` blocks. Writes nothing.
+ * @example const { verdict, failure } = await inspectDirectory('./orders');
+ * @throws BAD_OPTION. Why the directory cannot be opened is not thrown: it is the report's `failure`.
+ */
+export function inspectDirectory(directory: string, maxBlocks = 100): Promise<InspectReport> {
+  return promising(async () => toReport(await addon.inspect(directory, maxBlocks)));
+}
 
 export function toReport({ failure, ...found }: NativeInspection): InspectReport {
   if (failure === null) return { ...found, verdict: found.report.tail, failure: null };

@@ -7,6 +7,7 @@ import { afterLateWrites } from './late-writes.ts';
 
 export type { Cut, CutPlace, Repaired } from '../addon/values.ts';
 
+/** What a repair would do to a directory. */
 export interface RepairPlan extends InspectReport {
   /** Segment files with a damaged header. Each file has two copies of its header, so a repair uses the good copy. */
   readonly headers: readonly string[];
@@ -14,7 +15,11 @@ export interface RepairPlan extends InspectReport {
   readonly cut: Cut | null;
 }
 
-/** Plans the repair of a damaged journal directory, and reports which data the repair would lose. Writes nothing. */
+/**
+ * Plans the repair of a damaged directory, and reports which data the repair would lose. Writes nothing.
+ * @example const { cut } = await planRepair('./orders');
+ * @throws BAD_OPTION. Why the directory cannot be opened is not thrown: it is the plan's `failure`.
+ */
 export function planRepair(directory: string): Promise<RepairPlan> {
   return promising(async () => {
     const { headers, cut, ...found } = await addon.planRepair(directory);
@@ -23,8 +28,12 @@ export function planRepair(directory: string): Promise<RepairPlan> {
 }
 
 /**
- * Restores damaged segment headers. If `cut` is not null, also removes the log data after `cut`. The removed data may
- * include acknowledged entries and votes. It is kept in files named `….log.corrupt`.
+ * Restores damaged segment headers. If `cut` is not null, also removes the log data after it, which may include
+ * acknowledged entries and votes: see `loses` in the plan first. The removed data is kept in files named
+ * `….log.corrupt`.
+ * @example const { setAside } = await repairDirectory('./orders', (await planRepair('./orders')).cut);
+ * @throws BAD_OPTION, NOT_FORMATTED, LOCKED, READ_ONLY, IO_ERROR.
  */
-export const repairDirectory = (directory: string, cut: CutPlace | null): Promise<Repaired> =>
-  promising(() => afterLateWrites(() => addon.repair(directory, cut)));
+export function repairDirectory(directory: string, cut: CutPlace | null): Promise<Repaired> {
+  return promising(() => afterLateWrites(() => addon.repair(directory, cut)));
+}

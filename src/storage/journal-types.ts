@@ -1,6 +1,8 @@
 /** Options and results of the journal. Numbers are below 2^53. Cluster ids and storage uuids have 32 hex digits. */
+
 import type { DamagedRange, JournalIdentity } from '../addon/values.ts';
 import type { ScriptoriumError } from '../errors.ts';
+import { NUMBER, oneOf, type Rules } from '../options.ts';
 
 export type {
   DamagedRange,
@@ -37,48 +39,110 @@ export interface FormatOptions {
 
 /** Options for writing blocks to the disk and caching them in memory. One block holds one group commit. */
 export interface WriteOptions {
-  /** Maximum size of a group commit. A larger batch is committed alone. Default 1 MiB, from 64 KiB to 4 MiB. */
+  /**
+   * Maximum bytes of a group commit: 64 KiB to 4 MiB. A larger batch is committed alone.
+   * @defaultValue 1 MiB
+   */
   readonly maxBlockBytes?: number;
-  /** How blocks are made durable. `auto` (default) picks a working mode. A chosen mode that fails causes BAD_OPTION. */
+  /**
+   * How blocks are made durable. `auto` picks a mode that works. A chosen mode that fails causes BAD_OPTION.
+   * @defaultValue `auto`
+   */
   readonly writeMode?: 'auto' | 'io_uring' | 'dsync' | 'fdatasync';
-  /** Maximum number of group commits written at the same time. Used only with io_uring. Default 4, from 1 to 64. */
+  /**
+   * Maximum number of group commits that are written at the same time: 1 to 64. Used only with io_uring.
+   * @defaultValue 4 blocks
+   */
   readonly blocksInFlight?: number;
-  /** Maximum time that a block waits for more records, in microseconds. Default 0: no wait. At most 1 second. */
+  /**
+   * Maximum time that a block waits for more entries, in microseconds: up to 1 second.
+   * @defaultValue 0 µs
+   */
   readonly lingerMicros?: number;
-  /** Size in bytes at which a block stops waiting for more records. Default maxBlockBytes, from 1 byte to 4 MiB. */
+  /**
+   * Size in bytes at which a block stops waiting for more entries: 1 byte to 4 MiB.
+   * @defaultValue `maxBlockBytes`
+   */
   readonly lingerBytes?: number;
-  /** Bytes of recent blocks that stay in memory for fast reads. Default 8 MiB, up to 1 GiB. */
+  /**
+   * Bytes of recent blocks that stay in memory for fast reads: up to 1 GiB.
+   * @defaultValue 8 MiB
+   */
   readonly windowBytes?: number;
 }
 
-export interface JournalOptions extends WriteOptions {
+/** The addon checks the bounds of the numbers. */
+export const WRITE_RULES: Rules<WriteOptions> = {
+  maxBlockBytes: NUMBER,
+  writeMode: oneOf('auto', 'io_uring', 'dsync', 'fdatasync'),
+  blocksInFlight: NUMBER,
+  lingerMicros: NUMBER,
+  lingerBytes: NUMBER,
+  windowBytes: NUMBER,
+};
+
+/** Options of `DurableLog.open`. */
+export interface DurableLogOptions extends WriteOptions {
+  /** The directory of the log. Its parent must exist. */
   readonly directory: string;
-  /** Expected identity of the journal. Opening rejects with WRONG_IDENTITY if the journal has a different identity. */
-  readonly identity?: Partial<JournalIdentity>;
-  /** Bytes per new segment file: a multiple of 64 KiB from 16 MiB to 1 GiB. Default: the size of the newest segment. */
+  /**
+   * Create the log if the directory is absent or empty, instead of rejecting with NOT_FORMATTED.
+   * @defaultValue false
+   */
+  readonly create?: boolean;
+  /**
+   * Bytes of a new segment file: a multiple of 64 KiB from 16 MiB to 1 GiB.
+   * @defaultValue the size of the newest segment; 64 MiB in a new log
+   */
   readonly segmentBytes?: number;
-  /** Maximum number of old segment files to keep for reuse. Further old files are deleted. Default 2, from 0 to 64. */
+  /**
+   * Maximum number of old segment files that are kept for reuse: 0 to 64.
+   * @defaultValue 2 files
+   */
   readonly spareSegments?: number;
-  /** Maximum bytes that wait for the disk. Further appends throw OVERLOADED. Default 64 MiB, from 8 MiB to 1 GiB. */
+  /**
+   * Maximum bytes that wait for the disk: 4 to 512 MiB. Further appends reject with OVERLOADED.
+   * @defaultValue 64 MiB
+   */
   readonly maxPendingBytes?: number;
-  /** Allow file systems without direct I/O (O_DIRECT), such as tmpfs. If false (default), they cause NO_DIRECT_IO. */
+  /**
+   * Allow a file system without direct I/O (O_DIRECT), such as tmpfs, instead of rejecting with NO_DIRECT_IO.
+   * @defaultValue false
+   */
   readonly allowBuffered?: boolean;
-  /** Bytes per second that the background check for damage may read. Default 4 MiB, up to 1 GiB. 0: no check. */
+  /**
+   * Bytes per second that the background check for damage may read: up to 1 GiB, or 0 for no check.
+   * @defaultValue 4 MiB per second
+   */
   readonly scrubBytesPerSecond?: number;
-  /** Called when all records up to number `ticket` are durable. `micros`: duration of the newest disk write. */
-  readonly onDurable: (ticket: number, micros: number) => void;
-  /** Called once if the journal fails. After that, no further record becomes durable (R30). */
-  readonly onFailure: (error: ScriptoriumError) => void;
-  /** Called once for each damaged batch that a read or the background check finds. */
+  /**
+   * Called once for each damaged batch that a read or the background check finds.
+   * @defaultValue none
+   */
   readonly onDamage?: (range: DamagedRange) => void;
   /**
    * Called with an error when there is no room for another segment file, and with null when there is room again. The
    * error is NO_SPACE, or RESOURCE_EXHAUSTED if no file can be opened. Appends still work until the last segment is
    * almost full. On a copy-on-write file system, the error can also mean that there is no room for a block.
+   * @defaultValue none
    */
   readonly onSpace?: (shortage: ScriptoriumError | null) => void;
-  /** Called every 10 s while `open` waits (up to 2 minutes) for the kernel to finish the writes of a killed process. */
+  /**
+   * Called every 10 s while `open` waits (up to 2 minutes) for the kernel to finish the writes of a killed process.
+   * @defaultValue none
+   */
   readonly onWaiting?: (reason: string) => void;
+}
+
+export interface JournalOptions extends Omit<DurableLogOptions, 'create' | 'maxPendingBytes'> {
+  /** Expected identity of the journal. Opening rejects with WRONG_IDENTITY if the journal has a different identity. */
+  readonly identity?: Partial<JournalIdentity>;
+  /** Maximum bytes that wait for the disk. Further appends throw OVERLOADED. Default 64 MiB, from 8 MiB to 1 GiB. */
+  readonly maxPendingBytes?: number;
+  /** Called when all records up to number `ticket` are durable. `micros`: duration of the newest disk write. */
+  readonly onDurable: (ticket: number, micros: number) => void;
+  /** Called once if the journal fails. After that, no further record becomes durable (R30). */
+  readonly onFailure: (error: ScriptoriumError) => void;
   /** Called when appended records wait for disk space (NO_SPACE). The records become durable once there is space. */
   readonly onBlockedOnSpace?: (shortage: ScriptoriumError) => void;
 }

@@ -1,27 +1,62 @@
-/** One numbered log in a directory. Indexes start at 1 without gaps. Entries are visible only when they are durable. */
+/** Appends to one numbered log of a directory, and reads it. */
 import { types } from 'node:util';
 import { MAX_BATCH_BYTES, MAX_ENTRY_BYTES } from '../core/limits.ts';
 import { ScriptoriumError } from '../errors.ts';
+import { checkArgument, INDEX, integer, optionsCheck, SIGNAL } from '../options.ts';
 import { BATCH_HEADER_BYTES } from '../wire/batch/batch.ts';
 import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
 import type { Journal } from './journal.ts';
 import type { LogCountLimit } from './log-count-limit.ts';
-import { type LogEntry, type ReadOptions, readLog } from './log-reader.ts';
+import { type LogEntry, type ReadSource, readLog } from './log-reader.ts';
 import { type Appender, TERM, type TickCommit } from './tick-commit.ts';
 import { orAborted, WaitingReaders } from './waiting.ts';
 
+/** Options of `append` and `appendBatch`. */
 export interface AppendOptions {
   /**
-   * Appends only if the entry, or the first of a batch, gets this index. Otherwise rejects with INDEX_TAKEN. So of several
-   * callers that decide by what they have read, only the first one is heard.
+   * Appends only if the entry, or the first of a batch, gets this index. Otherwise rejects with INDEX_TAKEN and
+   * `nextIndex` in the error. So of several callers that decide by what they have read, only the first one succeeds.
+   * @defaultValue any index
    */
   readonly at?: number;
-  /** An abort ends the wait with the error ABORTED. The appended entry may still become durable. */
+  /**
+   * An abort ends the wait with the error ABORTED. The entry may still become durable.
+   * @defaultValue none
+   */
   readonly signal?: AbortSignal;
 }
 
+/** Options of `read`. */
+export interface ReadOptions {
+  /**
+   * Index of the first entry that is wanted.
+   * @defaultValue `firstIndex`
+   */
+  readonly from?: number;
+  /**
+   * Maximum number of entries.
+   * @defaultValue all
+   */
+  readonly limit?: number;
+}
+
+/** Options of `follow`. */
+export interface FollowOptions extends Pick<ReadOptions, 'from'> {
+  /**
+   * Ends the iteration, without an error.
+   * @defaultValue none
+   */
+  readonly signal?: AbortSignal;
+}
+
+const checkAppendOptions = optionsCheck<AppendOptions>({ at: INDEX, signal: SIGNAL });
+const checkReadOptions = optionsCheck<ReadOptions>({ from: INDEX, limit: integer(1) });
+const checkFollowOptions = optionsCheck<FollowOptions>({ from: INDEX, signal: SIGNAL });
+const LAST_DROPPED = integer(0);
+
+/** One numbered log of a `DurableLog`. Indexes start at 1 and have no gaps. An entry is visible once it is durable. */
 export class LogGroup {
-  readonly group: number;
+  readonly #group: number;
   readonly #journal: Journal;
   readonly #commit: TickCommit;
   readonly #logLimit: LogCountLimit;
@@ -31,9 +66,10 @@ export class LogGroup {
   #startIndex: number;
   #placed: boolean;
 
+  /** @internal */
   constructor(group: number, journal: Journal, commit: TickCommit, logLimit: LogCountLimit) {
     const { logStart, tail } = journal.group(group);
-    this.group = group;
+    this.#group = group;
     this.#journal = journal;
     this.#commit = commit;
     this.#logLimit = logLimit;
@@ -50,6 +86,7 @@ export class LogGroup {
     };
   }
 
+  /** Index of the oldest entry that was not dropped; if there is none, of the next one. */
   get firstIndex(): number {
     return this.#startIndex + 1;
   }
@@ -60,52 +97,79 @@ export class LogGroup {
   }
 
   /**
-   * Appends one entry of at most 1 MiB. Resolves with the index of the entry once it is durable. Copies the entry
-   * before returning. Rejects with TOO_LARGE, INDEX_TAKEN, OVERLOADED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, CLOSED
-   * or ABORTED.
-   * The `outcome` of the error tells whether the entry may still become durable.
+   * Appends one entry of at most 1 MiB, and resolves with its index once it is durable. Copies it before returning.
+   * @example const index = await log.append(Buffer.from('order 1'));
+   * @throws INDEX_TAKEN, TOO_LARGE, OVERLOADED, NO_SPACE, TOO_MANY_LOGS, JOURNAL_FAILED, DEADLINE_BEFORE_SEND, ABORTED,
+   * BAD_OPTION, CLOSED. The error's `outcome` says whether the entry may still become durable.
    */
-  append(entry: Uint8Array, options?: AppendOptions): Promise<number> {
-    const refusal = checkEntry(entry) ?? this.#checkOptions(options) ?? this.#takePlace();
-    if (refusal !== null) return Promise.reject(refusal);
-    return orAborted(this.#commit.append(this.#appender, entry), options?.signal);
+  append(bytes: Uint8Array, options?: AppendOptions): Promise<number> {
+    try {
+      if (Array.isArray(bytes)) throw new ScriptoriumError('BAD_OPTION', 'append takes one entry; use appendBatch');
+      checkEntry(bytes);
+      this.#checkConditions(options);
+      this.#takePlace();
+    } catch (refusal) {
+      return Promise.reject(refusal); // not an async function, which would cost every append a second promise
+    }
+    return orAborted(this.#commit.append(this.#appender, bytes), options?.signal);
   }
 
   /**
-   * Appends several entries, either all or none. Resolves with the index of the first entry. The entries must fit in a
-   * batch of 4 MiB, which also holds a 56-byte header and 4 bytes per entry.
+   * Appends several entries, all or none, and resolves with the index of the first one. They must fit in 4 MiB,
+   * together with a header of 56 bytes and 4 bytes for each.
+   * @example const first = await log.appendBatch([Buffer.from('created'), Buffer.from('paid')], { at: 1 });
+   * @throws BAD_OPTION for an empty array, and like `append`.
    */
   async appendBatch(entries: readonly Uint8Array[], options?: AppendOptions): Promise<number> {
-    const refusal = checkEntries(entries) ?? this.#checkOptions(options);
-    if (refusal !== null) throw refusal;
+    if (!Array.isArray(entries) || entries.length === 0)
+      throw new ScriptoriumError('BAD_OPTION', 'a batch must be an array of at least one entry');
+    for (const entry of entries) checkEntry(entry);
+    this.#checkConditions(options);
     let bytes = 0;
     for (const entry of entries) bytes += ENTRY_HEADER_BYTES + entry.length;
     if (bytes > MAX_BATCH_BYTES - BATCH_HEADER_BYTES) throw tooLarge('a batch', bytes, MAX_BATCH_BYTES);
-    const noPlace = this.#takePlace();
-    if (noPlace !== null) throw noPlace;
+    this.#takePlace();
     const last = await orAborted(this.#commit.appendBatch(this.#appender, entries, bytes), options?.signal);
     return last - entries.length + 1;
   }
 
-  /** Without `live`, ends at the entry that is last at the time of the call. Errors: RANGE_GONE, CORRUPT, ABORTED. */
+  /**
+   * Yields entries in order, up to the one that is last at the time of the call.
+   * @example for await (const { index, bytes } of log.read({ from: 2, limit: 10 })) console.log(index, bytes);
+   * @throws RANGE_GONE if `from` was dropped; CORRUPT, IO_ERROR, BAD_OPTION, CLOSED.
+   */
   read(options: ReadOptions = {}): AsyncGenerator<LogEntry, void, undefined> {
-    return readLog(
-      {
-        firstIndex: () => this.firstIndex,
-        lastIndex: () => this.#durableIndex,
-        refusal: () => this.#commit.refusal,
-        grown: (signal) => this.#readers.wait(signal),
-        readBatches: (fromIndex, maxBytes) => this.#journal.read(this.group, fromIndex, maxBytes),
-      },
-      options,
-    );
+    checkReadOptions(options);
+    const { from = this.firstIndex, limit = Number.POSITIVE_INFINITY } = options;
+    return readLog(this.#source(), from, Math.min(this.#durableIndex, from + limit - 1));
   }
 
-  /** Drops all entries up to `index`, which must be durable. Resolves when this is durable. Frees whole segment files. */
+  /**
+   * Yields entries in order and waits for new ones, until `signal` is aborted or the log is closed.
+   * @example for await (const { index, bytes } of log.follow({ from: 2, signal })) console.log(index, bytes);
+   * @throws RANGE_GONE if the next entry was dropped; CORRUPT, IO_ERROR, JOURNAL_FAILED, BAD_OPTION.
+   */
+  follow(options: FollowOptions = {}): AsyncGenerator<LogEntry, void, undefined> {
+    checkFollowOptions(options);
+    return readLog(this.#source(), options.from ?? this.firstIndex, null, options.signal);
+  }
+
+  #source(): ReadSource {
+    return {
+      lastIndex: () => this.#durableIndex,
+      refusal: () => this.#commit.refusal,
+      grown: (signal) => this.#readers.wait(signal),
+      readBatches: (fromIndex, maxBytes) => this.#journal.read(this.#group, fromIndex, maxBytes),
+    };
+  }
+
+  /**
+   * Drops the entries up to and including `index`, and resolves when that is durable. Frees whole segment files.
+   * @example await log.truncatePrefix(100); // firstIndex is now 101
+   * @throws BEYOND_TAIL if `index` is above `lastIndex`; NO_SPACE, JOURNAL_FAILED, BAD_OPTION, CLOSED.
+   */
   async truncatePrefix(index: number): Promise<void> {
-    if (!Number.isSafeInteger(index) || index < 0) {
-      throw new ScriptoriumError('BAD_OPTION', `truncatePrefix: ${index} is not an index`);
-    }
+    checkArgument('index', index, LAST_DROPPED);
     if (index > this.#durableIndex) {
       throw new ScriptoriumError('BEYOND_TAIL', `index ${index} is beyond the last durable one, ${this.#durableIndex}`);
     }
@@ -113,25 +177,33 @@ export class LogGroup {
     if (index <= this.#startIndex) return;
     // Pass earlier appends to the journal before the truncation, to keep the order of the calls.
     this.#commit.submit();
-    const ticket = this.#journal.truncatePrefix(this.group, index, TERM);
+    const ticket = this.#journal.truncatePrefix(this.#group, index, TERM);
     this.#startIndex = index;
     await this.#commit.whenDurable(ticket);
   }
 
-  #checkOptions({ at, signal }: AppendOptions = {}): ScriptoriumError | null {
+  #checkConditions(options: AppendOptions | undefined): void {
+    if (options === undefined) return;
+    checkAppendOptions(options);
     const { nextIndex } = this.#appender;
-    if (at === undefined || at === nextIndex) return checkSignal(signal);
-    return new ScriptoriumError('INDEX_TAKEN', `the next entry gets index ${nextIndex}, not ${at}`, { nextIndex });
+    const { at = nextIndex, signal } = options;
+    if (at !== nextIndex)
+      throw new ScriptoriumError('INDEX_TAKEN', `the next entry gets index ${nextIndex}, not ${at}`, { nextIndex });
+    if (signal?.aborted === true)
+      throw new ScriptoriumError('DEADLINE_BEFORE_SEND', 'the call was aborted before anything was appended');
   }
 
-  #takePlace(): ScriptoriumError | null {
-    if (this.#placed) return null;
-    const refusal = this.#logLimit.take(this.group);
-    this.#placed = refusal === null;
-    return refusal;
+  #takePlace(): void {
+    if (this.#placed) return;
+    const refusal = this.#logLimit.take(this.#group);
+    if (refusal !== null) throw refusal;
+    this.#placed = true;
   }
 
-  /** Call this when the journal has failed or was closed, to wake the waiting readers. */
+  /**
+   * Call this when the journal has failed or was closed, to wake the waiting readers.
+   * @internal
+   */
   wakeReaders(): void {
     this.#readers.wake();
   }
@@ -140,23 +212,7 @@ export class LogGroup {
 const tooLarge = (what: string, bytes: number, limit: number): ScriptoriumError =>
   new ScriptoriumError('TOO_LARGE', `${what} of ${bytes} bytes; the limit is ${limit}`);
 
-function checkEntry(entry: unknown): ScriptoriumError | null {
-  if (!types.isUint8Array(entry)) return new ScriptoriumError('BAD_OPTION', 'an entry must be a Uint8Array');
-  return entry.length > MAX_ENTRY_BYTES ? tooLarge('an entry', entry.length, MAX_ENTRY_BYTES) : null;
+function checkEntry(entry: unknown): void {
+  if (!types.isUint8Array(entry)) throw new ScriptoriumError('BAD_OPTION', 'an entry must be a Uint8Array');
+  if (entry.length > MAX_ENTRY_BYTES) throw tooLarge('an entry', entry.length, MAX_ENTRY_BYTES);
 }
-
-function checkEntries(entries: readonly unknown[]): ScriptoriumError | null {
-  if (!Array.isArray(entries) || entries.length === 0) {
-    return new ScriptoriumError('BAD_OPTION', 'a batch must be an array of at least one entry');
-  }
-  for (const entry of entries) {
-    const refusal = checkEntry(entry);
-    if (refusal !== null) return refusal;
-  }
-  return null;
-}
-
-const checkSignal = (signal: AbortSignal | undefined): ScriptoriumError | null =>
-  signal?.aborted === true
-    ? new ScriptoriumError('DEADLINE_BEFORE_SEND', 'the call was aborted before anything was appended')
-    : null;

@@ -1,25 +1,15 @@
 /** Reads durable entries in chunks, which grow: one entry is read quickly, and so is a whole log. */
-import { ScriptoriumError } from '../errors.ts';
+import type { ScriptoriumError } from '../errors.ts';
 import { BatchCursor } from '../wire/batch/batch-cursor.ts';
-import { throwIfAborted } from './waiting.ts';
 
+/** What `read` and `follow` yield. */
 export interface LogEntry {
   readonly index: number;
   /** Bytes of the entry, as a view of a larger buffer. Copy the bytes if the rest of the buffer should be freed. */
   readonly bytes: Uint8Array;
 }
 
-export interface ReadOptions {
-  /** Index of the first entry to read. Default: the oldest entry in the log. */
-  readonly from?: number;
-  /** If true, the read waits for new entries until the log is closed. Default false. */
-  readonly live?: boolean;
-  /** Aborting this signal ends the read with the error ABORTED. */
-  readonly signal?: AbortSignal;
-}
-
 export interface ReadSource {
-  firstIndex(): number;
   lastIndex(): number;
   /** The error with which the log refuses appends; null while the log accepts appends. */
   refusal(): ScriptoriumError | null;
@@ -30,23 +20,16 @@ export interface ReadSource {
 const FIRST_CHUNK_BYTES = 64 * 1024;
 const MAX_CHUNK_BYTES = 1024 * 1024;
 
-export function readLog(source: ReadSource, options: ReadOptions): AsyncGenerator<LogEntry, void, undefined> {
-  const { from = source.firstIndex(), live = false, signal } = options;
-  if (!Number.isSafeInteger(from) || from < 1)
-    throw new ScriptoriumError('BAD_OPTION', `from: ${from} is not an index`);
-  return generate(source, from, live ? null : source.lastIndex(), signal);
-}
-
-async function* generate(
+/** Yields the entries `from` to `last`. If `last` is null, waits for more until an abort, or until the log is closed. */
+export async function* readLog(
   source: ReadSource,
   from: number,
   last: number | null,
-  signal: AbortSignal | undefined,
+  signal?: AbortSignal,
 ): AsyncGenerator<LogEntry, void, undefined> {
   let next = from;
   let chunkBytes = FIRST_CHUNK_BYTES;
-  while (last === null || next <= last) {
-    throwIfAborted(signal);
+  while ((last === null || next <= last) && !signal?.aborted) {
     const refusal = source.refusal();
     if (last === null && refusal?.code === 'CLOSED') return;
     if (next > source.lastIndex()) {
@@ -58,8 +41,7 @@ async function* generate(
     chunkBytes = Math.min(chunkBytes * 2, MAX_CHUNK_BYTES);
     for (let bytes = cursor.next(); bytes !== null; bytes = cursor.next()) {
       if (cursor.index < next) continue;
-      if (last !== null && cursor.index > last) return;
-      throwIfAborted(signal);
+      if ((last !== null && cursor.index > last) || signal?.aborted) return;
       yield { index: cursor.index, bytes };
       next = cursor.index + 1;
     }

@@ -23,15 +23,6 @@ export class WaitingReaders {
   }
 }
 
-/** Throws ABORTED if `signal` is aborted. Use this only for reads, because an aborted append may still be executed. */
-export function throwIfAborted(signal: AbortSignal | undefined): void {
-  if (signal?.aborted !== true) return;
-  throw new ScriptoriumError('ABORTED', 'the caller stopped waiting', {
-    cause: signal.reason,
-    outcome: 'not-executed',
-  });
-}
-
 export function orAborted<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
   if (signal === undefined) return promise;
   return new Promise((resolve, reject) => {

@@ -1,7 +1,5 @@
-/**
- * A worker that applications can call directly. If it does not lead, it forwards proposals to the leader. When the
- * state machine's thread dies, the worker rebuilds the state from the log in a new thread and keeps its address.
- */
+/** Supervises the incarnations of a worker, and takes the calls of the program that embeds it. */
+
 import { basename } from 'node:path';
 import { systemClock } from '../base/clock.ts';
 import { type Logger, silentLogger } from '../base/log.ts';
@@ -9,18 +7,18 @@ import { LoggedClock } from '../base/logged-clock.ts';
 import { Backoff, type Call, Calls } from '../client/calls.ts';
 import { checkQuery } from '../client/commands.ts';
 import type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from '../client/log-service.ts';
-import { checkClusterId, checkContacts, checkWorkerId } from '../client/names.ts';
 import { Proposer } from '../client/proposer.ts';
-import { scribeKey } from '../core/messages.ts';
-import { membersOf } from '../core/quorum.ts';
 import { workerTiming } from '../core/timing.ts';
 import type { Index } from '../core/types.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
-import { selectTransport, type TransportChoice } from '../links/transport/select.ts';
+import { selectTransport } from '../links/transport/select.ts';
 import type { Transport } from '../links/transport/transport.ts';
 import { CrashHistory } from '../machine/crash-history.ts';
 import { addressOf } from '../net/address.ts';
-import { type Access, type OpenedSecurity, openSecurity, type TlsOption } from '../net/security.ts';
+import type { Access, OpenedSecurity } from '../net/security.ts';
+import { checkArgument } from '../options.ts';
+import { ADDRESSES } from '../rpc/option-rules.ts';
+import { openServerSecurity } from '../rpc/server-options.ts';
 import { hostStatus } from '../status/process-status.ts';
 import type { WorkerStatus } from '../status/status.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
@@ -30,7 +28,14 @@ import { unavailableView } from './health/cluster-view.ts';
 import { CodeWatch } from './health/code-watch.ts';
 import { WorkerMetrics } from './health/metrics.ts';
 import { Readiness } from './health/readiness.ts';
-import { onlyByEngine, WorkerIncarnation, type WorkerSettings } from './incarnation.ts';
+import { onlyByEngine, WorkerIncarnation } from './incarnation.ts';
+import {
+  checkBatchLimits,
+  checkWorkerOptions,
+  DEFAULT_SNAPSHOT_LOG_BYTES,
+  type WorkerNodeOptions,
+  type WorkerSettings,
+} from './options.ts';
 import { type BatchLimits, proposalLimits } from './proposals/batch-limits.ts';
 import { ForwardingClients } from './proposals/forwarding-clients.ts';
 import { OwnProposal } from './proposals/own-proposal.ts';
@@ -39,33 +44,23 @@ import { decideRestart } from './restart-policy.ts';
 import { SnapshotKeeper } from './snapshots/scheduler.ts';
 import { type SnapshotRequest, takeEngineSnapshot, takeSnapshot, trySwap } from './snapshots/take-snapshot.ts';
 
-export interface WorkerNodeOptions extends WorkerSettings {
-  /** WebSocket library. Default `auto`: uWebSockets.js if it can be loaded, otherwise ws. */
-  readonly transport?: TransportChoice;
-  /** Receives the log messages. Default: none are written. */
-  readonly log?: Logger;
-  /**
-   * Certificates: a directory with `tls.key`, `tls.crt` and `ca.crt`. Without them, only this machine can connect, unless
-   * a `Security` allows others too.
-   */
-  readonly tls?: TlsOption | undefined;
-}
-
 const RESTART_PAUSE_MILLIS = 50;
-const DEFAULT_SNAPSHOT_LOG_BYTES = 256 * 1024 * 1024;
-const MIN_SNAPSHOT_LOG_BYTES = 1024 * 1024;
 
+/**
+ * A worker in this process: it runs the state machine, and may lead. If it does not lead, it forwards proposals to the
+ * leader. When the state machine's thread dies, it rebuilds the state from the log in a new thread.
+ */
 export class WorkerNode implements LogService {
   /** `host:port` at which others reach this worker. */
   readonly address: string;
-  /** Resolves with the cause when the state machine cannot be kept alive. */
+  /** Resolves with the cause when the state machine cannot be kept alive. End the process then. */
   readonly failed: Promise<unknown>;
-  readonly #options: WorkerNodeOptions;
+  readonly #options: WorkerSettings;
   readonly #access: Required<Access>;
   readonly #releaseSecurity: () => void;
   readonly #transport: Transport;
   readonly #log: Logger;
-  /** All lives of this worker share this object, so a change takes effect at once. */
+  /** All incarnations of this worker share this object, so a change takes effect at once. */
   readonly #proposals: ProposalLimits;
   readonly #calls = new Calls();
   readonly #proposer = new Proposer(this.#calls, (call, commands, bytes) => {
@@ -80,8 +75,12 @@ export class WorkerNode implements LogService {
   readonly #readiness: Readiness;
   readonly #crashes = new CrashHistory();
   readonly #poison = new PoisonEntries();
+  /** @internal */
   readonly metrics = new WorkerMetrics(systemClock);
-  /** The clock for the timestamps of log entries. It never goes back. */
+  /**
+   * The clock for the timestamps of log entries. It never goes back.
+   * @internal
+   */
   readonly loggedClock: LoggedClock;
   /** Promise of the latest restart after a crash of the state machine. Null if the worker has never restarted. */
   #restart: Promise<void> | null = null;
@@ -95,14 +94,14 @@ export class WorkerNode implements LogService {
   #keeper: SnapshotKeeper | null = null;
   #codeWatch: CodeWatch | null = null;
 
-  private constructor(options: WorkerNodeOptions, transport: Transport, { security, release }: OpenedSecurity) {
+  private constructor(options: WorkerSettings, transport: Transport, { security, release }: OpenedSecurity) {
     this.#options = options;
     this.#access = { clusterId: options.clusterId, security };
     this.#releaseSecurity = release;
     this.#contacts = options.scribes;
     this.#transport = transport;
     this.#proposals = proposalLimits(options);
-    this.#log = options.log ?? silentLogger;
+    this.#log = options.logger ?? silentLogger;
     this.loggedClock = new LoggedClock(systemClock, this.#log);
     this.#forwarding = new ForwardingClients(this.#access);
     this.#readiness = new Readiness(() => {
@@ -115,21 +114,20 @@ export class WorkerNode implements LogService {
     });
   }
 
-  /** Starts a worker without waiting for scribes. Rejects with PORT_IN_USE, BAD_OPTION or STATE_MACHINE_FAILED. */
-  static async start(options: WorkerNodeOptions): Promise<WorkerNode> {
-    checkWorkerId(options.workerId);
-    checkClusterId(options.clusterId);
-    checkContacts('scribes', options.scribes);
-    if (options.port === 0)
-      throw new ScriptoriumError('BAD_OPTION', 'port: must be fixed, since others find the worker by it');
-    const { snapshotLogBytes = DEFAULT_SNAPSHOT_LOG_BYTES } = options;
-    if (snapshotLogBytes !== 0 && !(snapshotLogBytes >= MIN_SNAPSHOT_LOG_BYTES))
-      throw new ScriptoriumError(
-        'BAD_OPTION',
-        `snapshotLogBytes is ${snapshotLogBytes}; 0 or 1 MiB and more is allowed`,
-      );
-    workerTiming(options); // throw for bad timing options at startup, not only later, when Raft starts and uses them
-    const opened = await openSecurity(options.tls, options.log);
+  /**
+   * Loads the state machine and listens. It does not wait for scribes: `ready` does.
+   * @example
+   *   const machine = { module: new URL('./machine.js', import.meta.url) };
+   *   const [clusterId, scribes] = [cluster.clusterId, cluster.scribes.map(({ address }) => address)];
+   *   await WorkerNode.start({ workerId: 'w1', clusterId, scribes, host: '127.0.0.1', port: 7120, machine });
+   * @throws BAD_OPTION, BAD_CERTIFICATE, PORT_IN_USE; STATE_MACHINE_FAILED if the module cannot be loaded.
+   */
+  static start(options: WorkerNodeOptions): Promise<WorkerNode>;
+  /** @internal */
+  static start(options: WorkerSettings): Promise<WorkerNode>;
+  static async start(options: WorkerSettings): Promise<WorkerNode> {
+    checkWorkerOptions(options);
+    const opened = await openServerSecurity(options);
     try {
       const transport = await selectTransport(options.transport ?? 'auto', opened.security);
       const node = new WorkerNode(options, transport, opened);
@@ -154,8 +152,9 @@ export class WorkerNode implements LogService {
   }
 
   /**
-   * Resolves when this caller has a session, which the first call opens through a quorum. At the deadline, rejects with
-   * NO_QUORUM if too few scribes could be reached, else with DEADLINE_BEFORE_SEND.
+   * Resolves when a quorum has answered and opened this caller's session. Once there is one, it resolves at once.
+   * @example await worker.ready({ deadlineMillis: 30_000 });
+   * @throws NO_QUORUM or DEADLINE_BEFORE_SEND at the deadline; BAD_OPTION, CLOSED.
    */
   async ready(options?: CallOptions): Promise<void> {
     this.#checkRunning();
@@ -169,9 +168,11 @@ export class WorkerNode implements LogService {
   }
 
   /**
-   * Takes a snapshot of the state machine and stores it on the scribes, which then drop the log entries that it covers. It
-   * is taken from a second copy of the state machine, so calls do not wait. Resolves when at least one scribe has stored
-   * it. Rejects with SNAPSHOT_REFUSED if the state machine has no `snapshot`, with UNREACHABLE, or with a scribe's error.
+   * Takes a snapshot of the state machine and stores it on the scribes, which then drop the log entries that it covers.
+   * It is taken from a second copy of the state machine, so calls do not wait. Resolves when at least one scribe has
+   * it.
+   * @example const { id, bytes } = await worker.takeSnapshot();
+   * @throws SNAPSHOT_REFUSED if the state machine has no `snapshot`; UNREACHABLE, CLOSED, or a scribe's error.
    */
   takeSnapshot(): Promise<Snapshot> {
     this.#checkRunning();
@@ -264,20 +265,33 @@ export class WorkerNode implements LogService {
     );
   }
 
-  /** Returns the reason why this worker cannot serve now, such as a missing leader or quorum; null if it can. */
+  /**
+   * Why this worker cannot serve now, such as a missing leader or quorum; null if it can. For a readiness probe.
+   * @example const httpStatus = worker.whyNotReady() === null ? 200 : 503;
+   * @throws Never.
+   */
   whyNotReady(): string | null {
     return this.#readiness.whyNot();
   }
 
-  /** Sets new `host:port` addresses at which to look for scribes, if all scribes have moved. May throw BAD_OPTION. */
+  /**
+   * Sets new `host:port` addresses at which to look for scribes, if all scribes have moved.
+   * @example worker.setScribeAddresses(['10.0.0.1:7101', '10.0.0.2:7101']);
+   * @throws BAD_OPTION.
+   */
   setScribeAddresses(scribes: readonly string[]): void {
-    checkContacts('scribes', scribes);
+    checkArgument('scribes', scribes, ADDRESSES);
     this.#contacts = scribes;
     this.#current?.setScribeAddresses(scribes);
   }
 
-  /** Changes the limits of batches while the worker runs. A limit that is left out gets its default. May throw BAD_OPTION. */
+  /**
+   * Changes the limits of batches while the worker runs. A limit that is left out gets its default.
+   * @example worker.limitBatches({ maxBatchesInFlight: 8 });
+   * @throws BAD_OPTION.
+   */
   limitBatches(limits: BatchLimits): void {
+    checkBatchLimits(limits);
     Object.assign(this.#proposals, proposalLimits(limits));
   }
 
@@ -288,6 +302,11 @@ export class WorkerNode implements LogService {
           new ScriptoriumError('UNREACHABLE', `no scribe answers at ${this.#contacts.join(', ')}`));
   }
 
+  /**
+   * What `scriptorium status --json` shows of this worker.
+   * @example const { role, appliedIndex } = worker.status();
+   * @throws Never.
+   */
   status(): WorkerStatus {
     const driver = this.#current?.driver ?? null;
     const leader = driver?.clusterView.leader ?? null;
@@ -326,20 +345,17 @@ export class WorkerNode implements LogService {
       links: this.#current?.links.status() ?? null,
       batchesInFlight: driver?.batchesInFlight ?? 0,
       maxBatchesInFlight: this.#proposals.maxBatchesInFlight,
-      scribes: (core?.role === 'leader' ? membersOf(core.configuration.configuration) : []).map(
-        ({ scribeId, storageUuid }) => ({
-          scribeId,
-          durableIndex: core?.durableOn(storageUuid) ?? 0,
-          isFenced: core?.isFenced(storageUuid) === true,
-          delaysMicros: this.metrics.delays.mediansOf(scribeKey(storageUuid)),
-        }),
-      ),
+      scribes: core?.role === 'leader' ? this.metrics.followingScribes(core) : [],
       history: this.metrics.history.status(),
       host: hostStatus(this.#access.security),
     };
   }
 
-  /** Hands over leadership and stops. Later calls are refused with CLOSED. The port is free when this resolves. */
+  /**
+   * Transfers leadership and stops. Later calls are refused with CLOSED. The port is free when this resolves.
+   * @example await worker.stop();
+   * @throws Never.
+   */
   stop(): Promise<void> {
     this.#stopping ??= this.#stop();
     return this.#stopping;

@@ -31,7 +31,7 @@ const passOn = (client: Client, name: string): Promise<Proposed> =>
 describe('a client', () => {
   test('C06: a command given up before there was a connection is not executed, and not sent when there is one', async () => {
     await using worker = await ScriptedWorker.start();
-    await using client = await Client.connect({ workers: [worker.address], transport: 'ws' });
+    await using client = await Client.connect({ workers: [worker.address] });
     const controller = new AbortController();
     const first = client.propose(bytes('first'), { signal: controller.signal });
     const second = client.propose(bytes('second'));
@@ -48,7 +48,7 @@ describe('a client', () => {
 
   test('N05: results that are not those of the proposal leave its outcome unknown', async () => {
     await using worker = await ScriptedWorker.start();
-    await using client = await Client.connect({ workers: [worker.address], transport: 'ws' });
+    await using client = await Client.connect({ workers: [worker.address] });
     const proposed = client.propose(bytes('command'));
     worker.welcomeAll();
     const { request, answer } = await worker.request();
@@ -58,7 +58,7 @@ describe('a client', () => {
 
   test('C01: a command whose answer was lost is sent again with the same number, and has the index of its first answer', async () => {
     await using worker = await ScriptedWorker.start();
-    await using client = await Client.connect({ workers: [worker.address], transport: 'ws' });
+    await using client = await Client.connect({ workers: [worker.address] });
     worker.welcomeAll();
     const proposed = client.propose(bytes('command'));
     const lost = await worker.request();
@@ -74,7 +74,7 @@ describe('a client', () => {
   test('C12: a command whose answer was lost is never called not executed, whatever refuses it later', async () => {
     for (const code of ['BAD_OPTION', 'HALTED', 'NO_LEADER'] as const) {
       await using worker = await ScriptedWorker.start();
-      await using client = await Client.connect({ workers: [worker.address], transport: 'ws' });
+      await using client = await Client.connect({ workers: [worker.address] });
       worker.welcomeAll();
       const proposed = client.propose(bytes('command'), { deadlineMillis: 300 });
       await worker.request();
@@ -92,7 +92,7 @@ describe('a client', () => {
 
   test('a client is ready when its session is open, and later at once', async () => {
     await using worker = await ScriptedWorker.start();
-    await using client = await Client.connect({ workers: [worker.address], transport: 'ws' });
+    await using client = await Client.connect({ workers: [worker.address] });
     await assert.rejects(client.ready({ deadlineMillis: 50 }), { code: 'DEADLINE_BEFORE_SEND' });
     worker.welcomeAll();
     await client.ready();
@@ -101,7 +101,7 @@ describe('a client', () => {
 
   test('C03: a session that the workers have forgotten is not used again', async () => {
     await using worker = await ScriptedWorker.start();
-    await using client = await Client.connect({ workers: [worker.address], transport: 'ws' });
+    await using client = await Client.connect({ workers: [worker.address] });
     worker.welcomeAll();
     const forgotten = client.propose(bytes('one'));
     const first = await worker.request();
@@ -127,18 +127,18 @@ describe('a client', () => {
   });
 
   test('C11: a deadline that is no time is refused with what may be given, and one that has passed as passed', async () => {
-    await using client = await Client.connect({ workers: ['127.0.0.1:1'], transport: 'ws' });
+    await using client = await Client.connect({ workers: ['127.0.0.1:1'] });
     const proposed = (deadlineMillis: unknown): Promise<unknown> =>
       client.propose(bytes('command'), { deadlineMillis: deadlineMillis as number });
     for (const bad of [Number.NaN, '5', -1, null, Number.POSITIVE_INFINITY, 600_001]) {
-      const refused = { code: 'BAD_OPTION', outcome: 'not-executed', message: /^deadlineMillis .*1 to 600000$/ };
+      const refused = { code: 'BAD_OPTION', outcome: 'not-executed', message: /^deadlineMillis: .*1 to 600000$/ };
       await assert.rejects(proposed(bad), refused, String(bad));
     }
     await assert.rejects(proposed(0), { code: 'DEADLINE_BEFORE_SEND', outcome: 'not-executed' });
   });
 
   test('C04: what is no bytes is refused, and not written down as something else', async () => {
-    await using client = await Client.connect({ workers: ['127.0.0.1:1'], transport: 'ws' });
+    await using client = await Client.connect({ workers: ['127.0.0.1:1'] });
     const none: unknown[] = ['text', [1, 2], new DataView(new ArrayBuffer(1)), 5, null, undefined];
     for (const bad of none as Uint8Array[]) {
       const refused = { code: 'BAD_OPTION', outcome: 'not-executed', message: /is a Uint8Array/ };
@@ -152,14 +152,14 @@ describe('a client', () => {
 
   test('C04: a query beyond its bound is refused before it could break the link', async () => {
     await using worker = await ScriptedWorker.start();
-    await using client = await Client.connect({ workers: [worker.address], transport: 'ws' });
+    await using client = await Client.connect({ workers: [worker.address] });
     const tooLarge = client.read(new Uint8Array(MAX_QUERY_BYTES + 1));
     await assert.rejects(tooLarge, { code: 'TOO_LARGE', outcome: 'not-executed' });
   });
 
   test('M06: a query that a state machine may have died of is not asked again', async () => {
     await using worker = await ScriptedWorker.start();
-    await using client = await Client.connect({ workers: [worker.address], transport: 'ws' });
+    await using client = await Client.connect({ workers: [worker.address] });
     const read = client.read(bytes('query'));
     worker.welcomeAll();
     const { request, answer } = await worker.request();
@@ -169,7 +169,7 @@ describe('a client', () => {
 
   test('C04: calls of one turn that are too large for one batch together travel apart', async () => {
     await using worker = await ScriptedWorker.start();
-    await using client = await Client.connect({ workers: [worker.address], transport: 'ws' });
+    await using client = await Client.connect({ workers: [worker.address] });
     const large = Array.from({ length: 4 }, () => new Uint8Array(1024 * 1024 - 64));
     const calls = [client.propose(bytes('small')), client.proposeBatch(large)];
     worker.welcomeAll();
@@ -183,7 +183,7 @@ describe('a client', () => {
 
   test('C08: more than fits the outbox at once waits for room, and costs no link', async () => {
     await using worker = await ScriptedWorker.start();
-    await using client = await Client.connect({ workers: [worker.address], transport: 'ws' });
+    await using client = await Client.connect({ workers: [worker.address] });
     const large = new Uint8Array(1024 * 1024);
     const calls = Array.from({ length: 80 }, () => client.propose(large, { deadlineMillis: 60_000 }));
     const all = Promise.all(calls);
@@ -201,7 +201,7 @@ describe('a client', () => {
   test('C09: a leader that answers late is gone to when it does, and others are asked meanwhile', async () => {
     await using other = await ScriptedWorker.start();
     await using leader = await ScriptedWorker.start();
-    await using client = await Client.connect({ workers: [other.address], transport: 'ws' });
+    await using client = await Client.connect({ workers: [other.address] });
     const proposed = client.propose(bytes('command'), { deadlineMillis: 60_000 });
     other.welcomeAll();
     const refuse = async (): Promise<void> => {
@@ -226,7 +226,7 @@ describe('a client', () => {
     const { address } = leader;
     await leader[Symbol.asyncDispose]();
     await using other = await ScriptedWorker.start();
-    await using client = await Client.connect({ workers: [other.address], transport: 'ws' });
+    await using client = await Client.connect({ workers: [other.address] });
     const proposed = client.propose(bytes('command'), { deadlineMillis: 1_000 });
     let asked = 0;
     const refuse = async (): Promise<void> => {
@@ -247,7 +247,7 @@ describe('a client', () => {
 
   test('N13: of what was passed on to a leader that is not asked any more, what has left is answered yet, and nothing else leaves', async () => {
     await using worker = await ScriptedWorker.start();
-    await using client = await Client.connect({ workers: [worker.address], transport: 'ws' });
+    await using client = await Client.connect({ workers: [worker.address] });
     const sent = passOn(client, 'sent');
     (await worker.greeting())();
     const { request, answer } = await worker.request();
@@ -258,7 +258,7 @@ describe('a client', () => {
     assert.equal((await sent).firstIndex, 5);
     await worker.parting();
 
-    await using other = await Client.connect({ workers: [worker.address], transport: 'ws' });
+    await using other = await Client.connect({ workers: [worker.address] });
     const dialling = passOn(other, 'dialling');
     const welcome = await worker.greeting();
     other.closeWhenIdle();
@@ -270,7 +270,7 @@ describe('a client', () => {
   test('N13: what has left is answered yet, also by a leader that has named the next one to somebody else', async () => {
     await using worker = await ScriptedWorker.start();
     await using next = await ScriptedWorker.start();
-    await using client = await Client.connect({ workers: [worker.address], transport: 'ws' });
+    await using client = await Client.connect({ workers: [worker.address] });
     const sent = passOn(client, 'sent');
     (await worker.greeting())();
     const first = await worker.request();
@@ -286,7 +286,7 @@ describe('a client', () => {
 
   test('C06: what is under way when a client is closed is unknown if it has left, and else not executed', async () => {
     await using worker = await ScriptedWorker.start();
-    const client = await Client.connect({ workers: [worker.address], transport: 'ws' });
+    const client = await Client.connect({ workers: [worker.address] });
     const sent = client.propose(bytes('sent'));
     (await worker.greeting())();
     await worker.request();
@@ -300,7 +300,7 @@ describe('a client', () => {
   test('R31: a worker whose log stops is not asked again where it names a leader', async () => {
     await using halted = await ScriptedWorker.start();
     await using leader = await ScriptedWorker.start();
-    await using client = await Client.connect({ workers: [halted.address], transport: 'ws' });
+    await using client = await Client.connect({ workers: [halted.address] });
     const proposed = client.propose(bytes('command'));
     (await halted.greeting())();
     const refused = await halted.request();
@@ -326,7 +326,7 @@ describe('a client', () => {
 
   test('P27: what is no change of the members is refused before it is sent', async () => {
     await using worker = await ScriptedWorker.start();
-    await using client = await Client.connect({ workers: [worker.address], transport: 'ws' });
+    await using client = await Client.connect({ workers: [worker.address] });
     const member = { scribeId: 'd', storageUuid: 'd', address: '127.0.0.1:1' };
     const noChanges: readonly unknown[] = [null, {}, { kind: 'bogus' }, { kind: 'add' }, { kind: 'add', member }];
     for (const change of noChanges)
@@ -339,7 +339,7 @@ describe('a client', () => {
 
   test('P27: a change of the members says what became of it, and is never sent again once it left', async () => {
     await using worker = await ScriptedWorker.start();
-    await using client = await Client.connect({ workers: [worker.address], transport: 'ws' });
+    await using client = await Client.connect({ workers: [worker.address] });
     const change = { kind: 'remove', scribeId: 'c' } as const;
     const answerNext = async (answer: Partial<Failure> | 'done') => {
       const { request, answer: reply } = await worker.request();

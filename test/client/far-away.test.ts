@@ -84,7 +84,7 @@ describe('a client', () => {
   test('refuses a silence that is no time', async () => {
     for (const responseTimeoutMillis of [0, 99, 60_001, Number.NaN, '400'] as number[]) {
       const options: ClientOptions = { workers: ['127.0.0.1:1'], responseTimeoutMillis };
-      await assert.rejects(Client.connect(options), { code: 'BAD_OPTION', message: /^responseTimeoutMillis / });
+      await assert.rejects(Client.connect(options), { code: 'BAD_OPTION', message: /^responseTimeoutMillis: / });
     }
   });
 });

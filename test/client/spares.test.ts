@@ -35,7 +35,7 @@ async function sendAround(client: Client, from: ScriptedWorker, to: ScriptedWork
 /** A client that asks `first`, and has been at each of the others. */
 async function linked(first: ScriptedWorker, ...others: ScriptedWorker[]): Promise<Client> {
   const workers = [first, ...others];
-  const client = await Client.connect({ workers: workers.map(({ address }) => address), transport: 'ws' });
+  const client = await Client.connect({ workers: workers.map(({ address }) => address) });
   const asked = client.status();
   first.welcomeAll(); // nobody else answers before
   await answerStatus(first);

@@ -22,7 +22,7 @@ test('C01: one of several writers wins each index, and readers see what it wrote
       const mine = new NamedLogs(own, { deadlineMillis }).log('order-17');
       for (let next = 1; next <= RECORDS; ) {
         try {
-          const index = await mine.append([Buffer.from(text)], { at: next });
+          const index = await mine.append(Buffer.from(text), { at: next });
           assert.equal(written[index], undefined, 'two writers won an index');
           written[index] = text;
           next = index + 1;

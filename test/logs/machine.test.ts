@@ -21,8 +21,8 @@ interface Expected {
 const nextOf = ({ firstIndex, records }: Expected): number => firstIndex + records.length;
 
 async function assertHas(log: NamedLog, expected: Expected, since: number): Promise<void> {
-  const { firstIndex, nextIndex, fence } = await log.status();
-  assert.deepEqual([firstIndex, nextIndex, fence], [expected.firstIndex, nextOf(expected), expected.fence]);
+  const { firstIndex, lastIndex, fence } = await log.status();
+  assert.deepEqual([firstIndex, lastIndex + 1, fence], [expected.firstIndex, nextOf(expected), expected.fence]);
   const all = expected.records.map((record, position) => ({ index: firstIndex + position, ...record }));
   const found = [];
   for await (const { index, timestampMillis, bytes } of log.read({ since })) {
@@ -34,7 +34,17 @@ async function assertHas(log: NamedLog, expected: Expected, since: number): Prom
 }
 
 const step = fc.record({
-  kind: fc.constantFrom('append', 'append', 'append', 'acquire', 'trim', 'delete', 'setCursor', 'restart', 'wait'),
+  kind: fc.constantFrom(
+    'append',
+    'append',
+    'append',
+    'acquire',
+    'truncatePrefix',
+    'delete',
+    'setCursor',
+    'restart',
+    'wait',
+  ),
   name: fc.constantFrom(...NAMES),
   sizes: fc.array(fc.oneof(fc.nat(300), fc.nat(70_000)), { maxLength: 5 }),
   number: fc.nat(12),
@@ -62,14 +72,14 @@ test('logs from a snapshot answer like those that made it, and both like simple 
         else if (kind === 'delete') {
           await onBoth((log) => log.delete());
           all[name] = { firstIndex: 1, records: [], fence: 0 };
-        } else if (kind === 'trim') {
-          await onBoth((log) => log.trim(expected.firstIndex + number));
+        } else if (kind === 'truncatePrefix') {
+          await onBoth((log) => log.truncatePrefix(expected.firstIndex + number));
           const dropped = expected.records.splice(0, number + 1);
           expected.firstIndex += dropped.length;
         } else {
           const options: AppendOptions = { fence: expected.fence, ...(number % 2 === 0 ? {} : { at: nextIndex }) };
           const records = sizes.map((size) => Buffer.alloc(size, size));
-          assert.equal(await onBoth((log) => log.append(records, options)), nextIndex);
+          assert.equal(await onBoth((log) => log.appendBatch(records, options)), nextIndex);
           expected.records.push(...sizes.map((size) => ({ size, timestampMillis })));
         }
         await assertHas(sites[0].logs.log(name), all[name] as Expected, timestampMillis - number);
@@ -89,15 +99,15 @@ test('when the memory is full, only what needs none is done', async () => {
   const fence = await log.acquire();
   let count = 0;
   await assert.rejects(async () => {
-    for (; ; count++) await log.append([record], { fence });
+    for (; ; count++) await log.append(record, { fence });
   }, full);
   assert.equal(count, 9);
-  await assert.rejects(log.append([record], { fence, cursor: { name: 'reader', position: 1 } }), full);
+  await assert.rejects(log.append(record, { fence, cursor: { name: 'reader', position: 1 } }), full);
   const newer = await log.acquire();
-  await log.trim(5);
-  assert.equal(await log.append([record], { fence: newer, cursor: { name: 'reader', position: 1 } }), 10);
+  await log.truncatePrefix(5);
+  assert.equal(await log.append(record, { fence: newer, cursor: { name: 'reader', position: 1 } }), 10);
   await log.delete();
-  assert.equal(await log.append(Array(9).fill(record)), 1, 'all memory is free again');
+  assert.equal(await log.appendBatch(Array(9).fill(record)), 1, 'all memory is free again');
   const more = Array.from({ length: 20 }, (_, at) => logs.log(`log-${at}`).acquire());
   await assert.rejects(Promise.all(more), full);
 });

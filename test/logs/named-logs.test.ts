@@ -7,7 +7,7 @@ const MEBIBYTE = 1024 * 1024;
 const bytes = (...texts: readonly string[]): Buffer[] => texts.map((text) => Buffer.from(text));
 
 /** What a log has, as `index:text`. */
-async function textsOf(log: NamedLog, options?: ReadOptions & { readonly limit?: number }): Promise<string> {
+async function textsOf(log: NamedLog, options?: ReadOptions): Promise<string> {
   const texts: string[] = [];
   for await (const record of log.read(options)) texts.push(`${record.index}:${Buffer.from(record.bytes)}`);
   return texts.join(' ');
@@ -16,8 +16,8 @@ async function textsOf(log: NamedLog, options?: ReadOptions & { readonly limit?:
 test('an append for an index that another writer has taken is refused, and learns the next one', async () => {
   const { logs } = new LocalLogs();
   const log = logs.log('order-17');
-  const appends = ['a', 'b', 'c'].map((text) => log.append(bytes(text), { at: 1 }));
-  const other = logs.log('order-18').append(bytes('x', 'y'), { at: 1 });
+  const appends = ['a', 'b', 'c'].map((text) => log.append(Buffer.from(text), { at: 1 }));
+  const other = logs.log('order-18').appendBatch(bytes('x', 'y'), { at: 1 });
   const [first, ...refused] = await Promise.allSettled(appends);
   assert.deepEqual(first, { status: 'fulfilled', value: 1 });
   for (const one of refused) {
@@ -26,14 +26,14 @@ test('an append for an index that another writer has taken is refused, and learn
     assert.deepEqual([code, outcome, nextIndex], ['INDEX_TAKEN', 'not-executed', 2]);
   }
   assert.equal(await other, 1);
-  assert.equal(await log.append(bytes('d')), 2);
+  assert.equal(await log.append(Buffer.from('d')), 2);
   assert.deepEqual([await textsOf(log), await textsOf(logs.log('order-18'))], ['1:a 2:d', '1:x 2:y']);
 });
 
 test('appends that wait at the same time travel in one command, as many as fit', async () => {
   const local = new LocalLogs();
   const appendTo = (count: number, size: number): Promise<number[]> =>
-    Promise.all(Array.from({ length: count }, (_, at) => local.logs.log(`log-${at}`).append([Buffer.alloc(size)])));
+    Promise.all(Array.from({ length: count }, (_, at) => local.logs.log(`log-${at}`).append(Buffer.alloc(size))));
   await appendTo(64, 100);
   assert.equal(local.index, 1);
   await appendTo(4097, 0);
@@ -48,11 +48,11 @@ test('only who acquired a log last can append to it, also after it was deleted',
   const [old, fence] = await Promise.all([log.acquire(), log.acquire()]);
   assert.ok(fence > old);
   const fenced = { code: 'FENCED', outcome: 'not-executed' };
-  await assert.rejects(log.append(bytes('a'), { fence: old }), fenced);
-  await assert.rejects(log.append(bytes('a')), fenced);
-  assert.equal(await log.append(bytes('b'), { fence, at: 1 }), 1);
+  await assert.rejects(log.append(Buffer.from('a'), { fence: old }), fenced);
+  await assert.rejects(log.append(Buffer.from('a')), fenced);
+  assert.equal(await log.append(Buffer.from('b'), { fence, at: 1 }), 1);
   await log.delete();
-  await assert.rejects(log.append(bytes('c'), { fence }), fenced);
+  await assert.rejects(log.append(Buffer.from('c'), { fence }), fenced);
   assert.ok((await log.acquire()) > fence);
   assert.equal(await textsOf(log), '');
 });
@@ -60,8 +60,8 @@ test('only who acquired a log last can append to it, also after it was deleted',
 test('a cursor moves with an append or not at all', async () => {
   const { logs } = new LocalLogs();
   const log = logs.log('invoices');
-  await log.append(bytes('a'), { cursor: { name: 'orders', position: 7 } });
-  await assert.rejects(log.append(bytes('b'), { at: 1, cursor: { name: 'orders', position: 8 } }));
+  await log.append(Buffer.from('a'), { cursor: { name: 'orders', position: 7 } });
+  await assert.rejects(log.append(Buffer.from('b'), { at: 1, cursor: { name: 'orders', position: 8 } }));
   await log.setCursor('mailer', 1);
   assert.deepEqual(
     (await log.status()).cursors,
@@ -81,7 +81,7 @@ test('records are read from an index or from a time, and a reader is told what i
   const local = new LocalLogs();
   const log = local.logs.log('order-17');
   for (const text of ['a', 'b', 'c', 'd']) {
-    await log.append(bytes(text, text.toUpperCase()));
+    await log.appendBatch(bytes(text, text.toUpperCase()));
     local.now += 10;
   }
   assert.equal(await textsOf(log, { from: 3, limit: 2 }), '3:b 4:B');
@@ -90,19 +90,19 @@ test('records are read from an index or from a time, and a reader is told what i
   assert.equal(await textsOf(log, { since: 1031 }), '');
   assert.equal(await textsOf(log, { from: 9 }), '');
   await assert.rejects(textsOf(log, { from: 10 }), { code: 'BEYOND_TAIL' });
-  await log.trim(2);
+  await log.truncatePrefix(2);
   await assert.rejects(textsOf(log, { from: 2 }), { code: 'RANGE_GONE' });
   assert.equal(await textsOf(log, { limit: 1 }), '3:b');
-  await log.trim(100);
-  const { firstIndex, nextIndex, bytes: left } = await log.status();
-  assert.deepEqual([firstIndex, nextIndex, left], [9, 9, 0]);
+  await log.truncatePrefix(100);
+  const { firstIndex, lastIndex, bytes: left } = await log.status();
+  assert.deepEqual([firstIndex, lastIndex, left], [9, 8, 0]);
 });
 
 test('a long log is read in pages', async () => {
   const { logs } = new LocalLogs();
   const log = logs.log('films');
   const sizes = [0.9, 0.9, 0.1, 0, 0.9, 0.5, 0.6].map((share) => Math.floor(share * MEBIBYTE));
-  for (const size of sizes) await log.append([Buffer.alloc(size, size)]);
+  for (const size of sizes) await log.append(Buffer.alloc(size, size));
   const found: number[] = [];
   for await (const record of log.read()) {
     found.push(record.bytes.length);
@@ -114,12 +114,12 @@ test('a long log is read in pages', async () => {
 test('a follower gets what was there and what comes later, until it is told to stop', async () => {
   const { logs } = new LocalLogs();
   const log = logs.log('order-17');
-  await log.append(bytes('a'));
+  await log.append(Buffer.from('a'));
   const stop = new AbortController();
   const found: string[] = [];
   for await (const record of log.follow({ signal: stop.signal })) {
     found.push(`${record.index}:${Buffer.from(record.bytes)}`);
-    if (found.length < 3) await log.append(bytes(`after ${record.index}`));
+    if (found.length < 3) await log.append(Buffer.from(`after ${record.index}`));
     else stop.abort();
   }
   assert.deepEqual(found, ['1:a', '2:after 1', '3:after 2']);
@@ -128,7 +128,7 @@ test('a follower gets what was there and what comes later, until it is told to s
 test('logs are listed in order and in pages', async () => {
   const { logs } = new LocalLogs();
   const names = Array.from({ length: 2500 }, (_, at) => `order-${at}`);
-  await Promise.all([...names, 'order', 'p', 'a'].map((name) => logs.log(name).append([])));
+  await Promise.all([...names, 'order', 'p', 'a'].map((name) => logs.log(name).appendBatch([])));
   for (const name of names.splice(1000, 1200)) await logs.log(name).delete();
   const list = async (options = {}): Promise<string[]> => {
     const found: string[] = [];

@@ -158,7 +158,8 @@ test('reading ends at what was durable when it began, or goes on with what becom
   assert.equal(text((await still.next()).value as LogEntry), '1');
   await log.append(bytes('3'));
   assert.deepEqual(await collect(still), [[2, '2']]);
-  const live = log.read({ from: 3, live: true });
+  assert.deepEqual(await collect(log.read({ from: 2, limit: 1 })), [[2, '2']]);
+  const live = log.follow({ from: 3 });
   assert.equal((await live.next()).value?.index, 3);
   const fourth = live.next();
   await log.append(bytes('4'));
@@ -182,10 +183,10 @@ test('a signal means "stop waiting": before anything it refuses, afterwards it l
   await assert.rejects(appended, { code: 'ABORTED', outcome: 'unknown' });
   assert.equal(await log.append(bytes('after')), 2, 'what was handed over took its index all the same');
   const reading = new AbortController();
-  const live = log.read({ live: true, from: 3, signal: reading.signal });
+  const live = log.follow({ from: 3, signal: reading.signal });
   const next = live.next();
   reading.abort();
-  await assert.rejects(next, { code: 'ABORTED', outcome: 'not-executed' });
+  assert.deepEqual(await next, { done: true, value: undefined });
 });
 
 test('a prefix is dropped, durably, and reading below it says RANGE_GONE', async (context) => {

@@ -55,9 +55,9 @@ test('the example is a queue: in order, at least once, over restarts', async () 
     done.push(task);
     if (task === 'four') enough.abort();
   };
-  const rest = second.work(handle, { live: true, signal: enough.signal });
+  const rest = second.work(handle, enough.signal);
   await second.put('four');
-  await assert.rejects(rest, { code: 'ABORTED' });
+  await rest;
   assert.equal(second.size, 0);
   assert.deepEqual(done, ['one', 'two', 'three', 'four']);
   await second.close();

@@ -11,7 +11,7 @@ export const MAX_FILES_IN_FOLDER = 22;
 
 /**
  * What a folder of src/ may import besides itself. `''` stands for files directly in src/. Everything may import
- * `errors.ts` and `core/limits.ts`.
+ * `errors.ts`, `options.ts` and `core/limits.ts`.
  */
 export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   addon: [],
@@ -27,7 +27,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   tls: ['base', 'wire'],
   net: ['base', 'tls'],
   links: ['core', 'base', 'wire', 'tls', 'net'],
-  status: ['core', 'base', 'wire', 'storage', 'net', 'links'],
+  status: ['core', 'base', 'wire', 'net', 'links'],
   rpc: ['core', 'base', 'wire', 'net', 'links', 'status'],
   client: ['core', 'base', 'wire', 'net', 'links', 'status', 'rpc'],
   scribe: ['core', 'base', 'core/scribe', 'wire', 'storage', 'net', 'links', 'status', 'rpc'],
@@ -35,7 +35,22 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   logs: ['base', 'wire', 'machine', 'client'],
   operator: ['core', 'base', 'wire', 'machine', 'storage', 'tls', 'net', 'status', 'rpc', 'client'],
   worker: ['core', 'base', 'core/worker', 'wire', 'machine', 'net', 'links', 'status', 'rpc', 'client'],
-  '': ['core', 'base', 'wire', 'machine', 'storage', 'status', 'client', 'scribe', 'logs', 'operator', 'worker'],
+  '': [
+    'addon',
+    'core',
+    'base',
+    'wire',
+    'machine',
+    'storage',
+    'links',
+    'status',
+    'rpc',
+    'client',
+    'scribe',
+    'logs',
+    'operator',
+    'worker',
+  ],
   admin: ['core', 'web', 'base', 'net', 'status', 'scribe', 'operator', 'worker'],
   redis: ['core', 'resp', 'base', 'wire', 'machine', 'tls', 'net', 'rpc', 'worker'],
   'tools/cluster': ['status', 'operator'],
@@ -99,7 +114,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-export const IMPORTED_BY_ALL: readonly string[] = ['errors.ts', 'core/limits.ts'];
+export const IMPORTED_BY_ALL: readonly string[] = ['errors.ts', 'options.ts', 'core/limits.ts'];
 
 /** The only files of src/ that may ask for the time or for chance; the addon has the clock that the first of them reads. */
 export const CLOCK_FILES: readonly string[] = ['base/clock.ts', 'addon/addon.ts'];

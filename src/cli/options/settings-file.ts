@@ -1,8 +1,8 @@
 /** Reads the settings file: TOML with one table per command. Unknown names are errors, to reveal misspelt ones. */
 import { readFileSync } from 'node:fs';
 import { parse, TomlError } from 'smol-toml';
+import { nearest } from '../../options.ts';
 import { badOption } from './options.ts';
-import { nearest } from './suggest.ts';
 
 const isTable = (value: unknown): value is Record<string, unknown> =>
   typeof value === 'object' && value !== null && !Array.isArray(value);

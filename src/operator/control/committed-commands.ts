@@ -2,18 +2,22 @@
  * Reads the commands that a cluster has applied, for programs that copy them elsewhere. A call that a client sent twice
  * is in the log twice. The table of sessions tells which of them took effect, as it does for state machines.
  */
+
 import { pause } from '../../base/clock.ts';
 import { type Batch, type EntryId, lastIndex, ORIGIN } from '../../core/types.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../errors.ts';
 import { CrashLocation } from '../../machine/crash-location.ts';
 import { Runner } from '../../machine/runner.ts';
 import { machineBatch } from '../../machine/tasks.ts';
-import { type Access, openSecurity, type TlsOption } from '../../net/security.ts';
+import { type Access, openSecurity, TLS } from '../../net/security.ts';
+import { BOOLEAN, INDEX, optionsCheck, required, SIGNAL, TIME } from '../../options.ts';
 import { followScribeLog } from '../../rpc/log-reader.ts';
+import { ADDRESSES, CLUSTER_ID } from '../../rpc/option-rules.ts';
 import { describeSnapshot, readSnapshot } from '../../rpc/snapshots.ts';
 import { connectTo, furthestScribe, workerStatus } from '../../rpc/status-queries.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 
+/** A command that took effect, and its place in the log. */
 export interface CommittedCommand {
   readonly index: number;
   readonly term: number;
@@ -22,31 +26,62 @@ export interface CommittedCommand {
   readonly command: Uint8Array;
 }
 
+/** Options of `committedCommands`. */
 export interface CommittedOptions {
+  /** Id of the cluster, as in its cluster file. */
   readonly clusterId: string;
-  /** Certificates: a directory with `tls.key`, `tls.crt` and `ca.crt`. Default: connect without TLS. */
-  readonly tls?: TlsOption | undefined;
+  /**
+   * Directory with this reader's `tls.key`, `tls.crt` and `ca.crt`.
+   * @defaultValue none: no TLS
+   */
+  readonly tls?: string | undefined;
   /** Scribes to read from, as `host:port`. If one fails, the next is asked. */
   readonly scribes: readonly string[];
-  /** Index of the first entry that is wanted. Default: the first that the scribes still have. */
+  /**
+   * Index of the first entry that is wanted.
+   * @defaultValue the first that the scribes still have
+   */
   readonly from?: number;
-  /** Only commands that were logged at this time or later: a Date, or milliseconds since 1970. */
+  /**
+   * Only commands that were logged at this time or later: a Date, or milliseconds since 1970.
+   * @defaultValue any time
+   */
   readonly since?: number | Date;
-  /** If true, waits for new commands until `signal` is aborted. Default false: ends at what is committed now. */
+  /**
+   * Wait for new commands, and for scribes that do not answer, instead of ending at what is committed now.
+   * @defaultValue false
+   */
   readonly live?: boolean;
+  /**
+   * Ends the iteration, without an error.
+   * @defaultValue none
+   */
   readonly signal?: AbortSignal;
 }
+
+const checkOptions = optionsCheck<CommittedOptions>({
+  clusterId: required(CLUSTER_ID),
+  scribes: required(ADDRESSES),
+  tls: TLS,
+  from: INDEX,
+  since: TIME,
+  live: BOOLEAN,
+  signal: SIGNAL,
+});
 
 const RETRY_MILLIS = 200;
 const PASSING: readonly ErrorCode[] = ['UNREACHABLE', 'BEYOND_TAIL'];
 
 /**
- * Yields each command that took effect, once and in order. To go on later, remember the last index and ask from the
- * next one. Throws RANGE_GONE if commands from `from` or `since` on were dropped for a snapshot, BAD_OPTION, and
- * UNREACHABLE if no scribe answers; a live read waits for scribes instead, once it has begun. A command that an
- * operator had skipped is yielded too.
+ * Yields each command that took effect, once and in order, also one that an operator had skipped. It reads from the
+ * scribes, so it costs the workers nothing. To go on later, remember the last index and ask from the next one.
+ * @example
+ *   const where = { clusterId: cluster.clusterId, scribes: ['127.0.0.1:7101'] };
+ *   for await (const { index, command } of committedCommands({ ...where, from: 100 })) console.log(index, command);
+ * @throws RANGE_GONE if a snapshot has replaced commands that are wanted; UNREACHABLE, BAD_OPTION, BAD_CERTIFICATE.
  */
 export async function* committedCommands(options: CommittedOptions): AsyncGenerator<CommittedCommand, void, undefined> {
+  checkOptions(options);
   const { security, release } = await openSecurity(options.tls);
   try {
     yield* readCommands({ clusterId: options.clusterId, security }, options);
@@ -59,14 +94,12 @@ async function* readCommands(access: Access, options: CommittedOptions): AsyncGe
   const { live = false, signal } = options;
   const isOver = (): boolean => signal?.aborted === true;
   const sinceMillis = Number(options.since ?? 0);
-  if (Number.isNaN(sinceMillis)) throw new ScriptoriumError('BAD_OPTION', `since: ${options.since} is no time`);
   const first = await furthestScribe(access, options.scribes);
   const { logStart, commitIndex, leader } = first.status;
   // Scribes hear of a commit a heartbeat later. What was acknowledged before this call must be read.
   const led = live || leader === null ? null : await workerStatus(leader.address, access);
   const end = live ? Number.POSITIVE_INFINITY : Math.max(commitIndex, led?.commitIndex ?? 0);
   const from = options.from ?? logStart.index + 1;
-  if (!Number.isSafeInteger(from) || from < 1) throw new ScriptoriumError('BAD_OPTION', `from: ${from} is no index`);
   if (from <= logStart.index)
     throw new ScriptoriumError(
       'RANGE_GONE',

@@ -17,12 +17,13 @@ import {
   type StorageUuid,
 } from '../../core/types.ts';
 import { ScriptoriumError } from '../../errors.ts';
+import { BOOLEAN, checkArgument, NUMBER, OBJECT, optionsCheck, rule, TEXT } from '../../options.ts';
 import { Journal } from '../../storage/journal.ts';
-import type { FormatOptions as JournalFormatOptions } from '../../storage/journal-types.ts';
 import { encodeConfigurationBatch } from '../../wire/batch/batch.ts';
 import { ADDRESS_PATTERN, HEX_128, ID_PATTERN } from '../../wire/fields.ts';
 import { createFile, makeDirectory, replaceFile } from './directories.ts';
 
+/** The id and the first scribes of a cluster: what every server and every operator starts from. */
 export interface ClusterFile {
   readonly schema: 1;
   readonly clusterId: string;
@@ -53,12 +54,36 @@ export interface RestoredFrom {
   readonly digest: string;
 }
 
-export type FormatOptions = Pick<JournalFormatOptions, 'segmentBytes' | 'allowBuffered'>;
+/** Options of `formatScribe`. */
+export interface FormatOptions {
+  /**
+   * Size of a segment file in bytes: a multiple of 64 KiB from 16 MiB to 1 GiB.
+   * @defaultValue 64 MiB
+   */
+  readonly segmentBytes?: number;
+  /**
+   * Allow a file system without direct I/O (O_DIRECT), such as tmpfs.
+   * @defaultValue false
+   */
+  readonly allowBuffered?: boolean;
+}
 
+const checkFormatOptions = optionsCheck<FormatOptions>({ segmentBytes: NUMBER, allowBuffered: BOOLEAN });
+const NEW_SCRIBES = rule(
+  'an array of { scribeId, address }',
+  (value) => Array.isArray(value) && value.every(OBJECT.accepts),
+);
+
+/**
+ * Makes the ids of a new cluster of 1 to 15 scribes. Without `quorums`, every quorum is a majority. Writes nothing.
+ * @example const file = createCluster([{ scribeId: 'a', address: '127.0.0.1:7101' }]);
+ * @throws BAD_OPTION.
+ */
 export function createCluster(
   scribes: readonly Pick<ScribeMember, 'scribeId' | 'address'>[],
   quorums: Quorums | null = null,
 ): ClusterFile {
+  checkArgument('scribes', scribes, NEW_SCRIBES);
   const members = scribes.map(({ scribeId, address }) => ({ scribeId, address, storageUuid: randomHex(16) }));
   return parseCluster(
     {
@@ -72,6 +97,11 @@ export function createCluster(
   );
 }
 
+/**
+ * Reads and checks a cluster file.
+ * @example const { clusterId, scribes } = await readClusterFile('./data/cluster.json');
+ * @throws BAD_OPTION if the file cannot be read or is malformed.
+ */
 export async function readClusterFile(path: string): Promise<ClusterFile> {
   let text: string;
   try {
@@ -90,8 +120,15 @@ export async function readClusterFile(path: string): Promise<ClusterFile> {
   return parseCluster(value, path);
 }
 
-/** Write a new cluster file. An existing file is never replaced, because its cluster would be lost. */
-export const writeClusterFile = (path: string, file: ClusterFile): Promise<void> => createFile(path, print(file));
+/**
+ * Writes a new cluster file. An existing file is never replaced, because its cluster would be lost.
+ * @example await writeClusterFile('./data/cluster.json', cluster);
+ * @throws NOT_EMPTY if the file exists; BAD_OPTION, READ_ONLY, NO_SPACE, IO_ERROR.
+ */
+export async function writeClusterFile(path: string, file: ClusterFile): Promise<void> {
+  checkArgument('path', path, TEXT);
+  await createFile(path, print(parseCluster(file, 'file')));
+}
 
 const print = (file: ClusterFile): string => `${JSON.stringify(file, null, 2)}\n`;
 
@@ -114,19 +151,30 @@ export async function formatNonVoter(
   await Journal.format({ directory, identity: { clusterId, scribeId, storageUuid: randomHex(16) }, ...options });
 }
 
-/** Format `directory` for an initial scribe of the cluster. Entry 1 of its log is the cluster configuration. */
+/**
+ * Formats `directory` for one of the first scribes of a cluster. Do it once: a scribe that has lost its disk must be
+ * replaced with `changeMembers`, not formatted again.
+ * @example await formatScribe(cluster, 'a', './data/a');
+ * @throws NOT_EMPTY, because nothing is ever formatted over; BAD_OPTION, NO_DIRECT_IO, READ_ONLY, NO_SPACE, IO_ERROR.
+ */
 export async function formatScribe(
   file: ClusterFile,
   scribeId: ScribeId,
   directory: string,
   options: FormatOptions = {},
 ): Promise<void> {
+  parseCluster(file, 'file');
+  checkArgument('directory', directory, TEXT);
+  checkFormatOptions(options);
   if (file.recovered !== undefined)
-    throw new ScriptoriumError('BAD_OPTION', 'the log of a recovered cluster is not made anew; use scribe --join');
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      'the log of a recovered cluster is not made anew; run `scriptorium scribe --join`',
+    );
   if (file.restored !== undefined)
     throw new ScriptoriumError(
       'BAD_OPTION',
-      'the cluster began with a snapshot, and each of its first scribes needs it: init --snapshot',
+      'the cluster began with a snapshot, and each of its first scribes needs it: run `scriptorium init --snapshot`',
     );
   const member = memberOf(file, scribeId);
   makeDirectory(directory);

@@ -2,12 +2,16 @@
  * What a worker counts and remembers, for `/metrics`, `status` and the dashboard. Counting is an addition in code that runs
  * anyway. A crash of the state machine does not end the record.
  */
+
 import type { Clock } from '../../base/clock.ts';
 import type { Role } from '../../core/effects.ts';
-import type { AppendReply, PeerKey } from '../../core/messages.ts';
+import { type AppendReply, type PeerKey, scribeKey } from '../../core/messages.ts';
+import { membersOf } from '../../core/quorum.ts';
 import { type Batch, lastIndex, type Term } from '../../core/types.ts';
+import type { WorkerCore } from '../../core/worker/core.ts';
 import type { KnownLeader } from '../../core/worker/state.ts';
 import { History } from '../../status/event-history.ts';
+import type { FollowingScribe } from '../../status/status.ts';
 import { Outcomes } from '../proposals/proposals.ts';
 import { ScribeDelays } from './scribe-delays.ts';
 import { Stages } from './stages.ts';
@@ -63,6 +67,16 @@ export class WorkerMetrics {
     if (fsyncMicros === 0) return;
     this.stages.record('fsync', fsyncMicros);
     this.delays.heard(from, durable.index, now);
+  }
+
+  /** What a leader has learned of each scribe. */
+  followingScribes(core: Pick<WorkerCore, 'configuration' | 'durableOn' | 'isFenced'>): FollowingScribe[] {
+    return membersOf(core.configuration.configuration).map(({ scribeId, storageUuid }) => ({
+      scribeId,
+      durableIndex: core.durableOn(storageUuid),
+      isFenced: core.isFenced(storageUuid),
+      delaysMicros: this.delays.mediansOf(scribeKey(storageUuid)),
+    }));
   }
 
   /** Notes elections and leaders. Called when the role, the term or the leader of this worker may have changed. */

@@ -3,17 +3,19 @@ import { availableParallelism } from 'node:os';
 import { ScriptoriumError } from '../../errors.ts';
 import type { ProposalLimits } from './proposals.ts';
 
+/** How a leader puts commands into batches. `scriptorium tune` measures which limits suit a cluster. */
 export interface BatchLimits {
   /**
-   * Size in bytes up to which a leader puts waiting commands into one batch of the log: 4 KiB to 1 MiB. By default it follows
-   * the load: a third of what has no answer yet, or half on a machine with two processors or one, but at least 128 KiB.
-   * Commands that were proposed together stay together, also beyond this size.
+   * Size in bytes up to which a leader puts waiting commands into one batch of the log: 4 KiB to 1 MiB. Commands that
+   * were proposed together stay together, also beyond this size.
+   * @defaultValue 1/3 of the bytes without an answer (1/2 with fewer than three processors), but at least 128 KiB
    */
   readonly maxBatchBytes?: number | undefined;
   /**
-   * Number of batches that a leader has on their way to the scribes at a time: 1 to 64, default 32. Beyond 8, only
-   * batches of `maxBatchBytes`, or by default of 128 KiB and more, leave. So a slow disk gets many, and a fast one gets no
+   * Number of batches that a leader has on their way to the scribes at a time: 1 to 64. Beyond 8, only batches of
+   * `maxBatchBytes`, or by default of 128 KiB and more, leave. So a slow disk gets many, and a fast one gets no
    * needlessly small ones. Once batches have grown to 1 MiB, only full ones leave while others are on their way.
+   * @defaultValue 32 batches
    */
   readonly maxBatchesInFlight?: number | undefined;
 }

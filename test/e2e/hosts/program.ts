@@ -6,7 +6,7 @@ import { NamedLogs } from '../../../src/logs.ts';
 const WRITERS = 8;
 const REPORT_MILLIS = 50;
 const deadlineMillis = 60_000;
-const ORDER = [Buffer.from('order')];
+const ORDER = Buffer.from('order');
 
 const [tls, ...workers] = process.argv.slice(2);
 const client = await Client.connect({ workers, tls });

@@ -9,8 +9,10 @@ import { isScriptoriumError } from '../../../errors.ts';
 import { describeTransport } from '../../../links/links.ts';
 import { isAnyHost, splitAddress } from '../../../net/address.ts';
 import { reserveDescriptors } from '../../../net/descriptor-budget.ts';
+import type { SharingSecurity } from '../../../net/security.ts';
 import { type ClusterFile, formatNonVoter, readClusterFile } from '../../../operator/files/cluster-file.ts';
-import { ScribeNode, type ScribeNodeOptions } from '../../../scribe/node.ts';
+import { ScribeNode } from '../../../scribe/node.ts';
+import type { ScribeNodeOptions } from '../../../scribe/options.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { announce, orStop, serve } from '../../lifetime.ts';
@@ -75,7 +77,10 @@ const named = ({ clusterId, scribes }: ClusterFile, scribeId: string): Expected 
   address: scribes.find((member) => member.scribeId === scribeId)?.address,
 });
 
-async function startNode(options: ScribeNodeOptions, nonVoter: (() => Promise<void>) | null): Promise<ScribeNode> {
+async function startNode(
+  options: SharingSecurity<ScribeNodeOptions>,
+  nonVoter: (() => Promise<void>) | null,
+): Promise<ScribeNode> {
   try {
     return await ScribeNode.start(options);
   } catch (error) {
@@ -127,7 +132,7 @@ export const scribe = defineCommand({
       writing: writing(settings),
       electionTimeoutMillis: settings.electionTimeoutMillis,
       maxLeaseMillis: settings.maxLeaseMillis,
-      log,
+      logger: log,
     };
     const node = await startNode(nodeOptions, nonVoter);
     const starting =

@@ -173,7 +173,7 @@ export const worker = defineCommand({
       leaseMillis: settings.leaseMillis,
       transport: settings.transport,
       tls: security,
-      log,
+      logger: log,
     });
     const node = await orStop(starting, async () => await engine?.close());
     const describe = () => node.status();

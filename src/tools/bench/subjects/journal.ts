@@ -81,7 +81,7 @@ export async function journalSubject({ parentDirectory, allowBuffered, verify }:
     },
     async *follow(signal) {
       readIndex = 0;
-      for await (const { index, bytes } of log.read({ live: true, signal })) {
+      for await (const { index, bytes } of log.follow({ signal })) {
         readIndex = index;
         yield bytes;
       }

@@ -1,0 +1,119 @@
+/**
+ * Checks what programs pass to the public API, because JavaScript callers have no compiler to do it. A check that passes
+ * allocates nothing, so `propose` and `append` can afford it. Bounds that depend on other options are checked where the
+ * option is used.
+ */
+import { inspect } from 'node:util';
+import { ScriptoriumError } from './errors.ts';
+
+export interface Rule {
+  /** Completes the sentence "give …". */
+  readonly expected: string;
+  accepts(value: unknown): boolean;
+  readonly isRequired?: boolean;
+  /** Checks the options inside this one. */
+  readonly inner?: OptionsCheck;
+}
+
+/** Throws BAD_OPTION for an unknown, missing or malformed option. `path` names options that are inside another one. */
+export type OptionsCheck = (options: unknown, path?: string) => void;
+
+/** A rule for each option, so that the compiler notices one that was forgotten. */
+export type Rules<Options> = { readonly [Name in keyof Options]-?: Rule };
+
+export const rule = (expected: string, accepts: (value: unknown) => boolean): Rule => ({ expected, accepts });
+export const required = (optional: Rule): Rule => ({ ...optional, isRequired: true });
+
+export const ANYTHING = rule('anything', () => true);
+export const BOOLEAN = rule('true or false', (value) => typeof value === 'boolean');
+export const NUMBER = rule('a number', (value) => typeof value === 'number');
+export const FUNCTION = rule('a function', (value) => typeof value === 'function');
+export const TEXT = rule('a string that is not empty', (value) => typeof value === 'string' && value !== '');
+export const OBJECT = rule('an object', (value) => typeof value === 'object' && !!value && !Array.isArray(value));
+
+export const integer = (min: number, max = Number.MAX_SAFE_INTEGER): Rule =>
+  rule(
+    `a whole number from ${min}${max === Number.MAX_SAFE_INTEGER ? ' on' : ` to ${max}`}`,
+    (value) => Number.isInteger(value) && (value as number) >= min && (value as number) <= max,
+  );
+
+export const matching = (expected: string, pattern: RegExp): Rule =>
+  rule(expected, (value) => typeof value === 'string' && pattern.test(value));
+
+export const oneOf = (...choices: readonly unknown[]): Rule =>
+  rule(`one of ${choices.join(', ')}`, (value) => choices.includes(value));
+
+/** Recognizes an object by its methods, because `instanceof` fails for one from another realm, as in some test runners. */
+export const withMethods = (expected: string, ...methods: readonly string[]): Rule =>
+  rule(expected, (value) => {
+    for (const method of methods) if (typeof (value as Record<string, unknown>)?.[method] !== 'function') return false;
+    return true;
+  });
+
+export const nested = (inner: OptionsCheck): Rule => ({ ...OBJECT, inner });
+
+export const INDEX = integer(1);
+export const SIGNAL = withMethods('an AbortSignal', 'addEventListener', 'removeEventListener');
+export const LOGGER = withMethods('a Logger, with debug, info, warn and error', 'debug', 'info', 'warn', 'error');
+export const TIME = rule('a Date, or whole milliseconds since 1970', (value) => {
+  const millis = typeof value === 'object' ? value?.valueOf() : value;
+  return Number.isSafeInteger(millis) && (millis as number) >= 0;
+});
+
+const badOption = (name: string, problem: string): ScriptoriumError =>
+  new ScriptoriumError('BAD_OPTION', `${name}: ${problem}`);
+
+function malformed(name: string, value: unknown, { expected }: Rule): ScriptoriumError {
+  const shown = inspect(value, { depth: 0, breakLength: Number.POSITIVE_INFINITY, maxStringLength: 100 });
+  return badOption(name, `${value === undefined ? 'it is missing' : `${shown} is not allowed`}; give ${expected}`);
+}
+
+/** Throws BAD_OPTION unless the argument `name` follows the rule. */
+export function checkArgument(name: string, value: unknown, wanted: Rule): void {
+  if (!wanted.accepts(value)) throw malformed(name, value, wanted);
+  wanted.inner?.(value, name);
+}
+
+/** Makes the check of one kind of options. An option that is `undefined` counts as not given. */
+export function optionsCheck<Options>(rules: Rules<Options>): OptionsCheck {
+  const known = new Map(Object.entries<Rule>(rules));
+  const needed = [...known].filter(([, { isRequired }]) => isRequired);
+  const within = (path: string | undefined, name: string): string => (path === undefined ? name : `${path}.${name}`);
+  return (options, path) => {
+    if (!OBJECT.accepts(options)) throw malformed(path ?? 'options', options, OBJECT);
+    const given = options as Record<string, unknown>;
+    for (const name in given) {
+      const wanted = known.get(name);
+      if (wanted === undefined) {
+        const names = [...known.keys()];
+        throw badOption(within(path, name), `unknown option${nearest(name, names) || `; use ${names.join(', ')}`}`);
+      }
+      if (given[name] !== undefined) checkArgument(within(path, name), given[name], wanted);
+    }
+    for (const [name, wanted] of needed)
+      if (given[name] === undefined) throw malformed(within(path, name), undefined, wanted);
+  };
+}
+
+/** Minimum number of character edits that turn `left` into `right` (Levenshtein distance). */
+function distance(left: string, right: string): number {
+  let previous = Array.from({ length: right.length + 1 }, (_, column) => column);
+  for (let row = 1; row <= left.length; row += 1) {
+    const current = [row];
+    for (let column = 1; column <= right.length; column += 1) {
+      const replaced = previous[column - 1]! + (left[row - 1] === right[column - 1] ? 0 : 1);
+      current.push(Math.min(replaced, previous[column]! + 1, current[column - 1]! + 1));
+    }
+    previous = current;
+  }
+  return previous[right.length]!;
+}
+
+/** Suggests a correction for a misspelt name, as an addition to a message. Empty if no known name is near. */
+export function nearest(name: string, known: readonly string[]): string {
+  const ranked = known
+    .map((candidate) => ({ candidate, edits: distance(name, candidate) }))
+    .filter(({ candidate, edits }) => edits <= Math.max(1, Math.floor(Math.max(name.length, candidate.length) / 3)))
+    .sort((left, right) => left.edits - right.edits);
+  return ranked[0] === undefined ? '' : ` (nearest: ${ranked[0].candidate})`;
+}

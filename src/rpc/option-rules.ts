@@ -1,0 +1,17 @@
+/** Rules for the options that name servers and clusters. Without them, a wrong value would break a link much later. */
+import { LOG_READER } from '../links/permission.ts';
+import { matching, rule } from '../options.ts';
+import { ADDRESS_PATTERN, HEX_128, ID_PATTERN } from '../wire/fields.ts';
+
+export const ADDRESS = matching('host:port', ADDRESS_PATTERN);
+export const CLUSTER_ID = matching('a cluster id of 32 lower-case hex digits', HEX_128);
+
+export const ADDRESSES = rule(
+  'an array of at least one host:port',
+  (value) => Array.isArray(value) && value.length > 0 && value.every(ADDRESS.accepts),
+);
+
+export const WORKER_ID = rule(
+  `a name that matches ${ID_PATTERN.source} and is not ${LOG_READER}`,
+  (value) => typeof value === 'string' && ID_PATTERN.test(value) && value !== LOG_READER,
+);

@@ -1,0 +1,93 @@
+/** The options of a worker, and their check. */
+import { workerTiming } from '../core/timing.ts';
+import type { MachineOptions } from '../machine/host.ts';
+import type { SharingSecurity } from '../net/security.ts';
+import { ANYTHING, integer, NUMBER, nested, OBJECT, optionsCheck, required, rule, TEXT } from '../options.ts';
+import { ADDRESSES, CLUSTER_ID, WORKER_ID } from '../rpc/option-rules.ts';
+import { SERVER_RULES, type ServerOptions } from '../rpc/server-options.ts';
+import { type Engine, isEngine } from './apply/engine.ts';
+import type { BatchLimits } from './proposals/batch-limits.ts';
+
+/** Options of `WorkerNode.start`. */
+export interface WorkerNodeOptions extends ServerOptions, BatchLimits {
+  /** Name of the worker, for people: letters, digits, `.`, `_`, `-`. */
+  readonly workerId: string;
+  /** Id of the cluster, as in its cluster file: 32 hex digits. */
+  readonly clusterId: string;
+  /** Scribes to contact at startup, at least one, as `host:port`. Later, the configuration in the log applies. */
+  readonly scribes: readonly string[];
+  /** Port to listen on. It must not be 0: other servers find this worker by its port. */
+  readonly port: number;
+  /** The state machine. */
+  readonly machine: MachineOptions;
+  /**
+   * Size of the log on a scribe, in bytes, at which the leader has a snapshot taken: 1 MiB or more, or 0 for never. The
+   * log before the snapshot is then dropped. Needs a state machine with `snapshot` and `restore`.
+   * @defaultValue 256 MiB
+   */
+  readonly snapshotLogBytes?: number | undefined;
+  /**
+   * Election timeout in milliseconds: 100 to 60,000. While this worker leads, other workers also wait this long before
+   * they replace it. Choose more than the usual pauses of a healthy server, and one value for all servers.
+   * @defaultValue 300 ms
+   */
+  readonly electionTimeoutMillis?: number | undefined;
+  /**
+   * Milliseconds between heartbeats of a leader: at least 10, at most 1/3 of the election timeout.
+   * @defaultValue 1/5 of the election timeout: 60 ms
+   */
+  readonly heartbeatMillis?: number | undefined;
+  /**
+   * Leader lease in milliseconds: 100 to 300, or 0 for none. A leader with a lease serves reads without asking a quorum.
+   * In return, replacing a failed leader takes longer by the length of the lease.
+   * @defaultValue 0 ms
+   */
+  readonly leaseMillis?: number;
+}
+
+/** Inside this package, an engine may hold the state in place of a state machine. */
+export interface WorkerSettings extends Omit<SharingSecurity<WorkerNodeOptions>, 'machine'> {
+  readonly machine: MachineOptions | Engine;
+}
+
+export const DEFAULT_SNAPSHOT_LOG_BYTES = 256 * 1024 * 1024;
+const MIN_SNAPSHOT_LOG_BYTES = 1024 * 1024;
+
+const checkMachine = optionsCheck<MachineOptions>({
+  module: required(
+    rule("a URL, such as new URL('./machine.js', import.meta.url)", (value) => TEXT.accepts((value as URL)?.href)),
+  ),
+  name: TEXT,
+  options: ANYTHING,
+  resourceLimits: OBJECT,
+  runDeadlineMillis: NUMBER,
+});
+
+const BATCH_RULES = { maxBatchBytes: NUMBER, maxBatchesInFlight: NUMBER };
+export const checkBatchLimits = optionsCheck<BatchLimits>(BATCH_RULES);
+
+const checkEach = optionsCheck<WorkerNodeOptions>({
+  ...SERVER_RULES,
+  ...BATCH_RULES,
+  workerId: required(WORKER_ID),
+  clusterId: required(CLUSTER_ID),
+  scribes: required(ADDRESSES),
+  port: required({ ...integer(1, 65_535), expected: 'a fixed port from 1 to 65535: others find the worker by it' }),
+  machine: required({
+    ...nested((machine, path) => isEngine(machine as object) || checkMachine(machine, path)),
+    expected: "an object such as { module: new URL('./machine.js', import.meta.url) }",
+  }),
+  snapshotLogBytes: rule(
+    '0, or a number of bytes from 1 MiB on',
+    (value) => typeof value === 'number' && (value === 0 || value >= MIN_SNAPSHOT_LOG_BYTES),
+  ),
+  electionTimeoutMillis: NUMBER,
+  heartbeatMillis: NUMBER,
+  leaseMillis: NUMBER,
+});
+
+/** Throws BAD_OPTION. Raft uses its timing only once a scribe has answered, which is too late to refuse it. */
+export function checkWorkerOptions(options: WorkerSettings): void {
+  checkEach(options);
+  workerTiming(options);
+}
