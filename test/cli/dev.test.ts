@@ -239,24 +239,33 @@ describe('dev', { timeout: 120_000 }, () => {
   });
 });
 
-test('dev refuses the directory of another state machine, and its workers ignore the variables of `worker`', {
-  timeout: 60_000,
-}, async (context) => {
-  const folder = temporary();
-  context.after(() => folder.remove());
-  const port = String(await reservePortBlock());
-  const flags = ['--dir', folder.path, '--base-port', port, '--scribe-count', '1', '--worker-count', '1'];
-  const first = startWith({ SCRIPTORIUM_WORKER_ENGINE: 'absent' }, 'dev', ...flags);
-  context.after(() => first.kill('SIGKILL'));
-  await firstLine(first);
-  const segment = join(folder.path, 'a', 'segment-0000000000000001.log');
-  await until(
-    'the log names its state machine',
-    async () => readFileSync(segment).includes(KEY_VALUE_STORE.name) || undefined,
-  );
-  first.kill('SIGTERM');
-  await once(first, 'close');
-  const second = start('dev', ...flags, '--machine', 'scriptorium/logs');
-  context.after(() => second.kill('SIGKILL'));
-  await assert.rejects(firstLine(second), /ended with 2 .*: the log is for the state machine .* another --dir/s);
+describe('dev on the directory of another state machine', { timeout: 120_000 }, () => {
+  const logNamesMachine = (directory: string): Promise<unknown> =>
+    until(
+      'the log names its state machine',
+      async () =>
+        readFileSync(join(directory, 'a', 'segment-0000000000000001.log')).includes(KEY_VALUE_STORE.name) || undefined,
+    );
+  const takeSnapshot = async (directory: string): Promise<void> =>
+    assert.equal((await run('snapshot', 'take', '--cluster', join(directory, 'cluster.json'))).code, 0);
+
+  for (const [evidence, leave] of [
+    ['log', logNamesMachine],
+    ['snapshot', takeSnapshot],
+  ] as const)
+    test(`is refused by its ${evidence}; the variables of \`worker\` do not reach its workers`, async (context) => {
+      const folder = temporary();
+      context.after(() => folder.remove());
+      const port = String(await reservePortBlock());
+      const flags = ['--dir', folder.path, '--base-port', port, '--scribe-count', '1', '--worker-count', '1'];
+      const first = startWith({ SCRIPTORIUM_WORKER_ENGINE: 'absent' }, 'dev', ...flags);
+      context.after(() => first.kill('SIGKILL'));
+      await firstLine(first);
+      await leave(folder.path);
+      first.kill('SIGTERM');
+      await once(first, 'close');
+      const second = start('dev', ...flags, '--machine', 'scriptorium/logs');
+      context.after(() => second.kill('SIGKILL'));
+      await assert.rejects(firstLine(second), /ended with 2 .*: the log is for the state machine .* another --dir/s);
+    });
 });

@@ -11,7 +11,7 @@ export const ROOT = join(import.meta.dirname, '..', '..', '..');
 
 /** `scriptorium` where a shell takes it for a command, and its arguments up to a comment, a pipe or the like. */
 const COMMAND_LINE =
-  /(?:^|[;&|(]|\b(?:npx|do|exec|sudo(?: -u \S+)?|ssh \S+) )\s*(?:\w+=\S* )*scriptorium((?: +(?!\d>)(?:'[^'\n]*'|"[^"\n]*"|[^\s#;&|<>)])+)+)/gm;
+  /(?:^|[;&|(]|\b(?:npx|do|exec|sudo(?: -u \S+)?|ssh \S+|unshare(?: --\S+)*) )\s*(?:\w+=\S* )*scriptorium((?: +(?!\d>)(?:'[^'\n]*'|"[^"\n]*"|[^\s#;&|<>)])+)+)/gm;
 
 const blocksIn = (document: string, language: string): string[] => {
   const blocks = new RegExp(`^\`\`\`${language}\\n(.*?)^\`\`\`$`, 'gms');

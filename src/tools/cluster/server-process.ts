@@ -146,7 +146,7 @@ function openUnnamedFile(): number {
 }
 
 /** Converts the last line of a failed child, `scriptorium: CODE: message`, to an error with the same code. */
-function startFailure(name: string | undefined, exit: Exit, output: string, logFile?: string): ScriptoriumError {
+export function startFailure(name: string | undefined, exit: Exit, output: string, logFile?: string): ScriptoriumError {
   const [, code = '', reason] = /^scriptorium: ([A-Z_]+): (.*)$/.exec(output.trimEnd().split('\n').at(-1)!) ?? [];
   if (Object.hasOwn(ERRORS, code)) return new ScriptoriumError(code as ErrorCode, `${name}: ${reason}`);
   const end = exit.code ?? exit.signal ?? 'an error';

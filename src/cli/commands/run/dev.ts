@@ -6,6 +6,7 @@ import { isScriptoriumError } from '../../../errors.ts';
 import { SERVICE_NAME } from '../../../redis/sentinel.ts';
 import { awaitLeader, type Replay } from '../../../rpc/status-queries.ts';
 import { type LocalCluster, MAX_LOCAL_WORKERS, startLocalCluster } from '../../../tools/cluster/local-cluster.ts';
+import { startFailure } from '../../../tools/cluster/server-process.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { toldToStop } from '../../lifetime.ts';
@@ -112,14 +113,17 @@ export const dev = defineCommand({
       flags: ['--transport', settings.transport, '--log-level', settings.logLevel, ...timeout],
       workerFlags: millis('--heartbeat-millis', settings.heartbeatMillis),
     });
+    const giveUp = new AbortController();
     try {
-      const giveUp = new AbortController();
-      void stopped.then(() => giveUp.abort());
+      // A worker reads the snapshot after its start, and ends if that is of another state machine.
+      const failures = [...cluster.processes].map(async ([id, server]) => {
+        throw startFailure(id, await server.exited, server.output);
+      });
       const serving = awaitLeader(
         cluster.workers.map(({ address }) => address),
         { signal: giveUp.signal, onReplay: tellReplay() },
       );
-      if ((await Promise.race([serving, stopped])) !== undefined) {
+      if ((await Promise.race([serving, stopped, ...failures])) !== undefined) {
         const described = describe(cluster, settings.machine === undefined);
         if (settings.json) printJson({ ready: true, ...described });
         else printReady(described, cluster.clusterFile);
@@ -128,9 +132,10 @@ export const dev = defineCommand({
         await stopped;
       }
     } catch (error) {
-      if (!isScriptoriumError(error) || error.code !== 'HALTED') throw error;
+      if (!isScriptoriumError(error) || !['HALTED', 'CODE_MISSING'].includes(error.code)) throw error;
       throw badOption(`--dir ${dir}: ${error.message}, or name another --dir for a new cluster`);
     } finally {
+      giveUp.abort();
       await cluster.stop();
     }
     return EXIT.done;
