@@ -86,7 +86,7 @@ try {
         message.handled = message.logLevel === 'info';
       },
     });
-    if (apiReportChanged && !isUpdate) console.error('If this change is meant, run `node scripts/api.mjs --update`.');
+    if (apiReportChanged && !isUpdate) console.error('If this change is meant, run `npm run api:update`.');
     const missing = [...missingTags(JSON.parse(readFileSync(config.apiJsonFilePath, 'utf8')).members[0].members)];
     for (const line of missing) console.error(line);
     if (!succeeded || missing.length > 0) process.exitCode = 1;

@@ -39,7 +39,7 @@ export interface GivenFlags {
   readonly flags: Readonly<Record<string, unknown>> & { readonly config?: string; readonly printConfig?: boolean };
 }
 
-export const examplesOf = (command: Command): readonly string[] =>
+const examplesOf = (command: Command): readonly string[] =>
   command.examples.map((example) => `scriptorium ${fullNameOf(command)} ${example}`.trimEnd());
 
 const examplesHelp = (commands: readonly Command[]): string =>

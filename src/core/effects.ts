@@ -115,7 +115,7 @@ export interface MissingEntry extends EntryId {
 /** A problem that an operator must look into. A worker raises the same alarm only once. */
 export type Alarm = DiskAlarm | ({ readonly kind: 'lacks-committed' } & MissingEntry);
 
-export interface DiskAlarm {
+interface DiskAlarm {
   /** `disk-went-back`: a disk has lost entries that it acknowledged, so the leader stops counting it (R26).
    *  `unknown-disk`: a scribe uses another disk than the configuration says, so its answers do not count (R13).
    *  `far-term`: a scribe reports a term that the others are nowhere near, so it is not believed (P26). */

@@ -34,7 +34,7 @@ export interface HandshakeSide {
   refused(error: ScriptoriumError): void;
 }
 
-export type Greeted = Pick<Hello, 'clusterId' | 'identity'>;
+type Greeted = Pick<Hello, 'clusterId' | 'identity'>;
 
 export function acceptHandshake(link: Link, side: HandshakeSide): LinkHandlers {
   return new Handshake(link, side, (frame) => {

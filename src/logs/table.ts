@@ -34,7 +34,7 @@ const DEFAULT_MAX_BYTES = 1024 * 1024 * 1024;
 /** JavaScript has a limit of 2^24 for a Map. */
 const MAX_LOGS = 2 ** 23;
 /** So that the status of a log fits into an answer. */
-export const MAX_CURSORS = 1000;
+const MAX_CURSORS = 1000;
 
 const SNAPSHOT_VERSION = 1;
 const NO_CURSORS: Map<string, number> = new Map();

@@ -14,7 +14,7 @@ export const MAX_SESSIONS = 65_536;
  * Maximum memory for answers without their results. Beyond either limit, the least recently used session is forgotten.
  * This must depend on the log alone, not on results: another version of the state machine may answer at greater length.
  */
-export const MAX_TABLE_BYTES = 64 * 1024 * 1024;
+const MAX_TABLE_BYTES = 64 * 1024 * 1024;
 /** Memory of an answer without its results. */
 const ANSWER_BYTES = 200;
 /** Memory for each number between the oldest and the newest answer of a session. */

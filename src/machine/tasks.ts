@@ -91,7 +91,7 @@ export interface SwapTask {
 }
 
 /** Asks for a garbage collection, after which the thread shows how much memory the state needs now. */
-export interface CollectTask {
+interface CollectTask {
   readonly kind: 'collect';
   readonly run: number;
 }

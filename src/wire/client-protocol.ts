@@ -29,7 +29,7 @@ export interface ProposeRequest {
 }
 
 /** Reply to a proposal after all its entries are committed and applied. `results` has the format of results.ts. */
-export interface ProposeReply {
+interface ProposeReply {
   readonly kind: 'proposed';
   readonly request: number;
   readonly firstIndex: Index;
@@ -37,14 +37,14 @@ export interface ProposeReply {
   readonly results: Uint8Array;
 }
 
-export interface QueryRequest {
+interface QueryRequest {
   readonly kind: 'query';
   readonly request: number;
   readonly deadlineMillis: number;
   readonly query: Uint8Array;
 }
 
-export interface QueryReply {
+interface QueryReply {
   readonly kind: 'queryReply';
   readonly request: number;
   readonly result: Uint8Array;
@@ -59,50 +59,50 @@ export interface Failure {
   readonly leader: string | null;
 }
 
-export interface StatusRequest {
+interface StatusRequest {
   readonly kind: 'status';
   readonly request: number;
 }
 
 /** Request to a scribe: measure how long its disk takes for a write. The reply is a `statusReply` with `DiskTimes`. */
-export interface MeasureDiskRequest {
+interface MeasureDiskRequest {
   readonly kind: 'measureDisk';
   readonly request: number;
 }
 
 /** Reply with the status of a server, as JSON. status/status.ts describes the fields for each role. */
-export interface StatusReply {
+interface StatusReply {
   readonly kind: 'statusReply';
   readonly request: number;
   readonly status: unknown;
 }
 
-export interface ChangeMembersRequest {
+interface ChangeMembersRequest {
   readonly kind: 'changeMembers';
   readonly request: number;
   readonly change: MembershipChange;
 }
 
-export interface MembersChanged {
+interface MembersChanged {
   readonly kind: 'membersChanged';
   readonly request: number;
 }
 
 /** Client request: have all workers skip a log entry that ends their state machines. */
-export interface SkipRequest {
+interface SkipRequest {
   readonly kind: 'skip';
   readonly request: number;
   readonly index: Index;
 }
 
 /** Reply to `skip` when the order is committed. */
-export interface SkipReply {
+interface SkipReply {
   readonly kind: 'skipped';
   readonly request: number;
 }
 
 /** Client request: replace the state machine by the one in this module, on all workers. */
-export interface SwapRequest {
+interface SwapRequest {
   readonly kind: 'swap';
   readonly request: number;
   /** True to try this on a copy of the state, and only on the worker that is asked. */
@@ -111,26 +111,26 @@ export interface SwapRequest {
 }
 
 /** Reply to `swap` when the new state machine has taken over the state, or its copy. */
-export interface SwapReply {
+interface SwapReply {
   readonly kind: 'swapped';
   readonly request: number;
 }
 
 /** Client request: report the addresses of the other workers, at once and after every change. */
-export interface WatchWorkersRequest {
+interface WatchWorkersRequest {
   readonly kind: 'watchWorkers';
   readonly request: number;
 }
 
 /** Reply to `watchWorkers`, sent again after each change: at most MAX_WORKERS_TOLD worker addresses, newest last. */
-export interface WorkersReply {
+interface WorkersReply {
   readonly kind: 'workers';
   readonly request: number;
   readonly addresses: readonly string[];
 }
 
 /** Request to a scribe: store one block of a snapshot. Blocks are sent in order, beginning with number 0. */
-export interface WriteSnapshotRequest {
+interface WriteSnapshotRequest {
   readonly kind: 'writeSnapshot';
   readonly request: number;
   /** A random number that is new for each upload, as 32 hex digits. */
@@ -141,7 +141,7 @@ export interface WriteSnapshotRequest {
 }
 
 /** Request to a scribe: store the manifest, after all blocks of the upload were sent. */
-export interface CompleteSnapshotRequest {
+interface CompleteSnapshotRequest {
   readonly kind: 'completeSnapshot';
   readonly request: number;
   readonly upload: string;
@@ -149,39 +149,39 @@ export interface CompleteSnapshotRequest {
 }
 
 /** Reply to `writeSnapshot` and `completeSnapshot` when the block or the whole snapshot is durable. */
-export interface SnapshotStored {
+interface SnapshotStored {
   readonly kind: 'snapshotStored';
   readonly request: number;
 }
 
-export interface DescribeSnapshotRequest {
+interface DescribeSnapshotRequest {
   readonly kind: 'describeSnapshot';
   readonly request: number;
 }
 
 /** Reply with the manifest of the newest snapshot that the scribe has; null if it has none. */
-export interface SnapshotDescription {
+interface SnapshotDescription {
   readonly kind: 'snapshotDescription';
   readonly request: number;
   readonly snapshot: Snapshot | null;
 }
 
 /** Request to a scribe: send block number `block` of the snapshot that ends with the log entry `index`. */
-export interface ReadSnapshotRequest {
+interface ReadSnapshotRequest {
   readonly kind: 'readSnapshot';
   readonly request: number;
   readonly index: Index;
   readonly block: number;
 }
 
-export interface SnapshotBlock {
+interface SnapshotBlock {
   readonly kind: 'snapshotBlock';
   readonly request: number;
   readonly bytes: Uint8Array;
 }
 
 /** Client request to a worker: take a snapshot and store it on the scribes. The reply is a `snapshotDescription`. */
-export interface TakeSnapshotRequest {
+interface TakeSnapshotRequest {
   readonly kind: 'takeSnapshot';
   readonly request: number;
 }

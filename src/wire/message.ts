@@ -19,7 +19,7 @@ import { frameInPlace } from './frame-headroom.ts';
 import { indexReply, indexRequest, read, readReply } from './reading-codec.ts';
 import { append, appendReply, configurationNotice, fetch, follow, objection } from './replication-codec.ts';
 
-export type MessageKind = Message['kind'];
+type MessageKind = Message['kind'];
 type AnyCodec = MessageCodec<Message>;
 
 const CODECS: { readonly [K in MessageKind]: MessageCodec<Extract<Message, { kind: K }>> } = {

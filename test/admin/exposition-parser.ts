@@ -1,7 +1,7 @@
 /** A strict parser of Prometheus' text format 0.0.4. Throws for anything that the format or its conventions do not allow. */
 import assert from 'node:assert/strict';
 
-export interface Sample {
+interface Sample {
   readonly name: string;
   readonly labels: Readonly<Record<string, string>>;
   readonly value: number;

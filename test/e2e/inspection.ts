@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { closeSync, openSync, readSync, writeSync } from 'node:fs';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 
-export interface Block {
+interface Block {
   readonly segment: number;
   readonly offset: number;
   readonly bodyBytes: number;

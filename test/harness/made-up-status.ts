@@ -13,7 +13,7 @@ const QUIET: HistoryStatus = {
 
 export const uuidOf = (scribeId: string): string => Buffer.from(scribeId.padEnd(16)).toString('hex');
 
-export const madeUpConfiguration = (...scribeIds: readonly string[]): WorkerStatus['configuration'] => ({
+const madeUpConfiguration = (...scribeIds: readonly string[]): WorkerStatus['configuration'] => ({
   index: 1,
   scribes: scribeIds.map((scribeId) => ({ scribeId, storageUuid: uuidOf(scribeId), address: `${scribeId}:1` })),
 });

@@ -50,7 +50,7 @@ function comesLater({ core: before, pending }: ScribePart, { core: after, pendin
 }
 
 /** As if its leader had just been heard. */
-export function live(part: ScribePart): ScribePart {
+function live(part: ScribePart): ScribePart {
   const leader = part.core._heard._leader;
   if (leader?.linked === true) leader.heardAt = part.now;
   return part;

@@ -7,7 +7,7 @@ import type { Promises } from './promises.ts';
 import { crashesOf, type Search, shownIn } from './search.ts';
 import type { Setting } from './setting.ts';
 
-export const MODEL_LEGEND = `legend: Sa, Sb … scribes · Wx, Wy workers, Wx0 the first process of Wx · A <- B: A hears from B · i@t the entry i of term t
+const MODEL_LEGEND = `legend: Sa, Sb … scribes · Wx, Wy workers, Wx0 the first process of Wx · A <- B: A hears from B · i@t the entry i of term t
         scribe: [disk's term and vote] log, +n writes under way · worker: role, term, log, applied`;
 
 interface Step {

@@ -16,7 +16,7 @@ export interface LogNode {
 }
 
 /** Bytes of every batch: what windows and limits count. */
-export const BATCH_BYTES = 10;
+const BATCH_BYTES = 10;
 
 export class LogNodes {
   /** How many of them hold a configuration. */

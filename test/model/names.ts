@@ -6,7 +6,7 @@ import type { Peer } from '../../src/core/effects.ts';
 import type { PeerKey } from '../../src/core/messages.ts';
 
 export const scribeName = (at: number): string => `S${String.fromCharCode(97 + at)}`;
-export const workerName = (at: number): string => `W${String.fromCharCode(120 + at)}`;
+const workerName = (at: number): string => `W${String.fromCharCode(120 + at)}`;
 
 export interface Cast {
   readonly scribes: number;

@@ -54,7 +54,7 @@ const adaptTo =
   });
 
 /** Milliseconds from the loss of a leader to the election of the next one. */
-export function timeWithoutLeader(seed: number, manner: Manner, cores: Cores): number {
+function timeWithoutLeader(seed: number, manner: Manner, cores: Cores): number {
   const world = new World(seed, cores, null, adaptTo(manner));
   const { schedule, network } = world;
   for (const site of world.scribes) world.startScribe(site);

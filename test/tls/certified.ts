@@ -8,7 +8,7 @@ import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 const scratch = scratchDirectory();
 process.once('exit', scratch.remove);
 
-export const CLUSTER = 'c1'.repeat(16);
+const CLUSTER = 'c1'.repeat(16);
 
 export const newAuthority = (): Promise<CertificateWithKey> => createAuthority(CLUSTER, 30);
 

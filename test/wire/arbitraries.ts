@@ -16,23 +16,21 @@ import { SNAPSHOT_BLOCK_BYTES, type Snapshot } from '../../src/wire/snapshot.ts'
 const record = <T extends object>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbitrary<T> =>
   fc.record(model, { noNullPrototype: true }) as fc.Arbitrary<T>;
 
-export const integer = fc.oneof(
+const integer = fc.oneof(
   fc.nat(100),
   fc.maxSafeNat(),
   fc.constantFrom(2 ** 32 - 1, 2 ** 32, 2 ** 32 + 1, Number.MAX_SAFE_INTEGER),
 );
 const positive = integer.map((value) => Math.max(1, value));
 const u32 = fc.oneof(fc.nat(100), fc.nat({ max: 2 ** 31 - 1 }), fc.constant(2 ** 32 - 1));
-export const hex128 = fc
-  .uint8Array({ minLength: 16, maxLength: 16 })
-  .map((bytes) => Buffer.from(bytes).toString('hex'));
+const hex128 = fc.uint8Array({ minLength: 16, maxLength: 16 }).map((bytes) => Buffer.from(bytes).toString('hex'));
 const ID_CHARACTERS = [...'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-'];
-export const id = fc.string({ unit: fc.constantFrom(...ID_CHARACTERS), minLength: 1, maxLength: 64 });
-export const address = fc
+const id = fc.string({ unit: fc.constantFrom(...ID_CHARACTERS), minLength: 1, maxLength: 64 });
+const address = fc
   .tuple(fc.oneof(fc.constantFrom('127.0.0.1', 'localhost', '[::1]'), id), fc.nat(65535))
   .map(([host, port]) => `${host}:${port}`);
 
-export const entryId: fc.Arbitrary<EntryId> = fc.oneof(
+const entryId: fc.Arbitrary<EntryId> = fc.oneof(
   fc.constant({ index: 0, term: 0 }),
   record({ index: positive, term: positive }),
 );
@@ -60,13 +58,13 @@ const voters: fc.Arbitrary<Voters> = scribeSet.chain((scribes) =>
   ),
 );
 
-export const configuration: fc.Arbitrary<Configuration> = fc.oneof(
+const configuration: fc.Arbitrary<Configuration> = fc.oneof(
   voters,
   fc.tuple(voters, voters).map(([now, outgoing]) => ({ ...now, outgoing })),
   fc.tuple(voters, voters).map(([now, target]) => ({ ...now, target })),
 );
 
-export const section = fc.array(bytes, { minLength: 1, maxLength: 6 }).map((entries) => {
+const section = fc.array(bytes, { minLength: 1, maxLength: 6 }).map((entries) => {
   const writer = new EntryWriter();
   for (const entry of entries) writer.append(entry);
   return writer.take();
@@ -306,7 +304,7 @@ export const clientReply: fc.Arbitrary<ClientReply> = fc.oneof(
   record({ kind: fc.constant('snapshotBlock' as const), request: integer, bytes }),
 );
 
-export const linkIdentity: fc.Arbitrary<LinkIdentity> = record({
+const linkIdentity: fc.Arbitrary<LinkIdentity> = record({
   role: fc.constantFrom('scribe', 'worker', 'client'),
   id,
   key: hex128,

@@ -2,8 +2,8 @@
 
 const INTEGER = /^(?:0|-?[1-9][0-9]{0,18})$/;
 const MAX_CHARACTERS = 20;
-export const MAX_INTEGER_64 = 2n ** 63n - 1n;
-export const MIN_INTEGER_64 = -(2n ** 63n);
+const MAX_INTEGER_64 = 2n ** 63n - 1n;
+const MIN_INTEGER_64 = -(2n ** 63n);
 
 export const fits64 = (value: bigint): boolean => value >= MIN_INTEGER_64 && value <= MAX_INTEGER_64;
 

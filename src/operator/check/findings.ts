@@ -1,7 +1,7 @@
 /** All that `check` can find wrong with a running cluster: what each finding costs, and what helps. */
 
 /** `bad`: something does not work, or a promise is at risk. `warning`: it works, but it costs something, or will soon fail. */
-export type Severity = 'bad' | 'warning';
+type Severity = 'bad' | 'warning';
 
 interface Meaning {
   readonly severity: Severity;
@@ -122,7 +122,7 @@ export const FINDINGS = {
   },
 } as const satisfies Readonly<Record<string, Meaning>>;
 
-export type FindingCode = keyof typeof FINDINGS;
+type FindingCode = keyof typeof FINDINGS;
 
 /** What a rule has found. `where`: the server or the link. `what`: what is wrong there, and how much. */
 export interface Found {

@@ -14,7 +14,7 @@ import type { ScribeStatus } from '../../status/status.ts';
 /** Scribes may drop entries while these are compared. Then the comparison starts again, at most so many times in all. */
 const ATTEMPTS = 5;
 
-export interface ComparedScribe {
+interface ComparedScribe {
   readonly address: string;
   /** `behind`: the log lacks recent entries, which may be normal. `differs`: it contradicts most logs, a fault. */
   readonly state: 'equal' | 'behind' | 'differs' | 'unreachable';

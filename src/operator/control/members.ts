@@ -114,7 +114,7 @@ export async function movedScribe(
 }
 
 /** Role of a scribe in the cluster. `joining` and `leaving`: a membership change is adding or removing the scribe. */
-export type Part = 'voter' | 'joining' | 'leaving';
+type Part = 'voter' | 'joining' | 'leaving';
 
 export interface Member extends ScribeMember {
   readonly part: Part;

@@ -5,7 +5,7 @@ import type { WorkerStatus } from '../../status/status.ts';
 import { answered, type ScribeReport } from './cluster-status.ts';
 
 /** A value for each interval, the oldest first. Null: not known, or nothing was written. */
-export interface Line {
+interface Line {
   readonly name: string;
   readonly values: readonly (number | null)[];
 }

@@ -45,7 +45,7 @@ export interface ClusterStatus {
   readonly clocks: readonly ServerClock[];
 }
 
-export interface ServerClock extends ClockReading {
+interface ServerClock extends ClockReading {
   /** Id of the scribe or worker. */
   readonly server: string;
 }

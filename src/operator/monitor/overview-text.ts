@@ -4,7 +4,7 @@ import type { Charts } from './charts.ts';
 import type { Health, Overview } from './overview.ts';
 import { describeChange, type TimelineEvent } from './timeline.ts';
 
-export interface Figure {
+interface Figure {
   readonly label: string;
   readonly value: string;
   readonly note: string;

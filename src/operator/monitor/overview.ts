@@ -14,7 +14,7 @@ import { type LeaderChange, leaderChanges, type TimelineEvent, timelineOf } from
 /** `good`: as it should be. `warning`: it works, but needs a look. `bad`: it does not work. */
 export type Health = 'good' | 'warning' | 'bad';
 
-export interface ScribeRow {
+interface ScribeRow {
   readonly id: string;
   readonly address: string;
   readonly health: Health;
@@ -35,7 +35,7 @@ export interface ScribeRow {
   readonly snapshotIndex: number | null;
 }
 
-export interface WorkerRow {
+interface WorkerRow {
   readonly id: string;
   readonly health: Health;
   readonly role: string;

@@ -33,7 +33,7 @@ import { StoppedScribe } from './stopped-scribe.ts';
 import { SurvivingLog, type SurvivingSnapshot } from './surviving-log.ts';
 
 /** What the directory of a stopped scribe contains. */
-export interface Survivor {
+interface Survivor {
   readonly directory: string;
   readonly identity: JournalIdentity;
   readonly term: number;

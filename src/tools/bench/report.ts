@@ -41,7 +41,7 @@ export interface BenchReport {
   readonly environment: Environment;
 }
 
-export interface DiskUse {
+interface DiskUse {
   readonly syncsPerThousandEntries: number;
   readonly bytesPerEntry: number;
 }

@@ -5,7 +5,7 @@
 import { countsOf } from '../load/latencies.ts';
 import type { Second } from '../load/recorder.ts';
 
-export const PERCENTILES = { p50: 50, p90: 90, p99: 99, p999: 99.9 } as const;
+const PERCENTILES = { p50: 50, p90: 90, p99: 99, p999: 99.9 } as const;
 
 /** Writes per second, and latencies in microseconds. */
 export type Figures = Readonly<Record<'throughput' | keyof typeof PERCENTILES, number>>;

@@ -19,7 +19,7 @@ import { WorkerNode } from '../../worker/node.ts';
 import { type LocalCluster, startLocalCluster } from '../cluster/local-cluster.ts';
 import type { MeasuredSystem } from '../load/subject.ts';
 
-export type Mode = 'embedded' | 'client';
+type Mode = 'embedded' | 'client';
 
 const transportOf = ({ links }: WorkerStatus): string => describeTransport(links);
 

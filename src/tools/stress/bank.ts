@@ -33,7 +33,7 @@ export type BankAction =
     }
   | { readonly kind: 'balances' };
 
-export interface BankAnswer {
+interface BankAnswer {
   /** After a transfer those of its two accounts, else all of them. */
   readonly balances: readonly number[];
   /** Bytes of the ledger at that moment. */

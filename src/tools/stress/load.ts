@@ -20,7 +20,7 @@ const BETWEEN_ATTEMPTS_MILLIS = 50;
 /** A cluster that acknowledges too few writes for so long does not serve. */
 const WRITE_TIMEOUT_MILLIS = 60_000;
 
-export interface LoadCounts {
+interface LoadCounts {
   readonly acknowledgedWrites: number;
   readonly answeredReads: number;
   readonly unknown: number;

@@ -1,7 +1,7 @@
 /** What a load is tuned for: the most throughput, or the most that keeps a latency. */
 import type { Latencies } from '../load/latencies.ts';
 
-export interface LatencyGoal {
+interface LatencyGoal {
   readonly percentile: keyof Latencies;
   /** The percentile must be below this many microseconds. */
   readonly belowMicros: number;

@@ -35,7 +35,7 @@ export interface TuneOptions {
   onFailure(error: unknown): void;
 }
 
-export interface SettingResult {
+interface SettingResult {
   /** Null: the defaults. */
   readonly setting: Setting | null;
   readonly point: Point;

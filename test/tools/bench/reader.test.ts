@@ -2,6 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
+import { ScriptoriumError } from '../../../src/errors.ts';
 import { Reader } from '../../../src/tools/bench/reader.ts';
 import { journalSubject } from '../../../src/tools/bench/subjects/journal.ts';
 import type { Follow } from '../../../src/tools/load/subject.ts';
@@ -38,14 +39,13 @@ test('a call counts from when it was due, and one of the warm-up does not count'
 test('a reader that fails before the last entry of a call has not seen that call', async () => {
   const { unseen, error } = await measureTwoCalls(
     (follow) =>
-      async function* () {
-        const ending = new AbortController();
+      async function* (signal) {
         let count = 0;
-        for await (const entry of follow(ending.signal)) {
+        for await (const entry of follow(signal)) {
           yield entry;
-          if (++count === 2 * CALLS.batch - 1) ending.abort();
+          if (++count === 2 * CALLS.batch - 1) throw new ScriptoriumError('RANGE_GONE', 'the next entry was dropped');
         }
       },
   );
-  assert.deepEqual([unseen, error], [1, 'ABORTED']);
+  assert.deepEqual([unseen, error], [1, 'RANGE_GONE']);
 });

@@ -1,5 +1,5 @@
 /** The interface of the embedded stores of `bench --against`: append bytes, and learn when they are on disk. */
-export interface Store {
+interface Store {
   /** Resolves when all entries are durable. */
   append(entries: readonly Uint8Array[]): Promise<unknown>;
   close(): Promise<void>;

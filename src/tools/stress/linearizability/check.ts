@@ -8,7 +8,7 @@ import type { Operation } from './history.ts';
 import { type SearchResult, searchOrder } from './search.ts';
 
 /** Configurations visited per key before giving up; some hundred bytes of memory each. */
-export const DEFAULT_BUDGET = 2_000_000;
+const DEFAULT_BUDGET = 2_000_000;
 
 export interface Verdict {
   readonly verdict: SearchResult['verdict'];
