@@ -88,8 +88,10 @@ export function optionsCheck<Options>(rules: Rules<Options>): OptionsCheck {
         const names = [...known.keys()];
         throw badOption(within(path, name), `unknown option${nearest(name, names) || `; use ${names.join(', ')}`}`);
       }
-      if (given[name] !== undefined) checkArgument(within(path, name), given[name], wanted);
+      const value = given[name];
+      if (value !== undefined) checkArgument(within(path, name), value, wanted);
     }
+    if (needed.length === 0) return;
     for (const [name, wanted] of needed)
       if (given[name] === undefined) throw malformed(within(path, name), undefined, wanted);
   };

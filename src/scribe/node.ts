@@ -263,7 +263,7 @@ export class ScribeNode {
   /**
    * What `scriptorium status --json` shows of this scribe.
    * @example const { durableIndex, freeBytes } = scribe.status();
-   * @throws CLOSED after `stop`.
+   * @throws Never.
    */
   status(): ScribeStatus {
     const { hardState, tail, durableTail, commit, configuration, standing, leader, damaged } = this.#driver.core;

@@ -93,7 +93,7 @@ export class DurableLog extends LogGroup {
    * The log with this number, 0 or higher. Its first append creates it. An emptied log still counts towards the limit
    * of 65,536, so reuse emptied logs.
    * @example await log.group(7).append(Buffer.from('order 1'));
-   * @throws BAD_OPTION, CLOSED.
+   * @throws BAD_OPTION.
    */
   group(number: number): LogGroup {
     const known = this.#groups.get(number);
@@ -107,7 +107,7 @@ export class DurableLog extends LogGroup {
   /**
    * Numbers of all logs that have ever had an entry, in ascending order. Emptied logs are included.
    * @example for (const number of log.groups()) console.log(log.group(number).lastIndex);
-   * @throws CLOSED.
+   * @throws Never.
    */
   groups(): number[] {
     return this.#journal.groups();
@@ -116,7 +116,7 @@ export class DurableLog extends LogGroup {
   /**
    * Counts since the directory was opened, for all of its logs together.
    * @example const { syncs, pendingBytes } = log.stats();
-   * @throws CLOSED.
+   * @throws Never.
    */
   stats(): DurableLogStats {
     return { ...this.#journal.stats(), pendingBytes: this.#commit.pendingBytes };

@@ -31,7 +31,8 @@ export interface InspectReport {
 }
 
 /**
- * Inspects the directory of a `DurableLog` or a scribe, and lists its newest `maxBlocks` blocks. Writes nothing.
+ * Inspects the directory of a closed `DurableLog` or a stopped scribe, and lists its newest `maxBlocks` blocks. Writes
+ * nothing and takes no lock, so in an open directory, a write in progress looks like damage.
  * @example const { verdict, failure } = await inspectDirectory('./orders');
  * @throws BAD_OPTION. Why the directory cannot be opened is not thrown: it is the report's `failure`.
  */

@@ -18,7 +18,7 @@ export interface RepairPlan extends InspectReport {
 /**
  * Plans the repair of a damaged directory, and reports which data the repair would lose. Writes nothing.
  * @example const { cut } = await planRepair('./orders');
- * @throws BAD_OPTION. Why the directory cannot be opened is not thrown: it is the plan's `failure`.
+ * @throws BAD_OPTION, NOT_FORMATTED. Damage is not thrown: it is the plan's `failure`.
  */
 export function planRepair(directory: string): Promise<RepairPlan> {
   return promising(async () => {
