@@ -41,7 +41,7 @@ jobs:
       image: node:20-bookworm
       options: --privileged --init
       # New loop devices appear only in the host's /dev. A volume puts the tests' data on a real file system.
-      volumes: ['/dev:/dev', 'scratch:/tmp']
+      volumes: ["/dev:/dev", "scratch:/tmp"]
     steps:
       - uses: actions/checkout@v7
       # The checkout belongs to the runner's user. Git would refuse it to root.

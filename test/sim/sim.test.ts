@@ -61,10 +61,16 @@ describe('simulator', () => {
   });
 
   test('the seeds reach every rare branch', { skip: UNLESS_SOAK }, () => {
-    for (const branch of RARE) assert.ok(results.some(({ reached }) => reached.has(branch)), `never reached: ${branch}`);
+    for (const branch of RARE)
+      assert.ok(
+        results.some(({ reached }) => reached.has(branch)),
+        `never reached: ${branch}`,
+      );
   });
 
-  test('the atlas of faults has no white spot: every kind happened at every point of the protocol', { skip: UNLESS_SOAK }, (context) => {
+  test('the atlas of faults has no white spot: every kind happened at every point of the protocol', {
+    skip: UNLESS_SOAK,
+  }, (context) => {
     const atlas = new Map<string, number>();
     for (const result of results)
       for (const [place, times] of result.atlas) atlas.set(place, (atlas.get(place) ?? 0) + times);
