@@ -7,7 +7,8 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
-import { compile, programsIn, ROOT, runProgram } from './document-programs.ts';
+import { ROOT } from '../harness/root.ts';
+import { compile, programsIn, runProgram } from './document-programs.ts';
 import { temporary } from './program.ts';
 
 const PAGES = ['machine', 'journal', 'scriptorium', 'logs'];

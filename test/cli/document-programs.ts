@@ -1,13 +1,13 @@
 /** Compiles programs taken from documents against the package as it is installed, and runs them as they stand there. */
+import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
+import { ROOT } from '../harness/root.ts';
 import { PROGRAM } from './program.ts';
-
-/** Compiled tests run from dist/test/cli. */
-export const ROOT = join(import.meta.dirname, '..', '..', '..');
 
 /** `scriptorium` where a shell takes it for a command, and its arguments up to a comment, a pipe or the like. */
 const COMMAND_LINE =
@@ -24,7 +24,7 @@ export const programsIn = (document: string): string[] => blocksIn(document, 'ts
 /**
  * The ports 7100 to 7199 of the documents become `basePort` and above, since somebody may be using the documented ones.
  */
-export const movePorts = (text: string, basePort: number): string =>
+const movePorts = (text: string, basePort: number): string =>
   text.replace(/\b71(\d\d)\b/g, (_, offset) => String(basePort + Number(offset)));
 
 /** The blocks of shell commands of a document, in order, on the ports above `basePort`. */
@@ -36,6 +36,51 @@ export const commandLinesIn = (script: string): string[][] =>
   [...script.replaceAll('\\\n', ' ').matchAll(COMMAND_LINE)].map(([, line]) =>
     (line!.match(/(?:'[^']*'|"[^"]*"|\S)+/g) ?? []).map((word) => word.replaceAll(/['"]/g, '')),
   );
+/** Makes this checkout the package `scriptorium` of `folder`, with its command. */
+export function linkPackage(folder: string): void {
+  mkdirSync(join(folder, 'node_modules', '.bin'), { recursive: true });
+  symlinkSync(ROOT, join(folder, 'node_modules', 'scriptorium'));
+  const command = `#!/bin/sh\nexec "${process.execPath}" "${PROGRAM}" "$@"\n`;
+  writeFileSync(join(folder, 'node_modules', '.bin', 'scriptorium'), command, { mode: 0o755 });
+}
+
+/**
+ * Follows a document as its reader does: saves each JavaScript block under the name in its first line, and runs all shell
+ * blocks in one shell. Fails unless it prints the lines that the document promises after `# →`.
+ */
+export async function walkThrough(
+  document: string,
+  folder: string,
+  basePort: number,
+  adapt: (script: string) => string,
+  environment = process.env,
+): Promise<void> {
+  for (const program of blocksIn(document, 'js'))
+    writeFileSync(join(folder, /^\/\/ (\S+)/.exec(program)![1]!), movePorts(program, basePort));
+  const script = adapt(commandsIn(document, basePort).join(''));
+  const env = { ...environment, SCRIPTORIUM_DEV_BASE_PORT: String(basePort) };
+  const shell = spawn('sh', ['-e', '-c', `exec 2>&1\n${script}`], {
+    cwd: folder,
+    env,
+    detached: true,
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
+  const output = text(shell.stdout);
+  const [code] = await once(shell, 'exit');
+  try {
+    process.kill(-shell.pid!, 'SIGTERM'); // what runs in the background
+  } catch {
+    // All of it has ended.
+  }
+  const printed = await output;
+  const expected = [...script.matchAll(/# → (.*)/g)].map(([, line]) => line!);
+  assert.ok(code === 0 && expected.length > 0, `${document} ended with ${code}: ${printed}`);
+  assert.deepEqual(
+    printed.split('\n').filter((line) => expected.includes(line)),
+    expected,
+    printed,
+  );
+}
 
 /** Compiles the programs, by name, in `folder`, to use the ports above `basePort`. */
 export async function compile(
@@ -43,8 +88,8 @@ export async function compile(
   basePort: number,
   programs: Readonly<Record<string, string>>,
 ): Promise<void> {
-  mkdirSync(join(folder, 'node_modules', '@types'), { recursive: true });
-  symlinkSync(ROOT, join(folder, 'node_modules', 'scriptorium'));
+  linkPackage(folder);
+  mkdirSync(join(folder, 'node_modules', '@types'));
   symlinkSync(join(ROOT, 'node_modules', '@types', 'node'), join(folder, 'node_modules', '@types', 'node'));
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
   const compilerOptions = { target: 'es2023', module: 'nodenext', strict: true, types: ['node'] };

@@ -7,7 +7,8 @@ import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
 import { RedisClient } from '../harness/redis-client.ts';
-import { commandsIn, compile, programsIn, ROOT, runProgram, runShell, startShell } from './document-programs.ts';
+import { ROOT } from '../harness/root.ts';
+import { commandsIn, compile, programsIn, runProgram, runShell, startShell } from './document-programs.ts';
 import { firstLine, start, temporary } from './program.ts';
 
 const folder = temporary();

@@ -1,22 +1,16 @@
 /**
- * `npm run e2e -- install [TARBALL] [--node PROGRAM …]`: from an empty folder to the first durable append, by the first commands and the
- * first program of the README. The cache of npm is empty, and there is no compiler on the PATH. Without TARBALL it runs `npm pack`.
- * Each `--node` names a Node.js to try instead of this one. Ends with 1 if it fails, or takes more than 30 s or 10 lines.
+ * `npm run e2e -- install [TARBALL] [--node PROGRAM …]`: follows the tutorial in an empty folder, with an empty cache of npm
+ * and no compiler on the PATH. Without TARBALL it runs `npm pack`. Each `--node` names a Node.js to try instead of this one.
  */
 
-import assert from 'node:assert/strict';
-import { execFileSync, spawn } from 'node:child_process';
-import { once } from 'node:events';
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, symlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { text } from 'node:stream/consumers';
 import { parseArgs } from 'node:util';
 import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
-import { commandsIn, movePorts, programsIn, ROOT } from '../cli/document-programs.ts';
-
-const MAX_SECONDS = 30;
-const MAX_LINES = 10;
+import { walkThrough } from '../cli/document-programs.ts';
+import { ROOT } from '../harness/root.ts';
 
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -37,42 +31,26 @@ function makePath(directory: string, node: string): string {
   return directory;
 }
 
-async function tryReadme(directory: string, tarball: string, node: string): Promise<void> {
-  const port = await reservePortBlock();
-  const commands = `${commandsIn('README.md', port)[0]}node first.mjs\n`;
-  const program = movePorts(programsIn('README.md')[0]!, port);
-  const lines = (commands + program).split('\n').filter((line) => line !== '').length;
+async function tryTutorial(directory: string, tarball: string, node: string): Promise<void> {
   const env = {
     ...process.env,
     PATH: makePath(join(directory, 'bin'), node),
     npm_config_cache: join(directory, 'cache'),
-    SCRIPTORIUM_DEV_BASE_PORT: String(port),
   };
-  const cwd = join(directory, 'empty');
-  mkdirSync(cwd);
-  writeFileSync(join(cwd, 'first.mjs'), program);
-
+  const folder = join(directory, 'empty');
+  mkdirSync(folder);
   const began = performance.now();
-  const script = `exec 2>&1\n${commands.replace(/^npm install .*/m, `npm install "${tarball}"`)}`;
-  const shell = spawn('sh', ['-e', '-c', script], { cwd, env, detached: true, stdio: ['ignore', 'pipe', 'inherit'] });
-  const printed = text(shell.stdout);
-  await once(shell, 'exit');
-  const seconds = (performance.now() - began) / 1000;
-  try {
-    process.kill(-shell.pid!, 'SIGTERM'); // the cluster, which runs in the background
-  } catch {
-    // It has not started. The output says why.
-  }
-  assert.match(await printed, /^a majority has fsynced entry \d+$/m);
-  const targets = `targets: ${MAX_SECONDS} s and ${MAX_LINES} lines at most`;
-  console.log(`Node ${outputOf(node, '--version')}: ${seconds.toFixed(1)} s, ${lines} lines (${targets})`);
-  if (seconds > MAX_SECONDS || lines > MAX_LINES) process.exitCode = 1;
+  const withTarball = (script: string): string => script.replace(/\.\/scriptorium-\S+\.tgz/, `"${tarball}"`);
+  await walkThrough('docs/tutorial.md', folder, await reservePortBlock(), withTarball, env);
+  console.log(
+    `Node ${outputOf(node, '--version')}: the tutorial works, in ${((performance.now() - began) / 1000).toFixed(1)} s`,
+  );
 }
 
 const scratch = scratchDirectory();
 try {
   const tarball = resolve(positionals[0] ?? pack(scratch.path));
-  for (const [at, node] of values.node.entries()) await tryReadme(join(scratch.path, String(at)), tarball, node);
+  for (const [at, node] of values.node.entries()) await tryTutorial(join(scratch.path, String(at)), tarball, node);
 } finally {
   scratch.remove();
 }

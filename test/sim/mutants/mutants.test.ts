@@ -1,7 +1,10 @@
 /** Each bug put into the core is caught, within a bounded number of seeds, by the invariant that is there for it. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, test } from 'node:test';
+import { ROOT } from '../../harness/root.ts';
+import { UNLESS_SOAK } from '../../harness/tier.ts';
 import { realCores } from '../cores.ts';
 import { runSeed } from '../run.ts';
 import { EVERY_MUTANT } from './every-mutant.ts';
@@ -10,9 +13,12 @@ import { loadPatched } from './patched-core.ts';
 /** The rarest is seen by about one seed in three hundred; a change of the core reshuffles which. */
 const MAX_SEEDS = 3000;
 
+/** So many mutants are tried in every run, which shows that the method works. A soak tries all. */
+const EVERY_RUN = 1;
+
 /** Seeds that have found rare bugs, by the name of the mutant. They are tried first; a change of the core may make them useless. */
 const KNOWN: Readonly<Record<string, number>> = JSON.parse(
-  readFileSync(new URL('../../../../test/seeds/mutants.json', import.meta.url), 'utf8'),
+  readFileSync(join(ROOT, 'test', 'seeds', 'mutants.json'), 'utf8'),
 );
 
 function* seedsFor(mutant: string): Generator<number> {
@@ -22,8 +28,10 @@ function* seedsFor(mutant: string): Generator<number> {
 }
 
 describe('mutants', () => {
-  for (const mutant of EVERY_MUTANT) {
-    test(`${mutant.rule}: ${mutant.name} is caught by ${mutant.caughtBy}`, async (context) => {
+  for (const [position, mutant] of EVERY_MUTANT.entries()) {
+    test(`${mutant.rule}: ${mutant.name} is caught by ${mutant.caughtBy}`, {
+      skip: position >= EVERY_RUN && UNLESS_SOAK,
+    }, async (context) => {
       const { cores, remove } = await loadPatched(mutant.patches);
       context.after(remove);
       const run = mutant.run ?? runSeed;
@@ -43,6 +51,11 @@ describe('mutants', () => {
       );
     });
   }
+
+  test('each patch matches the code', () => {
+    for (const { file, find } of EVERY_MUTANT.flatMap(({ patches }) => patches))
+      assert.equal(readFileSync(join(ROOT, 'dist', 'src', file), 'utf8').split(find).length, 2, `${file}: ${find}`);
+  });
 
   test('a patch that does not match exactly once is refused', async () => {
     const patch = { file: 'core/scribe/core.js', find: 'no such text', replace: '' };

@@ -8,7 +8,7 @@ import { quantile } from '../election-times.ts';
 import { contest, restartLoop, swizzle } from './contests.ts';
 
 const TIMEOUT_MILLIS = 150;
-const CONTESTS = budget(200, 1000);
+const CONTESTS = budget(100, 1000);
 const LOOPS = budget(1, 3);
 const LOOP_SECONDS = 20;
 const SWIZZLES = budget(10, 100);

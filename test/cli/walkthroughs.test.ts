@@ -1,0 +1,14 @@
+/** README.md and the tutorial work from top to bottom in one folder, and print what they say. */
+import { test } from 'node:test';
+import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
+import { linkPackage, walkThrough } from './document-programs.ts';
+import { temporary } from './program.ts';
+
+for (const document of ['README.md', 'docs/tutorial.md'])
+  test(`${document} does what it says`, { timeout: 120_000 }, async (context) => {
+    const folder = temporary();
+    context.after(() => folder.remove());
+    linkPackage(folder.path);
+    // The lines with npm build and install, which `npm run e2e -- install` tries.
+    await walkThrough(document, folder.path, await reservePortBlock(), (script) => script.replace(/^npm .*$/gm, ''));
+  });
