@@ -1,141 +1,31 @@
 /**
- * Reads the log of one scribe over the network (R6). Each request names the last entry that was read, so the result has
- * no gaps. All returned entries are durable on this scribe, but some may not be committed.
+ * Reads the log over the network (R6). Each request names the last entry that was read, so the result has no gaps and
+ * no repeats, also if it comes from several scribes. A scribe keeps, within a bound, what follows that entry.
  */
 
 import { pause, setStallAwareTimeout, systemClock } from '../base/clock.ts';
-import { silentLogger } from '../base/log.ts';
-import { randomHex } from '../base/random.ts';
-import type { Message, PeerKey, ReadReply } from '../core/messages.ts';
-import { type Batch, type EntryId, lastIndex, ORIGIN } from '../core/types.ts';
-import { ScriptoriumError } from '../errors.ts';
-import { Links } from '../links/links.ts';
-import { LOG_READER } from '../links/permission.ts';
-import { selectTransport } from '../links/transport/select.ts';
-import type { Transport } from '../links/transport/transport.ts';
-import type { Access } from '../net/security.ts';
-import { furthestScribe } from './status-queries.ts';
+import type { ReadReply } from '../core/messages.ts';
+import { type Batch, type EntryId, type Index, lastIndex, ORIGIN } from '../core/types.ts';
+import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
+import { type LogReaderOptions, ReadLink } from './read-link.ts';
+import { ScribeSurvey } from './scribe-survey.ts';
 
-/** The most that a scribe sends at once. On a busy machine, each request waits for its turn. */
-const READ_BYTES = 4 * 1024 * 1024;
-/** What a gentle reader asks for at once on a short link. */
-const THROTTLED_READ_BYTES = 128 * 1024;
-/** On a long link it asks for that much for every 2 ms of a round trip, so that the distance does not slow it down. */
-const THROTTLED_MILLIS = 2;
-const LINK_MILLIS = 4000;
-/** Milliseconds to wait for the answer of a connected scribe. A dead connection is detected much earlier. */
-const ANSWER_MILLIS = 60_000;
+export type { LogReaderOptions };
+
 const PAUSE_MILLIS = 20;
-
-export interface LogReaderOptions extends Access {
-  /** Address of the scribe, `host:port`. */
-  readonly address: string;
-  /** Last entry that is not wanted. Default: read from the first entry on. */
-  readonly after?: EntryId;
-  /** Asked before each request. If it returns true, little is read, so that no server is busy with it for long. */
-  readonly isThrottled?: () => boolean;
-}
-
-interface Waiting {
-  resolve(message: Message | null): void;
-}
-
-const throttledBytes = (roundTripMillis: number): number =>
-  Math.min(READ_BYTES, THROTTLED_READ_BYTES * Math.max(1, Math.floor(roundTripMillis / THROTTLED_MILLIS)));
-
-class ReadLink {
-  readonly #links: Links;
-  readonly #address: string;
-  readonly #isThrottled: () => boolean;
-  /** The shortest time in which a request was answered; null before the first answer. */
-  #roundTripMillis: number | null = null;
-  #peer: PeerKey | null = null;
-  #waiting: Waiting | null = null;
-
-  private constructor(transport: Transport, { clusterId, address, isThrottled = () => false }: LogReaderOptions) {
-    this.#isThrottled = isThrottled;
-    this.#address = address;
-    this.#links = new Links({
-      transport,
-      clusterId,
-      // Servers announce an address where others can reach them. This client accepts no connections: it uses a dummy.
-      identity: { role: 'worker', id: LOG_READER, key: randomHex(16), address: '127.0.0.1:0' },
-      log: silentLogger,
-      clock: systemClock,
-      copyFrames: true, // the transport reuses the memory of a frame, but batches are read later
-      handlers: {
-        linkUp: (from) => this.#up(from),
-        linkDown: () => this.#settle(null),
-        message: (_from, message) => {
-          if (message.kind === 'readReply') this.#settle(message);
-        },
-        client: () => undefined,
-      },
-    });
-  }
-
-  static async open(options: LogReaderOptions): Promise<ReadLink> {
-    const reader = new ReadLink(await selectTransport('ws', options.security), options);
-    const up = reader.#next('no link', LINK_MILLIS);
-    reader.#links.want(new Set([options.address]));
-    try {
-      await up;
-    } catch (error) {
-      await reader.close(); // stops the endless attempts to connect to the scribe
-      throw error;
-    }
-    return reader;
-  }
-
-  async read(request: number, prev: EntryId): Promise<ReadReply> {
-    const answer = this.#next('no answer', ANSWER_MILLIS);
-    const maxBytes = this.#isThrottled() ? throttledBytes(this.#roundTripMillis ?? 0) : READ_BYTES;
-    const sentAt = systemClock.now();
-    const sent = this.#links.send(this.#peer!, { kind: 'read', request, prev, asOf: null, maxBytes });
-    if (!sent) this.#settle(null);
-    const message = await answer;
-    if (message?.kind !== 'readReply') throw this.#unreachable('the link ended');
-    this.#roundTripMillis = Math.min(this.#roundTripMillis ?? Number.POSITIVE_INFINITY, systemClock.now() - sentAt);
-    return message;
-  }
-
-  close(): Promise<void> {
-    this.#settle(null);
-    return this.#links.close();
-  }
-
-  #up(from: PeerKey): void {
-    this.#peer = from;
-    this.#settle(null);
-  }
-
-  #settle(message: Message | null): void {
-    this.#waiting?.resolve(message);
-    this.#waiting = null;
-  }
-
-  #next(otherwise: string, millis: number): Promise<Message | null> {
-    return new Promise((resolve, reject) => {
-      const cancel = setStallAwareTimeout(systemClock, millis, () =>
-        reject(this.#unreachable(`${otherwise} in ${millis} ms`)),
-      );
-      this.#waiting = {
-        resolve: (message) => {
-          cancel();
-          resolve(message);
-        },
-      };
-    });
-  }
-
-  #unreachable(why: string): ScriptoriumError {
-    return new ScriptoriumError('UNREACHABLE', `scribe at ${this.#address}: ${why}`);
-  }
-}
+/** How long to wait for new entries at the end of a log: from the first to the second, twice as long each time. */
+const WAIT_MILLIS = { min: 5, max: 100 };
+/** A scribe is left if it has not delivered for this long what another one has. */
+const PATIENCE_MILLIS = 1000;
+const RETRY_MILLIS = 100;
+/** A read that has an end fails after this long without progress. */
+const GIVE_UP_MILLIS = 15_000;
+/** A scribe that does not answer may have what the others have dropped. It is waited for this long. */
+const GONE_MILLIS = 2000;
 
 /**
- * Yields the batches of the scribe's durable log, in order. Throws RANGE_GONE if the next entries were dropped, CORRUPT if the
- * scribe's disk cannot read them, and BEYOND_TAIL if the log does not hold the entry `after`.
+ * Yields the batches of one scribe's durable log, in order; the last may not be committed. Throws RANGE_GONE if the next
+ * entries were dropped, CORRUPT if its disk cannot read them, and BEYOND_TAIL if the log does not hold the entry `after`.
  */
 export async function* readScribeLog(options: LogReaderOptions): AsyncGenerator<Batch, void, undefined> {
   const link = await ReadLink.open(options);
@@ -159,38 +49,6 @@ export async function* readScribeLog(options: LogReaderOptions): AsyncGenerator<
   }
 }
 
-/** How long to wait for new entries at the end of a log: from the first to the second, twice as long each time. */
-const WAIT_MILLIS = { min: 5, max: 100 };
-
-/**
- * Yields the batches that a scribe knows to be committed, in order, and waits for new ones until `signal` is aborted. Throws
- * like `readScribeLog`.
- */
-export async function* followScribeLog(options: LogReaderOptions, signal?: AbortSignal): AsyncGenerator<Batch, void> {
-  const link = await ReadLink.open(options);
-  const close = (): void => void link.close();
-  signal?.addEventListener('abort', close);
-  try {
-    let prev = options.after ?? ORIGIN;
-    let waitMillis = WAIT_MILLIS.min;
-    for (let request = 1; signal?.aborted !== true; request += 1) {
-      const reply = await link.read(request, prev);
-      if (reply.outcome !== 'entries' && reply.outcome !== 'unable')
-        throw refusal(reply.outcome, options.address, prev.index);
-      const committed = reply.batches.filter((batch) => lastIndex(batch) <= reply.commit.index);
-      for (const batch of committed) {
-        yield batch;
-        prev = { index: lastIndex(batch), term: batch.term };
-      }
-      waitMillis = committed.length > 0 ? WAIT_MILLIS.min : Math.min(2 * waitMillis, WAIT_MILLIS.max);
-      if (committed.length === 0) await pause(waitMillis);
-    }
-  } finally {
-    signal?.removeEventListener('abort', close);
-    await link.close();
-  }
-}
-
 function refusal(outcome: 'gone' | 'unknown' | 'conflict', address: string, index: number): ScriptoriumError {
   const scribe = `the scribe at ${address}`;
   if (outcome === 'gone')
@@ -200,20 +58,199 @@ function refusal(outcome: 'gone' | 'unknown' | 'conflict', address: string, inde
   return new ScriptoriumError('BEYOND_TAIL', `${scribe} does not hold entry ${index}`);
 }
 
+export interface ReadingEnd {
+  /**
+   * Read through the batch with this entry, and wait for it to be committed. Infinite: follow the log, and wait for
+   * scribes however long it takes. Default: what the scribes know to be committed now.
+   */
+  readonly until?: Index;
+  /** Ends the reading, without an error. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+type Reading = Omit<LogReaderOptions, 'address' | 'after'>;
+
 /**
- * Yields the committed log of a running cluster after the entry `after`, read from the scribe that knows most of it.
- * Throws UNREACHABLE if no scribe answers, and like `readScribeLog`.
+ * Yields the committed log of a running cluster after the entry `after`. It leaves a scribe that fails, hangs or lags,
+ * and finds new members by itself. Throws RANGE_GONE if the scribes have dropped the next entry; and, unless it follows
+ * the log, UNREACHABLE or like `readScribeLog` if none of them delivers it.
  */
 export async function* readClusterLog(
-  access: Omit<LogReaderOptions, 'address' | 'after'>,
+  access: Reading,
   addresses: readonly string[],
   after: EntryId = ORIGIN,
+  { until, signal }: ReadingEnd = {},
 ): AsyncGenerator<Batch, void> {
-  const { address, status } = await furthestScribe(access, addresses);
-  const { commitIndex } = status;
-  if (commitIndex <= after.index) return;
-  for await (const batch of readScribeLog({ ...access, address, after })) {
-    yield batch;
-    if (lastIndex(batch) >= commitIndex) return;
+  if (signal?.aborted === true || (until !== undefined && until <= after.index)) return;
+  const reader = new ClusterReader(access, addresses, after);
+  const stop = (): void => reader.stop();
+  signal?.addEventListener('abort', stop);
+  try {
+    yield* reader.read(until);
+  } finally {
+    signal?.removeEventListener('abort', stop);
+    stop();
+  }
+}
+
+class ClusterReader {
+  readonly #access: Reading;
+  readonly #survey: ScribeSurvey;
+  #prev: EntryId;
+  /** When the caller asked for the next batch. The time that the caller takes is no scribe's fault. */
+  #waitsSince = systemClock.now();
+  /** Doubles when a request is given up, or a slow network would never get one through. */
+  #patienceMillis = PATIENCE_MILLIS;
+  /** The scribes that were left, and why; the most recent last. */
+  readonly #left = new Map<string, ScriptoriumError>();
+  /** True if all was read that the present scribe knows to be committed. */
+  #isLevel = false;
+  #visit = new AbortController();
+  #isStopped = false;
+
+  constructor(access: Reading, addresses: readonly string[], after: EntryId) {
+    this.#access = access;
+    this.#survey = new ScribeSurvey(access, addresses);
+    this.#prev = after;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#visit.abort();
+    this.#survey.close();
+  }
+
+  async *read(until: Index | undefined): AsyncGenerator<Batch, void> {
+    await this.#survey.ask();
+    const [furthest] = this.#survey.answers;
+    if (furthest === undefined && until === undefined && !this.#isStopped) throw this.#survey.silence;
+    const end = until ?? furthest?.status.commitIndex ?? 0;
+    while (!this.#isStopped && this.#prev.index < end) {
+      const address = this.#choose();
+      if (address !== null) yield* this.#readFrom(address, end);
+      if (this.#isStopped || this.#prev.index >= end) return;
+      await pause(RETRY_MILLIS);
+      await this.#survey.ask();
+      if (!this.#isStopped) this.#checkHope(end);
+    }
+  }
+
+  /** The scribes that have the next entry and know it to be committed, as far as they have told. */
+  #holders(): string[] {
+    const { index } = this.#prev;
+    return this.#survey.answers
+      .filter(({ status }) => status.logStart.index <= index && index < status.commitIndex)
+      .map(({ address }) => address);
+  }
+
+  /** Of the scribes that may help, one that was never left, or else the one that was left longest ago. */
+  #choose(): string | null {
+    const { answers } = this.#survey;
+    const isAtEnd = answers.every(({ status }) => status.commitIndex <= this.#prev.index);
+    const useful = isAtEnd ? answers.map(({ address }) => address) : this.#holders();
+    const left = [...this.#left.keys()];
+    return useful.sort((one, other) => left.indexOf(one) - left.indexOf(other))[0] ?? null;
+  }
+
+  /** Throws if there is no use in trying on. */
+  #checkHope(end: Index): void {
+    const { answers, refusal, isComplete } = this.#survey;
+    if (refusal !== null) throw refusal;
+    const { index } = this.#prev;
+    const waitedMillis = systemClock.now() - this.#waitsSince;
+    const isDropped = answers.some(({ status }) => status.logStart.index > index) && this.#holders().length === 0;
+    if (isDropped && (isComplete || waitedMillis > GONE_MILLIS))
+      throw new ScriptoriumError('RANGE_GONE', `the scribes have dropped what follows entry ${index}`);
+    if (end === Number.POSITIVE_INFINITY || waitedMillis < GIVE_UP_MILLIS) return;
+    throw answers.length === 0 ? this.#survey.silence : ([...this.#left.values()].at(-1) ?? this.#survey.silence);
+  }
+
+  /** Ends at `end`, or when this scribe is to be left. */
+  async *#readFrom(address: string, end: Index): AsyncGenerator<Batch, void> {
+    const visit = new AbortController();
+    this.#visit = visit;
+    this.#isLevel = false;
+    this.#watch(address, end, visit);
+    try {
+      const link = await ReadLink.open({ ...this.#access, address }, visit.signal);
+      try {
+        for await (const { batches, commit } of committedOver(link, address, this.#prev, end)) {
+          yield* this.#handOut(batches, end);
+          this.#isLevel = this.#prev.index >= commit.index;
+        }
+      } finally {
+        await link.close();
+      }
+    } catch (error) {
+      if (!isScriptoriumError(error)) throw error;
+      this.#left.delete(address);
+      this.#left.set(address, isScriptoriumError(visit.signal.reason) ? visit.signal.reason : error);
+    } finally {
+      visit.abort();
+    }
+  }
+
+  *#handOut(batches: readonly Batch[], end: Index): Generator<Batch, void> {
+    for (const batch of batches) {
+      if (this.#isStopped || this.#prev.index >= end) return;
+      this.#prev = { index: lastIndex(batch), term: batch.term };
+      if (batch.configuration !== undefined) this.#survey.learn(batch.firstIndex, batch.configuration);
+      this.#waitsSince = Number.POSITIVE_INFINITY;
+      yield batch;
+      this.#waitsSince = systemClock.now();
+    }
+  }
+
+  /** Ends the visit when this scribe does not deliver what another one had a while ago. */
+  #watch(address: string, end: Index, visit: AbortController): void {
+    let elsewhere: Index = 0;
+    const look = async (): Promise<void> => {
+      const waitedMillis = systemClock.now() - this.#waitsSince;
+      const isStuck = waitedMillis >= this.#patienceMillis;
+      const isHere = this.#holders().includes(address);
+      const isBehind = this.#prev.index < elsewhere && (isStuck || (this.#isLevel && waitedMillis >= 0));
+      if (isBehind || (end !== Number.POSITIVE_INFINITY && waitedMillis > GIVE_UP_MILLIS && !isHere)) {
+        if (isHere && isStuck) this.#patienceMillis = Math.min(2 * this.#patienceMillis, GIVE_UP_MILLIS);
+        const why = `the scribe at ${address} does not deliver entry ${this.#prev.index + 1}`;
+        visit.abort(new ScriptoriumError('UNREACHABLE', why));
+        return;
+      }
+      await this.#survey.ask();
+      if (visit.signal.aborted) return;
+      const [first, second] = this.#holders();
+      const isOnlyHere = first === address && second === undefined;
+      const other = this.#survey.answers.find((it) => it.address !== address);
+      elsewhere = isOnlyHere ? 0 : (other?.status.commitIndex ?? 0);
+      cancel = setStallAwareTimeout(systemClock, PATIENCE_MILLIS, () => void look());
+    };
+    let cancel = setStallAwareTimeout(systemClock, PATIENCE_MILLIS, () => void look());
+    visit.signal.addEventListener('abort', () => cancel(), { once: true });
+  }
+}
+
+/** Yields what a scribe knows to be committed, reply by reply, and waits for more. Throws like `readScribeLog`. */
+async function* committedOver(
+  link: ReadLink,
+  address: string,
+  after: EntryId,
+  end: Index,
+): AsyncGenerator<Pick<ReadReply, 'batches' | 'commit'>, void> {
+  let prev = after;
+  let waitMillis = WAIT_MILLIS.min;
+  let next = link.read(1, prev);
+  for (let request = 2; prev.index < end; request += 1) {
+    const { outcome, batches, commit } = await next;
+    if (outcome !== 'entries' && outcome !== 'unable') throw refusal(outcome, address, prev.index);
+    const committed = batches.filter((batch) => lastIndex(batch) <= commit.index);
+    for (const batch of committed) {
+      if (batch.firstIndex > prev.index + 1 || lastIndex(batch) <= prev.index)
+        throw refusal('conflict', address, prev.index);
+      prev = { index: lastIndex(batch), term: batch.term };
+    }
+    waitMillis = committed.length > 0 ? WAIT_MILLIS.min : Math.min(2 * waitMillis, WAIT_MILLIS.max);
+    if (committed.length === 0) await pause(waitMillis);
+    if (prev.index < end) next = link.read(request, prev); // on its way while the caller uses these batches
+    next.catch(() => {}); // reported when it is awaited
+    yield { batches: committed, commit };
   }
 }

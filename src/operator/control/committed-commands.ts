@@ -3,15 +3,14 @@
  * is in the log twice. The table of sessions tells which of them took effect, as it does for state machines.
  */
 
-import { pause } from '../../base/clock.ts';
 import { type Batch, type EntryId, lastIndex, ORIGIN } from '../../core/types.ts';
-import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../errors.ts';
+import { ScriptoriumError } from '../../errors.ts';
 import { CrashLocation } from '../../machine/crash-location.ts';
 import { Runner } from '../../machine/runner.ts';
 import { machineBatch } from '../../machine/tasks.ts';
 import { type Access, openSecurity, TLS } from '../../net/security.ts';
 import { BOOLEAN, INDEX, optionsCheck, required, SIGNAL, TIME } from '../../options.ts';
-import { followScribeLog } from '../../rpc/log-reader.ts';
+import { readClusterLog } from '../../rpc/log-reader.ts';
 import { ADDRESSES, CLUSTER_ID } from '../../rpc/option-rules.ts';
 import { describeSnapshot, readSnapshot } from '../../rpc/snapshots.ts';
 import { connectTo, furthestScribe, workerStatus } from '../../rpc/status-queries.ts';
@@ -69,9 +68,6 @@ const checkOptions = optionsCheck<CommittedOptions>({
   signal: SIGNAL,
 });
 
-const RETRY_MILLIS = 200;
-const PASSING: readonly ErrorCode[] = ['UNREACHABLE', 'BEYOND_TAIL'];
-
 /**
  * Yields each command that took effect, once and in order, also one that an operator had skipped. It reads from the
  * scribes, so it costs the workers nothing. To go on later, remember the last index and ask from the next one.
@@ -92,7 +88,6 @@ export async function* committedCommands(options: CommittedOptions): AsyncGenera
 
 async function* readCommands(access: Access, options: CommittedOptions): AsyncGenerator<CommittedCommand, void> {
   const { live = false, signal } = options;
-  const isOver = (): boolean => signal?.aborted === true;
   const sinceMillis = Number(options.since ?? 0);
   const first = await furthestScribe(access, options.scribes);
   const { logStart, commitIndex, leader } = first.status;
@@ -113,34 +108,8 @@ async function* readCommands(access: Access, options: CommittedOptions): AsyncGe
       throw new ScriptoriumError('RANGE_GONE', `${replaced}, so commands since ${options.since} are missing`);
   }
   if (end <= logStart.index) return;
-  let { address } = first;
-  while (!isOver()) {
-    try {
-      for await (const batch of followScribeLog({ ...access, address, after: reader.last }, signal)) {
-        for (const command of reader.apply(batch)) yield command;
-        if (lastIndex(batch) >= end) return;
-      }
-    } catch (error) {
-      if (isOver()) return;
-      // A scribe that has just started may lack what this reader has read from another one.
-      if (!isScriptoriumError(error) || !PASSING.includes(error.code)) throw error;
-      await pause(RETRY_MILLIS);
-      address = (await another(access, options, isOver)) ?? address;
-    }
-  }
-}
-
-/** The scribe to go on with. A live read waits until there is one; null if it is over before that. */
-async function another(access: Access, options: CommittedOptions, isOver: () => boolean): Promise<string | null> {
-  while (!isOver()) {
-    try {
-      return (await furthestScribe(access, options.scribes)).address;
-    } catch (error) {
-      if (options.live !== true) throw error;
-      await pause(RETRY_MILLIS);
-    }
-  }
-  return null;
+  for await (const batch of readClusterLog(access, options.scribes, reader.last, { until: end, signal }))
+    yield* reader.apply(batch);
 }
 
 /**
