@@ -5,7 +5,7 @@ import type { Logger } from '../base/log.ts';
 import type { Peer } from '../core/effects.ts';
 import { MAX_FRAME_BYTES } from '../core/limits.ts';
 import { type Message, type PeerKey, scribeKey, workerKey } from '../core/messages.ts';
-import type { WorkerIdentity } from '../core/types.ts';
+import type { ScribeMember, WorkerIdentity } from '../core/types.ts';
 import { ScriptoriumError } from '../errors.ts';
 import { addressOf, isAnyHost } from '../net/address.ts';
 import { ConnectionLimiter } from '../net/connection-limiter.ts';
@@ -18,12 +18,11 @@ import { ClientLimits } from './client-limits.ts';
 import { Dialer, type WantedState } from './dialer.ts';
 import { findDuplicate } from './duplicate-worker.ts';
 import { type Admission, acceptHandshake, dialHandshake, type HandshakeSide } from './handshaking.ts';
-import type { PeerRole } from './peer-kinds.ts';
 import { PeerLink, SWEEP_MILLIS } from './peer-link.ts';
-import { checkCaller, checkServer, LOG_READER } from './permission.ts';
+import { checkCaller, checkServer, isOutsider, LOG_READER, type PeerRole } from './permission.ts';
 import { RateLimitedLog } from './rate-limited-log.ts';
 import type { TcpStatus } from './tcp-statistics.ts';
-import { CLOSE_GOING_AWAY, CLOSE_NORMAL, CLOSE_TRY_LATER } from './transport/close-codes.ts';
+import { CLOSE_GOING_AWAY, CLOSE_NORMAL, CLOSE_POLICY, CLOSE_TRY_LATER } from './transport/close-codes.ts';
 import type { Link, LinkHandlers, Listener, Transport } from './transport/transport.ts';
 
 /** Maximum number of unsent bytes on one link: eight frames of maximum size. A link with more is closed. */
@@ -57,6 +56,8 @@ export interface LinksOptions {
   /** True to copy received log batches. Needed if batches are used after the message handler has returned. */
   readonly copyFrames: boolean;
   readonly handlers: LinksHandlers;
+  /** The scribes of the newest configuration that this node knows. With a certificate, no other scribe may call. */
+  members?(): readonly ScribeMember[];
 }
 
 export interface LinksStatus {
@@ -219,6 +220,10 @@ export class Links {
     await this.#listener?.close();
   }
 
+  get #members(): readonly ScribeMember[] {
+    return this.#options.members?.() ?? [];
+  }
+
   #accept(link: Link): LinkHandlers {
     if (this.#closed || !this.#limiter.enter(link)) {
       link.close(CLOSE_TRY_LATER, 'too many links');
@@ -236,7 +241,7 @@ export class Links {
   }
 
   #admit(link: Link, other: LinkIdentity): Admission {
-    checkCaller(link.certified, other);
+    checkCaller(link.certified, other, this.#members);
     const isReader = other.role === 'worker' && other.id === LOG_READER;
     if (isReader && this.#identity.role === 'worker')
       throw new ScriptoriumError('HANDSHAKE_FAILED', 'a worker has no log to read; ask a scribe');
@@ -260,7 +265,7 @@ export class Links {
         dialHandshake(link, {
           ...this.#side(wanted.address, wanted),
           admit: (_link, { identity }) => {
-            checkServer(link.certified, identity);
+            checkServer(link.certified, identity, this.#members);
             const admission = this.#admitPeer(link, identity, wanted);
             peer = admission.handlers;
             return admission;
@@ -376,6 +381,10 @@ export class Links {
       this.#cancelSweep = this.#sweepLater();
       for (const peer of this.#peers.values()) peer.sweep();
       this.#clients.sweep();
+      const members = this.#members;
+      for (const link of this.#accepted)
+        if (isOutsider(link.certified, members))
+          link.close(CLOSE_POLICY, 'FORBIDDEN: this scribe is no member any more');
     });
   }
 }

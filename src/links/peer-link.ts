@@ -7,8 +7,7 @@ import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import { livenessOf, PING, PONG } from '../wire/liveness.ts';
 import { decodeMessage, framesBatches } from '../wire/message.ts';
 import type { Dialer } from './dialer.ts';
-import { kindsBetween, type PeerRole } from './peer-kinds.ts';
-import { LOG_READER, READING } from './permission.ts';
+import { kindsBetween, LOG_READER, type PeerRole } from './permission.ts';
 import { TcpStatistics } from './tcp-statistics.ts';
 import { CLOSE_POLICY, CLOSE_PROTOCOL_ERROR } from './transport/close-codes.ts';
 import { keptFrame, type Link, type LinkHandlers } from './transport/transport.ts';
@@ -72,9 +71,8 @@ export class PeerLink implements LinkHandlers {
     this.line = new TcpStatistics(() => options.link.counts?.() ?? null);
     this.#options = options;
     const { peer, ownRole } = options;
-    const onlyReads =
-      options.link.certified !== null && peer.role === 'worker' && peer.identity.workerId === LOG_READER;
-    this.#allowed = onlyReads ? READING : kindsBetween(peer.role, ownRole);
+    const isReader = peer.role === 'worker' && peer.identity.workerId === LOG_READER;
+    this.#allowed = kindsBetween(isReader ? 'reader' : peer.role, ownRole);
   }
 
   message(frame: Uint8Array): void {

@@ -2,6 +2,7 @@
 
 import { systemClock } from '../base/clock.ts';
 import { silentLogger } from '../base/log.ts';
+import { membersOf } from '../core/quorum.ts';
 import { scribeTiming } from '../core/timing.ts';
 import { Links } from '../links/links.ts';
 import { selectTransport } from '../links/transport/select.ts';
@@ -165,6 +166,7 @@ export class ScribeNode {
     let begun: Links | null = null;
     try {
       const { clusterId, scribeId, storageUuid } = journal.identity;
+      opened.security.credentials?.checkServes({ clusterId, role: 'scribe', id: scribeId });
       const store = await SnapshotStore.open(journal);
       snapshots = store;
       store.damaged(); // found while the snapshots were read
@@ -175,6 +177,7 @@ export class ScribeNode {
         identity: { role: 'scribe', id: scribeId, key: storageUuid, address: reachedAt },
         log,
         clock: systemClock,
+        members: () => (driver === null ? [] : membersOf(driver.core.configuration.configuration)),
         copyFrames: false, // no copy is needed here: the journal copies received batches at once
         handlers: {
           linkUp: (from, peer) => {

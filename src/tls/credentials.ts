@@ -14,7 +14,18 @@ import type { Logger } from '../base/log.ts';
 import { random } from '../base/random.ts';
 import { ScriptoriumError } from '../errors.ts';
 import { type CertifiedName, nameIn, uriOf } from './certified-name.ts';
-import { certificatesIn, isSignedBy, serialOf, serialsIn } from './signatures.ts';
+import {
+  type Chain,
+  chainOf,
+  endOf,
+  firstToEnd,
+  isTrusted,
+  missingPurpose,
+  shownWith,
+  startOf,
+  whyNotNow,
+} from './chain.ts';
+import { certificatesIn, serialOf, serialsIn } from './signatures.ts';
 
 /** Whoever replaces the files has replaced all of them after this time. */
 const REPLACED_MILLIS = 200;
@@ -25,6 +36,13 @@ const REPLACED_MILLIS = 200;
 const TURN_MILLIS = 100;
 /** The other side leaves it at least this long to do so, and at most twice as long. */
 const GRACE_MILLIS = 1000;
+/**
+ * A connection keeps the certificate with which it was opened, also after a renewal. So that a server does not lose all its
+ * links at once, each is ended at some moment in this last span of the certificate's life.
+ */
+const LAST_SPAN_MILLIS = 60_000;
+/** Timers do not follow the wall clock, which may jump. So the end of a certificate is looked for again after this long. */
+const LONGEST_WAIT_MILLIS = 10_000;
 const REQUIRED = ['tls.key', 'tls.crt', 'ca.crt'] as const;
 const REVOKED = 'revoked';
 const OPTIONAL = 'optional';
@@ -32,8 +50,7 @@ const OPTIONAL = 'optional';
 /** One consistent state of the files. */
 interface Material {
   readonly name: CertifiedName;
-  readonly startsMillis: number;
-  readonly endsMillis: number;
+  readonly chain: Chain;
   readonly authorities: readonly X509Certificate[];
   /** As `serialOf` gives them. */
   readonly revoked: ReadonlySet<string>;
@@ -44,8 +61,10 @@ interface Material {
 
 /** The other side of an open connection. Node gives out its certificate with the issuers only once, so it is kept. */
 interface Guarded {
-  readonly certificate: X509Certificate;
+  readonly shown: Chain;
   readonly isDialled: boolean;
+  /** When the connection is ended, in milliseconds since 1970. */
+  endsMillis: number;
 }
 
 export class Credentials {
@@ -55,6 +74,7 @@ export class Credentials {
   readonly #stop: () => void;
   readonly #guarded = new Map<TLSSocket, Guarded>();
   readonly #listeners = new Set<() => void>();
+  #nextLook: { readonly atMillis: number; cancel(): void } | null = null;
 
   private constructor(directory: string, log: Logger, material: Material, seen: string) {
     this.directory = directory;
@@ -63,13 +83,14 @@ export class Credentials {
     this.#stop = followFiles(filesIn(directory), seen, () => this.#readAgain());
   }
 
-  /** Rejects with BAD_CERTIFICATE if a file is missing or malformed, or if the key does not fit the certificate. */
+  /** Rejects with BAD_CERTIFICATE if a file is missing or malformed, or if key, dates or purposes rule out its use. */
   static async open(directory: string, log: Logger): Promise<Credentials> {
     const seen = await timesOf(filesIn(directory));
     const material = await read(directory).catch(async () => {
       await pause(REPLACED_MILLIS);
       return await read(directory);
     });
+    checkUsable(directory, material);
     return new Credentials(directory, log, material, seen);
   }
 
@@ -78,14 +99,14 @@ export class Credentials {
     return this.#material.name;
   }
 
-  /** When the certificate began, in milliseconds since 1970. */
+  /** When the certificate of the chain that ends first began, in milliseconds since 1970. */
   get startsMillis(): number {
-    return this.#material.startsMillis;
+    return startOf(firstToEnd(this.#material.chain));
   }
 
-  /** When the certificate ends, in milliseconds since 1970. */
+  /** When the certificate or one of its authorities ends, in milliseconds since 1970. */
   get endsMillis(): number {
-    return this.#material.endsMillis;
+    return endOf(firstToEnd(this.#material.chain));
   }
 
   /** Whether a cluster is changing over to certificates, so that connections without TLS are allowed too. */
@@ -103,10 +124,30 @@ export class Credentials {
     return this.#material.context;
   }
 
+  /** Throws BAD_CERTIFICATE unless the other servers will accept the certificate for this server. */
+  checkServes(server: CertifiedName): void {
+    const { chain } = this.#material;
+    const { role, id } = this.name;
+    this.checkCluster(server.clusterId);
+    if (role !== server.role || id !== server.id)
+      throw unusable(
+        this.directory,
+        `tls.crt is for ${role} ${id}; \`scriptorium certificate ${server.role} ${server.id}\` makes one for this server`,
+      );
+    const why = this.#whyNot(chain);
+    if (why !== null) throw unusable(this.directory, why);
+  }
+
+  /** Throws BAD_CERTIFICATE if the certificate is for another cluster. */
+  checkCluster(clusterId: string): void {
+    if (this.name.clusterId !== clusterId)
+      throw unusable(this.directory, `tls.crt is for the cluster ${this.name.clusterId}, not for ${clusterId}`);
+  }
+
   /**
    * Whom the other side's certificate names. The handshake must have verified it. Keeps the connection under observation:
-   * it is ended at once when the certificate is withdrawn, and within two seconds when its authority is removed. Throws
-   * BAD_CERTIFICATE if the certificate is not one of this cluster.
+   * it is ended at once when the certificate is withdrawn, within two seconds when its authority is removed, and at the latest
+   * when one of its chain ends. Throws BAD_CERTIFICATE if the certificate is not a valid one of this cluster.
    */
   identify(
     socket: TLSSocket,
@@ -115,9 +156,13 @@ export class Credentials {
   ): CertifiedName {
     if (certificate === undefined) throw bad('there is no certificate');
     const name = nameIn(certificate);
-    const why = this.#whyNot(certificate, name);
+    const shown = shownWith(certificate);
+    const chain = this.#chainOf(shown);
+    const why = this.#whyNot(chain); // the handshake of a resumed session looks at no dates
     if (why !== null || name === null) throw bad(`${why}`);
-    this.#guarded.set(socket, { certificate, isDialled: side === 'dialled' });
+    const endsMillis = endOfConnection(chain);
+    this.#guarded.set(socket, { shown, isDialled: side === 'dialled', endsMillis });
+    this.#lookAt(endsMillis);
     socket.once('close', () => this.#guarded.delete(socket));
     return name;
   }
@@ -133,21 +178,45 @@ export class Credentials {
     this.#stop();
   }
 
-  #whyNot(certificate: X509Certificate, name: CertifiedName | null): string | null {
+  #chainOf(shown: Chain): Chain {
+    return chainOf(shown, this.#material.authorities, systemClock.wallMillis());
+  }
+
+  #lookAt(endsMillis: number): void {
+    const now = systemClock.wallMillis();
+    const atMillis = Math.min(endsMillis, now + LONGEST_WAIT_MILLIS);
+    if (this.#nextLook !== null && this.#nextLook.atMillis <= atMillis) return;
+    this.#nextLook?.cancel();
+    this.#nextLook = { atMillis, cancel: idleClock.setTimer(Math.max(0, atMillis - now), () => this.#endExpired()) };
+  }
+
+  #endExpired(): void {
+    this.#nextLook = null;
+    const now = systemClock.wallMillis();
+    for (const [socket, { endsMillis }] of this.#guarded)
+      if (endsMillis <= now) this.#end(socket, 'the certificate with which it was opened, or its authority, ends');
+      else this.#lookAt(endsMillis);
+  }
+
+  #whyNot(chain: Chain): string | null {
+    const certificate = chain[0] as X509Certificate;
+    const name = nameIn(certificate);
     const { authorities, revoked } = this.#material;
     if (name === null) return 'the certificate names nobody; `scriptorium certificate` makes one that does';
     const { clusterId, role, id } = name;
     if (clusterId !== this.name.clusterId) return `the certificate of ${role} ${id} is for the cluster ${clusterId}`;
     if (revoked.has(serialOf(certificate))) return `the certificate of ${role} ${id} was withdrawn`;
-    for (let issued: X509Certificate | undefined = certificate; issued; issued = issued.issuerCertificate)
-      if (authorities.some((authority) => isSignedBy(issued!, authority))) return null;
-    return `the authority that signed the certificate of ${role} ${id} is not in ca.crt`;
+    if (!isTrusted(chain, authorities))
+      return `the authority that signed the certificate of ${role} ${id} is not in ca.crt`;
+    return whyNotNow(chain, `the certificate of ${role} ${id}`, systemClock.wallMillis());
   }
 
   async #readAgain(): Promise<void> {
     try {
       const material = await read(this.directory);
       if (uriOf(material.name) !== uriOf(this.name)) throw bad(`tls.crt is for ${uriOf(material.name)} now`);
+      // With the same certificate, the other files count whatever its state: they may withdraw somebody.
+      if (material.settings.cert !== this.#material.settings.cert) checkUsable(this.directory, material);
       this.#material = material;
     } catch (error) {
       // The files may be half replaced. The former ones are used until the new ones fit together.
@@ -169,11 +238,15 @@ export class Credentials {
     this.#complaint = '';
     this.#log.info({ directory: this.directory, ends: new Date(this.endsMillis) }, 'certificates were read again');
     let turn = 0;
-    for (const [socket, { certificate, isDialled }] of this.#guarded) {
-      const why = this.#whyNot(certificate, nameIn(certificate));
+    for (const [socket, guarded] of this.#guarded) {
+      const { shown, isDialled } = guarded;
+      const chain = this.#chainOf(shown);
+      guarded.endsMillis = endOfConnection(chain);
+      this.#lookAt(guarded.endsMillis);
+      const why = this.#whyNot(chain);
       if (why === null) continue;
       const end = (): void => this.#end(socket, why);
-      if (this.#material.revoked.has(serialOf(certificate))) end();
+      if (this.#material.revoked.has(serialOf(shown[0] as X509Certificate))) end();
       else if (isDialled) idleClock.setTimer(Math.min(GRACE_MILLIS, TURN_MILLIS * turn++), end);
       else idleClock.setTimer(GRACE_MILLIS * (1 + random()), end);
     }
@@ -189,6 +262,24 @@ export class Credentials {
 
 const bad = (message: string, cause?: unknown): ScriptoriumError =>
   new ScriptoriumError('BAD_CERTIFICATE', message, { cause });
+
+const unusable = (directory: string, why: string, cause?: unknown): ScriptoriumError =>
+  bad(`the files in ${directory} cannot be used: ${why}`, cause);
+
+function endOfConnection(chain: Chain): number {
+  const end = endOf(firstToEnd(chain));
+  return end - systemClock.wallMillis() > LAST_SPAN_MILLIS ? end - random() * LAST_SPAN_MILLIS : end;
+}
+
+function checkUsable(directory: string, { chain, name }: Material): void {
+  const why = whyNotNow(chain, 'tls.crt', systemClock.wallMillis());
+  if (why !== null) {
+    const remedy = why.startsWith('tls.crt has ended') ? '; `scriptorium certificate renew` makes a new one' : '';
+    throw unusable(directory, why + remedy);
+  }
+  const purpose = missingPurpose(chain, name);
+  if (purpose !== null) throw unusable(directory, `a ${name.role} needs the extended key usage ${purpose} in tls.crt`);
+}
 
 const filesIn = (directory: string): readonly string[] =>
   [...REQUIRED, REVOKED, OPTIONAL].map((file) => join(directory, file));
@@ -212,15 +303,12 @@ async function read(directory: string): Promise<Material> {
     if (!own.checkPrivateKey(createPrivateKey(key))) throw new Error('tls.key does not fit tls.crt');
     const name = nameIn(own);
     if (name === null) throw new Error('tls.crt names nobody; `scriptorium certificate` makes one that does');
-    if (Date.parse(own.validTo) < systemClock.wallMillis())
-      throw new Error(`tls.crt has ended on ${own.validTo}; \`scriptorium certificate renew\` makes a new one`);
     // Where two files were joined without a line break, OpenSSL silently stops at the first certificate.
     const cert = chain.map(String).join('');
     const settings: SecureContextOptions = { key, cert, ca: authorities.map(String), minVersion: 'TLSv1.3' };
     return {
       name,
-      startsMillis: Date.parse(own.validFrom),
-      endsMillis: Date.parse(own.validTo),
+      chain: chainOf(chain, authorities, systemClock.wallMillis()),
       isOptional: existsSync(join(directory, OPTIONAL)),
       authorities,
       revoked: serialsIn(revoked),
@@ -228,6 +316,6 @@ async function read(directory: string): Promise<Material> {
       context: createSecureContext(settings),
     };
   } catch (cause) {
-    throw bad(`the files in ${directory} cannot be used: ${(cause as Error).message}`, cause);
+    throw unusable(directory, (cause as Error).message, cause);
   }
 }

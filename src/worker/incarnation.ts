@@ -6,6 +6,7 @@ import type { LoggedClock } from '../base/logged-clock.ts';
 import { random, randomHex } from '../base/random.ts';
 import type { Peer } from '../core/effects.ts';
 import type { Message, PeerKey, ProbeReply } from '../core/messages.ts';
+import { membersOf } from '../core/quorum.ts';
 import { workerTiming } from '../core/timing.ts';
 import type { Index, MachineCode, WorkerIdentity } from '../core/types.ts';
 import { ScriptoriumError } from '../errors.ts';
@@ -90,6 +91,7 @@ export class WorkerIncarnation {
       identity: { role: 'worker', id: options.workerId, key: incarnation, address },
       log: options.log,
       clock: systemClock,
+      members: () => (this.#driver === null ? [] : membersOf(this.#driver.core.configuration.configuration)),
       copyFrames: true, // copy received batches: the worker keeps them, but the receive buffer is reused
       handlers: {
         linkUp: (from, peer) => this.#linkUp(from, peer),

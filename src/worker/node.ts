@@ -129,6 +129,7 @@ export class WorkerNode implements LogService {
     checkWorkerOptions(options);
     const opened = await openServerSecurity(options);
     try {
+      opened.security.credentials?.checkServes({ clusterId: options.clusterId, role: 'worker', id: options.workerId });
       const transport = await selectTransport(options.transport ?? 'auto', opened.security);
       const node = new WorkerNode(options, transport, opened);
       await node.#live();

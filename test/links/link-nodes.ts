@@ -4,8 +4,9 @@ import { type Clock, systemClock } from '../../src/base/clock.ts';
 import type { Logger } from '../../src/base/log.ts';
 import type { Peer } from '../../src/core/effects.ts';
 import { type Message, type PeerKey, scribeKey, workerKey } from '../../src/core/messages.ts';
+import type { ScribeMember } from '../../src/core/types.ts';
 import { Links, type LinksHandlers } from '../../src/links/links.ts';
-import type { PeerRole } from '../../src/links/peer-kinds.ts';
+import type { PeerRole } from '../../src/links/permission.ts';
 import type { Transport } from '../../src/links/transport/transport.ts';
 import type { Security } from '../../src/net/security.ts';
 import type { LinkIdentity } from '../../src/wire/handshake.ts';
@@ -31,6 +32,7 @@ export interface NodeOptions {
   readonly security?: Security;
   readonly clock?: Clock;
   readonly copyFrames?: boolean;
+  readonly members?: () => readonly ScribeMember[];
   readonly client?: LinksHandlers['client'];
 }
 
@@ -63,6 +65,7 @@ export class LinkNode {
       log: this.log,
       clock: options.clock ?? systemClock,
       copyFrames: options.copyFrames ?? true,
+      members: options.members ?? (() => []),
       handlers: {
         linkUp: (from, peer) => this.#record({ kind: 'up', key: from, peer }),
         linkDown: (from) => this.#record({ kind: 'down', key: from }),

@@ -57,7 +57,10 @@ export interface ClusterAccess {
 export async function readAccess({ cluster: file, tls: given }: ClusterAccess): Promise<Access> {
   const { clusterId } = await readClusterFile(file);
   const directory = findCertificates(given, dirname(file));
-  return { clusterId, ...(directory !== null && { security: (await openSecurity(directory)).security }) };
+  if (directory === null) return { clusterId };
+  const { security } = await openSecurity(directory);
+  security.credentials?.checkCluster(clusterId);
+  return { clusterId, security };
 }
 
 /** Returns where the servers of a cluster may be found: the scribes in its file, and workers that the user named. */

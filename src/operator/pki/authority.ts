@@ -152,8 +152,10 @@ export class Authority {
       const known = (await this.newest()).map(({ name }) => holderOf(name)).join(', ');
       throw new ScriptoriumError('BAD_OPTION', `no certificate was made for ${holder}; there are some for ${known}`);
     }
-    const valid = all.filter(({ isRevoked, hasEnded }) => !isRevoked && !hasEnded);
+    // Those that have ended too: otherwise they would be renewed.
+    const valid = all.filter(({ isRevoked }) => !isRevoked);
     const lines = valid.map(({ certificate }) => `${certificate.serialNumber} # ${holder}\n`);
+    if (/[^\n]$/.test(this.#revoked)) this.#revoked += '\n'; // the file may have been edited by hand
     this.#revoked += lines.join('');
     await replaceFile(join(this.directory, 'revoked'), this.#revoked);
     return valid.length;
