@@ -1,6 +1,6 @@
 /**
- * Hosts one state machine in its own thread. When the thread dies, its state is lost: `incarnation` rises, and the
- * owner must apply the log to the new thread from index 1. Unanswered calls fail with STATE_MACHINE_FAILED.
+ * Hosts one state machine in its own thread. When the thread dies, its state is lost, and all unanswered and later
+ * calls fail with STATE_MACHINE_FAILED. Whether to start another host is for the owner to decide.
  */
 import type { MessagePort, ResourceLimits } from 'node:worker_threads';
 import { assert } from '../core/assert.ts';
@@ -66,7 +66,6 @@ export interface MachineHostOptions extends MachineOptions {
 
 interface Run {
   readonly task: Task;
-  readonly transfer: (ArrayBuffer | MessagePort)[];
   resolve(value: unknown): void;
   reject(error: unknown): void;
 }
@@ -74,22 +73,21 @@ interface Run {
 export class MachineHost {
   readonly #options: MachineHostOptions;
   readonly #crashes: CrashHistory;
-  #crashLocation = new CrashLocation();
-  #gauge = new MemoryGauge();
+  readonly #crashLocation = new CrashLocation();
+  readonly #gauge = new MemoryGauge();
   #digests: readonly StateDigest[] = [];
   #nextRun = 1;
   readonly #thread: MachineThread;
   readonly #runWatchdog: Watchdog;
   readonly #loadWatchdog: Watchdog;
   readonly #crashListeners: ((error: ScriptoriumError) => void)[] = [];
-  /** Unanswered calls to the state machine's thread, in order. Calls wait here while the state machine is loading. */
+  /** Unanswered calls to the state machine's thread, in order. */
   readonly #pending = new Set<Run>();
-  #loading = true;
-  /** Why calls to the state machine are refused: it was stopped or cannot be loaded. Null if calls are accepted. */
+  /** Why calls to the state machine are refused: it was stopped, has died or cannot be loaded. Null if calls are accepted. */
   #closed: ScriptoriumError | null = null;
-  #incarnation = 1;
+  #crash: ScriptoriumError | null = null;
   #canSnapshot = false;
-  /** Null until the first thread has loaded the module. */
+  /** Null until the thread has loaded the module. */
   #code: RunningCode | null = null;
   #handedIndex = 0;
   #appliedIndex = 0;
@@ -123,11 +121,7 @@ export class MachineHost {
     return host;
   }
 
-  get incarnation(): number {
-    return this.#incarnation;
-  }
-
-  /** Index of the last log entry that the state machine reported as applied; 0 again after its thread has crashed. */
+  /** Index of the last log entry that the state machine reported as applied. */
   get appliedIndex(): number {
     return this.#appliedIndex;
   }
@@ -182,9 +176,11 @@ export class MachineHost {
     return this.#canSnapshot;
   }
 
-  /** Registers a listener that is called whenever the thread dies. By then, all unanswered calls have been rejected. */
+  /** Registers a listener that is called when the thread has died. By then, all unanswered calls have been rejected. */
   onCrash(listener: (error: ScriptoriumError) => void): void {
-    this.#crashListeners.push(listener);
+    const crash = this.#crash;
+    if (crash === null) this.#crashListeners.push(listener);
+    else queueMicrotask(() => listener(crash));
   }
 
   /** Applies the batches after those of the last call. Returns the encoded results of each; null if it has none. */
@@ -248,7 +244,7 @@ export class MachineHost {
 
   /**
    * Restores a new state machine from a snapshot of the state after the log entry `index`. Must be the first call after
-   * `start` and after each death of the thread; `apply` then goes on with the next entry. Reads `blocks` as fast as the
+   * `start`; `apply` then goes on with the next entry. Reads `blocks` as fast as the
    * state machine takes them. If they or the state machine throw, the thread is ended. Rejects with the error of `blocks`,
    * or with STATE_MACHINE_FAILED.
    */
@@ -260,10 +256,9 @@ export class MachineHost {
     const { source } = feed;
     const restored = this.#run({ kind: 'restore', run: this.#nextRun++, index, source }, [source.port]);
     this.#handedIndex = index;
-    const incarnation = this.#incarnation;
     feed.send(blocks).catch((cause: unknown) => {
       const failure = new SourceFailed(`its snapshot cannot be read: ${cause}`, { cause });
-      if (incarnation === this.#incarnation) this.#thread.terminate(failure); // otherwise, it has died before
+      this.#thread.terminate(failure);
     });
     try {
       await restored;
@@ -342,15 +337,15 @@ export class MachineHost {
     const refusal = this.#refusal;
     if (refusal !== null) return Promise.reject(refusal);
     return new Promise((resolve, reject) => {
-      const run: Run = { task, transfer, resolve, reject };
-      if (this.#pending.size === 0 && !this.#loading) this.#runWatchdog.progress(true);
+      const run: Run = { task, resolve, reject };
+      if (this.#pending.size === 0) this.#runWatchdog.progress(true);
       this.#pending.add(run);
-      if (!this.#loading) this.#post(run);
+      this.#post(run, transfer);
     });
   }
 
-  #post(run: Run): void {
-    this.#thread.run(run.task, run.transfer).then(
+  #post(run: Run, transfer: (ArrayBuffer | MessagePort)[]): void {
+    this.#thread.run(run.task, transfer).then(
       (value) => {
         if (!this.#pending.delete(run)) return;
         this.#runWatchdog.progress(this.#pending.size > 0);
@@ -364,7 +359,6 @@ export class MachineHost {
   }
 
   async #load(): Promise<void> {
-    this.#runWatchdog.progress(false);
     this.#loadWatchdog.progress(true);
     const { module, options, isBackground = false } = this.#options;
     try {
@@ -377,10 +371,7 @@ export class MachineHost {
     } catch (error) {
       return await this.#cannotLoad('STATE_MACHINE_FAILED', error instanceof Error ? withPlace(error) : String(error));
     }
-    this.#loading = false;
     this.#loadWatchdog.progress(false);
-    this.#runWatchdog.progress(this.#pending.size > 0);
-    for (const run of this.#pending) this.#post(run);
   }
 
   async #cannotLoad(code: ErrorCode, reason: string): Promise<void> {
@@ -393,29 +384,20 @@ export class MachineHost {
   }
 
   #died(cause: unknown): void {
-    if (this.#closed !== null) return;
+    if (this.#closed !== null || this.#code === null) return; // while the module is loaded, `#load` tells the reason
     const why = cause instanceof Error ? cause.message : String(cause);
     const isFull = (cause as NodeJS.ErrnoException | null)?.code === 'ERR_WORKER_OUT_OF_MEMORY';
     const message = `the state machine thread died ${this.#notePlace(cause)}: ${why}${isFull ? MORE_MEMORY : ''}`;
     const error = new ScriptoriumError('STATE_MACHINE_FAILED', message, { cause });
-    this.#incarnation++;
-    if (this.#code !== null) this.#code = new RunningCode(this.#code.first, this.#code.name);
-    this.#handedIndex = 0;
-    this.#appliedIndex = 0;
-    this.#digests = [];
-    this.#reject(error);
-    if (!this.#loading) {
-      this.#loading = true;
-      queueMicrotask(() => void this.#load()); // reload the state machine in a new thread, once the dead one is gone
-    }
+    this.#crash = error;
+    this.#close(error);
+    void this.#thread.stop(); // the pool would keep a new thread
     for (const listener of this.#crashListeners) listener(error);
   }
 
   /** Adds the crash to the crash history. Returns where the thread died, as text for the error message. */
   #notePlace(cause: unknown): string {
     const place = this.#crashLocation.now;
-    this.#crashLocation = new CrashLocation(); // new memory: a dying thread may still write to the old
-    this.#gauge = new MemoryGauge();
     const tasks = [...this.#pending].map(({ task }) => task);
     // Queries may run while a module is loaded, but the swap is what can go wrong.
     const swap = tasks.find(({ kind }) => kind === 'swap');
@@ -435,10 +417,6 @@ export class MachineHost {
     this.#closed ??= error;
     this.#runWatchdog.stop();
     this.#loadWatchdog.stop();
-    this.#reject(error);
-  }
-
-  #reject(error: ScriptoriumError): void {
     const rejected = [...this.#pending];
     this.#pending.clear();
     for (const run of rejected) run.reject(error);

@@ -16,7 +16,7 @@ export interface MachineThreadOptions {
 export class MachineThread {
   readonly #pool: Piscina;
   #cause: unknown = null;
-  #stopping = false;
+  #stopping: Promise<void> | null = null;
 
   constructor({ resourceLimits, died }: MachineThreadOptions) {
     this.#pool = new Piscina({
@@ -33,7 +33,7 @@ export class MachineThread {
     this.#pool.on('workerDestroy', () => {
       const cause = this.#cause;
       this.#cause = null;
-      if (!this.#stopping) died(cause);
+      if (this.#stopping === null) died(cause);
     });
     this.#pool.on('error', () => {}); // ignored: the 'workerDestroy' handler reports why a thread died
   }
@@ -48,9 +48,9 @@ export class MachineThread {
     for (const thread of this.#pool.threads) void thread.terminate();
   }
 
-  async stop(): Promise<void> {
-    this.#stopping = true;
-    await this.#pool.destroy();
+  stop(): Promise<void> {
+    this.#stopping ??= Promise.resolve().then(() => this.#pool.destroy());
+    return this.#stopping;
   }
 
   /** Records why a thread died. Must run before the thread pool announces the death, as the reason is reported then. */

@@ -78,6 +78,16 @@ export interface FollowingScribe {
   readonly delaysMicros: readonly number[];
 }
 
+/** How the snapshots fare that a worker takes, or has taken as the leader. */
+export interface SnapshotsStatus {
+  /** Why the last attempt failed; null if it did not. */
+  readonly lastError: string | null;
+  /** Number of attempts that have failed in a row. */
+  readonly failures: number;
+  /** Size of the log at which a snapshot is due; null if none is taken unasked. */
+  readonly logBytes: number | null;
+}
+
 export interface WorkerStatus {
   readonly workerId: string;
   readonly incarnation: string;
@@ -93,6 +103,7 @@ export interface WorkerStatus {
   readonly digests: readonly StateDigest[];
   /** Number of clients' sessions in the state (C01). */
   readonly sessions: number;
+  readonly snapshots: SnapshotsStatus;
   readonly role: Role;
   readonly term: number;
   /** True if this worker leads because the previous leader handed leadership over. */

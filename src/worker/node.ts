@@ -1,6 +1,5 @@
 /** Supervises the incarnations of a worker, and takes the calls of the program that embeds it. */
 
-import { basename } from 'node:path';
 import { systemClock } from '../base/clock.ts';
 import { type Logger, silentLogger } from '../base/log.ts';
 import { LoggedClock } from '../base/logged-clock.ts';
@@ -8,7 +7,6 @@ import { Backoff, type Call, Calls } from '../client/calls.ts';
 import { checkQuery } from '../client/commands.ts';
 import type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from '../client/log-service.ts';
 import { Proposer } from '../client/proposer.ts';
-import { workerTiming } from '../core/timing.ts';
 import type { Index } from '../core/types.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import { selectTransport } from '../links/transport/select.ts';
@@ -19,20 +17,18 @@ import type { Access, OpenedSecurity } from '../net/security.ts';
 import { checkArgument } from '../options.ts';
 import { ADDRESSES } from '../rpc/option-rules.ts';
 import { openServerSecurity } from '../rpc/server-options.ts';
-import { hostStatus } from '../status/process-status.ts';
 import type { WorkerStatus } from '../status/status.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
-import { isEngine } from './apply/engine.ts';
 import { PoisonEntries } from './apply/poison-entries.ts';
 import { unavailableView } from './health/cluster-view.ts';
-import { CodeWatch } from './health/code-watch.ts';
 import { WorkerMetrics } from './health/metrics.ts';
 import { Readiness } from './health/readiness.ts';
-import { onlyByEngine, WorkerIncarnation } from './incarnation.ts';
+import { statusOf } from './health/worker-status.ts';
+import { WorkerIncarnation } from './incarnation.ts';
 import {
   checkBatchLimits,
   checkWorkerOptions,
-  DEFAULT_SNAPSHOT_LOG_BYTES,
+  type WorkerIncarnationOptions,
   type WorkerNodeOptions,
   type WorkerSettings,
 } from './options.ts';
@@ -41,8 +37,6 @@ import { ForwardingClients } from './proposals/forwarding-clients.ts';
 import { OwnProposal } from './proposals/own-proposal.ts';
 import type { ProposalLimits, Settlement } from './proposals/proposals.ts';
 import { decideRestart } from './restart-policy.ts';
-import { SnapshotKeeper } from './snapshots/scheduler.ts';
-import { type SnapshotRequest, takeEngineSnapshot, takeSnapshot, trySwap } from './snapshots/take-snapshot.ts';
 
 const RESTART_PAUSE_MILLIS = 50;
 
@@ -88,11 +82,6 @@ export class WorkerNode implements LogService {
   #stopping: Promise<void> | null = null;
   /** The index that the next snapshot must cover from which the state machine starts. */
   #needs: Index = 0;
-  #snapshot: Promise<Snapshot> | null = null;
-  #turn: Promise<unknown> = Promise.resolve();
-  readonly #ending = new AbortController();
-  #keeper: SnapshotKeeper | null = null;
-  #codeWatch: CodeWatch | null = null;
 
   private constructor(options: WorkerSettings, transport: Transport, { security, release }: OpenedSecurity) {
     this.#options = options;
@@ -134,8 +123,6 @@ export class WorkerNode implements LogService {
       const node = new WorkerNode(options, transport, opened);
       await node.#live();
       node.#readiness.start();
-      node.#keeper = node.#keepSnapshots();
-      node.#codeWatch = node.#watchCode();
       node.metrics.start();
       return node;
     } catch (error) {
@@ -177,93 +164,7 @@ export class WorkerNode implements LogService {
    */
   takeSnapshot(): Promise<Snapshot> {
     this.#checkRunning();
-    this.#snapshot ??= this.#takeSnapshot().finally(() => {
-      this.#snapshot = null;
-    });
-    return this.#snapshot;
-  }
-
-  #watchCode(): CodeWatch {
-    return new CodeWatch({
-      nameMachine: async () => await this.#current?.nameMachine(),
-      access: this.#access,
-      log: this.#log,
-      code: () => this.#current?.code.hash ?? null,
-      leader: () => {
-        const address = this.#current?.driver?.core.leader?.identity.address ?? null;
-        return address === this.address ? null : address;
-      },
-    });
-  }
-
-  #keepSnapshots(): SnapshotKeeper {
-    const { snapshotLogBytes = DEFAULT_SNAPSHOT_LOG_BYTES } = this.#options;
-    const isWanted = snapshotLogBytes > 0 && this.#current?.canSnapshot === true;
-    const logBytes = isWanted ? snapshotLogBytes : Number.POSITIVE_INFINITY;
-    return new SnapshotKeeper({
-      access: this.#access,
-      logBytes,
-      log: this.#log,
-      take: () => this.takeSnapshot(),
-      leading: () => {
-        const driver = this.#current?.driver;
-        if (driver?.core.role !== 'leader' || driver.core.missingEntry !== null) return null;
-        const workers = this.#current?.links.workers.map(({ address }) => address) ?? [];
-        const { scribeAddresses: scribes, committedBytes, throttle } = driver;
-        return { scribes, workers, committedBytes, throttle };
-      },
-    });
-  }
-
-  async #takeSnapshot(): Promise<Snapshot> {
-    return await this.#inTurn(() => {
-      const driver = this.#current?.driver;
-      // Which of the logs is right is for an operator to decide. A snapshot would decide it.
-      if (driver?.core.missingEntry) throw driver.notLeader();
-      const engine = this.#current?.engine ?? null;
-      if (engine === null) return takeSnapshot(this.#snapshotRequest, this.#ending.signal);
-      const scribes = driver?.scribeAddresses ?? this.#contacts;
-      return takeEngineSnapshot(engine, { access: this.#access, scribes }, this.#ending.signal);
-    });
-  }
-
-  /** There is one second copy of the state machine at a time, since it needs the memory of the state again. */
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const turn = this.#turn.then(() => {
-      this.#ending.signal.throwIfAborted();
-      return work();
-    });
-    this.#turn = turn.catch(() => {});
-    return turn;
-  }
-
-  get #snapshotRequest(): SnapshotRequest {
-    const { machine, snapshotLogBytes = DEFAULT_SNAPSHOT_LOG_BYTES } = this.#options;
-    if (isEngine(machine)) throw onlyByEngine(machine.name);
-    if (!this.#current?.thread) throw this.#noContact();
-    const committed = (): number => this.#current?.driver?.committedBytes ?? 0;
-    const before = committed();
-    // The log may double before writes are slowed down for it. The count begins anew with the state machine.
-    const isUrgent = (): boolean => snapshotLogBytes > 0 && Math.abs(committed() - before) > snapshotLogBytes;
-    const scribes = this.#current.driver?.scribeAddresses ?? this.#contacts;
-    const code = this.#current.thread.firstCode;
-    return {
-      access: this.#access,
-      machine,
-      scribes,
-      machineName: this.#machineName,
-      poison: this.#poison,
-      code,
-      demand: { isUrgent, served: () => committed() + this.metrics.reads },
-    };
-  }
-
-  get #machineName(): string {
-    const { machine } = this.#options;
-    return (
-      this.#current?.machineName ??
-      (isEngine(machine) ? machine.name : (machine.name ?? basename(machine.module.pathname)))
-    );
+    return this.#current?.takeSnapshot() ?? Promise.reject(this.#noContact());
   }
 
   /**
@@ -309,47 +210,7 @@ export class WorkerNode implements LogService {
    * @throws Never.
    */
   status(): WorkerStatus {
-    const driver = this.#current?.driver ?? null;
-    const leader = driver?.clusterView.leader ?? null;
-    const core = driver?.core;
-    const { heartbeatMillis, electionTimeoutMinMillis, leaseMillis } = workerTiming(this.#options);
-    return {
-      workerId: this.#options.workerId,
-      incarnation: this.#current?.identity.incarnation ?? '',
-      clusterId: this.#options.clusterId,
-      machine: this.#machineName,
-      code: this.#current?.code.hash ?? '',
-      ...(isEngine(this.#options.machine) && {
-        engine: { address: this.#options.machine.address, hasUsers: this.#options.machine.hasUsers },
-      }),
-      memory: this.#current?.thread?.memory ?? null,
-      digests: this.#current?.thread?.digests ?? [],
-      sessions: this.#current?.thread?.sessions ?? 0,
-      role: core?.role ?? 'learner',
-      term: core?.term ?? 0,
-      tookOver: core?.tookOver ?? false,
-      leader: leader === null ? null : { workerId: leader.workerId, address: leader.address },
-      notReady: this.whyNotReady(),
-      workers: (this.#current?.links.workers ?? []).map(({ workerId, address }) => ({ workerId, address })),
-      configuration: {
-        index: core?.configuration.id.index ?? 0,
-        ...(core?.configuration.configuration ?? { scribes: [] }),
-      },
-      tailIndex: core?.tail.index ?? 0,
-      haltedAt: core?.halted ?? null,
-      missing: core?.missingEntry ?? null,
-      commitIndex: core?.commit ?? 0,
-      appliedIndex: driver?.applied ?? 0,
-      heartbeatMillis,
-      electionTimeoutMillis: electionTimeoutMinMillis,
-      lease: { millis: leaseMillis, held: driver?.holdsLease === true },
-      links: this.#current?.links.status() ?? null,
-      batchesInFlight: driver?.batchesInFlight ?? 0,
-      maxBatchesInFlight: this.#proposals.maxBatchesInFlight,
-      scribes: core?.role === 'leader' ? this.metrics.followingScribes(core) : [],
-      history: this.metrics.history.status(),
-      host: hostStatus(this.#access.security),
-    };
+    return statusOf(this.#incarnationOptions(), this.#current);
   }
 
   /**
@@ -366,10 +227,6 @@ export class WorkerNode implements LogService {
     this.#cancelRestart();
     this.#readiness.stop();
     this.metrics.history.stop();
-    this.#keeper?.stop();
-    this.#codeWatch?.stop();
-    this.#ending.abort();
-    await this.#snapshot?.catch(() => {});
     await this.#restart;
     await this.#current?.transferLeadership();
     await this.#current?.stop();
@@ -448,8 +305,8 @@ export class WorkerNode implements LogService {
     else call.retry(error, this.#backoff.next(), attempt);
   }
 
-  async #live(): Promise<void> {
-    const current = await WorkerIncarnation.start({
+  #incarnationOptions(): WorkerIncarnationOptions {
+    return {
       ...this.#options,
       scribes: this.#contacts,
       transport: this.#transport,
@@ -460,12 +317,14 @@ export class WorkerNode implements LogService {
       crashes: this.#crashes,
       poison: this.#poison,
       metrics: this.metrics,
-      status: () => this.status(),
-      takeSnapshot: () => this.takeSnapshot(),
-      trySwap: (to) => this.#inTurn(() => trySwap(this.#snapshotRequest, to, this.#ending.signal)),
+      readiness: this.#readiness,
       needs: this.#needs,
       ended: (cause, needs) => this.#ended(cause, needs),
-    });
+    };
+  }
+
+  async #live(): Promise<void> {
+    const current = await WorkerIncarnation.start(this.#incarnationOptions());
     if (this.#stopping !== null) await current.stop();
     else this.#current = current;
   }

@@ -1,12 +1,21 @@
 /** The options of a worker, and their check. */
+import type { Logger } from '../base/log.ts';
+import type { LoggedClock } from '../base/logged-clock.ts';
 import { workerTiming } from '../core/timing.ts';
+import type { Index } from '../core/types.ts';
+import type { Transport } from '../links/transport/transport.ts';
+import type { CrashHistory } from '../machine/crash-history.ts';
 import type { MachineOptions } from '../machine/host.ts';
-import type { SharingSecurity } from '../net/security.ts';
+import type { Access, SharingSecurity } from '../net/security.ts';
 import { ANYTHING, integer, NUMBER, nested, OBJECT, optionsCheck, required, rule, TEXT } from '../options.ts';
 import { ADDRESSES, CLUSTER_ID, WORKER_ID } from '../rpc/option-rules.ts';
 import { SERVER_RULES, type ServerOptions } from '../rpc/server-options.ts';
 import { type Engine, isEngine } from './apply/engine.ts';
+import type { PoisonEntries } from './apply/poison-entries.ts';
+import type { WorkerMetrics } from './health/metrics.ts';
+import type { Readiness } from './health/readiness.ts';
 import type { BatchLimits } from './proposals/batch-limits.ts';
+import type { ProposalLimits } from './proposals/proposals.ts';
 
 /** Options of `WorkerNode.start`. */
 export interface WorkerNodeOptions extends ServerOptions, BatchLimits {
@@ -48,6 +57,26 @@ export interface WorkerNodeOptions extends ServerOptions, BatchLimits {
 /** Inside this package, an engine may hold the state in place of a state machine. */
 export interface WorkerSettings extends Omit<SharingSecurity<WorkerNodeOptions>, 'machine'> {
   readonly machine: MachineOptions | Engine;
+}
+
+/** What `WorkerNode` gives to each of its incarnations. */
+export interface WorkerIncarnationOptions extends Omit<WorkerSettings, 'transport'> {
+  readonly transport: Transport;
+  readonly access: Access;
+  readonly log: Logger;
+  /** May change while the worker runs. */
+  readonly proposals: ProposalLimits;
+  readonly readiness: Pick<Readiness, 'whyNot'>;
+  /** The state machine must start from a snapshot that covers this index: scribes have dropped the log before it. */
+  readonly needs: Index;
+  readonly loggedClock: LoggedClock;
+  /** History of state machine crashes, shared by all incarnations of this worker. */
+  readonly crashes: CrashHistory;
+  readonly poison: PoisonEntries;
+  readonly metrics: WorkerMetrics;
+  /** Called when the worker has stopped, because its state machine crashed or because scribes have dropped log entries
+   *  that it needs. The worker can then be started again, with these `needs`. */
+  ended(cause: unknown, needs: Index): void;
 }
 
 export const DEFAULT_SNAPSHOT_LOG_BYTES = 256 * 1024 * 1024;

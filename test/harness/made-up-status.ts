@@ -29,6 +29,7 @@ export const madeUpWorker = (given: Partial<WorkerStatus>): WorkerStatus => {
     memory: null,
     digests: [],
     sessions: 0,
+    snapshots: { lastError: null, failures: 0, logBytes: null },
     role: 'learner',
     term: 7,
     leader: { workerId: 'w1', address: '127.0.0.1:1' },

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { afterEach, test } from 'node:test';
 import { isScriptoriumError, type ScriptoriumError } from '../../src/errors.ts';
+import { CrashHistory } from '../../src/machine/crash-history.ts';
 import { MachineHost, type MachineHostOptions } from '../../src/machine/host.ts';
 import type { MachineBatch } from '../../src/machine/tasks.ts';
 import { EntryWriter } from '../../src/wire/batch/entries.ts';
@@ -11,8 +12,8 @@ import { decodeResults } from '../../src/wire/results.ts';
 const RECORDER = new URL('./machines/recorder.js', import.meta.url);
 const hosts: MachineHost[] = [];
 
-async function start(options: Partial<MachineHostOptions> = {}): Promise<MachineHost> {
-  const host = await MachineHost.start({ module: RECORDER, options: '#', ...options });
+async function start(options: Partial<MachineHostOptions> = {}, crashes?: CrashHistory): Promise<MachineHost> {
+  const host = await MachineHost.start({ module: RECORDER, options: '#', ...options }, crashes);
   hosts.push(host);
   return host;
 }
@@ -123,7 +124,6 @@ test('M01 R33 a command that throws has that as its result, and the log goes on'
     'failed: the state machine threw a value without a text',
     '#5',
   ]);
-  assert.equal(host.incarnation, 1);
 });
 
 test('a query that throws fails alone', async () => {
@@ -135,42 +135,37 @@ test('a query that throws fails alone', async () => {
   assert.match((second as Error).message, /boom/);
 });
 
-test('M03 an endless loop ends with its thread at the deadline; the next incarnation starts from nothing', async () => {
+test('M03 an endless loop ends with its thread at the deadline; the host takes no more calls', async () => {
   const host = await start({ runDeadlineMillis: 1500 });
   await host.apply([batch(1, 'a')]);
   const died = crash(host);
   await assert.rejects(host.apply([batch(2, 'loop')]), /STATE_MACHINE_FAILED|no progress/);
   assert.match((await died).message, /deadline of 1500 ms/);
-  assert.equal(host.incarnation, 2);
-  assert.equal(host.appliedIndex, 0);
-  await assert.rejects(host.apply([batch(3, 'c')]), failed);
-  assert.deepEqual(await applied(host, batch(1, 'again')), ['#1']);
-  assert.equal(await read(host), '1/3/1001:again');
+  for (const index of [1, 2, 3]) await assert.rejects(host.apply([batch(index, 'c')]), failed);
+  assert.equal(await crash(host), await died, 'a listener that comes late is told too');
 });
 
 test('M03 an endless loop in a query ends the same way', async () => {
   const host = await start({ runDeadlineMillis: 1500 });
   await assert.rejects(read(host, 'loop'), failed);
-  assert.equal(host.incarnation, 2);
 });
 
-test('M05 process.exit in the state machine: every pending call is told, and calls made meanwhile wait for the new thread', async () => {
+test('M05 process.exit in the state machine: every pending call is told', async () => {
   const host = await start();
   await host.apply([batch(1, 'a')]);
   const pending = [host.apply([batch(2, 'exit')]), host.apply([batch(3, 'b')])];
   const answers = host.read([Buffer.from('')]);
-  const rebuilt = crash(host).then(() => applied(host, batch(1, 'a'), batch(2, 'b')));
   for (const outcome of await Promise.allSettled(pending)) {
     assert.equal(outcome.status, 'rejected');
     assert.ok(failed(outcome.reason));
     assert.match(outcome.reason.message, /exited with code 7/);
   }
   assert.ok(code('NO_LEADER')((await answers)[0]), 'it was not asked, and may be asked again');
-  assert.deepEqual(await rebuilt, ['#1', '#2']);
 });
 
 test('M06 the query that a thread died of is told apart from those beside it, and is not asked again', async () => {
-  const host = await start();
+  const crashes = new CrashHistory();
+  const host = await start({}, crashes);
   const asked = ['', 'exit', ''].map((query) => Buffer.from(query));
   const answers = await host.read(asked);
   assert.ok(answers.every(isScriptoriumError));
@@ -179,9 +174,9 @@ test('M06 the query that a thread died of is told apart from those beside it, an
     ['NO_LEADER', 'STATE_MACHINE_FAILED', 'NO_LEADER'],
   );
   assert.match(answers[1]?.message ?? '', /died over a query: .*exited with code 7/);
-  await host.apply([batch(1, 'a')]);
-  const [before, fatal, after] = await host.read(asked);
-  assert.equal(host.incarnation, 2);
+  const next = await start({}, crashes);
+  await next.apply([batch(1, 'a')]);
+  const [before, fatal, after] = await next.read(asked);
   assert.ok(failed(fatal));
   for (const answer of [before, after]) assert.equal(Buffer.from(answer as Uint8Array).toString(), '1/3/1001:a');
 });
@@ -198,7 +193,7 @@ test('M04 M05 a state machine out of memory takes down its thread only', async (
   await assert.rejects(host.apply([batch(1, 'out-of-memory')]), (error: unknown) => {
     return failed(error) && /memory limit.*--max-old-space-size/.test((error as Error).message);
   });
-  assert.deepEqual(await applied(host, batch(1, 'a')), ['#1']);
+  assert.deepEqual(await applied(await start(), batch(1, 'a')), ['#1']);
 });
 
 test('M13 work that would go on after apply returned is refused as the result of that command', async () => {
@@ -207,7 +202,6 @@ test('M13 work that would go on after apply returned is refused as the result of
   assert.match(results[0] ?? '', /^failed: setTimeout is not available in a state machine/);
   assert.match(results[1] ?? '', /^failed: .*returned a promise/);
   assert.equal(results[2], '#3');
-  assert.equal(host.incarnation, 1);
 });
 
 test('M11 odd results become failed results, never a broken answer', async () => {
@@ -255,7 +249,6 @@ test('M11 results without bound kill no thread, and those that nobody wants are 
   ]);
   assert.equal(unwanted, null);
   assert.equal(lengths(wanted, 1_200).filter((length) => length !== null).length, 4);
-  assert.equal(host.incarnation, 1);
 });
 
 test('M11 a run of queries ends when its answers have become large, with one answer at least', async () => {

@@ -42,7 +42,6 @@ test('M15: garbage does not count as memory that the state needs, and what was r
   await apply('drop');
   await host.collectGarbage();
   assert.ok(share() < 1 / 2, `${share()} of the heap is needed, as it says`);
-  assert.equal(host.incarnation, 1);
 });
 
 test('M14: all workers make their digests after the same entries, however these come to them', async () => {

@@ -84,26 +84,22 @@ test('an entry that is applied while a snapshot is taken ends the snapshot, and 
   let count = 0;
   for await (const _ of third) count++;
   assert.equal(count, 6);
-  assert.equal(host.incarnation, 1);
 });
 
-test('a state machine that throws in `snapshot` goes on with its state; one that throws in `restore` begins anew', async () => {
+test('a state machine that throws in `snapshot` goes on with its state; one that throws in `restore` ends', async () => {
   const [one, other] = [await start(), await start()];
   await apply(one, 'throw in snapshot');
   await assert.rejects(snapshotOf(one), failed(/gave no snapshot: no snapshot today/));
   await apply(one, 'a');
-  assert.equal(one.incarnation, 1);
   await apply(other, 'throw in restore');
   const blocks = await snapshotOf(other);
   const third = await start();
   await assert.rejects(third.restore(1, each(blocks)), failed(/died in restore: no restore today/));
-  assert.equal(third.incarnation, 2);
-  await apply(third, 'a');
 });
 
 test('blocks that cannot be read end the thread, and their error comes back; that is no fault of the state machine', async () => {
   const crashes = new CrashHistory();
-  const [one, other] = [await start(), await start(crashes)];
+  const one = await start();
   await apply(one, 'fill 5 300000');
   const blocks = await snapshotOf(one);
   const error = new Error('the scribe is gone');
@@ -112,12 +108,9 @@ test('blocks that cannot be read end the thread, and their error comes back; tha
       yield* blocks.slice(0, sent);
       throw error;
     };
-    await assert.rejects(other.restore(1, source()), error);
+    await assert.rejects((await start(crashes)).restore(1, source()), error);
   }
   assert.equal(crashes.areInVain, false);
-  assert.equal(other.incarnation, 5);
-  await other.restore(1, each(blocks));
-  assert.equal(await read(other), await read(one));
 });
 
 test('damaged, missing and surplus blocks are refused', async () => {
@@ -127,7 +120,7 @@ test('damaged, missing and surplus blocks are refused', async () => {
   const damaged = blocks.map((block) => new Uint8Array(block));
   damaged[3]![7]! ^= 1;
   for (const wrong of [damaged, blocks.slice(0, -1), [...blocks, ...blocks]])
-    await assert.rejects(other.restore(1, each(wrong)), failed(/the snapshot is damaged/));
+    await assert.rejects((await start()).restore(1, each(wrong)), failed(/the snapshot is damaged/));
   await other.restore(1, each(blocks));
 });
 
@@ -135,11 +128,12 @@ test('M05 the death of the thread ends both calls, and a source is not read any 
   const [one, other] = [await start(), await start()];
   await apply(one, 'fill 2 300000', 'exit in snapshot');
   await assert.rejects(snapshotOf(one), failed(/exited with code 7/));
-  await apply(one, 'exit in restore', 'fill 9 300000');
+  const third = await start();
+  await apply(third, 'fill 2 300000', 'exit in restore', 'fill 9 300000');
   let isEnded = false;
   const source = async function* () {
     try {
-      yield* await snapshotOf(one);
+      yield* await snapshotOf(third);
     } finally {
       isEnded = true;
     }

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '../../src/base/log.ts';
+import { PeerStatus } from '../../src/rpc/peer-status.ts';
 import { ANYBODY } from '../../src/rpc/status-queries.ts';
 import { StateComparison } from '../../src/worker/health/state-comparison.ts';
 import { ScriptedWorker } from '../client/scripted-worker.ts';
@@ -10,9 +11,11 @@ test('a status that makes no sense is logged, and the leader asks again', async 
   await using worker = await ScriptedWorker.start();
   worker.welcomeAll();
   const warnings: object[] = [];
+  const peers = new PeerStatus(ANYBODY);
+  context.after(() => peers.close());
   let index = 0;
   const comparison = new StateComparison({
-    access: ANYBODY,
+    peers,
     workerId: 'w1',
     log: { ...silentLogger, warn: (fields: object) => void warnings.push(fields) },
     digests: () => [{ index: ++index, digest: 'same' }],

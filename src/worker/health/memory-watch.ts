@@ -8,8 +8,7 @@ import type { Logger } from '../../base/log.ts';
 import { PeriodicTask } from '../../base/periodic-task.ts';
 import type { Incarnation, Index } from '../../core/types.ts';
 import type { MachineHost } from '../../machine/host.ts';
-import type { Access } from '../../net/security.ts';
-import { workerStatus } from '../../rpc/status-queries.ts';
+import type { PeerStatus } from '../../rpc/peer-status.ts';
 import { isFull, memoryFull } from '../../status/memory-full.ts';
 
 const POLL_MILLIS = 1000;
@@ -21,7 +20,7 @@ const PAUSES_BETWEEN = 10;
 const HEADROOM = 1 / 2;
 
 export interface MemoryWatchOptions {
-  readonly access: Access;
+  readonly peers: PeerStatus;
   readonly log: Logger;
   readonly host: Pick<MachineHost, 'memory' | 'appliedIndex' | 'collectGarbage'>;
   /** Addresses of the other workers; none while this one does not lead. */
@@ -75,9 +74,9 @@ export class MemoryWatch {
   }
 
   async #letOtherLead(): Promise<void> {
-    const { access, followers, transferLeadership } = this.#options;
-    const statuses = await Promise.all(followers().map((address) => workerStatus(address, access)));
-    const fit = statuses.find((one) => one?.notReady === null && one.memory !== null && one.memory.share < HEADROOM);
+    const { peers, followers, transferLeadership } = this.#options;
+    const statuses = (await peers.workers(followers())).map(({ status }) => status);
+    const fit = statuses.find((one) => one.notReady === null && one.memory !== null && one.memory.share < HEADROOM);
     if (fit) await transferLeadership(fit.incarnation);
   }
 }

@@ -5,16 +5,14 @@
 import type { Logger } from '../../base/log.ts';
 import { PeriodicTask, warnIn } from '../../base/periodic-task.ts';
 import type { Incarnation, StateDigest } from '../../core/types.ts';
-import type { Access } from '../../net/security.ts';
-import { StatusLinks } from '../../rpc/status-links.ts';
-import { isScribe } from '../../rpc/status-queries.ts';
+import type { PeerStatus } from '../../rpc/peer-status.ts';
 import { describeDifference, findDifference } from '../../status/state-difference.ts';
 import type { WorkerStatus } from '../../status/status.ts';
 
 const POLL_MILLIS = 2000;
 
 export interface StateComparisonOptions {
-  readonly access: Access;
+  readonly peers: PeerStatus;
   readonly workerId: string;
   readonly log: Logger;
   digests(): readonly StateDigest[];
@@ -28,27 +26,22 @@ export class StateComparison {
   readonly #named = new Set<Incarnation>();
   #comparedAt = 0;
   readonly #polls: PeriodicTask;
-  readonly #followers: StatusLinks;
 
   constructor(options: StateComparisonOptions) {
     this.#options = options;
-    this.#followers = new StatusLinks(options.access);
     this.#polls = new PeriodicTask(POLL_MILLIS, () => this.#poll(), warnIn(options.log));
   }
 
   stop(): void {
     this.#polls.stop();
-    this.#followers.keepOnly([]);
   }
 
   async #poll(): Promise<void> {
-    const followers = this.#options.followers();
-    this.#followers.keepOnly(followers);
+    const { peers, followers } = this.#options;
     const newest = this.#options.digests().at(-1)?.index ?? 0;
     if (newest === this.#comparedAt) return;
     this.#comparedAt = newest;
-    for (const [position, other] of (await this.#followers.ask(followers)).entries())
-      if (other !== null && !isScribe(other)) this.#compare(followers[position]!, other);
+    for (const { address, status } of await peers.workers(followers())) this.#compare(address, status);
   }
 
   #compare(address: string, other: WorkerStatus): void {

@@ -2,7 +2,7 @@
  * Finds the state with which a worker starts. The first scribe that answers has either the whole log or a snapshot that
  * stands for the start of it. If it cannot deliver the snapshot, another scribe is asked.
  */
-import { systemClock } from '../../base/clock.ts';
+import { pause, systemClock } from '../../base/clock.ts';
 import { formatBytes } from '../../base/format.ts';
 import type { Logger } from '../../base/log.ts';
 import type { PeerKey, ProbeReply } from '../../core/messages.ts';
@@ -49,6 +49,8 @@ export class Bootstrap {
   readonly #useless = new Set<PeerKey>();
   #needs: Index;
   #isBusy = false;
+  /** True once the state machine may have a part of a snapshot. Only a new one can try again. */
+  #isSpoiled = false;
   #restoring: Restoring | null = null;
   #cancel: () => void = () => {};
 
@@ -87,6 +89,10 @@ export class Bootstrap {
     } catch (error) {
       if (!isScriptoriumError(error) || OWN_ERRORS.includes(error.code)) throw error;
       this.#options.log.warn({ scribe: from, error: error.message }, 'a scribe does not deliver its snapshot');
+      if (this.#isSpoiled) {
+        await pause(AGAIN_MILLIS);
+        throw error;
+      }
       this.#isBusy = false;
       this.#useless.add(from);
       this.#options.probe();
@@ -118,6 +124,7 @@ export class Bootstrap {
       log.info({ index: id.index, bytes, scribe: scribe.address }, 'restoring the state machine from a snapshot');
       const restoring = { snapshot, address: scribe.address, readBytes: 0 };
       this.#restoring = restoring;
+      this.#isSpoiled = true;
       await restoreFrom(scribe, snapshot, host, (blocks) => counted(blocks, restoring));
       return snapshot;
     } finally {

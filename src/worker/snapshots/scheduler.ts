@@ -8,11 +8,12 @@ import type { Logger } from '../../base/log.ts';
 import { PeriodicTask, warnIn } from '../../base/periodic-task.ts';
 import type { Access } from '../../net/security.ts';
 import { describeSnapshot, readSnapshot, requestSnapshot, SnapshotUpload } from '../../rpc/snapshots.ts';
-import { StatusLinks } from '../../rpc/status-links.ts';
-import { connectTo, isScribe } from '../../rpc/status-queries.ts';
+import { connectTo } from '../../rpc/status-queries.ts';
 import type { ScribeStatus } from '../../status/status.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { WriteThrottle } from '../proposals/write-throttle.ts';
+import type { RunningWorker } from '../running-worker.ts';
+import type { Snapshots } from './snapshots.ts';
 
 const POLL_MILLIS = 1000;
 /** The scribes are asked every so many looks. A scribe that lacks a snapshot may be the one that a commit needs. */
@@ -25,7 +26,7 @@ const THROTTLE_MILLIS = 100;
 /** Writes never get slower than this part of their free rate: clients must not take a slow leader for a dead one. */
 const SLOWEST = 1 / 32;
 
-export interface Leading {
+interface Leading {
   /** Addresses of the scribes, as `host:port`. */
   readonly scribes: readonly string[];
   /** Addresses of the other workers. */
@@ -35,7 +36,7 @@ export interface Leading {
   readonly throttle: Pick<WriteThrottle, 'limit'>;
 }
 
-export interface SnapshotKeeperOptions {
+interface SnapshotKeeperOptions {
   readonly access: Access;
   /** Size of the log on a scribe at which a snapshot is taken. Infinite: none is taken, only copied. */
   readonly logBytes: number;
@@ -46,28 +47,36 @@ export interface SnapshotKeeperOptions {
   readonly log: Logger;
 }
 
-export class SnapshotKeeper {
+export class SnapshotScheduler {
   readonly #options: SnapshotKeeperOptions;
   /** Committed bytes and scribes when these were last asked. */
   #asked: { readonly committedBytes: number; readonly scribes: string } | null = null;
   #polls = 0;
   readonly #repeated: PeriodicTask;
-  readonly #scribes: StatusLinks;
+  readonly #worker: RunningWorker;
 
-  constructor(options: SnapshotKeeperOptions) {
-    this.#options = options;
-    this.#scribes = new StatusLinks(options.access);
+  constructor(worker: RunningWorker, snapshots: Snapshots) {
+    const { driver, options } = worker;
+    this.#worker = worker;
+    this.#options = {
+      ...options,
+      logBytes: snapshots.status.logBytes ?? Number.POSITIVE_INFINITY,
+      take: () => snapshots.take(),
+      leading: () => {
+        if (driver.core.role !== 'leader' || driver.core.missingEntry !== null) return null;
+        const { scribeAddresses: scribes, committedBytes, throttle } = driver;
+        return { scribes, workers: worker.followers(), committedBytes, throttle };
+      },
+    };
     this.#repeated = new PeriodicTask(POLL_MILLIS, () => this.#poll(), warnIn(options.log));
   }
 
   stop(): void {
     this.#repeated.stop();
-    this.#scribes.keepOnly([]);
   }
 
   async #poll(): Promise<void> {
     const leading = this.#options.leading();
-    this.#scribes.keepOnly(leading?.scribes ?? []);
     if (leading === null) this.#asked = null;
     if (leading === null || !this.#isTime(leading)) return;
     try {
@@ -90,10 +99,7 @@ export class SnapshotKeeper {
 
   async #keep({ scribes, workers }: Leading): Promise<void> {
     const { logBytes, log } = this.#options;
-    const statuses = await this.#scribes.ask(scribes);
-    const answers = statuses.flatMap((status, position) =>
-      status !== null && isScribe(status) ? [{ status, at: scribes[position]! }] : [],
-    );
+    const answers = (await this.#worker.peers.scribes(scribes)).map(({ address, status }) => ({ at: address, status }));
     const covered = Math.max(0, ...answers.map(({ status }) => coveredBy(status)));
     const [newest, ...others] = answers.toSorted((one, other) => coveredBy(other.status) - coveredBy(one.status));
     if (newest === undefined) return;

@@ -80,29 +80,11 @@ function copyUnlessAborted(engine: EngineHost, signal: AbortSignal): Promise<Sta
   });
 }
 
-/**
- * Resolves if the state machine of another module takes over a copy of the state, and also applies the commands since the last
- * snapshot without dying. Rejects with the reason if not, and like `takeSnapshot`.
- */
-export async function trySwap(request: SnapshotRequest, to: MachineCode, signal: AbortSignal): Promise<void> {
-  const isSameAsBefore = await withShadow(request, signal, async (shadow, _, newest) => {
-    const [made, now] = [newest?.code?.hash, shadow.loggedCode?.hash];
-    await shadow.tryCode(to);
-    return made === now;
-  });
-  // The new code need only understand the snapshots of the code before it.
-  if (isSameAsBefore) await withShadow(request, signal, async () => {}, to);
-}
-
-/**
- * Brings a second copy of the state machine up to date, and then calls `use` with it. With `code`, another module applies the
- * commands since the last snapshot.
- */
-async function withShadow<T>(
+/** Brings a second copy of the state machine up to date, and then calls `use` with it. */
+export async function withShadow<T>(
   request: SnapshotRequest,
   signal: AbortSignal,
   use: (shadow: Shadow, scribes: readonly Connection[], newest: Snapshot | null) => Promise<T>,
-  code?: MachineCode,
 ): Promise<T> {
   const scribes = await connectToAll(request);
   let shadow: Shadow | null = null;
@@ -119,7 +101,6 @@ async function withShadow<T>(
       throw new ScriptoriumError('SNAPSHOT_REFUSED', message);
     }
     const newest = await shadow.restore(scribes);
-    if (code !== undefined) await shadow.tryCode(code);
     await shadow.catchUp(request.access, request.scribes);
     shadow.checkCode(request.code);
     return await use(shadow, scribes, newest);

@@ -1,0 +1,46 @@
+/** Starts and stops all that an incarnation does besides serving calls. */
+
+import { ScriptoriumError } from '../errors.ts';
+import { PeerStatus } from '../rpc/peer-status.ts';
+import { PoisonWatch } from './apply/poison-watch.ts';
+import { Deploys } from './code/deploys.ts';
+import { MemoryWatch } from './health/memory-watch.ts';
+import { StateComparison } from './health/state-comparison.ts';
+import type { RunningWorker } from './running-worker.ts';
+import { SnapshotScheduler } from './snapshots/scheduler.ts';
+import { Snapshots } from './snapshots/snapshots.ts';
+
+export class BackgroundJobs {
+  readonly snapshots: Snapshots;
+  readonly deploys: Deploys;
+  readonly poisonWatch: PoisonWatch;
+  readonly #jobs: { stop(): void }[];
+  readonly #peers: PeerStatus;
+  readonly #ending = new AbortController();
+
+  constructor(parts: Omit<RunningWorker, 'peers' | 'signal'>) {
+    const { options, driver, thread, followers } = parts;
+    const { access, log, workerId } = options;
+    const peers = new PeerStatus(access);
+    const worker = { ...parts, peers, signal: this.#ending.signal };
+    this.#peers = peers;
+    this.snapshots = new Snapshots(worker);
+    this.deploys = new Deploys(worker, this.snapshots);
+    this.poisonWatch = new PoisonWatch(worker);
+    this.#jobs = [this.deploys, this.poisonWatch, new SnapshotScheduler(worker, this.snapshots)];
+    if (thread === null) return;
+    const transferLeadership = driver.transferLeadership.bind(driver);
+    this.#jobs.push(
+      new MemoryWatch({ peers, log, host: thread, followers, transferLeadership }),
+      new StateComparison({ peers, log, workerId, followers, digests: () => thread.digests }),
+    );
+  }
+
+  /** Resolves when no second copy of the state is left. */
+  async stop(): Promise<void> {
+    this.#ending.abort(new ScriptoriumError('CLOSED', 'the worker stopped or restarted', { outcome: 'unknown' }));
+    for (const job of this.#jobs) job.stop();
+    this.#peers.close();
+    await this.snapshots.ended();
+  }
+}
