@@ -1,11 +1,11 @@
 /** What a scribe measures and remembers, for `/metrics`, `status` and the dashboard. */
-import { statfs } from 'node:fs/promises';
 import type { Clock } from '../base/clock.ts';
 import { Durations } from '../base/durations.ts';
 import type { Logger } from '../base/log.ts';
 import type { ScribeCore } from '../core/scribe/core.ts';
 import type { Index, WorkerIdentity } from '../core/types.ts';
 import { History } from '../status/event-history.ts';
+import { freeBytes } from '../storage/free-space.ts';
 
 const POLL_MILLIS = 5000;
 
@@ -60,8 +60,7 @@ export class ScribeMetrics {
   }
 
   async #pollDisk(): Promise<void> {
-    const disk = await statfs(this.directory).catch(() => null);
-    this.#freeBytes = disk === null ? null : disk.bavail * disk.bsize;
+    this.#freeBytes = await freeBytes(this.directory);
     if (!this.#stopped) this.#cancelPoll = this.#clock.setTimer(POLL_MILLIS, () => void this.#pollDisk());
   }
 }

@@ -286,6 +286,8 @@ export class ScribeNode {
       tail,
       durableIndex: durableTail.index,
       logBytes,
+      logBytesSinceSnapshot: logBytes,
+      isShortOfSpace: false,
       freeBytes: this.metrics.freeBytes,
       commitIndex: commit.index,
       state: this.#driver.stopped ? 'failed' : standing,

@@ -27,6 +27,10 @@ export interface ScribeStatus {
   readonly durableIndex: number;
   /** Size of the log on this disk. A snapshot lets the scribe drop the entries that it covers. */
   readonly logBytes: number;
+  /** The part of it that follows the newest snapshot. For entries from before the scribe's start, it is an estimate. */
+  readonly logBytesSinceSnapshot: number;
+  /** True if this disk runs short of space, and has enough log for a snapshot to free it. */
+  readonly isShortOfSpace: boolean;
   /** Free space in the file system of this disk; null if the system did not tell yet. */
   readonly freeBytes: number | null;
   readonly commitIndex: number;

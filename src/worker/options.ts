@@ -30,11 +30,22 @@ export interface WorkerNodeOptions extends ServerOptions, BatchLimits {
   /** The state machine. */
   readonly machine: MachineOptions;
   /**
-   * Size of the log on a scribe, in bytes, at which the leader has a snapshot taken: 1 MiB or more, or 0 for never. The
-   * log before the snapshot is then dropped. Needs a state machine with `snapshot` and `restore`.
+   * Bytes of log since the last snapshot at which the leader has the next one taken: 1 MiB or more, or 0 for never. It
+   * is taken earlier if disks run short. Needs a state machine with `snapshot` and `restore`.
    * @defaultValue 256 MiB
    */
   readonly snapshotLogBytes?: number | undefined;
+  /**
+   * Scribes keep the log before a snapshot, for readers that are behind, until this many bytes follow the snapshot or
+   * `retainLogMillis` have passed. For a reader that is reading, they wait for three times as many bytes.
+   * @defaultValue 1/4 of `snapshotLogBytes`: 64 MiB
+   */
+  readonly retainLogBytes?: number | undefined;
+  /**
+   * Milliseconds after a snapshot at which scribes drop the log before it, however little has followed.
+   * @defaultValue 24 hours
+   */
+  readonly retainLogMillis?: number | undefined;
   /**
    * Election timeout in milliseconds: 100 to 60,000. While this worker leads, other workers also wait this long before
    * they replace it. Choose more than the usual pauses of a healthy server, and one value for all servers.
@@ -82,6 +93,18 @@ export interface WorkerIncarnationOptions extends Omit<WorkerSettings, 'transpor
 export const DEFAULT_SNAPSHOT_LOG_BYTES = 256 * 1024 * 1024;
 const MIN_SNAPSHOT_LOG_BYTES = 1024 * 1024;
 
+const DEFAULT_RETAIN_MILLIS = 24 * 60 * 60 * 1000;
+
+/** How long the scribes keep the log before a snapshot of this worker. */
+export const retentionOf = ({
+  snapshotLogBytes,
+  retainLogBytes = Math.ceil((snapshotLogBytes || DEFAULT_SNAPSHOT_LOG_BYTES) / 4),
+  retainLogMillis = DEFAULT_RETAIN_MILLIS,
+}: Pick<WorkerNodeOptions, 'snapshotLogBytes' | 'retainLogBytes' | 'retainLogMillis'>): {
+  bytes: number;
+  millis: number;
+} => ({ bytes: retainLogBytes, millis: retainLogMillis });
+
 const checkMachine = optionsCheck<MachineOptions>({
   module: required(
     rule("a URL, such as new URL('./machine.js', import.meta.url)", (value) => TEXT.accepts((value as URL)?.href)),
@@ -110,6 +133,8 @@ const checkEach = optionsCheck<WorkerNodeOptions>({
     '0, or a number of bytes from 1 MiB on',
     (value) => typeof value === 'number' && (value === 0 || value >= MIN_SNAPSHOT_LOG_BYTES),
   ),
+  retainLogBytes: integer(0),
+  retainLogMillis: integer(0),
   electionTimeoutMillis: NUMBER,
   heartbeatMillis: NUMBER,
   leaseMillis: NUMBER,

@@ -64,6 +64,8 @@ export const madeUpScribe = (given: Partial<ScribeStatus>): ScribeStatus => {
     term: 7,
     leader: null,
     workers: [],
+    logBytesSinceSnapshot: 0,
+    isShortOfSpace: false,
     logStart: { index: 0, term: 0 },
     tail: { index: 5, term: 7 },
     durableIndex: 5,

@@ -70,11 +70,25 @@ const options = {
     defaultValue: undefined,
   }),
   snapshotLogMib: integer({
-    description: 'Size of the log on a scribe at which a snapshot is taken and the log before it is dropped; 0: never.',
+    description: 'Size of the log since the last snapshot at which the next is taken; 0: never.',
     defaultValue: 256,
     minimum: 0,
     maximum: 1024 * 1024,
     unit: 'MiB',
+  }),
+  retainLogMib: integer({
+    description: 'Keep the log before a snapshot until this much follows it; default: 1/4 of --snapshot-log-mib.',
+    defaultValue: undefined,
+    minimum: 0,
+    maximum: 1024 * 1024,
+    unit: 'MiB',
+  }),
+  retainLogHours: integer({
+    description: 'Keep the log before a snapshot for at most this long.',
+    defaultValue: 24,
+    minimum: 0,
+    maximum: 100_000,
+    unit: 'hours',
   }),
   maxBatchBytes: integer({
     description:
@@ -166,6 +180,8 @@ export const worker = defineCommand({
       advertise: settings.advertise,
       machine: engine ?? stateMachine,
       snapshotLogBytes: settings.snapshotLogMib * 1024 * 1024,
+      retainLogBytes: settings.retainLogMib === undefined ? undefined : settings.retainLogMib * 1024 * 1024,
+      retainLogMillis: settings.retainLogHours * 60 * 60 * 1000,
       maxBatchBytes: settings.maxBatchBytes,
       maxBatchesInFlight: settings.maxBatchesInFlight,
       electionTimeoutMillis: settings.electionTimeoutMillis,
