@@ -1,0 +1,158 @@
+/** Starts, stops and asks the servers of a simulated cluster, by the same calls as a program would. */
+import { pathToFileURL } from 'node:url';
+import type { Client, ClusterFile, ScribeNode, WorkerNode, WorkerNodeOptions } from '../../../src/index.ts';
+import type { Contacts } from '../../../src/operator/control/members.ts';
+import type { Disk } from './edges/disk.ts';
+import { Process } from './edges/process.ts';
+import { sourceOf, type Traits } from './ledger.ts';
+import type { World } from './world.ts';
+
+export const SNAPSHOT_LOG_BYTES = 1024 * 1024;
+const HOST = '127.0.0.1';
+/** Long, since heartbeats are the greater part of a run's events. */
+const ELECTION_TIMEOUT_MILLIS = 1000;
+const RESTART_MILLIS = 1000;
+
+export interface Server<Node> {
+  readonly name: string;
+  readonly port: number;
+  process: Process | null;
+  /** Null until it has started. */
+  node: Node | null;
+}
+
+export type Scribe = Server<ScribeNode>;
+export type Worker = Server<WorkerNode>;
+
+const servers = <Node>(prefix: string, firstPort: number, count: number): Server<Node>[] =>
+  Array.from({ length: count }, (_, at) => ({
+    name: prefix + (at + 1),
+    port: firstPort + at,
+    process: null,
+    node: null,
+  }));
+const addressOf = ({ port }: Server<unknown>): string => `${HOST}:${port}`;
+
+export class Cluster {
+  readonly world: World;
+  readonly scribes = servers<ScribeNode>('s', 7101, 3);
+  readonly workers: readonly Worker[];
+  /** The process from which the scenario acts. */
+  readonly operator: Process;
+  file: ClusterFile;
+  /** The code with which workers are started from now on. */
+  image: Traits;
+  workerOptions: Partial<WorkerNodeOptions> = {};
+
+  constructor(world: World, image: Traits, workers: number) {
+    this.world = world;
+    this.image = image;
+    this.workers = servers<WorkerNode>('w', 7201, workers);
+    this.operator = new Process(world, 'operator');
+    this.file = this.newFile();
+  }
+
+  get scribeContacts(): Pick<Contacts, 'clusterId' | 'scribes'> {
+    return { clusterId: this.file.clusterId, scribes: this.scribes.map(addressOf) };
+  }
+
+  get contacts(): Contacts {
+    return { ...this.scribeContacts, workers: [] };
+  }
+
+  newFile(): ClusterFile {
+    const members = this.scribes.map((scribe) => ({ scribeId: scribe.name, address: addressOf(scribe) }));
+    return this.operator.load('index.js').createCluster(members);
+  }
+
+  directoryOf({ name }: Scribe): string {
+    return `/simulated/${this.file.clusterId}/${name}`;
+  }
+
+  diskOf(scribe: Scribe): Disk {
+    return this.world.disks.get(this.directoryOf(scribe)) as Disk;
+  }
+
+  async format(): Promise<void> {
+    const { formatScribe } = this.operator.load('index.js');
+    for (const scribe of this.scribes) await formatScribe(this.file, scribe.name, this.directoryOf(scribe));
+  }
+
+  /** Starts the servers that do not run. */
+  startAll(): void {
+    for (const scribe of this.scribes) if (scribe.process === null) this.startScribe(scribe);
+    for (const worker of this.workers) if (worker.process === null) this.startWorker(worker);
+  }
+
+  startScribe(scribe: Scribe): void {
+    const directory = this.directoryOf(scribe);
+    this.#start(scribe, (process) =>
+      process.load('index.js').ScribeNode.start({ ...this.#common(scribe, process), directory }),
+    );
+  }
+
+  startWorker(worker: Worker): void {
+    const module = this.install(worker, this.image);
+    const options = { ...this.scribeContacts, workerId: worker.name, snapshotLogBytes: SNAPSHOT_LOG_BYTES };
+    this.#start(worker, (process) =>
+      process
+        .load('index.js')
+        .WorkerNode.start({ ...this.#common(worker, process), ...options, machine: { module }, ...this.workerOptions }),
+    );
+  }
+
+  /** Replaces the module on the machine of a worker, whether it runs or not. */
+  install({ name }: Worker, image: Traits): URL {
+    const path = `/simulated/${name}/ledger.js`;
+    this.world.files.write(path, sourceOf(image));
+    return pathToFileURL(path);
+  }
+
+  kill(server: Server<unknown>): void {
+    this.world.note(`${server.name} ends`);
+    server.process?.kill();
+    server.process = null;
+    server.node = null;
+  }
+
+  /** As a supervisor does it: asks first, and kills after a while. */
+  async stop(server: Scribe | Worker): Promise<void> {
+    this.world.note(`${server.name} is told to stop`);
+    await Promise.race([server.node?.stop(), this.world.sleep(10_000)]);
+    this.kill(server);
+  }
+
+  connect(name: string): Promise<Client> {
+    return new Process(this.world, name).load('index.js').Client.connect({ workers: this.workers.map(addressOf) });
+  }
+
+  /** What `status` and the dashboard say of the cluster. */
+  async health(): Promise<string> {
+    const { ClusterWatch } = this.operator.load('operator/monitor/cluster-status.js');
+    const { clusterId, scribes } = this.contacts;
+    const status = await new ClusterWatch().poll({ access: { clusterId }, scribes, workers: [] });
+    const overview = this.operator.load('operator/monitor/overview.js').overviewOf(status);
+    this.world.note(`status: ${overview.health}`);
+    return overview.health;
+  }
+
+  #common({ port }: Server<unknown>, { logger }: Process) {
+    return { host: HOST, port, logger, electionTimeoutMillis: ELECTION_TIMEOUT_MILLIS };
+  }
+
+  /** A server that gives up is started again, as a supervisor would do it. */
+  #start<Node extends ScribeNode | WorkerNode>(server: Server<Node>, start: (process: Process) => Promise<Node>): void {
+    const process = new Process(this.world, server.name);
+    this.world.note(`${server.name} starts`);
+    server.process = process;
+    this.world.spawn(async () => {
+      const node = await start(process);
+      if (server.process === process) server.node = node;
+      this.world.note(`${server.name} gives up: ${await node.failed}`);
+      await this.world.sleep(RESTART_MILLIS);
+      if (server.process !== process) return;
+      this.kill(server);
+      this.#start(server, start);
+    });
+  }
+}

@@ -1,0 +1,103 @@
+/**
+ * Makes one function of the compiled code. Each call of it is a fresh copy of all modules for one simulated process, which
+ * reaches Node, the addon and the network only through the arguments. The shipped code has no switches for this.
+ */
+import { readFileSync } from 'node:fs';
+import { basename, join, relative } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { compileFunction } from 'node:vm';
+import { build } from 'esbuild';
+import { ROOT } from '../../../harness/root.ts';
+import type { Patch } from '../../mutants/patched-core.ts';
+
+export const COMPILED = join(ROOT, 'dist', 'src');
+
+/** The modules that the simulator calls. */
+export interface Modules {
+  'index.js': typeof import('../../../../src/index.ts');
+  'machine/thread.js': typeof import('../../../../src/machine/thread.ts');
+  'operator/control/snapshots.js': typeof import('../../../../src/operator/control/snapshots.ts');
+  'operator/files/snapshot-file.js': typeof import('../../../../src/operator/files/snapshot-file.ts');
+  'operator/monitor/cluster-status.js': typeof import('../../../../src/operator/monitor/cluster-status.ts');
+  'operator/monitor/overview.js': typeof import('../../../../src/operator/monitor/overview.ts');
+  'operator/offline/restored-cluster.js': typeof import('../../../../src/operator/offline/restored-cluster.ts');
+}
+
+const CALLED: readonly (keyof Modules)[] = [
+  'index.js',
+  'machine/thread.js',
+  'operator/control/snapshots.js',
+  'operator/files/snapshot-file.js',
+  'operator/monitor/cluster-status.js',
+  'operator/monitor/overview.js',
+  'operator/offline/restored-cluster.js',
+];
+
+/** The only files of src/ that do not run. A process gets others in their place, by these names. */
+const REPLACED = ['addon/binary.js', 'links/transport/select.js'];
+
+const GLOBALS = [
+  'require',
+  'process',
+  'globalThis',
+  'setTimeout',
+  'clearTimeout',
+  'setInterval',
+  'clearInterval',
+  'setImmediate',
+  'clearImmediate',
+  'simulatedRandom',
+  'simulatedNow',
+] as const;
+
+export type Globals = Record<(typeof GLOBALS)[number], unknown>;
+export type Copy = { readonly [Name in keyof Modules]: () => Modules[Name] };
+export type Shipped = (globals: Globals) => Copy;
+
+/** Rejects if a patch does not match exactly once. */
+export async function loadShipped(patches: readonly Patch[] = []): Promise<Shipped> {
+  const unused = new Set(patches);
+  const load = (path: string): string => {
+    const file = relative(COMPILED, path);
+    let text = readFileSync(path, 'utf8');
+    for (const patch of patches.filter((one) => one.file === file)) {
+      const parts = text.split(patch.find);
+      if (parts.length === 2) unused.delete(patch);
+      text = parts.join(patch.replace);
+    }
+    return `const moduleUrl = ${JSON.stringify(pathToFileURL(path).href)};${text}`;
+  };
+  const { outputFiles } = await build({
+    stdin: {
+      contents: CALLED.map((name) => `exports['${name}'] = () => require('./${name}');`).join('\n'),
+      resolveDir: COMPILED,
+    },
+    bundle: true,
+    write: false,
+    format: 'cjs',
+    platform: 'node',
+    packages: 'external',
+    logLevel: 'silent',
+    supported: { 'dynamic-import': false },
+    define: { 'Math.random': 'simulatedRandom', 'Date.now': 'simulatedNow', 'import.meta.url': 'moduleUrl' },
+    plugins: [
+      {
+        name: 'edges',
+        setup(on) {
+          on.onResolve({ filter: new RegExp(`/(${REPLACED.map((file) => basename(file)).join('|')})$`) }, (wanted) => {
+            const file = relative(COMPILED, join(wanted.resolveDir, wanted.path));
+            return REPLACED.includes(file) ? { path: `simulated:${file}`, external: true } : null;
+          });
+          on.onLoad({ filter: /\.js$/ }, ({ path }) => ({ contents: load(path) }));
+        },
+      },
+    ],
+  });
+  for (const { file, find } of unused) throw new Error(`not exactly one match in ${file} of ${find}`);
+  const run = compileFunction(`'use strict';${outputFiles[0]?.text}`, ['exports', ...GLOBALS], { filename: 'shipped' });
+  return (globals) => {
+    const copy = {};
+    run(copy, ...GLOBALS.map((name) => globals[name]));
+    return copy as Copy;
+  };
+}

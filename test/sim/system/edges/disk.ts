@@ -1,0 +1,44 @@
+/** The disk of a simulated scribe: what is durable on it, and its faults. */
+import type { JournalIdentity } from '../../../../src/addon/values.ts';
+import { Log, type StoredBatch } from './log.ts';
+
+/** Small, so that the room which a scribe keeps for segments is in proportion to the simulated logs. */
+export const SEGMENT_BYTES = 256 * 1024;
+
+export class Logs extends Map<number, Log> {
+  of(group: number): Log {
+    if (!this.has(group)) this.set(group, new Log());
+    return this.get(group) as Log;
+  }
+
+  get bytes(): number {
+    return [...this.values()].reduce((sum, log) => sum + log.bytes, 0);
+  }
+
+  get batches(): StoredBatch[] {
+    return [...this].toSorted(([one], [other]) => one - other).flatMap(([, log]) => log.batches);
+  }
+}
+
+export class Disk {
+  readonly identity: JournalIdentity;
+  readonly durable = new Logs();
+  /** Bytes of records that were accepted and are not durable yet. */
+  pendingBytes = 0;
+  capacityBytes = 2 ** 30;
+  /** Milliseconds that each read and write takes longer. While this is infinite, none ends. */
+  delayMillis = 0;
+
+  constructor(identity: JournalIdentity) {
+    this.identity = identity;
+  }
+
+  get usedBytes(): number {
+    return this.durable.bytes + this.pendingBytes;
+  }
+
+  /** Segment files take their room before they are written. */
+  get freeBytes(): number {
+    return Math.max(0, this.capacityBytes - Math.ceil(this.usedBytes / SEGMENT_BYTES) * SEGMENT_BYTES);
+  }
+}

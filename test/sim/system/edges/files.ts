@@ -1,0 +1,75 @@
+/** The files of all simulated machines, apart from journals: modules, backups, notes of scribes. No crash harms them. */
+import { readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { ROOT } from '../../../harness/root.ts';
+import type { Process } from './process.ts';
+
+const CALL_MILLIS = 0.1;
+
+type Path = string | URL;
+type Content = string | Uint8Array | AsyncIterable<Uint8Array>;
+
+const missing = (path: Path): Error => Object.assign(new Error(`ENOENT: ${path}`), { code: 'ENOENT' });
+const plain = (path: Path): string => (typeof path === 'string' ? path : fileURLToPath(path));
+
+export class Files {
+  readonly #contents = new Map<string, Buffer>();
+
+  write(path: string, content: string | Uint8Array): void {
+    this.#contents.set(path, Buffer.from(content));
+  }
+
+  /** The files of the package itself are the real ones. */
+  read(path: string): Buffer {
+    const content = path.startsWith(ROOT) ? readFileSync(path) : this.#contents.get(path);
+    if (content === undefined) throw missing(path);
+    return content;
+  }
+
+  syncCalls({ world }: Process) {
+    return {
+      existsSync: (path: Path) => this.#contents.has(plain(path)),
+      mkdirSync: () => {},
+      readdirSync: () => [],
+      readFileSync: (path: Path, encoding?: BufferEncoding) =>
+        encoding === undefined ? this.read(plain(path)) : this.read(plain(path)).toString(encoding),
+      statfsSync: (path: string) => {
+        const disk = world.disks.get(path);
+        if (disk === undefined) throw missing(path);
+        return { bsize: 1, bavail: disk.freeBytes, blocks: disk.capacityBytes };
+      },
+    };
+  }
+
+  asyncCalls(owner: Process): object {
+    const { readFileSync: read, statfsSync } = this.syncCalls(owner);
+    const later = <T>(work: () => T): Promise<T> => owner.later(CALL_MILLIS, work);
+    return {
+      readFile: (path: Path, encoding?: BufferEncoding) => later(() => read(path, encoding)),
+      readdir: () => later(() => []),
+      statfs: (path: string) => later(() => statfsSync(path)),
+      link: (from: string, to: string) => later(() => this.write(to, this.read(from))),
+      rm: (path: string) => later(() => this.#contents.delete(path)),
+      open: (path: string) => later(() => this.#open(path)),
+      writeFile: async (file: string | { readonly path: string }, content: Content) => {
+        const parts: Uint8Array[] = [];
+        if (typeof content === 'string' || content instanceof Uint8Array) parts.push(Buffer.from(content));
+        else for await (const part of content) parts.push(Buffer.from(part));
+        await later(() => this.write(typeof file === 'string' ? file : file.path, Buffer.concat(parts)));
+      },
+    };
+  }
+
+  #open(path: string): object {
+    let position = 0;
+    const nothing = async (): Promise<void> => {};
+    const read = async (into: Buffer, offset = 0, length = into.length): Promise<object> => {
+      const bytesRead = this.read(path)
+        .subarray(position, position + length)
+        .copy(into, offset);
+      position += bytesRead;
+      return { bytesRead };
+    };
+    return { path, read, sync: nothing, close: nothing };
+  }
+}

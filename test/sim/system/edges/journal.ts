@@ -1,0 +1,276 @@
+/** The native journal on a simulated disk. A crash keeps what was durable, and a part of the records that followed. */
+import { crc32c, type NativeJournal } from '../../../../src/addon/addon.ts';
+import type { DamagedRange, JournalIdentity, JournalStats, RecoveryReport } from '../../../../src/addon/values.ts';
+import { BATCH_HEADER_BYTES } from '../../../../src/wire/batch/batch.ts';
+import { Disk, Logs, SEGMENT_BYTES } from './disk.ts';
+import { type Log, nativeError, type StoredBatch } from './log.ts';
+import type { Process } from './process.ts';
+
+const SCRUB_MILLIS = 5000;
+const SPACE_MILLIS = 500;
+const MAX_PENDING_BYTES = 64 * 1024 * 1024;
+const CONFIGURATION = 2;
+
+interface Listeners {
+  durable(ticket: number, micros: number): void;
+  damage(range: DamagedRange): void;
+  space(shortage: Error | null): void;
+}
+
+interface Pending {
+  readonly group: number;
+  readonly batch: StoredBatch | null;
+  change(log: Log): void;
+}
+
+interface Formatted extends JournalIdentity {
+  readonly directory: string;
+  readonly genesis: readonly Uint8Array[];
+  readonly hardState?: { readonly group: number; readonly term: number };
+}
+
+/** The calls of the addon that reach a disk. */
+export const journalsOf = (owner: Process): object => ({
+  async format({ directory, clusterId, scribeId, storageUuid, genesis, hardState }: Formatted): Promise<void> {
+    const disk = new Disk({ clusterId, scribeId, storageUuid });
+    for (const batch of genesis.map(parse)) disk.durable.of(batch.group).append({ ...batch, isDurable: true });
+    if (hardState !== undefined) disk.durable.of(hardState.group).hardState = { term: hardState.term, votedFor: null };
+    owner.world.disks.set(directory, disk);
+  },
+  NativeJournal: class extends Journal {
+    constructor(
+      { directory }: { readonly directory: string },
+      durable: Listeners['durable'],
+      _failure: unknown,
+      damage: Listeners['damage'],
+      space: Listeners['space'],
+    ) {
+      super(owner, owner.world.disks.get(directory) as Disk, { durable, damage, space });
+    }
+  },
+});
+
+function parse(encoded: Uint8Array): StoredBatch {
+  const bytes = Buffer.from(encoded);
+  const [group, term, from] = [8, 16, 24].map((at) => Number(bytes.readBigUInt64LE(at))) as [number, number, number];
+  if (bytes.readUInt32LE(48) !== crc32c(bytes, BATCH_HEADER_BYTES)) throw nativeError('BAD_BATCH', 'wrong checksum');
+  const to = from + bytes.readUInt32LE(40) - 1;
+  return {
+    group,
+    term,
+    from,
+    to,
+    isConfiguration: bytes[5] === CONFIGURATION,
+    bytes,
+    isDurable: false,
+    damage: 'none',
+  };
+}
+
+const rangeOf = ({ group, from, to }: StoredBatch): DamagedRange => ({ group, from, to, segment: null, offset: null });
+
+class Journal implements NativeJournal {
+  readonly #owner: Process;
+  readonly #disk: Disk;
+  readonly #listeners: Listeners;
+  /** The logs with the records that are not durable yet. */
+  readonly #logs = new Logs();
+  readonly #pending: Pending[] = [];
+  #ticket = 0;
+  #repaired = 0;
+  #isWriting = false;
+  #isClosed = false;
+  #noSpace = false;
+
+  constructor(owner: Process, disk: Disk, listeners: Listeners) {
+    this.#owner = owner;
+    this.#disk = disk;
+    this.#listeners = listeners;
+    for (const [group, log] of disk.durable) this.#logs.set(group, log.copy());
+    owner.onKill(() => {
+      this.#persist(owner.random.integer(0, this.#pending.length + 1));
+      disk.pendingBytes = 0;
+    });
+  }
+
+  async open(): ReturnType<NativeJournal['open']> {
+    await this.#access();
+    // Recovery reads only the newest segments, so it finds some of the damage.
+    for (const batch of this.#logs.batches)
+      if (batch.damage !== 'none') batch.damage = this.#owner.random.pick(['hidden', 'found']);
+    this.#repeat(SCRUB_MILLIS, () => {
+      for (const batch of this.#logs.batches) this.#isReadable(batch);
+    });
+    this.#repeat(SPACE_MILLIS, () => this.#checkSpace());
+    return { identity: this.#disk.identity, report: { tail: 'clean' } as RecoveryReport };
+  }
+
+  append(encoded: Uint8Array): number {
+    this.#admit(encoded.length);
+    return this.#append(parse(encoded));
+  }
+
+  finishAndAppend(batches: Uint8Array, length: number): number {
+    this.#admit(length);
+    for (let rest = Buffer.from(batches.buffer, batches.byteOffset, length); rest.length > 0; ) {
+      const end = BATCH_HEADER_BYTES + rest.readUInt32LE(44);
+      rest.writeUInt32LE(crc32c(rest, BATCH_HEADER_BYTES, end), 48);
+      rest.writeUInt32LE(crc32c(rest, 0, 52), 52);
+      this.#append(parse(rest.subarray(0, end)));
+      rest = rest.subarray(end);
+    }
+    return this.#ticket;
+  }
+
+  admits(batches: number, bytes: number): boolean {
+    const { usedBytes, freeBytes } = this.#disk;
+    const inLastSegment = Math.ceil(usedBytes / SEGMENT_BYTES) * SEGMENT_BYTES - usedBytes;
+    if (batches === 0 || bytes <= inLastSegment + freeBytes - (freeBytes % SEGMENT_BYTES)) return true;
+    this.#checkSpace();
+    return false;
+  }
+
+  saveHardState(group: number, term: number, votedFor: string | null): number {
+    return this.#take({ group, batch: null, change: (log) => log.saveHardState({ term, votedFor }) });
+  }
+
+  truncateSuffix(group: number, from: number): number {
+    return this.#take({ group, batch: null, change: (log) => log.truncateSuffix(from) });
+  }
+
+  truncatePrefix(group: number, index: number, term: number): number {
+    return this.#take({ group, batch: null, change: (log) => log.truncatePrefix({ index, term }) });
+  }
+
+  saveCommitHint(group: number, index: number, term: number): number {
+    return this.#take({ group, batch: null, change: (log) => Object.assign(log, { commitHint: { index, term } }) });
+  }
+
+  repair(encoded: Uint8Array): number {
+    this.#admit(encoded.length);
+    const batch = parse(encoded);
+    const ticket = this.#take({ group: batch.group, batch, change: (log) => log.repair(batch) });
+    this.#repaired++;
+    return ticket;
+  }
+
+  async read(group: number, from: number, maxBytes: number): Promise<Uint8Array> {
+    if (this.#isClosed) throw nativeError('CLOSED', 'the journal is closed');
+    await this.#access();
+    const log = this.#logs.get(group);
+    if (from <= (log?.start.index ?? 0)) throw nativeError('RANGE_GONE', `index ${from} is gone`);
+    const parts: Buffer[] = [];
+    let bytes = 0;
+    for (const batch of log?.batches.filter(({ to }) => to >= from) ?? []) {
+      bytes += batch.bytes.length;
+      if (!batch.isDurable || (parts.length > 0 && bytes > maxBytes)) break;
+      if (this.#isReadable(batch)) parts.push(batch.bytes);
+      else if (parts.length > 0) break;
+      else throw nativeError('CORRUPT', `index ${from} of group ${group} is damaged here`);
+    }
+    if (parts.length === 0) throw nativeError('BEYOND_TAIL', `index ${from} is not there yet, or not yet durable`);
+    return Buffer.concat(parts);
+  }
+
+  flush(): void {
+    if (this.#isWriting || this.#pending.length === 0) return;
+    this.#isWriting = true;
+    const { schedule } = this.#owner.world;
+    const [count, ticket, begunAt] = [this.#pending.length, this.#ticket, schedule.now];
+    void this.#access().then(() => {
+      this.#persist(count);
+      this.#isWriting = false;
+      this.#checkSpace();
+      this.#listeners.durable(ticket, Math.round((schedule.now - begunAt) * 1000));
+      this.flush();
+    });
+  }
+
+  damage(): DamagedRange[] {
+    return this.#logs.batches.filter(({ damage }) => damage === 'found').map(rangeOf);
+  }
+
+  group(group: number): ReturnType<NativeJournal['group']> {
+    return (this.#logs.get(group) ?? new Logs().of(group)).state;
+  }
+
+  groups(): number[] {
+    return [...this.#logs.keys()].toSorted((one, other) => one - other);
+  }
+
+  stats(): JournalStats {
+    const stats: Partial<JournalStats> = {
+      blockBytes: 0,
+      syncs: 0,
+      segments: Math.ceil(this.#disk.usedBytes / SEGMENT_BYTES),
+      segmentBytes: SEGMENT_BYTES,
+      spareSegments: 0,
+      directIo: true,
+      writeMode: 'dsync',
+      durabilityWarning: null,
+      noSpace: this.#noSpace,
+      shortage: this.#noSpace ? 'NO_SPACE' : null,
+      repaired: this.#repaired,
+    };
+    return stats as JournalStats;
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    for (this.flush(); this.#isWriting; ) await this.#access();
+  }
+
+  #admit(bytes: number): void {
+    if (this.#disk.pendingBytes + bytes > MAX_PENDING_BYTES) throw nativeError('OVERLOADED', 'too many bytes wait');
+    if (!this.admits(1, bytes)) throw nativeError('NO_SPACE', 'no room for another segment');
+  }
+
+  #append(batch: StoredBatch): number {
+    return this.#take({ group: batch.group, batch, change: (log) => log.append(batch) });
+  }
+
+  #take(record: Pending): number {
+    if (this.#isClosed) throw nativeError('CLOSED', 'the journal is closed');
+    record.change(this.#logs.of(record.group));
+    this.#pending.push(record);
+    this.#disk.pendingBytes += record.batch?.bytes.length ?? 0;
+    return ++this.#ticket;
+  }
+
+  #persist(count: number): void {
+    for (const { group, batch, change } of this.#pending.splice(0, count)) {
+      change(this.#disk.durable.of(group));
+      if (batch === null) continue;
+      batch.isDurable = true;
+      this.#disk.pendingBytes -= batch.bytes.length;
+    }
+  }
+
+  async #access(): Promise<void> {
+    const owner = this.#owner;
+    while (this.#disk.delayMillis === Number.POSITIVE_INFINITY) await owner.later(SPACE_MILLIS, () => {});
+    await owner.later(owner.random.skewed(0.2, 5) + this.#disk.delayMillis, () => {});
+  }
+
+  #isReadable(batch: StoredBatch): boolean {
+    if (batch.damage !== 'hidden') return batch.damage === 'none';
+    batch.damage = 'found';
+    this.#owner.after(0, () => this.#isClosed || this.#listeners.damage(rangeOf(batch)));
+    return false;
+  }
+
+  #checkSpace(): void {
+    const noSpace = this.#disk.freeBytes < SEGMENT_BYTES;
+    if (noSpace === this.#noSpace) return;
+    this.#noSpace = noSpace;
+    this.#owner.after(0, () => this.#listeners.space(noSpace ? nativeError('NO_SPACE', 'the disk is full') : null));
+  }
+
+  #repeat(millis: number, work: () => void): void {
+    this.#owner.after(millis, () => {
+      if (this.#isClosed) return;
+      work();
+      this.#repeat(millis, work);
+    });
+  }
+}

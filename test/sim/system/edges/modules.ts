@@ -1,0 +1,70 @@
+/** What a simulated process gets when it imports something from outside the package. Any other module is empty. */
+import * as crypto from 'node:crypto';
+import { createRequire } from 'node:module';
+import { fileURLToPath } from 'node:url';
+import { crc32c } from '../../../../src/addon/addon.ts';
+import { journalsOf } from './journal.ts';
+import type { Process } from './process.ts';
+import { poolsOf, threadsOf } from './threads.ts';
+
+const real = createRequire(import.meta.url);
+/** These only compute. */
+const PURE = ['node:buffer', 'node:events', 'node:path', 'node:url', 'node:util', 'node:zlib'];
+const GIBIBYTE = 2 ** 30;
+
+export function modulesFor(owner: Process): (name: string) => unknown {
+  const { world } = owner;
+  const randomBytes = (length: number): Buffer =>
+    Buffer.from(Array.from({ length }, () => owner.random.integer(0, 256)));
+  const makers: Readonly<Record<string, () => unknown>> = {
+    'simulated:addon/binary.js': () => ({
+      loadBinary: () => ({ ...journalsOf(owner), crc32c, bootMillis: () => world.schedule.now }),
+    }),
+    'simulated:links/transport/select.js': () => ({
+      selectTransport: async () => world.network.transportOf(owner),
+    }),
+    piscina: () => poolsOf(owner),
+    'node:worker_threads': () => threadsOf(owner),
+    'node:crypto': () => ({ createHash: crypto.createHash, randomBytes }),
+    'node:fs': () => world.files.syncCalls(owner),
+    'node:fs/promises': () => world.files.asyncCalls(owner),
+    'node:net': () => ({ isIP: real('node:net').isIP, isIPv4: real('node:net').isIPv4 }),
+    'node:timers/promises': () => ({ setTimeout: (millis: number) => owner.later(millis, () => {}) }),
+    'node:os': () => ({
+      availableParallelism: () => 4,
+      totalmem: () => 8 * GIBIBYTE,
+      setPriority: () => {},
+      constants: { priority: {} },
+    }),
+    'node:vm': () => ({ runInNewContext: () => () => {} }),
+    'node:v8': () => ({
+      setFlagsFromString: () => {},
+      getHeapStatistics: () => ({
+        heap_size_limit: GIBIBYTE,
+        used_heap_size: 2 ** 24,
+        total_heap_size: 2 ** 25,
+        external_memory: 0,
+      }),
+      GCProfiler: class {
+        start(): void {}
+        stop = () => ({ statistics: [] });
+      },
+    }),
+  };
+  const loaded = new Map<string, unknown>();
+  const load = (name: string): unknown => {
+    if (PURE.includes(name)) return real(name);
+    if (name.startsWith('file:')) return evaluate(world.files.read(fileURLToPath(name)).toString());
+    return makers[name]?.() ?? {};
+  };
+  return (name) => {
+    if (!loaded.has(name)) loaded.set(name, load(name));
+    return loaded.get(name);
+  };
+}
+
+/** Runs the module of a state machine, which has one statement: its default export. */
+const evaluate = (text: string): unknown => ({
+  __esModule: true,
+  default: new Function(text.replace('export default', 'return'))(),
+});

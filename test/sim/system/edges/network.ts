@@ -1,0 +1,185 @@
+/** The `Transport` of simulated processes. Like TCP, a link keeps the order of its frames and delays them while it is cut. */
+import type {
+  DialOptions,
+  Link,
+  LinkHandlers,
+  Listener,
+  ListenOptions,
+  Transport,
+} from '../../../../src/links/transport/transport.ts';
+import type { Random } from '../../../../src/tools/stress/random.ts';
+import type { Schedule } from '../../schedule.ts';
+import type { Process } from './process.ts';
+
+const BYTES_PER_MILLI = 100_000;
+const RESEND_MILLIS = 200;
+/** What the kernels of both sides take before a sender notices that nobody reads. */
+const KERNEL_BYTES = 256 * 1024;
+const CLOSE_ABNORMAL = 1006;
+
+interface Port {
+  readonly owner: Process;
+  readonly options: ListenOptions;
+  readonly accepted: Set<LinkEnd>;
+}
+
+export class Network {
+  readonly schedule: Schedule;
+  readonly #random: Random;
+  readonly #ports = new Map<string, Port>();
+
+  constructor(schedule: Schedule, random: Random) {
+    this.schedule = schedule;
+    this.#random = random;
+  }
+
+  delay(): number {
+    return this.#random.skewed(0.1, 2);
+  }
+
+  transportOf(owner: Process): Transport {
+    return {
+      name: 'memory',
+      listen: async (options) => this.#listen(owner, options),
+      dial: (options) => this.#dial(owner, options),
+    };
+  }
+
+  #listen(owner: Process, options: ListenOptions): Listener {
+    const { host, port } = options;
+    const address = `${host}:${port}`;
+    if (this.#ports.get(address)?.owner.isAlive) throw new Error(`${address} is in use`);
+    const accepted = new Set<LinkEnd>();
+    this.#ports.set(address, { owner, options, accepted });
+    const close = (): Promise<void> => {
+      if (this.#ports.get(address)?.accepted === accepted) this.#ports.delete(address);
+      for (const link of accepted) link.close(1001, 'going away');
+      return owner.later(1, () => {});
+    };
+    return { host, port, close };
+  }
+
+  #dial(owner: Process, options: DialOptions): () => void {
+    let isCancelled = false;
+    let near: LinkEnd | null = null;
+    const connect = (): void => {
+      if (isCancelled) return;
+      const port = this.#ports.get(options.address);
+      if (port === undefined || !port.owner.isAlive) options.failed('connect ECONNREFUSED');
+      else if (owner.isCutOff || port.owner.isCutOff) owner.after(RESEND_MILLIS, connect);
+      else accept(port);
+    };
+    const accept = (port: Port): void => {
+      const forget = port.owner.onKill(() => owner.after(0, connect));
+      port.owner.handle(() => {
+        forget();
+        if (!isCancelled && owner.isAlive) near = this.#join(owner, options, port);
+      });
+    };
+    owner.after(3 * this.delay(), connect);
+    return () => {
+      isCancelled = true;
+      near?.abort();
+    };
+  }
+
+  #join(owner: Process, options: DialOptions, port: Port): LinkEnd {
+    const near = new LinkEnd(this, owner, options.address, options.maxOutboxBytes);
+    const far = new LinkEnd(this, port.owner, owner.name, port.options.maxOutboxBytes, () => {
+      port.accepted.delete(far);
+      port.options.closed?.(far);
+    });
+    near.other = far;
+    far.other = near;
+    port.accepted.add(far);
+    far.setHandlers(port.options.accept(far));
+    owner.handle(() => near.setHandlers(options.opened(near)));
+    return near;
+  }
+}
+
+class LinkEnd implements Link {
+  readonly certified = null;
+  readonly givesFramesAway = true;
+  readonly remote: string;
+  other: LinkEnd = this;
+  received = 0;
+  readonly #network: Network;
+  readonly #owner: Process;
+  readonly #maxOutboxBytes: number;
+  readonly #closed: () => void;
+  #handlers: LinkHandlers | null = null;
+  /** What is on its way to the other end, oldest first. */
+  #sent: (() => void)[] = [];
+  #lastArrival = 0;
+  #unreadBytes = 0;
+  #isOpen = true;
+
+  constructor(network: Network, owner: Process, remote: string, maxOutboxBytes: number, closed = (): void => {}) {
+    this.#network = network;
+    this.#owner = owner;
+    this.remote = remote;
+    this.#maxOutboxBytes = maxOutboxBytes;
+    const forget = owner.onKill(() => this.abort());
+    this.#closed = () => {
+      forget();
+      closed();
+    };
+  }
+
+  get outboxBytes(): number {
+    return Math.max(0, this.#unreadBytes - KERNEL_BYTES);
+  }
+
+  setHandlers(handlers: LinkHandlers): void {
+    this.#handlers = handlers;
+  }
+
+  send(frame: Uint8Array): boolean {
+    if (this.outboxBytes + frame.length > this.#maxOutboxBytes) this.abort();
+    if (!this.#isOpen) return false;
+    const copy = Buffer.from(frame);
+    this.#unreadBytes += copy.length;
+    this.#transmit(copy.length, () => {
+      this.#unreadBytes -= copy.length;
+      this.other.received += copy.length;
+      if (this.other.#isOpen) this.other.#handlers?.message(copy);
+    });
+    return true;
+  }
+
+  close(code: number, reason: string): void {
+    if (!this.#isOpen) return;
+    this.#end(code, reason);
+    this.#transmit(0, () => this.other.#end(code, reason));
+  }
+
+  abort(): void {
+    if (this.#isOpen) this.#sent = [];
+    this.close(CLOSE_ABNORMAL, '');
+  }
+
+  #end(code: number, reason: string): void {
+    if (!this.#isOpen) return;
+    this.#isOpen = false;
+    this.#owner.after(0, () => {
+      this.#handlers?.closed(code, reason);
+      this.#closed();
+    });
+  }
+
+  #transmit(bytes: number, arrive: () => void): void {
+    const { schedule } = this.#network;
+    this.#sent.push(arrive);
+    this.#lastArrival = Math.max(this.#lastArrival, schedule.now + this.#network.delay()) + bytes / BYTES_PER_MILLI;
+    schedule.at(this.#lastArrival, this.#deliver);
+  }
+
+  readonly #deliver = (): void => {
+    const receiver = this.other.#owner;
+    if (!receiver.isAlive) return;
+    if (receiver.isCutOff || (this.#owner.isCutOff && this.#owner.isAlive))
+      this.#network.schedule.after(RESEND_MILLIS, this.#deliver);
+    else receiver.handle(() => this.#sent.shift()?.());
+  };
+}

@@ -1,0 +1,152 @@
+/** A simulated process or thread: its own copy of the shipped code, with timers that end when it is killed. */
+import type { Logger } from '../../../../src/base/log.ts';
+import type { Random } from '../../../../src/tools/stress/random.ts';
+import type { World } from '../world.ts';
+import type { Copy, Modules } from './code.ts';
+import { modulesFor } from './modules.ts';
+
+const WALL_MILLIS_AT_START = Date.UTC(2030, 0);
+/** A turn of the event loop takes time, so that a loop of turns cannot stop the clock. */
+const TURN_MILLIS = 0.01;
+
+type Callback = (...values: unknown[]) => void;
+
+export class Process {
+  readonly world: World;
+  readonly name: string;
+  readonly random: Random;
+  /** While true, no frame reaches this process or leaves it. */
+  isCutOff = false;
+  readonly #copy: Copy;
+  readonly #parent: Process | null;
+  #isAlive = true;
+  /** The events that wait while the process is paused; null while it runs. */
+  #held: (() => void)[] | null = null;
+  readonly #onKill = new Set<() => void>();
+
+  /** A thread has a `parent`, with which it is paused and killed. */
+  constructor(world: World, name: string, parent: Process | null = null) {
+    this.world = world;
+    this.name = name;
+    this.#parent = parent;
+    this.random = world.random.fork();
+    const timer = (isRepeated: boolean) => {
+      return (callback: Callback, millis = 1, ...values: unknown[]) =>
+        new Timer(this, Math.max(1, millis), isRepeated, () => callback(...values));
+    };
+    const clear = (cleared?: Timer | null): void => cleared?.close();
+    this.#copy = world.shipped({
+      require: modulesFor(this),
+      process: {
+        pid: 1,
+        env: {},
+        execArgv: [],
+        platform: 'linux',
+        versions: process.versions,
+        constrainedMemory: () => 0,
+        memoryUsage: Object.assign(() => ({ rss: 2 ** 26 }), { rss: () => 2 ** 26 }),
+        nextTick: (callback: Callback, ...values: unknown[]) =>
+          world.nextTick(() => this.isAlive && callback(...values)),
+      },
+      globalThis: {},
+      setTimeout: timer(false),
+      setInterval: timer(true),
+      setImmediate: (callback: Callback) => new Timer(this, TURN_MILLIS, false, callback),
+      clearTimeout: clear,
+      clearInterval: clear,
+      clearImmediate: clear,
+      simulatedRandom: () => this.random.next(),
+      simulatedNow: () => WALL_MILLIS_AT_START + Math.floor(world.schedule.now),
+    });
+  }
+
+  get isAlive(): boolean {
+    return this.#isAlive && (this.#parent?.isAlive ?? true);
+  }
+
+  get logger(): Logger {
+    const write = (level: string) => (fields: object, message: string) =>
+      this.world.note(`${this.name} ${level}: ${message} ${JSON.stringify(fields)}`);
+    return { debug: () => {}, info: write('info'), warn: write('warn'), error: write('error') };
+  }
+
+  load<Name extends keyof Modules>(name: Name): Modules[Name] {
+    return this.#copy[name]();
+  }
+
+  /** Runs an event now, or when the pause ends, or never if the process is dead. */
+  handle(run: () => void): void {
+    if (!this.#isAlive) return;
+    if (this.#parent !== null) this.#parent.handle(run);
+    else if (this.#held === null) run();
+    else this.#held.push(run);
+  }
+
+  after(millis: number, run: () => void): void {
+    this.world.schedule.after(millis, () => this.handle(run));
+  }
+
+  /** Does `work` after `millis`, as the operating system would. Never settles if the process is dead by then. */
+  later<T>(millis: number, work: () => T): Promise<T> {
+    return new Promise<void>((resolve) => this.after(millis, resolve)).then(work);
+  }
+
+  pause(): void {
+    this.#held ??= [];
+  }
+
+  resume(): void {
+    const held = this.#held ?? [];
+    this.#held = null;
+    for (const run of held) this.after(0, run);
+  }
+
+  /** Returns a function that takes the listener back. */
+  onKill(listener: () => void): () => void {
+    this.#onKill.add(listener);
+    return () => this.#onKill.delete(listener);
+  }
+
+  kill(): void {
+    if (!this.#isAlive) return;
+    this.#isAlive = false;
+    for (const listener of [...this.#onKill]) listener();
+  }
+}
+
+/** What `setTimeout` returns. */
+class Timer {
+  readonly #owner: Process;
+  readonly #millis: number;
+  readonly #isRepeated: boolean;
+  readonly #callback: () => void;
+  /** Counts the calls of `refresh`. An earlier event does nothing. */
+  #round = 0;
+  #isClosed = false;
+
+  constructor(owner: Process, millis: number, isRepeated: boolean, callback: () => void) {
+    this.#owner = owner;
+    this.#millis = millis;
+    this.#isRepeated = isRepeated;
+    this.#callback = callback;
+    this.refresh();
+  }
+
+  refresh(): this {
+    const round = ++this.#round;
+    this.#owner.after(this.#millis, () => {
+      if (this.#isClosed || round !== this.#round) return;
+      if (this.#isRepeated) this.refresh();
+      this.#callback();
+    });
+    return this;
+  }
+
+  unref(): this {
+    return this;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+  }
+}

@@ -1,0 +1,54 @@
+/**
+ * The state machine of the whole-system simulation. Its state lists every command with the version of the code that applied
+ * it, and each answer depends on the whole list. So the last state says what every earlier answer must have been.
+ */
+import type { StateMachine } from '../../../src/machine/contract.ts';
+
+export interface Traits {
+  readonly version: number;
+  readonly hasDigest: boolean;
+  /** Bytes that make a snapshot span several blocks. */
+  readonly ballastBytes: number;
+  /** What goes wrong with snapshots once the state has `flawFrom` commands. */
+  readonly flaw: 'none' | 'loses-first' | 'loses-last' | 'restores-less' | 'throws';
+  readonly flawFrom: number;
+}
+
+/** A command's number, and the version that applied it. */
+export type Line = readonly [command: number, version: number];
+
+/** The answer to the last of these commands. */
+export function answerTo(lines: readonly Line[]): string {
+  let hash = 0;
+  for (const [command, version] of lines) hash = (Math.imul(hash, 31) + command * 7 + version) >>> 0;
+  return `${lines.length} ${lines.at(-1)} ${hash}`;
+}
+
+function ledger({ version, hasDigest, ballastBytes, flaw, flawFrom }: Traits): StateMachine {
+  let lines: Line[] = [];
+  const shows = (one: Traits['flaw']): boolean => flaw === one && lines.length >= flawFrom;
+  return {
+    apply(command) {
+      lines.push([Buffer.from(command.subarray(0, 4)).readUInt32LE(), version]);
+      return Buffer.from(answerTo(lines));
+    },
+    read: () => Buffer.from(JSON.stringify(lines)),
+    *snapshot() {
+      if (shows('throws')) throw new Error('this state cannot be written');
+      yield Buffer.from(
+        JSON.stringify(lines.slice(shows('loses-first') ? 1 : 0, shows('loses-last') ? -1 : undefined)),
+      );
+      yield Buffer.alloc(ballastBytes, lines.length);
+    },
+    restore(pieces) {
+      const [first] = [...pieces];
+      lines = JSON.parse(Buffer.from(first as Uint8Array).toString());
+      if (shows('restores-less')) lines.shift();
+    },
+    ...(hasDigest && { digest: () => answerTo(lines) }),
+  };
+}
+
+/** The text of a module with these traits. */
+export const sourceOf = (traits: Traits): string =>
+  `export default () => { ${answerTo}; return (${ledger})(${JSON.stringify(traits)}); };`;

@@ -1,0 +1,266 @@
+/** What happens to a simulated cluster. Each scenario ends with the judgement of the promise, and some demand more. */
+import { CLUSTER_GROUP } from '../../../src/storage/journal-types.ts';
+import type { Random } from '../../../src/tools/stress/random.ts';
+import { demand } from '../violation.ts';
+import { Cluster, type Scribe, SNAPSHOT_LOG_BYTES } from './cluster.ts';
+import { Process } from './edges/process.ts';
+import type { Traits } from './ledger.ts';
+import { COMMAND_BYTES, commandOf, Witness } from './witness.ts';
+import type { World } from './world.ts';
+
+/** So many commands fill the log up to its bound. */
+const ROUND = Math.ceil(SNAPSHOT_LOG_BYTES / COMMAND_BYTES);
+const FLAWS = ['loses-first', 'loses-last', 'restores-less', 'throws'] as const;
+const PROGRESS = 'no-progress-after-faults';
+
+interface Stage {
+  readonly world: World;
+  readonly random: Random;
+  readonly cluster: Cluster;
+  readonly witness: Witness;
+}
+
+async function begin(world: World, traits: Partial<Traits> = {}): Promise<Stage> {
+  const random = world.random.fork();
+  const sound = { version: 1, hasDigest: random.chance(0.5), ballastBytes: random.pick([0, 300_000]) };
+  const cluster = new Cluster(world, { ...sound, flaw: 'none', flawFrom: 0, ...traits }, random.integer(1, 4));
+  world.note(`${cluster.workers.length} workers with ${JSON.stringify(cluster.image)}`);
+  await cluster.format();
+  cluster.startAll();
+  const witness = new Witness(cluster);
+  witness.write();
+  await witness.demandWrites(5, PROGRESS);
+  return { world, random, cluster, witness };
+}
+
+/** One server crashes, pauses or is cut off for a while, or the power fails everywhere. */
+async function disturb({ world, random, cluster }: Stage): Promise<void> {
+  const all = [...cluster.scribes, ...cluster.workers];
+  const server = random.pick(all);
+  const process = server.process as Process;
+  const fault = random.pick(['crash', 'crash', 'pause', 'cut', 'power']);
+  world.note(`fault: ${fault} ${fault === 'power' ? '' : server.name}`);
+  if (fault === 'pause') process.pause();
+  else if (fault === 'cut') process.isCutOff = true;
+  else for (const victim of fault === 'power' ? all : [server]) cluster.kill(victim);
+  await world.sleep(random.skewed(50, 8000));
+  process.resume();
+  process.isCutOff = false;
+  cluster.startAll();
+  await world.sleep(random.integer(0, 3000));
+}
+
+/** Has a snapshot taken. Resolves with false if that fails. */
+function snapshot({ world, cluster }: Stage): Promise<boolean> {
+  const { takeSnapshot } = cluster.operator.load('operator/control/snapshots.js');
+  return takeSnapshot(cluster.contacts).then(
+    () => true,
+    (error: unknown) => {
+      world.note(`no snapshot: ${error}`);
+      return false;
+    },
+  );
+}
+
+const logOn = (cluster: Cluster, scribe: Scribe) => cluster.diskOf(scribe).durable.of(CLUSTER_GROUP);
+
+/** Writes until every scribe has dropped log, so that the state depends on a snapshot. */
+async function dropLog({ world, cluster }: Stage): Promise<void> {
+  const isDropped = await world.until(60_000, () => cluster.scribes.every((it) => logOn(cluster, it).start.index > 0));
+  demand(isDropped, 'log-unbounded', () => 'a scribe has dropped nothing in a minute of writes');
+}
+
+async function crashes(world: World): Promise<void> {
+  const stage = await begin(world);
+  while (stage.witness.told.length < 2 * ROUND && world.schedule.now < 60_000) {
+    if (stage.random.chance(0.4)) void snapshot(stage);
+    await world.sleep(stage.random.integer(0, 200));
+    await disturb(stage);
+  }
+  await stage.witness.demandWrites(5, PROGRESS);
+  await stage.witness.judge();
+}
+
+/** From some size on, the state machine's snapshots lose data. Nothing may be dropped for them, and `status` must tell. */
+async function lossy(world: World): Promise<void> {
+  const flawFrom = world.random.pick([3, ROUND + 40]);
+  const stage = await begin(world, { flaw: world.random.pick(FLAWS), flawFrom });
+  const { cluster, witness, random } = stage;
+  await witness.demandWrites(flawFrom + ROUND + 40, PROGRESS);
+  if (random.chance(0.5)) await witness.rest();
+  await snapshot(stage);
+  const isTold = await world.until(5000, async () => (await cluster.health()) !== 'good');
+  if (random.chance(0.5)) await disturb(stage);
+  await witness.judge();
+  demand(isTold, 'healthy-while-snapshots-fail', () => 'status says "good"');
+}
+
+/** Workers are started with other code: one by one, all at once, or only some of them. */
+async function deploys(world: World): Promise<void> {
+  const stage = await begin(world);
+  const { cluster, witness, random } = stage;
+  const first = cluster.image;
+  for (let round = 2; round <= 4; round++) {
+    const version = random.pick([1, round, round]);
+    const way = random.pick(['rolling', 'rolling', 'at once', 'half', 'files only', 'flawed']);
+    const before = cluster.image;
+    cluster.image = way === 'flawed' ? { ...first, version: 9, flaw: random.pick(FLAWS) } : { ...first, version };
+    world.note(`deploy: ${way} ${JSON.stringify(cluster.image)}`);
+    if (way === 'files only') for (const worker of cluster.workers) cluster.install(worker, cluster.image);
+    else if (way === 'at once') for (const worker of cluster.workers) cluster.kill(worker);
+    else
+      for (const worker of way === 'half' ? cluster.workers.slice(0, 1) : cluster.workers) {
+        await cluster.stop(worker);
+        cluster.startWorker(worker);
+        await witness.demandWrites(3, PROGRESS);
+      }
+    cluster.startAll();
+    if (way === 'rolling' || way === 'at once') {
+      const isOver = await world.until(60_000, () => witness.told.at(-1)?.answer.includes(`,${version} `) === true);
+      demand(isOver, 'deploy-never-ends', () => `version ${version} does not answer`);
+    }
+    await witness.demandWrites(random.integer(5, 60), PROGRESS);
+    if (random.chance(0.5)) await snapshot(stage);
+    if (random.chance(0.3)) await disturb(stage);
+    if (way === 'flawed') cluster.image = before;
+  }
+  await witness.judge();
+}
+
+/** Every scribe's copy of the objects rots, each in other places, so that only the blocks of all of them make a whole. */
+async function rot(world: World): Promise<void> {
+  const stage = await begin(world, { ballastBytes: 600_000 });
+  const { cluster, witness, random } = stage;
+  await dropLog(stage);
+  await witness.rest();
+  await world.sleep(15_000);
+  const isStopped = random.chance(0.5);
+  if (isStopped) for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
+  const objectsOn = (scribe: Scribe) =>
+    cluster.diskOf(scribe).durable.batches.filter((it) => it.group !== CLUSTER_GROUP);
+  // Blocks are told apart by their place among the blocks of one log. Whatever else a store writes rots on one scribe.
+  const offset = random.integer(0, 3);
+  for (const [position, scribe] of cluster.scribes.entries()) {
+    const batches = objectsOn(scribe);
+    const blocks = batches.filter(({ bytes }) => bytes.length > 50_000);
+    const hit = blocks.filter((_, at) => (at + offset) % 3 === position);
+    if (position === 0 && random.chance(0.5)) hit.push(random.pick(batches));
+    for (const batch of hit) batch.damage = 'hidden';
+    world.note(`fault: rot on ${scribe.name} in ${hit.map(({ group, from }) => `${group}/${from}`)}`);
+  }
+  cluster.startAll();
+  await witness.judge();
+  const damaged = () => cluster.scribes.filter((it) => objectsOn(it).some(({ damage }) => damage !== 'none'));
+  const isRepaired = await world.until(60_000, () => damaged().length === 0);
+  demand(isRepaired, 'rot-never-repaired', () => `${damaged().map(({ name }) => name)} after a minute`);
+}
+
+/** A program copies the commands. It is slow at times, and begins again where it was, a little behind the tail. */
+async function feed(world: World): Promise<void> {
+  const stage = await begin(world);
+  const { cluster, witness, random } = stage;
+  const { committedCommands } = new Process(world, 'reader').load('index.js');
+  const copied: number[] = [];
+  let from = 1;
+  const copy = async (live: boolean, count: number): Promise<void> => {
+    try {
+      for await (const { index, command } of committedCommands({ ...cluster.scribeContacts, from, live })) {
+        copied.push(Buffer.from(command).readUInt32LE());
+        from = index + 1;
+        if (--count === 0) return;
+        if (live && random.chance(0.02)) await world.sleep(600);
+      }
+    } catch (error) {
+      demand(false, 'feed-has-gap', () => `from ${from}: ${error}`);
+    }
+  };
+  while (copied.length < 2.5 * ROUND) {
+    const isLeft = random.chance(0.15);
+    const scribe = random.pick(cluster.scribes).process as Process;
+    if (isLeft) world.schedule.after(200, () => Object.assign(scribe, { isCutOff: true }));
+    const isFed = await Promise.race([copy(true, 25).then(() => true), world.sleep(40_000)]);
+    demand(isFed === true, 'feed-stalls', () => `at ${from}`);
+    await world.sleep(200);
+    scribe.isCutOff = false;
+    await copy(false, -1);
+    // Less than what is kept behind a snapshot is written meanwhile.
+    await Promise.all([random.chance(0.5) && snapshot(stage), world.sleep(100)]);
+  }
+  await witness.rest();
+  await copy(false, -1);
+  const applied = (await witness.judge()).map(([command]) => command);
+  demand(`${copied}` === `${applied}`, 'feed-has-gap', () => `${copied.length} copied, ${applied.length} applied`);
+}
+
+/** One scribe is slow, stalled, full or silent. Writes go on, and the logs of the others stay bounded. */
+async function sick(world: World): Promise<void> {
+  const stage = await begin(world, { ballastBytes: 600_000 });
+  const { cluster, witness, random } = stage;
+  await witness.demandWrites(random.integer(1, ROUND + 20), PROGRESS);
+  const scribe = random.pick(cluster.scribes);
+  const [disk, process] = [cluster.diskOf(scribe), scribe.process as Process];
+  const { capacityBytes } = disk;
+  const fault = random.pick(['slow', 'stalled', 'full', 'paused']);
+  world.note(`fault: ${scribe.name} is ${fault}`);
+  if (fault === 'full') disk.capacityBytes = disk.usedBytes + random.integer(0, SNAPSHOT_LOG_BYTES);
+  else if (fault === 'paused') process.pause();
+  else disk.delayMillis = fault === 'slow' ? random.integer(500, 5000) : Number.POSITIVE_INFINITY;
+  for (let written = 0; written < 3 * ROUND; written += 10) {
+    await witness.demandWrites(10, 'sick-scribe-hinders', 3000);
+    for (const other of cluster.scribes.filter((one) => one !== scribe)) {
+      const { bytes } = logOn(cluster, other);
+      demand(bytes <= 2 * SNAPSHOT_LOG_BYTES, 'log-unbounded', () => `${other.name} has ${bytes} bytes of log`);
+    }
+  }
+  Object.assign(disk, { capacityBytes, delayMillis: 0 });
+  process.resume();
+  // The scribe that was sick must catch up, since it is now needed for a quorum.
+  cluster.kill(random.pick(cluster.scribes.filter((one) => one !== scribe)));
+  await witness.demandWrites(5, PROGRESS);
+  await witness.judge();
+}
+
+/** The disks are too small for the log that is allowed. They must keep room for the snapshots that free them. */
+async function smallDisks(world: World): Promise<void> {
+  const stage = await begin(world, { ballastBytes: 300_000 });
+  const { cluster, witness, random } = stage;
+  for (const scribe of cluster.scribes) cluster.diskOf(scribe).capacityBytes = random.integer(2_200_000, 2_600_000);
+  cluster.workerOptions = { snapshotLogBytes: 8 * SNAPSHOT_LOG_BYTES };
+  for (const worker of cluster.workers) cluster.kill(worker);
+  cluster.startAll();
+  await witness.demandWrites(4 * ROUND, 'no-way-out', 120_000);
+  await witness.judge();
+}
+
+/** The cluster is replaced by one that begins with a backup, at the same addresses. */
+async function restore(world: World): Promise<void> {
+  const stage = await begin(world);
+  const { cluster, witness, random } = stage;
+  const { operator } = cluster;
+  const old = await cluster.connect('old');
+  await witness.demandWrites(random.integer(1, ROUND), PROGRESS);
+  await witness.propose(old);
+  const backedUp = [...witness.told];
+  demand(await snapshot(stage), PROGRESS, () => 'a healthy cluster takes no snapshot');
+  await operator.load('operator/control/snapshots.js').exportSnapshot(cluster.contacts, '/simulated/backup');
+  await witness.demandWrites(10, PROGRESS);
+  await witness.rest();
+  for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
+  const backup = await operator.load('operator/files/snapshot-file.js').readSnapshotFile('/simulated/backup');
+  const { restoredFrom, formatFromSnapshot } = operator.load('operator/offline/restored-cluster.js');
+  cluster.file = restoredFrom(cluster.newFile(), backup);
+  for (const scribe of cluster.scribes)
+    await formatFromSnapshot(cluster.file, scribe.name, cluster.directoryOf(scribe), backup);
+  if (random.chance(0.5)) cluster.image = { ...cluster.image, version: 2 };
+  await witness.judge(backedUp);
+  const lastIndex = Math.max(...witness.told.map(({ index }) => index));
+  const { index } = await (await cluster.connect('new')).propose(commandOf(0));
+  demand(index > lastIndex, 'another-history', () => `index ${index} was given out before the restore`);
+  for (const call of [() => old.read(Buffer.of(0)), () => old.propose(commandOf(0)), () => old.propose(commandOf(0))]) {
+    const answer = await call().catch(() => null);
+    demand(answer === null, 'another-history', () => 'a client of the old cluster was answered by the new one');
+  }
+}
+
+export const SCENARIOS = { crashes, lossy, deploys, rot, feed, sick, smallDisks, restore };
+export type ScenarioName = keyof typeof SCENARIOS;

@@ -1,0 +1,107 @@
+/**
+ * Runs asynchronous code in virtual time. After each event, all promises that it has settled run to their end before the
+ * next event begins, so a seed always replays.
+ */
+import { Random } from '../../../src/tools/stress/random.ts';
+import { Schedule } from '../schedule.ts';
+import { Violation } from '../violation.ts';
+import type { Shipped } from './edges/code.ts';
+import type { Disk } from './edges/disk.ts';
+import { Files } from './edges/files.ts';
+import { Network } from './edges/network.ts';
+
+const MAX_MILLIS = 3_600_000;
+const MAX_EVENTS = 3_000_000;
+/** Node reports unhandled rejections only when its event loop turns. */
+const EVENTS_IN_A_TURN = 256;
+
+export class World {
+  readonly schedule = new Schedule();
+  readonly random: Random;
+  readonly shipped: Shipped;
+  readonly network: Network;
+  readonly files = new Files();
+  /** By the directory of their journal. */
+  readonly disks = new Map<string, Disk>();
+  /** What the scenario did and what the servers logged. */
+  readonly trace: string[] = [];
+  events = 0;
+  #ticks: (() => void)[] = [];
+  #end: (failure: unknown) => void = () => {};
+
+  constructor(seed: number, shipped: Shipped) {
+    this.random = new Random(seed);
+    this.shipped = shipped;
+    this.network = new Network(this.schedule, this.random.fork());
+  }
+
+  note(text: string): void {
+    this.trace.push(`${(this.schedule.now / 1000).toFixed(3).padStart(8)} ${text}`);
+  }
+
+  nextTick(run: () => void): void {
+    this.#ticks.push(run);
+  }
+
+  sleep(millis: number): Promise<void> {
+    return new Promise((resolve) => this.schedule.after(millis, resolve));
+  }
+
+  /** Resolves with false if `holds` is still false after `millis`. */
+  async until(millis: number, holds: () => boolean | Promise<boolean>): Promise<boolean> {
+    for (const end = this.schedule.now + millis; !(await holds()); await this.sleep(250))
+      if (this.schedule.now >= end) return false;
+    return true;
+  }
+
+  /** Runs `work` beside the scenario. Its failure ends the run. */
+  spawn(work: () => Promise<unknown>): void {
+    work().catch((error: unknown) => this.#end(error));
+  }
+
+  /** Resolves with the first violation, or with null when `scenario` has ended. */
+  run(scenario: () => Promise<void>): Promise<Violation | null> {
+    return new Promise((resolve) => {
+      let isOver = false;
+      const end = (failure: unknown): void => {
+        if (isOver) return;
+        isOver = true;
+        setImmediate(() => {
+          process.off('unhandledRejection', end);
+          resolve(failure === null || failure instanceof Violation ? failure : unexpected(failure));
+        });
+      };
+      const step = (): void => {
+        if (isOver) return;
+        try {
+          this.#step();
+        } catch (error) {
+          end(error);
+        }
+        if (this.events % EVENTS_IN_A_TURN === 0) setImmediate(step);
+        else void SETTLED.then(afterPromises);
+      };
+      // A tick that is asked for by a promise runs when no promise has work left.
+      const afterPromises = (): void => process.nextTick(step);
+      this.#end = end;
+      process.on('unhandledRejection', end);
+      scenario().then(() => end(null), end);
+      setImmediate(step);
+    });
+  }
+
+  #step(): void {
+    const isGoing = ++this.events < MAX_EVENTS && (this.#ticks.length > 0 || this.schedule.runNext(MAX_MILLIS));
+    if (!isGoing) throw new Violation('run-never-ends', `${this.events} events in ${this.schedule.now} ms`);
+    while (this.#ticks.length > 0) {
+      const ticks = this.#ticks;
+      this.#ticks = [];
+      for (const tick of ticks) tick();
+    }
+  }
+}
+
+const SETTLED = Promise.resolve();
+
+const unexpected = (error: unknown): Violation =>
+  new Violation('unexpected-error', error instanceof Error ? (error.stack ?? error.message) : String(error));
