@@ -8,6 +8,7 @@ import type { MachineCode, MemoryUse, StateDigest, Swap } from '../core/types.ts
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import { decodeResults } from '../wire/results.ts';
 import { BlockFeed, SourceFailed } from './block-feed.ts';
+import { asStateDigest, type Checkpoint } from './checkpoint.ts';
 import { codeOf, findCode, isSameCode } from './code.ts';
 import { CrashHistory } from './crash-history.ts';
 import { CrashLocation } from './crash-location.ts';
@@ -136,7 +137,7 @@ export class MachineHost {
     return this.#gauge.sessions;
   }
 
-  /** The newest digests of the state, the oldest first. None if the state machine has no `digest`. */
+  /** The newest checkpoints, the oldest first. */
   get digests(): readonly StateDigest[] {
     return this.#digests;
   }
@@ -203,7 +204,7 @@ export class MachineHost {
       const outcome = value as ApplyOutcome;
       this.#appliedIndex = next - 1;
       this.#crashes.applied(this.#appliedIndex);
-      if (outcome.digest !== null) this.#digests = [...this.#digests, outcome.digest].slice(-KEPT_DIGESTS);
+      if (outcome.checkpoint !== null) this.#keep(outcome.checkpoint);
       return unpack(outcome);
     });
   }
@@ -289,6 +290,18 @@ export class MachineHost {
       await this.#run({ kind: 'swap', run: this.#nextRun++, index, module, options });
     }
     this.#runningCode.replaced(to);
+  }
+
+  /** Resolves with the checkpoint after all earlier `apply` calls. Must not overlap with `swap` and its entry. */
+  async checkpoint(): Promise<Checkpoint> {
+    const checkpoint = (await this.#run({ kind: 'checkpoint', run: this.#nextRun++ })) as Checkpoint;
+    this.#keep(checkpoint);
+    return checkpoint;
+  }
+
+  #keep(checkpoint: Checkpoint): void {
+    const earlier = this.#digests.filter(({ index }) => index !== checkpoint.index);
+    this.#digests = [...earlier, asStateDigest(checkpoint)].slice(-KEPT_DIGESTS);
   }
 
   /** Collects garbage, so that `memory` says what the state needs now. Calls wait meanwhile. */

@@ -2,12 +2,15 @@
  * Applies committed log entries in order, but not calls that come again. An error that a command throws becomes the
  * result of the command (R33).
  */
+import { crc32 } from 'node:zlib';
 import { assert } from '../core/assert.ts';
 import { MAX_BATCH_RESULTS_BYTES } from '../core/limits.ts';
-import type { StateDigest } from '../core/types.ts';
 import { commandStart, ENTRY_HEADER_BYTES, entryLength, sessionHeaderAt } from '../wire/batch/entries.ts';
 import type { SessionHeader } from '../wire/batch/session-header.ts';
+import { ByteReader } from '../wire/byte-reader.ts';
+import { ByteWriter } from '../wire/byte-writer.ts';
 import { encodeResults } from '../wire/results.ts';
+import type { Checkpoint } from './checkpoint.ts';
 import type { EntryContext, StateMachine } from './contract.ts';
 import type { CrashLocation } from './crash-location.ts';
 import { Entry } from './entry.ts';
@@ -19,8 +22,8 @@ import type { ApplyOutcome, ApplyTask, PlacedBatch, ReadOutcome, ReadTask } from
 /** Stop answering a group of queries when the answers reach this many bytes. The caller sends the rest again. */
 const ENOUGH_ANSWER_BYTES = 16 * 1024 * 1024;
 
-/** A digest of the state is due after the first log batch in each such span of the log's own time, alike on all workers. */
-const DIGEST_MILLIS = 1000;
+/** A checkpoint is due after the first log batch in each such span of the log's own time, alike on all workers. */
+const CHECKPOINT_MILLIS = 1000;
 const MAX_DIGEST_CHARACTERS = 64;
 
 /** The encoded result of an entry that opens a session. */
@@ -34,7 +37,9 @@ export class Runner {
   readonly #results = new ResultWriter();
   readonly #sessions = new Sessions();
   #appliedIndex = 0;
-  /** The span of DIGEST_MILLIS in which the last batch was written; null before the first one. */
+  /** See `Checkpoint.results`. It is part of the state. */
+  #checksum = 0;
+  /** The span of CHECKPOINT_MILLIS in which the last batch was written; null before the first one. */
   #span: number | null = null;
 
   constructor(machine: StateMachine, crashLocation: CrashLocation) {
@@ -49,8 +54,8 @@ export class Runner {
   apply({ run, batches, bytes }: ApplyTask): ApplyOutcome & { readonly bytes: Uint8Array<ArrayBuffer> } {
     const sectionBytes: (number | null)[] = [];
     let offset = 0;
-    let digest: StateDigest | null = null;
-    const digestAfter = this.#machine.digest === undefined ? undefined : this.#lastInNewSpan(batches);
+    let checkpoint: Checkpoint | null = null;
+    const checkpointAfter = this.#lastInNewSpan(batches);
     for (const batch of batches) {
       assert(batch.firstIndex === this.#appliedIndex + 1, `index ${batch.firstIndex} follows ${this.#appliedIndex}`);
       if (batch.sectionBytes === null) {
@@ -59,15 +64,21 @@ export class Runner {
         const before = this.#results.byteLength;
         this.#results.allow(MAX_BATCH_RESULTS_BYTES);
         this.#applySection(run, batch, bytes.subarray(offset, offset + batch.sectionBytes));
+        this.#checksum = crc32(this.#results.bytes.subarray(before, this.#results.byteLength), this.#checksum);
         if (!batch.wantsResults) this.#results.cut(before);
         sectionBytes.push(batch.wantsResults ? this.#results.byteLength - before : null);
         offset += batch.sectionBytes;
       }
       this.#appliedIndex += batch.count;
-      if (batch === digestAfter) digest = { index: this.#appliedIndex, digest: this.#digest() };
+      if (batch === checkpointAfter) checkpoint = this.checkpoint();
     }
     this.#crashLocation.end();
-    return { bytes: this.#results.take(), sectionBytes, digest };
+    return { bytes: this.#results.take(), sectionBytes, checkpoint };
+  }
+
+  checkpoint(): Checkpoint {
+    const digest = this.#machine.digest === undefined ? null : this.#digest();
+    return { index: this.#appliedIndex, results: this.#checksum, digest };
   }
 
   read({ run, minimumIndex, queries }: ReadTask): ReadOutcome & { readonly bytes: Uint8Array<ArrayBuffer> } {
@@ -84,7 +95,7 @@ export class Runner {
   }
 
   /**
-   * Yields the sessions and the state machine's state as blocks of BLOCK_BYTES; the last one is shorter. `apply` must not
+   * Yields the sessions, the checksum and the state machine's state as blocks of BLOCK_BYTES; the last one is shorter. `apply` must not
    * be called before it has ended. Throws what the state machine throws.
    */
   snapshot(): Generator<Uint8Array<ArrayBuffer>, void> {
@@ -94,6 +105,9 @@ export class Runner {
   *#pieces(): Generator<Uint8Array, void> {
     assert(this.#machine.snapshot !== undefined, 'only a state machine with `snapshot` is asked for one');
     yield* this.#sessions.snapshot();
+    const checksum = new ByteWriter(4);
+    checksum.u32(this.#checksum);
+    yield checksum.written();
     yield* this.#machine.snapshot();
   }
 
@@ -102,6 +116,7 @@ export class Runner {
     assert(this.#machine.restore !== undefined && this.#appliedIndex === 0, 'a new state machine is restored');
     const pieces = new PieceReader(blocks);
     this.#sessions.restore(pieces);
+    this.#checksum = new ByteReader(pieces.next() ?? new Uint8Array(0)).u32();
     this.#machine.restore(pieces.rest());
     pieces.end();
     this.#appliedIndex = index;
@@ -125,11 +140,11 @@ export class Runner {
     this.#machine = machine;
   }
 
-  /** The last of these batches after which a digest is due. While a long log is applied, the others are not worth the time. */
+  /** The last of these batches after which a checkpoint is due. While a long log is applied, the others are not worth the time. */
   #lastInNewSpan(batches: readonly PlacedBatch[]): PlacedBatch | undefined {
     let last: PlacedBatch | undefined;
     for (const batch of batches) {
-      const span = Math.floor(batch.timestampMillis / DIGEST_MILLIS);
+      const span = Math.floor(batch.timestampMillis / CHECKPOINT_MILLIS);
       if (this.#span !== null && span > this.#span) last = batch;
       this.#span = span;
     }

@@ -8,7 +8,7 @@ import { crc32 } from 'node:zlib';
 import { u32At } from '../wire/byte-reader.ts';
 
 export const BLOCK_BYTES = 256 * 1024;
-const VERSION = 1;
+const VERSION = 2;
 const LENGTH_BYTES = 4;
 const CHECKSUM_BYTES = 4;
 const MAX_PIECE_BYTES = 1024 * 1024 * 1024;

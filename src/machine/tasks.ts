@@ -1,7 +1,8 @@
 /** Messages between the host and the state machine's thread. Their buffer is moved to the other thread, not copied. */
-import type { Batch, Configuration, StateDigest } from '../core/types.ts';
+import type { Batch, Configuration } from '../core/types.ts';
 import { batchBody } from '../wire/batch/batch.ts';
 import type { BlockSource } from './block-feed.ts';
+import type { Checkpoint } from './checkpoint.ts';
 
 export interface MachineBatch {
   readonly firstIndex: number;
@@ -96,7 +97,20 @@ interface CollectTask {
   readonly run: number;
 }
 
-export type Task = LoadTask | ApplyTask | ReadTask | SnapshotTask | RestoreTask | SwapTask | CollectTask;
+interface CheckpointTask {
+  readonly kind: 'checkpoint';
+  readonly run: number;
+}
+
+export type Task =
+  | LoadTask
+  | ApplyTask
+  | ReadTask
+  | SnapshotTask
+  | RestoreTask
+  | SwapTask
+  | CollectTask
+  | CheckpointTask;
 
 export interface LoadOutcome {
   /** Why the module has no usable state machine; null if it is loaded. */
@@ -108,8 +122,8 @@ export interface LoadOutcome {
 export interface ApplyOutcome {
   readonly bytes: Uint8Array;
   readonly sectionBytes: readonly (number | null)[];
-  /** The newest digest of the state, if one was due. */
-  readonly digest: StateDigest | null;
+  /** The newest checkpoint, if one was due. */
+  readonly checkpoint: Checkpoint | null;
 }
 
 /** The answers to the first `count` queries of a `ReadTask`, at least one. The caller must resend the other queries. */

@@ -26,6 +26,7 @@ export default function handle(task: Task): unknown {
   if (task.kind === 'load') return load(task);
   if (runner === null) throw new Error('no state machine is loaded in this thread');
   if (task.kind === 'snapshot') return nextBlock(runner, task);
+  if (task.kind === 'checkpoint') return runner.checkpoint();
   if (task.kind === 'restore') return restore(runner, task);
   if (task.kind === 'apply' || task.kind === 'swap') snapshot = null;
   if (task.kind === 'swap') return swap(runner, task);

@@ -103,7 +103,7 @@ export interface WorkerStatus {
   readonly engine?: { readonly address: string; readonly hasUsers: boolean };
   /** How much memory the state needs, as last measured; null until garbage was collected for the first time. */
   readonly memory: MemoryUse | null;
-  /** The newest digests of the state, the oldest first. None if the state machine has no `digest`. */
+  /** The newest checksums of all results, the oldest first, each followed by the state machine's `digest` if it has one. */
   readonly digests: readonly StateDigest[];
   /** Number of clients' sessions in the state (C01). */
   readonly sessions: number;

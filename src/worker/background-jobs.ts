@@ -32,7 +32,15 @@ export class BackgroundJobs {
     const transferLeadership = driver.transferLeadership.bind(driver);
     this.#jobs.push(
       new MemoryWatch({ peers, log, host: thread, followers, transferLeadership }),
-      new StateComparison({ peers, log, workerId, followers, digests: () => thread.digests }),
+      new StateComparison({
+        peers,
+        log,
+        workerId,
+        followers,
+        digests: () => thread.digests,
+        applied: () => driver.applied,
+        checkpoint: () => driver.live.whilePaused(() => thread.checkpoint()),
+      }),
     );
   }
 

@@ -22,7 +22,7 @@ import {
 import { WorkerCore } from '../core/worker/core.ts';
 import { type ErrorCode, ScriptoriumError } from '../errors.ts';
 import { encodeConfigurationBatch, encodeNoopBatch, encodeSkipBatch, encodeSwapBatch } from '../wire/batch/batch.ts';
-import { Applier, type Reader } from './apply/applier.ts';
+import { Applier, type LiveState, type Reader } from './apply/applier.ts';
 import { WaitingReads } from './apply/waiting-reads.ts';
 import type { WorkerDriverOptions } from './driver-options.ts';
 import { ALARMS } from './health/alarms.ts';
@@ -76,6 +76,7 @@ export class WorkerDriver {
   #proposing = false;
   #cancelPoll: (() => void) | null = null;
   #cancelWait: (() => void) | null = null;
+  #mustRestart = false;
   #stopped = false;
 
   constructor(options: WorkerDriverOptions) {
@@ -137,6 +138,15 @@ export class WorkerDriver {
   /** Bytes of log entries that were committed since this driver started. */
   get committedBytes(): number {
     return this.#committedBytes;
+  }
+  /** The state as it serves. */
+  get live(): LiveState {
+    const applier = this.#applier;
+    return {
+      recentQueries: applier.recentQueries,
+      isOutdated: this.#mustRestart,
+      whilePaused: (work) => applier.whilePaused(() => work(applier.base(this.#options.snapshot))),
+    };
   }
   get applied(): Index {
     return this.#applier.applied;
@@ -267,6 +277,7 @@ export class WorkerDriver {
     const wasStuck = this.#options.poison.stuckAt === index;
     const isNew = this.#options.poison.skip(index);
     if (!isNew || !(wasStuck || this.#applier.handed >= index)) return;
+    this.#mustRestart = true;
     this.#clock.setTimer(ANSWER_MILLIS, () => {
       if (this.#stopped) return;
       this.stop();

@@ -54,10 +54,13 @@ test('M14: all workers make their digests after the same entries, however these 
   ];
   const oneByOne = await start();
   for (const one of log) await oneByOne.apply([one]);
-  assert.deepEqual(oneByOne.digests, [
-    { index: 4, digest: '4 0' },
-    { index: 6, digest: '6 0' },
-  ]);
+  assert.deepEqual(
+    oneByOne.digests.map(({ index, digest }) => [index, digest.replace(/^[\da-f]{8} /, '')]),
+    [
+      [4, '4 0'],
+      [6, '6 0'],
+    ],
+  );
   const together = await start();
   await together.apply(log);
   assert.deepEqual(

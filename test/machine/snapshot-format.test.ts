@@ -70,11 +70,11 @@ test('what another program wrote is refused, whatever its checksum says', () => 
     sealed.writeUInt32LE(crc32(Buffer.from(bytes)), bytes.length);
     return sealed;
   };
-  assert.throws(() => decode([block(2)]), /format 2/);
-  assert.throws(() => decode([block(1, 1, 0, 0, 0x40)]), /too long/);
-  assert.throws(() => decode([block(1, 0, 0, 0, 0x40)]), /too early/);
-  assert.throws(() => decode([block(1, 255, 255, 255, 255, 0)]), /bytes follow/);
-  assert.deepEqual(decode([block(1, 255, 255, 255, 255)]), []);
+  assert.throws(() => decode([block(3)]), /format 3/);
+  assert.throws(() => decode([block(2, 1, 0, 0, 0x40)]), /too long/);
+  assert.throws(() => decode([block(2, 0, 0, 0, 0x40)]), /too early/);
+  assert.throws(() => decode([block(2, 255, 255, 255, 255, 0)]), /bytes follow/);
+  assert.deepEqual(decode([block(2, 255, 255, 255, 255)]), []);
 });
 
 test('a piece that is not read is an error, and so is one that is not bytes', () => {

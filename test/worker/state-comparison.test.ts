@@ -19,6 +19,8 @@ test('a status that makes no sense is logged, and the leader asks again', async 
     workerId: 'w1',
     log: { ...silentLogger, warn: (fields: object) => void warnings.push(fields) },
     digests: () => [{ index: ++index, digest: 'same' }],
+    applied: () => 0,
+    checkpoint: async () => {},
     followers: () => [worker.address],
   });
   context.after(() => comparison.stop());

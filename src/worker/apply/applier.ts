@@ -1,10 +1,11 @@
 /** Applies committed batches to the state machine. Runs each query once the index that it needs is applied (R19). */
 
 import type { Clock } from '../../base/clock.ts';
-import { type Batch, type Index, isNamingCommand, lastIndex, type Swap } from '../../core/types.ts';
+import { type Batch, type Index, isNamingCommand, lastIndex, type SnapshotBase, type Swap } from '../../core/types.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
 import { type MachineBatch, machineBatch } from '../../machine/tasks.ts';
 import type { PoisonEntries } from './poison-entries.ts';
+import { baseAfter } from './snapshot-base.ts';
 
 /** Maximum size in bytes of the log entries in one `apply` call. A larger batch gets a call of its own. */
 const RUN_BYTES = 512 * 1024;
@@ -15,6 +16,10 @@ const MAX_RUNS = 2;
 /** Maximum number of queries in one call to the state machine. */
 const MAX_QUERIES = 1024;
 const SWEEP_MILLIS = 100;
+const RECENT_QUERIES = 16;
+
+/** A query that the state machine never sees. Its answer only says that all is applied that it would have seen. */
+export const BARRIER = new Uint8Array(0);
 
 /** The thread that runs the state machine; see `MachineHost`. The simulator uses one that runs in virtual time. */
 export interface ApplyTarget {
@@ -22,6 +27,15 @@ export interface ApplyTarget {
   apply(batches: readonly MachineBatch[]): PromiseLike<readonly (Uint8Array | null)[]>;
   swap(swap: Swap, index: Index): PromiseLike<void>;
   read(queries: readonly Uint8Array[]): PromiseLike<readonly (Uint8Array | ScriptoriumError)[]>;
+}
+
+/** The state that serves, as those see it who copy it. */
+export interface LiveState {
+  readonly recentQueries: readonly Uint8Array[];
+  /** True if it has applied an entry that is skipped now, so that it is about to be rebuilt. */
+  readonly isOutdated: boolean;
+  /** See `Applier.whilePaused` and `Applier.base`. */
+  whilePaused<T>(work: (base: SnapshotBase | null) => Promise<T>): Promise<T>;
 }
 
 export interface Reader {
@@ -62,6 +76,14 @@ export class Applier {
   #queries: Query[] = [];
   /** Number of unfinished calls that run queries. They have a separate limit, so that log entries need not wait. */
   #queryRuns = 0;
+  readonly #recentQueries: Uint8Array[] = [];
+  #answered = 0;
+  /** The last batch that was applied, and the last one with a configuration. */
+  #last: Batch | null = null;
+  #configured: Batch | null = null;
+  /** Number of callers that hold the state still, and those of them that wait for it to come to rest. */
+  #pauses = 0;
+  #pausing: { resolve(): void; reject(error: unknown): void }[] = [];
   #stopped: { readonly error: unknown } | null = null;
 
   /** `applied`: index of the last entry that the state machine has applied already, as part of a snapshot. */
@@ -86,6 +108,33 @@ export class Applier {
   /** Index of the last entry that the state machine was given, applied or not. */
   get handed(): Index {
     return this.#handed;
+  }
+
+  /** Some of the last queries that the state machine has answered. */
+  get recentQueries(): readonly Uint8Array[] {
+    return this.#recentQueries;
+  }
+
+  /** What the state stands for. `start`: what it stood for before this applier. Null before the first entry. */
+  base(start: SnapshotBase | null): SnapshotBase | null {
+    const configured = this.#configured === null ? start : baseAfter(this.#configured, null);
+    return this.#last === null ? start : baseAfter(this.#last, configured);
+  }
+
+  /** Calls `work` between two entries, and applies no entry until it has ended. Queries are answered meanwhile. */
+  async whilePaused<T>(work: () => Promise<T>): Promise<T> {
+    if (this.#stopped !== null) throw this.#stopped.error;
+    this.#pauses++;
+    try {
+      await new Promise<void>((resolve, reject) => {
+        this.#pausing.push({ resolve, reject });
+        this.#pump();
+      });
+      return await work();
+    } finally {
+      this.#pauses--;
+      this.#pump();
+    }
   }
 
   /** Leaves out a poison entry and all that follow, also when it is skipped: then the state machine starts again. */
@@ -116,6 +165,7 @@ export class Applier {
     this.#queue = [];
     for (const { reader } of this.#queries) reader.reject(error);
     this.#queries = [];
+    for (const { reject } of this.#pausing.splice(0)) reject(error);
   }
 
   #sweepLater(): void {
@@ -130,6 +180,11 @@ export class Applier {
   }
 
   #pump(): void {
+    // After a swap, the state stands for nothing until the entry that has ordered it is applied.
+    if (this.#pauses > 0 && this.#queue[0]?.firstIndex !== this.#swappedAt) {
+      if (this.#runs === 0) for (const { resolve } of this.#pausing.splice(0)) resolve();
+      return;
+    }
     while (this.#stopped === null && this.#runs < MAX_RUNS && this.#queue.length > 0) {
       if (this.#mustSwap()) return;
       let bytes = 0;
@@ -181,7 +236,9 @@ export class Applier {
       (results) => {
         this.#runs--;
         if (this.#stopped !== null) return;
-        this.#applied = lastIndex(batches[batches.length - 1] as Batch);
+        this.#last = batches[batches.length - 1] as Batch;
+        this.#applied = lastIndex(this.#last);
+        for (const batch of batches) if (batch.configuration !== undefined) this.#configured = batch;
         this.#handlers.applied(batches, results);
         this.#serve();
         this.#pump();
@@ -197,7 +254,8 @@ export class Applier {
     const ready: Query[] = [];
     const waiting: Query[] = [];
     for (const query of this.#queries) {
-      (query.index <= this.#applied && ready.length < MAX_QUERIES ? ready : waiting).push(query);
+      if (query.query === BARRIER && query.index <= this.#applied) query.reader.resolve(BARRIER);
+      else (query.index <= this.#applied && ready.length < MAX_QUERIES ? ready : waiting).push(query);
     }
     this.#queries = waiting;
     if (ready.length === 0) return;
@@ -210,6 +268,8 @@ export class Applier {
           if (answer instanceof Uint8Array) reader.resolve(answer);
           else reader.reject(answer);
         }
+        if (answers[0] instanceof Uint8Array)
+          this.#recentQueries[this.#answered++ % RECENT_QUERIES] = (ready[0] as Query).query;
         const rest = ready.slice(answers.length);
         if (this.#stopped === null) this.#queries = [...rest, ...this.#queries];
         else for (const { reader } of rest) reader.reject(this.#stopped.error);

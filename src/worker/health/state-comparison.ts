@@ -1,10 +1,10 @@
 /**
- * While this worker leads, compares digests of the state with the other workers, and names in the log those whose state
+ * While this worker leads, compares checkpoints of the state with the other workers, and names in the log those whose state
  * differs. Two workers cannot know which of them is right, so both go on until an operator decides.
  */
 import type { Logger } from '../../base/log.ts';
 import { PeriodicTask, warnIn } from '../../base/periodic-task.ts';
-import type { Incarnation, StateDigest } from '../../core/types.ts';
+import type { Incarnation, Index, StateDigest } from '../../core/types.ts';
 import type { PeerStatus } from '../../rpc/peer-status.ts';
 import { describeDifference, findDifference } from '../../status/state-difference.ts';
 import type { WorkerStatus } from '../../status/status.ts';
@@ -16,6 +16,9 @@ export interface StateComparisonOptions {
   readonly workerId: string;
   readonly log: Logger;
   digests(): readonly StateDigest[];
+  applied(): Index;
+  /** Adds a checkpoint of the present state to `digests`. */
+  checkpoint(): Promise<unknown>;
   /** Addresses of the other workers; none while this one does not lead. */
   followers(): readonly string[];
 }
@@ -24,7 +27,9 @@ export class StateComparison {
   readonly #options: StateComparisonOptions;
   /** The workers that the log has named. */
   readonly #named = new Set<Incarnation>();
-  #comparedAt = 0;
+  /** For each follower, the newest entry after which both had a checkpoint. */
+  #compared = new Map<string, Index>();
+  #appliedBefore = 0;
   readonly #polls: PeriodicTask;
 
   constructor(options: StateComparisonOptions) {
@@ -37,15 +42,21 @@ export class StateComparison {
   }
 
   async #poll(): Promise<void> {
-    const { peers, followers } = this.#options;
-    const newest = this.#options.digests().at(-1)?.index ?? 0;
-    if (newest === this.#comparedAt) return;
-    this.#comparedAt = newest;
-    for (const { address, status } of await peers.workers(followers())) this.#compare(address, status);
+    const { peers, followers, digests, applied, checkpoint } = this.#options;
+    const newest = (): Index => digests().at(-1)?.index ?? 0;
+    // Checkpoints come with later entries. When the log is quiet, every worker makes one at its end.
+    const isQuiet = applied() === this.#appliedBefore;
+    this.#appliedBefore = applied();
+    if (isQuiet && applied() > newest()) await checkpoint();
+    this.#compared = new Map(followers().map((address) => [address, this.#compared.get(address) ?? 0]));
+    const due = followers().filter((address) => this.#compared.get(address) !== newest());
+    for (const { address, status } of await peers.workers(due)) this.#compare(address, status);
   }
 
   #compare(address: string, other: WorkerStatus): void {
     const { workerId, log, digests } = this.#options;
+    const shared = digests().findLast(({ index }) => other.digests.some((one) => one.index === index));
+    this.#compared.set(address, shared?.index ?? 0);
     if (this.#named.has(other.incarnation)) return;
     const difference = findDifference([{ workerId, digests: digests() }, other]);
     if (difference === null) return;
