@@ -35,10 +35,12 @@ export const FIRST_TERM: Term = 1;
  */
 export type BatchKind = 'noop' | 'command' | 'configuration' | 'skip' | 'swap';
 
-/** Identifies the module of a state machine: its file name, and the first half of its SHA-256 as 32 hex digits. */
+/** Identifies the code of a state machine: its name, and the hash of its bundle or its version, as 32 hex digits. */
 export interface MachineCode {
   readonly file: string;
   readonly hash: string;
+  /** If an operator has swapped it in: code that command lines may still name, and that is not to be deployed again. */
+  readonly overrides?: readonly MachineCode[];
 }
 
 export interface Swap {
@@ -49,7 +51,7 @@ export interface Swap {
 /** Stands for any file of a name. */
 export const ANY_HASH = '0'.repeat(32);
 
-/** Whether an order only says which state machine the log is for, and replaces nothing. */
+/** Whether an order says which state machine the log is for, before any command. */
 export const isNamingCommand = ({ from }: Swap): boolean => from.hash === ANY_HASH;
 
 /** How much memory the state of a state machine needs, without garbage. */

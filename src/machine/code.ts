@@ -1,53 +1,64 @@
-/** Identifies the module of a state machine, and finds another module that lies beside it. */
+/** The identity of a state machine's code, and the forms in which a thread is given code to run. */
 import { createHash } from 'node:crypto';
-import { readFileSync } from 'node:fs';
-import { basename, dirname } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { ANY_HASH, type MachineCode, type Swap } from '../core/types.ts';
-import { ScriptoriumError } from '../errors.ts';
 
 const HEX_DIGITS = 32;
+const VERSION_DIGITS = 8;
 
-/** Throws if the file cannot be read. */
-export function codeOf(module: URL): MachineCode {
-  const path = fileURLToPath(module);
-  const hash = createHash('sha256').update(readFileSync(path)).digest('hex');
-  return { file: basename(path), hash: hash.slice(0, HEX_DIGITS) };
+/** The name of a global function by which a bundle gets what it does not contain. */
+export const HOST_REQUIRE = '__scriptoriumRequire';
+/** The directory in which a bundle believes it lies. It does not exist. */
+export const NOWHERE = '/bundled-state-machine';
+
+/** A module with all that it imports. */
+export interface Bundle {
+  /** Of `text`, which also names the versions of `packages`. */
+  readonly hash: string;
+  /** One ECMAScript module. */
+  readonly text: string;
+  /** Its source map, with paths relative to the module's directory. */
+  readonly map: string;
+  readonly packages: readonly NativePackage[];
 }
+
+/** A package that cannot be bundled. Each worker needs it installed in this version. */
+export interface NativePackage {
+  readonly name: string;
+  readonly version: string;
+  /** Where it was when the bundle was made, relative to the module's directory. */
+  readonly directory: string;
+}
+
+/** What a thread runs: a bundle, or the URL of a state machine of this package. */
+export type Program = Bundle | { readonly module: string };
+
+export const hashOf = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, HEX_DIGITS);
+
+/** A state machine of this package has a declared version in place of a hash. */
+export const hashOfVersion = (version: number): string => String(version).padStart(HEX_DIGITS, '0');
+
+/** The declared version; null for the code of a bundle. */
+export const versionOf = ({ hash }: MachineCode): number | null =>
+  hash.startsWith('0'.repeat(HEX_DIGITS - VERSION_DIGITS)) ? Number(hash) : null;
+
+export const isOwnPackage = (specifier: string): boolean => /^scriptorium(\/|$)/.test(specifier);
 
 export const isSameCode = (one: MachineCode, other: MachineCode): boolean => one.hash === other.hash;
 
-/**
- * An entry that only says which state machine the log is for, so that no worker with another one applies it. The first leader
- * writes it. The file behind the name may change, for example with another version of this package.
- */
-export function namingCommand(name: string): Swap {
-  // In the log, the name must be what it is here, and it must not look like a way through directories.
+export const describeCode = (code: MachineCode): string =>
+  versionOf(code) === null ? `${code.file} with the hash ${code.hash}` : `version ${versionOf(code)} of ${code.file}`;
+
+/** A name as it stands in the log, where it must not look like a path. */
+export function plainName(name: string): string {
   const plain = [...name.replaceAll(/[\p{C}/\\]/gu, '-')].slice(0, 60).join('');
-  const machine = { file: /^\.*$/.test(plain) ? `(${plain})` : plain, hash: ANY_HASH };
-  return { from: machine, to: machine };
+  return /^\.*$/.test(plain) ? `(${plain})` : plain;
 }
 
-/** Returns the module `wanted` in the directory of the module `current`. Throws CODE_MISSING if it is not there. */
-export function findCode(current: URL, wanted: MachineCode): URL {
-  const directory = dirname(fileURLToPath(current));
-  const module = new URL(encodeURIComponent(wanted.file), current);
-  const described = `${wanted.file} with the SHA-256 ${wanted.hash}…`;
-  let found: MachineCode;
-  try {
-    found = codeOf(module);
-  } catch (cause) {
-    throw new ScriptoriumError(
-      'CODE_MISSING',
-      `the state machine is ${described}; put it into ${directory} and start this worker again`,
-      {
-        cause,
-      },
-    );
-  }
-  if (isSameCode(found, wanted)) return module;
-  throw new ScriptoriumError(
-    'CODE_MISSING',
-    `the state machine is ${described}; the file of that name in ${directory} is another one (${found.hash}…)`,
-  );
+/**
+ * The entry that says which state machine the log is for, and which code answers first. It comes before all commands. An
+ * engine has no `code`: any version of it may go on.
+ */
+export function namingCommand(name: string, code?: MachineCode): Swap {
+  const from = { file: plainName(name), hash: ANY_HASH };
+  return { from, to: code ?? from };
 }

@@ -4,16 +4,17 @@
  */
 import type { MessagePort, ResourceLimits } from 'node:worker_threads';
 import { assert } from '../core/assert.ts';
-import type { MachineCode, MemoryUse, StateDigest, Swap } from '../core/types.ts';
+import { isNamingCommand, type MachineCode, type MemoryUse, type StateDigest, type Swap } from '../core/types.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import { decodeResults } from '../wire/results.ts';
 import { BlockFeed, SourceFailed } from './block-feed.ts';
 import { asStateDigest, type Checkpoint } from './checkpoint.ts';
-import { codeOf, findCode, isSameCode } from './code.ts';
+import { describeCode, isSameCode } from './code.ts';
 import { CrashHistory } from './crash-history.ts';
 import { CrashLocation } from './crash-location.ts';
 import { MachineThread } from './machine-thread.ts';
 import { MemoryGauge } from './memory-gauge.ts';
+import { CodeLibrary } from './programs/library.ts';
 import { RunningCode } from './running-code.ts';
 import type {
   ApplyOutcome,
@@ -36,7 +37,7 @@ const MORE_MEMORY = '; start the worker with a larger heap: NODE_OPTIONS=--max-o
 
 /** Which state machine a worker runs, and within which limits. */
 export interface MachineOptions {
-  /** File URL of the module whose default export is a `StateMachineFactory`. */
+  /** File URL of the module whose default export is a `StateMachineFactory`. It is bundled once, at the start. */
   readonly module: URL;
   /**
    * Name of the state machine in the log and in `status`.
@@ -58,11 +59,18 @@ export interface MachineOptions {
    * @defaultValue 10000 ms
    */
   readonly runDeadlineMillis?: number;
+  /**
+   * For a state machine of this package, which is not bundled. It changes whenever a history would be answered differently.
+   * @internal
+   */
+  readonly version?: number;
 }
 
 export interface MachineHostOptions extends MachineOptions {
   /** True for a state machine that serves nobody: it gets less processor time than others. */
   readonly isBackground?: boolean;
+  /** Shared by all threads of a worker. Without it, the module is bundled as it is now. */
+  readonly library?: CodeLibrary;
 }
 
 interface Run {
@@ -73,6 +81,7 @@ interface Run {
 
 export class MachineHost {
   readonly #options: MachineHostOptions;
+  readonly library: CodeLibrary;
   readonly #crashes: CrashHistory;
   readonly #crashLocation = new CrashLocation();
   readonly #gauge = new MemoryGauge();
@@ -93,12 +102,13 @@ export class MachineHost {
   #handedIndex = 0;
   #appliedIndex = 0;
 
-  private constructor(options: MachineHostOptions, crashes: CrashHistory) {
+  private constructor(options: MachineHostOptions, library: CodeLibrary, crashes: CrashHistory) {
     const { resourceLimits, runDeadlineMillis = 10_000 } = options;
     if (!(runDeadlineMillis >= 100 && runDeadlineMillis <= 600_000)) {
       throw new ScriptoriumError('BAD_OPTION', `runDeadlineMillis is ${runDeadlineMillis}; 100 to 600000 is allowed`);
     }
     this.#options = options;
+    this.library = library;
     this.#crashes = crashes;
     this.#thread = new MachineThread({
       ...(resourceLimits === undefined ? {} : { resourceLimits }),
@@ -116,7 +126,7 @@ export class MachineHost {
 
   /** Rejects with BAD_OPTION if the module exports no state machine, and with STATE_MACHINE_FAILED if loading fails. */
   static async start(options: MachineHostOptions, crashes = new CrashHistory()): Promise<MachineHost> {
-    const host = new MachineHost(options, crashes);
+    const host = new MachineHost(options, options.library ?? (await CodeLibrary.open(options)), crashes);
     await host.#load();
     if (host.#closed !== null) throw host.#closed;
     return host;
@@ -142,11 +152,6 @@ export class MachineHost {
     return this.#digests;
   }
 
-  /** The module in the options, as its file was when the thread loaded it. */
-  get firstCode(): MachineCode {
-    return this.#runningCode.first;
-  }
-
   /** The module that runs now. */
   get code(): MachineCode {
     return this.#runningCode.now;
@@ -164,7 +169,7 @@ export class MachineHost {
 
   /** Name of the state machine: that of the module that runs now, or what the options say. */
   get machineName(): string {
-    return this.loggedCode?.file ?? this.#runningCode.name;
+    return this.code.file;
   }
 
   get #runningCode(): RunningCode {
@@ -274,22 +279,27 @@ export class MachineHost {
   }
 
   /**
-   * Replaces the state machine by that of another module, which takes over the state, as the log entry `index` orders. All
-   * calls of `apply` must have ended, and none may come before this has. `read` may be called. Does nothing if the log has
-   * named another module than `from` before. Rejects with CODE_MISSING if the new module is not beside the old one, or if the
-   * log before was written for another module than this worker has. Rejects with STATE_MACHINE_FAILED if the new state
-   * machine does not take the state, which ends the thread.
+   * Replaces the state machine by that of other code, which takes over the state, as the log entry `index` orders. All calls
+   * of `apply` must have ended, and none may come before this has. `read` may be called. Does nothing if the log has named
+   * other code than `from` before. Rejects like `CodeLibrary.programOf`, and with CODE_MISSING if the code cannot be loaded
+   * here or the log is for another state machine. Rejects with STATE_MACHINE_FAILED if the new state machine does not take
+   * the state, which ends the thread.
    */
   async swap(command: Swap, index: number): Promise<void> {
-    const { from, to } = command;
     if (!this.#runningCode.obeys(command, index)) return;
-    if (!isSameCode(from, to)) {
-      // The query makes Node load the file, even if it has loaded one of this name before.
-      const module = `${findCode(this.#options.module, to).href}?${index}-${to.hash}`;
-      const { options } = this.#options;
-      await this.#run({ kind: 'swap', run: this.#nextRun++, index, module, options });
-    }
-    this.#runningCode.replaced(to);
+    if (!isSameCode(this.code, command.to)) await this.replace(command.to, index, isNamingCommand(command));
+    this.#runningCode.replaced(command.to);
+  }
+
+  /** Hands the state to a new instance of `code`, also if that runs already. Rejects like `swap`. */
+  async replace(code: MachineCode, index: number, isFirst = false): Promise<void> {
+    const program = await this.library.programOf(code);
+    const loading = { program, home: this.library.home.href, options: this.#options.options, isFirst };
+    const outcome = await this.#run({ kind: 'swap', run: this.#nextRun++, index, ...loading });
+    const { refusal, canSnapshot } = outcome as LoadOutcome;
+    if (refusal !== null)
+      throw new ScriptoriumError('CODE_MISSING', `${describeCode(code)} cannot be loaded here: ${refusal}`);
+    this.#canSnapshot = canSnapshot;
   }
 
   /** Resolves with the checkpoint after all earlier `apply` calls. Must not overlap with `swap` and its entry. */
@@ -373,14 +383,16 @@ export class MachineHost {
 
   async #load(): Promise<void> {
     this.#loadWatchdog.progress(true);
-    const { module, options, isBackground = false } = this.#options;
+    const { options, isBackground = false } = this.#options;
+    const { own, home } = this.library;
     try {
       const shared = { crashLocation: this.#crashLocation.memory, gauge: this.#gauge.memory };
-      const loaded = await this.#thread.run({ kind: 'load', module: module.href, options, isBackground, ...shared });
+      const code = { program: await this.library.programOf(own), home: home.href };
+      const loaded = await this.#thread.run({ kind: 'load', ...code, options, isBackground, ...shared });
       const { refusal, canSnapshot } = loaded as LoadOutcome;
       if (refusal !== null) return await this.#cannotLoad('BAD_OPTION', refusal);
       this.#canSnapshot = canSnapshot;
-      this.#code = new RunningCode(codeOf(this.#options.module), this.#options.name);
+      this.#code = new RunningCode(own);
     } catch (error) {
       return await this.#cannotLoad('STATE_MACHINE_FAILED', error instanceof Error ? withPlace(error) : String(error));
     }

@@ -129,9 +129,9 @@ export class Runner {
   }
 
   /** Hands the state over to another state machine. Throws what either of them throws; the old one then still has it. */
-  swap(machine: StateMachine): void {
-    assert(machine.restore !== undefined, 'the new state machine has `restore`');
-    if (this.#appliedIndex > 0) {
+  swap(machine: StateMachine, isFirst = false): void {
+    if (!isFirst && this.#appliedIndex > 0) {
+      assert(machine.restore !== undefined, 'the new state machine has `restore`');
       assert(this.#machine.snapshot !== undefined, 'the old state machine has `snapshot`');
       const pieces = new PieceReader(encodeBlocks(this.#machine.snapshot()));
       machine.restore(pieces.rest());

@@ -3,6 +3,7 @@ import type { Batch, Configuration } from '../core/types.ts';
 import { batchBody } from '../wire/batch/batch.ts';
 import type { BlockSource } from './block-feed.ts';
 import type { Checkpoint } from './checkpoint.ts';
+import type { Program } from './code.ts';
 
 export interface MachineBatch {
   readonly firstIndex: number;
@@ -40,7 +41,9 @@ export interface PlacedBatch extends Omit<MachineBatch, 'section' | 'configurati
 
 export interface LoadTask {
   readonly kind: 'load';
-  readonly module: string;
+  readonly program: Program;
+  /** URL of the module that the worker was started with. */
+  readonly home: string;
   readonly options: unknown;
   /** True if the thread is to get less processor time than others. */
   readonly isBackground: boolean;
@@ -81,14 +84,17 @@ export interface RestoreTask {
   readonly source: BlockSource;
 }
 
-/** Loads another module, and hands the state over to its state machine. Must not overlap with an `ApplyTask`. */
+/** Loads other code, and hands the state over to it. Its outcome is a `LoadOutcome`. Must not overlap with an `ApplyTask`. */
 export interface SwapTask {
   readonly kind: 'swap';
   readonly run: number;
   /** Index of the log entry that orders this; 0 before the first one. */
   readonly index: number;
-  readonly module: string;
+  readonly program: Program;
+  readonly home: string;
   readonly options: unknown;
+  /** True if no command has come yet, so that the new state machine begins in its own initial state. */
+  readonly isFirst: boolean;
 }
 
 /** Asks for a garbage collection, after which the thread shows how much memory the state needs now. */

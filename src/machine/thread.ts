@@ -1,14 +1,14 @@
 /** Runs in the state machine's thread. If `handle` throws, the host ends the thread: its state cannot be trusted. */
 import { constants, setPriority } from 'node:os';
-import { basename } from 'node:path';
 import { types } from 'node:util';
 import { receiveBlocks } from './block-feed.ts';
 import type { StateMachine, StateMachineFactory } from './contract.ts';
 import { CrashLocation } from './crash-location.ts';
-import { forbidLateWork } from './late-work.ts';
+import { allowLateWork, forbidLateWork } from './late-work.ts';
 import { moved } from './machine-thread.ts';
 import { MemoryGauge } from './memory-gauge.ts';
 import { MemoryMeter } from './memory-meter.ts';
+import { loadProgram, rethrowExplained } from './programs/load.ts';
 import { textOf } from './result-writer.ts';
 import { Runner } from './runner.ts';
 import type { LoadOutcome, LoadTask, RestoreTask, SnapshotOutcome, SnapshotTask, SwapTask, Task } from './tasks.ts';
@@ -61,11 +61,9 @@ function restore(machine: Runner, { run, index, source }: RestoreTask): void {
 }
 
 async function load(task: LoadTask): Promise<LoadOutcome> {
-  const { module, options, isBackground } = task;
-  if (isBackground) setPriority(0, constants.priority.PRIORITY_BELOW_NORMAL); // on Linux, 0 means this thread alone
-  const machine = await create(module, options);
+  if (task.isBackground) setPriority(0, constants.priority.PRIORITY_BELOW_NORMAL); // on Linux, 0 means this thread alone
+  const machine = await create(task).catch(rethrowExplained);
   if (typeof machine === 'string') return { refusal: machine, canSnapshot: false };
-  forbidLateWork();
   crashLocation = new CrashLocation(task.crashLocation);
   gauge = new MemoryGauge(task.gauge);
   meter = new MemoryMeter(gauge);
@@ -74,20 +72,29 @@ async function load(task: LoadTask): Promise<LoadOutcome> {
 }
 
 /** Queries that come while the module is loaded are answered by the old state machine. */
-async function swap(machine: Runner, { module, options }: SwapTask): Promise<void> {
+async function swap(machine: Runner, task: SwapTask): Promise<LoadOutcome> {
+  const next = await create(task).catch(rethrowExplained).catch(textOf);
+  if (typeof next === 'string') return { refusal: next, canSnapshot: false };
   try {
-    const next = await create(module, options);
-    if (typeof next === 'string') throw new Error(next);
-    if (next.restore === undefined) throw new Error('it has no `restore`');
-    machine.swap(next);
+    if (!task.isFirst && next.restore === undefined) throw new Error('it has no `restore`');
+    machine.swap(next, task.isFirst);
   } catch (error) {
-    throw new Error(`${basename(new URL(module).pathname)} cannot take over: ${textOf(error)}`, { cause: error });
+    throw new Error(`the new code cannot take over: ${textOf(error)}`, { cause: error });
   }
+  return { refusal: null, canSnapshot: next.snapshot !== undefined };
 }
 
 /** Returns the state machine of a module, or the reason why it has none that can be used. */
-async function create(module: string, options: unknown): Promise<StateMachine | string> {
-  const { default: factory } = (await import(module)) as { readonly default?: unknown };
+async function create({ program, home, options }: LoadTask | SwapTask): Promise<StateMachine | string> {
+  allowLateWork();
+  try {
+    return checked(await loadProgram(program, home), options);
+  } finally {
+    forbidLateWork();
+  }
+}
+
+function checked(factory: unknown, options: unknown): StateMachine | string {
   if (typeof factory !== 'function') return 'it has no state machine factory as its default export';
   const machine: StateMachine = (factory as StateMachineFactory)(options);
   if (typeof machine?.apply !== 'function' || typeof machine.read !== 'function')

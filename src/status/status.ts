@@ -97,8 +97,12 @@ export interface WorkerStatus {
   readonly incarnation: string;
   readonly clusterId: string;
   readonly machine: string;
-  /** Start of the SHA-256 of the state machine's file. Workers with different code may answer differently. */
+  /** The hash of the code that runs, which the log names. For a state machine of this package, its version. */
   readonly code: string;
+  /** The same of the code that this worker was started with. */
+  readonly startedCode: string;
+  /** Null unless that code waits to be deployed. A leader that has tried in vain says why, with the remedy. */
+  readonly deploy: { readonly wanted: string; readonly refusal: string | null } | null;
   /** The port for the clients of the worker's engine, and whether it asks for passwords. Absent with a state machine. */
   readonly engine?: { readonly address: string; readonly hasUsers: boolean };
   /** How much memory the state needs, as last measured; null until garbage was collected for the first time. */

@@ -42,6 +42,8 @@ export interface WorkerDriverOptions {
   outdated(index: Index): void;
   /** Called when this driver has stopped, because the state machine must be rebuilt without a skipped entry. */
   restart(): void;
-  /** Called in the middle of a step in which the role or the leader has changed. */
+  /** While this is true, proposals wait: the log does not say yet which code answers them. */
+  isHeld?(): boolean;
+  /** Called in the middle of a step in which the role or the leader has changed, and after entries are applied while held. */
   changed?(): void;
 }

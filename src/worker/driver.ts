@@ -68,6 +68,8 @@ export class WorkerDriver {
   /** Commit time of each batch whose proposals wait for results. */
   readonly #committedAt = new Map<Batch, number>();
   #committedBytes = 0;
+  /** The term of the last entry that this driver has applied. */
+  appliedTerm = 0;
   readonly #changes = new PendingChanges();
   readonly #adminCommands = new PendingAdminCommands();
   #cancelTry: (() => void) | null = null;
@@ -362,8 +364,10 @@ export class WorkerDriver {
       if (section !== null && section !== undefined) this.#proposals.applied(batch, section);
     }
     this.#options.metrics.stages.record('reply', (this.#clock.now() - now) * 1000);
+    this.appliedTerm = (batches[batches.length - 1] as Batch).term;
     this.#adminCommands.done('swap', this.#applier.applied);
     this.step({ kind: 'applied', index: this.#applier.applied });
+    if (this.#options.isHeld?.() === true) this.#options.changed?.();
   }
 
   #transferred(isOver: boolean): void {
@@ -402,7 +406,7 @@ export class WorkerDriver {
   }
 
   get #hasSpace(): boolean {
-    if (this.#stopped || !this.#core.canPropose) return false;
+    if (this.#stopped || !this.#core.canPropose || this.#options.isHeld?.() === true) return false;
     return this.#proposals.uncommitted < this.#options.proposals.maxBatchesInFlight && this.throttle.mayAppend;
   }
 

@@ -227,7 +227,12 @@ export class WorkerIncarnation {
         void this.#end(cause, index);
       },
       restart: () => void this.#end(new ScriptoriumError('STATE_MACHINE_FAILED', 'an entry is skipped'), 0),
-      changed: () => systemClock.afterThis(() => this.engine?.changed()),
+      isHeld: () => !this.host.isNamed,
+      changed: () =>
+        systemClock.afterThis(() => {
+          this.engine?.changed();
+          this.#jobs?.deploys.changed();
+        }),
     });
     this.engine?.begin(engineLog(this.#driver, snapshot));
     for (const [from, peer] of this.#peers) this.#driver.step({ kind: 'linkUp', from, peer });

@@ -12,6 +12,7 @@ import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import { selectTransport } from '../links/transport/select.ts';
 import type { Transport } from '../links/transport/transport.ts';
 import { CrashHistory } from '../machine/crash-history.ts';
+import { CodeLibrary } from '../machine/programs/library.ts';
 import { addressOf } from '../net/address.ts';
 import type { Access, OpenedSecurity } from '../net/security.ts';
 import { checkArgument } from '../options.ts';
@@ -19,6 +20,7 @@ import { ADDRESSES } from '../rpc/option-rules.ts';
 import { openServerSecurity } from '../rpc/server-options.ts';
 import type { WorkerStatus } from '../status/status.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
+import { isEngine } from './apply/engine.ts';
 import { PoisonEntries } from './apply/poison-entries.ts';
 import { unavailableView } from './health/cluster-view.ts';
 import { WorkerMetrics } from './health/metrics.ts';
@@ -120,7 +122,9 @@ export class WorkerNode implements LogService {
     try {
       opened.security.credentials?.checkServes({ clusterId: options.clusterId, role: 'worker', id: options.workerId });
       const transport = await selectTransport(options.transport ?? 'auto', opened.security);
-      const node = new WorkerNode(options, transport, opened);
+      const given = options.machine;
+      const machine = isEngine(given) ? given : { ...given, library: await CodeLibrary.open(given) };
+      const node = new WorkerNode({ ...options, machine }, transport, opened);
       await node.#live();
       node.#readiness.start();
       node.metrics.start();

@@ -5,7 +5,7 @@ import { workerTiming } from '../core/timing.ts';
 import type { Index } from '../core/types.ts';
 import type { Transport } from '../links/transport/transport.ts';
 import type { CrashHistory } from '../machine/crash-history.ts';
-import type { MachineOptions } from '../machine/host.ts';
+import type { MachineHostOptions, MachineOptions } from '../machine/host.ts';
 import type { Access, SharingSecurity } from '../net/security.ts';
 import { ANYTHING, integer, NUMBER, nested, OBJECT, optionsCheck, required, rule, TEXT } from '../options.ts';
 import { ADDRESSES, CLUSTER_ID, WORKER_ID } from '../rpc/option-rules.ts';
@@ -67,7 +67,7 @@ export interface WorkerNodeOptions extends ServerOptions, BatchLimits {
 
 /** Inside this package, an engine may hold the state in place of a state machine. */
 export interface WorkerSettings extends Omit<SharingSecurity<WorkerNodeOptions>, 'machine'> {
-  readonly machine: MachineOptions | Engine;
+  readonly machine: MachineHostOptions | Engine;
 }
 
 /** What `WorkerNode` gives to each of its incarnations. */
@@ -113,6 +113,7 @@ const checkMachine = optionsCheck<MachineOptions>({
   options: ANYTHING,
   resourceLimits: OBJECT,
   runDeadlineMillis: NUMBER,
+  version: integer(1, 99_999_999),
 });
 
 const BATCH_RULES = { maxBatchBytes: NUMBER, maxBatchesInFlight: NUMBER };

@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { Client } from '../../src/client/client.ts';
-import { codeOf } from '../../src/machine/code.ts';
 import { readClusterFile } from '../../src/operator/files/cluster-file.ts';
 import { connectTo, workerStatus } from '../../src/rpc/status-queries.ts';
 import { Cluster } from '../../src/tools/cluster/cluster.ts';
@@ -14,6 +13,7 @@ import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { encodeRequest } from '../../src/wire/client-protocol.ts';
+import { codeOf } from '../machine/modules.ts';
 import { assertRefused } from './refusals.ts';
 import { whereAllStopped } from './stuck.ts';
 
@@ -51,7 +51,7 @@ test('M07 M08: all workers change their code at one entry: no call is lost, and 
     await until('some answers', () => (answers.length > CALLERS ? true : undefined));
 
     for (const [name, reason] of [
-      ['tally-refusing.js', /tally-refusing\.js cannot take over: \d+ is too much for me/],
+      ['tally-refusing.js', /the new code cannot take over: \d+ is too much for me/],
       ['tally-mute.js', /I keep it/],
       ['tally-dying.js', /died at index/],
     ] as const)
@@ -95,7 +95,7 @@ test('M06 M07: if all workers fail to hand over the state, the swap can be skipp
     assert.equal(await count(), '1 1');
     const { clusterId } = await readClusterFile(cluster.clusterFile);
     const leader = await connectTo((await cluster.leader()).address, { clusterId });
-    const code = codeOf(pathToFileURL(join(modules, 'tally-refusing.js')));
+    const code = await codeOf(pathToFileURL(join(modules, 'tally-refusing.js')));
     const order = leader.request((request) => encodeRequest({ kind: 'swap', request, isTrial: false, code })); // no trial before
     order.catch(() => {}); // the leader may close the link before it answers
     const skipped = await scriptorium(

@@ -26,6 +26,8 @@ export const madeUpWorker = (given: Partial<WorkerStatus>): WorkerStatus => {
     clusterId: 'ab'.repeat(16),
     machine: 'key-value store',
     code: '',
+    startedCode: '',
+    deploy: null,
     memory: null,
     digests: [],
     sessions: 0,

@@ -261,12 +261,15 @@ test('M11 a run of queries ends when its answers have become large, with one ans
 test('M11 options that cannot be cloned, a missing module and a module without a factory are refused', async () => {
   await assert.rejects(MachineHost.start({ module: RECORDER, options: () => 1 }), failed);
   await assert.rejects(MachineHost.start({ module: new URL('./machines/absent.js', import.meta.url) }), failed);
-  await assert.rejects(MachineHost.start({ module: new URL(import.meta.resolve('node:fs')) }), code('BAD_OPTION'));
+  await assert.rejects(
+    MachineHost.start({ module: new URL('../../src/errors.js', import.meta.url) }),
+    code('BAD_OPTION'),
+  );
   await assert.rejects(start({ runDeadlineMillis: 1 }), code('BAD_OPTION'));
   const machine = (name: string): URL => new URL(`./machines/${name}.js`, import.meta.url);
   await assert.rejects(start({ module: machine('asynchronous') }), { code: 'BAD_OPTION', message: /not a promise$/ });
   await assert.rejects(start({ module: machine('half') }), { code: 'BAD_OPTION', message: /both or neither$/ });
-  const place = /cannot be loaded: no table given \(.*broken\.js:3:/;
+  const place = /cannot be loaded: no table given \(.*broken\.ts:3:/;
   await assert.rejects(start({ module: machine('broken') }), { code: 'STATE_MACHINE_FAILED', message: place });
 });
 

@@ -3,12 +3,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Batch } from '../../src/core/types.ts';
 import type { ScriptoriumError } from '../../src/errors.ts';
-import { codeOf, namingCommand } from '../../src/machine/code.ts';
+import { namingCommand } from '../../src/machine/code.ts';
 import { MachineHost } from '../../src/machine/host.ts';
 import { encodeBatch, encodeSwapBatch } from '../../src/wire/batch/batch.ts';
 import { encodeEntry } from '../../src/wire/batch/entries.ts';
 import { Applier } from '../../src/worker/apply/applier.ts';
 import { PoisonEntries } from '../../src/worker/apply/poison-entries.ts';
+import { codeOf } from '../machine/modules.ts';
 import { ManualClock } from '../manual-clock.ts';
 
 const RECORDER = new URL('../machine/machines/recorder.js', import.meta.url);
@@ -67,7 +68,8 @@ test('M12: reads that come faster than they are answered never keep a committed 
 });
 
 const TALLY = new URL('../e2e/tally/tally-1.js', import.meta.url);
-const tally = (version: number) => codeOf(new URL(`tally-${version}.js`, TALLY));
+const TALLIES = await Promise.all([1, 2].map((version) => codeOf(new URL(`tally-${version}.js`, TALLY))));
+const tally = (version: number) => TALLIES[version - 1]!;
 
 for (const isSkipped of [false, true]) {
   test(`M07: the order to swap is ${isSkipped ? 'skipped' : 'obeyed'} between the commands before and after it`, async () => {
@@ -124,9 +126,12 @@ test('M07: a worker does not go on with a log that was written for other code th
   const missing = (message: RegExp) => ({ code: 'CODE_MISSING', message });
   const absent = { file: 'tally-9.js', hash: tally(2).hash };
   await assert.rejects(host.swap({ from: tally(2), to: tally(1) }, 7), missing(/written for tally-2\.js .*; start/));
-  await assert.rejects(host.swap({ from: tally(1), to: absent }, 7), missing(/tally-9\.js .* put it into /));
+  await assert.rejects(
+    host.swap({ from: tally(1), to: absent }, 7),
+    missing(/tally-9\.js .* start a worker with that module/),
+  );
   const changed = { file: 'tally-2.js', hash: tally(1).hash.replace(/^./, 'x') };
-  await assert.rejects(host.swap({ from: tally(1), to: changed }, 7), missing(/is another one/));
+  await assert.rejects(host.swap({ from: tally(1), to: changed }, 7), missing(/tally-2\.js with the hash x/));
   await host.stop();
 });
 

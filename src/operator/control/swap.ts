@@ -3,9 +3,9 @@ import { pathToFileURL } from 'node:url';
 import { pause } from '../../base/clock.ts';
 import type { MachineCode } from '../../core/types.ts';
 import { ScriptoriumError } from '../../errors.ts';
-import { codeOf } from '../../machine/code.ts';
+import { CodeLibrary } from '../../machine/programs/library.ts';
 import type { Access } from '../../net/security.ts';
-import { connectTo, workerStatus } from '../../rpc/status-queries.ts';
+import { connectTo } from '../../rpc/status-queries.ts';
 import { encodeRequest } from '../../wire/client-protocol.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { type Contacts, findLeader } from './members.ts';
@@ -15,21 +15,16 @@ const ATTEMPTS = 5;
 
 /**
  * Has each worker try the new module on a copy of the state, one after another. Then orders all of them to replace the state
- * machine at one place in the log, and stores a snapshot of the new one. The module must lie beside the old one on each
- * worker's host. Rejects like `findLeader` and `takeSnapshot`, with CHANGE_REFUSED if the workers run different code, with
+ * machine at one place in the log, and stores a snapshot of the new one. The module must lie beside the old one on the
+ * leader's host: no client can bring code to a worker. Rejects like `findLeader` and `takeSnapshot`, with
  * CODE_MISSING, and with STATE_MACHINE_FAILED if the new state machine does not accept the state. If the outcome is
  * `unknown`, the `code` in the status of the workers tells it.
  */
 export async function swapMachine(contacts: Contacts, path: string): Promise<Snapshot> {
-  const code = codeOf(pathToFileURL(path));
+  const { own: code } = await CodeLibrary.open({ module: pathToFileURL(path) });
   const leader = await findLeader(contacts);
-  const workers = [...leader.status.workers.map(({ address }) => address), leader.address];
-  for (const address of workers) {
-    const status = await workerStatus(address, contacts);
-    if (status === null || status.code === leader.status.code) continue; // one that does not answer refuses the trial
-    const message = `${status.workerId} runs other code than ${leader.status.workerId}; start all workers with the same first`;
-    throw new ScriptoriumError('CHANGE_REFUSED', message);
-  }
+  // The leader comes first, and stores the bundle for the others.
+  const workers = [leader.address, ...leader.status.workers.map(({ address }) => address)];
   for (const address of workers) await ask(address, contacts, code, true);
   await ask((await findLeader(contacts)).address, contacts, code, false);
   return await snapshotOf(code, contacts, leader.status.heartbeatMillis);

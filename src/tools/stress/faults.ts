@@ -57,7 +57,7 @@ async function command(cluster: Cluster, ...args: readonly string[]): Promise<vo
 /** Writes the key-value store as a module of its own, whose bytes differ from all others: new code, as far as workers know. */
 export function writeMachine(directory: string, version = 1): string {
   const path = join(directory, `store-${version}.mjs`);
-  writeFileSync(path, `export { default } from '${KEY_VALUE_STORE.module}'; // ${version}\n`);
+  writeFileSync(path, `export { default } from '${KEY_VALUE_STORE.module}';\nexport const version = ${version};\n`);
   return path;
 }
 

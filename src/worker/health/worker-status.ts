@@ -33,6 +33,8 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
       current?.host.machineName ??
       (isEngine(machine) ? machine.name : (machine.name ?? basename(machine.module.pathname))),
     code: current?.host.code.hash ?? '',
+    startedCode: (isEngine(machine) ? current?.host.code : machine.library?.own)?.hash ?? '',
+    deploy: current?.jobs?.deploys.status ?? null,
     ...(isEngine(machine) && {
       engine: { address: machine.address, hasUsers: machine.hasUsers },
     }),

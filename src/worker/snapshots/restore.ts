@@ -17,7 +17,7 @@ export async function restoreFrom(
   through: (blocks: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>,
 ): Promise<void> {
   const { code, machine } = snapshot;
-  if (code !== null) await host.swap({ from: host.code, to: code }, 0);
-  else if (machine !== '') await host.swap(namingCommand(machine), 0); // without a name, any that can read the state may go on
+  // Without a name, any state machine that can read the state may go on.
+  if (code !== null || machine !== '') await host.swap(namingCommand(machine, code ?? undefined), 0);
   await host.restore(snapshot.id.index, through(readSnapshot(scribe, snapshot)));
 }

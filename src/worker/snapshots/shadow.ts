@@ -5,7 +5,6 @@
 
 import { type Index, lastIndex, type MachineCode, type SnapshotBase, type Swap } from '../../core/types.ts';
 import { ScriptoriumError } from '../../errors.ts';
-import { isSameCode } from '../../machine/code.ts';
 import { MachineHost, type MachineHostOptions } from '../../machine/host.ts';
 import { type MachineBatch, machineBatch } from '../../machine/tasks.ts';
 import type { Access } from '../../net/security.ts';
@@ -96,13 +95,6 @@ export class Shadow {
     const before = await countBlocks(this.blocks(), Number.POSITIVE_INFINITY);
     await this.#swap({ from: this.#host.code, to }, this.#base?.id.index ?? 0);
     await countBlocks(this.blocks(), MAX_GROWTH * before + SMALL_SNAPSHOT_BLOCKS);
-  }
-
-  /** Throws if the state was made by other code than the worker has, and the log does not say that this is right. */
-  checkCode(code: MachineCode): void {
-    if (this.#host.loggedCode !== null || isSameCode(this.#host.code, code)) return;
-    const message = `${code.file} was changed after this worker had started; put it back, and give new code a new name`;
-    throw new ScriptoriumError('SNAPSHOT_REFUSED', message);
   }
 
   /** Throws if an operator has had an entry skipped that was applied here. */

@@ -1,5 +1,4 @@
 /** Takes the snapshots of one incarnation, and lends out second copies of its state. */
-import type { MachineHost } from '../../machine/host.ts';
 import type { SnapshotsStatus } from '../../status/status.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { isEngine } from '../apply/engine.ts';
@@ -63,7 +62,7 @@ export class Snapshots {
   }
 
   #request(): SnapshotRequest {
-    const { driver, options, host, thread } = this.#worker;
+    const { driver, options, host } = this.#worker;
     const { machine, access, poison, metrics } = options;
     if (isEngine(machine)) throw onlyByEngine(machine.name);
     const before = driver.committedBytes;
@@ -75,7 +74,6 @@ export class Snapshots {
       scribes: driver.scribeAddresses,
       machineName: host.machineName,
       poison,
-      code: (thread as MachineHost).firstCode,
       demand: { isUrgent, served: () => driver.committedBytes + metrics.reads },
     };
   }

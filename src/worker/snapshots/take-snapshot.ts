@@ -1,7 +1,7 @@
 /** Works on a second copy of the state: stores a snapshot of it on the scribes, or tries other code on it. */
 import { createHash } from 'node:crypto';
 import { systemClock } from '../../base/clock.ts';
-import type { MachineCode, SnapshotBase } from '../../core/types.ts';
+import type { SnapshotBase } from '../../core/types.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import type { MachineHostOptions } from '../../machine/host.ts';
 import type { Access } from '../../net/security.ts';
@@ -20,8 +20,6 @@ export interface SnapshotRequest {
   readonly scribes: readonly string[];
   readonly machine: MachineHostOptions;
   readonly poison: PoisonEntries;
-  /** The module that this worker was started with. */
-  readonly code: MachineCode;
   /** Name of the state machine in `status`. */
   readonly machineName: string;
   /** Tells when to make room for other work. */
@@ -102,7 +100,6 @@ export async function withShadow<T>(
     }
     const newest = await shadow.restore(scribes);
     await shadow.catchUp(request.access, request.scribes);
-    shadow.checkCode(request.code);
     return await use(shadow, scribes, newest);
   } finally {
     signal.removeEventListener('abort', end);

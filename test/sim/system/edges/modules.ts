@@ -3,6 +3,7 @@ import * as crypto from 'node:crypto';
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { crc32c } from '../../../../src/addon/addon.ts';
+import { type Bundle, hashOf } from '../../../../src/machine/code.ts';
 import { journalsOf } from './journal.ts';
 import type { Process } from './process.ts';
 import { poolsOf, threadsOf } from './threads.ts';
@@ -22,6 +23,16 @@ export function modulesFor(owner: Process): (name: string) => unknown {
     }),
     'simulated:links/transport/select.js': () => ({
       selectTransport: async () => world.network.transportOf(owner),
+    }),
+    'simulated:machine/bundle.js': () => ({
+      async bundleModule(module: URL): Promise<Bundle> {
+        const text = world.files.read(fileURLToPath(module)).toString();
+        return { hash: hashOf(text), text, map: '', packages: [] };
+      },
+    }),
+    'simulated:machine/programs/load.js': () => ({
+      loadProgram: async ({ text }: Bundle) => evaluate(text),
+      rethrowExplained: (error: unknown) => Promise.reject(error),
     }),
     piscina: () => poolsOf(owner),
     'node:worker_threads': () => threadsOf(owner),
@@ -54,7 +65,6 @@ export function modulesFor(owner: Process): (name: string) => unknown {
   const loaded = new Map<string, unknown>();
   const load = (name: string): unknown => {
     if (PURE.includes(name)) return real(name);
-    if (name.startsWith('file:')) return evaluate(world.files.read(fileURLToPath(name)).toString());
     return makers[name]?.() ?? {};
   };
   return (name) => {
@@ -64,7 +74,4 @@ export function modulesFor(owner: Process): (name: string) => unknown {
 }
 
 /** Runs the module of a state machine, which has one statement: its default export. */
-const evaluate = (text: string): unknown => ({
-  __esModule: true,
-  default: new Function(text.replace('export default', 'return'))(),
-});
+const evaluate = (text: string): unknown => new Function(text.replace('export default', 'return'))();
