@@ -2,6 +2,7 @@
  * What strangers may send to the ports of a running cluster. Every case ends that one link, for a reason that is said where
  * the protocol has words for it, and is nothing to anybody else: the cluster goes on in its term, with its memory bounded.
  */
+
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -10,12 +11,13 @@ import { after, before, describe, test } from 'node:test';
 import { WebSocket } from 'ws';
 import { MAX_FRAME_BYTES } from '../../src/core/limits.ts';
 import type { WorkerStatus } from '../../src/status/status.ts';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { freePorts } from '../../src/tools/cluster/ports.ts';
 import { ServerProcess } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { encodeHandshake, hello, type LinkRole } from '../../src/wire/handshake.ts';
+import { startCluster } from '../harness/cluster.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 
 const SEED = 7_101;
@@ -59,7 +61,7 @@ describe('a running cluster that is sent', () => {
   const servers = () => [...cluster.scribes, ...cluster.workers];
 
   before(async () => {
-    cluster = await Cluster.start({ workers: 1 });
+    cluster = await startCluster({ workers: 1 });
     const leader = await cluster.workerStatus('w1');
     assert.ok(leader !== undefined);
     ({ clusterId, term } = leader);

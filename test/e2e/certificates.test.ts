@@ -1,13 +1,14 @@
 /** Clusters whose servers and clients have certificates, and one that gets them while it runs. No call fails meanwhile. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { withCluster } from '../harness/cluster.ts';
 import { changeOver, connect, replaceAuthority, run, untilOut } from './certificate-steps.ts';
 import { Writers } from './writers.ts';
 
 test('N09 N10: certificates are renewed, withdrawn and signed by a new authority while clients write', () =>
-  Cluster.with({ workers: 2, tls: true }, async (cluster) => {
+  withCluster({ workers: 2, tls: true }, async (cluster) => {
     const [shop, lost] = [await cluster.certify('client', 'shop'), await cluster.certify('client', 'lost')];
     const writers = new Writers(await connect(cluster, shop));
     await writers.more();
@@ -32,7 +33,7 @@ test('N09 N10: certificates are renewed, withdrawn and signed by a new authority
   }));
 
 test('a running cluster changes over to certificates without a failed call', () =>
-  Cluster.with({ workers: 2 }, async (cluster) => {
+  withCluster({ workers: 2 }, async (cluster) => {
     const writers = new Writers(await connect(cluster));
     await changeOver(cluster, writers);
     await writers.stop();

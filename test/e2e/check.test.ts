@@ -7,13 +7,14 @@ import { describe, test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
 import { encodeCommand } from '../../src/kv/store/entry-codec.ts';
 import type { Verdict } from '../../src/operator/check/check.ts';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { LazyDisk, noLazyDisk } from '../../src/tools/cluster/lazy-disk.ts';
 import { freePorts } from '../../src/tools/cluster/ports.ts';
 import { Relay } from '../../src/tools/cluster/relay.ts';
 import { type ProcessOptions, ServerProcess } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { createCluster, withCluster } from '../harness/cluster.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { startLossyRelay } from '../harness/lossy-relay.ts';
 import { ROOT } from '../harness/root.ts';
@@ -151,7 +152,7 @@ const isSoak = SOAK_MINUTES > 0;
 
 describe('check', () => {
   test('finds nothing wrong with a good cluster that is busy, and names a worker that does not answer', () =>
-    Cluster.with({ workers: 1 }, async (cluster) => {
+    withCluster({ workers: 1 }, async (cluster) => {
       await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
       const command = encodeCommand(['SET', SECRET, SECRET].map((word) => Buffer.from(word)));
       let isOver = false;
@@ -177,7 +178,7 @@ describe('check', () => {
     skip: !isSoak || noLoopDisks() || (noLazyDisk() ?? false),
   }, async () => {
     const scribeFlags = ['--allow-buffered'];
-    const planted = new Planted(await Cluster.create({ workers: 1, tls: true, scribeFlags }));
+    const planted = new Planted(await createCluster({ workers: 1, tls: true, scribeFlags }));
     const { cluster } = planted;
     try {
       const wanted = await plantTen(planted);

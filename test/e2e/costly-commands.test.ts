@@ -7,8 +7,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
 import { ENTRY, QUERY } from '../../src/kv/store/entry-codec.ts';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { withCluster } from '../harness/cluster.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 import { UNLESS_SOAK } from '../harness/tier.ts';
 
@@ -109,7 +109,7 @@ const VARIANTS: Readonly<Record<string, (redis: RedisClient, client: Client) => 
 };
 
 test('M03 M04: no client ends the workers', { skip: UNLESS_SOAK }, (context) =>
-  Cluster.with(
+  withCluster(
     { workers: 2, workerNodeFlags: ['--max-old-space-size=450'], workerFlags: ['--election-timeout-millis', '3000'] },
     async (cluster) => {
       const redis = await RedisClient.connect((await cluster.leader()).redis);

@@ -7,8 +7,8 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { withCluster } from '../harness/cluster.ts';
 import { SOAK_MINUTES } from '../harness/tier.ts';
 import { Crowd } from './crowd.ts';
 import { INCREMENT } from './writers.ts';
@@ -25,7 +25,7 @@ const memoryOf = (pid: number): number =>
   Number(/^VmRSS:\s+(\d+)/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]);
 
 test('N11 N12 N14: crowds of silent and slow connections end no service, and lock no member out', (context) =>
-  Cluster.with({ workers: 2, tls: true }, async (cluster) => {
+  withCluster({ workers: 2, tls: true }, async (cluster) => {
     const shop = await cluster.certify('client', 'shop');
     await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address), tls: shop });
     const write = async (): Promise<void> => {

@@ -2,17 +2,18 @@
  * A leader that the network cuts off from the scribes, while clients reach it as before: it acknowledges nothing, reads nothing
  * that is not current, and says so in time; whoever knows of other workers goes on with them.
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
 import { encodeCommand, encodeQuery } from '../../src/kv/store/entry-codec.ts';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { checkHistory } from '../../src/tools/stress/linearizability/check.ts';
 import { Load } from '../../src/tools/stress/load.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { ClientAccess } from '../../src/tools/stress/store-access.ts';
+import { withCluster } from '../harness/cluster.ts';
 import { ending } from './ending.ts';
 import { RedisAccess } from './redis-access.ts';
 
@@ -21,7 +22,7 @@ const WRITES_BETWEEN = 100;
 const words = (...all: readonly string[]): Uint8Array[] => all.map((word) => Buffer.from(word));
 
 test('P06 P09: clients of a leader that is cut off hear the truth in time, and go to the next one if they can', (context) =>
-  Cluster.with({ workers: 2, relayed: true }, async (cluster) => {
+  withCluster({ workers: 2, relayed: true }, async (cluster) => {
     const { id, address, redis } = await cluster.leader();
     const other = cluster.workers.find((worker) => worker.id !== id)!;
     await using bound = await Client.connect({ workers: [address], discover: false });

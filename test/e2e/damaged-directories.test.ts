@@ -2,13 +2,15 @@
  * Directories that a scribe must not simply go on with: another's, a torn one, a corrupt one. Each is a real one, left behind
  * by kill -9 of a scribe under writes, and the cluster goes on without it.
  */
+
 import assert from 'node:assert/strict';
 import { cpSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { startCluster } from '../harness/cluster.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 import { alter, type Inspection, inspect } from './inspection.ts';
 import { assertRefused, snapshot } from './refusals.ts';
@@ -57,7 +59,7 @@ describe('a cluster one of whose scribes lost its directory', () => {
     });
 
   before(async () => {
-    cluster = await Cluster.start({ workers: 1, initFlags: ['--segment-mebibytes', '16'] });
+    cluster = await startCluster({ workers: 1, initFlags: ['--segment-mebibytes', '16'] });
     redis = await RedisClient.connect((await cluster.leader()).redis);
     await write(WRITES);
   });

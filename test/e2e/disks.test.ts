@@ -1,11 +1,13 @@
 /** Disks on which a scribe cannot do its work: it says so, and the cluster goes on without it. */
+
 import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { createCluster } from '../harness/cluster.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 import { assertRefused } from './refusals.ts';
@@ -47,7 +49,7 @@ describe('a scribe', () => {
   });
 
   test('refuses a read-only disk (S33)', { skip: noLoopDisks() }, async () => {
-    const cluster = await Cluster.create({ scribes: 1, workers: 1 });
+    const cluster = await createCluster({ scribes: 1, workers: 1 });
     try {
       await withDisk(cluster, async (disk) => {
         const directory = join(disk.path, 'a');
@@ -68,7 +70,7 @@ describe('a scribe', () => {
   test('goes on reading and answering when its disk is full, and catches up when there is room again (S27)', {
     skip: noLoopDisks(),
   }, async () => {
-    const cluster = await Cluster.create({ workers: 1, initFlags: SMALL_SEGMENTS });
+    const cluster = await createCluster({ workers: 1, initFlags: SMALL_SEGMENTS });
     try {
       await withDisk(cluster, (disk) => fillAndFree(cluster, disk));
     } finally {

@@ -1,16 +1,17 @@
 /** Workers whose state machines come to different states, as real processes. */
+
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { withCluster } from '../harness/cluster.ts';
 
 const machine = join(import.meta.dirname, '..', 'machine', 'machines', 'keeper.js');
 
 test('M14: `status` and the log of the leader say that states differ, after which entry and on which workers', () =>
-  Cluster.with({ scribes: 1, workers: 2, machine }, async (cluster) => {
+  withCluster({ scribes: 1, workers: 2, machine }, async (cluster) => {
     await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
     const { index } = await client.propose(Buffer.from('drift'));
     const leader = await cluster.leader();

@@ -5,9 +5,9 @@
  */
 
 import assert from 'node:assert/strict';
-import { describe, test } from 'node:test';
-import type { Cluster } from '../../src/tools/cluster/cluster.ts';
-import { budget } from '../harness/tier.ts';
+import { describe, type TestContext, test } from 'node:test';
+import type { Cluster, ClusterOptions } from '../../src/tools/cluster/cluster.ts';
+import { budget, UNLESS_SOAK } from '../harness/tier.ts';
 import { type Fault, killLeader, survive } from './survive.ts';
 
 /** How often something is killed: in a soak, more often. */
@@ -40,19 +40,31 @@ const killScribe: Fault = (cluster, round) =>
 const idsOf = (locations: readonly { readonly id: string }[]): string[] => locations.map(({ id }) => id);
 const killWorkers: Fault = (cluster) => killAndRestart(cluster, [], idsOf(cluster.workers));
 
-describe('three scribes, three workers, eight clients', () => {
-  test('survive kill -9 of the leader, again and again (P24, C12)', (context) => survive(context, killLeader, ROUNDS));
-  test('survive planned stops of the leader, handing over (P38, O02)', async (context) => {
-    let transferred = 0;
-    const stop: Fault = async (cluster) => {
-      if (await stopLeader(cluster)) transferred += 1;
-    };
-    await survive(context, stop, FEWER);
-    context.diagnostic(`${transferred} of ${FEWER} handed over`);
-    // A machine that is busy for a whole election timeout makes a leader give up handing over; not each time.
-    assert.ok(transferred > 0);
+async function stopLeaders(context: TestContext, options: ClusterOptions): Promise<void> {
+  let transferred = 0;
+  const stop: Fault = async (cluster) => {
+    if (await stopLeader(cluster)) transferred += 1;
+  };
+  await survive(context, stop, FEWER, options);
+  context.diagnostic(`${transferred} of ${FEWER} handed over`);
+  // A machine that is busy for a whole election timeout makes a leader give up handing over; not each time.
+  assert.ok(transferred > 0);
+}
+
+const CASES: Readonly<Record<string, typeof stopLeaders>> = {
+  'kill -9 of the leader, again and again (P24, C12)': (context, options) =>
+    survive(context, killLeader, ROUNDS, options),
+  'planned stops of the leader, handing over (P38, O02)': stopLeaders,
+  'kill -9 of a scribe, each restarted on its directory (S42, S46)': (context, options) =>
+    survive(context, killScribe, FEWER, options),
+  'kill -9 of all workers, twice (P23)': (context, options) => survive(context, killWorkers, 2, options),
+};
+
+// Every second case has TLS. A soak runs each case both ways.
+for (const tls of [false, true])
+  describe(`three scribes, three workers, eight clients, ${tls ? 'with' : 'without'} TLS`, () => {
+    for (const [position, [name, run]] of Object.entries(CASES).entries())
+      test(`survive ${name}`, { skip: tls !== (position % 2 === 0) && UNLESS_SOAK }, (context) =>
+        run(context, { tls }),
+      );
   });
-  test('survive kill -9 of a scribe, each restarted on its directory (S42, S46)', (context) =>
-    survive(context, killScribe, FEWER));
-  test('survive kill -9 of all workers, twice (P23)', (context) => survive(context, killWorkers, 2));
-});

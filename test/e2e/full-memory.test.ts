@@ -1,11 +1,12 @@
 /** Clients write more than the heap of the state machine can hold, to real processes. */
+
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
 import type { ScriptoriumError } from '../../src/errors.ts';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { createCluster } from '../harness/cluster.ts';
 import { assertRefused } from './refusals.ts';
 
 const CALLERS = 32;
@@ -17,7 +18,7 @@ const FURTHER = 200;
 const TEXT = Buffer.alloc(16 * 1024, 'x');
 
 test('M15: a leader refuses commands before its heap is full, reads go on, and there are two ways back', async (context) => {
-  const cluster = await Cluster.create({
+  const cluster = await createCluster({
     scribes: 1,
     workers: 2,
     machine: join(import.meta.dirname, '..', 'machine', 'machines', 'keeper.js'),

@@ -1,4 +1,5 @@
 /** What a scribe asks of its disk under load, as the kernel sees it: one fsync for many acknowledged entries. */
+
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -6,8 +7,8 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { missing } from '../../src/tools/cluster/command.ts';
+import { withCluster } from '../harness/cluster.ts';
 
 const OUTSTANDING = 1000;
 const ENTRIES = 50_000;
@@ -29,7 +30,7 @@ async function attachStrace(pid: number, output: string): Promise<() => Promise<
 }
 
 test('a scribe syncs far less often than it acknowledges', { skip: missing('strace') }, async (context) => {
-  await Cluster.with({ workers: 1 }, async (cluster) => {
+  await withCluster({ workers: 1 }, async (cluster) => {
     const [scribe] = cluster.scribes;
     assert.ok(scribe !== undefined);
     const output = join(cluster.directory, 'strace.txt');

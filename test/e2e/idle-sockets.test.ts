@@ -1,11 +1,12 @@
 /** Somebody opens more sockets to every port than a server has descriptors, and says nothing, or half of something. */
+
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
 import { encodeCommand } from '../../src/kv/store/entry-codec.ts';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { withCluster } from '../harness/cluster.ts';
 
 const DESCRIPTORS = 256;
 const SOCKETS = 400;
@@ -29,7 +30,7 @@ async function open(address: string, text: string): Promise<Socket> {
 }
 
 test('N12 O07: idle sockets beyond the descriptors lock nobody out and end no server', () =>
-  Cluster.with({ workers: 1, descriptors: DESCRIPTORS }, async (cluster) => {
+  withCluster({ workers: 1, descriptors: DESCRIPTORS }, async (cluster) => {
     const { address, redis } = await cluster.leader();
     const ports = [...cluster.scribes.map((scribe) => scribe.address), address, redis];
     await using before = await Client.connect({ workers: [address] });

@@ -1,9 +1,11 @@
 /** Leaders that read on a lease (R22), on real processes: what they read is current, however they go and come back. */
+
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { withCluster } from '../harness/cluster.ts';
 import { type Fault, killLeader, survive } from './survive.ts';
 
 const LEASE_MILLIS = 250;
@@ -34,7 +36,7 @@ describe('three scribes, three workers, eight clients, leases', () => {
   test('survive kill -9 of the leader (R9, R22)', (context) => survive(context, killLeader, 1, LEASES));
 
   test('where scribes promise less than is asked, or nothing, a leader has no lease and asks a quorum', async () => {
-    await Cluster.with(
+    await withCluster(
       { workerFlags: LEASES.workerFlags, scribeFlags: ['--max-lease-millis', '100'] },
       async (cluster) => {
         const { id } = await cluster.leader();

@@ -2,16 +2,18 @@
  * Changing the scribes of a running cluster from the command line, on real processes under load: nothing acknowledged is lost
  * by it, and a scribe that was replaced while it was down disturbs nobody when it comes back.
  */
+
 import assert from 'node:assert/strict';
 import { existsSync, rmSync } from 'node:fs';
 import { describe, test } from 'node:test';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { checkHistory } from '../../src/tools/stress/linearizability/check.ts';
 import { Load } from '../../src/tools/stress/load.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { ClientAccess } from '../../src/tools/stress/store-access.ts';
+import { withCluster } from '../harness/cluster.ts';
 import { RedisAccess } from './redis-access.ts';
 import { assertRefused, snapshot } from './refusals.ts';
 
@@ -62,7 +64,7 @@ async function underLoad(cluster: Cluster, use: (load: Load) => Promise<void>): 
 
 describe('the members of a running cluster', () => {
   test('P27 R26: a scribe whose disk is lost is replaced under load with one command, under its own name', (context) =>
-    Cluster.with({}, async (cluster) => {
+    withCluster({}, async (cluster) => {
       const counts = await underLoad(cluster, async (load) => {
         await cluster.process('c').killHard();
         await load.moreWrites(WRITES_BETWEEN);
@@ -85,7 +87,7 @@ describe('the members of a running cluster', () => {
     }));
 
   test('P27 R27: a scribe replaced while it was down comes back to disturb nobody, also when everything starts anew', () =>
-    Cluster.with({}, async (cluster) => {
+    withCluster({}, async (cluster) => {
       await underLoad(cluster, async (load) => {
         await cluster.process('c').killHard();
         const { address } = await cluster.startNonVoter('d');
@@ -109,7 +111,7 @@ describe('the members of a running cluster', () => {
     }));
 
   test('P21 R26: a disk that is lost is not made again under its old uuid while anybody remembers it', () =>
-    Cluster.with({ workers: 1 }, async (cluster) => {
+    withCluster({ workers: 1 }, async (cluster) => {
       const lost = cluster.scribes[1]!;
       await cluster.process('b').killHard();
       rmSync(lost.directory, { recursive: true });
@@ -119,7 +121,7 @@ describe('the members of a running cluster', () => {
     }));
 
   test('R26: what is no non-voter is refused: a directory of another scribe, a strange one, a disk that voted before', () =>
-    Cluster.with({ workers: 1 }, async (cluster) => {
+    withCluster({ workers: 1 }, async (cluster) => {
       const { clusterFile } = cluster;
       const c = cluster.scribes[2]!;
       await members(cluster, 'remove', '--id', 'c');

@@ -10,11 +10,12 @@ import { rmSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { checkHistory } from '../../src/tools/stress/linearizability/check.ts';
 import { Random } from '../../src/tools/stress/random.ts';
+import { createCluster } from '../harness/cluster.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { SOAK_MINUTES, UNLESS_SOAK } from '../harness/tier.ts';
 import { assertRefused } from './refusals.ts';
@@ -94,7 +95,7 @@ test('hours of mixed faults: nothing acknowledged is lost, and every process ans
   skip: UNLESS_SOAK || noLoopDisks(),
 }, async (context) => {
   const end = Date.now() + (SOAK_MINUTES / 4) * 60_000;
-  const cluster = await Cluster.create({ initFlags: SMALL_SEGMENTS });
+  const cluster = await createCluster({ initFlags: SMALL_SEGMENTS });
   const disk = LoopDisk.create(join(cluster.directory, 'c.disk'), DISK_MEBIBYTES);
   try {
     const directory = join(disk.path, 'c');

@@ -2,17 +2,19 @@
  * Scribes that come back at other addresses: their disks say who they are, and the configuration learns where they are now, whether or not
  * anybody tells the workers (N18, R26, R28).
  */
+
 import assert from 'node:assert/strict';
 import { cpSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
 import { encodeCommand } from '../../src/kv/store/entry-codec.ts';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { freePorts } from '../../src/tools/cluster/ports.ts';
 import { ServerProcess } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { createCluster, withCluster } from '../harness/cluster.ts';
 
 const DEADLINE_MILLIS = 20_000;
 
@@ -40,7 +42,7 @@ async function move(cluster: Cluster, ...ids: readonly string[]): Promise<void> 
 
 describe('scribes that have moved', () => {
   test('N18: are found and learned without a word to anybody: one, then two of three, then two that swap', () =>
-    Cluster.with({ workers: 2 }, async (cluster) => {
+    withCluster({ workers: 2 }, async (cluster) => {
       await write(cluster);
       await move(cluster, 'c');
       await untilLearned(cluster);
@@ -66,7 +68,7 @@ describe('scribes that have moved', () => {
     }));
 
   test('N18: all of them at once find the workers again, and one command tells the file', () =>
-    Cluster.with({ workers: 2 }, async (cluster) => {
+    withCluster({ workers: 2 }, async (cluster) => {
       await write(cluster);
       await until('the scribes to know the workers', () =>
         cluster.scribes.every(({ directory }) => existsSync(join(directory, 'workers'))) ? true : undefined,
@@ -89,7 +91,7 @@ describe('scribes that have moved', () => {
     }));
 
   test('N18 R26: `members moved` says where one is; a copy of its directory and a strange scribe are not believed', () =>
-    Cluster.with({ workers: 1 }, async (cluster) => {
+    withCluster({ workers: 1 }, async (cluster) => {
       await write(cluster);
       const known = cluster.scribes[2]!.address;
       await cluster.process('c').stop();
@@ -108,7 +110,7 @@ describe('scribes that have moved', () => {
       const [port] = await freePorts(1);
       const copy = ['scribe', '--dir', join(cluster.directory, 'copy', 'c'), '--listen', `127.0.0.1:${port}`];
       const second = await ServerProcess.start(copy);
-      const strange = await Cluster.create({ scribes: 1, workers: 0 });
+      const strange = await createCluster({ scribes: 1, workers: 0 });
       try {
         await scriptorium('init', '--dir', join(strange.directory, 'other'), '--scribe', `c=${known}`);
         const other = await ServerProcess.start(['scribe', '--dir', join(strange.directory, 'other', 'c')]);

@@ -1,18 +1,19 @@
 /** Named logs in a real cluster, whose leader dies while writers compete. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
 import { isScriptoriumError } from '../../src/errors.ts';
 import { NamedLogs } from '../../src/logs/named-logs.ts';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { withCluster } from '../harness/cluster.ts';
 
 const WRITERS = 3;
 const RECORDS = 60;
 const deadlineMillis = 60_000;
 
 test('C01: one of several writers wins each index, and readers see what it wrote, over a killed leader', () =>
-  Cluster.with({ scribes: 1, workers: 2, machine: 'scriptorium/logs' }, async (cluster) => {
+  withCluster({ scribes: 1, workers: 2, machine: 'scriptorium/logs' }, async (cluster) => {
     const workers = cluster.workers.map(({ address }) => address);
     await using client = await Client.connect({ workers });
     const log = new NamedLogs(client, { deadlineMillis }).log('order-17');

@@ -1,12 +1,13 @@
 /** A scribe starts on an old copy of its directory (S40). The operator must learn of it without reading logs. */
+
 import assert from 'node:assert/strict';
 import { cpSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { replaceDisk } from '../../src/tools/stress/damage.ts';
+import { withCluster } from '../harness/cluster.ts';
 import { connect } from './certificate-steps.ts';
 import { INCREMENT } from './writers.ts';
 
@@ -18,7 +19,7 @@ const OPTIONS = {
 };
 
 test('S40: status and check name a scribe on an old copy of its disk, until it is replaced', () =>
-  Cluster.with(OPTIONS, async (cluster) => {
+  withCluster(OPTIONS, async (cluster) => {
     await using client = await connect(cluster);
     const ask = (command: string) => scriptorium(command, '--cluster', cluster.clusterFile);
     const onLeader = async () => (await cluster.workerStatus('w1'))?.scribes.find(({ scribeId }) => scribeId === 'c');

@@ -1,12 +1,13 @@
 /** A call takes effect once and gets its first answer, although connections break and leaders die while it is under way. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
 import { encodeCommand, encodeQuery } from '../../src/kv/store/entry-codec.ts';
 import { type CommittedCommand, committedCommands } from '../../src/operator/control/committed-commands.ts';
 import { takeSnapshot } from '../../src/operator/control/snapshots.ts';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { withCluster } from '../harness/cluster.ts';
 
 const CALLERS = 32;
 const INTERRUPTIONS = 60;
@@ -16,7 +17,7 @@ const words = (...all: readonly string[]): Uint8Array[] => all.map((word) => Buf
 const INCREMENT = encodeCommand(words('incr', 'n'));
 
 test('C01: a counter counts each call once, over broken connections and killed leaders', (context) =>
-  Cluster.with({ workers: 3, relayed: true }, async (cluster) => {
+  withCluster({ workers: 3, relayed: true }, async (cluster) => {
     await cluster.leader();
     await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
     const answers: string[] = [];

@@ -2,14 +2,16 @@
  * What an operator sees of an outage: its story in a few lines of the logs at their default level, a `status` that fails, and workers that
  * say that they are not ready, and why. Ordinary clients leave no trace.
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
 import { encodeCommand } from '../../src/kv/store/entry-codec.ts';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import type { ServerProcess } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { withCluster } from '../harness/cluster.ts';
 
 const CLIENTS = 40;
 /** Of all processes together, from the loss of a leader and a scribe to the last word of their return. */
@@ -71,7 +73,7 @@ const allReady = (cluster: Cluster): Promise<true> =>
   });
 
 test('O06 P31: an outage is told in a few lines, and a lost quorum by every worker, `status` and /readyz', () =>
-  Cluster.with({}, async (cluster) => {
+  withCluster({}, async (cluster) => {
     await allReady(cluster);
     for (const { id } of cluster.workers)
       await until(`${id} to tell who leads`, () =>

@@ -2,12 +2,14 @@
  * Quorums that are not majorities, chosen and changed from the command line on real processes: what is gained by a small commit
  * quorum, and what the large vote quorum costs. The engine syncs each write as ever.
  */
+
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
 import { encodeCommand, encodeQuery } from '../../src/kv/store/entry-codec.ts';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { withCluster } from '../harness/cluster.ts';
 import { assertRefused } from './refusals.ts';
 
 const ONE_OF_THREE = ['--commit-quorum', '1', '--vote-quorum', '3'] as const;
@@ -28,7 +30,7 @@ async function members(cluster: Cluster, ...args: readonly string[]): Promise<st
 
 describe('quorums that are not majorities', () => {
   test('P27 P30: one of three scribes commits while its leader lives, and nobody leads again without all three', () =>
-    Cluster.with({ workers: 2, initFlags: ONE_OF_THREE }, async (cluster) => {
+    withCluster({ workers: 2, initFlags: ONE_OF_THREE }, async (cluster) => {
       assert.match(await members(cluster, 'list'), /^quorums: 1 of 3 commit, 3 elect \(by choice\)$/m);
       const workers = cluster.workers.map(({ address }) => address);
       await using client = await Client.connect({ workers });
@@ -46,7 +48,7 @@ describe('quorums that are not majorities', () => {
     }));
 
   test('P27: numbers come and go while the cluster serves; what is unsafe, or not said, is refused and changes nothing', () =>
-    Cluster.with({ workers: 2 }, async (cluster) => {
+    withCluster({ workers: 2 }, async (cluster) => {
       assert.match(await members(cluster, 'list'), /^quorums: 2 of 3 commit, 2 elect \(by majorities\)$/m);
       const change = ['members', 'quorums', '--cluster', cluster.clusterFile];
       await assertRefused([...change, '--commit-quorum', '1', '--vote-quorum', '2'], {

@@ -1,9 +1,11 @@
 /** Redis' own programs and the most used client, as they come, against a real cluster: leader and learner alike. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Redis } from 'ioredis';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { missing, runCommand } from '../../src/tools/cluster/command.ts';
+import { withCluster } from '../harness/cluster.ts';
 
 import { assertRefused } from './refusals.ts';
 
@@ -20,7 +22,7 @@ async function redisPorts(cluster: Cluster): Promise<string[]> {
 test('redis-benchmark runs to its end without an error on the leader', {
   skip: missing('redis-benchmark'),
 }, async (context) => {
-  await Cluster.with(TWO_WORKERS, async (cluster) => {
+  await withCluster(TWO_WORKERS, async (cluster) => {
     const [leader = ''] = await redisPorts(cluster);
     const load = ['-t', 'set,get,incr', '-n', '100000', '-c', '50', '-P', '16', '-q'];
     const { code, stdout, stderr } = await runCommand('redis-benchmark', '-p', leader, ...load);
@@ -38,7 +40,7 @@ test('redis-benchmark runs to its end without an error on the leader', {
 test('redis-cli writes on a learner and reads on the leader what it wrote', {
   skip: missing('redis-cli'),
 }, async () => {
-  await Cluster.with(TWO_WORKERS, async (cluster) => {
+  await withCluster(TWO_WORKERS, async (cluster) => {
     const [leader = '', learner = ''] = await redisPorts(cluster);
     const cli = async (port: string, ...words: string[]): Promise<string> => {
       const { code, stdout, stderr } = await runCommand('redis-cli', '-p', port, ...words);
@@ -59,7 +61,7 @@ test('redis-cli writes on a learner and reads on the leader what it wrote', {
 
 /** The "basic usage" script of ioredis' README, with its answers looked at instead of printed. */
 test('the script of the ioredis README works', async () => {
-  await Cluster.with(TWO_WORKERS, async (cluster) => {
+  await withCluster(TWO_WORKERS, async (cluster) => {
     for (const port of await redisPorts(cluster)) {
       const redis = new Redis({ port: Number(port), host: '127.0.0.1' });
       try {

@@ -2,13 +2,15 @@
  * Disks that rot under a running cluster: a scribe serves around what it cannot read, gets it again from the others, and where
  * no scribe has it the cluster stops at that entry and says so.
  */
+
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { startCluster } from '../harness/cluster.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 import { alter, inspect } from './inspection.ts';
 
@@ -52,7 +54,7 @@ describe('a cluster whose disks rot', () => {
   };
 
   before(async () => {
-    cluster = await Cluster.start({ workers: 1, initFlags: ['--segment-mebibytes', '16'] });
+    cluster = await startCluster({ workers: 1, initFlags: ['--segment-mebibytes', '16'] });
     const redis = await RedisClient.connect((await cluster.leader()).redis);
     const value = 'x'.repeat(VALUE_BYTES);
     for (let key = 0; key < VALUES; key += 1) assert.equal(await redis.call('SET', `key:${key}`, value), 'OK');

@@ -1,17 +1,18 @@
 /** A majority of scribes is started on old copies of their directories, and the third one knows what they have lost. */
+
 import assert from 'node:assert/strict';
 import { cpSync, rmSync } from 'node:fs';
 import { test } from 'node:test';
 import type { RecoveryPlan } from '../../src/operator/offline/unsafe-recovery.ts';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { withCluster } from '../harness/cluster.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 
 const VALUES = 100;
 
 test('S40 R31: a scribe that knows of acknowledged entries which a restored majority has lost halts everything', () =>
-  Cluster.with({ workers: 1 }, async (cluster) => {
+  withCluster({ workers: 1 }, async (cluster) => {
     const worker = cluster.workers[0]!;
     const restored = cluster.scribes.slice(0, 2);
     const stopAll = () => Promise.all(['w1', 'a', 'b', 'c'].map((id) => cluster.process(id).stop()));

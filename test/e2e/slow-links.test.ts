@@ -1,14 +1,15 @@
 /** Workers that reach the scribes over a link that is slow, or long, but sound: nobody is taken for dead on it. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
 import { encodeCommand } from '../../src/kv/store/entry-codec.ts';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { withCluster } from '../harness/cluster.ts';
 
 const MEBIBYTE = 1024 * 1024;
 
 test('N19 P07: the heartbeats of a leader are not missed behind its large appends', () =>
-  Cluster.with({ workers: 2, relayed: true, speed: { bytesPerSecond: MEBIBYTE } }, async (cluster) => {
+  withCluster({ workers: 2, relayed: true, speed: { bytesPerSecond: MEBIBYTE } }, async (cluster) => {
     const leader = await cluster.leader();
     await using client = await Client.connect({ workers: [leader.address] });
     const value = Buffer.alloc(MEBIBYTE - 1024);

@@ -2,6 +2,7 @@
  * Snapshots keep the logs of scribes short, under load. A scribe that was away too long, a new scribe and new workers start
  * from a snapshot, and each call still takes effect once.
  */
+
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,9 +11,9 @@ import { Client } from '../../src/client/client.ts';
 import { encodeCommand, encodeQuery } from '../../src/kv/store/entry-codec.ts';
 import { scribeStatus } from '../../src/rpc/status-queries.ts';
 import type { ScribeStatus } from '../../src/status/status.ts';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { withCluster } from '../harness/cluster.ts';
 
 const CALLERS = 16;
 const deadlineMillis = 60_000;
@@ -22,7 +23,7 @@ const INCREMENT = encodeCommand(words('incr', 'n'));
 const FILL = encodeCommand(words('set', 'fill', Buffer.alloc(16_384, 'x')));
 
 test('R24 R25 P37 S49: logs are dropped under load; what was away, is new or has died starts from a snapshot', (context) =>
-  Cluster.with({ workers: 2, workerFlags: ['--snapshot-log-mib', '1'] }, async (cluster) => {
+  withCluster({ workers: 2, workerFlags: ['--snapshot-log-mib', '1'] }, async (cluster) => {
     await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
     const answers: string[] = [];
     let stopped = false;
@@ -103,7 +104,7 @@ function writeHesitant(directory: string): string {
 }
 
 test('a worker that restores a snapshot says so, and does not blame the scribes', () =>
-  Cluster.with({ scribes: 1, workers: 1, machine: writeHesitant }, async (cluster) => {
+  withCluster({ scribes: 1, workers: 1, machine: writeHesitant }, async (cluster) => {
     const taken = await scriptorium('snapshot', 'take', '--cluster', cluster.clusterFile);
     assert.equal(taken.code, 0, taken.stderr);
     await until('the log to be dropped', async () =>

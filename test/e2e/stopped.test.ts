@@ -1,16 +1,18 @@
 /** Processes that stand still and go on: scribes that are stopped, a leader whose event loop is held up. */
+
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
 import { encodeCommand } from '../../src/kv/store/entry-codec.ts';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { checkHistory } from '../../src/tools/stress/linearizability/check.ts';
 import { Load } from '../../src/tools/stress/load.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { ClientAccess } from '../../src/tools/stress/store-access.ts';
+import { createCluster, withCluster } from '../harness/cluster.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 import { ending } from './ending.ts';
 
@@ -28,7 +30,7 @@ const write = (client: Client, key: string, deadlineMillis: number): Promise<str
   ending(client.propose(set(key), { deadlineMillis }));
 
 test('P19: two of three scribes are stopped: nothing is acknowledged, every error says what is known, and writes go on when they do', () =>
-  Cluster.with({ workers: 2 }, async (cluster) => {
+  withCluster({ workers: 2 }, async (cluster) => {
     await using client = await Client.connect({ workers: addressesOf(cluster) });
     assert.equal(await write(client, 'before', 20_000), 'done', 'from here on it is linked to the leader');
     for (const id of ['b', 'c']) cluster.process(id).kill('SIGSTOP');
@@ -55,7 +57,7 @@ test('P19: two of three scribes are stopped: nothing is acknowledged, every erro
   }));
 
 test('P35: a leader whose event loop stands still for two seconds costs one election at most, and acknowledges nothing false', async (context) => {
-  const cluster = await Cluster.create({ workers: 2 });
+  const cluster = await createCluster({ workers: 2 });
   try {
     await Promise.all(cluster.scribes.map(({ id }) => cluster.startScribe(id)));
     await cluster.startWorker('w1', ['--import', PRELOAD]);

@@ -1,12 +1,14 @@
 /** Rounds of one fault on a cluster of real processes under load; then everything that was said is judged, and read again. */
+
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import { Cluster, type ClusterOptions } from '../../src/tools/cluster/cluster.ts';
+import type { Cluster, ClusterOptions } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { checkHistory } from '../../src/tools/stress/linearizability/check.ts';
 import { Load } from '../../src/tools/stress/load.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { ClientAccess } from '../../src/tools/stress/store-access.ts';
+import { withCluster } from '../harness/cluster.ts';
 import { RedisAccess } from './redis-access.ts';
 
 const SEED = 20_261_124;
@@ -29,6 +31,16 @@ export function eightClients(cluster: Cluster, seed = SEED, prefix = ''): Load {
   return new Load(accesses, new Random(seed), { prefix });
 }
 
+async function eightWithCertificates(cluster: Cluster): Promise<Load> {
+  const tls = await cluster.certify('client', 'load');
+  const addresses = cluster.workers.map((worker) => worker.address);
+  return new Load(
+    Array.from({ length: 8 }, () => new ClientAccess(addresses, tls)),
+    new Random(SEED),
+    { prefix: '' },
+  );
+}
+
 /** Runs `fault` `times` times under load, then judges everything that was said and reads everything again. */
 export async function survive(
   context: TestContext,
@@ -36,8 +48,8 @@ export async function survive(
   times: number,
   options: ClusterOptions = {},
 ): Promise<void> {
-  await Cluster.with(options, async (cluster) => {
-    using load = eightClients(cluster);
+  await withCluster(options, async (cluster) => {
+    using load = options.tls === true ? await eightWithCertificates(cluster) : eightClients(cluster);
     load.start();
     await load.moreWrites(WRITES_BETWEEN);
     for (let round = 0; round < times; round += 1) {

@@ -1,4 +1,5 @@
 /** The state machine of a running cluster is replaced by another module, under load. */
+
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { copyFile } from 'node:fs/promises';
@@ -9,11 +10,11 @@ import { Client } from '../../src/client/client.ts';
 import { codeOf } from '../../src/machine/code.ts';
 import { readClusterFile } from '../../src/operator/files/cluster-file.ts';
 import { connectTo, workerStatus } from '../../src/rpc/status-queries.ts';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { encodeRequest } from '../../src/wire/client-protocol.ts';
+import { withCluster } from '../harness/cluster.ts';
 import { assertRefused } from './refusals.ts';
 import { whereAllStopped } from './stuck.ts';
 
@@ -26,7 +27,7 @@ test('M07 M08: all workers change their code at one entry: no call is lost, and 
   for (const name of ['tally', 'tally-1', 'tally-2', 'tally-refusing', 'tally-mute', 'tally-dying'])
     await copyFile(join(modules, `${name}.js`), join(directory, `${name}.js`));
   const machine = join(directory, 'tally-1.js');
-  await Cluster.with({ workers: 2, machine }, async (cluster) => {
+  await withCluster({ workers: 2, machine }, async (cluster) => {
     const swapTo = (name: string): string[] => [
       'swap',
       '--cluster',
@@ -88,7 +89,7 @@ test('M07 M08: all workers change their code at one entry: no call is lost, and 
 });
 
 test('M06 M07: if all workers fail to hand over the state, the swap can be skipped, and the old code goes on', () =>
-  Cluster.with({ workers: 2, machine: join(modules, 'tally-1.js') }, async (cluster) => {
+  withCluster({ workers: 2, machine: join(modules, 'tally-1.js') }, async (cluster) => {
     await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
     const count = async (): Promise<string> =>
       Buffer.from((await client.propose(new Uint8Array(0), { deadlineMillis })).result).toString();

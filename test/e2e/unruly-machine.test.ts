@@ -1,11 +1,13 @@
 /** State machines that throw and that end their thread, in a real cluster. */
+
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
 import { isScriptoriumError, type ScriptoriumError } from '../../src/errors.ts';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { createCluster, withCluster } from '../harness/cluster.ts';
 import { assertRefused } from './refusals.ts';
 import { whereAllStopped } from './stuck.ts';
 
@@ -30,7 +32,7 @@ async function failureOf(call: Promise<unknown>): Promise<ScriptoriumError> {
 
 describe('a state machine', () => {
   test('that throws: that is the result, everywhere, and the log goes on (M01, R33)', () =>
-    Cluster.with({ workers: 2, machine }, async (cluster) => {
+    withCluster({ workers: 2, machine }, async (cluster) => {
       await using client = await connect(cluster);
       assert.equal(await propose(client, 'one'), '1');
       const error = await failureOf(client.propose(Buffer.from('throw')));
@@ -50,7 +52,7 @@ describe('a state machine', () => {
     }));
 
   test('that ends its thread at one command: all workers stop before it, until it is skipped (M06, R33)', () =>
-    Cluster.with({ workers: 2, machine }, async (cluster) => {
+    withCluster({ workers: 2, machine }, async (cluster) => {
       await using client = await connect(cluster);
       assert.equal(await propose(client, 'one'), '1');
       const error = await failureOf(client.propose(Buffer.from('exit'), { deadlineMillis: 30_000 }));
@@ -75,7 +77,7 @@ describe('a state machine', () => {
     }));
 
   test('that is none is refused before anything starts', async () => {
-    const cluster = await Cluster.create({ scribes: 1, workers: 1 });
+    const cluster = await createCluster({ scribes: 1, workers: 1 });
     try {
       const [worker] = cluster.workers;
       const from = ['worker', '--cluster', cluster.clusterFile, '--id', 'w1', '--listen', worker!.address];

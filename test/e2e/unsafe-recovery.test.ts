@@ -1,21 +1,22 @@
 /** A quorum that is lost for ever: writes are refused, and the log of the best survivor becomes a cluster of its own. */
+
 import assert from 'node:assert/strict';
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
 import type { RecoveryPlan } from '../../src/operator/offline/unsafe-recovery.ts';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { ServerProcess } from '../../src/tools/cluster/server-process.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { withCluster } from '../harness/cluster.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 import { assertRefused } from './refusals.ts';
 
 const VALUES = 20;
 
 test('P31 R26: when two of three scribes are lost for ever, the third becomes a cluster of its own, after two confirmations', () =>
-  Cluster.with({ workers: 1 }, async (cluster) => {
+  withCluster({ workers: 1 }, async (cluster) => {
     const [a, b] = cluster.scribes;
     const worker = cluster.workers[0]!;
     const redis = await RedisClient.connect(worker.redis);

@@ -2,13 +2,15 @@
  * Processes that stop and go on, crash again and again, or run twice, beside a leader that goes on leading: it must keep its term,
  * writes must go through, and whoever comes back must catch up. One cluster for all of it; each test leaves it whole.
  */
+
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
 import { encodeCommand } from '../../src/kv/store/entry-codec.ts';
-import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import type { LocalWorker } from '../../src/tools/cluster/local-cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { startCluster } from '../harness/cluster.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 
 /** More than a leader keeps for those that lag, 32 MiB, and has on its way to each, 8 MiB. */
@@ -24,7 +26,7 @@ describe('three scribes and two workers, the leader left in peace', () => {
   let term: number;
 
   before(async () => {
-    cluster = await Cluster.start({ workers: 2 });
+    cluster = await startCluster({ workers: 2 });
     client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
     leader = await cluster.leader();
     learner = cluster.workers.find(({ id }) => id !== leader.id)!;

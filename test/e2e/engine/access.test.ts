@@ -1,13 +1,14 @@
 /** Who reaches a Redis server behind the log, and which servers a worker takes. */
+
 import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Redis, type RedisOptions } from 'ioredis';
 import { splitAddress } from '../../../src/net/address.ts';
-import { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
+import { createCluster, withCluster } from '../../harness/cluster.ts';
 import { NEEDS_REDIS, roles, serverOf, withEngine } from './servers.ts';
 
 /** The reply to one command on a new connection, or its error as text. */
@@ -28,7 +29,7 @@ test('N09: over TLS, the users of a file may do what it says, through every work
   writeFileSync(users, 'user shop on >secret ~shop:* +@all\n');
   let withoutUsers = '';
   const flagsOf = (id: string) => (id === withoutUsers ? [] : ['--redis-users', users]);
-  await Cluster.with(withEngine({ tls: true, flagsOf }), async (cluster) => {
+  await withCluster(withEngine({ tls: true, flagsOf }), async (cluster) => {
     const { follower } = await roles(cluster);
     const ca = readFileSync(join(cluster.directory, follower.id, 'tls', 'ca.crt'));
     const anonymous = { ...splitAddress(follower.redis), tls: { ca, checkServerIdentity: () => undefined } };
@@ -71,7 +72,7 @@ test('N09: over TLS, the users of a file may do what it says, through every work
 });
 
 test('without the program, a worker says how to get one', async (context) => {
-  const cluster = await Cluster.create({ scribes: 1, workers: 1, workerFlags: ['--engine', 'no-such-server'] });
+  const cluster = await createCluster({ scribes: 1, workers: 1, workerFlags: ['--engine', 'no-such-server'] });
   context.after(() => cluster.end());
   await assert.rejects(cluster.startWorker('w1'), {
     code: 'BAD_OPTION',

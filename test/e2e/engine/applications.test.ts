@@ -1,12 +1,13 @@
 /** Popular libraries, as they come, go on when the leader is killed. The programs that use them are in `applications`. */
+
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
-import { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { freePorts } from '../../../src/tools/cluster/ports.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
+import { withCluster } from '../../harness/cluster.ts';
 import { NEEDS_REDIS, portOf, roles, SOURCES, withEngine } from './servers.ts';
 
 const STEPS = 20;
@@ -26,7 +27,7 @@ const HAS_CELERY = process.env.CI !== undefined || spawnSync(PYTHON, ['-c', 'imp
 test('applications of Redis go on when the leader is killed', NEEDS_REDIS, async (context) => {
   const sentinels = await freePorts(2);
   const flagsOf = (id: string) => ['--sentinel', `127.0.0.1:${sentinels[id === 'w1' ? 0 : 1]}`];
-  await Cluster.with(withEngine({ flagsOf, workerFlags: ['--election-timeout-millis', '3000'] }), async (cluster) => {
+  await withCluster(withEngine({ flagsOf, workerFlags: ['--election-timeout-millis', '3000'] }), async (cluster) => {
     const { leader, follower } = await roles(cluster);
     const steps = new Map([...OF_NODE, ...(HAS_CELERY ? ['celery'] : [])].map((name) => [name, 0]));
     const programs: ChildProcess[] = [];

@@ -1,11 +1,13 @@
 /** What clients can do with Redis servers behind the log, and that it outlives all workers. */
+
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client } from '../../../src/client/client.ts';
-import { Cluster } from '../../../src/tools/cluster/cluster.ts';
+import type { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../../src/tools/cluster/command.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
+import { withCluster } from '../../harness/cluster.ts';
 import { RedisClient } from '../../harness/redis-client.ts';
 import { assertRefused } from '../refusals.ts';
 import {
@@ -58,7 +60,7 @@ const logWasDropped = (cluster: Cluster, after: number): Promise<number> =>
   });
 
 test('Redis servers behind the log', NEEDS_REDIS, (context) =>
-  Cluster.with(withEngine({ workerFlags: ['--election-timeout-millis', '1500'] }), async (cluster) => {
+  withCluster(withEngine({ workerFlags: ['--election-timeout-millis', '1500'] }), async (cluster) => {
     const { leader, follower } = await roles(cluster);
     const direct = await RedisClient.connect(leader.redis);
     const passed = await RedisClient.connect(follower.redis);

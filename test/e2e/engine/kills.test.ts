@@ -1,8 +1,9 @@
 /** kill -9 under load, of the leading worker, of its Redis server, of both, and of everything. A soak does it 52 times. */
 
 import { test } from 'node:test';
-import { Cluster } from '../../../src/tools/cluster/cluster.ts';
+import type { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
+import { withCluster } from '../../harness/cluster.ts';
 import { RedisClient } from '../../harness/redis-client.ts';
 import { budget } from '../../harness/tier.ts';
 import { NEEDS_REDIS, sameState, serverOf, withEngine } from './servers.ts';
@@ -36,7 +37,7 @@ const KILLS: readonly ((cluster: Cluster, leader: string) => Promise<void> | voi
 ];
 
 test('R25: no write that was acknowledged or read is lost, whatever is killed', NEEDS_REDIS, (context) =>
-  Cluster.with(withEngine({ workerFlags: ['--snapshot-log-mib', '1'] }), async (cluster) => {
+  withCluster(withEngine({ workerFlags: ['--snapshot-log-mib', '1'] }), async (cluster) => {
     const witnesses = new Witnesses(cluster.workers.map(({ redis }) => redis));
     const goesOn = async (): Promise<void> => {
       const wanted = witnesses.answers + ANSWERS_BETWEEN;

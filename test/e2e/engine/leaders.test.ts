@@ -1,9 +1,10 @@
 /** What a leader's Redis server may tell its clients when it loses the scribes, and what becomes of it then. */
+
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { test } from 'node:test';
-import { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
+import { withCluster } from '../../harness/cluster.ts';
 import { RedisClient } from '../../harness/redis-client.ts';
 import { askOwnServer, NEEDS_REDIS, roles, sameState, serverOf, withEngine } from './servers.ts';
 
@@ -18,7 +19,7 @@ async function connected(address: string): Promise<RedisClient> {
 
 test('leaders with Redis servers', NEEDS_REDIS, (context) => {
   const workerFlags = ['--election-timeout-millis', '1000', '--engine-timeout-millis', '1500'];
-  return Cluster.with(withEngine({ relayed: true, workerFlags }), async (cluster) => {
+  return withCluster(withEngine({ relayed: true, workerFlags }), async (cluster) => {
     const executed = (id: string, key: string, value: string): Promise<true> =>
       until(`${key} on ${id}`, async () =>
         (await askOwnServer(cluster, id, 'get', key)) === value ? true : undefined,

@@ -1,10 +1,11 @@
 /** An entry of the log that ends every Redis server which is fed with it. */
+
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../../src/tools/cluster/command.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
+import { withCluster } from '../../harness/cluster.ts';
 import { RedisClient } from '../../harness/redis-client.ts';
 import { NEEDS_REDIS, REDIS_SERVER, SOURCES, serverOf } from './servers.ts';
 
@@ -17,7 +18,7 @@ test(
   NEEDS_REDIS,
   () => {
     const engine = ['--engine', REDIS_SERVER, '--engine-config', join(SOURCES, 'strict.conf')];
-    return Cluster.with({ workers: 1, workerFlags: engine }, async (cluster) => {
+    return withCluster({ workers: 1, workerFlags: engine }, async (cluster) => {
       const { id, redis } = await cluster.leader();
       const client = await RedisClient.connect(redis);
       await client.call('SELECT', '3');
