@@ -52,19 +52,17 @@ async function stopLeaders(context: TestContext, options: ClusterOptions): Promi
 }
 
 const CASES: Readonly<Record<string, typeof stopLeaders>> = {
-  'kill -9 of the leader, again and again (P24, C12)': (context, options) =>
+  'survive kill -9 of the leader, again and again (P24, C12)': (context, options) =>
     survive(context, killLeader, ROUNDS, options),
-  'planned stops of the leader, handing over (P38, O02)': stopLeaders,
-  'kill -9 of a scribe, each restarted on its directory (S42, S46)': (context, options) =>
+  'survive planned stops of the leader, handing over (P38, O02)': stopLeaders,
+  'survive kill -9 of a scribe, each restarted on its directory (S42, S46)': (context, options) =>
     survive(context, killScribe, FEWER, options),
-  'kill -9 of all workers, twice (P23)': (context, options) => survive(context, killWorkers, 2, options),
+  'survive kill -9 of all workers, twice (P23)': (context, options) => survive(context, killWorkers, 2, options),
 };
 
 // Every second case has TLS. A soak runs each case both ways.
 for (const tls of [false, true])
   describe(`three scribes, three workers, eight clients, ${tls ? 'with' : 'without'} TLS`, () => {
     for (const [position, [name, run]] of Object.entries(CASES).entries())
-      test(`survive ${name}`, { skip: tls !== (position % 2 === 0) && UNLESS_SOAK }, (context) =>
-        run(context, { tls }),
-      );
+      test(name, { skip: tls !== (position % 2 === 0) && UNLESS_SOAK }, (context) => run(context, { tls }));
   });
