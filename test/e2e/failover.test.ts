@@ -51,18 +51,19 @@ async function stopLeaders(context: TestContext, options: ClusterOptions): Promi
   assert.ok(transferred > 0);
 }
 
-const CASES: Readonly<Record<string, typeof stopLeaders>> = {
-  'survive kill -9 of the leader, again and again (P24, C12)': (context, options) =>
-    survive(context, killLeader, ROUNDS, options),
-  'survive planned stops of the leader, handing over (P38, O02)': stopLeaders,
-  'survive kill -9 of a scribe, each restarted on its directory (S42, S46)': (context, options) =>
-    survive(context, killScribe, FEWER, options),
-  'survive kill -9 of all workers, twice (P23)': (context, options) => survive(context, killWorkers, 2, options),
-};
-
 // Every second case has TLS. A soak runs each case both ways.
 for (const tls of [false, true])
   describe(`three scribes, three workers, eight clients, ${tls ? 'with' : 'without'} TLS`, () => {
-    for (const [position, [name, run]] of Object.entries(CASES).entries())
-      test(name, { skip: tls !== (position % 2 === 0) && UNLESS_SOAK }, (context) => run(context, { tls }));
+    const secure = { skip: !tls && UNLESS_SOAK };
+    const plain = { skip: tls && UNLESS_SOAK };
+    test('survive kill -9 of the leader, again and again (P24, C12)', secure, (context) =>
+      survive(context, killLeader, ROUNDS, { tls }),
+    );
+    test('survive planned stops of the leader, handing over (P38, O02)', plain, (context) =>
+      stopLeaders(context, { tls }),
+    );
+    test('survive kill -9 of a scribe, each restarted on its directory (S42, S46)', secure, (context) =>
+      survive(context, killScribe, FEWER, { tls }),
+    );
+    test('survive kill -9 of all workers, twice (P23)', plain, (context) => survive(context, killWorkers, 2, { tls }));
   });
