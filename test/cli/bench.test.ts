@@ -9,7 +9,10 @@ const folder = temporary();
 after(() => folder.remove());
 
 test('bench reads back everything, and writes the reports that it is asked for', { timeout: 60_000 }, async () => {
-  const files = ['html', 'json', 'hlog'].flatMap((kind) => [`--${kind}`, join(folder.path, `run.${kind}`)]);
+  const files = ['html', 'json', 'hlog'].flatMap((kind) => [
+    kind === 'json' ? '--out' : `--${kind}`,
+    join(folder.path, `run.${kind}`),
+  ]);
   const load = ['--workload', 'journal', '--outstanding', '8,64', '--seconds', '1', '--warmup-seconds', '0'];
   const { code, stdout, stderr } = await run('bench', ...load, ...files, '--dir', folder.path, '--allow-buffered');
   assert.equal(code, 0, stdout + stderr);

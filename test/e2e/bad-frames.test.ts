@@ -43,7 +43,7 @@ async function closedAfter(address: string, bytes: Uint8Array | string): Promise
   socket.resume();
   await once(socket, 'connect');
   socket.end(bytes);
-  if (!socket.closed) await once(socket, 'close');
+  if (!socket.closed) await new Promise((resolve) => socket.once('close', resolve)); // a reset closes it too
 }
 
 describe('a running cluster that is sent', () => {

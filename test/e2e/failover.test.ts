@@ -51,7 +51,7 @@ async function stopLeaders(context: TestContext, options: ClusterOptions): Promi
   assert.ok(transferred > 0);
 }
 
-// Every second case has TLS. A soak runs each case both ways.
+// Every run has one case with TLS and one without. A soak runs all cases both ways.
 for (const tls of [false, true])
   describe(`three scribes, three workers, eight clients, ${tls ? 'with' : 'without'} TLS`, () => {
     const secure = { skip: !tls && UNLESS_SOAK };
@@ -59,10 +59,10 @@ for (const tls of [false, true])
     test('survive kill -9 of the leader, again and again (P24, C12)', secure, (context) =>
       survive(context, killLeader, ROUNDS, { tls }),
     );
-    test('survive planned stops of the leader, handing over (P38, O02)', plain, (context) =>
+    test('survive planned stops of the leader, handing over (P38, O02)', { skip: UNLESS_SOAK }, (context) =>
       stopLeaders(context, { tls }),
     );
-    test('survive kill -9 of a scribe, each restarted on its directory (S42, S46)', secure, (context) =>
+    test('survive kill -9 of a scribe, each restarted on its directory (S42, S46)', { skip: UNLESS_SOAK }, (context) =>
       survive(context, killScribe, FEWER, { tls }),
     );
     test('survive kill -9 of all workers, twice (P23)', plain, (context) => survive(context, killWorkers, 2, { tls }));

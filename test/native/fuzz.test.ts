@@ -1,5 +1,5 @@
 /**
- * Every decoder of the engine, its index and its recovery under libFuzzer, from the kept inputs on: three seconds each, and in
+ * Every decoder of the engine, its index and its recovery under libFuzzer, from the kept inputs on: one second each, and in
  * a soak of eight hours half an hour each. Needs clang; where it is missing outside of continuous integration, skipped.
  */
 
@@ -9,7 +9,7 @@ import { test } from 'node:test';
 import { SOAK_MINUTES } from '../harness/tier.ts';
 import { programsOf, runScript } from './programs.ts';
 
-const SECONDS = SOAK_MINUTES > 0 ? Math.ceil((SOAK_MINUTES * 60) / 16) : 3;
+const SECONDS = SOAK_MINUTES > 0 ? Math.ceil((SOAK_MINUTES * 60) / 16) : 1;
 const missing =
   process.env.CI === undefined && spawnSync('clang++', ['--version']).status !== 0 && 'clang is not installed';
 

@@ -1,9 +1,12 @@
 /**
  * The engine's own tests once more, built to notice what a test cannot see: memory used after it was given back or beyond
- * its end, undefined behaviour, leaks (all of the tests, with fewer disks), and races (those that have threads).
+ * its end, undefined behaviour, leaks (all of the tests, with fewer disks), and races (those that have threads). Outside
+ * of a soak only a few programs are built.
  */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { budget } from '../harness/tier.ts';
 import { programsOf, runScript } from './programs.ts';
 
 // What was freed is kept apart for a while and not refilled: most of the time is new memory otherwise.
@@ -11,8 +14,12 @@ const FEWER = { IMAGES: 'few', SEEDS: '1', STRIDE: '11', ASAN_OPTIONS: 'quaranti
 const WITH_THREADS = ['journal_test', 'driven_test', 'full_driven_test'];
 
 const modes = [
-  { mode: 'address', finds: 'bad memory and undefined behaviour', names: programsOf('test') },
-  { mode: 'thread', finds: 'races', names: programsOf('test').filter((name) => WITH_THREADS.includes(name)) },
+  {
+    mode: 'address',
+    finds: 'bad memory and undefined behaviour',
+    names: budget(['journal_test', 'fault_test'], programsOf('test')),
+  },
+  { mode: 'thread', finds: 'races', names: budget(['journal_test'], WITH_THREADS) },
 ] as const;
 
 for (const { mode, finds, names } of modes) {

@@ -22,8 +22,13 @@ const manifest = JSON.parse(read('package.json'));
 /** Returns the files that `paths` name with one of the patterns, and the files that those name, and so on. */
 function filesFrom(paths: readonly string[], patterns: readonly RegExp[], base?: string): Set<string> {
   const found = new Set(paths);
+  // An example in a comment or a message names no file.
   for (const path of found)
-    for (const [, name] of patterns.flatMap((pattern) => [...read(path).matchAll(pattern)]))
+    for (const [, name] of patterns.flatMap((pattern) => [
+      ...read(path)
+        .replace(/^\s*\*.*|"[^"\n]* new URL.*/gm, '')
+        .matchAll(pattern),
+    ]))
       found.add(relative(ROOT, join(ROOT, base ?? dirname(path), name!)));
   return found;
 }

@@ -52,7 +52,9 @@ describe('setup', { timeout: 120_000 }, () => {
   });
 
   test('builds what is missing, once, however many ask', async () => {
-    cpSync(join(ROOT, 'build'), join(copy, 'build'), { recursive: true });
+    // Other tests write into build/ meanwhile.
+    for (const name of ['scriptorium.node', 'made-from.txt'])
+      cpSync(join(ROOT, 'build', 'Release', name), join(copy, 'build', 'Release', name));
     const both = await Promise.all([setup(), setup()]);
     assert.deepEqual(
       both.map(({ code }) => code),

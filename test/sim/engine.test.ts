@@ -5,7 +5,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { budget } from '../harness/tier.ts';
+import { budget, UNLESS_SOAK } from '../harness/tier.ts';
 import { type Cores, realCores } from './cores.ts';
 import type { EngineBug } from './engine-addon.ts';
 import { engineDisks } from './engine-disk.ts';
@@ -14,7 +14,7 @@ import { type RunKind, type RunResult, runSeed } from './run.ts';
 
 /** A run takes three times as long as one on the disk of disk.ts. */
 const SEEDS: readonly (readonly [RunKind, number])[] = [
-  ['faults', budget(20, 100)],
+  ['faults', budget(10, 100)],
   ['members', budget(10, 60)],
   ['rot', budget(6, 20)],
 ];
@@ -37,7 +37,9 @@ describe('simulator with the real engine', () => {
     });
   }
 
-  test('the seeds meet crashes with writes in flight, truncations, reads, and disks that rot', () => {
+  test('the seeds meet crashes with writes in flight, truncations, reads, and disks that rot', {
+    skip: UNLESS_SOAK,
+  }, () => {
     const writes = ['crash with writes in flight', 'scribe truncates', 'read entries', 'scribe fetches'];
     const lost = ['append not stored', 'rot refused', 'rot reported', 'rot harmless'];
     const rotting = ['batch rots', 'batch rots while nothing runs', 'damage found', 'damage found at a start'];

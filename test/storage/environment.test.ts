@@ -181,7 +181,7 @@ test('S28: no descriptors left (EMFILE) is an error with a code, and none is los
       'ulimit -n 64 && exec "$0" --expose-gc --input-type=module -e "$1" "$2" "$3"',
       process.execPath,
       script,
-      join(import.meta.dirname, '..', '..', 'src', 'journal.js'),
+      join(import.meta.dirname, '..', '..', 'src', 'storage', 'journal.js'),
       directory,
     ],
     { encoding: 'utf8' },
@@ -206,7 +206,7 @@ test('S28: a program that has used up its descriptors for a moment keeps its log
     takeAll();
     for (let entries = 0; entries < 40; entries++) await log.append(entry);
     for await (const { index } of log.read()) if (index === 40) break;
-    const during = log.stats().lacks;
+    const during = log.stats().shortage;
     while (held.length > 0) closeSync(held.pop());
     // A log that cannot be opened now is there a little later.
     takeAll();
