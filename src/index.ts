@@ -62,7 +62,14 @@ export { ScribeNode } from './scribe/node.ts';
 export type { ScribeNodeOptions } from './scribe/options.ts';
 export type { Activity, EventKind, HistoryStatus, PastEvent } from './status/event-history.ts';
 export type { HostStatus } from './status/process-status.ts';
-export type { FollowingScribe, IndexedConfiguration, ScribeStatus, WorkerStatus } from './status/status.ts';
+export type {
+  FollowingScribe,
+  IndexedConfiguration,
+  ObjectsStatus,
+  ObjectTrouble,
+  ScribeStatus,
+  WorkerStatus,
+} from './status/status.ts';
 export type { WriteOptions } from './storage/journal-types.ts';
 export type { Snapshot } from './wire/snapshot.ts';
 export { WorkerNode } from './worker/node.ts';

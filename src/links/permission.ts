@@ -25,8 +25,9 @@ const EVERYBODY: Roles = [...USERS, 'scribe'];
 /** The certificates that allow each request. */
 const REQUESTS: Readonly<Record<ClientRequest['kind'], Roles>> = {
   status: EVERYBODY,
-  describeSnapshot: EVERYBODY,
-  readSnapshot: EVERYBODY,
+  listObjects: EVERYBODY,
+  describeObject: EVERYBODY,
+  readBlock: EVERYBODY,
   propose: USERS,
   query: USERS,
   watchWorkers: USERS,
@@ -35,8 +36,10 @@ const REQUESTS: Readonly<Record<ClientRequest['kind'], Roles>> = {
   swap: OPERATORS,
   takeSnapshot: OPERATORS,
   measureDisk: OPERATORS,
-  writeSnapshot: OPERATORS,
-  completeSnapshot: OPERATORS,
+  writeBlock: OPERATORS,
+  completeObject: OPERATORS,
+  proveObject: OPERATORS,
+  discardObject: OPERATORS,
 };
 
 /** Who may send each message to whom (N08). */

@@ -8,7 +8,7 @@ import type { Access } from '../net/security.ts';
 import { type DiskTimes, type ScribeStatus, type WorkerStatus, WRONG_MACHINE } from '../status/status.ts';
 import { encodeRequest } from '../wire/client-protocol.ts';
 import { ANY_CLUSTER } from '../wire/handshake.ts';
-import { Connection } from './connection.ts';
+import { Connection, type ConnectionOptions } from './connection.ts';
 
 /** Milliseconds to wait for the status of a server. The time must suffice for four round trips between continents. */
 const ANSWER_MILLIS = 4000;
@@ -19,15 +19,23 @@ const POLL_MILLIS = 10;
 export const ANYBODY: Access = { clusterId: ANY_CLUSTER };
 
 /** Connects to one server. Rejects with UNREACHABLE after 4 s, or with the error that the server sent. */
-export async function connectTo(address: string, { clusterId, security }: Access): Promise<Connection> {
+export async function connectTo(
+  address: string,
+  { clusterId, security }: Access,
+  { signal, ...patience }: Pick<ConnectionOptions, 'responseTimeoutMillis'> & { signal?: AbortSignal } = {},
+): Promise<Connection> {
   const transport = await selectTransport('ws', security);
   const identity = { role: 'client', id: 'observer', key: randomHex(16), address: null } as const;
   const controller = new AbortController();
-  const cancel = setStallAwareTimeout(systemClock, ANSWER_MILLIS, () => controller.abort());
+  const abort = (): void => controller.abort();
+  signal?.throwIfAborted();
+  signal?.addEventListener('abort', abort);
+  const cancel = setStallAwareTimeout(systemClock, ANSWER_MILLIS, abort);
   try {
-    return await Connection.open({ transport, address, clusterId, identity }, controller.signal);
+    return await Connection.open({ transport, address, clusterId, identity, ...patience }, controller.signal);
   } finally {
     cancel();
+    signal?.removeEventListener('abort', abort);
   }
 }
 

@@ -1,5 +1,5 @@
 /**
- * A scribe's side of the client protocol, one instance per client link. Reports the scribe's status, stores snapshots and
+ * A scribe's side of the client protocol, one instance per client link. Reports the scribe's status, stores objects and
  * sends them. Refuses what only workers can do.
  */
 
@@ -7,20 +7,22 @@ import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import type { Link, LinkHandlers } from '../links/transport/transport.ts';
 import { answerRequests } from '../rpc/serve.ts';
 import type { DiskTimes } from '../status/status.ts';
-import type { SnapshotStore } from '../storage/snapshot-store.ts';
 import { type ClientReply, type ClientRequest, encodeReply } from '../wire/client-protocol.ts';
+import { isAboutObjects } from '../wire/object-protocol.ts';
 import { MAX_BLOCK_REQUESTS, SNAPSHOT_BLOCK_BYTES } from '../wire/snapshot.ts';
+import type { ObjectService } from './objects/service.ts';
 
 /** If more bytes than this wait to be sent to a client, it gets no blocks: a full send queue closes the link. */
 const MAX_ANSWERS_BYTES = MAX_BLOCK_REQUESTS * SNAPSHOT_BLOCK_BYTES;
 
 export interface ScribeBackend {
-  readonly snapshots: Pick<SnapshotStore, 'newest' | 'write' | 'complete' | 'read'>;
+  /** Serves this link alone. */
+  readonly objects: Pick<ObjectService, 'call' | 'close'>;
   status(): object;
   measureDisk(): Promise<DiskTimes>;
 }
 
-export function openClientConnection(link: Link, { snapshots, status, measureDisk }: ScribeBackend): LinkHandlers {
+export function openClientConnection(link: Link, { objects, status, measureDisk }: ScribeBackend): LinkHandlers {
   /** Number of unanswered requests that wait for the disk. */
   let outstanding = 0;
 
@@ -52,30 +54,11 @@ export function openClientConnection(link: Link, { snapshots, status, measureDis
       case 'measureDisk':
         answerLater(request, async () => ({ kind: 'statusReply', request, status: await measureDisk() }));
         break;
-      case 'describeSnapshot':
-        answer({ kind: 'snapshotDescription', request, snapshot: snapshots.newest });
-        break;
-      case 'readSnapshot':
-        answerLater(request, async () => {
-          return { kind: 'snapshotBlock', request, bytes: await snapshots.read(message.index, message.block) };
-        });
-        break;
-      case 'writeSnapshot':
-        answerLater(request, async () => {
-          await snapshots.write(message.upload, message.block, message.bytes);
-          return { kind: 'snapshotStored', request };
-        });
-        break;
-      case 'completeSnapshot':
-        answerLater(request, async () => {
-          await snapshots.complete(message.upload, message.snapshot);
-          return { kind: 'snapshotStored', request };
-        });
-        break;
       default:
-        refuse(request, new ScriptoriumError('NOT_LEADER', 'this is a scribe; ask a worker'));
+        if (isAboutObjects(message)) answerLater(request, async () => ({ ...(await objects.call(message)), request }));
+        else refuse(request, new ScriptoriumError('NOT_LEADER', 'this is a scribe; ask a worker'));
     }
   };
 
-  return answerRequests(link, handle);
+  return answerRequests(link, handle, () => objects.close());
 }

@@ -54,7 +54,7 @@ export class ScribeDriver {
     this.#timer = new WakeTimer(clock, () => this.step({ kind: 'tick' }));
   }
 
-  get core(): Omit<ScribeCore, 'step' | 'wakeAt' | 'peers'> {
+  get core(): Omit<ScribeCore, 'step' | 'wakeAt'> {
     return this.#core;
   }
 

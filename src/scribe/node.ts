@@ -13,9 +13,9 @@ import { openServerSecurity } from '../rpc/server-options.ts';
 import { hostStatus } from '../status/process-status.ts';
 import type { ScribeStatus } from '../status/status.ts';
 import { Journal, type RecoveryReport } from '../storage/journal.ts';
-import { CLUSTER_GROUP, type JournalOptions, SNAPSHOT_GROUP } from '../storage/journal-types.ts';
+import { CLUSTER_GROUP, type JournalOptions } from '../storage/journal-types.ts';
+import { ObjectStore } from '../storage/objects/object-store.ts';
 import { retry } from '../storage/retry.ts';
-import { SnapshotStore } from '../storage/snapshot-store.ts';
 import { openClientConnection } from './client-connection.ts';
 import { DiskTimer } from './disk-timer.ts';
 import { ScribeDriver } from './driver.ts';
@@ -23,6 +23,9 @@ import { KnownWorkers } from './known-workers.ts';
 import { LogStart } from './log-start.ts';
 import { JournalStore, recoverLog } from './log-store.ts';
 import { ScribeMetrics } from './metrics.ts';
+import { Intake } from './objects/intake.ts';
+import { Mender } from './objects/mender.ts';
+import { ObjectService } from './objects/service.ts';
 import { checkScribeOptions, type ScribeNodeOptions } from './options.ts';
 import { WorkerSearch } from './worker-search.ts';
 
@@ -41,7 +44,8 @@ export class ScribeNode {
   readonly #links: Links;
   readonly #listener: Listener;
   readonly #driver: ScribeDriver;
-  readonly #snapshots: SnapshotStore;
+  readonly #objects: ObjectStore;
+  readonly #mender: Mender;
   readonly #timing: Pick<ScribeStatus, 'electionTimeoutMillis' | 'maxLeaseMillis'>;
   readonly #search: WorkerSearch;
   readonly #opened: OpenedSecurity;
@@ -52,7 +56,8 @@ export class ScribeNode {
     links: Links;
     listener: Listener;
     driver: ScribeDriver;
-    snapshots: SnapshotStore;
+    objects: ObjectStore;
+    mender: Mender;
     metrics: ScribeMetrics;
     call(workers: readonly string[]): void;
     failed: Promise<unknown>;
@@ -64,7 +69,8 @@ export class ScribeNode {
     this.#links = parts.links;
     this.#listener = parts.listener;
     this.#driver = parts.driver;
-    this.#snapshots = parts.snapshots;
+    this.#objects = parts.objects;
+    this.#mender = parts.mender;
     this.metrics = parts.metrics;
     this.failed = parts.failed;
     this.#timing = parts.timing;
@@ -116,7 +122,8 @@ export class ScribeNode {
       fail = resolve;
     });
     let driver: ScribeDriver | null = null;
-    let snapshots: SnapshotStore | null = null;
+    let objects: ObjectStore | null = null;
+    let mender: Mender | null = null;
     let logStart: LogStart | null = null;
     const metrics = new ScribeMetrics(options.directory, systemClock, log);
     const diskTimer = new DiskTimer(options.directory);
@@ -128,13 +135,15 @@ export class ScribeNode {
       onDurable: (ticket, micros) => {
         metrics.syncs.record(micros);
         driver?.durable(ticket, micros);
-        snapshots?.durable(ticket);
+        objects?.durable(ticket);
         logStart?.durable();
       },
       onDamage: (range) => {
-        if (range.group === SNAPSHOT_GROUP) {
-          log.error({ ...range }, 'a snapshot is damaged on this disk; workers get it from the other scribes');
-          snapshots?.damaged();
+        if (range.group !== CLUSTER_GROUP) {
+          log.error({ ...range }, 'a bundle or snapshot is damaged on this disk; it is asked of the other scribes');
+          metrics.history.note('fault', { detail: 'an object is damaged on its disk' });
+          objects?.damaged();
+          mender?.soon();
           return;
         }
         log.error({ ...range }, 'a batch is damaged on this disk; it is asked of the other scribes');
@@ -151,13 +160,14 @@ export class ScribeNode {
           );
         metrics.history.note('fault', { detail: shortage === null ? 'there is room for the log again' : why });
       },
-      onBlockedOnSpace: (shortage) => snapshots?.fail(shortage),
+      onBlockedOnSpace: (shortage) => objects?.fail(shortage),
       onWaiting: (reason) => log.warn({ reason }, 'waiting for the disk before the log is read'),
       onFailure: (error) => {
         log.error({ error: error.message, code: error.code }, 'the journal failed; this scribe is silent from now on');
         metrics.history.note('fault', { detail: 'its journal failed' });
         driver?.stop();
-        snapshots?.fail(error);
+        mender?.stop();
+        objects?.fail(error);
         fail(error);
       },
     };
@@ -167,9 +177,9 @@ export class ScribeNode {
     try {
       const { clusterId, scribeId, storageUuid } = journal.identity;
       opened.security.credentials?.checkServes({ clusterId, role: 'scribe', id: scribeId });
-      const store = await SnapshotStore.open(journal);
-      snapshots = store;
-      store.damaged(); // found while the snapshots were read
+      const store = await ObjectStore.open(journal);
+      objects = store;
+      store.damaged(); // found while the labels were read
       const links = new Links({
         transport,
         security: opened.security,
@@ -183,6 +193,7 @@ export class ScribeNode {
           linkUp: (from, peer) => {
             metrics.history.linkUp(from, peer);
             driver?.step({ kind: 'linkUp', from, peer });
+            mender?.soon();
           },
           linkDown: (from) => {
             metrics.history.linkDown(from);
@@ -191,11 +202,12 @@ export class ScribeNode {
           message: (from, message) => {
             driver?.step({ kind: 'message', from, message });
             if (driver !== null) metrics.heard(driver.core);
+            if (message.kind === 'readReply' && message.outcome === 'gone') mender?.soon();
           },
           moving: (from) => driver?.step({ kind: 'moving', from }),
           client: (link) =>
             openClientConnection(link, {
-              snapshots: logStart ?? store,
+              objects: new ObjectService(intake, () => mender?.soon()),
               status: () => node?.status() ?? {},
               measureDisk: () => diskTimer.measure(),
             }),
@@ -218,9 +230,18 @@ export class ScribeNode {
         failed: (error) => fail(error),
         repaired: (from, to) => log.info({ from, to }, 'a damaged batch was repaired from another scribe'),
       });
-      const taker = new LogStart(journal, store, driver, metrics);
-      logStart = taker;
-      taker.moveUp();
+      logStart = new LogStart(journal, store, driver);
+      logStart.moveUp();
+      const { core } = driver;
+      const intake: Intake = new Intake({ store, core, logStart, history: metrics.history });
+      const others = () => membersOf(core.peers.configuration).filter((member) => member.storageUuid !== storageUuid);
+      mender = new Mender({
+        access: { clusterId, security: opened.security },
+        intake,
+        log,
+        peers: () => (core.mayStore ? others().map(({ address }) => address) : null),
+        logStart: () => journal.group(CLUSTER_GROUP).logStart.index,
+      });
       driver.damaged();
       const listener = await links.listen({ host: options.host, port: options.port });
       const call = (workers: readonly string[]): void => {
@@ -235,7 +256,8 @@ export class ScribeNode {
         links,
         listener,
         driver,
-        snapshots,
+        objects,
+        mender,
         metrics,
         call,
         failed,
@@ -243,7 +265,6 @@ export class ScribeNode {
         advertise,
         opened,
       });
-      const { core } = driver;
       void metrics.start(() => core.commit.index);
       const { durabilityWarning } = journal.stats();
       if (durabilityWarning !== null)
@@ -251,6 +272,7 @@ export class ScribeNode {
       log.debug({ scribeId, storageUuid, address: node.address, recovery: journal.report }, 'scribe listens');
       return node;
     } catch (error) {
+      mender?.stop();
       driver?.stop();
       await begun?.close();
       await journal.close();
@@ -271,7 +293,7 @@ export class ScribeNode {
   status(): ScribeStatus {
     const { hardState, tail, durableTail, commit, configuration, standing, leader, damaged } = this.#driver.core;
     const { scribeId, storageUuid } = this.#journal.identity;
-    const { newest } = this.#snapshots;
+    const { newest } = this.#objects;
     const { logStart, bytes: logBytes } = this.#journal.group(CLUSTER_GROUP);
     const { directIo, writeMode, blockBytes, syncs, noSpace, shortage, repaired, durabilityWarning } =
       this.#journal.stats();
@@ -300,6 +322,7 @@ export class ScribeNode {
       damaged,
       repaired,
       snapshot: newest === null ? null : { ...newest.id, machine: newest.machine, bytes: newest.bytes },
+      objects: this.#mender.status(),
       links: this.#links.status(),
       ...this.#timing,
       history: this.metrics.history.status(),
@@ -315,6 +338,7 @@ export class ScribeNode {
    */
   async stop(): Promise<void> {
     this.#search.stop();
+    this.#mender.stop();
     this.metrics.stop();
     this.#driver.stop();
     await this.#links.close();

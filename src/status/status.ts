@@ -7,6 +7,30 @@ import type { Snapshot } from '../wire/snapshot.ts';
 import type { HistoryStatus } from './event-history.ts';
 import type { HostStatus } from './process-status.ts';
 
+/** An object that a scribe does not have whole. */
+export interface ObjectTrouble {
+  readonly id: string;
+  readonly kind: 'snapshot' | 'bundle';
+  /** For a snapshot, the last log entry that it covers. */
+  readonly index: number | null;
+  /** Number of blocks that are damaged, or still lacking. */
+  readonly blocks: number;
+}
+
+/** The snapshots and bundles of code on a scribe's disk. */
+export interface ObjectsStatus {
+  readonly held: number;
+  readonly bytes: number;
+  /** At most 16. They are repaired from the other scribes. */
+  readonly damaged: readonly ObjectTrouble[];
+  /** At most 16. Another scribe has them, and this one is fetching them. */
+  readonly missing: readonly ObjectTrouble[];
+  /** Number of blocks that were repaired since this scribe started. */
+  readonly repairedBlocks: number;
+  /** Why the last attempt to fetch or repair has failed; null if it has not. */
+  readonly lastError: string | null;
+}
+
 /** Members and quorum sizes of the cluster. `index` is the log entry that holds them, or 0 if there is none. */
 export interface IndexedConfiguration extends Configuration {
   readonly index: number;
@@ -51,10 +75,11 @@ export interface ScribeStatus {
   /** Number of damaged log batches repaired since this scribe started. */
   readonly repaired: number;
   /**
-   * The newest snapshot on this scribe, or null if it has none. It replaces the log entries up to `index`, of which the
+   * The newest proven, undamaged snapshot here, or null if it has none. It replaces the log entries up to `index`, of which the
    * last has the term `term`. `machine`: name of the state machine that made it. `bytes`: its size.
    */
   readonly snapshot: (EntryId & Pick<Snapshot, 'machine' | 'bytes'>) | null;
+  readonly objects: ObjectsStatus;
   readonly links: LinksStatus;
   /** Milliseconds of silence after which a leader counts as lost (R8). A leader may ask for a longer time. */
   readonly electionTimeoutMillis: number;

@@ -19,8 +19,6 @@ export type {
 
 /** Number of the cluster's replicated log. A journal can hold several logs, called groups, each with a number. */
 export const CLUSTER_GROUP = 0;
-/** Number of the log in which a scribe keeps snapshots of the state machine. */
-export const SNAPSHOT_GROUP = 1;
 
 export interface FormatOptions {
   /** Directory to format. It must be absent or empty, and its parent must exist. */

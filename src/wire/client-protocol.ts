@@ -1,6 +1,6 @@
 /**
  * Messages between clients and servers. Commands are sent as log entries, so the leader need not encode them. Scribes
- * serve only the status and snapshots; workers serve everything except snapshots.
+ * serve only the status and objects (object-protocol.ts); workers serve everything except objects.
  */
 import { MAX_FRAME_BYTES } from '../core/limits.ts';
 import type { MembershipChange } from '../core/membership.ts';
@@ -13,7 +13,15 @@ import { type ByteReader, badFrame } from './byte-reader.ts';
 import { readChange, writeChange } from './configuration.ts';
 import { ADDRESS_PATTERN, readChoice, writeChoice } from './fields.ts';
 import { FRAME_TYPES, finishFrame, openFrame, startFrame } from './frame.ts';
-import { decodeSnapshot, encodeSnapshot, SNAPSHOT_BLOCK_BYTES, type Snapshot } from './snapshot.ts';
+import {
+  decodeObjectReply,
+  decodeObjectRequest,
+  encodeObjectMessage,
+  isAboutObjects,
+  type ObjectReply,
+  type ObjectRequest,
+} from './object-protocol.ts';
+import { decodeSnapshot, encodeSnapshot, type Snapshot } from './snapshot.ts';
 
 /** Client request: append `count` entries to the log, without other entries between them. */
 export interface ProposeRequest {
@@ -129,55 +137,11 @@ interface WorkersReply {
   readonly addresses: readonly string[];
 }
 
-/** Request to a scribe: store one block of a snapshot. Blocks are sent in order, beginning with number 0. */
-interface WriteSnapshotRequest {
-  readonly kind: 'writeSnapshot';
-  readonly request: number;
-  /** A random number that is new for each upload, as 32 hex digits. */
-  readonly upload: string;
-  readonly block: number;
-  /** At most SNAPSHOT_BLOCK_BYTES. */
-  readonly bytes: Uint8Array;
-}
-
-/** Request to a scribe: store the manifest, after all blocks of the upload were sent. */
-interface CompleteSnapshotRequest {
-  readonly kind: 'completeSnapshot';
-  readonly request: number;
-  readonly upload: string;
-  readonly snapshot: Snapshot;
-}
-
-/** Reply to `writeSnapshot` and `completeSnapshot` when the block or the whole snapshot is durable. */
-interface SnapshotStored {
-  readonly kind: 'snapshotStored';
-  readonly request: number;
-}
-
-interface DescribeSnapshotRequest {
-  readonly kind: 'describeSnapshot';
-  readonly request: number;
-}
-
-/** Reply with the manifest of the newest snapshot that the scribe has; null if it has none. */
+/** Reply to `takeSnapshot` with the manifest. */
 interface SnapshotDescription {
   readonly kind: 'snapshotDescription';
   readonly request: number;
-  readonly snapshot: Snapshot | null;
-}
-
-/** Request to a scribe: send block number `block` of the snapshot that ends with the log entry `index`. */
-interface ReadSnapshotRequest {
-  readonly kind: 'readSnapshot';
-  readonly request: number;
-  readonly index: Index;
-  readonly block: number;
-}
-
-interface SnapshotBlock {
-  readonly kind: 'snapshotBlock';
-  readonly request: number;
-  readonly bytes: Uint8Array;
+  readonly snapshot: Snapshot;
 }
 
 /** Client request to a worker: take a snapshot and store it on the scribes. The reply is a `snapshotDescription`. */
@@ -186,12 +150,6 @@ interface TakeSnapshotRequest {
   readonly request: number;
 }
 
-export type SnapshotRequest =
-  | WriteSnapshotRequest
-  | CompleteSnapshotRequest
-  | DescribeSnapshotRequest
-  | ReadSnapshotRequest
-  | TakeSnapshotRequest;
 export type ClientRequest =
   | ProposeRequest
   | QueryRequest
@@ -201,7 +159,8 @@ export type ClientRequest =
   | WatchWorkersRequest
   | SkipRequest
   | SwapRequest
-  | SnapshotRequest;
+  | TakeSnapshotRequest
+  | ObjectRequest;
 export type ClientReply =
   | ProposeReply
   | QueryReply
@@ -211,9 +170,8 @@ export type ClientReply =
   | WorkersReply
   | SkipReply
   | SwapReply
-  | SnapshotStored
   | SnapshotDescription
-  | SnapshotBlock;
+  | ObjectReply;
 
 const OUTCOMES: readonly Outcome[] = ['not-executed', 'executed', 'unknown'];
 const CODE_PATTERN = /^[A-Z_]{1,40}$/;
@@ -228,6 +186,7 @@ export const MAX_QUERY_BYTES = MAX_FRAME_BYTES / 2;
 export const MAX_RESULTS_BYTES = MAX_FRAME_BYTES - HEAD_CAPACITY;
 
 export function encodeRequest(message: ClientRequest): Uint8Array {
+  if (isAboutObjects(message)) return encodeObjectMessage(message);
   const payload = payloadOf(message);
   const writer = start(FRAME_TYPES[message.kind], message.request, payload.length);
   switch (message.kind) {
@@ -242,23 +201,12 @@ export function encodeRequest(message: ClientRequest): Uint8Array {
     case 'changeMembers':
       writeChange(writer, message.change);
       break;
-    case 'writeSnapshot':
-      writer.hex128(message.upload);
-      writer.u32(message.block);
-      break;
-    case 'completeSnapshot':
-      writer.hex128(message.upload);
-      break;
     case 'skip':
       writer.u64(message.index);
       break;
     case 'swap':
       writer.u8(message.isTrial ? 1 : 0);
       writeCode(writer, message.code);
-      break;
-    case 'readSnapshot':
-      writer.u64(message.index);
-      writer.u32(message.block);
       break;
   }
   writer.raw(payload);
@@ -272,10 +220,6 @@ function payloadOf(message: ClientRequest): Uint8Array {
       return message.section;
     case 'query':
       return message.query;
-    case 'writeSnapshot':
-      return message.bytes;
-    case 'completeSnapshot':
-      return encodeSnapshot(message.snapshot);
     default:
       return NO_BYTES;
   }
@@ -298,11 +242,9 @@ export function encodeReply(message: ClientReply): Uint8Array {
     case 'membersChanged':
     case 'skipped':
     case 'swapped':
-    case 'snapshotStored':
       return finishFrame(start(FRAME_TYPES[message.kind], message.request, 0));
-    case 'snapshotDescription':
-    case 'snapshotBlock': {
-      const payload = message.kind === 'snapshotBlock' ? message.bytes : encodeDescription(message.snapshot);
+    case 'snapshotDescription': {
+      const payload = encodeSnapshot(message.snapshot);
       const writer = start(FRAME_TYPES[message.kind], message.request, payload.length);
       writer.raw(payload);
       return finishFrame(writer);
@@ -321,6 +263,8 @@ export function encodeReply(message: ClientReply): Uint8Array {
       writer.raw(text);
       return finishFrame(writer);
     }
+    default:
+      return encodeObjectMessage(message);
   }
 }
 
@@ -354,13 +298,6 @@ export function decodeRequest(frame: Uint8Array): ClientRequest {
       head.end();
       return { kind: 'changeMembers', request, change };
     }
-    case FRAME_TYPES.writeSnapshot:
-      return { kind: 'writeSnapshot', request, upload: head.hex128(), block: head.u32(), bytes: readBlock(head) };
-    case FRAME_TYPES.completeSnapshot:
-      return { kind: 'completeSnapshot', request, upload: head.hex128(), snapshot: decodeSnapshot(head.rest()) };
-    case FRAME_TYPES.describeSnapshot:
-      head.end();
-      return { kind: 'describeSnapshot', request };
     case FRAME_TYPES.skip: {
       const index = head.u64();
       head.end();
@@ -375,14 +312,8 @@ export function decodeRequest(frame: Uint8Array): ClientRequest {
     case FRAME_TYPES.takeSnapshot:
       head.end();
       return { kind: 'takeSnapshot', request };
-    case FRAME_TYPES.readSnapshot: {
-      const index = head.u64();
-      const block = head.u32();
-      head.end();
-      return { kind: 'readSnapshot', request, index, block };
-    }
     default:
-      throw badFrame(`no client's request has type ${type}`);
+      return decodeObjectRequest(type, request, head);
   }
 }
 
@@ -408,19 +339,8 @@ export function decodeReply(frame: Uint8Array): ClientReply {
     case FRAME_TYPES.swapped:
       head.end();
       return { kind: 'swapped', request };
-    case FRAME_TYPES.snapshotStored:
-      head.end();
-      return { kind: 'snapshotStored', request };
-    case FRAME_TYPES.snapshotDescription: {
-      const manifest = head.rest();
-      return {
-        kind: 'snapshotDescription',
-        request,
-        snapshot: manifest.length === 0 ? null : decodeSnapshot(manifest),
-      };
-    }
-    case FRAME_TYPES.snapshotBlock:
-      return { kind: 'snapshotBlock', request, bytes: readBlock(head) };
+    case FRAME_TYPES.snapshotDescription:
+      return { kind: 'snapshotDescription', request, snapshot: decodeSnapshot(head.rest()) };
     case FRAME_TYPES.workers: {
       const count = head.u8();
       if (count > MAX_WORKERS_TOLD) throw badFrame('more workers than may be told of');
@@ -429,17 +349,8 @@ export function decodeReply(frame: Uint8Array): ClientReply {
       return { kind: 'workers', request, addresses };
     }
     default:
-      throw badFrame(`no answer to a client has type ${type}`);
+      return decodeObjectReply(type, request, head);
   }
-}
-
-const encodeDescription = (snapshot: Snapshot | null): Uint8Array =>
-  snapshot === null ? NO_BYTES : encodeSnapshot(snapshot);
-
-function readBlock(head: ByteReader): Uint8Array {
-  const bytes = head.rest();
-  if (bytes.length > SNAPSHOT_BLOCK_BYTES) throw badFrame('a block of a snapshot beyond its limit');
-  return bytes;
 }
 
 function start(type: number, request: number, payloadBytes: number) {

@@ -28,7 +28,7 @@ export interface Snapshot extends SnapshotBase {
   readonly blocks: number;
   /** Total size of all blocks in bytes. */
   readonly bytes: number;
-  /** SHA-256 of all blocks, as 64 hex digits. */
+  /** SHA-256 of the SHA-256s of all blocks, as 64 hex digits. */
   readonly digest: string;
 }
 

@@ -84,6 +84,7 @@ export const madeUpScribe = (given: Partial<ScribeStatus>): ScribeStatus => {
     damaged: [],
     repaired: 0,
     snapshot: null,
+    objects: { held: 0, bytes: 0, damaged: [], missing: [], repairedBlocks: 0, lastError: null },
     links: {
       transport: 'ws',
       uwsUnavailableReason: null,

@@ -1,17 +1,16 @@
 /** Snapshots for tests of the operator's tools, and scribes' directories whose logs begin after one. */
-import { createHash } from 'node:crypto';
 import { OfflineJournal } from '../../src/operator/offline/offline-journal.ts';
-import type { SnapshotSource } from '../../src/wire/checked-blocks.ts';
+import { BlockSums, type SnapshotSource } from '../../src/wire/checked-blocks.ts';
 import type { Snapshot } from '../../src/wire/snapshot.ts';
 import { SNAPSHOT } from '../wire/samples.ts';
 
 export const BLOCKS = ['first', 'second', 'third'].map((text) => Buffer.from(`${text} block`));
 
 export function sourceOf(changed: Partial<Snapshot> = {}, blocks: readonly Uint8Array[] = BLOCKS): SnapshotSource {
-  const whole = Buffer.concat(blocks);
-  const digest = createHash('sha256').update(whole).digest('hex');
+  const sums = new BlockSums();
+  for (const block of blocks) sums.add(block);
   return {
-    snapshot: { ...SNAPSHOT, blocks: blocks.length, bytes: whole.length, digest, ...changed },
+    snapshot: { ...SNAPSHOT, ...sums.totals, ...changed },
     async *blocks() {
       yield* blocks;
     },

@@ -16,7 +16,7 @@ import { OfflineJournal } from '../../src/operator/offline/offline-journal.ts';
 import { StoppedScribe } from '../../src/operator/offline/stopped-scribe.ts';
 import { planRecovery, recover } from '../../src/operator/offline/unsafe-recovery.ts';
 import { inspectDirectory } from '../../src/storage/journal.ts';
-import { CLUSTER_GROUP, SNAPSHOT_GROUP } from '../../src/storage/journal-types.ts';
+import { CLUSTER_GROUP } from '../../src/storage/journal-types.ts';
 import { encodeConfigurationBatch } from '../../src/wire/batch/batch.ts';
 import { run, start } from '../cli/program.ts';
 import { alter } from '../e2e/inspection.ts';
@@ -137,7 +137,7 @@ test('P31 R24: a log that begins at a snapshot is copied with it, from any disk 
     logs.map(({ group, logStart, tail }) => [group, logStart.index, tail.index]),
     [
       [CLUSTER_GROUP, 5, ENTRIES + 1],
-      [SNAPSHOT_GROUP, 0, BLOCKS.length + 1],
+      [1, 0, BLOCKS.length + 3], // the snapshot, its checksums and two labels
     ],
   );
   damageFirst(b, BLOCKS[2]!);

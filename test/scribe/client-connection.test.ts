@@ -6,15 +6,16 @@ import { openClientConnection, type ScribeBackend } from '../../src/scribe/clien
 import { encodeEntry } from '../../src/wire/batch/entries.ts';
 import { decodeReply, encodeRequest } from '../../src/wire/client-protocol.ts';
 import { livenessOf, PING } from '../../src/wire/liveness.ts';
+import type { ObjectAnswer } from '../../src/wire/object-protocol.ts';
 import { MAX_BLOCK_REQUESTS } from '../../src/wire/snapshot.ts';
 import { REQUESTS } from '../wire/samples.ts';
 
 const missing = (): Promise<never> => Promise.reject(new ScriptoriumError('RANGE_GONE', 'there is none'));
-const NO_SNAPSHOTS = { newest: null, write: missing, complete: missing, read: missing };
+const NO_OBJECTS = { call: missing, close: () => {} };
 
 const TIMES = { p50Micros: 900, maxMicros: 4000 };
 
-function open(snapshots: ScribeBackend['snapshots'] = NO_SNAPSHOTS) {
+function open(objects: ScribeBackend['objects'] = NO_OBJECTS) {
   const sent: Uint8Array[] = [];
   const closings: string[] = [];
   const link = {
@@ -28,7 +29,7 @@ function open(snapshots: ScribeBackend['snapshots'] = NO_SNAPSHOTS) {
     remote: 'test',
   };
   return {
-    desk: openClientConnection(link, { snapshots, status: () => ({ is: 'well' }), measureDisk: async () => TIMES }),
+    desk: openClientConnection(link, { objects, status: () => ({ is: 'well' }), measureDisk: async () => TIMES }),
     sent,
     closings,
     link,
@@ -70,26 +71,26 @@ describe('a scribe asked by a client', () => {
   });
 
   test('C08: refuses requests for blocks beyond a bound, and takes new ones when it has answered', async () => {
-    const answers: ((bytes: Uint8Array) => void)[] = [];
-    const read = () => new Promise<Uint8Array>((resolve) => answers.push(resolve));
-    const { desk, sent } = open({ ...NO_SNAPSHOTS, read });
-    const ask = (request: number) => desk.message(encodeRequest({ ...REQUESTS.readSnapshot, request }));
+    const answers: ((answer: ObjectAnswer) => void)[] = [];
+    const call = () => new Promise<ObjectAnswer>((resolve) => answers.push(resolve));
+    const { desk, sent } = open({ ...NO_OBJECTS, call });
+    const ask = (request: number) => desk.message(encodeRequest({ ...REQUESTS.readBlock, request }));
     for (let request = 0; request <= MAX_BLOCK_REQUESTS; request++) ask(request);
     assert.equal(answers.length, MAX_BLOCK_REQUESTS);
     const refusal = decodeReply(sent[0] as Uint8Array);
     assert.ok(refusal.kind === 'failure' && refusal.request === MAX_BLOCK_REQUESTS);
     assert.deepEqual([refusal.code, refusal.outcome], ['OVERLOADED', 'not-executed']);
-    answers[0]?.(Buffer.from('block'));
+    answers[0]?.({ kind: 'objectBlock', bytes: Buffer.from('block') });
     await new Promise(setImmediate);
-    assert.deepEqual(decodeReply(sent[1] as Uint8Array).kind, 'snapshotBlock');
+    assert.deepEqual(decodeReply(sent[1] as Uint8Array).kind, 'objectBlock');
     ask(100);
     assert.equal(answers.length, MAX_BLOCK_REQUESTS + 1);
   });
 
   test('C05: sends no blocks to a client that does not read its answers', () => {
-    const { desk, sent, link } = open({ ...NO_SNAPSHOTS, read: () => assert.fail('it was read') });
+    const { desk, sent, link } = open({ ...NO_OBJECTS, call: () => assert.fail('it was read') });
     link.outboxBytes = 2 ** 30;
-    desk.message(encodeRequest(REQUESTS.readSnapshot));
+    desk.message(encodeRequest(REQUESTS.readBlock));
     const reply = decodeReply(sent[0] as Uint8Array);
     assert.ok(reply.kind === 'failure' && reply.code === 'OVERLOADED');
   });

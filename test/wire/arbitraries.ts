@@ -254,6 +254,16 @@ export const snapshot: fc.Arbitrary<Snapshot> = fc
     }),
   );
 
+const objectId = fc.tuple(hex128, hex128).map((halves) => halves.join(''));
+const proof = record({ provenMillis: integer, retention: record({ bytes: integer, millis: integer }) });
+const descriptor = record({
+  kind: fc.constantFrom('snapshot' as const, 'bundle' as const),
+  blocks: fc.integer({ min: 1, max: 2 ** 20 }),
+  bytes: fc.nat(SNAPSHOT_BLOCK_BYTES),
+  digest: objectId,
+  meta: fc.uint8Array(),
+});
+
 export const clientRequest: fc.Arbitrary<ClientRequest> = fc.oneof(
   fc.tuple(integer, u32, fc.boolean(), section).map(([request, deadlineMillis, evenIfFull, body]): ClientRequest => {
     return { kind: 'propose', request, deadlineMillis, evenIfFull, ...body };
@@ -263,13 +273,19 @@ export const clientRequest: fc.Arbitrary<ClientRequest> = fc.oneof(
   record({ kind: fc.constant('measureDisk' as const), request: integer }),
   record({ kind: fc.constant('changeMembers' as const), request: integer, change }),
   record({ kind: fc.constant('watchWorkers' as const), request: integer }),
-  record({ kind: fc.constant('writeSnapshot' as const), request: integer, upload: hex128, block: u32, bytes }),
-  record({ kind: fc.constant('completeSnapshot' as const), request: integer, upload: hex128, snapshot }),
-  record({ kind: fc.constant('describeSnapshot' as const), request: integer }),
+  record({ kind: fc.constant('writeBlock' as const), request: integer, block: u32, bytes }),
+  record({ kind: fc.constant('completeObject' as const), request: integer, descriptor }),
+  record({ kind: fc.constant('proveObject' as const), request: integer, id: objectId, proof }),
+  record({
+    kind: fc.constantFrom('discardObject' as const, 'describeObject' as const),
+    request: integer,
+    id: objectId,
+  }),
+  record({ kind: fc.constant('listObjects' as const), request: integer }),
   record({ kind: fc.constant('takeSnapshot' as const), request: integer }),
   record({ kind: fc.constant('skip' as const), request: integer, index: integer }),
   record({ kind: fc.constant('swap' as const), request: integer, isTrial: fc.boolean(), code: machineCode }),
-  record({ kind: fc.constant('readSnapshot' as const), request: integer, index: integer, block: u32 }),
+  record({ kind: fc.constant('readBlock' as const), request: integer, id: objectId, block: u32 }),
 );
 
 const results = fc.array(record({ failed: fc.boolean(), bytes }), { minLength: 1, maxLength: 5 });
@@ -293,15 +309,21 @@ export const clientReply: fc.Arbitrary<ClientReply> = fc.oneof(
     request: integer,
     status: fc.jsonValue().map((value) => JSON.parse(JSON.stringify(value)) as unknown),
   }),
-  record({ kind: fc.constant('snapshotStored' as const), request: integer }),
+  record({ kind: fc.constant('objectDescription' as const), request: integer, descriptor }),
+  record({
+    kind: fc.constant('objectList' as const),
+    request: integer,
+    objects: fc.array(record({ id: objectId, isWhole: fc.boolean(), codeHash: hex128, proven: fc.constant(null) })),
+  }),
+  record({ kind: fc.constant('objectStored' as const), request: integer }),
   record({ kind: fc.constant('skipped' as const), request: integer }),
   record({ kind: fc.constant('swapped' as const), request: integer }),
   record({
     kind: fc.constant('snapshotDescription' as const),
     request: integer,
-    snapshot: fc.option(snapshot, { nil: null }),
+    snapshot,
   }),
-  record({ kind: fc.constant('snapshotBlock' as const), request: integer, bytes }),
+  record({ kind: fc.constant('objectBlock' as const), request: integer, bytes }),
 );
 
 const linkIdentity: fc.Arbitrary<LinkIdentity> = record({

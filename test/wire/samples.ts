@@ -19,6 +19,7 @@ import {
 } from '../../src/wire/client-protocol.ts';
 import { decodeHandshake, encodeHandshake, type Hello, type Refusal, type Welcome } from '../../src/wire/handshake.ts';
 import { decodeMessage, encodeMessage } from '../../src/wire/message.ts';
+import { type Descriptor, idOfSnapshot } from '../../src/wire/objects.ts';
 import { encodeResults } from '../../src/wire/results.ts';
 import type { Snapshot } from '../../src/wire/snapshot.ts';
 
@@ -152,6 +153,16 @@ export const MESSAGES: { readonly [K in Message['kind']]: Extract<Message, { kin
   indexReply: { kind: 'indexReply', request: 99, index: 2 ** 53 - 1 },
 };
 
+const OBJECT_ID = '0123456789abcdef'.repeat(4);
+const BUNDLE: Descriptor = {
+  kind: 'bundle',
+  blocks: 2,
+  bytes: 300_000,
+  digest: OBJECT_ID,
+  meta: Uint8Array.of(1, 2, 3),
+};
+const PROOF = { provenMillis: 1_700_000_000_000, retention: { bytes: 1024, millis: 60_000 } };
+
 export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRequest, { kind: K }> } = {
   propose: { kind: 'propose', request: 1, deadlineMillis: 5000, evenIfFull: true, ...entries('SET a 1', 'SET b 2') },
   query: { kind: 'query', request: 2, deadlineMillis: 250, query: Buffer.from('GET a') },
@@ -163,13 +174,16 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
     change: { kind: 'replace', scribeId: 'scribe-3', member: nonVoter },
   },
   watchWorkers: { kind: 'watchWorkers', request: 5 },
-  writeSnapshot: { kind: 'writeSnapshot', request: 6, upload: INCARNATION, block: 1, bytes: Buffer.from('state') },
-  completeSnapshot: { kind: 'completeSnapshot', request: 7, upload: INCARNATION, snapshot: SNAPSHOT },
-  describeSnapshot: { kind: 'describeSnapshot', request: 8 },
+  writeBlock: { kind: 'writeBlock', request: 6, block: 1, bytes: Buffer.from('state') },
+  completeObject: { kind: 'completeObject', request: 7, descriptor: BUNDLE },
+  proveObject: { kind: 'proveObject', request: 7, id: OBJECT_ID, proof: PROOF },
+  discardObject: { kind: 'discardObject', request: 7, id: OBJECT_ID },
+  listObjects: { kind: 'listObjects', request: 8 },
+  describeObject: { kind: 'describeObject', request: 8, id: OBJECT_ID },
   takeSnapshot: { kind: 'takeSnapshot', request: 9 },
   skip: { kind: 'skip', request: 10, index: 77 },
   swap: { kind: 'swap', request: 11, isTrial: true, code: SHOP },
-  readSnapshot: { kind: 'readSnapshot', request: 9, index: 44, block: 1 },
+  readBlock: { kind: 'readBlock', request: 9, id: OBJECT_ID, block: 1 },
 };
 
 /** More of one request: every kind of change of the members, but for the one above. */
@@ -203,11 +217,20 @@ export const REPLIES: { readonly [K in ClientReply['kind']]: Extract<ClientReply
   membersChanged: { kind: 'membersChanged', request: 4 },
   workers: { kind: 'workers', request: 5, addresses: ['127.0.0.1:7201', '[::1]:7202'] },
   statusReply: { kind: 'statusReply', request: 3, status: { role: 'leader', term: 8 } },
-  snapshotStored: { kind: 'snapshotStored', request: 6 },
+  objectStored: { kind: 'objectStored', request: 6 },
+  objectDescription: { kind: 'objectDescription', request: 8, descriptor: BUNDLE },
+  objectList: {
+    kind: 'objectList',
+    request: 8,
+    objects: [
+      { id: OBJECT_ID, isWhole: false, codeHash: INCARNATION, proven: null },
+      { id: idOfSnapshot(SNAPSHOT), isWhole: true, codeHash: null, proven: { snapshot: SNAPSHOT, proof: PROOF } },
+    ],
+  },
   skipped: { kind: 'skipped', request: 10 },
   swapped: { kind: 'swapped', request: 11 },
   snapshotDescription: { kind: 'snapshotDescription', request: 8, snapshot: SNAPSHOT },
-  snapshotBlock: { kind: 'snapshotBlock', request: 9, bytes: Buffer.from('state') },
+  objectBlock: { kind: 'objectBlock', request: 9, bytes: Buffer.from('state') },
 };
 
 export const HANDSHAKES: { readonly hello: Hello; readonly welcome: Welcome; readonly refusal: Refusal } = {

@@ -133,8 +133,8 @@ describe('the client desk', () => {
       ...OPEN_LINK,
     };
     const desk = openClientConnection(link, backend);
-    const { writeSnapshot, completeSnapshot, describeSnapshot, readSnapshot } = REQUESTS;
-    for (const request of [writeSnapshot, completeSnapshot, describeSnapshot, readSnapshot]) {
+    const { writeBlock, completeObject, listObjects, readBlock } = REQUESTS;
+    for (const request of [writeBlock, completeObject, listObjects, readBlock]) {
       desk.message(encodeRequest(request));
       const reply = replies.pop();
       assert.ok(reply?.kind === 'failure' && reply.request === request.request);

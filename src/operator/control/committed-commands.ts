@@ -12,8 +12,8 @@ import { type Access, openSecurity, TLS } from '../../net/security.ts';
 import { BOOLEAN, INDEX, optionsCheck, required, SIGNAL, TIME } from '../../options.ts';
 import { readClusterLog } from '../../rpc/log-reader.ts';
 import { ADDRESSES, CLUSTER_ID } from '../../rpc/option-rules.ts';
-import { describeSnapshot, readSnapshot } from '../../rpc/snapshots.ts';
-import { connectTo, furthestScribe, workerStatus } from '../../rpc/status-queries.ts';
+import { listSnapshots, readSnapshot } from '../../rpc/snapshots.ts';
+import { furthestScribe, workerStatus } from '../../rpc/status-queries.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 
 /** A command that took effect, and its place in the log. */
@@ -134,27 +134,22 @@ class CommandReader {
 
   /** Reads as many blocks of the snapshot as it takes to know all sessions. Resolves with its description. */
   async restore(access: Access, address: string, logStart: EntryId): Promise<Snapshot> {
-    const scribe = await connectTo(address, access);
-    try {
-      const snapshot = await describeSnapshot(scribe);
-      if (snapshot?.id.index !== logStart.index)
-        throw new ScriptoriumError(
-          'RANGE_GONE',
-          `the scribe at ${address} is just dropping a part of its log; try again`,
-        );
-      const blocks: Uint8Array[] = [];
-      for await (const block of readSnapshot(scribe, snapshot)) {
-        blocks.push(new Uint8Array(block));
-        const isPowerOfTwo = (blocks.length & (blocks.length - 1)) === 0;
-        if (!isPowerOfTwo && blocks.length < snapshot.blocks) continue;
-        if (!this.#knowsSessions(logStart.index, blocks)) continue;
-        this.#last = logStart;
-        return snapshot;
-      }
-      throw new ScriptoriumError('BAD_SNAPSHOT', `the snapshot of the scribe at ${address} cannot be read`);
-    } finally {
-      scribe.close();
+    const snapshot = (await listSnapshots(access, [address])).at(-1)?.snapshot;
+    if (snapshot?.id.index !== logStart.index)
+      throw new ScriptoriumError(
+        'RANGE_GONE',
+        `the scribe at ${address} is just dropping a part of its log; try again`,
+      );
+    const blocks: Uint8Array[] = [];
+    for await (const block of readSnapshot(access, [address], snapshot)) {
+      blocks.push(new Uint8Array(block));
+      const isPowerOfTwo = (blocks.length & (blocks.length - 1)) === 0;
+      if (!isPowerOfTwo && blocks.length < snapshot.blocks) continue;
+      if (!this.#knowsSessions(logStart.index, blocks)) continue;
+      this.#last = logStart;
+      return snapshot;
     }
+    throw new ScriptoriumError('BAD_SNAPSHOT', `the snapshot of the scribe at ${address} cannot be read`);
   }
 
   apply(batch: Batch): readonly CommittedCommand[] {

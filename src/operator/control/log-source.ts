@@ -4,8 +4,8 @@ import type { Batch } from '../../core/types.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import type { Access } from '../../net/security.ts';
 import { readClusterLog } from '../../rpc/log-reader.ts';
-import { describeSnapshot, readSnapshot } from '../../rpc/snapshots.ts';
-import { connectTo, furthestScribe } from '../../rpc/status-queries.ts';
+import { listSnapshots, readSnapshot } from '../../rpc/snapshots.ts';
+import { furthestScribe } from '../../rpc/status-queries.ts';
 import { decodeBatches } from '../../wire/batch/batch.ts';
 import type { SnapshotSource } from '../../wire/checked-blocks.ts';
 import { OfflineJournal } from '../offline/offline-journal.ts';
@@ -58,13 +58,11 @@ export async function withClusterHistory<T>(
 ): Promise<T> {
   const { address, status } = await furthestScribe(access, addresses);
   if (status.logStart.index === 0) return await use({ start: null, batches: () => readClusterLog(access, [address]) });
-  const connection = await connectTo(address, access);
-  try {
-    const snapshot = await describeSnapshot(connection);
-    if (snapshot === null) throw new ScriptoriumError('CORRUPT', `the scribe at ${address} has lost its snapshot`);
-    const start = { snapshot, blocks: () => readSnapshot(connection, snapshot) };
-    return await use({ start, batches: () => readClusterLog(access, [address], snapshot.id) });
-  } finally {
-    connection.close();
-  }
+  const oldest = (await listSnapshots(access, addresses)).findLast(
+    ({ snapshot }) => snapshot.id.index >= status.logStart.index,
+  );
+  if (oldest === undefined) throw new ScriptoriumError('CORRUPT', `the scribe at ${address} has lost its snapshot`);
+  const { snapshot } = oldest;
+  const start = { snapshot, blocks: () => readSnapshot(access, addresses, snapshot) };
+  return await use({ start, batches: () => readClusterLog(access, [address], snapshot.id) });
 }

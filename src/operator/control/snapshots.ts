@@ -3,7 +3,7 @@
 import { membersOf } from '../../core/quorum.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import type { Access } from '../../net/security.ts';
-import { describeSnapshot, readSnapshot, requestSnapshot } from '../../rpc/snapshots.ts';
+import { listSnapshots, readSnapshot, requestSnapshot } from '../../rpc/snapshots.ts';
 import { connectTo, scribeStatus } from '../../rpc/status-queries.ts';
 import type { ScribeStatus } from '../../status/status.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
@@ -52,17 +52,14 @@ export async function findSnapshots(contacts: Contacts): Promise<readonly Snapsh
  * SNAPSHOT_REFUSED if no scribe has one.
  */
 export async function exportSnapshot(contacts: Contacts, path: string): Promise<Snapshot> {
-  const holders = await findSnapshots(contacts);
-  const indexOf = ({ status }: SnapshotHolder): number => status?.snapshot?.index ?? 0;
-  const newest = holders.reduce((best, one) => (indexOf(one) > indexOf(best) ? one : best));
-  const scribe = await connectTo(newest.address, contacts);
-  try {
-    const snapshot = await describeSnapshot(scribe);
-    if (snapshot === null)
-      throw new ScriptoriumError('SNAPSHOT_REFUSED', 'no scribe has a snapshot yet; `snapshot take` makes one');
-    await writeSnapshotFile(path, contacts.clusterId, { snapshot, blocks: () => readSnapshot(scribe, snapshot) });
-    return snapshot;
-  } finally {
-    scribe.close();
-  }
+  const scribes = (await findSnapshots(contacts)).map(({ address }) => address);
+  const [newest] = await listSnapshots(contacts, scribes);
+  if (newest === undefined)
+    throw new ScriptoriumError('SNAPSHOT_REFUSED', 'no scribe has a snapshot yet; `snapshot take` makes one');
+  const { snapshot } = newest;
+  await writeSnapshotFile(path, contacts.clusterId, {
+    snapshot,
+    blocks: () => readSnapshot(contacts, scribes, snapshot),
+  });
+  return snapshot;
 }

@@ -1,9 +1,12 @@
 /** Opens the journal (the log storage) of a scribe that is not running, to read or write its log. */
+
+import { systemClock } from '../../base/clock.ts';
 import type { ScriptoriumError } from '../../errors.ts';
 import { Journal } from '../../storage/journal.ts';
 import { CLUSTER_GROUP } from '../../storage/journal-types.ts';
-import { SnapshotStore } from '../../storage/snapshot-store.ts';
+import { ObjectStore } from '../../storage/objects/object-store.ts';
 import type { SnapshotSource } from '../../wire/checked-blocks.ts';
+import { blocksOf, descriptorOf, type Label, type Totals } from '../../wire/objects.ts';
 
 export class OfflineJournal {
   readonly journal: Journal;
@@ -47,24 +50,37 @@ export class OfflineJournal {
   }
 
   /**
-   * Stores a snapshot, and lets the log begin after it. Resolves when both are durable. Rejects like
-   * `SnapshotStore.complete`, and with the errors of `blocks`.
+   * Stores a snapshot as proven, and lets the log begin after it. Resolves when both are durable. Rejects like
+   * `ObjectStore.complete`, and with the errors of `blocks`.
    */
   async beginWith({ snapshot, blocks }: SnapshotSource): Promise<void> {
-    const store = await SnapshotStore.open(this.journal);
-    this.#progress.store = store;
-    let block = 0;
-    for await (const bytes of blocks()) await store.write(snapshot.digest, block++, bytes);
-    await store.complete(snapshot.digest, snapshot);
+    const proof = { provenMillis: systemClock.wallMillis(), retention: { bytes: 0, millis: 0 } };
+    await this.#store(blocks(), () => ({ descriptor: descriptorOf(snapshot), proof }));
     const { index, term } = snapshot.id;
     await this.durable(this.journal.truncatePrefix(CLUSTER_GROUP, index, term));
+  }
+
+  /** Resolves when the bundle is durable. Rejects like `ObjectStore.complete`. */
+  storeBundle({ meta, bytes }: { readonly meta: Uint8Array; readonly bytes: Uint8Array }): Promise<void> {
+    return this.#store(blocksOf(bytes), (totals) => ({ descriptor: { kind: 'bundle', ...totals, meta }, proof: null }));
+  }
+
+  async #store(
+    blocks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+    label: (totals: Totals) => Label,
+  ): Promise<void> {
+    this.#progress.store ??= await ObjectStore.open(this.journal);
+    const { store } = this.#progress;
+    const upload = store.begin();
+    for await (const bytes of blocks) await store.write(upload, bytes);
+    await store.complete(upload, label(upload.sums.totals));
   }
 }
 
 /** Tracks the number of the last durable journal write (the ticket). Only one caller can wait at a time. */
 class Progress {
   /** Waits for durable writes too, if set. */
-  store: SnapshotStore | null = null;
+  store: ObjectStore | null = null;
   #reached = 0;
   #failure: ScriptoriumError | null = null;
   #wake = (): void => {};

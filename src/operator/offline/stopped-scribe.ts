@@ -5,7 +5,8 @@
 import type { EntryId } from '../../core/types.ts';
 import type { GroupState, JournalIdentity } from '../../storage/journal-types.ts';
 import { CLUSTER_GROUP } from '../../storage/journal-types.ts';
-import { BLOCK, findSnapshots, isDamaged, readPart, type SnapshotRun } from '../../storage/snapshot-runs.ts';
+import { isWhole } from '../../storage/objects/object-store.ts';
+import { findObjects, type StoredObject } from '../../storage/objects/stored-objects.ts';
 import { checkedBlocks, type SnapshotSource } from '../../wire/checked-blocks.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { OfflineJournal } from './offline-journal.ts';
@@ -14,22 +15,19 @@ export class StoppedScribe {
   readonly directory: string;
   readonly log: GroupState;
   readonly #opened: OfflineJournal;
-  readonly #runs: readonly SnapshotRun[];
+  readonly #objects: readonly StoredObject[];
 
-  private constructor(opened: OfflineJournal, runs: readonly SnapshotRun[]) {
+  private constructor(opened: OfflineJournal, objects: readonly StoredObject[]) {
     this.directory = opened.directory;
     this.#opened = opened;
-    this.#runs = runs;
-    this.log = logAfter(opened.journal.group(CLUSTER_GROUP), runs.at(-1)?.snapshot);
+    this.#objects = objects;
+    this.log = logAfter(opened.journal.group(CLUSTER_GROUP), this.snapshots[0]?.snapshot);
   }
 
-  /** Rejects with UNSUPPORTED_FORMAT if another version has written a snapshot, and with the errors of `Journal.read`. */
+  /** Rejects with UNSUPPORTED_FORMAT if another version has written an object, and with the errors of `Journal.read`. */
   static async of(opened: OfflineJournal): Promise<StoppedScribe> {
-    const { runs } = await findSnapshots(opened.journal);
-    return new StoppedScribe(
-      opened,
-      runs.filter((run) => !isDamaged(opened.journal, run)),
-    );
+    const { objects } = await findObjects(opened.journal);
+    return new StoppedScribe(opened, objects.filter(isWhole));
   }
 
   get identity(): JournalIdentity {
@@ -41,9 +39,25 @@ export class StoppedScribe {
     return this.#opened.journal.damage().filter(({ group }) => group === CLUSTER_GROUP);
   }
 
-  /** Complete snapshots that this disk can read as far as is known, the newest first. */
+  /** Proven snapshots that this disk can read as far as is known, the newest first. */
   get snapshots(): readonly SnapshotSource[] {
-    return this.#runs.toReversed().map((run) => ({ snapshot: run.snapshot, blocks: () => this.#blocks(run) }));
+    return this.#objects
+      .flatMap((object) => {
+        const { snapshot, proof } = object;
+        return snapshot === null || proof === null ? [] : [{ snapshot, blocks: () => this.#blocks(object) }];
+      })
+      .sort((one, other) => other.snapshot.id.index - one.snapshot.id.index);
+  }
+
+  /** Reads the bundles that are not known to be damaged. Rejects like `Journal.read`. */
+  async bundles(): Promise<{ meta: Uint8Array; bytes: Uint8Array }[]> {
+    const bundles = [];
+    for (const object of this.#objects.filter(({ snapshot }) => snapshot === null)) {
+      const blocks: Uint8Array[] = [];
+      for await (const block of this.#blocks(object)) blocks.push(block);
+      bundles.push({ meta: object.descriptor.meta, bytes: Buffer.concat(blocks) });
+    }
+    return bundles;
   }
 
   /** Reads whole batches, of which the first holds the entry `index`. Rejects like `Journal.read`. */
@@ -51,13 +65,11 @@ export class StoppedScribe {
     return this.#opened.journal.read(CLUSTER_GROUP, index, maxBytes);
   }
 
-  #blocks({ from, snapshot }: SnapshotRun): AsyncGenerator<Uint8Array, void> {
-    const { journal } = this.#opened;
+  #blocks({ descriptor, log }: StoredObject): AsyncGenerator<Uint8Array, void> {
     async function* read(): AsyncGenerator<Uint8Array, void> {
-      for (let block = 0; block < snapshot.blocks; block++)
-        yield (await readPart(journal, from + block, BLOCK)) ?? new Uint8Array(0);
+      for (let block = 0; block < descriptor.blocks; block++) yield await log.readPart(block);
     }
-    return checkedBlocks(snapshot, this.directory, read());
+    return checkedBlocks(descriptor, this.directory, read());
   }
 }
 

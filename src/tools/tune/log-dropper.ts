@@ -3,14 +3,11 @@
  * the log a second time, which takes longer than writing it. The state can never be rebuilt afterwards, so no real snapshot
  * can follow.
  */
-import { createHash } from 'node:crypto';
 import { ScriptoriumError } from '../../errors.ts';
-import { SnapshotUpload } from '../../rpc/snapshots.ts';
-import { ANYBODY, connectTo } from '../../rpc/status-queries.ts';
+import { markProven, storeSnapshot } from '../../rpc/snapshots.ts';
+import { ANYBODY } from '../../rpc/status-queries.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { WorkerNode } from '../../worker/node.ts';
-
-const NO_CONTENT = { blocks: 0, bytes: 0, digest: createHash('sha256').digest('hex') };
 
 export class LogDropper {
   readonly #worker: WorkerNode;
@@ -35,16 +32,14 @@ export class LogDropper {
     if (notReady !== null) throw new ScriptoriumError('NO_LEADER', notReady);
     // The last entry in a leader's log has its term. The term of an earlier one is not known here.
     if (role !== 'leader' || appliedIndex !== tailIndex) return;
-    const snapshot = { ...this.#first, ...NO_CONTENT, id: { index: tailIndex, term } };
-    await Promise.all(configuration.scribes.map(({ address }) => storeOn(address, snapshot)));
-  }
-}
-
-async function storeOn(scribe: string, snapshot: Snapshot): Promise<void> {
-  const connection = await connectTo(scribe, ANYBODY);
-  try {
-    await new SnapshotUpload(connection).complete(snapshot);
-  } finally {
-    connection.close();
+    const scribes = configuration.scribes.map(({ address }) => address);
+    const snapshot = await storeSnapshot(
+      ANYBODY,
+      scribes,
+      scribes.length,
+      { ...this.#first, id: { index: tailIndex, term } },
+      [],
+    );
+    await markProven(ANYBODY, scribes, scribes.length, snapshot, { bytes: 0, millis: 0 });
   }
 }

@@ -44,7 +44,7 @@ export interface BatchHeader {
 }
 
 /** Input of `encodeBatch`. `body` holds the encoded entries (see entries.ts), in one piece or several. */
-export interface BatchParts extends Omit<BatchHeader, 'group'> {
+export interface BatchParts extends BatchHeader {
   readonly body: Uint8Array | readonly Uint8Array[];
 }
 

@@ -6,11 +6,11 @@ import { pause, systemClock } from '../../base/clock.ts';
 import { formatBytes } from '../../base/format.ts';
 import type { Logger } from '../../base/log.ts';
 import type { PeerKey, ProbeReply } from '../../core/messages.ts';
+import { membersOf } from '../../core/quorum.ts';
 import type { Index, LoggedConfiguration } from '../../core/types.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../errors.ts';
 import type { Access } from '../../net/security.ts';
-import { describeSnapshot } from '../../rpc/snapshots.ts';
-import { connectTo } from '../../rpc/status-queries.ts';
+import { listSnapshots } from '../../rpc/snapshots.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { StateHost } from '../apply/engine.ts';
 import { restoreFrom } from './restore.ts';
@@ -83,7 +83,7 @@ export class Bootstrap {
       return null;
     this.#isBusy = true;
     try {
-      const snapshot = logStart.index === 0 ? null : await this.#restore(from);
+      const snapshot = logStart.index === 0 ? null : await this.#restore(from, configuration);
       this.#cancel();
       return { configuration, snapshot };
     } catch (error) {
@@ -110,26 +110,25 @@ export class Bootstrap {
     });
   }
 
-  async #restore(from: PeerKey): Promise<Snapshot> {
+  async #restore(from: PeerKey, { configuration }: LoggedConfiguration): Promise<Snapshot> {
     const { access, host, log, whereIs } = this.#options;
     if (!host.canSnapshot) {
       const why = 'the scribes have dropped the start of the log, and the state machine has no `restore` for snapshots';
       throw new ScriptoriumError('SNAPSHOT_REFUSED', why);
     }
-    const scribe = await connectTo(whereIs(from) ?? '', access);
+    const address = whereIs(from) ?? '';
+    const scribes = [address, ...membersOf(configuration).map((member) => member.address)];
     try {
-      const snapshot = await describeSnapshot(scribe);
-      if (snapshot === null) throw new ScriptoriumError('RANGE_GONE', `${scribe.address} has lost its snapshot`);
+      const snapshot = (await listSnapshots(access, [address]))[0]?.snapshot;
+      if (snapshot === undefined) throw new ScriptoriumError('RANGE_GONE', `${address} has lost its snapshot`);
       const { id, bytes } = snapshot;
-      log.info({ index: id.index, bytes, scribe: scribe.address }, 'restoring the state machine from a snapshot');
-      const restoring = { snapshot, address: scribe.address, readBytes: 0 };
+      log.info({ index: id.index, bytes, scribe: address }, 'restoring the state machine from a snapshot');
+      const restoring = { snapshot, address, readBytes: 0 };
       this.#restoring = restoring;
-      this.#isSpoiled = true;
-      await restoreFrom(scribe, snapshot, host, (blocks) => counted(blocks, restoring));
+      await restoreFrom({ access, scribes }, snapshot, host, (blocks) => counted(blocks, restoring));
       return snapshot;
     } finally {
       this.#restoring = null;
-      scribe.close();
     }
   }
 }

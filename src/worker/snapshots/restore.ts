@@ -1,7 +1,7 @@
-/** Restores a new state machine from a snapshot on a scribe. */
+/** Restores a new state machine from a snapshot on the scribes. */
 
 import { namingCommand } from '../../machine/code.ts';
-import type { Connection } from '../../rpc/connection.ts';
+import type { Access } from '../../net/security.ts';
 import { readSnapshot } from '../../rpc/snapshots.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { StateHost } from '../apply/engine.ts';
@@ -11,7 +11,7 @@ import type { StateHost } from '../apply/engine.ts';
  * of another state machine, and like `MachineHost.restore`.
  */
 export async function restoreFrom(
-  scribe: Connection,
+  { access, scribes }: { readonly access: Access; readonly scribes: readonly string[] },
   snapshot: Snapshot,
   host: StateHost,
   through: (blocks: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>,
@@ -19,5 +19,5 @@ export async function restoreFrom(
   const { code, machine } = snapshot;
   // Without a name, any state machine that can read the state may go on.
   if (code !== null || machine !== '') await host.swap(namingCommand(machine, code ?? undefined), 0);
-  await host.restore(snapshot.id.index, through(readSnapshot(scribe, snapshot)));
+  await host.restore(snapshot.id.index, through(readSnapshot(access, scribes, snapshot)));
 }

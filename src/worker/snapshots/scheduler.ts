@@ -1,13 +1,12 @@
 /**
  * Keeps the log on the scribes short while this worker leads. When the log has grown enough, has another worker take a
- * snapshot, or takes one here if there is no other. Copies the newest snapshot to scribes that do not have it, such as
- * new ones.
+ * snapshot, or takes one here if there is no other.
  */
 import { systemClock } from '../../base/clock.ts';
 import type { Logger } from '../../base/log.ts';
 import { PeriodicTask, warnIn } from '../../base/periodic-task.ts';
 import type { Access } from '../../net/security.ts';
-import { describeSnapshot, readSnapshot, requestSnapshot, SnapshotUpload } from '../../rpc/snapshots.ts';
+import { requestSnapshot } from '../../rpc/snapshots.ts';
 import { connectTo } from '../../rpc/status-queries.ts';
 import type { ScribeStatus } from '../../status/status.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
@@ -38,7 +37,7 @@ interface Leading {
 
 interface SnapshotKeeperOptions {
   readonly access: Access;
-  /** Size of the log on a scribe at which a snapshot is taken. Infinite: none is taken, only copied. */
+  /** Size of the log on a scribe at which a snapshot is taken. Infinite: none is taken. */
   readonly logBytes: number;
   /** Null while this worker does not lead. */
   leading(): Leading | null;
@@ -100,21 +99,8 @@ export class SnapshotScheduler {
   async #keep({ scribes, workers }: Leading): Promise<void> {
     const { logBytes, log } = this.#options;
     const answers = (await this.#worker.peers.scribes(scribes)).map(({ address, status }) => ({ at: address, status }));
-    const covered = Math.max(0, ...answers.map(({ status }) => coveredBy(status)));
-    const [newest, ...others] = answers.toSorted((one, other) => coveredBy(other.status) - coveredBy(one.status));
+    const [newest] = answers.toSorted((one, other) => coveredBy(other.status) - coveredBy(one.status));
     if (newest === undefined) return;
-    // A log that starts later needs a newer snapshot.
-    const behind = others.filter(({ status }) => coveredBy(status) < covered && status.logStart.index <= covered);
-    await Promise.all(
-      behind.map(({ at }) =>
-        this.#copy(newest.at, at).catch((error: unknown) => {
-          log.warn(
-            { from: newest.at, to: at, error: String(error) },
-            'a scribe could not be given the newest snapshot',
-          );
-        }),
-      ),
-    );
     // Writing a snapshot that is larger than the log would cost more than it saves.
     const enough = Math.max(logBytes, newest.status.snapshot?.bytes ?? 0);
     if (newest.status.logBytes < enough) return;
@@ -159,25 +145,6 @@ export class SnapshotScheduler {
       }
     }
     return await this.#options.take();
-  }
-
-  async #copy(from: string, to: string): Promise<void> {
-    const source = await connectTo(from, this.#options.access);
-    try {
-      const target = await connectTo(to, this.#options.access);
-      try {
-        const snapshot = await describeSnapshot(source);
-        if (snapshot === null) return;
-        const upload = new SnapshotUpload(target);
-        for await (const block of readSnapshot(source, snapshot)) await upload.block(block);
-        await upload.complete(snapshot);
-        this.#options.log.info({ index: snapshot.id.index, from, to }, 'a snapshot was copied to another scribe');
-      } finally {
-        target.close();
-      }
-    } finally {
-      source.close();
-    }
   }
 }
 

@@ -8,9 +8,8 @@ import { ScriptoriumError } from '../../errors.ts';
 import { MachineHost, type MachineHostOptions } from '../../machine/host.ts';
 import { type MachineBatch, machineBatch } from '../../machine/tasks.ts';
 import type { Access } from '../../net/security.ts';
-import type { Connection } from '../../rpc/connection.ts';
 import { readClusterLog } from '../../rpc/log-reader.ts';
-import { describeSnapshot } from '../../rpc/snapshots.ts';
+import { listSnapshots } from '../../rpc/snapshots.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { PoisonEntries } from '../apply/poison-entries.ts';
 import { baseAfter } from '../apply/snapshot-base.ts';
@@ -59,15 +58,10 @@ export class Shadow {
   }
 
   /** Takes the state of the newest snapshot on these scribes. Returns null if there is none. */
-  async restore(scribes: readonly Connection[]): Promise<Snapshot | null> {
-    const described = await Promise.all(
-      scribes.map(async (scribe) => ({ scribe, snapshot: await describeSnapshot(scribe).catch(() => null) })),
-    );
-    const newest = described.reduce((best, next) =>
-      (next.snapshot?.id.index ?? 0) > (best.snapshot?.id.index ?? 0) ? next : best,
-    );
-    if (newest.snapshot === null) return null;
-    await restoreFrom(newest.scribe, newest.snapshot, this.#host, (blocks) => this.#duty.spread(blocks));
+  async restore(access: Access, scribes: readonly string[]): Promise<Snapshot | null> {
+    const [newest] = await listSnapshots(access, scribes);
+    if (newest === undefined) return null;
+    await restoreFrom({ access, scribes }, newest.snapshot, this.#host, (blocks) => this.#duty.spread(blocks));
     this.#base = newest.snapshot;
     this.#restoredIndex = newest.snapshot.id.index;
     return newest.snapshot;

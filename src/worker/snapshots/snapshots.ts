@@ -1,8 +1,9 @@
 /** Takes the snapshots of one incarnation, and lends out second copies of its state. */
+import { storageOf } from '../../rpc/objects.ts';
 import type { SnapshotsStatus } from '../../status/status.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { isEngine } from '../apply/engine.ts';
-import { DEFAULT_SNAPSHOT_LOG_BYTES } from '../options.ts';
+import { DEFAULT_SNAPSHOT_LOG_BYTES, retentionOf } from '../options.ts';
 import { onlyByEngine, type RunningWorker } from '../running-worker.ts';
 import type { Shadow } from './shadow.ts';
 import { type SnapshotRequest, takeEngineSnapshot, takeSnapshot, withShadow } from './take-snapshot.ts';
@@ -48,7 +49,13 @@ export class Snapshots {
     // Which of the logs is right is for an operator to decide. A snapshot would decide it.
     if (driver.core.missingEntry) throw driver.notLeader();
     if (engine === null) return takeSnapshot(this.#request(), signal);
-    return takeEngineSnapshot(engine, { access: options.access, scribes: driver.scribeAddresses }, signal);
+    return takeEngineSnapshot(engine, { access: options.access, ...this.#storage }, signal);
+  }
+
+  get #storage() {
+    const { driver, options } = this.#worker;
+    const { quorum } = storageOf(driver.core.configuration.configuration);
+    return { scribes: driver.memberAddresses, quorum, retention: retentionOf(options) };
   }
 
   /** There is one second copy of the state machine at a time, since it needs the memory of the state again. */
@@ -71,7 +78,7 @@ export class Snapshots {
     return {
       access,
       machine,
-      scribes: driver.scribeAddresses,
+      ...this.#storage,
       machineName: host.machineName,
       poison,
       demand: { isUrgent, served: () => driver.committedBytes + metrics.reads },

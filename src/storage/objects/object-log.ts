@@ -1,0 +1,122 @@
+/**
+ * How an object lies in a journal. Each object has a log of its own, so that objects are written side by side and dropped
+ * one by one; an emptied log is used again. Its entries are the blocks, the pages of the checksum table, and labels. The
+ * last label counts. A log without a label is an unfinished upload.
+ */
+import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
+import { encodeBatch } from '../../wire/batch/batch.ts';
+import { BatchCursor } from '../../wire/batch/batch-cursor.ts';
+import { BatchStage } from '../../wire/batch/batch-stage.ts';
+import { encodeEntry } from '../../wire/batch/entries.ts';
+import { decodeLabel, encodeLabel, type Label, manifestOf } from '../../wire/objects.ts';
+import type { Journal } from '../journal.ts';
+
+/** The first byte of each entry. */
+const PART = 0;
+const LABEL = 2;
+const TERM = 1;
+
+const stage = new BatchStage();
+
+export class ObjectLog {
+  readonly group: number;
+  readonly #journal: Journal;
+  readonly #firstIndex: number;
+  #nextIndex: number;
+
+  constructor(journal: Journal, group: number) {
+    const { logStart, tail } = journal.group(group);
+    this.group = group;
+    this.#journal = journal;
+    this.#firstIndex = logStart.index + 1;
+    this.#nextIndex = tail.index + 1;
+  }
+
+  get isEmpty(): boolean {
+    return this.#nextIndex === this.#firstIndex;
+  }
+
+  /** The numbers of the entries that this disk cannot read now, counted from 0. */
+  get damage(): number[] {
+    return this.#journal
+      .damage()
+      .filter(({ group }) => group === this.group)
+      .flatMap(({ from, to }) => Array.from({ length: to - from + 1 }, (_, step) => from + step - this.#firstIndex));
+  }
+
+  /** Appends a block or a page, and returns its ticket. Throws like `Journal.append`. */
+  appendPart(bytes: Uint8Array): number {
+    return this.#append(PART, [bytes]);
+  }
+
+  /** Appends a label twice, because a scribe that cannot read it cannot tell its peers which object to send. */
+  appendLabel(label: Label): number {
+    const bytes = encodeLabel(label);
+    return this.#append(LABEL, [bytes, bytes]);
+  }
+
+  /** Replaces a damaged block or page, and returns its ticket. Throws like `Journal.repair`. */
+  repairPart(part: number, bytes: Uint8Array): number {
+    const place = { group: this.group, term: TERM, firstIndex: this.#firstIndex + part, timestampMillis: 0, count: 1 };
+    const body = encodeEntry(entryOf(PART, bytes));
+    return this.#journal.repair(encodeBatch({ ...place, kind: 'command', body }).bytes);
+  }
+
+  /** Rejects like `Journal.read`. */
+  async readPart(part: number): Promise<Uint8Array> {
+    return (await this.#read(this.#firstIndex + part)).subarray(1);
+  }
+
+  /**
+   * Reads the last label that is not damaged. `unfinished`: none was written. `unknown`: it may be among the damaged
+   * entries. Rejects with UNSUPPORTED_FORMAT if another version has written here, and like `Journal.read` except for damage.
+   */
+  async readLabel(): Promise<Label | 'unfinished' | 'unknown'> {
+    for (let index = this.#nextIndex - 1; index >= this.#firstIndex; index--) {
+      const entry = await this.#read(index).catch((error: unknown) => {
+        if (!this.damage.includes(index - this.#firstIndex)) throw error;
+      });
+      if (entry === undefined) continue;
+      if (entry[0] !== PART) return understand(entry);
+      return index === this.#nextIndex - 1 ? 'unfinished' : 'unknown';
+    }
+    return 'unknown';
+  }
+
+  /** Drops all entries. Throws like `Journal.truncatePrefix`. */
+  drop(): void {
+    if (!this.isEmpty) this.#journal.truncatePrefix(this.group, this.#nextIndex - 1, TERM);
+  }
+
+  async #read(index: number): Promise<Uint8Array> {
+    return new BatchCursor(await this.#journal.read(this.group, index, 1)).next() ?? new Uint8Array(0);
+  }
+
+  /** A batch for each entry, since the journal finds and repairs damage by batches. */
+  #append(kind: number, entries: readonly Uint8Array[]): number {
+    stage.clear();
+    for (const [step, bytes] of entries.entries()) {
+      stage.begin(this.group, TERM, this.#nextIndex + step);
+      stage.add(entryOf(kind, bytes));
+    }
+    stage.close();
+    const ticket = this.#journal.finishAndAppend(stage.bytes, stage.byteLength);
+    this.#nextIndex += entries.length;
+    return ticket;
+  }
+}
+
+const entryOf = (kind: number, bytes: Uint8Array): Uint8Array => Buffer.concat([Uint8Array.of(kind), bytes]);
+
+/** The journal has verified the checksum. So these bytes are what was written, and must not be dropped as unfinished. */
+function understand(entry: Uint8Array): Label {
+  try {
+    if (entry[0] !== LABEL) throw new ScriptoriumError('BAD_FRAME', 'an unknown kind of entry');
+    const label = decodeLabel(entry.subarray(1));
+    manifestOf(label.descriptor);
+    return label;
+  } catch (cause) {
+    if (!isScriptoriumError(cause)) throw cause;
+    throw new ScriptoriumError('UNSUPPORTED_FORMAT', 'another version has written an object here', { cause });
+  }
+}
