@@ -45,6 +45,7 @@ export type { MachineOptions } from './machine/host.ts';
 export {
   type CommittedCommand,
   type CommittedOptions,
+  type CommittedSnapshot,
   committedCommands,
 } from './operator/control/committed-commands.ts';
 export {
@@ -73,5 +74,5 @@ export type {
 export type { WriteOptions } from './storage/journal-types.ts';
 export type { Snapshot } from './wire/snapshot.ts';
 export { WorkerNode } from './worker/node.ts';
-export type { WorkerNodeOptions } from './worker/options.ts';
+export type { SnapshotOptions, WorkerNodeOptions } from './worker/options.ts';
 export type { BatchLimits } from './worker/proposals/batch-limits.ts';

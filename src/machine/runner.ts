@@ -31,6 +31,14 @@ const NOTHING = encodeResults([{ failed: false, bytes: new Uint8Array(0) }]);
 
 const SKIPPED = 'this command was not applied: it ended the state machine, and an operator had it skipped';
 
+/** The pieces of a snapshot that the state machine has yielded, without the sessions and the checksum before them. */
+export function* machinePieces(blocks: Iterable<Uint8Array>): Generator<Uint8Array, void> {
+  const pieces = new PieceReader(blocks);
+  new Sessions().restore(pieces);
+  pieces.next();
+  yield* pieces.rest();
+}
+
 export class Runner {
   #machine: StateMachine;
   readonly #crashLocation: CrashLocation;

@@ -11,7 +11,7 @@ import { idOfSnapshot, type ObjectId, type Retention, type Totals } from '../wir
 import { encodeSnapshot, type Snapshot } from '../wire/snapshot.ts';
 import type { Connection } from './connection.ts';
 import { ask, failure, gather, withLinks } from './object-links.ts';
-import { type Blocks, checkAbsence, listObjects, readObject, writeObject } from './objects.ts';
+import { type Blocks, checkAbsence, listObjects, readObject, storageOf, writeObject } from './objects.ts';
 
 /** A manifest without what the blocks tell. */
 export type Described = Omit<Snapshot, keyof Totals>;
@@ -59,6 +59,12 @@ export function markProven(
         'unknown',
       );
   });
+}
+
+/** Has the scribes drop the log before a proven snapshot now, also what readers hold. Rejects like `markProven`. */
+export function compactLog(access: Access, snapshot: Snapshot): Promise<void> {
+  const { scribes, quorum } = storageOf(snapshot.configuration.configuration);
+  return markProven(access, scribes, quorum, snapshot, { bytes: 0, millis: 0 });
 }
 
 const whole = (number: number): number => Math.min(Math.floor(number), Number.MAX_SAFE_INTEGER);

@@ -1,9 +1,10 @@
 /** Stores the log of one scribe in a journal on disk. The simulator replaces this store with a simulated disk. */
 import type { Persist, ReadLog, ScribeStart } from '../core/effects.ts';
-import type { Batch, FoundConfiguration, Index, SnapshotBase } from '../core/types.ts';
+import { type Batch, type FoundConfiguration, type Index, lastIndex, type SnapshotBase } from '../core/types.ts';
 import type { Journal } from '../storage/journal.ts';
 import { CLUSTER_GROUP } from '../storage/journal-types.ts';
 import { decodeBatches } from '../wire/batch/batch.ts';
+import { LogSizes } from './retention/log-sizes.ts';
 import type { FreeSpace } from './space-queue.ts';
 
 /** The first and the last index of consecutive log entries. */
@@ -24,13 +25,25 @@ export interface LogStore extends FreeSpace {
 }
 
 export class JournalStore implements LogStore {
+  readonly sizes: LogSizes;
+  roomBytes = 0;
   readonly #journal: Journal;
 
   constructor(journal: Journal) {
+    const { logStart, tail, bytes } = journal.group(CLUSTER_GROUP);
     this.#journal = journal;
+    this.sizes = new LogSizes(logStart.index, tail.index, bytes);
   }
 
   write(persist: Persist): number {
+    const ticket = this.#write(persist);
+    if (persist.kind === 'append') this.sizes.appended(lastIndex(persist.batch), persist.batch.bytes.length);
+    else if (persist.kind === 'truncateSuffix') this.sizes.truncatedFrom(persist.from);
+    else if (persist.kind === 'truncatePrefix') this.sizes.droppedThrough(persist.through.index);
+    return ticket;
+  }
+
+  #write(persist: Persist): number {
     switch (persist.kind) {
       case 'append':
         return this.#journal.append(persist.batch.bytes);

@@ -18,6 +18,8 @@ export class ScribeMetrics {
   #freeBytes: number | null = null;
   #cancelPoll: () => void = () => {};
   #stopped = false;
+  #isMeasuring = false;
+  #measured: () => void = () => {};
   #leader: WorkerIdentity | null = null;
   #disbelieved: WorkerIdentity | null = null;
   readonly #log: Logger;
@@ -34,9 +36,11 @@ export class ScribeMetrics {
     return this.#freeBytes;
   }
 
-  async start(commitIndex: () => Index): Promise<void> {
+  /** `measured` is called each time the free space was read, which is at least every few seconds. */
+  async start(commitIndex: () => Index, measured: () => void): Promise<void> {
     this.history.sample(commitIndex, this.syncs);
-    await this.#pollDisk();
+    this.#measured = measured;
+    await this.measureSpace();
   }
 
   /** Notes a new leader, and a worker whose term is not believed. Called after each message, so it only compares. */
@@ -59,8 +63,14 @@ export class ScribeMetrics {
     this.history.stop();
   }
 
-  async #pollDisk(): Promise<void> {
+  async measureSpace(): Promise<void> {
+    if (this.#isMeasuring) return;
+    this.#isMeasuring = true;
+    this.#cancelPoll();
     this.#freeBytes = await freeBytes(this.directory);
-    if (!this.#stopped) this.#cancelPoll = this.#clock.setTimer(POLL_MILLIS, () => void this.#pollDisk());
+    this.#isMeasuring = false;
+    if (this.#stopped) return;
+    this.#cancelPoll = this.#clock.setTimer(POLL_MILLIS, () => void this.measureSpace());
+    this.#measured();
   }
 }

@@ -20,13 +20,14 @@ import { openClientConnection } from './client-connection.ts';
 import { DiskTimer } from './disk-timer.ts';
 import { ScribeDriver } from './driver.ts';
 import { KnownWorkers } from './known-workers.ts';
-import { LogStart } from './log-start.ts';
 import { JournalStore, recoverLog } from './log-store.ts';
 import { ScribeMetrics } from './metrics.ts';
 import { Intake } from './objects/intake.ts';
 import { Mender } from './objects/mender.ts';
 import { ObjectService } from './objects/service.ts';
 import { checkScribeOptions, type ScribeNodeOptions } from './options.ts';
+import { Holds } from './retention/holds.ts';
+import { LogStart } from './retention/log-start.ts';
 import { WorkerSearch } from './worker-search.ts';
 
 /** A scribe in this process: it keeps a copy of the log in one directory, and votes in elections. */
@@ -46,6 +47,7 @@ export class ScribeNode {
   readonly #driver: ScribeDriver;
   readonly #objects: ObjectStore;
   readonly #mender: Mender;
+  readonly #logStart: LogStart;
   readonly #timing: Pick<ScribeStatus, 'electionTimeoutMillis' | 'maxLeaseMillis'>;
   readonly #search: WorkerSearch;
   readonly #opened: OpenedSecurity;
@@ -58,6 +60,7 @@ export class ScribeNode {
     driver: ScribeDriver;
     objects: ObjectStore;
     mender: Mender;
+    logStart: LogStart;
     metrics: ScribeMetrics;
     call(workers: readonly string[]): void;
     failed: Promise<unknown>;
@@ -71,6 +74,7 @@ export class ScribeNode {
     this.#driver = parts.driver;
     this.#objects = parts.objects;
     this.#mender = parts.mender;
+    this.#logStart = parts.logStart;
     this.metrics = parts.metrics;
     this.failed = parts.failed;
     this.#timing = parts.timing;
@@ -126,6 +130,7 @@ export class ScribeNode {
     let mender: Mender | null = null;
     let logStart: LogStart | null = null;
     const metrics = new ScribeMetrics(options.directory, systemClock, log);
+    const holds = new Holds(systemClock);
     const diskTimer = new DiskTimer(options.directory);
     const journalOptions: JournalOptions = {
       directory: options.directory,
@@ -159,6 +164,7 @@ export class ScribeNode {
             `${why}; soon nothing new is stored until there is room`,
           );
         metrics.history.note('fault', { detail: shortage === null ? 'there is room for the log again' : why });
+        void metrics.measureSpace();
       },
       onBlockedOnSpace: (shortage) => objects?.fail(shortage),
       onWaiting: (reason) => log.warn({ reason }, 'waiting for the disk before the log is read'),
@@ -197,17 +203,19 @@ export class ScribeNode {
           },
           linkDown: (from) => {
             metrics.history.linkDown(from);
+            holds.left(from);
             driver?.step({ kind: 'linkDown', from });
           },
           message: (from, message) => {
             driver?.step({ kind: 'message', from, message });
             if (driver !== null) metrics.heard(driver.core);
+            if (message.kind === 'read') holds.reads(from, message.prev.index);
             if (message.kind === 'readReply' && message.outcome === 'gone') mender?.soon();
           },
           moving: (from) => driver?.step({ kind: 'moving', from }),
           client: (link) =>
             openClientConnection(link, {
-              objects: new ObjectService(intake, () => mender?.soon()),
+              objects: new ObjectService(intake, () => mender?.soon(), holds),
               status: () => node?.status() ?? {},
               measureDisk: () => diskTimer.measure(),
             }),
@@ -217,8 +225,9 @@ export class ScribeNode {
       let peers: ReadonlySet<string> = new Set();
       let called: readonly string[] = [];
       const wantLinks = (): void => links.want(new Set([...peers, ...called]));
+      const logStore = new JournalStore(journal);
       driver = new ScribeDriver({
-        store: new JournalStore(journal),
+        store: logStore,
         start: await recoverLog(journal, store.atStart(journal.group(CLUSTER_GROUP).logStart.index)),
         timing: scribeTiming(options, journal.group(CLUSTER_GROUP).hardState.term),
         clock: systemClock,
@@ -230,7 +239,7 @@ export class ScribeNode {
         failed: (error) => fail(error),
         repaired: (from, to) => log.info({ from, to }, 'a damaged batch was repaired from another scribe'),
       });
-      logStart = new LogStart(journal, store, driver);
+      logStart = new LogStart({ journal, log: logStore, store, driver, metrics, holds, clock: systemClock });
       logStart.moveUp();
       const { core } = driver;
       const intake: Intake = new Intake({ store, core, logStart, history: metrics.history });
@@ -258,6 +267,7 @@ export class ScribeNode {
         driver,
         objects,
         mender,
+        logStart,
         metrics,
         call,
         failed,
@@ -265,7 +275,10 @@ export class ScribeNode {
         advertise,
         opened,
       });
-      void metrics.start(() => core.commit.index);
+      void metrics.start(
+        () => core.commit.index,
+        () => logStart?.moveUp(),
+      );
       const { durabilityWarning } = journal.stats();
       if (durabilityWarning !== null)
         log.warn({ durabilityWarning }, 'a power cut may take from this disk what was acknowledged');
@@ -308,8 +321,7 @@ export class ScribeNode {
       tail,
       durableIndex: durableTail.index,
       logBytes,
-      logBytesSinceSnapshot: logBytes,
-      isShortOfSpace: false,
+      ...this.#logStart.status,
       freeBytes: this.metrics.freeBytes,
       commitIndex: commit.index,
       state: this.#driver.stopped ? 'failed' : standing,

@@ -6,11 +6,14 @@
  */
 import type { ScribeEvent } from '../core/effects.ts';
 import type { Message } from '../core/messages.ts';
+import type { Batch } from '../core/types.ts';
 
 /** What to do with a message if the disk may be full: pass it on, note only that the leader is alive, or drop it. */
 export type Verdict = 'whole' | 'unstored' | 'lost';
 
 export interface FreeSpace {
+  /** What commands must leave free, for the snapshot that will free the disk. */
+  readonly roomBytes?: number;
   admits(batches: number, bytes: number): boolean;
   stats(): { readonly noSpace: boolean };
 }
@@ -61,10 +64,13 @@ export class SpaceQueue<Item> {
     }
   }
 
-  #takes(batches: readonly { readonly bytes: Uint8Array }[]): boolean {
-    if (this.#skipping && this.#journal.stats().noSpace) return false;
+  #takes(batches: readonly Batch[]): boolean {
+    const { roomBytes = 0 } = this.#journal;
+    // A new leader must be able to begin, and members to be changed, when only the room for a snapshot is left.
+    const mayUseRoom = roomBytes > 0 && batches.length > 0 && batches.every(({ kind }) => kind !== 'command');
+    if (this.#skipping && !mayUseRoom && this.#journal.stats().noSpace) return false;
     const bytes = batches.reduce((sum, batch) => sum + batch.bytes.length, 0);
-    this.#skipping = !this.#admits(batches.length, bytes);
+    this.#skipping = !this.#admits(batches.length, mayUseRoom || bytes === 0 ? bytes : bytes + roomBytes);
     return !this.#skipping;
   }
 

@@ -18,6 +18,7 @@ import type { Access, OpenedSecurity } from '../net/security.ts';
 import { checkArgument } from '../options.ts';
 import { ADDRESSES } from '../rpc/option-rules.ts';
 import { openServerSecurity } from '../rpc/server-options.ts';
+import { compactLog } from '../rpc/snapshots.ts';
 import type { WorkerStatus } from '../status/status.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
 import { isEngine } from './apply/engine.ts';
@@ -29,7 +30,9 @@ import { statusOf } from './health/worker-status.ts';
 import { WorkerIncarnation } from './incarnation.ts';
 import {
   checkBatchLimits,
+  checkSnapshotOptions,
   checkWorkerOptions,
+  type SnapshotOptions,
   type WorkerIncarnationOptions,
   type WorkerNodeOptions,
   type WorkerSettings,
@@ -160,15 +163,17 @@ export class WorkerNode implements LogService {
   }
 
   /**
-   * Takes a snapshot of the state machine and stores it on the scribes, which then drop the log entries that it covers.
-   * It is taken from a second copy of the state machine, so calls do not wait. Resolves when at least one scribe has
-   * it.
+   * Takes a snapshot of the state machine, from a second copy of it, so calls do not wait. Resolves when a quorum of
+   * scribes has it. They drop the log before it later (see `retainLogBytes`), or with `compact` at once.
    * @example const { id, bytes } = await worker.takeSnapshot();
-   * @throws SNAPSHOT_REFUSED if the state machine has no `snapshot`; UNREACHABLE, CLOSED, or a scribe's error.
+   * @throws SNAPSHOT_REFUSED if the state machine has no `snapshot`; BAD_OPTION, UNREACHABLE, CLOSED, or a scribe's error.
    */
-  takeSnapshot(): Promise<Snapshot> {
+  async takeSnapshot(options: SnapshotOptions = {}): Promise<Snapshot> {
+    checkSnapshotOptions(options);
     this.#checkRunning();
-    return this.#current?.takeSnapshot() ?? Promise.reject(this.#noContact());
+    const snapshot = await (this.#current?.takeSnapshot() ?? Promise.reject(this.#noContact()));
+    if (options.compact === true) await compactLog(this.#access, snapshot);
+    return snapshot;
   }
 
   /**

@@ -7,7 +7,7 @@ import type { Transport } from '../links/transport/transport.ts';
 import type { CrashHistory } from '../machine/crash-history.ts';
 import type { MachineHostOptions, MachineOptions } from '../machine/host.ts';
 import type { Access, SharingSecurity } from '../net/security.ts';
-import { ANYTHING, integer, NUMBER, nested, OBJECT, optionsCheck, required, rule, TEXT } from '../options.ts';
+import { ANYTHING, BOOLEAN, integer, NUMBER, nested, OBJECT, optionsCheck, required, rule, TEXT } from '../options.ts';
 import { ADDRESSES, CLUSTER_ID, WORKER_ID } from '../rpc/option-rules.ts';
 import { SERVER_RULES, type ServerOptions } from '../rpc/server-options.ts';
 import { type Engine, isEngine } from './apply/engine.ts';
@@ -115,6 +115,17 @@ const checkMachine = optionsCheck<MachineOptions>({
   runDeadlineMillis: NUMBER,
   version: integer(1, 99_999_999),
 });
+
+/** Options of `WorkerNode.takeSnapshot`. */
+export interface SnapshotOptions {
+  /**
+   * Drop the log before the snapshot at once, even if readers still need it.
+   * @defaultValue false
+   */
+  readonly compact?: boolean;
+}
+
+export const checkSnapshotOptions = optionsCheck<SnapshotOptions>({ compact: BOOLEAN });
 
 const BATCH_RULES = { maxBatchBytes: NUMBER, maxBatchesInFlight: NUMBER };
 export const checkBatchLimits = optionsCheck<BatchLimits>(BATCH_RULES);

@@ -247,7 +247,7 @@ describe('dev on the directory of another state machine', { timeout: 120_000 }, 
         readFileSync(join(directory, 'a', 'segment-0000000000000001.log')).includes(KEY_VALUE_STORE.name) || undefined,
     );
   const takeSnapshot = async (directory: string): Promise<void> =>
-    assert.equal((await run('snapshot', 'take', '--cluster', join(directory, 'cluster.json'))).code, 0);
+    assert.equal((await run('snapshot', 'take', '--compact', '--cluster', join(directory, 'cluster.json'))).code, 0);
 
   for (const [evidence, leave] of [
     ['log', logNamesMachine],

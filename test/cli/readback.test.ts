@@ -110,7 +110,7 @@ describe('reading the log back', { timeout: 120_000 }, () => {
   });
 
   test('entries that a snapshot has replaced are counted apart', async () => {
-    const taken = await run('snapshot', 'take', '--cluster', cluster.clusterFile);
+    const taken = await run('snapshot', 'take', '--compact', '--cluster', cluster.clusterFile);
     assert.equal(taken.code, 0, taken.stderr);
     const acknowledgements = new Acknowledgements();
     for (const [sequence, index] of indexes.entries()) acknowledgements.add(index, sequence, 1);

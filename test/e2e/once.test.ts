@@ -6,6 +6,7 @@ import { Client } from '../../src/client/client.ts';
 import { encodeCommand, encodeQuery } from '../../src/kv/store/entry-codec.ts';
 import { type CommittedCommand, committedCommands } from '../../src/operator/control/committed-commands.ts';
 import { takeSnapshot } from '../../src/operator/control/snapshots.ts';
+import { compactLog } from '../../src/rpc/snapshots.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { withCluster } from '../harness/cluster.ts';
 
@@ -44,8 +45,6 @@ test('C01: a counter counts each call once, over broken connections and killed l
     const all = Promise.all(callers);
     const answered = (count: number): Promise<true> =>
       until(`${count} answers`, () => (answers.length >= count ? true : undefined));
-    // A reader whose first connections all break says that no scribe answers.
-    await until('the live reader to have begun', () => followed.size > 0 || undefined);
     for (let kill = 0; kill < KILLS; kill++) {
       for (let interruption = 0; interruption < INTERRUPTIONS / KILLS; interruption++) {
         await answered(answers.length + CALLERS);
@@ -79,7 +78,8 @@ test('C01: a counter counts each call once, over broken connections and killed l
     const time = everything[everything.length >> 1]!.timestampMillis;
     const late = everything.filter(({ timestampMillis }) => timestampMillis >= time);
     assert.deepEqual(await since(new Date(time)), late);
-    await takeSnapshot({ clusterId, scribes, workers: cluster.workers.map(({ address }) => address) });
+    const workers = cluster.workers.map(({ address }) => address);
+    await compactLog({ clusterId }, await takeSnapshot({ clusterId, scribes, workers }));
     await until('the scribes to have dropped these commands, and to say so', () =>
       since(time).then(
         () => undefined,

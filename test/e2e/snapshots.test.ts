@@ -23,66 +23,69 @@ const INCREMENT = encodeCommand(words('incr', 'n'));
 const FILL = encodeCommand(words('set', 'fill', Buffer.alloc(16_384, 'x')));
 
 test('R24 R25 P37 S49: logs are dropped under load; what was away, is new or has died starts from a snapshot', (context) =>
-  withCluster({ workers: 2, workerFlags: ['--snapshot-log-mib', '1'] }, async (cluster) => {
-    await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
-    const answers: string[] = [];
-    let stopped = false;
-    const callers = Array.from({ length: CALLERS }, async () => {
-      while (!stopped) {
-        const [{ result }] = await Promise.all([
-          client.propose(INCREMENT, { deadlineMillis }),
-          client.propose(FILL, { deadlineMillis }),
-        ]);
-        answers.push(Buffer.from(result).toString());
-      }
-    });
-    const all = Promise.all(callers);
-    const status = (id: string): Promise<ScribeStatus | null> =>
-      scribeStatus(cluster.scribes.find((place) => place.id === id)?.address ?? '');
-    /** Resolves with the index of a snapshot on this scribe that covers more than `index`. */
-    const covered = (id: string, index: number): Promise<number> =>
-      until(`a snapshot on ${id} beyond ${index}`, async () => {
-        const snapshot = (await status(id))?.snapshot ?? null;
-        return snapshot !== null && snapshot.index > index ? snapshot.index : undefined;
+  withCluster(
+    { workers: 2, workerFlags: ['--snapshot-log-mib', '1', '--retain-log-mib', '0', '--retain-log-hours', '0'] },
+    async (cluster) => {
+      await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
+      const answers: string[] = [];
+      let stopped = false;
+      const callers = Array.from({ length: CALLERS }, async () => {
+        while (!stopped) {
+          const [{ result }] = await Promise.all([
+            client.propose(INCREMENT, { deadlineMillis }),
+            client.propose(FILL, { deadlineMillis }),
+          ]);
+          answers.push(Buffer.from(result).toString());
+        }
       });
+      const all = Promise.all(callers);
+      const status = (id: string): Promise<ScribeStatus | null> =>
+        scribeStatus(cluster.scribes.find((place) => place.id === id)?.address ?? '');
+      /** Resolves with the index of a snapshot on this scribe that covers more than `index`. */
+      const covered = (id: string, index: number): Promise<number> =>
+        until(`a snapshot on ${id} beyond ${index}`, async () => {
+          const snapshot = (await status(id))?.snapshot ?? null;
+          return snapshot !== null && snapshot.index > index ? snapshot.index : undefined;
+        });
 
-    const away = (await status('c'))?.tail.index ?? 0;
-    await cluster.process('c').killHard();
-    const first = await covered('a', away);
-    await covered('b', away);
-    await cluster.startScribe('c');
-    await covered('c', away);
+      const away = (await status('c'))?.tail.index ?? 0;
+      await cluster.process('c').killHard();
+      const first = await covered('a', away);
+      await covered('b', away);
+      await cluster.startScribe('c');
+      await covered('c', away);
 
-    for (const { id } of cluster.workers) {
-      await cluster.process(id).killHard();
-      await cluster.startWorker(id);
-      await covered('a', first);
-    }
+      for (const { id } of cluster.workers) {
+        await cluster.process(id).killHard();
+        await cluster.startWorker(id);
+        await covered('a', first);
+      }
 
-    await cluster.process('b').killHard();
-    await cluster.startNonVoter('b', 'b');
-    const replaced = await scriptorium('members', 'replace', '--cluster', cluster.clusterFile, '--id', 'b');
-    assert.equal(replaced.code, 0, replaced.stderr);
-    await covered('b', first);
-    await cluster.process('a').killHard(); // from here on, nothing is written without the new scribe
-    const before = answers.length;
-    await until('more answers', () => (answers.length > before + CALLERS ? true : undefined));
-    stopped = true;
-    await all;
+      await cluster.process('b').killHard();
+      await cluster.startNonVoter('b', 'b');
+      const replaced = await scriptorium('members', 'replace', '--cluster', cluster.clusterFile, '--id', 'b');
+      assert.equal(replaced.code, 0, replaced.stderr);
+      await covered('b', first);
+      await cluster.process('a').killHard(); // from here on, nothing is written without the new scribe
+      const before = answers.length;
+      await until('more answers', () => (answers.length > before + CALLERS ? true : undefined));
+      stopped = true;
+      await all;
 
-    const expected = answers.map((_, position) => `:${position + 1}\r\n`);
-    assert.deepEqual(new Set(answers), new Set(expected), 'every number was answered, and to one caller');
-    for (const { id } of cluster.workers) await cluster.process(id).killHard();
-    await cluster.startWorker('w1');
-    const value = await client.read(encodeQuery(0, [words('get', 'n')]), { deadlineMillis });
-    assert.match(Buffer.from(value).toString('latin1'), new RegExp(`\\r\\n${answers.length}\\r\\n$`));
-    await cluster.startScribe('a');
-    const verified = await scriptorium('verify', '--cluster', cluster.clusterFile);
-    assert.equal(verified.code, 0, verified.stdout + verified.stderr);
-    assert.match(verified.stdout, /sound \(entries 1 to \d+ were dropped/);
-    const { tail, logBytes } = (await status('b')) as ScribeStatus;
-    context.diagnostic(`${answers.length} calls, ${tail.index} log entries, of which ${logBytes} bytes are left`);
-  }));
+      const expected = answers.map((_, position) => `:${position + 1}\r\n`);
+      assert.deepEqual(new Set(answers), new Set(expected), 'every number was answered, and to one caller');
+      for (const { id } of cluster.workers) await cluster.process(id).killHard();
+      await cluster.startWorker('w1');
+      const value = await client.read(encodeQuery(0, [words('get', 'n')]), { deadlineMillis });
+      assert.match(Buffer.from(value).toString('latin1'), new RegExp(`\\r\\n${answers.length}\\r\\n$`));
+      await cluster.startScribe('a');
+      const verified = await scriptorium('verify', '--cluster', cluster.clusterFile);
+      assert.equal(verified.code, 0, verified.stdout + verified.stderr);
+      assert.match(verified.stdout, /sound \(entries 1 to \d+ were dropped/);
+      const { tail, logBytes } = (await status('b')) as ScribeStatus;
+      context.diagnostic(`${answers.length} calls, ${tail.index} log entries, of which ${logBytes} bytes are left`);
+    },
+  ));
 
 /** Its `restore` goes on only when a file `go` lies beside it. */
 const HESITANT = `import { existsSync } from 'node:fs';
@@ -105,7 +108,7 @@ function writeHesitant(directory: string): string {
 
 test('a worker that restores a snapshot says so, and does not blame the scribes', () =>
   withCluster({ scribes: 1, workers: 1, machine: writeHesitant }, async (cluster) => {
-    const taken = await scriptorium('snapshot', 'take', '--cluster', cluster.clusterFile);
+    const taken = await scriptorium('snapshot', 'take', '--compact', '--cluster', cluster.clusterFile);
     assert.equal(taken.code, 0, taken.stderr);
     await until('the log to be dropped', async () =>
       ((await cluster.scribeStatus('a'))?.logStart.index ?? 0) > 0 ? true : undefined,

@@ -24,7 +24,7 @@ test('P31 R26: when two of three scribes are lost for ever, the third becomes a 
       assert.equal(await redis.call('SET', `key:${key}`, `${key}`), 'OK');
       // The log before is dropped, so the new cluster needs the snapshot too.
       if (key === VALUES / 2)
-        assert.equal((await scriptorium('snapshot', 'take', '--cluster', cluster.clusterFile)).code, 0);
+        assert.equal((await scriptorium('snapshot', 'take', '--compact', '--cluster', cluster.clusterFile)).code, 0);
     }
     const from = ['unsafe-recover', '--from', a!.directory];
     await assertRefused(from, { exit: 3, code: 'LOCKED', reason: /open in process/ });

@@ -67,6 +67,20 @@ describe('S27: a scribe with a full disk', () => {
     for (const message of [append(600, 600), append(), fetch, chunk]) assert.equal(space.judge(message), 'whole');
   });
 
+  test('leaves room for a snapshot, which only entries that are no commands may take', () => {
+    const disk = Object.assign(new Disk(), { roomBytes: 600, full: true });
+    const space = new SpaceQueue(disk, taken);
+    const of = (kind: Batch['kind'], size: number): Append => ({
+      ...append(),
+      batches: batches(size).map((batch) => ({ ...batch, kind })),
+    });
+    const verdicts = [of('command', 400), of('command', 401), of('configuration', 401), of('command', 401)];
+    assert.deepEqual(
+      verdicts.map((message) => space.judge(message)),
+      ['whole', 'unstored', 'whole', 'unstored'],
+    );
+  });
+
   test('hears nothing that may have it write once the reserve is used up', () => {
     const disk = new Disk();
     const space = new SpaceQueue(disk, taken);

@@ -3,17 +3,19 @@
  * is in the log twice. The table of sessions tells which of them took effect, as it does for state machines.
  */
 
-import { type Batch, type EntryId, lastIndex, ORIGIN } from '../../core/types.ts';
-import { ScriptoriumError } from '../../errors.ts';
+import { pause } from '../../base/clock.ts';
+import { type Batch, type EntryId, type Index, lastIndex, ORIGIN } from '../../core/types.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
 import { CrashLocation } from '../../machine/crash-location.ts';
-import { Runner } from '../../machine/runner.ts';
+import { machinePieces, Runner } from '../../machine/runner.ts';
 import { machineBatch } from '../../machine/tasks.ts';
 import { type Access, openSecurity, TLS } from '../../net/security.ts';
-import { BOOLEAN, INDEX, optionsCheck, required, SIGNAL, TIME } from '../../options.ts';
+import { BOOLEAN, FUNCTION, INDEX, optionsCheck, required, SIGNAL, TIME } from '../../options.ts';
 import { readClusterLog } from '../../rpc/log-reader.ts';
 import { ADDRESSES, CLUSTER_ID } from '../../rpc/option-rules.ts';
+import { ScribeSurvey, type SurveyedScribe } from '../../rpc/scribe-survey.ts';
 import { listSnapshots, readSnapshot } from '../../rpc/snapshots.ts';
-import { furthestScribe, workerStatus } from '../../rpc/status-queries.ts';
+import { workerStatus } from '../../rpc/status-queries.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 
 /** A command that took effect, and its place in the log. */
@@ -25,6 +27,16 @@ export interface CommittedCommand {
   readonly command: Uint8Array;
 }
 
+/** The state after the entry `index`. It stands for all commands up to there. */
+export interface CommittedSnapshot {
+  readonly index: number;
+  readonly term: number;
+  /** The timestamp of the entry `index`. */
+  readonly timestampMillis: number;
+  /** What the state machine's `snapshot` has yielded, and its `restore` takes. It can be iterated once. */
+  readonly pieces: Iterable<Uint8Array>;
+}
+
 /** Options of `committedCommands`. */
 export interface CommittedOptions {
   /** Id of the cluster, as in its cluster file. */
@@ -34,11 +46,11 @@ export interface CommittedOptions {
    * @defaultValue none: no TLS
    */
   readonly tls?: string | undefined;
-  /** Scribes to read from, as `host:port`. If one fails, the next is asked. */
+  /** Scribes, as `host:port`. The other members are found through them, also later ones. */
   readonly scribes: readonly string[];
   /**
    * Index of the first entry that is wanted.
-   * @defaultValue the first that the scribes still have
+   * @defaultValue the first that the scribes still have; with `onSnapshot`, the first of all
    */
   readonly from?: number;
   /**
@@ -51,6 +63,12 @@ export interface CommittedOptions {
    * @defaultValue false
    */
   readonly live?: boolean;
+  /**
+   * Called, and awaited, if commands that are wanted have been dropped: at the start, or after the reader has fallen far
+   * behind. Replace your copy by this state; the commands after it follow. The whole snapshot is in memory meanwhile.
+   * @defaultValue none: RANGE_GONE is thrown
+   */
+  readonly onSnapshot?: (snapshot: CommittedSnapshot) => void | Promise<void>;
   /**
    * Ends the iteration, without an error.
    * @defaultValue none
@@ -65,8 +83,13 @@ const checkOptions = optionsCheck<CommittedOptions>({
   from: INDEX,
   since: TIME,
   live: BOOLEAN,
+  onSnapshot: FUNCTION,
   signal: SIGNAL,
 });
+
+const RETRY_MILLIS = 200;
+/** A snapshot may be dropped between being listed and being read, and a connection may break. */
+const ATTEMPTS = 3;
 
 /**
  * Yields each command that took effect, once and in order, also one that an operator had skipped. It reads from the
@@ -74,57 +97,152 @@ const checkOptions = optionsCheck<CommittedOptions>({
  * @example
  *   const where = { clusterId: cluster.clusterId, scribes: ['127.0.0.1:7101'] };
  *   for await (const { index, command } of committedCommands({ ...where, from: 100 })) console.log(index, command);
- * @throws RANGE_GONE if a snapshot has replaced commands that are wanted; UNREACHABLE, BAD_OPTION, BAD_CERTIFICATE.
+ * @throws RANGE_GONE if commands that are wanted have been dropped; UNREACHABLE, CORRUPT, FORBIDDEN, WRONG_CLUSTER,
+ * BAD_OPTION, BAD_CERTIFICATE; and what `onSnapshot` throws.
  */
 export async function* committedCommands(options: CommittedOptions): AsyncGenerator<CommittedCommand, void, undefined> {
   checkOptions(options);
   const { security, release } = await openSecurity(options.tls);
+  const feed = new Feed({ clusterId: options.clusterId, security }, options);
+  const close = (): void => feed.close();
+  options.signal?.addEventListener('abort', close);
   try {
-    yield* readCommands({ clusterId: options.clusterId, security }, options);
+    yield* feed.commands();
   } finally {
+    options.signal?.removeEventListener('abort', close);
+    close();
     release();
   }
 }
 
-async function* readCommands(access: Access, options: CommittedOptions): AsyncGenerator<CommittedCommand, void> {
-  const { live = false, signal } = options;
-  const sinceMillis = Number(options.since ?? 0);
-  const first = await furthestScribe(access, options.scribes);
-  const { logStart, commitIndex, leader } = first.status;
-  // Scribes hear of a commit a heartbeat later. What was acknowledged before this call must be read.
-  const led = live || leader === null ? null : await workerStatus(leader.address, access);
-  const end = live ? Number.POSITIVE_INFINITY : Math.max(commitIndex, led?.commitIndex ?? 0);
-  const from = options.from ?? logStart.index + 1;
-  if (from <= logStart.index)
-    throw new ScriptoriumError(
-      'RANGE_GONE',
-      `the log starts after entry ${logStart.index}; a snapshot has replaced ${from}`,
-    );
-  const reader = new CommandReader(from, sinceMillis);
-  if (logStart.index > 0) {
-    const { timestampMillis } = await reader.restore(access, first.address, logStart);
-    const replaced = `a snapshot has replaced the log up to ${new Date(timestampMillis).toISOString()}`;
-    if (options.since !== undefined && sinceMillis <= timestampMillis)
-      throw new ScriptoriumError('RANGE_GONE', `${replaced}, so commands since ${options.since} are missing`);
+/** Where reading begins. `replacement` is the snapshot for the caller, if wanted commands are gone. */
+interface Beginning {
+  readonly reader: CommandReader;
+  readonly replacement: CommittedSnapshot | null;
+}
+
+class Feed {
+  readonly #access: Access;
+  readonly #options: CommittedOptions;
+  readonly #survey: ScribeSurvey;
+  /** The first entry that is still wanted; undefined: the first that is there. */
+  #from: Index | undefined;
+  #end: Index | undefined;
+
+  constructor(access: Access, options: CommittedOptions) {
+    this.#access = access;
+    this.#options = options;
+    this.#survey = new ScribeSurvey(access, options.scribes);
+    this.#from = options.from ?? (options.onSnapshot === undefined && options.since === undefined ? undefined : 1);
+    if (options.live === true) this.#end = Number.POSITIVE_INFINITY;
   }
-  if (end <= logStart.index) return;
-  for await (const batch of readClusterLog(access, options.scribes, reader.last, { until: end, signal }))
-    yield* reader.apply(batch);
+
+  close(): void {
+    this.#survey.close();
+  }
+
+  get #isOver(): boolean {
+    return this.#options.signal?.aborted === true;
+  }
+
+  async *commands(): AsyncGenerator<CommittedCommand, void> {
+    const { signal, onSnapshot } = this.#options;
+    for (let fruitless = 1; ; fruitless++) {
+      const beginning = await this.#beginPatiently();
+      if (beginning === null) return;
+      const { reader, replacement } = beginning;
+      this.#from = Math.max(this.#from ?? 0, reader.last.index + 1);
+      if (replacement !== null) await onSnapshot?.(replacement);
+      const end = { until: this.#end ?? 0, signal };
+      try {
+        for await (const batch of readClusterLog(this.#access, this.#survey.addresses, reader.last, end)) {
+          if (batch.configuration !== undefined) this.#survey.learn(batch.firstIndex, batch.configuration);
+          for (const command of reader.apply(batch, this.#from)) if (!this.#isOver) yield command;
+          if (lastIndex(batch) >= this.#from) [this.#from, fruitless] = [lastIndex(batch) + 1, 0];
+        }
+        return;
+      } catch (error) {
+        const mayBeginAgain = onSnapshot !== undefined || fruitless < ATTEMPTS;
+        if (!isScriptoriumError(error) || error.code !== 'RANGE_GONE' || !mayBeginAgain) throw error;
+      }
+    }
+  }
+
+  /** Null if the feed was aborted. A live feed waits for scribes however long it takes. */
+  async #beginPatiently(): Promise<Beginning | null> {
+    for (let attempt = 1; !this.#isOver; attempt++) {
+      try {
+        const beginning = await this.#begin();
+        return this.#isOver ? null : beginning;
+      } catch (error) {
+        if (this.#isOver) break;
+        if (!isScriptoriumError(error) || this.#survey.refusal !== null) throw error;
+        const isFinal = ['RANGE_GONE', 'BAD_SNAPSHOT', 'FORBIDDEN'].includes(error.code);
+        if (attempt >= ATTEMPTS && (isFinal || this.#options.live !== true)) throw error;
+        if (!isFinal && this.#options.live === true) attempt = 0;
+        await pause(RETRY_MILLIS);
+      }
+    }
+    return null;
+  }
+
+  async #begin(): Promise<Beginning> {
+    const { since, signal, onSnapshot } = this.#options;
+    await this.#survey.ask();
+    const { answers } = this.#survey;
+    const [furthest] = answers;
+    if (furthest === undefined) throw this.#survey.silence;
+    this.#end ??= await acknowledgedIndex(this.#access, answers);
+    const { logStart } = furthest.status;
+    const from = this.#from ?? logStart.index + 1;
+    const reader = new CommandReader(Number(since ?? 0));
+    if (logStart.index === 0) return { reader, replacement: null };
+    const scribes = answers.map(({ address }) => address);
+    const snapshots = (await listSnapshots(this.#access, scribes, signal)).map(({ snapshot }) => snapshot);
+    // The sessions in a snapshot tell which of the following calls are repeats. A scribe that lags is of no use alone.
+    const current = answers.filter(({ status }) => status.commitIndex >= logStart.index);
+    const earliest = Math.min(...current.map(({ status }) => status.logStart.index));
+    const before = snapshots.find(
+      ({ id, timestampMillis }) => id.index >= earliest && (id.index < from || timestampMillis < Number(since ?? 0)),
+    );
+    if (before === undefined && earliest === 0) return { reader, replacement: null };
+    const snapshot = before ?? (onSnapshot === undefined ? undefined : snapshots[0]);
+    if (snapshot === undefined) {
+      const wanted = since === undefined ? `entry ${from}` : `commands since ${new Date(since).toISOString()}`;
+      const remedy = 'pass `onSnapshot` to begin again from a snapshot';
+      throw new ScriptoriumError('RANGE_GONE', `the log starts after entry ${earliest}, without ${wanted}; ${remedy}`);
+    }
+    const blocks = await reader.restore(snapshot, readSnapshot(this.#access, scribes, snapshot, signal), !before);
+    const { id, timestampMillis } = snapshot;
+    return { reader, replacement: before ? null : { ...id, timestampMillis, pieces: machinePieces(consumed(blocks)) } };
+  }
+}
+
+/** Scribes hear of a commit a heartbeat later, so the leader is asked too: what it has acknowledged must be read. */
+async function acknowledgedIndex(access: Access, answers: readonly SurveyedScribe[]): Promise<Index> {
+  const statuses = answers.map(({ status }) => status).sort((one, other) => other.term - one.term);
+  const leader = statuses.find((status) => status.leader !== null)?.leader;
+  const led = leader ? await workerStatus(leader.address, access) : null;
+  return Math.max(led?.commitIndex ?? 0, ...statuses.map(({ commitIndex }) => commitIndex));
+}
+
+/** Lets go of each block when it has been read. */
+function* consumed(blocks: Uint8Array[]): Generator<Uint8Array, void> {
+  for (let block = blocks.shift(); block !== undefined; block = blocks.shift()) yield block;
 }
 
 /**
  * Runs the code that workers run around a state machine. Its state machine only collects the commands that are wanted.
  */
 class CommandReader {
-  readonly #from: number;
+  #from: Index = 0;
   readonly #sinceMillis: number;
   #commands: CommittedCommand[] = [];
   #runner = this.#newRunner();
   #last: EntryId = ORIGIN;
   #runs = 0;
 
-  constructor(from: number, sinceMillis: number) {
-    this.#from = from;
+  constructor(sinceMillis: number) {
     this.#sinceMillis = sinceMillis;
   }
 
@@ -132,27 +250,23 @@ class CommandReader {
     return this.#last;
   }
 
-  /** Reads as many blocks of the snapshot as it takes to know all sessions. Resolves with its description. */
-  async restore(access: Access, address: string, logStart: EntryId): Promise<Snapshot> {
-    const snapshot = (await listSnapshots(access, [address])).at(-1)?.snapshot;
-    if (snapshot?.id.index !== logStart.index)
-      throw new ScriptoriumError(
-        'RANGE_GONE',
-        `the scribe at ${address} is just dropping a part of its log; try again`,
-      );
+  /** Reads as many blocks of the snapshot as it takes to know all sessions, or all of them. Resolves with these. */
+  async restore(snapshot: Snapshot, source: AsyncIterable<Uint8Array>, isWhole: boolean): Promise<Uint8Array[]> {
     const blocks: Uint8Array[] = [];
-    for await (const block of readSnapshot(access, [address], snapshot)) {
+    for await (const block of source) {
       blocks.push(new Uint8Array(block));
       const isPowerOfTwo = (blocks.length & (blocks.length - 1)) === 0;
-      if (!isPowerOfTwo && blocks.length < snapshot.blocks) continue;
-      if (!this.#knowsSessions(logStart.index, blocks)) continue;
-      this.#last = logStart;
-      return snapshot;
+      if ((isWhole || !isPowerOfTwo) && blocks.length < snapshot.blocks) continue;
+      if (!this.#knowsSessions(snapshot.id.index, blocks)) continue;
+      this.#last = snapshot.id;
+      return blocks;
     }
-    throw new ScriptoriumError('BAD_SNAPSHOT', `the snapshot of the scribe at ${address} cannot be read`);
+    throw new ScriptoriumError('BAD_SNAPSHOT', `the snapshot up to entry ${snapshot.id.index} cannot be read`);
   }
 
-  apply(batch: Batch): readonly CommittedCommand[] {
+  /** Returns the commands of the batch that took effect, from the entry `from` on. */
+  apply(batch: Batch, from: Index): readonly CommittedCommand[] {
+    this.#from = from;
     this.#commands = [];
     const { section, ...place } = machineBatch(batch, false);
     const bytes = section ?? new Uint8Array(0);

@@ -57,12 +57,12 @@ export async function withClusterHistory<T>(
   use: (history: History) => Promise<T>,
 ): Promise<T> {
   const { address, status } = await furthestScribe(access, addresses);
-  if (status.logStart.index === 0) return await use({ start: null, batches: () => readClusterLog(access, [address]) });
+  if (status.logStart.index === 0) return await use({ start: null, batches: () => readClusterLog(access, addresses) });
   const oldest = (await listSnapshots(access, addresses)).findLast(
     ({ snapshot }) => snapshot.id.index >= status.logStart.index,
   );
   if (oldest === undefined) throw new ScriptoriumError('CORRUPT', `the scribe at ${address} has lost its snapshot`);
   const { snapshot } = oldest;
   const start = { snapshot, blocks: () => readSnapshot(access, addresses, snapshot) };
-  return await use({ start, batches: () => readClusterLog(access, [address], snapshot.id) });
+  return await use({ start, batches: () => readClusterLog(access, addresses, snapshot.id) });
 }

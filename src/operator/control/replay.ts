@@ -84,7 +84,7 @@ async function restore(host: MachineHost, { start }: History): Promise<void> {
 const writtenByTwo = (index: Index): ScriptoriumError =>
   new ScriptoriumError(
     'SNAPSHOT_REFUSED',
-    `entry ${index} replaced the state machine; run \`snapshot take\`, after which the log begins later`,
+    `entry ${index} replaced the state machine; run \`snapshot take --compact\`, after which the log begins later`,
   );
 
 const isSame = (one: CommandResult, other: CommandResult): boolean =>

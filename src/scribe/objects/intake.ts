@@ -5,12 +5,12 @@ import type { History } from '../../status/event-history.ts';
 import type { ObjectStore, Upload } from '../../storage/objects/object-store.ts';
 import { type Label, manifestOf, type ObjectId, type Proof } from '../../wire/objects.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
-import type { LogStart } from '../log-start.ts';
+import type { LogStart } from '../retention/log-start.ts';
 
 export interface IntakeOptions {
   readonly store: ObjectStore;
   readonly core: Pick<ScribeCore, 'mayStore' | 'takes'>;
-  readonly logStart: Pick<LogStart, 'checkSpace' | 'moveUp'>;
+  readonly logStart: Pick<LogStart, 'hasRoomFor' | 'moveUp'>;
   readonly history: Pick<History, 'note'>;
 }
 
@@ -32,17 +32,17 @@ export class Intake {
 
   /**
    * Begins an object of `bytes`; null if that is not known yet. Throws SNAPSHOT_REFUSED on a disk that is no member's, which
-   * must store nothing, NO_SPACE if too little room would be left for the log, and like `ObjectStore.begin`.
+   * must store nothing, NO_SPACE if it cannot fit, and like `ObjectStore.begin`.
    */
   begin(bytes: number | null): Upload {
     const { core, logStart } = this.#options;
     if (!core.mayStore) throw refused('this disk belongs to no member of the cluster');
     const expected = bytes ?? this.store.newest?.bytes ?? 0;
-    try {
-      logStart.checkSpace(expected);
-    } catch {
+    if (!logStart.hasRoomFor(expected)) {
       this.store.discardAll(); // the worker that stored them may have died
-      logStart.checkSpace(expected);
+      logStart.moveUp();
+      // An unknown size is tried anyway: the state may have been made smaller so that it fits.
+      if (bytes !== null) throw new ScriptoriumError('NO_SPACE', `this disk has no room for ${bytes} more bytes`);
     }
     return this.store.begin();
   }

@@ -4,6 +4,7 @@ import { ScriptoriumError } from '../../errors.ts';
 import { isWhole, type Upload } from '../../storage/objects/object-store.ts';
 import type { ListedObject, ObjectAnswer, ObjectCall } from '../../wire/object-protocol.ts';
 import { codeHashOf, type ObjectId, type Proof } from '../../wire/objects.ts';
+import type { Holds } from '../retention/holds.ts';
 import type { Intake } from './intake.ts';
 
 /** A writer that sends nothing for this long is taken for dead, even if its link stays. */
@@ -12,13 +13,15 @@ const STORED = { kind: 'objectStored' } as const;
 
 export class ObjectService {
   readonly #intake: Intake;
+  readonly #holds: Holds | undefined;
   readonly #missed: () => void;
   #upload: Upload | null = null;
   #cancelTimer = (): void => {};
 
   /** `missed` is called when other scribes may have got something that this one has not. */
-  constructor(intake: Intake, missed: () => void) {
+  constructor(intake: Intake, missed: () => void, holds?: Holds) {
     this.#intake = intake;
+    this.#holds = holds;
     this.#missed = missed;
   }
 
@@ -47,9 +50,11 @@ export class ObjectService {
       case 'describeObject': {
         const object = store.find(call.id);
         if (object === undefined) throw new ScriptoriumError('RANGE_GONE', 'this scribe has no such object');
+        this.#hold(call.id);
         return { kind: 'objectDescription', descriptor: object.descriptor };
       }
       case 'readBlock':
+        this.#hold(call.id);
         return { kind: 'objectBlock', bytes: await store.read(call.id, call.block) };
     }
   }
@@ -57,6 +62,12 @@ export class ObjectService {
   close(): void {
     if (this.#upload !== null) this.#missed();
     this.#end();
+    this.#holds?.left(this);
+  }
+
+  #hold(id: ObjectId): void {
+    const index = this.#intake.store.find(id)?.snapshot?.id.index;
+    if (index !== undefined) this.#holds?.reads(this, index);
   }
 
   #end(): void {

@@ -121,7 +121,7 @@ export const FAULTS = {
     return `the wall clock of ${id}, the leader, an hour ahead, for ${time}`;
   },
   snapshot: async (cluster, random) => {
-    await command(cluster, 'snapshot', 'take');
+    await command(cluster, 'snapshot', 'take', ...random.pick([[], ['--compact']]));
     const id = random.pick(idsOf(cluster.workers));
     await cluster.process(id).killHard();
     await cluster.startWorker(id);

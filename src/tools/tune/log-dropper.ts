@@ -25,7 +25,7 @@ export class LogDropper {
    */
   async drop(): Promise<void> {
     if (this.#first === null) {
-      this.#first = await this.#worker.takeSnapshot();
+      this.#first = await this.#worker.takeSnapshot({ compact: true });
       return;
     }
     const { notReady, role, term, tailIndex, appliedIndex, configuration } = this.#worker.status();

@@ -103,7 +103,7 @@ export class SnapshotScheduler {
     if (newest === undefined) return;
     // Writing a snapshot that is larger than the log would cost more than it saves.
     const enough = Math.max(logBytes, newest.status.snapshot?.bytes ?? 0);
-    if (newest.status.logBytes < enough) return;
+    if (newest.status.logBytesSinceSnapshot < enough) return;
     const endPacing = this.#throttleWrites(enough);
     const { id, bytes } = await this.#request(workers).finally(endPacing);
     log.info({ index: id.index, bytes }, 'a snapshot was stored; the log before it is dropped');

@@ -46,7 +46,7 @@ async function writeAllKinds(redis: RedisClient): Promise<void> {
 }
 
 async function takeSnapshot(cluster: Cluster): Promise<void> {
-  const { code, stdout, stderr } = await scriptorium('snapshot', 'take', '--cluster', cluster.clusterFile);
+  const { code, stdout, stderr } = await scriptorium('snapshot', 'take', '--compact', '--cluster', cluster.clusterFile);
   assert.equal(code, 0, stderr);
   assert.match(stdout, /took a snapshot of Redis/);
 }

@@ -1,8 +1,9 @@
 /** `snapshot take | list | export`: snapshots of the state machine on the scribes, and backups of them in files. */
 import { exportSnapshot, findSnapshots, takeSnapshot } from '../../../operator/control/snapshots.ts';
+import { compactLog } from '../../../rpc/snapshots.ts';
 import { type CommandGroup, defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { badOption, filePath } from '../../options/options.ts';
+import { badOption, filePath, toggle } from '../../options/options.ts';
 import { cluster, json, readContacts, tls } from '../../options/shared.ts';
 import { formatBytes, formatTable, print, printJson } from '../../output.ts';
 
@@ -11,11 +12,19 @@ const group: CommandGroup = { name: 'snapshot', summary: 'take, list or export s
 const takeSnapshotCommand = defineCommand({
   group,
   name: 'take',
-  summary: 'have a worker take a snapshot now; the scribes then drop the log before it',
+  summary: 'have a worker take a snapshot now',
   examples: ['--cluster data/cluster.json'],
-  options: { cluster, tls, json },
-  async run({ json: asJson, ...access }) {
-    const { id, machine, bytes } = await takeSnapshot(await readContacts(access));
+  options: {
+    cluster,
+    tls,
+    compact: toggle({ description: 'Drop the log before the snapshot at once, even if readers still need it.' }),
+    json,
+  },
+  async run({ compact, json: asJson, ...access }) {
+    const contacts = await readContacts(access);
+    const snapshot = await takeSnapshot(contacts);
+    if (compact) await compactLog(contacts, snapshot);
+    const { id, machine, bytes } = snapshot;
     if (asJson) printJson({ ...id, machine, bytes });
     else print(`took a snapshot of ${machine} up to entry ${id.index}, ${formatBytes(bytes)}`);
     return EXIT.done;

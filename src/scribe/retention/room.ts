@@ -1,0 +1,39 @@
+/** Decides when a disk is short of space, and how much of it the log must leave to the snapshot that will free it. */
+
+const MIB = 1024 * 1024;
+/** Always left: for a small snapshot, and for the entries with which a leader begins or members are changed. */
+const MIN_ROOM_BYTES = 4 * MIB;
+/** Dropping less log than this frees nothing worth a snapshot. Such a log may grow, or no data could be removed. */
+const MIN_LOG_BYTES = 8 * MIB;
+/** The next snapshot is expected to be larger than the last by this part of the log since. */
+const GROWTH = 1 / 4;
+
+export interface DiskFacts {
+  /** Free space in the file system and in the journal's spare files; infinite if it is not known. */
+  readonly freeBytes: number;
+  readonly segmentBytes: number;
+  /** True if the journal has failed to get another segment. */
+  readonly isFull: boolean;
+  /** Size of the newest snapshot, and of the log after it. */
+  readonly snapshotBytes: number;
+  readonly logBytes: number;
+}
+
+/** True if a snapshot may not fit, should the state have grown by all of the log. History is then given up. */
+export const isShortOfSpace = ({ freeBytes, segmentBytes, isFull, snapshotBytes, logBytes }: DiskFacts): boolean =>
+  isFull || freeBytes < snapshotBytes + logBytes + segmentBytes;
+
+/** True if a snapshot should be taken before the log has reached its bound. */
+export const wantsSnapshot = (disk: DiskFacts): boolean =>
+  isShortOfSpace(disk) && disk.logBytes >= Math.max(MIN_LOG_BYTES, disk.isFull ? 0 : disk.snapshotBytes / 2);
+
+/** What commands must leave free, as bytes for `Journal.admits`, which takes that space from the file system. */
+export function roomToLeave({ freeBytes, segmentBytes, snapshotBytes, logBytes }: DiskFacts): number {
+  const expectedBytes = MIN_ROOM_BYTES + snapshotBytes + GROWTH * logBytes;
+  const isAmple = freeBytes > 2 * expectedBytes + 16 * segmentBytes;
+  return isAmple || logBytes < MIN_LOG_BYTES ? MIN_ROOM_BYTES : admittedAs(expectedBytes, segmentBytes);
+}
+
+/** `admits` counts on half of each further segment, because batches may be large. Blocks of snapshots fill them. */
+const admittedAs = (bytes: number, segmentBytes: number): number =>
+  Math.ceil(Math.max(Math.min(bytes, 0.9 * segmentBytes), bytes / 2));
