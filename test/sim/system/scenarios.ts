@@ -1,74 +1,22 @@
 /** What happens to a simulated cluster. Each scenario ends with the judgement of the promise, and some demand more. */
-import { CLUSTER_GROUP } from '../../../src/storage/journal-types.ts';
-import type { Random } from '../../../src/tools/stress/random.ts';
 import { demand } from '../violation.ts';
-import { Cluster, type Scribe, SNAPSHOT_LOG_BYTES } from './cluster.ts';
+import { SNAPSHOT_LOG_BYTES } from './cluster.ts';
 import { Process } from './edges/process.ts';
-import type { Traits } from './ledger.ts';
-import { COMMAND_BYTES, commandOf, Witness } from './witness.ts';
+import {
+  begin,
+  disturb,
+  dropLog,
+  FLAWS,
+  objectsOn,
+  PROGRESS,
+  ROUND,
+  rotObjects,
+  sicken,
+  snapshot,
+  writeWithinBounds,
+} from './stage.ts';
+import { commandOf } from './witness.ts';
 import type { World } from './world.ts';
-
-/** So many commands fill the log up to its bound. */
-const ROUND = Math.ceil(SNAPSHOT_LOG_BYTES / COMMAND_BYTES);
-const FLAWS = ['loses-first', 'loses-last', 'restores-less', 'throws'] as const;
-const PROGRESS = 'no-progress-after-faults';
-
-interface Stage {
-  readonly world: World;
-  readonly random: Random;
-  readonly cluster: Cluster;
-  readonly witness: Witness;
-}
-
-async function begin(world: World, traits: Partial<Traits> = {}): Promise<Stage> {
-  const random = world.random.fork();
-  const sound = { version: 1, hasDigest: random.chance(0.5), ballastBytes: random.pick([0, 300_000]) };
-  const cluster = new Cluster(world, { ...sound, flaw: 'none', flawFrom: 0, ...traits }, random.integer(1, 4));
-  world.note(`${cluster.workers.length} workers with ${JSON.stringify(cluster.image)}`);
-  await cluster.format();
-  cluster.startAll();
-  const witness = new Witness(cluster);
-  witness.write();
-  await witness.demandWrites(5, PROGRESS);
-  return { world, random, cluster, witness };
-}
-
-/** One server crashes, pauses or is cut off for a while, or the power fails everywhere. */
-async function disturb({ world, random, cluster }: Stage): Promise<void> {
-  const all = [...cluster.scribes, ...cluster.workers];
-  const server = random.pick(all);
-  const process = server.process as Process;
-  const fault = random.pick(['crash', 'crash', 'pause', 'cut', 'power']);
-  world.note(`fault: ${fault} ${fault === 'power' ? '' : server.name}`);
-  if (fault === 'pause') process.pause();
-  else if (fault === 'cut') process.isCutOff = true;
-  else for (const victim of fault === 'power' ? all : [server]) cluster.kill(victim);
-  await world.sleep(random.skewed(50, 8000));
-  process.resume();
-  process.isCutOff = false;
-  cluster.startAll();
-  await world.sleep(random.integer(0, 3000));
-}
-
-/** Has a snapshot taken. Resolves with false if that fails. */
-function snapshot({ world, cluster }: Stage): Promise<boolean> {
-  const { takeSnapshot } = cluster.operator.load('operator/control/snapshots.js');
-  return takeSnapshot(cluster.contacts).then(
-    () => true,
-    (error: unknown) => {
-      world.note(`no snapshot: ${error}`);
-      return false;
-    },
-  );
-}
-
-const logOn = (cluster: Cluster, scribe: Scribe) => cluster.diskOf(scribe).durable.of(CLUSTER_GROUP);
-
-/** Writes until every scribe has dropped log, so that the state depends on a snapshot. */
-async function dropLog({ world, cluster }: Stage): Promise<void> {
-  const isDropped = await world.until(60_000, () => cluster.scribes.every((it) => logOn(cluster, it).start.index > 0));
-  demand(isDropped, 'log-unbounded', () => 'a scribe has dropped nothing in a minute of writes');
-}
 
 async function crashes(world: World): Promise<void> {
   const stage = await begin(world);
@@ -136,23 +84,68 @@ async function rot(world: World): Promise<void> {
   await world.sleep(15_000);
   const isStopped = random.chance(0.5);
   if (isStopped) for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
-  const objectsOn = (scribe: Scribe) =>
-    cluster.diskOf(scribe).durable.batches.filter((it) => it.group !== CLUSTER_GROUP);
-  // Blocks are told apart by their place among the blocks of one log. Whatever else a store writes rots on one scribe.
-  const offset = random.integer(0, 3);
-  for (const [position, scribe] of cluster.scribes.entries()) {
-    const batches = objectsOn(scribe);
-    const blocks = batches.filter(({ bytes }) => bytes.length > 50_000);
-    const hit = blocks.filter((_, at) => (at + offset) % 3 === position);
-    if (position === 0 && random.chance(0.5)) hit.push(random.pick(batches));
-    for (const batch of hit) batch.damage = 'hidden';
-    world.note(`fault: rot on ${scribe.name} in ${hit.map(({ group, from }) => `${group}/${from}`)}`);
-  }
+  rotObjects(stage);
   cluster.startAll();
   await witness.judge();
-  const damaged = () => cluster.scribes.filter((it) => objectsOn(it).some(({ damage }) => damage !== 'none'));
+  const damaged = () => cluster.scribes.filter((it) => objectsOn(cluster, it).some(({ damage }) => damage !== 'none'));
   const isRepaired = await world.until(60_000, () => damaged().length === 0);
   demand(isRepaired, 'rot-never-repaired', () => `${damaged().map(({ name }) => name)} after a minute`);
+}
+
+/** The same block of each snapshot rots on all scribes. The workers have the state, so they can store it again. */
+async function lostObjects(world: World): Promise<void> {
+  const stage = await begin(world, { ballastBytes: 300_000 });
+  const { cluster, witness, random } = stage;
+  await dropLog(stage);
+  if (random.chance(0.5)) await witness.rest();
+  await world.sleep(5000);
+  for (const scribe of cluster.scribes)
+    for (const batch of objectsOn(cluster, scribe)) if (batch.bytes.length > 100_000) batch.damage = 'hidden';
+  world.note('fault: all snapshots rot');
+  await world.sleep(6000);
+  demand(await snapshot(stage), 'no-new-snapshot', () => 'the workers have the state');
+  await witness.judge();
+}
+
+/** A worker that does not lead stands still. Snapshots do not wait for it. */
+async function pausedWorker(world: World): Promise<void> {
+  const stage = await begin(world);
+  const { cluster, witness, random } = stage;
+  await witness.demandWrites(random.integer(1, ROUND + 20), PROGRESS);
+  cluster.workers.find(({ node }) => node?.status().role !== 'leader')?.process?.pause();
+  await writeWithinBounds(stage, cluster.scribes);
+  await witness.judge();
+}
+
+/** All kinds of faults, one upon the other. Only the promise is judged. */
+async function mixed(world: World): Promise<void> {
+  const stage = await begin(world);
+  const { cluster, witness, random } = stage;
+  const first = cluster.image;
+  let cure = (): void => {};
+  for (let round = 0; round < 8; round++) {
+    if (random.chance(0.5)) void snapshot(stage);
+    await world.sleep(random.skewed(0, 1000));
+    if (random.chance(0.3)) {
+      cure();
+      cure = sicken(stage, random.pick(cluster.scribes));
+    }
+    if (random.chance(0.4)) {
+      cluster.image = {
+        ...first,
+        version: random.integer(1, 4),
+        flaw: random.chance(0.2) ? random.pick(FLAWS) : 'none',
+      };
+      world.note(`deploy: ${JSON.stringify(cluster.image)}`);
+      for (const worker of random.subset(cluster.workers, 0.8)) cluster.kill(worker);
+      cluster.startAll();
+      await world.sleep(random.integer(0, 5000));
+    }
+    await disturb(stage);
+  }
+  cure();
+  await witness.demandWrites(5, PROGRESS);
+  await witness.judge();
 }
 
 /** A program copies the commands. It is slow at times, and begins again where it was, a little behind the tail. */
@@ -198,22 +191,12 @@ async function sick(world: World): Promise<void> {
   const { cluster, witness, random } = stage;
   await witness.demandWrites(random.integer(1, ROUND + 20), PROGRESS);
   const scribe = random.pick(cluster.scribes);
-  const [disk, process] = [cluster.diskOf(scribe), scribe.process as Process];
-  const { capacityBytes } = disk;
-  const fault = random.pick(['slow', 'stalled', 'full', 'paused']);
-  world.note(`fault: ${scribe.name} is ${fault}`);
-  if (fault === 'full') disk.capacityBytes = disk.usedBytes + random.integer(0, SNAPSHOT_LOG_BYTES);
-  else if (fault === 'paused') process.pause();
-  else disk.delayMillis = fault === 'slow' ? random.integer(500, 5000) : Number.POSITIVE_INFINITY;
-  for (let written = 0; written < 3 * ROUND; written += 10) {
-    await witness.demandWrites(10, 'sick-scribe-hinders', 3000);
-    for (const other of cluster.scribes.filter((one) => one !== scribe)) {
-      const { bytes } = logOn(cluster, other);
-      demand(bytes <= 2 * SNAPSHOT_LOG_BYTES, 'log-unbounded', () => `${other.name} has ${bytes} bytes of log`);
-    }
-  }
-  Object.assign(disk, { capacityBytes, delayMillis: 0 });
-  process.resume();
+  const cure = sicken(stage, scribe);
+  await writeWithinBounds(
+    stage,
+    cluster.scribes.filter((one) => one !== scribe),
+  );
+  cure();
   // The scribe that was sick must catch up, since it is now needed for a quorum.
   cluster.kill(random.pick(cluster.scribes.filter((one) => one !== scribe)));
   await witness.demandWrites(5, PROGRESS);
@@ -262,5 +245,17 @@ async function restore(world: World): Promise<void> {
   }
 }
 
-export const SCENARIOS = { crashes, lossy, deploys, rot, feed, sick, smallDisks, restore };
+export const SCENARIOS = {
+  crashes,
+  lossy,
+  deploys,
+  rot,
+  lostObjects,
+  feed,
+  sick,
+  pausedWorker,
+  smallDisks,
+  restore,
+  mixed,
+};
 export type ScenarioName = keyof typeof SCENARIOS;

@@ -1,0 +1,122 @@
+/** The parts of which scenarios are made: a cluster under load, and its faults. */
+import { crc32 } from 'node:zlib';
+import { CLUSTER_GROUP } from '../../../src/storage/journal-types.ts';
+import type { Random } from '../../../src/tools/stress/random.ts';
+import { BATCH_HEADER_BYTES } from '../../../src/wire/batch/batch.ts';
+import { demand } from '../violation.ts';
+import { Cluster, type Scribe, SNAPSHOT_LOG_BYTES } from './cluster.ts';
+import type { Log, StoredBatch } from './edges/log.ts';
+import type { Process } from './edges/process.ts';
+import type { Traits } from './ledger.ts';
+import { COMMAND_BYTES, Witness } from './witness.ts';
+import type { World } from './world.ts';
+
+/** So many commands fill the log up to its bound. */
+export const ROUND = Math.ceil(SNAPSHOT_LOG_BYTES / COMMAND_BYTES);
+export const FLAWS = ['loses-first', 'loses-last', 'restores-less', 'throws'] as const;
+export const PROGRESS = 'no-progress-after-faults';
+
+export interface Stage {
+  readonly world: World;
+  readonly random: Random;
+  readonly cluster: Cluster;
+  readonly witness: Witness;
+}
+
+export async function begin(world: World, traits: Partial<Traits> = {}): Promise<Stage> {
+  const random = world.random.fork();
+  const sound = { version: 1, hasDigest: random.chance(0.5), ballastBytes: random.pick([0, 300_000]) };
+  const cluster = new Cluster(world, { ...sound, flaw: 'none', flawFrom: 0, ...traits }, random.integer(1, 4));
+  world.note(`${cluster.workers.length} workers with ${JSON.stringify(cluster.image)}`);
+  await cluster.format();
+  cluster.startAll();
+  const witness = new Witness(cluster);
+  witness.write();
+  await witness.demandWrites(5, PROGRESS);
+  return { world, random, cluster, witness };
+}
+
+/** One server crashes, pauses or is cut off for a while, or the power fails everywhere. */
+export async function disturb({ world, random, cluster }: Stage): Promise<void> {
+  const all = [...cluster.scribes, ...cluster.workers];
+  const server = random.pick(all);
+  const process = server.process as Process;
+  const fault = random.pick(['crash', 'crash', 'pause', 'cut', 'power']);
+  world.note(`fault: ${fault} ${fault === 'power' ? '' : server.name}`);
+  if (fault === 'pause') process.pause();
+  else if (fault === 'cut') process.isCutOff = true;
+  else for (const victim of fault === 'power' ? all : [server]) cluster.kill(victim);
+  await world.sleep(random.skewed(50, 8000));
+  process.resume();
+  process.isCutOff = false;
+  cluster.startAll();
+  await world.sleep(random.integer(0, 3000));
+}
+
+/** Has a snapshot taken. Resolves with false if that fails. */
+export function snapshot({ world, cluster }: Stage): Promise<boolean> {
+  const { takeSnapshot } = cluster.operator.load('operator/control/snapshots.js');
+  return takeSnapshot(cluster.contacts).then(
+    () => true,
+    (error: unknown) => {
+      world.note(`no snapshot: ${error}`);
+      return false;
+    },
+  );
+}
+
+export const logOn = (cluster: Cluster, scribe: Scribe): Log => cluster.diskOf(scribe).durable.of(CLUSTER_GROUP);
+
+/** Writes until every scribe has dropped log, so that the state depends on a snapshot. */
+export async function dropLog({ world, cluster }: Stage): Promise<void> {
+  const isDropped = await world.until(60_000, () => cluster.scribes.every((it) => logOn(cluster, it).start.index > 0));
+  demand(isDropped, 'log-unbounded', () => 'a scribe has dropped nothing in a minute of writes');
+}
+
+export const objectsOn = (cluster: Cluster, scribe: Scribe): StoredBatch[] =>
+  cluster.diskOf(scribe).durable.batches.filter(({ group }) => group !== CLUSTER_GROUP);
+
+/** Larger entries of objects are blocks of snapshots. Smaller ones may also describe an object. */
+const SMALL_BYTES = 20_000;
+
+/** Damages objects on every scribe. Each block stays whole on one scribe at least, and what is small on two. */
+export function rotObjects({ world, random, cluster }: Stage): void {
+  const salt = random.integer(0, 2 ** 32);
+  const unlucky = random.integer(0, 2 * cluster.scribes.length);
+  for (const [position, scribe] of cluster.scribes.entries()) {
+    const hit = objectsOn(cluster, scribe).filter(({ bytes }) => {
+      if (bytes.length < SMALL_BYTES) return position === unlucky && random.chance(0.5);
+      const keeper = crc32(bytes.subarray(BATCH_HEADER_BYTES), salt) % cluster.scribes.length;
+      return position !== keeper && random.chance(0.8);
+    });
+    for (const batch of hit) if (batch.damage === 'none') batch.damage = 'hidden';
+    world.note(`fault: rot on ${scribe.name} in ${hit.map(({ group, from }) => `${group}/${from}`)}`);
+  }
+}
+
+/** Makes a scribe slow, stalled, full or silent. Returns a function that cures it. */
+export function sicken({ world, random, cluster }: Stage, scribe: Scribe): () => void {
+  const [disk, process] = [cluster.diskOf(scribe), scribe.process as Process];
+  const { capacityBytes } = disk;
+  const fault = random.pick(['slow', 'stalled', 'full', 'paused']);
+  world.note(`fault: ${scribe.name} is ${fault}`);
+  if (fault === 'full') disk.capacityBytes = disk.usedBytes + random.integer(0, SNAPSHOT_LOG_BYTES);
+  else if (fault === 'paused') process.pause();
+  else disk.delayMillis = fault === 'slow' ? random.integer(500, 5000) : Number.POSITIVE_INFINITY;
+  return () => {
+    world.note(`${scribe.name} is cured`);
+    Object.assign(disk, { capacityBytes, delayMillis: 0 });
+    process.resume();
+  };
+}
+
+/** Fills the log several times. Writes never stop, and the logs of these scribes stay within twice their bound. */
+export async function writeWithinBounds({ cluster, witness }: Stage, healthy: readonly Scribe[]): Promise<void> {
+  for (let written = 0; written < 2.5 * ROUND; written += 10) {
+    await witness.demandWrites(10, 'sick-member-hinders', 3000);
+    for (const scribe of healthy) {
+      const { bytes } = logOn(cluster, scribe);
+      demand(bytes <= 2 * SNAPSHOT_LOG_BYTES, 'log-unbounded', () => `${scribe.name} has ${bytes} bytes of log`);
+    }
+  }
+}
