@@ -160,7 +160,12 @@ export const ERRORS = {
   FENCED: row(
     'not-executed',
     false,
-    'Another writer has acquired the named log, or the append carries no fence; stop writing, or acquire it again.',
+    'Another writer has acquired the named log, or the call carries no fence; stop writing, or acquire it again.',
+  ),
+  CURSOR_MOVED: row(
+    'not-executed',
+    false,
+    'The cursor of the append is not where it was expected, so the work may be done; read the cursor and go on from there.',
   ),
   FULL: row(
     'not-executed',

@@ -13,8 +13,8 @@ const MAX_LISTED = 1000;
 export default function createNamedLogs(): StateMachine {
   const table = new LogTable();
   return {
-    apply: (command, { timestampMillis }) =>
-      encodeAnswers(decodeCommand(command).map((operation) => table.apply(operation, timestampMillis))),
+    apply: (command, context) =>
+      encodeAnswers(decodeCommand(command).map((operation) => table.apply(operation, context))),
     read: (query) => answer(table, new ByteReader(query), query.length),
     snapshot: () => table.snapshot(),
     restore: (pieces) => table.restore(pieces),

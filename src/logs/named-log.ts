@@ -2,7 +2,7 @@
 import { types } from 'node:util';
 import { ScriptoriumError } from '../errors.ts';
 import { checkArgument, INDEX, integer, matching, nested, optionsCheck, required, SIGNAL, TIME } from '../options.ts';
-import { type Cursor, NAME, OPERATION } from './operations.ts';
+import { type Cursor, type CursorMove, NAME, OPERATION } from './operations.ts';
 import {
   decodePage,
   decodeStatus,
@@ -15,8 +15,17 @@ import {
 import type { Sender } from './sender.ts';
 import { nullIfPassing, type TailWatcher } from './tail-watcher.ts';
 
+/** Options of every call that changes a log. */
+export interface FenceOptions {
+  /**
+   * The number that `acquire` gave this writer.
+   * @defaultValue none, which is refused once somebody has acquired the log
+   */
+  readonly fence?: number;
+}
+
 /** Options of `append` and `appendBatch`. */
-export interface AppendOptions {
+export interface AppendOptions extends FenceOptions {
   /**
    * Appends only if the record, or the first of a batch, gets this index. Otherwise rejects with INDEX_TAKEN and
    * `nextIndex` in the error.
@@ -24,15 +33,11 @@ export interface AppendOptions {
    */
   readonly at?: number;
   /**
-   * The number that `acquire` gave this writer.
-   * @defaultValue none, which is refused once somebody has acquired the log
-   */
-  readonly fence?: number;
-  /**
-   * A cursor to set in the same step: both take effect, or neither.
+   * A cursor to set in the same step: both take effect, or neither. Rejects with CURSOR_MOVED unless the cursor is at
+   * `from`, or without `from`, unless it moves forward.
    * @defaultValue none
    */
-  readonly cursor?: Cursor;
+  readonly cursor?: CursorMove;
 }
 
 /** Options of `read`. */
@@ -82,8 +87,11 @@ const MAX_LIMIT = 2 ** 32 - 1;
 
 const LOG_NAME = matching('1 to 200 characters of ASCII without spaces', NAME);
 const POSITION = integer(0);
-const checkCursor = optionsCheck<Cursor>({ name: required(LOG_NAME), position: required(POSITION) });
-const checkAppendOptions = optionsCheck<AppendOptions>({ at: INDEX, fence: integer(0), cursor: nested(checkCursor) });
+const CURSOR_RULES = { name: required(LOG_NAME), position: required(POSITION) };
+const checkCursor = optionsCheck<Cursor>(CURSOR_RULES);
+const checkCursorMove = optionsCheck<CursorMove>({ ...CURSOR_RULES, from: POSITION });
+const checkFenceOptions = optionsCheck<FenceOptions>({ fence: integer(0) });
+const checkAppendOptions = optionsCheck<AppendOptions>({ at: INDEX, fence: integer(0), cursor: nested(checkCursorMove) });
 const checkReadOptions = optionsCheck<ReadOptions>({ from: INDEX, since: TIME, limit: integer(1, MAX_LIMIT) });
 const checkFollowOptions = optionsCheck<FollowOptions>({ from: INDEX, since: TIME, signal: SIGNAL });
 
@@ -103,7 +111,7 @@ export class NamedLog {
    * Appends one record of almost 1 MiB at most, and resolves with its index once a quorum of scribes has fsynced it.
    * Copies it before returning.
    * @example const index = await orders.append(Buffer.from('created'), { at: 1 });
-   * @throws INDEX_TAKEN, FENCED, FULL, TOO_LARGE, BAD_OPTION, and like `LogService.propose`.
+   * @throws INDEX_TAKEN, CURSOR_MOVED, FENCED, FULL, TOO_LARGE, BAD_OPTION, and like `LogService.propose`.
    */
   append(bytes: Uint8Array, options?: AppendOptions): Promise<number> {
     if (Array.isArray(bytes)) return Promise.reject(badOption('append takes one record; use appendBatch'));
@@ -114,7 +122,7 @@ export class NamedLog {
    * Appends several records, all or none, and resolves with the index of the first one. Together they have almost 1 MiB
    * at most. An empty batch only checks `at` and `fence`, and sets `cursor`.
    * @example const first = await orders.appendBatch([Buffer.from('paid'), Buffer.from('shipped')]);
-   * @throws INDEX_TAKEN, FENCED, FULL, TOO_LARGE, BAD_OPTION, and like `LogService.propose`.
+   * @throws INDEX_TAKEN, CURSOR_MOVED, FENCED, FULL, TOO_LARGE, BAD_OPTION, and like `LogService.propose`.
    */
   async appendBatch(records: readonly Uint8Array[], options: AppendOptions = {}): Promise<number> {
     if (!Array.isArray(records)) throw badOption('a batch must be an array of records');
@@ -125,8 +133,8 @@ export class NamedLog {
   }
 
   /**
-   * Makes the caller the only one who can append. Resolves with the number that its appends must carry as `fence`. From
-   * now on, appends with an older number or with none are refused with FENCED.
+   * Makes the caller the only one who can change the log. Resolves with the number that its calls must carry as
+   * `fence`. From now on, every change with an older number or with none is refused with FENCED.
    * @example await orders.append(Buffer.from('mine'), { fence: await orders.acquire() });
    * @throws FULL, and like `LogService.propose`.
    */
@@ -137,31 +145,31 @@ export class NamedLog {
   /**
    * Remembers under a name how far a reader has come. `status` has all cursors. Position 0 removes the cursor.
    * @example await orders.setCursor('mailer', 3);
-   * @throws FULL, also beyond 1,000 cursors in a log; BAD_OPTION, and like `LogService.propose`.
+   * @throws FENCED; FULL, also beyond 1,000 cursors in a log; BAD_OPTION, and like `LogService.propose`.
    */
-  async setCursor(name: string, position: number): Promise<void> {
+  async setCursor(name: string, position: number, options: FenceOptions = {}): Promise<void> {
     const cursor = { name, position };
     checkCursor(cursor);
-    await this.#access.sender.ask({ kind: OPERATION.setCursor, log: this.name, cursor });
+    await this.#access.sender.ask({ kind: OPERATION.setCursor, log: this.name, fence: fenceIn(options), cursor });
   }
 
   /**
    * Drops the records up to and including `index`, which frees their memory. An index above `lastIndex` drops all.
    * @example await orders.truncatePrefix(100);
-   * @throws BAD_OPTION, and like `LogService.propose`.
+   * @throws FENCED, BAD_OPTION, and like `LogService.propose`.
    */
-  async truncatePrefix(index: number): Promise<void> {
+  async truncatePrefix(index: number, options: FenceOptions = {}): Promise<void> {
     checkArgument('index', index, POSITION);
-    await this.#access.sender.ask({ kind: OPERATION.truncatePrefix, log: this.name, upTo: index });
+    await this.#access.sender.ask({ kind: OPERATION.truncatePrefix, log: this.name, fence: fenceIn(options), upTo: index });
   }
 
   /**
    * Removes the log with its fence and its cursors. If something is appended later, its indexes begin at 1 again.
    * @example await orders.delete();
-   * @throws DEADLINE_EXCEEDED and others, like `LogService.propose`.
+   * @throws FENCED, BAD_OPTION, and like `LogService.propose`.
    */
-  async delete(): Promise<void> {
-    await this.#access.sender.ask({ kind: OPERATION.delete, log: this.name });
+  async delete(options: FenceOptions = {}): Promise<void> {
+    await this.#access.sender.ask({ kind: OPERATION.delete, log: this.name, fence: fenceIn(options) });
   }
 
   /**
@@ -221,6 +229,11 @@ export class NamedLog {
   async #page(start: Start, limit: number): Promise<Page> {
     return decodePage(await this.#access.read(encodeRead({ log: this.name, ...start, limit })));
   }
+}
+
+function fenceIn(options: FenceOptions): number {
+  checkFenceOptions(options);
+  return options.fence ?? 0;
 }
 
 const startOf = ({ from = 0, since = 0 }: ReadOptions): Start => ({ from, sinceMillis: Number(since) });

@@ -2,10 +2,10 @@
  * Binary format of commands to the named logs. A command is a list of operations. Integers are little-endian, names are
  * a `u8 length` and ASCII text. Each operation is a `u8 kind`, the name of the log, and then:
  *
- *   append: u64 at, u64 fence, the cursor, u32 count, and for each record `u32 length, bytes`. What was not given is 0,
- *     and the name of the cursor empty.
- *   acquire, delete: nothing. truncatePrefix: u64 index. setCursor: the cursor, which is a name and `u64 position`.
- *   limit: u64 bytes. It has no name of a log.
+ *   acquire: nothing. limit: u64 bytes; it has no name of a log. All others: u64 fence, and then:
+ *   append: u64 at, the cursor, u8 hasFrom and if it is 1 u64 from, u32 count, and for each record `u32 length, bytes`.
+ *     What was not given is 0, and the name of the cursor empty.
+ *   delete: nothing. truncatePrefix: u64 index. setCursor: the cursor, which is a name and `u64 position`.
  *
  * The result has `u8 status, u64 value` for each operation.
  */
@@ -15,7 +15,7 @@ import { ByteWriter } from '../wire/byte-writer.ts';
 
 export const OPERATION = { append: 1, acquire: 2, delete: 3, truncatePrefix: 4, setCursor: 5, limit: 6 } as const;
 /** What became of an operation. Only `done` has changed anything. */
-export const STATUS = { done: 0, indexTaken: 1, fenced: 2, full: 3, tooManyCursors: 4 } as const;
+export const STATUS = { done: 0, indexTaken: 1, fenced: 2, full: 3, tooManyCursors: 4, cursorMoved: 5 } as const;
 
 /** Maximum number of operations in a command. Its result is then short enough to be kept for a repeated call. */
 export const MAX_OPERATIONS = 4096;
@@ -28,27 +28,40 @@ export interface Cursor {
   readonly position: number;
 }
 
-export interface Append {
-  readonly kind: typeof OPERATION.append;
+/** A cursor that an append sets. The append is refused if somebody else has moved the cursor meanwhile. */
+export interface CursorMove extends Cursor {
+  /**
+   * The position that the cursor must have; 0 if it must not exist.
+   * @defaultValue any position before `position`
+   */
+  readonly from?: number;
+}
+
+interface Fenced {
   readonly log: string;
-  /** The index that the first record must get; 0: any. */
-  readonly at: number;
   /** The fence that the log must have; 0: none. */
   readonly fence: number;
-  readonly cursor: Cursor | null;
+}
+
+export interface Append extends Fenced {
+  readonly kind: typeof OPERATION.append;
+  /** The index that the first record must get; 0: any. */
+  readonly at: number;
+  readonly cursor: CursorMove | null;
   readonly records: readonly Uint8Array[];
 }
 
 export type Operation =
   | Append
-  | { readonly kind: typeof OPERATION.acquire | typeof OPERATION.delete; readonly log: string }
-  | { readonly kind: typeof OPERATION.truncatePrefix; readonly log: string; readonly upTo: number }
-  | { readonly kind: typeof OPERATION.setCursor; readonly log: string; readonly cursor: Cursor }
+  | (Fenced & { readonly kind: typeof OPERATION.delete })
+  | (Fenced & { readonly kind: typeof OPERATION.truncatePrefix; readonly upTo: number })
+  | (Fenced & { readonly kind: typeof OPERATION.setCursor; readonly cursor: Cursor })
+  | { readonly kind: typeof OPERATION.acquire; readonly log: string }
   | { readonly kind: typeof OPERATION.limit; readonly bytes: number };
 
 export interface Answer {
   readonly status: number;
-  /** The first index of an append, or the new fence. If refused: the next index, the fence or the bound. */
+  /** The first index of an append, or the new fence. If refused: the next index, the fence, the cursor or the bound. */
   readonly value: number;
 }
 
@@ -64,11 +77,13 @@ export function encodeOperation(operation: Operation): Uint8Array {
     return writer.written();
   }
   writer.ascii(operation.log);
+  if (operation.kind !== OPERATION.acquire) writer.u64(operation.fence);
   switch (operation.kind) {
     case OPERATION.append:
       writer.u64(operation.at);
-      writer.u64(operation.fence);
       writeCursor(writer, operation.cursor ?? NO_CURSOR);
+      writer.u8(operation.cursor?.from === undefined ? 0 : 1);
+      if (operation.cursor?.from !== undefined) writer.u64(operation.cursor.from);
       writer.u32(operation.records.length);
       for (const record of operation.records) {
         writer.u32(record.length);
@@ -127,19 +142,21 @@ function readOperation(reader: ByteReader): Operation {
   const kind = reader.u8();
   if (kind === OPERATION.limit) return { kind, bytes: reader.u64() };
   const log = reader.ascii(NAME);
+  if (kind === OPERATION.acquire) return { kind, log };
+  const fence = reader.u64();
   switch (kind) {
     case OPERATION.append: {
-      const [at, fence] = [reader.u64(), reader.u64()];
-      const cursor = readCursor(reader, NAME_OR_NOTHING);
+      const at = reader.u64();
+      const moved = readCursor(reader, NAME_OR_NOTHING);
+      const cursor = reader.flag() ? { ...moved, from: reader.u64() } : moved;
       return { kind, log, at, fence, cursor: cursor.name === '' ? null : cursor, records: readRecords(reader) };
     }
-    case OPERATION.acquire:
     case OPERATION.delete:
-      return { kind, log };
+      return { kind, log, fence };
     case OPERATION.truncatePrefix:
-      return { kind, log, upTo: reader.u64() };
+      return { kind, log, fence, upTo: reader.u64() };
     case OPERATION.setCursor:
-      return { kind, log, cursor: readCursor(reader) };
+      return { kind, log, fence, cursor: readCursor(reader) };
     default:
       throw new Error(`the named logs have no operation ${kind}`);
   }

@@ -97,7 +97,11 @@ function refusalOf(operation: Operation, { status, value }: Answer): Scriptorium
     const message = `the next record of ${log} gets index ${value}, not ${operation.at}`;
     return new ScriptoriumError('INDEX_TAKEN', message, { nextIndex: value });
   }
-  if (operation.kind === OPERATION.append && status === STATUS.fenced)
+  if (operation.kind === OPERATION.append && status === STATUS.cursorMoved) {
+    const { name, position, from = `before ${position}` } = operation.cursor ?? { name: '', position: 0 };
+    return new ScriptoriumError('CURSOR_MOVED', `the cursor ${name} of ${log} is at ${value}, not ${from}`);
+  }
+  if ('fence' in operation && status === STATUS.fenced)
     return new ScriptoriumError(
       'FENCED',
       `the fence of ${log} is ${value || 'none'}, not ${operation.fence || 'none'}`,

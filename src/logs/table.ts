@@ -1,4 +1,5 @@
 /** All named logs of a cluster. Only commands change them, so that they are equal on all workers. */
+import type { EntryContext } from '../machine/contract.ts';
 import { ByteReader } from '../wire/byte-reader.ts';
 import { ByteWriter } from '../wire/byte-writer.ts';
 import {
@@ -59,12 +60,16 @@ export class LogTable {
     return this.#names.from(name);
   }
 
-  apply(operation: Operation, timestampMillis: number): Answer {
+  apply(operation: Operation, { index, timestampMillis }: EntryContext): Answer {
+    if ('fence' in operation) {
+      const { fence } = this.at(operation.log);
+      if (operation.fence !== fence) return { status: STATUS.fenced, value: fence };
+    }
     switch (operation.kind) {
       case OPERATION.append:
         return this.#append(operation, timestampMillis);
       case OPERATION.acquire:
-        return this.#acquire(operation.log);
+        return this.#acquire(operation.log, index);
       case OPERATION.setCursor:
         return this.#setCursor(operation.log, operation.cursor);
       case OPERATION.truncatePrefix:
@@ -80,11 +85,15 @@ export class LogTable {
     return DONE;
   }
 
-  #append({ log: name, at, fence, cursor, records }: Append, timestampMillis: number): Answer {
+  #append({ log: name, at, cursor, records }: Append, timestampMillis: number): Answer {
     const found = this.at(name);
     const { nextIndex } = found.records;
-    if (fence !== found.fence) return { status: STATUS.fenced, value: found.fence };
     if (at !== 0 && at !== nextIndex) return { status: STATUS.indexTaken, value: nextIndex };
+    if (cursor !== null) {
+      const position = found.cursors.get(cursor.name) ?? 0;
+      const isExpected = cursor.from === undefined ? position < cursor.position : position === cursor.from;
+      if (!isExpected) return { status: STATUS.cursorMoved, value: position };
+    }
     let bytes = 0;
     for (const { length } of records) bytes += RECORD_HEADER_BYTES + length;
     const refusal = this.#refusal(name, bytes, cursor);
@@ -96,11 +105,13 @@ export class LogTable {
     return { status: STATUS.done, value: nextIndex };
   }
 
-  #acquire(name: string): Answer {
+  #acquire(name: string, index: number): Answer {
     const refusal = this.#refusal(name, 0, null);
     if (refusal !== null) return refusal;
     const log = this.#open(name);
-    log.fence = ++this.#lastFence;
+    // A restored cluster's indexes leap. So its fences are above all that were given out after the backup.
+    this.#lastFence = Math.max(this.#lastFence + 1, index);
+    log.fence = this.#lastFence;
     return { status: STATUS.done, value: log.fence };
   }
 

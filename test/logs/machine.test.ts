@@ -65,19 +65,20 @@ test('logs from a snapshot answer like those that made it, and both like simple 
           return result;
         };
         const timestampMillis = sites[0].now;
+        const { fence } = expected;
         if (kind === 'restart') sites[0].restart();
         else if (kind === 'wait') for (const site of sites) site.now += number;
-        else if (kind === 'setCursor') await onBoth((log) => log.setCursor(`reader-${number % 3}`, number));
+        else if (kind === 'setCursor') await onBoth((log) => log.setCursor(`reader-${number % 3}`, number, { fence }));
         else if (kind === 'acquire') expected.fence = await onBoth((log) => log.acquire());
         else if (kind === 'delete') {
-          await onBoth((log) => log.delete());
+          await onBoth((log) => log.delete({ fence }));
           all[name] = { firstIndex: 1, records: [], fence: 0 };
         } else if (kind === 'truncatePrefix') {
-          await onBoth((log) => log.truncatePrefix(expected.firstIndex + number));
+          await onBoth((log) => log.truncatePrefix(expected.firstIndex + number, { fence }));
           const dropped = expected.records.splice(0, number + 1);
           expected.firstIndex += dropped.length;
         } else {
-          const options: AppendOptions = { fence: expected.fence, ...(number % 2 === 0 ? {} : { at: nextIndex }) };
+          const options: AppendOptions = { fence, ...(number % 2 === 0 ? {} : { at: nextIndex }) };
           const records = sizes.map((size) => Buffer.alloc(size, size));
           assert.equal(await onBoth((log) => log.appendBatch(records, options)), nextIndex);
           expected.records.push(...sizes.map((size) => ({ size, timestampMillis })));
@@ -104,9 +105,9 @@ test('when the memory is full, only what needs none is done', async () => {
   assert.equal(count, 9);
   await assert.rejects(log.append(record, { fence, cursor: { name: 'reader', position: 1 } }), full);
   const newer = await log.acquire();
-  await log.truncatePrefix(5);
+  await log.truncatePrefix(5, { fence: newer });
   assert.equal(await log.append(record, { fence: newer, cursor: { name: 'reader', position: 1 } }), 10);
-  await log.delete();
+  await log.delete({ fence: newer });
   assert.equal(await log.appendBatch(Array(9).fill(record)), 1, 'all memory is free again');
   const more = Array.from({ length: 20 }, (_, at) => logs.log(`log-${at}`).acquire());
   await assert.rejects(Promise.all(more), full);

@@ -42,7 +42,7 @@ test('appends that wait at the same time travel in one command, as many as fit',
   assert.equal(local.index, 6, 'and 1 MiB');
 });
 
-test('only who acquired a log last can append to it, also after it was deleted', async () => {
+test('only who acquired a log last can change it, also after it was deleted', async () => {
   const { logs } = new LocalLogs();
   const log = logs.log('order-17');
   const [old, fence] = await Promise.all([log.acquire(), log.acquire()]);
@@ -51,10 +51,38 @@ test('only who acquired a log last can append to it, also after it was deleted',
   await assert.rejects(log.append(Buffer.from('a'), { fence: old }), fenced);
   await assert.rejects(log.append(Buffer.from('a')), fenced);
   assert.equal(await log.append(Buffer.from('b'), { fence, at: 1 }), 1);
-  await log.delete();
+  await log.setCursor('mailer', 1, { fence });
+  const before = await log.status();
+  for (const options of [{ fence: old }, {}]) {
+    await assert.rejects(log.setCursor('mailer', 0, options), fenced);
+    await assert.rejects(log.truncatePrefix(1, options), fenced);
+    await assert.rejects(log.delete(options), fenced);
+  }
+  assert.deepEqual(await log.status(), before);
+  await log.delete({ fence });
   await assert.rejects(log.append(Buffer.from('c'), { fence }), fenced);
   assert.ok((await log.acquire()) > fence);
   assert.equal(await textsOf(log), '');
+});
+
+test('after the indexes of the cluster have leapt, fences are above all that were lost with them', async () => {
+  const [lost, restored] = [new LocalLogs(), new LocalLogs()];
+  const fences = await Promise.all(Array.from({ length: 100 }, () => lost.logs.log('a').acquire()));
+  restored.index = 2 ** 32;
+  assert.ok((await restored.logs.log('a').acquire()) > Math.max(...fences));
+});
+
+test('an append is refused if its cursor has moved, so a late one does no work twice', async () => {
+  const log = new LocalLogs().logs.log('invoices');
+  const append = (text: string, cursor: { from?: number; position: number }): Promise<number> =>
+    log.append(Buffer.from(text), { cursor: { name: 'orders', ...cursor } });
+  const moved = { code: 'CURSOR_MOVED', outcome: 'not-executed', message: /is at 3/ };
+  await append('a', { from: 0, position: 3 });
+  await assert.rejects(append('b', { position: 3 }), moved);
+  await assert.rejects(append('c', { position: 2 }), moved);
+  await assert.rejects(append('d', { from: 0, position: 5 }), moved);
+  assert.equal(await append('e', { from: 3, position: 1 }), 2);
+  assert.equal(await append('f', { position: 2 }), 3);
 });
 
 test('a cursor moves with an append or not at all', async () => {
