@@ -4,6 +4,7 @@ import { type Clock, systemClock } from '../base/clock.ts';
 import { random } from '../base/random.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import type { OptionsCheck } from '../options.ts';
+import { isRefusal } from '../rpc/connection.ts';
 import type { SessionHeader } from '../wire/batch/session-header.ts';
 import { checkCallOptions, type ProposeOptions } from './log-service.ts';
 import type { Session } from './session.ts';
@@ -202,6 +203,10 @@ export class Call<T> {
       (refusal?.code === 'NO_QUORUM' || refusal?.code === 'HALTED')
     ) {
       this.reject(refusal);
+      return;
+    }
+    if (!mayTakeEffect && sentCode === 'DEADLINE_EXCEEDED' && isRefusal(refusal?.cause)) {
+      this.reject(refusal.cause);
       return;
     }
     const known = refusal === null ? '' : `: ${refusal.message}`;

@@ -5,10 +5,11 @@ import type { MembershipChange } from '../core/membership.ts';
 import { type ErrorCode, ScriptoriumError } from '../errors.ts';
 import { selectTransport } from '../links/transport/select.ts';
 import type { Transport } from '../links/transport/transport.ts';
-import { openSecurity, type SharingSecurity, TLS } from '../net/security.ts';
+import { type Access, openSecurity, type SharingSecurity, TLS } from '../net/security.ts';
 import { BOOLEAN, optionsCheck, required, rule } from '../options.ts';
 import { type Answer, type Connection, DEFAULT_RESPONSE_TIMEOUT_MILLIS } from '../rpc/connection.ts';
 import { ADDRESSES, CLUSTER_ID } from '../rpc/option-rules.ts';
+import { firstCluster } from '../rpc/status-queries.ts';
 import type { WorkerStatus } from '../status/status.ts';
 import { EntryWriter } from '../wire/batch/entries.ts';
 import { type ClientRequest, encodeRequest } from '../wire/client-protocol.ts';
@@ -43,8 +44,9 @@ export interface ClientOptions {
    */
   readonly responseTimeoutMillis?: number;
   /**
-   * Cluster id, 32 lower-case hex digits. Workers of other clusters are refused.
-   * @defaultValue any cluster
+   * Cluster id, 32 lower-case hex digits. Workers of other clusters are refused, also those of a cluster that was
+   * restored from a backup of this one: calls then reject with WRONG_CLUSTER.
+   * @defaultValue the cluster that answers first
    */
   readonly clusterId?: string;
   /**
@@ -93,11 +95,16 @@ export class Client implements LogService {
   #gathering: Outgoing[] = [];
   #closed = false;
 
-  private constructor(options: SharingSecurity<ClientOptions>, transport: Transport, release: () => void) {
+  private constructor(
+    options: SharingSecurity<ClientOptions>,
+    transport: Transport,
+    access: Access,
+    release: () => void,
+  ) {
     this.#releaseSecurity = release;
     this.#finder = new LeaderFinder(options.workers, {
       transport,
-      clusterId: options.clusterId ?? ANY_CLUSTER,
+      access,
       discover: options.discover ?? true,
       responseTimeoutMillis: options.responseTimeoutMillis ?? DEFAULT_RESPONSE_TIMEOUT_MILLIS,
       identity: { role: 'client', id: 'client', key: randomHex(16), address: null },
@@ -116,7 +123,15 @@ export class Client implements LogService {
   static async connect(options: SharingSecurity<ClientOptions>): Promise<Client> {
     checkOptions(options);
     const { security, release } = await openSecurity(options.tls);
-    return new Client(options, await selectTransport('ws', security), release); // only ws can dial
+    try {
+      const { clusterId } = options;
+      if (clusterId !== undefined && clusterId !== ANY_CLUSTER) security.credentials?.checkCluster(clusterId);
+      const access = clusterId === undefined ? firstCluster() : { clusterId };
+      return new Client(options, await selectTransport('ws', security), access, release); // only ws can dial
+    } catch (error) {
+      release();
+      throw error;
+    }
   }
 
   propose(command: Uint8Array, options?: ProposeOptions): Promise<Applied> {

@@ -2,7 +2,14 @@
 
 import { systemClock } from '../base/clock.ts';
 import { ScriptoriumError } from '../errors.ts';
-import { Connection, type ConnectionOptions, DEFAULT_RESPONSE_TIMEOUT_MILLIS, DIAL_MILLIS } from '../rpc/connection.ts';
+import type { Access } from '../net/security.ts';
+import {
+  Connection,
+  type ConnectionOptions,
+  DEFAULT_RESPONSE_TIMEOUT_MILLIS,
+  DIAL_MILLIS,
+  isRefusal,
+} from '../rpc/connection.ts';
 import { firstToAnswer } from './first-to-answer.ts';
 import { KnownWorkers } from './known-workers.ts';
 import { Spares } from './spares.ts';
@@ -12,7 +19,8 @@ const SUSPECT_MILLIS = 500;
 /** Number of network round trips from opening a connection to the first answer. */
 const DIAL_ROUND_TRIPS = 4;
 
-export interface LeaderFinderOptions extends Omit<ConnectionOptions, 'address' | 'toldOfWorkers'> {
+export interface LeaderFinderOptions extends Omit<ConnectionOptions, 'address' | 'toldOfWorkers' | keyof Access> {
+  readonly access: Access;
   /** True: learn the addresses of other workers. False: fail sooner, so that the caller can try newer addresses. */
   readonly discover: boolean;
 }
@@ -20,6 +28,8 @@ export interface LeaderFinderOptions extends Omit<ConnectionOptions, 'address' |
 export class LeaderFinder {
   readonly #known: KnownWorkers;
   readonly #options: LeaderFinderOptions;
+  /** For each address that the caller gave: how it turned this client away at the last attempt, or null. */
+  readonly #refusals: Map<string, ScriptoriumError | null>;
   readonly #spares: Spares;
   #current: Promise<Connection> | null = null;
   /** The open connection to the presumed leader; null while there is none. */
@@ -36,6 +46,7 @@ export class LeaderFinder {
   constructor(contacts: readonly string[], options: LeaderFinderOptions) {
     this.#known = new KnownWorkers(contacts);
     this.#options = options;
+    this.#refusals = new Map(contacts.map((address) => [address, null]));
     this.#spares = new Spares(this.#known, (address, signal) => this.#open(address, signal));
     this.#target = contacts[0] as string;
   }
@@ -56,7 +67,9 @@ export class LeaderFinder {
           ? {}
           : { dialMillis: Math.min(DIAL_MILLIS, this.#busyMillis * 2 ** this.#failures) }),
       },
-    );
+    ).catch((error: unknown) => {
+      throw this.#explain(error);
+    });
     dialled.then(
       (connection) => {
         if (this.#current !== dialled) return this.#spares.put(connection);
@@ -76,6 +89,17 @@ export class LeaderFinder {
     );
     this.#current = dialled;
     return dialled;
+  }
+
+  /**
+   * Why nobody was reached. A refusal ends a call at once only if all given addresses refuse: a single one, and any that was
+   * learned, may have a new owner.
+   */
+  #explain(error: unknown): unknown {
+    const refusals = [...this.#refusals.values()];
+    const cause = refusals.find(isRefusal);
+    if (cause === undefined) return isRefusal(error) ? new ScriptoriumError('UNREACHABLE', error.message) : error;
+    return refusals.includes(null) ? new ScriptoriumError('UNREACHABLE', cause.message, { cause }) : cause;
   }
 
   /** Milliseconds to wait for an answer of a leader that may be busy, before trying other workers. */
@@ -138,9 +162,18 @@ export class LeaderFinder {
   }
 
   async #open(address: string, signal: AbortSignal): Promise<Connection> {
-    const { discover, ...options } = this.#options;
+    const { discover, access, ...options } = this.#options;
     const told = discover ? { toldOfWorkers: (addresses: readonly string[]) => this.#learn(addresses) } : {};
-    const connection = await Connection.open({ ...options, ...told, address }, signal);
+    const note = (refusal: ScriptoriumError | null): void => {
+      if (this.#refusals.has(address)) this.#refusals.set(address, refusal);
+    };
+    const connection = await Connection.open({ ...options, ...access, ...told, address }, signal).catch(
+      (error: unknown) => {
+        note(isRefusal(error) ? error : null);
+        throw error;
+      },
+    );
+    note(null);
     this.#roundTripMillis = Math.max(connection.roundTripMillis, this.#roundTripMillis / 2);
     this.#learn([address]);
     this.#trust(address);

@@ -8,6 +8,7 @@ import type { Credentials } from '../tls/credentials.ts';
 import { explainTls } from '../tls/explain.ts';
 import { addressOf } from './address.ts';
 import { enterSocket, socketLimiter } from './connection-limiter.ts';
+import { endGently } from './lingering-close.ts';
 import { listen } from './listen.ts';
 import type { Security } from './security.ts';
 
@@ -26,11 +27,13 @@ export interface PortOptions {
   connected(socket: Socket, name: CertifiedName | null): void;
   /** Called instead of closing a connection for which there is no place, if connections are plain. */
   full?(socket: Socket): void;
+  /** Called when a TLS handshake has failed, or has succeeded with an unfit certificate. Default: the reason is logged. */
+  refused?(remote: string, error: ScriptoriumError): void;
   /**
-   * Called when a TLS handshake has failed, and with a `socket` when it has succeeded with an unfit certificate. Whoever takes
-   * the socket must close it. Default: it is closed, and the reason is logged.
+   * What to say to a caller without a fit certificate, also to one without TLS, so that it does not take this server for
+   * absent. Nothing that such a caller sends is read. Default: its connection is closed without a word.
    */
-  refused?(remote: string, error: ScriptoriumError, socket?: Socket): void;
+  refusal?(reason: string): string;
   readonly log?: Logger;
 }
 
@@ -111,7 +114,7 @@ class SecurePort {
     socket.once('close', () => this.#below.delete(remote));
     socket.on('error', ignore);
     enterSocket(this.#handshakes, socket);
-    if (!this.#credentials.isOptional) {
+    if (!this.#credentials.isOptional && this.#options.refusal === undefined) {
       this.#shakeHands(socket);
       return;
     }
@@ -124,7 +127,8 @@ class SecurePort {
       socket.pause();
       socket.unshift(first);
       if (first[0] === TLS_HANDSHAKE) this.#shakeHands(socket);
-      else this.#acceptPlain(socket);
+      else if (this.#credentials.isOptional) this.#acceptPlain(socket);
+      else this.#turnAway(socket, badCertificate('it came without TLS, and the server wants a certificate'));
     });
   }
 
@@ -143,11 +147,11 @@ class SecurePort {
   }
 
   #serve(): TlsServer {
-    const { isOpen = false, connected } = this.#options;
+    const { isOpen = false, connected, refusal } = this.#options;
     const server = createTlsServer({
       ...this.#credentials.settings,
       requestCert: true,
-      rejectUnauthorized: !isOpen,
+      rejectUnauthorized: !isOpen && refusal === undefined,
       handshakeTimeout: HANDSHAKE_MILLIS,
     });
     server.on('tlsClientError', (error: NodeJS.ErrnoException, socket) => {
@@ -166,10 +170,14 @@ class SecurePort {
       const isUnauthenticated = isOpen && (!socket.authorized || certificate === undefined);
       let name: CertifiedName | null = null;
       try {
+        if (!isOpen && !socket.authorized && certificate !== undefined) {
+          const code = String(socket.authorizationError);
+          throw badCertificate(explainTls({ code, message: `its certificate is invalid: ${code}` }));
+        }
         if (!isUnauthenticated) name = this.#credentials.identify(socket, 'accepted', certificate);
       } catch (error) {
         if (!isScriptoriumError(error)) throw error;
-        this.#refused(remoteOf(socket), error, socket);
+        this.#turnAway(socket, error);
         return;
       }
       connected(socket, name);
@@ -177,16 +185,25 @@ class SecurePort {
     return server;
   }
 
-  #refused(remote: string, error: ScriptoriumError, socket?: Socket): void {
-    const { refused, log = silentLogger } = this.#options;
-    if (refused !== undefined) {
-      refused(remote, error, socket);
-      return;
+  #turnAway(socket: Socket, error: ScriptoriumError): void {
+    this.#refused(remoteOf(socket), error);
+    const { refusal } = this.#options;
+    if (refusal === undefined) socket.destroy();
+    else {
+      socket.write(refusal(error.message));
+      endGently(socket);
     }
-    log.debug({ remote, code: error.code, reason: error.message }, 'a connection was refused');
-    socket?.destroy();
+  }
+
+  #refused(remote: string, error: ScriptoriumError): void {
+    const { refused, log = silentLogger } = this.#options;
+    if (refused === undefined)
+      log.debug({ remote, code: error.code, reason: error.message }, 'a connection was refused');
+    else refused(remote, error);
   }
 }
+
+const badCertificate = (why: string): ScriptoriumError => new ScriptoriumError('BAD_CERTIFICATE', why);
 
 const remoteOf = ({ remoteAddress = '', remotePort = 0 }: Socket): string => addressOf(remoteAddress, remotePort);
 

@@ -18,6 +18,8 @@ export interface Access {
   readonly clusterId: string;
   /** Default: links without TLS. */
   readonly security?: Security | undefined;
+  /** Told the cluster id of each server that answers. Throws WRONG_CLUSTER to refuse the server. */
+  keepTo?(clusterId: string): void;
 }
 
 /** A directory with `tls.key`, `tls.crt` and `ca.crt`, or what several objects of this process share. */

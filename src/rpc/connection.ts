@@ -2,10 +2,11 @@
 
 import { setStallAwareTimeout, systemClock } from '../base/clock.ts';
 import { MAX_FRAME_BYTES } from '../core/limits.ts';
-import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
+import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import { checkServer } from '../links/permission.ts';
-import { CLOSE_NORMAL, CLOSE_POLICY, CLOSE_PROTOCOL_ERROR } from '../links/transport/close-codes.ts';
+import { CLOSE_NORMAL, CLOSE_POLICY, CLOSE_PROTOCOL_ERROR, CLOSE_TRY_LATER } from '../links/transport/close-codes.ts';
 import { keptFrame, type Link, type LinkHandlers, type Transport } from '../links/transport/transport.ts';
+import type { Access } from '../net/security.ts';
 import { type ClientReply, decodeReply, encodeRequest, type Failure } from '../wire/client-protocol.ts';
 import { acceptAnswer, decodeHandshake, encodeHandshake, hello, type LinkIdentity } from '../wire/handshake.ts';
 import { livenessOf, PING } from '../wire/liveness.ts';
@@ -27,10 +28,15 @@ export const DEFAULT_RESPONSE_TIMEOUT_MILLIS = 400;
 
 export type Answer = Exclude<ClientReply, Failure>;
 
-export interface ConnectionOptions {
+const REFUSALS: readonly ErrorCode[] = ['FORBIDDEN', 'BAD_CERTIFICATE', 'WRONG_CLUSTER', 'WRONG_PROTOCOL'];
+
+/** Whether a server is there and turns the caller away. Waiting does not help against that. */
+export const isRefusal = (error: unknown): error is ScriptoriumError =>
+  isScriptoriumError(error) && REFUSALS.includes(error.code);
+
+export interface ConnectionOptions extends Pick<Access, 'clusterId' | 'keepTo'> {
   readonly transport: Transport;
   readonly address: string;
-  readonly clusterId: string;
   readonly identity: LinkIdentity;
   /** Milliseconds of silence until a worker that owes an answer counts as lost. Default 400, plus 3 round trips. */
   readonly responseTimeoutMillis?: number;
@@ -74,10 +80,10 @@ export class Connection {
   static open(options: ConnectionOptions, signal: AbortSignal): Promise<Connection> {
     return new Promise((resolve, reject) => {
       const greeting = hello(options.clusterId, options.identity);
-      const unreachable = (why: string) => new ScriptoriumError('UNREACHABLE', `${options.address}: ${why}`);
+      const failure = (code: ErrorCode, why: string) => new ScriptoriumError(code, `${options.address}: ${why}`);
       const giveUp = (): void => {
         stop();
-        reject(unreachable('no answer in time'));
+        reject(failure('UNREACHABLE', 'no answer in time'));
       };
       const stop = options.transport.dial({
         address: options.address,
@@ -92,23 +98,31 @@ export class Connection {
               try {
                 if (connection !== null) connection.#receive(frame);
                 else {
-                  checkServer(link.certified, acceptAnswer(greeting, decodeHandshake(frame)).identity);
+                  const { identity, clusterId } = acceptAnswer(greeting, decodeHandshake(frame));
+                  checkServer(link.certified, identity);
+                  options.keepTo?.(clusterId);
                   connection = new Connection(options, link, systemClock.now() - greetedAt);
                   signal.removeEventListener('abort', giveUp);
                   resolve(connection);
                 }
               } catch (error) {
-                reject(error);
+                reject(isScriptoriumError(error) ? failure(error.code, error.message) : error);
                 link.close(CLOSE_PROTOCOL_ERROR, isScriptoriumError(error) ? error.message : 'malformed answer');
               }
             },
             closed: (code, reason) => {
-              reject(unreachable(`the link closed (${code} ${reason}) before the handshake was over`));
+              const isFull = code === CLOSE_TRY_LATER && reason !== '';
+              reject(
+                failure(
+                  isFull ? 'OVERLOADED' : 'UNREACHABLE',
+                  `the link closed (${code} ${reason}) before the handshake was over`,
+                ),
+              );
               if (connection !== null) connection.#fail(`the link to ${options.address} closed (${code} ${reason})`);
             },
           };
         },
-        failed: (reason) => reject(unreachable(reason)),
+        failed: (reason, isRefused) => reject(failure(isRefused === true ? 'BAD_CERTIFICATE' : 'UNREACHABLE', reason)),
       });
       signal.addEventListener('abort', giveUp);
     });

@@ -81,8 +81,9 @@ export class ReadLink {
       await up;
       if (reader.#peer === null) throw reader.#unreachable('the link ended');
     } catch (error) {
+      const failure = reader.#links.status().wanted[0]?.failure ?? null;
       await reader.close(); // stops the endless attempts to connect to the scribe
-      throw error;
+      throw failure === null ? error : reader.#unreachable(failure);
     }
     return reader;
   }

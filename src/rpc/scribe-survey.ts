@@ -6,16 +6,14 @@
 import { systemClock } from '../base/clock.ts';
 import { membersOf } from '../core/quorum.ts';
 import type { Configuration, Index } from '../core/types.ts';
-import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../errors.ts';
+import { ScriptoriumError } from '../errors.ts';
 import type { Access } from '../net/security.ts';
 import type { ScribeStatus } from '../status/status.ts';
-import type { Connection } from './connection.ts';
+import { type Connection, isRefusal } from './connection.ts';
 import { connectTo, isScribe, statusOver } from './status-queries.ts';
 
 /** After the first answer, the other scribes get this long for theirs. */
 const OTHERS_MILLIS = 500;
-/** Errors with which a server turns this reader away. Waiting does not help against them. */
-const REFUSALS: readonly ErrorCode[] = ['FORBIDDEN', 'BAD_CERTIFICATE', 'WRONG_CLUSTER'];
 
 export interface SurveyedScribe {
   readonly address: string;
@@ -139,7 +137,7 @@ export class ScribeSurvey {
       if (watched.status !== null) this.learn(watched.status.configuration.index, watched.status.configuration);
     } catch (error) {
       watched.status = null;
-      watched.refusal = isScriptoriumError(error) && REFUSALS.includes(error.code) ? error : null;
+      watched.refusal = isRefusal(error) ? error : null;
     }
   }
 }

@@ -2,13 +2,13 @@
 
 import { pause, setStallAwareTimeout, systemClock } from '../base/clock.ts';
 import { randomHex } from '../base/random.ts';
-import { ScriptoriumError } from '../errors.ts';
+import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import { selectTransport } from '../links/transport/select.ts';
-import type { Access } from '../net/security.ts';
+import type { Access, Security } from '../net/security.ts';
 import { type DiskTimes, type ScribeStatus, type WorkerStatus, WRONG_MACHINE } from '../status/status.ts';
 import { encodeRequest } from '../wire/client-protocol.ts';
 import { ANY_CLUSTER } from '../wire/handshake.ts';
-import { Connection, type ConnectionOptions } from './connection.ts';
+import { Connection, type ConnectionOptions, isRefusal } from './connection.ts';
 
 /** Milliseconds to wait for the status of a server. The time must suffice for four round trips between continents. */
 const ANSWER_MILLIS = 4000;
@@ -18,13 +18,29 @@ const POLL_MILLIS = 10;
 /** To ask a server of whatever cluster. */
 export const ANYBODY: Access = { clusterId: ANY_CLUSTER };
 
+/** For a caller that was given only addresses. It keeps to the cluster that answers first: addresses get new owners. */
+export function firstCluster(security?: Security): Access {
+  let known = ANY_CLUSTER;
+  return {
+    get clusterId() {
+      return known;
+    },
+    security,
+    keepTo(clusterId) {
+      if (known === ANY_CLUSTER) known = clusterId;
+      if (known === clusterId) return;
+      throw new ScriptoriumError('WRONG_CLUSTER', `it belongs to cluster ${clusterId}, and ${known} answered first`);
+    },
+  };
+}
+
 /** Connects to one server. Rejects with UNREACHABLE after 4 s, or with the error that the server sent. */
 export async function connectTo(
   address: string,
-  { clusterId, security }: Access,
+  access: Access,
   { signal, ...patience }: Pick<ConnectionOptions, 'responseTimeoutMillis'> & { signal?: AbortSignal } = {},
 ): Promise<Connection> {
-  const transport = await selectTransport('ws', security);
+  const transport = await selectTransport('ws', access.security);
   const identity = { role: 'client', id: 'observer', key: randomHex(16), address: null } as const;
   const controller = new AbortController();
   const abort = (): void => controller.abort();
@@ -32,7 +48,7 @@ export async function connectTo(
   signal?.addEventListener('abort', abort);
   const cancel = setStallAwareTimeout(systemClock, ANSWER_MILLIS, abort);
   try {
-    return await Connection.open({ transport, address, clusterId, identity, ...patience }, controller.signal);
+    return await Connection.open({ ...access, transport, address, identity, ...patience }, controller.signal);
   } finally {
     cancel();
     signal?.removeEventListener('abort', abort);
@@ -82,6 +98,7 @@ function hasAllParts(status: ScribeStatus | WorkerStatus): boolean {
 export async function statusOver(connection: Connection): Promise<ScribeStatus | WorkerStatus> {
   const cancel = setStallAwareTimeout(systemClock, ANSWER_MILLIS, () => connection.close());
   const answer = await connection.request((request) => encodeRequest({ kind: 'status', request })).finally(cancel);
+  if (answer.kind === 'failure') throw new ScriptoriumError(answer.code, `${connection.address}: ${answer.message}`);
   if (answer.kind !== 'statusReply' || !isObject(answer.status))
     throw new ScriptoriumError('UNREACHABLE', `${connection.address} tells no status`);
   return answer.status as ScribeStatus | WorkerStatus;
@@ -107,6 +124,42 @@ export async function measureDisk(address: string, access: Access): Promise<Disk
 
 export const isScribe = (status: ScribeStatus | WorkerStatus): status is ScribeStatus => 'scribeId' in status;
 
+/** What came of asking an address for its status. */
+export interface Asked {
+  readonly address: string;
+  readonly status: ScribeStatus | WorkerStatus | null;
+  /** Set if a server is there, but gives no status. Only without both may the server be taken for absent. */
+  readonly refusal: ScriptoriumError | null;
+}
+
+export const askEach = (addresses: readonly string[], access: Access): Promise<Asked[]> =>
+  Promise.all(
+    addresses.map((address) =>
+      askStatus(address, access).then(
+        (status) => ({ address, status, refusal: null }),
+        (error: unknown) => {
+          const isAbsent =
+            !isScriptoriumError(error) || error.code === 'UNREACHABLE' || error.code === 'CONNECTION_LOST';
+          return { address, status: null, refusal: isAbsent ? null : error };
+        },
+      ),
+    ),
+  );
+
+export const scribeIn = ({ status }: Asked): ScribeStatus | null =>
+  status !== null && isScribe(status) ? status : null;
+export const workerIn = ({ status }: Asked): WorkerStatus | null =>
+  status === null || isScribe(status) ? null : status;
+export const refusalAmong = (asked: readonly Asked[]): ScriptoriumError | null =>
+  asked.find(({ refusal }) => refusal !== null)?.refusal ?? null;
+
+/** Throws the refusal if nobody has answered and somebody turns the caller away for good. */
+export function checkAdmitted(asked: readonly Asked[]): void {
+  const refusal = asked.map((one) => one.refusal).find(isRefusal);
+  if (refusal !== undefined && asked.every(({ status }) => status === null)) throw refusal;
+}
+
+/** Null for a refusal too, so this is only for those who ask again. Whoever concludes from silence needs `askEach`. */
 export async function scribeStatus(address: string, access: Access = ANYBODY): Promise<ScribeStatus | null> {
   return await askStatus(address, access).then(
     (status) => (isScribe(status) ? status : null),
@@ -114,6 +167,7 @@ export async function scribeStatus(address: string, access: Access = ANYBODY): P
   );
 }
 
+/** Like `scribeStatus`. */
 export async function workerStatus(address: string, access: Access = ANYBODY): Promise<WorkerStatus | null> {
   return await askStatus(address, access).then(
     (status) => (isScribe(status) ? null : status),
@@ -126,14 +180,16 @@ export interface FoundScribe {
   readonly status: ScribeStatus;
 }
 
-/** Returns the scribe that knows of most committed entries. Rejects with UNREACHABLE if none answers. */
+export const scribesAmong = (asked: readonly Asked[]): FoundScribe[] =>
+  asked.flatMap(({ address, status }) => (status !== null && isScribe(status) ? { address, status } : []));
+
+/** Returns the scribe that knows of most committed entries. If none answers, rejects with a refusal or UNREACHABLE. */
 export async function furthestScribe(access: Access, addresses: readonly string[]): Promise<FoundScribe> {
-  const asked = await Promise.all(
-    addresses.map(async (address) => ({ address, status: await scribeStatus(address, access) })),
-  );
-  const found = asked.flatMap(({ address, status }) => (status === null ? [] : [{ address, status }]));
+  const asked = await askEach(addresses, access);
+  const found = scribesAmong(asked);
   const [best] = found.toSorted((one, other) => other.status.commitIndex - one.status.commitIndex);
-  if (best === undefined) throw new ScriptoriumError('UNREACHABLE', `no scribe answers at ${addresses.join(', ')}`);
+  if (best === undefined)
+    throw refusalAmong(asked) ?? new ScriptoriumError('UNREACHABLE', `no scribe answers at ${addresses.join(', ')}`);
   return best;
 }
 
@@ -152,7 +208,7 @@ export interface Replay {
 }
 
 export interface AwaitLeaderOptions {
-  /** Default: workers of any cluster that needs no certificate. */
+  /** Default: the first cluster that answers without a certificate. */
   readonly access?: Access;
   /** Abort to stop waiting; `awaitLeader` then rejects with ABORTED. */
   readonly signal?: AbortSignal;
@@ -169,7 +225,7 @@ export interface AwaitLeaderOptions {
  */
 export async function awaitLeader(
   workers: readonly string[],
-  { access, signal, timeoutMillis = TIMEOUT_MILLIS, onReplay }: AwaitLeaderOptions = {},
+  { access = firstCluster(), signal, timeoutMillis = TIMEOUT_MILLIS, onReplay }: AwaitLeaderOptions = {},
 ): Promise<WorkerStatus> {
   const known = new Set(workers);
   let before: Replay = { appliedIndex: 0, tailIndex: 0 };
@@ -179,9 +235,9 @@ export async function awaitLeader(
   while (systemClock.now() < end) {
     if (signal?.aborted === true)
       throw new ScriptoriumError('ABORTED', 'nobody waits for a leader any more', { outcome: 'not-executed' });
-    const statuses = (await Promise.all([...known].map((address) => workerStatus(address, access)))).filter(
-      (it) => it !== null,
-    );
+    const asked = await askEach([...known], access);
+    checkAdmitted(asked);
+    const statuses = asked.flatMap((one) => workerIn(one) ?? []);
     const leader = leaderAmong(statuses);
     const [, mismatch] = leader?.notReady?.split(`${WRONG_MACHINE}: `) ?? [];
     if (mismatch !== undefined) throw new ScriptoriumError('HALTED', mismatch, { outcome: 'not-executed' });

@@ -11,7 +11,20 @@ const REASONS: ReadonlyMap<string | undefined, string> = new Map([
   ['SELF_SIGNED_CERT_IN_CHAIN', 'its certificate is of an unknown authority'],
   ['UNABLE_TO_VERIFY_LEAF_SIGNATURE', 'its certificate is of an unknown authority'],
   ['UNABLE_TO_GET_ISSUER_CERT_LOCALLY', 'its certificate is of an unknown authority'],
-  ['CERT_HAS_EXPIRED', 'its certificate has ended'],
+  ['UNABLE_TO_GET_ISSUER_CERT', 'its certificate is of an unknown authority'],
+  ['CERT_SIGNATURE_FAILURE', 'its certificate is of an unknown authority'],
+  ['CERT_HAS_EXPIRED', 'its certificate, or an authority of it, has ended'],
+  ['CERT_NOT_YET_VALID', 'its certificate, or an authority of it, is not valid yet; check the clocks'],
+  ['INVALID_PURPOSE', 'its certificate lacks the extended key usage serverAuth or clientAuth'],
 ]);
 
-export const explainTls = (error: NodeJS.ErrnoException): string => REASONS.get(error.code) ?? error.message;
+type TlsError = Pick<NodeJS.ErrnoException, 'code' | 'message'>;
+
+/** Node reports some errors of OpenSSL only as EPROTO. */
+const codeOf = ({ code, message }: TlsError): string | undefined =>
+  code === 'EPROTO' && message.includes('wrong version number') ? 'ERR_SSL_WRONG_VERSION_NUMBER' : code;
+
+export const explainTls = (error: TlsError): string => REASONS.get(codeOf(error)) ?? error.message;
+
+/** Whether somebody has answered, and the connection failed over certificates. */
+export const isAboutCertificates = (error: TlsError): boolean => REASONS.has(codeOf(error));

@@ -55,7 +55,7 @@ export class WorkerNode implements LogService {
   /** Resolves with the cause when the state machine cannot be kept alive. End the process then. */
   readonly failed: Promise<unknown>;
   readonly #options: WorkerSettings;
-  readonly #access: Required<Access>;
+  readonly #access: Required<Omit<Access, 'keepTo'>>;
   readonly #releaseSecurity: () => void;
   readonly #transport: Transport;
   readonly #log: Logger;

@@ -21,6 +21,7 @@ export class ScriptedWorker {
   #listener: Listener | undefined;
   /** The log index that those who open a session are told, at once: a test sees only the commands. */
   openedAt = 1;
+  clusterId = CLUSTER;
   /** Answers no ping, as a process that hangs. */
   hangs = false;
   #others: readonly string[] = [];
@@ -102,7 +103,7 @@ export class ScriptedWorker {
   #greet(link: Link, hello: Hello): void {
     const identity = { role: 'worker', id: 'w', key: 'f0'.repeat(16), address: this.address } as const;
     this.greetings++;
-    this.#welcomes.add(() => void link.send(encodeHandshake(answerHello(hello, CLUSTER, identity))));
+    this.#welcomes.add(() => void link.send(encodeHandshake(answerHello(hello, this.clusterId, identity))));
   }
 
   #tell(link: Link, request: number): void {

@@ -59,10 +59,8 @@ test(`N09 N11 N17: none of ${CALLERS} callers without a certificate of the clust
       guests.push(`${name?.role}/${name?.id}`);
       socket.end();
     },
-    refused: (_remote, { cause }, socket) => {
-      causes.add((cause as NodeJS.ErrnoException | undefined)?.code);
-      socket?.destroy();
-    },
+    refused: (_remote, { cause }) => void causes.add((cause as NodeJS.ErrnoException | undefined)?.code),
+    refusal: (reason) => reason,
   });
   context.after(async () => {
     await port.close();

@@ -11,7 +11,7 @@ import {
   type ClusterStatus,
   ClusterWatch,
 } from '../../operator/monitor/cluster-status.ts';
-import { ANYBODY } from '../../rpc/status-queries.ts';
+import { ANYBODY, firstCluster } from '../../rpc/status-queries.ts';
 import { addresses, filePath, type Settings } from './options.ts';
 import { findCertificates, readAccess, tls } from './shared.ts';
 
@@ -37,7 +37,7 @@ export async function contactsIn({ cluster, scribes, workers, tls }: Settings<ty
   const path = cluster ?? (scribes.length + workers.length === 0 ? DEFAULT_CLUSTER_FILE : undefined);
   if (path === undefined) {
     const security = tls === undefined ? undefined : (await openSecurity(tls)).security;
-    return { contacts: { access: { ...ANYBODY, security }, scribes, workers }, file: null };
+    return { contacts: { access: firstCluster(security), scribes, workers }, file: null };
   }
   const file = await readClusterFile(path);
   return {

@@ -60,7 +60,10 @@ function dialEither(options: DialOptions, credentials: Security['credentials']):
   let isOver = false;
   const dialPlain = (reason: string): void => {
     if (isOver) return;
-    cancel = dialWs({ ...options, failed: (other) => options.failed(`with TLS: ${reason}; without: ${other}`) });
+    cancel = dialWs({
+      ...options,
+      failed: (other, isRefused) => options.failed(`with TLS: ${reason}; without: ${other}`, isRefused),
+    });
   };
   let cancel = dialWs({ ...options, failed: dialPlain }, credentials, SECURE_MILLIS);
   return () => {

@@ -81,7 +81,8 @@ export interface DialOptions {
   readonly maxOutboxBytes: number;
   /** Called once when the link is open, before any message arrives. Returns the handlers for the events of the link. */
   opened(link: Link): LinkHandlers;
-  failed(reason: string): void;
+  /** `isRefused`: somebody is there, and one side does not accept the other's certificate, or the lack of one. */
+  failed(reason: string, isRefused?: boolean): void;
 }
 
 export interface Transport {

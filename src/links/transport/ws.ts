@@ -8,20 +8,13 @@ import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
 import { type ServerOptions, WebSocket, WebSocketServer } from 'ws';
 import { countsOf, type TcpCounts } from '../../base/tcp-counts.ts';
-import { isScriptoriumError, type ScriptoriumError } from '../../errors.ts';
+import { isScriptoriumError } from '../../errors.ts';
 import { openPort, type Port } from '../../net/port.ts';
 import { LOOPBACK_ONLY, type Security } from '../../net/security.ts';
 import type { CertifiedName } from '../../tls/certified-name.ts';
 import type { Credentials } from '../../tls/credentials.ts';
-import { explainTls } from '../../tls/explain.ts';
-import {
-  CLOSE_GOING_AWAY,
-  CLOSE_POLICY,
-  CLOSE_TOO_BIG,
-  CLOSE_TRY_LATER,
-  CLOSE_UNSUPPORTED,
-  closeReason,
-} from './close-codes.ts';
+import { explainTls, isAboutCertificates } from '../../tls/explain.ts';
+import { CLOSE_GOING_AWAY, CLOSE_TOO_BIG, CLOSE_TRY_LATER, CLOSE_UNSUPPORTED, closeReason } from './close-codes.ts';
 import { watchDrain } from './drain.ts';
 import {
   type DialOptions,
@@ -39,6 +32,9 @@ const KEEP_ALIVE_MILLIS = 5000;
 /** Disables the close timeout of `ws`, which drops data in flight. `watchDrain` ends stuck connections instead. */
 const CLOSING = { closeTimeout: 2 ** 31 - 1 };
 const CLOSE_MILLIS = 4000;
+/** In the answer to a caller without a fit certificate: why it is refused. */
+const REFUSAL_HEADER = 'scriptorium-refusal';
+const MAX_REFUSAL_CHARACTERS = 400;
 
 class WsLink implements Link {
   readonly remote: string;
@@ -165,7 +161,7 @@ export function dialWs(
     ...CLOSING,
   });
   let link: WsLink | undefined;
-  let failure = 'closed';
+  let failure: { readonly reason: string; readonly isRefused: boolean } | undefined;
   let connection: Socket;
   socket.once('upgrade', (response) => {
     connection = response.socket;
@@ -178,16 +174,23 @@ export function dialWs(
       link.start(options.opened(link));
     } catch (error) {
       if (!isScriptoriumError(error)) throw error;
-      failure = error.message;
+      failure = { reason: error.message, isRefused: true };
       socket.terminate();
     }
   });
+  socket.once('unexpected-response', (_request, { statusCode, headers }) => {
+    const why = headers[REFUSAL_HEADER];
+    failure =
+      typeof why === 'string'
+        ? { reason: `refused: ${printable(why)}`, isRefused: true }
+        : { reason: `Unexpected server response: ${statusCode}`, isRefused: false };
+    socket.terminate();
+  });
   socket.on('error', (error: NodeJS.ErrnoException) => {
-    const isPlain = credentials === null && error.code === 'ECONNRESET';
-    failure = isPlain ? `${error.message}; the server may want a certificate` : explainTls(error);
+    failure ??= { reason: explainTls(error), isRefused: isAboutCertificates(error) };
   });
   socket.once('close', () => {
-    if (link === undefined) options.failed(failure);
+    if (link === undefined) options.failed(failure?.reason ?? 'closed', failure?.isRefused);
   });
   return () => {
     if (link === undefined) socket.terminate();
@@ -205,8 +208,6 @@ export async function listenWs(options: ListenOptions, security: Security = LOOP
   };
   const sockets = new WebSocketServer(serverOptions);
   const names = new WeakMap<Socket, CertifiedName | null>();
-  /** Why callers with a certificate are refused. They learn it once they are linked. */
-  const refusals = new WeakMap<Socket, ScriptoriumError>();
   const http = createServer((_request, response) => {
     response.writeHead(426, { connection: 'close' });
     response.end('this port speaks the Scriptorium protocol\n');
@@ -215,12 +216,6 @@ export async function listenWs(options: ListenOptions, security: Security = LOOP
     const refusal = refuseUpgrade(request);
     if (refusal !== undefined) return reject(socket, refusal);
     sockets.handleUpgrade(request, socket, head, (accepted) => {
-      const unfit = refusals.get(request.socket);
-      if (unfit !== undefined) {
-        accepted.on('error', ignoreFailure);
-        accepted.close(CLOSE_POLICY, closeReason(`${unfit.code}: ${unfit.message}`));
-        return;
-      }
       port.admit(request.socket);
       request.socket.setKeepAlive(true, KEEP_ALIVE_MILLIS);
       const remote = request.socket.remoteAddress ?? 'unknown';
@@ -240,15 +235,14 @@ export async function listenWs(options: ListenOptions, security: Security = LOOP
       names.set(socket, name);
       http.emit('connection', socket);
     },
-    refused: (remote, error, socket) => {
-      options.refused?.(remote, error);
-      if (socket === undefined) return;
-      refusals.set(socket, error);
-      http.emit('connection', socket);
-    },
+    refused: (remote, error) => options.refused?.(remote, error),
+    refusal: (reason) =>
+      `HTTP/1.1 403 Forbidden\r\n${REFUSAL_HEADER}: ${printable(reason)}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`,
   });
   return { host: port.host, port: port.port, close: () => closeAll(port, sockets) };
 }
+
+const printable = (text: string): string => text.slice(0, MAX_REFUSAL_CHARACTERS).replace(/[^ -~]/g, '?');
 
 /** Refuses browsers, which send an Origin header: no web page may connect to a cluster. */
 function refuseUpgrade(request: IncomingMessage): string | undefined {

@@ -8,7 +8,7 @@ import { type Batch, type EntryId, lastIndex, ORIGIN, type Voters } from '../../
 import { isScriptoriumError } from '../../errors.ts';
 import type { Access } from '../../net/security.ts';
 import { readScribeLog } from '../../rpc/log-reader.ts';
-import { scribeStatus } from '../../rpc/status-queries.ts';
+import { askEach, scribeIn } from '../../rpc/status-queries.ts';
 import type { ScribeStatus } from '../../status/status.ts';
 
 /** Scribes may drop entries while these are compared. Then the comparison starts again, at most so many times in all. */
@@ -17,7 +17,7 @@ const ATTEMPTS = 5;
 interface ComparedScribe {
   readonly address: string;
   /** `behind`: the log lacks recent entries, which may be normal. `differs`: it contradicts most logs, a fault. */
-  readonly state: 'equal' | 'behind' | 'differs' | 'unreachable';
+  readonly state: 'equal' | 'behind' | 'differs' | 'unreachable' | 'refuses';
   /** Up to this index, the log of this scribe equals the logs of most scribes. 0 if nothing was compared. */
   readonly through: number;
 }
@@ -88,12 +88,13 @@ export async function compareLogs(access: Access, voters: Voters): Promise<Compa
 
 async function compareOnce(access: Access, voters: Voters): Promise<ComparedLogs> {
   const addresses = voters.scribes.map(({ address }) => address);
-  const statuses = await Promise.all(addresses.map((address) => scribeStatus(address, access)));
+  const asked = await askEach(addresses, access);
+  const statuses = asked.map(scribeIn);
   const commitIndex = Math.max(0, ...statuses.map((status) => status?.commitIndex ?? 0));
   const start = latestStart(statuses);
   const readings = addresses.map((address, position): Reading => {
     const status = statuses[position] ?? null;
-    const state = stateAt(start, status);
+    const state = asked[position]?.refusal === null ? stateAt(start, status) : 'refuses';
     const batches = readScribeLog({ ...access, address, after: start });
     return { address, batches, state, through: state === 'equal' ? start.index : 0, next: null };
   });

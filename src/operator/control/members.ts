@@ -7,7 +7,18 @@ import { isMember, isVoter, membersOf } from '../../core/quorum.ts';
 import type { ScribeMember, StorageUuid } from '../../core/types.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../errors.ts';
 import type { Access } from '../../net/security.ts';
-import { askStatus, isScribe, leaderAmong, scribeStatus, workerStatus } from '../../rpc/status-queries.ts';
+import {
+  type Asked,
+  askEach,
+  askStatus,
+  checkAdmitted,
+  isScribe,
+  leaderAmong,
+  refusalAmong,
+  scribeIn,
+  scribesAmong,
+  workerIn,
+} from '../../rpc/status-queries.ts';
 import type { IndexedConfiguration, ScribeStatus, WorkerStatus } from '../../status/status.ts';
 
 export interface Contacts extends Access {
@@ -27,47 +38,49 @@ const POLL_MILLIS = 50;
 /** Errors that leave the outcome of a membership change unknown. The next leader knows the outcome. */
 const LOST_SIGHT: ReadonlySet<ErrorCode> = new Set(['LEADERSHIP_LOST', 'CONNECTION_LOST', 'UNREACHABLE']);
 
-/** Finds the leader. If there is none for so long, rejects with NO_LEADER, or with UNREACHABLE if no server answers. */
+/**
+ * Finds the leader. If there is none for so long, rejects with NO_LEADER, or with UNREACHABLE if no server answers. If the
+ * servers or the leader turn the caller away, rejects with their refusal.
+ */
 export async function findLeader(contacts: Contacts, timeoutMillis = TIMEOUT_MILLIS): Promise<Leader> {
   const { scribes, workers } = contacts;
   const end = systemClock.now() + timeoutMillis;
   for (;;) {
-    const told = await Promise.all([
-      ...scribes.map((address) => scribeStatus(address, contacts)),
-      ...workers.map((address) => workerStatus(address, contacts)),
-    ]);
-    const addresses = new Set([...told.flatMap((status) => status?.leader?.address ?? []), ...workers]);
-    const asked = await Promise.all(
-      [...addresses].map(async (address) => ({ address, status: await workerStatus(address, contacts) })),
-    );
-    const leader = leaderAmong(asked.flatMap(({ status }) => status ?? []));
+    const told = await askEach([...scribes, ...workers], contacts);
+    checkAdmitted(told);
+    const addresses = new Set([...told.flatMap(({ status }) => status?.leader?.address ?? []), ...workers]);
+    const asked = await askEach([...addresses], contacts);
+    const leader = leaderAmong(asked.flatMap((one) => workerIn(one) ?? []));
     const at = asked.find(({ status }) => status === leader);
     if (leader !== null && at !== undefined) return { address: at.address, status: leader };
-    if (systemClock.now() >= end)
-      throw nobodyLeads(
-        [...scribes, ...workers],
-        told.some((status) => status !== null),
-      );
+    if (systemClock.now() >= end) throw refusalAmong(asked) ?? nobodyLeads(told);
     await pause(POLL_MILLIS);
   }
 }
 
-function nobodyLeads(asked: readonly string[], anybodyAnswers: boolean): ScriptoriumError {
-  return anybodyAnswers
+function nobodyLeads(asked: readonly Asked[]): ScriptoriumError {
+  return asked.some(({ status }) => status !== null)
     ? new ScriptoriumError(
         'NO_LEADER',
         'no worker leads: start a worker, and see that a vote quorum of the scribes runs, a majority if no other is configured',
       )
-    : new ScriptoriumError('UNREACHABLE', `nobody answers at ${asked.join(', ')}`);
+    : (refusalAmong(asked) ??
+        new ScriptoriumError('UNREACHABLE', `nobody answers at ${asked.map(({ address }) => address).join(', ')}`));
 }
 
-/** Returns the newest configuration that these scribes know. Only a leader knows which configuration is in force. */
+/**
+ * Returns the newest configuration that these scribes know, or null if none is there. Rejects if they refuse. Only a leader
+ * knows which configuration is in force.
+ */
 export async function newestConfiguration(
   addresses: readonly string[],
-  access?: Access,
+  access: Access,
 ): Promise<IndexedConfiguration | null> {
-  const told = await Promise.all(addresses.map((address) => scribeAt(address, access)));
-  return newestAmong(told.flatMap((scribe) => scribe ?? []));
+  const told = await askEach(addresses, access);
+  const newest = newestAmong(scribesAmong(told));
+  const refusal = refusalAmong(told);
+  if (newest === null && refusal !== null) throw refusal;
+  return newest;
 }
 
 /** Returns the newest configuration that one of these scribes has, with the addresses at which they have answered. */
@@ -81,11 +94,6 @@ export function newestAmong(met: readonly MetScribe[]): IndexedConfiguration | n
 export interface MetScribe {
   readonly address: string;
   readonly status: ScribeStatus;
-}
-
-async function scribeAt(address: string, access?: Access): Promise<MetScribe | null> {
-  const status = await scribeStatus(address, access);
-  return status === null ? null : { address, status };
 }
 
 /** Returns the configuration with updated addresses of those scribes that answered at a new address. */
@@ -120,17 +128,23 @@ export interface Member extends ScribeMember {
   readonly part: Part;
   /** Status of the scribe at this member's address, which may be a different scribe by now; null without an answer. */
   readonly status: ScribeStatus | null;
+  /** Why a server that is there gives no status. */
+  readonly refusal: string | null;
 }
 
 export async function describeMembers(access: Access, configuration: IndexedConfiguration): Promise<Member[]> {
   const goal = (configuration.target ?? configuration).scribes;
-  return await Promise.all(
-    membersOf(configuration).map(async (member) => {
-      const stays = goal.some(({ storageUuid }) => storageUuid === member.storageUuid);
-      const part = !stays ? 'leaving' : isVoter(configuration, member.storageUuid) ? 'voter' : 'joining';
-      return { ...member, part, status: await scribeStatus(member.address, access) };
-    }),
+  const members = membersOf(configuration);
+  const asked = await askEach(
+    members.map(({ address }) => address),
+    access,
   );
+  return members.map((member, position) => {
+    const told = asked[position] as Asked;
+    const stays = goal.some(({ storageUuid }) => storageUuid === member.storageUuid);
+    const part = !stays ? 'leaving' : isVoter(configuration, member.storageUuid) ? 'voter' : 'joining';
+    return { ...member, part, status: scribeIn(told), refusal: told.refusal?.message ?? null };
+  });
 }
 
 export const isChanging = (configuration: IndexedConfiguration): boolean => !isStable(configuration);

@@ -3,6 +3,7 @@ import { pause, systemClock } from '../../base/clock.ts';
 import type { Index } from '../../core/types.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
 import type { Access } from '../../net/security.ts';
+import { isRefusal } from '../../rpc/connection.ts';
 import { connectTo } from '../../rpc/status-queries.ts';
 import { encodeRequest } from '../../wire/client-protocol.ts';
 import { type Contacts, findLeader } from './members.ts';
@@ -23,7 +24,7 @@ export async function skipEntry(contacts: Contacts, index: Index): Promise<void>
       return;
     } catch (error) {
       const isFinal = !isScriptoriumError(error) || error.code === 'CHANGE_REFUSED' || error.code === 'BAD_FRAME';
-      if (isFinal || systemClock.now() >= end) throw error;
+      if (isFinal || isRefusal(error) || systemClock.now() >= end) throw error;
       await pause(PAUSE_MILLIS);
     }
   }

@@ -6,18 +6,29 @@
 import type { ScribeId } from '../../core/types.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import type { Access } from '../../net/security.ts';
-import { scribeStatus } from '../../rpc/status-queries.ts';
+import { askEach, refusalAmong, scribeIn } from '../../rpc/status-queries.ts';
 import { type ClusterFile, contactsOf, firstEntry } from '../files/cluster-file.ts';
 
 /**
- * Rejects with CHANGE_REFUSED if a scribe reports a newer term or more log entries than a new cluster has. If no scribe
- * answers, it resolves: nothing then tells whether the cluster was in use.
+ * Rejects with CHANGE_REFUSED if a scribe reports a newer term or more log entries than a new cluster has, or refuses to
+ * tell. If no scribe is there, it resolves: nothing then tells whether the cluster was in use.
  */
 export async function assertNotStarted(file: ClusterFile, scribeId: ScribeId, access: Access): Promise<void> {
-  const told = await Promise.all(contactsOf(file).map((address) => scribeStatus(address, access)));
+  const asked = await askEach(contactsOf(file), access);
   const { index, term } = firstEntry(file);
-  const living = told.find((status) => status !== null && (status.term > term || status.tail.index > index));
-  if (living === undefined || living === null) return;
+  const living = asked
+    .map(scribeIn)
+    .find((status) => status !== null && (status.term > term || status.tail.index > index));
+  if (living === undefined || living === null) {
+    const refusal = refusalAmong(asked);
+    if (refusal === null) return;
+    throw new ScriptoriumError(
+      'CHANGE_REFUSED',
+      `a server runs, but does not tell whether the cluster has been in use (${refusal.message}); nothing was formatted; ` +
+        '--tls names the directory with a certificate of this cluster',
+      { cause: refusal },
+    );
+  }
   throw new ScriptoriumError(
     'CHANGE_REFUSED',
     `the cluster lives (${living.scribeId} at ${living.address} is in term ${living.term}), and ${scribeId} on a blank disk would ` +

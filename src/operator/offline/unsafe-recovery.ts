@@ -21,7 +21,7 @@ import {
   type StorageUuid,
 } from '../../core/types.ts';
 import { ScriptoriumError } from '../../errors.ts';
-import { scribeStatus } from '../../rpc/status-queries.ts';
+import { askEach, scribeIn } from '../../rpc/status-queries.ts';
 import { Journal } from '../../storage/journal.ts';
 import type { JournalIdentity } from '../../storage/journal-types.ts';
 import { CLUSTER_GROUP } from '../../storage/journal-types.ts';
@@ -116,8 +116,15 @@ function voterAddress({ identity, directory }: Survivor, configuration: Configur
 }
 
 async function refuseRunning(members: readonly ScribeMember[], clusterId: string): Promise<void> {
-  const statuses = await Promise.all(members.map(({ address }) => scribeStatus(address, { clusterId })));
-  for (const running of statuses) {
+  for (const asked of await askEach(
+    members.map(({ address }) => address),
+    { clusterId },
+  )) {
+    if (asked.refusal !== null && asked.refusal.code !== 'WRONG_CLUSTER')
+      throw refusal(
+        `a server runs at a scribe's address (${asked.refusal.message}): stop it and name its directory too`,
+      );
+    const running = scribeIn(asked);
     if (running !== null)
       throw refusal(`scribe ${running.scribeId} runs at ${running.address}: stop it and name its directory too`);
   }

@@ -89,12 +89,15 @@ const initCertificates = defineCommand({
 
 /** Rejects with CHANGE_REFUSED if a server would not be reached any more. */
 async function assertAllHaveTls(cluster: string, { directory }: Authority): Promise<void> {
-  const { scribes, workers } = await new ClusterWatch().poll(await readContacts({ cluster, tls: undefined }));
+  const { scribes, workers, unreachableWorkers } = await new ClusterWatch().poll(
+    await readContacts({ cluster, tls: undefined }),
+  );
   const plain = [
     ...scribes.flatMap((scribe) =>
       answered(scribe) && scribe.links.transport === 'tls' ? [] : `scribe ${scribe.scribeId ?? scribe.address}`,
     ),
     ...workers.flatMap(({ workerId, links }) => (links?.transport === 'tls' ? [] : `worker ${workerId}`)),
+    ...unreachableWorkers.map((address) => `worker ${address}`),
   ];
   if (plain.length === 0) return;
   throw new ScriptoriumError(

@@ -60,8 +60,8 @@ const contacts = ({ workers: named, ...settings }: Settings<typeof whom>): Promi
   readContacts(settings, named);
 
 /** Returns a scribe's state. `another-disk`: the cluster configuration lists another storage uuid for the scribe. */
-const stateOf = ({ storageUuid, status }: Member): string => {
-  if (status === null) return 'unreachable';
+const stateOf = ({ storageUuid, status, refusal }: Member): string => {
+  if (status === null) return refusal === null ? 'unreachable' : 'refuses';
   return status.storageUuid === storageUuid ? status.state : 'another-disk';
 };
 
@@ -106,6 +106,7 @@ async function show(access: Access, { status }: Leader, asJson: boolean): Promis
     return [scribeId, part, address, stateOf(member), durableOf(member) ?? '', storageUuid];
   });
   print(formatTable([['scribe', 'part', 'address', 'state', 'durable', 'disk'], ...rows]));
+  for (const { scribeId, refusal } of members) if (refusal !== null) note(`${scribeId} at ${refusal}`);
   for (const member of members.filter((one) => stateOf(one) === 'another-disk'))
     note(
       `${member.scribeId}: the disk ${member.status?.storageUuid} answers there, which no vote counts; ` +

@@ -27,7 +27,7 @@ import {
   toggle,
 } from '../../options/options.ts';
 import { chosenNumbers, quorumNumbers } from '../../options/quorum-options.ts';
-import { allowBuffered, findCertificates, json, readAccess } from '../../options/shared.ts';
+import { allowBuffered, findCertificates, json, readAccess, tls } from '../../options/shared.ts';
 import { note, print, printJson } from '../../output.ts';
 import { describeCertified } from '../change/certificate.ts';
 
@@ -54,6 +54,7 @@ const options = {
     description: 'Make certificates also if all scribes are on this host; elsewhere they are needed.',
   }),
   insecure: toggle({ description: 'Make no certificates: whoever reaches a server can read and change everything.' }),
+  tls,
   allowBuffered,
   json,
 };
@@ -107,7 +108,7 @@ async function formatOne(
   await assertNotStarted(
     cluster,
     only,
-    await readAccess({ cluster: file, tls: findCertificates(undefined, settings.dir) ?? undefined }),
+    await readAccess({ cluster: file, tls: findCertificates(settings.tls, settings.dir) ?? undefined }),
   );
   if (backup === null) await formatScribe(cluster, only, settings.dir, formatOptions(settings));
   else await formatFromSnapshot(cluster, only, settings.dir, backup, formatOptions(settings));
@@ -125,6 +126,8 @@ export const init = defineCommand({
   async run(settings) {
     const { cluster: file, only } = settings;
     if ((file === undefined) !== (only === undefined)) throw badOption('--cluster and --only go together');
+    if (settings.tls !== undefined && only === undefined)
+      throw badOption('--tls goes with --only; --certificates makes new ones');
     if (settings.certificates && settings.insecure) throw badOption('--certificates and --insecure exclude each other');
     const backup = settings.snapshot === undefined ? null : await readSnapshotFile(settings.snapshot);
     const cluster =
