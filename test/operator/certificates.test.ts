@@ -127,6 +127,12 @@ describe('certificates in directories', () => {
     await assert.rejects(authority.revoke('client/nobody'), { code: 'BAD_OPTION' });
   });
 
+  test('a holder that is withdrawn after its certificate has ended is not renewed', async () => {
+    await certify(authority, join(root, 'late'), order('client', 'late', -FEW_MINUTES));
+    assert.equal(await authority.revoke('client/late'), 1);
+    assert.ok(!(await renewDue()).includes('late'));
+  });
+
   test('while the authority is replaced, every server accepts every other at each step', async () => {
     const old = await certify(authority, join(root, 'a'), order('scribe', 'a'));
     await certify(authority, join(root, 'b'), order('scribe', 'b'));

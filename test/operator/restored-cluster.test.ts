@@ -1,10 +1,11 @@
-/** A new cluster begins with the state in a backup, on each of its first scribes, and goes on with the indexes. */
+/** A new cluster begins with the state in a backup, on each of its first scribes, and its indexes leap. */
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import {
   createCluster,
+  firstEntry,
   formatScribe,
   readClusterFile,
   writeClusterFile,
@@ -22,7 +23,7 @@ const backup = { clusterId: 'ab'.repeat(16), ...sourceOf() };
 const { index, term } = backup.snapshot.id;
 const made = createCluster([{ scribeId: 'a', address: '127.0.0.1:1' }]);
 
-test('the first log entry follows those of the old cluster, and names the new members', async () => {
+test('the first log entry lies far beyond those of the old cluster, and names the new members', async () => {
   const path = join(folder.path, 'cluster.json');
   await writeClusterFile(path, restoredFrom(made, backup));
   const cluster = await readClusterFile(path);
@@ -30,7 +31,8 @@ test('the first log entry follows those of the old cluster, and names the new me
   await formatFromSnapshot(cluster, 'a', directory, backup, OPTIONS);
   await OfflineJournal.withAll([directory], true, async ([opened]) => {
     const { log, snapshots } = await StoppedScribe.of(opened!);
-    const id = { index: index + 1, term: term + 1 };
+    const id = { index: log.tail.index, term: term + 1 };
+    assert.ok(id.index >= index + 2 ** 32);
     assert.deepEqual([log.logStart, log.tail, log.hardState], [id, id, { term: term + 1, votedFor: null }]);
     const [stored] = snapshots;
     const configuration = { id, configuration: { scribes: cluster.scribes } };
@@ -39,6 +41,12 @@ test('the first log entry follows those of the old cluster, and names the new me
     assert.deepEqual(stored?.snapshot, { ...backup.snapshot, id, timestampMillis, configuration, ...anyMachine });
     assert.deepEqual(await allOf(stored!), Buffer.concat(BLOCKS));
   });
+});
+
+test('a second restore of one backup begins above all that the first can have reached', () => {
+  const firstIndexAfter = (millis: number): number =>
+    firstEntry(restoredFrom({ ...made, createdMillis: backup.snapshot.timestampMillis + millis }, backup)).index;
+  assert.ok(firstIndexAfter(61_000) >= firstIndexAfter(1000) + 60 * 1_000_000);
 });
 
 test('no scribe begins without the snapshot, or with another one', async () => {

@@ -52,6 +52,8 @@ export interface RestoredFrom {
   readonly clusterId: string;
   readonly id: EntryId;
   readonly digest: string;
+  /** Index of the first entry of this cluster. It is above all that the old one can have reached. */
+  readonly firstIndex: number;
 }
 
 /** Options of `formatScribe`. */
@@ -196,13 +198,13 @@ export function memberOf({ scribes }: ClusterFile, scribeId: ScribeId): ScribeMe
 }
 
 /**
- * The first entry in the log of the cluster, which holds its members. After a restore, it follows the entries of the old
+ * The first entry in the log of the cluster, which holds its members. After a restore, it lies far beyond those of the old
  * cluster: state machines may rely on indexes that never come again.
  */
 export const firstEntry = ({ restored }: ClusterFile): EntryId =>
   restored === undefined
     ? { index: 1, term: FIRST_TERM }
-    : { index: restored.id.index + 1, term: restored.id.term + 1 };
+    : { index: restored.firstIndex, term: restored.id.term + 1 };
 
 const genesis = ({ createdMillis, scribes, quorums }: ClusterFile): Batch =>
   encodeConfigurationBatch(
@@ -261,10 +263,11 @@ function parseRecovered(value: unknown, bad: (rule: string) => ScriptoriumError)
 }
 
 function parseRestored(value: unknown, bad: (rule: string) => ScriptoriumError): RestoredFrom {
-  const { clusterId, digest, ...rest } = (value ?? {}) as Partial<Record<keyof RestoredFrom, unknown>>;
+  const { clusterId, digest, firstIndex, ...rest } = (value ?? {}) as Partial<Record<keyof RestoredFrom, unknown>>;
   const id = parseEntryId(rest.id);
-  if (isHex(clusterId) && typeof digest === 'string' && id !== null) return { clusterId, id, digest };
-  throw bad('restored must have clusterId, digest, and id with index and term');
+  const isAfter = id !== null && Number.isSafeInteger(firstIndex) && (firstIndex as number) > id.index;
+  if (isHex(clusterId) && typeof digest === 'string' && isAfter) return { clusterId, id, digest, firstIndex: firstIndex as number };
+  throw bad('restored must have clusterId, digest, id with index and term, and a higher firstIndex');
 }
 
 function parseQuorums(value: unknown, scribes: number, bad: (rule: string) => ScriptoriumError): Quorums {

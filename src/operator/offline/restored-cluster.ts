@@ -7,15 +7,16 @@ import type { Snapshot } from '../../wire/snapshot.ts';
 import { type ClusterFile, type FormatOptions, firstEntry, memberOf } from '../files/cluster-file.ts';
 import { emptyDirectory, makeDirectory } from '../files/directories.ts';
 import type { SnapshotFile } from '../files/snapshot-file.ts';
+import { indexLeap } from './index-leap.ts';
 import { OfflineJournal } from './offline-journal.ts';
 
 /** Returns the file of a new cluster with a note that it begins with this snapshot. */
 export const restoredFrom = (
   cluster: ClusterFile,
-  { clusterId, snapshot: { id, digest } }: SnapshotFile,
+  { clusterId, snapshot: { id, digest, timestampMillis } }: SnapshotFile,
 ): ClusterFile => ({
   ...cluster,
-  restored: { clusterId, id, digest },
+  restored: { clusterId, id, digest, firstIndex: id.index + indexLeap(timestampMillis, cluster.createdMillis) + 1 },
 });
 
 /**

@@ -1,0 +1,16 @@
+/**
+ * A cluster that is made from a backup or from surviving disks lacks the end of the old history. Indexes from that end live
+ * on in other programs: as fences, versions and positions of feeds. So the new cluster must never give them out again.
+ */
+
+const LEAST_LEAP = 2 ** 32 - 1;
+/** Nine years. A wrong clock must not use up the indexes. */
+const GREATEST_LEAP = 2 ** 48;
+const ENTRIES_PER_MILLI = 1000;
+
+/**
+ * How many indexes to leave out after the last entry that survives: a million for each second since it was written. So a
+ * second restore from the same backup begins above the first one, too.
+ */
+export const indexLeap = (writtenMillis: number, nowMillis: number): number =>
+  Math.min(GREATEST_LEAP, LEAST_LEAP + ENTRIES_PER_MILLI * Math.max(0, nowMillis - writtenMillis));
