@@ -1,6 +1,5 @@
 /** What happens to a simulated cluster. Each scenario ends with the judgement of the promise, and some demand more. */
 import { demand } from '../violation.ts';
-import { SNAPSHOT_LOG_BYTES } from './cluster.ts';
 import { Process } from './edges/process.ts';
 import {
   begin,
@@ -17,6 +16,8 @@ import {
 } from './stage.ts';
 import { commandOf } from './witness.ts';
 import type { World } from './world.ts';
+
+const MEBIBYTE = 1024 * 1024;
 
 async function crashes(world: World): Promise<void> {
   const stage = await begin(world);
@@ -207,11 +208,12 @@ async function sick(world: World): Promise<void> {
 async function smallDisks(world: World): Promise<void> {
   const stage = await begin(world, { ballastBytes: 300_000 });
   const { cluster, witness, random } = stage;
-  for (const scribe of cluster.scribes) cluster.diskOf(scribe).capacityBytes = random.integer(2_200_000, 2_600_000);
-  cluster.workerOptions = { snapshotLogBytes: 8 * SNAPSHOT_LOG_BYTES };
+  for (const scribe of cluster.scribes) cluster.diskOf(scribe).capacityBytes = random.integer(18, 28) * MEBIBYTE;
+  cluster.workerOptions = { snapshotLogBytes: 256 * MEBIBYTE };
+  witness.commandBytes = random.pick([MEBIBYTE / 4, MEBIBYTE / 2]);
   for (const worker of cluster.workers) cluster.kill(worker);
   cluster.startAll();
-  await witness.demandWrites(4 * ROUND, 'no-way-out', 120_000);
+  await witness.demandWrites((50 * MEBIBYTE) / witness.commandBytes, 'no-way-out', 120_000);
   await witness.judge();
 }
 

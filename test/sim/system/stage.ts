@@ -100,7 +100,7 @@ export function sicken({ world, random, cluster }: Stage, scribe: Scribe): () =>
   const { capacityBytes } = disk;
   const fault = random.pick(['slow', 'stalled', 'full', 'paused']);
   world.note(`fault: ${scribe.name} is ${fault}`);
-  if (fault === 'full') disk.capacityBytes = disk.usedBytes + random.integer(0, SNAPSHOT_LOG_BYTES);
+  if (fault === 'full') disk.capacityBytes = disk.usedBytes + random.integer(0, 10 * SNAPSHOT_LOG_BYTES);
   else if (fault === 'paused') process.pause();
   else disk.delayMillis = fault === 'slow' ? random.integer(500, 5000) : Number.POSITIVE_INFINITY;
   return () => {
@@ -110,13 +110,16 @@ export function sicken({ world, random, cluster }: Stage, scribe: Scribe): () =>
   };
 }
 
-/** Fills the log several times. Writes never stop, and the logs of these scribes stay within twice their bound. */
+/** Twice the bound, and what is written in the seconds in which a leader notices that and a snapshot is taken. */
+const MAX_LOG_BYTES = 2.5 * SNAPSHOT_LOG_BYTES;
+
+/** Fills the log several times. Writes never stop, and the logs of these scribes stay bounded. */
 export async function writeWithinBounds({ cluster, witness }: Stage, healthy: readonly Scribe[]): Promise<void> {
-  for (let written = 0; written < 2.5 * ROUND; written += 10) {
+  for (let written = 0; written < 3 * ROUND; written += 10) {
     await witness.demandWrites(10, 'sick-member-hinders', 3000);
     for (const scribe of healthy) {
       const { bytes } = logOn(cluster, scribe);
-      demand(bytes <= 2 * SNAPSHOT_LOG_BYTES, 'log-unbounded', () => `${scribe.name} has ${bytes} bytes of log`);
+      demand(bytes <= MAX_LOG_BYTES, 'log-unbounded', () => `${scribe.name} has ${bytes} bytes of log`);
     }
   }
 }

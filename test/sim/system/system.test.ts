@@ -7,7 +7,7 @@ import { runSystem } from './run.ts';
 import type { ScenarioName } from './scenarios.ts';
 
 const SEEDS = budget(1, 60);
-const KEPT: readonly ScenarioName[] = ['crashes', 'rot', 'sick'];
+const KEPT: readonly ScenarioName[] = ['crashes', 'rot', 'feed', 'sick', 'restore'];
 
 const shipped = await loadShipped();
 

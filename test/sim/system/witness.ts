@@ -14,14 +14,15 @@ interface Told {
   readonly answer: string;
 }
 
-export function commandOf(number: number): Buffer {
-  const bytes = Buffer.alloc(COMMAND_BYTES);
+export function commandOf(number: number, length = COMMAND_BYTES): Buffer {
+  const bytes = Buffer.alloc(length);
   bytes.writeUInt32LE(number);
   return bytes;
 }
 
 export class Witness {
   readonly told: Told[] = [];
+  commandBytes = COMMAND_BYTES;
   readonly #cluster: Cluster;
   readonly #refused = new Set<number>();
   #commands = 0;
@@ -47,7 +48,7 @@ export class Witness {
   async propose(client: Client): Promise<boolean> {
     const command = ++this.#commands;
     try {
-      const { index, result } = await client.propose(commandOf(command));
+      const { index, result } = await client.propose(commandOf(command, this.commandBytes));
       this.told.push({ command, index, answer: Buffer.from(result).toString() });
       return true;
     } catch (error) {

@@ -3,7 +3,7 @@ import type { JournalIdentity } from '../../../../src/addon/values.ts';
 import { Log, type StoredBatch } from './log.ts';
 
 /** Small, so that the room which a scribe keeps for segments is in proportion to the simulated logs. */
-export const SEGMENT_BYTES = 256 * 1024;
+export const SEGMENT_BYTES = 1024 * 1024;
 
 export class Logs extends Map<number, Log> {
   of(group: number): Log {
@@ -35,6 +35,12 @@ export class Disk {
 
   get usedBytes(): number {
     return this.durable.bytes + this.pendingBytes;
+  }
+
+  /** Like the native journal, it counts on half of each further segment, since a large batch may not fit the rest. */
+  fits(bytes: number): boolean {
+    const inLastSegment = Math.ceil(this.usedBytes / SEGMENT_BYTES) * SEGMENT_BYTES - this.usedBytes;
+    return bytes <= inLastSegment + (Math.floor(this.freeBytes / SEGMENT_BYTES) * SEGMENT_BYTES) / 2;
   }
 
   /** Segment files take their room before they are written. */

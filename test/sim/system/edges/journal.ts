@@ -81,6 +81,8 @@ class Journal implements NativeJournal {
   #isWriting = false;
   #isClosed = false;
   #noSpace = false;
+  /** What was refused last. The journal is short of space until that fits. */
+  #wantedBytes = 0;
 
   constructor(owner: Process, disk: Disk, listeners: Listeners) {
     this.#owner = owner;
@@ -123,9 +125,8 @@ class Journal implements NativeJournal {
   }
 
   admits(batches: number, bytes: number): boolean {
-    const { usedBytes, freeBytes } = this.#disk;
-    const inLastSegment = Math.ceil(usedBytes / SEGMENT_BYTES) * SEGMENT_BYTES - usedBytes;
-    if (batches === 0 || bytes <= inLastSegment + freeBytes - (freeBytes % SEGMENT_BYTES)) return true;
+    if (batches === 0 || this.#disk.fits(bytes)) return true;
+    this.#wantedBytes = bytes;
     this.#checkSpace();
     return false;
   }
@@ -260,7 +261,8 @@ class Journal implements NativeJournal {
   }
 
   #checkSpace(): void {
-    const noSpace = this.#disk.freeBytes < SEGMENT_BYTES;
+    if (this.#disk.fits(this.#wantedBytes)) this.#wantedBytes = 0;
+    const noSpace = this.#wantedBytes > 0 || this.#disk.freeBytes < SEGMENT_BYTES;
     if (noSpace === this.#noSpace) return;
     this.#noSpace = noSpace;
     this.#owner.after(0, () => this.#listeners.space(noSpace ? nativeError('NO_SPACE', 'the disk is full') : null));
