@@ -112,9 +112,11 @@ export const readSnapshot = (
   signal?: AbortSignal,
 ): AsyncGenerator<Uint8Array, void> => readObject(access, scribes, idOfSnapshot(snapshot), signal);
 
-/** Has a worker take a snapshot. Resolves when the scribes have stored it. Rejects with the worker's refusal. */
-export async function requestSnapshot(connection: Connection): Promise<Snapshot> {
-  const reply = await connection.request((request) => encodeRequest({ kind: 'takeSnapshot', request }));
+/** Has a worker take a snapshot. Resolves when it is proven. Rejects with the worker's refusal. See `TakeSnapshotRequest`. */
+export async function requestSnapshot(connection: Connection, queries?: readonly Uint8Array[]): Promise<Snapshot> {
+  const reply = await connection.request((request) =>
+    encodeRequest({ kind: 'takeSnapshot', request, ...(queries && { queries }) }),
+  );
   if (reply.kind === 'failure') throw new ScriptoriumError(reply.code, reply.message, { outcome: reply.outcome });
   if (reply.kind !== 'snapshotDescription') throw badFrame('no snapshot in answer to takeSnapshot');
   return reply.snapshot;

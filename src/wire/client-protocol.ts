@@ -9,7 +9,7 @@ import { ERRORS, type ErrorCode, type Outcome } from '../errors.ts';
 import { MAX_BODY_BYTES } from './batch/batch.ts';
 import { countEntries } from './batch/entries.ts';
 import { readCode, writeCode } from './batch/machine-code.ts';
-import { type ByteReader, badFrame } from './byte-reader.ts';
+import { ByteReader, badFrame } from './byte-reader.ts';
 import { readChange, writeChange } from './configuration.ts';
 import { ADDRESS_PATTERN, readChoice, writeChoice } from './fields.ts';
 import { FRAME_TYPES, finishFrame, openFrame, startFrame } from './frame.ts';
@@ -148,6 +148,8 @@ interface SnapshotDescription {
 interface TakeSnapshotRequest {
   readonly kind: 'takeSnapshot';
   readonly request: number;
+  /** From a leader: at most 255 recent queries, for the proof. Without them, a leader may pass the request on. */
+  readonly queries?: readonly Uint8Array[];
 }
 
 export type ClientRequest =
@@ -207,6 +209,13 @@ export function encodeRequest(message: ClientRequest): Uint8Array {
     case 'swap':
       writer.u8(message.isTrial ? 1 : 0);
       writeCode(writer, message.code);
+      break;
+    case 'takeSnapshot':
+      if (message.queries !== undefined) writer.u8(message.queries.length);
+      for (const query of message.queries ?? []) {
+        writer.u16(query.length);
+        writer.raw(query);
+      }
       break;
   }
   writer.raw(payload);
@@ -309,9 +318,14 @@ export function decodeRequest(frame: Uint8Array): ClientRequest {
       head.end();
       return { kind: 'swap', request, isTrial, code };
     }
-    case FRAME_TYPES.takeSnapshot:
-      head.end();
-      return { kind: 'takeSnapshot', request };
+    case FRAME_TYPES.takeSnapshot: {
+      const rest = head.rest();
+      if (rest.length === 0) return { kind: 'takeSnapshot', request };
+      const list = new ByteReader(rest);
+      const queries = Array.from({ length: list.u8() }, () => list.raw(list.u16()));
+      list.end();
+      return { kind: 'takeSnapshot', request, queries };
+    }
     default:
       return decodeObjectRequest(type, request, head);
   }

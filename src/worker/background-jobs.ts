@@ -12,6 +12,7 @@ import { Snapshots } from './snapshots/snapshots.ts';
 
 export class BackgroundJobs {
   readonly snapshots: Snapshots;
+  readonly scheduler: SnapshotScheduler;
   readonly deploys: Deploys;
   readonly poisonWatch: PoisonWatch;
   readonly #jobs: { stop(): void }[];
@@ -25,9 +26,10 @@ export class BackgroundJobs {
     const worker = { ...parts, peers, signal: this.#ending.signal };
     this.#peers = peers;
     this.snapshots = new Snapshots(worker);
+    this.scheduler = new SnapshotScheduler(worker, this.snapshots);
     this.deploys = new Deploys(worker, this.snapshots);
     this.poisonWatch = new PoisonWatch(worker);
-    this.#jobs = [this.deploys, this.poisonWatch, new SnapshotScheduler(worker, this.snapshots)];
+    this.#jobs = [this.deploys, this.poisonWatch, this.scheduler];
     if (thread === null) return;
     const transferLeadership = driver.transferLeadership.bind(driver);
     this.#jobs.push(

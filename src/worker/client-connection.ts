@@ -33,8 +33,8 @@ export interface ClientBackend {
   swap(to: MachineCode): Promise<void>;
   /** Resolves if the module of another state machine accepts a copy of the state. */
   trySwap(to: MachineCode): Promise<void>;
-  /** Resolves when a scribe has stored a new snapshot of the state machine. */
-  takeSnapshot(): Promise<Snapshot>;
+  /** Resolves when a new snapshot is proven. `queries`: see `TakeSnapshotRequest`. */
+  takeSnapshot(queries?: readonly Uint8Array[]): Promise<Snapshot>;
   status(): object;
   /** Calls `tell` with the addresses of other workers, now and when one connects. Returns a function to unsubscribe. */
   watchWorkers(tell: (addresses: readonly string[]) => void): () => void;
@@ -90,7 +90,7 @@ export function openClientConnection(link: Link, backend: ClientBackend): LinkHa
         (error: unknown) => refuse(request, error),
       );
     } else if (message.kind === 'takeSnapshot') {
-      backend.takeSnapshot().then(
+      backend.takeSnapshot(message.queries?.map((query) => new Uint8Array(query))).then(
         (snapshot) => answer({ kind: 'snapshotDescription', request, snapshot }),
         (error: unknown) => refuse(request, error),
       );

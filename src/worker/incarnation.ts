@@ -72,6 +72,7 @@ export class WorkerIncarnation {
       access: options.access,
       host,
       needs: options.needs,
+      unusable: options.unusable,
       log: options.log,
       whereIs: (scribe) => this.#links.whereIs(scribe),
       probe: () => this.#probe(),
@@ -264,7 +265,8 @@ export class WorkerIncarnation {
       propose: (proposal) => this.propose(proposal),
       read: (query, timeoutMillis) => this.read(query, timeoutMillis),
       changeMembers: (change) => this.#driver?.changeMembers(change) ?? Promise.reject(this.#notBegun()),
-      takeSnapshot: () => this.takeSnapshot(),
+      takeSnapshot: (queries) =>
+        this.#withJobs(({ snapshots, scheduler }) => (queries ? snapshots.take(queries) : scheduler.takeNow())),
       skip: (index) => this.#withJobs(({ poisonWatch }) => poisonWatch.skip(index)),
       swap: (to) => this.#withJobs(({ deploys }) => deploys.swap(to)),
       trySwap: (to) => this.#withJobs(({ deploys }) => deploys.trySwap(to)),

@@ -20,6 +20,7 @@ import { ADDRESSES } from '../rpc/option-rules.ts';
 import { openServerSecurity } from '../rpc/server-options.ts';
 import { compactLog } from '../rpc/snapshots.ts';
 import type { WorkerStatus } from '../status/status.ts';
+import type { ObjectId } from '../wire/objects.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
 import { isEngine } from './apply/engine.ts';
 import { PoisonEntries } from './apply/poison-entries.ts';
@@ -74,6 +75,7 @@ export class WorkerNode implements LogService {
   readonly #readiness: Readiness;
   readonly #crashes = new CrashHistory();
   readonly #poison = new PoisonEntries();
+  readonly #unusable = new Set<ObjectId>();
   /** @internal */
   readonly metrics = new WorkerMetrics(systemClock);
   /**
@@ -163,10 +165,10 @@ export class WorkerNode implements LogService {
   }
 
   /**
-   * Takes a snapshot of the state machine, from a second copy of it, so calls do not wait. Resolves when a quorum of
-   * scribes has it. They drop the log before it later (see `retainLogBytes`), or with `compact` at once.
+   * Takes a snapshot with every write that was acknowledged before the call. Resolves when a quorum of scribes has it, and
+   * it is proven to restore the state. They drop the log before it later (see `retainLogBytes`), or with `compact` at once.
    * @example const { id, bytes } = await worker.takeSnapshot();
-   * @throws SNAPSHOT_REFUSED if the state machine has no `snapshot`; BAD_OPTION, UNREACHABLE, CLOSED, or a scribe's error.
+   * @throws SNAPSHOT_REFUSED without `snapshot`, or if the proof fails; BAD_OPTION, NO_LEADER, CLOSED, or a scribe's error.
    */
   async takeSnapshot(options: SnapshotOptions = {}): Promise<Snapshot> {
     checkSnapshotOptions(options);
@@ -325,6 +327,7 @@ export class WorkerNode implements LogService {
       proposals: this.#proposals,
       crashes: this.#crashes,
       poison: this.#poison,
+      unusable: this.#unusable,
       metrics: this.metrics,
       readiness: this.#readiness,
       needs: this.#needs,

@@ -10,6 +10,7 @@ import type { Access, SharingSecurity } from '../net/security.ts';
 import { ANYTHING, BOOLEAN, integer, NUMBER, nested, OBJECT, optionsCheck, required, rule, TEXT } from '../options.ts';
 import { ADDRESSES, CLUSTER_ID, WORKER_ID } from '../rpc/option-rules.ts';
 import { SERVER_RULES, type ServerOptions } from '../rpc/server-options.ts';
+import type { ObjectId } from '../wire/objects.ts';
 import { type Engine, isEngine } from './apply/engine.ts';
 import type { PoisonEntries } from './apply/poison-entries.ts';
 import type { WorkerMetrics } from './health/metrics.ts';
@@ -84,6 +85,8 @@ export interface WorkerIncarnationOptions extends Omit<WorkerSettings, 'transpor
   /** History of state machine crashes, shared by all incarnations of this worker. */
   readonly crashes: CrashHistory;
   readonly poison: PoisonEntries;
+  /** See `BootstrapOptions.unusable`. */
+  readonly unusable: Set<ObjectId>;
   readonly metrics: WorkerMetrics;
   /** Called when the worker has stopped, because its state machine crashed or because scribes have dropped log entries
    *  that it needs. The worker can then be started again, with these `needs`. */

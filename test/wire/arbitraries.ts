@@ -283,6 +283,11 @@ export const clientRequest: fc.Arbitrary<ClientRequest> = fc.oneof(
   }),
   record({ kind: fc.constant('listObjects' as const), request: integer }),
   record({ kind: fc.constant('takeSnapshot' as const), request: integer }),
+  record({
+    kind: fc.constant('takeSnapshot' as const),
+    request: integer,
+    queries: fc.array(fc.uint8Array({ maxLength: 20 }), { maxLength: 3 }),
+  }),
   record({ kind: fc.constant('skip' as const), request: integer, index: integer }),
   record({ kind: fc.constant('swap' as const), request: integer, isTrial: fc.boolean(), code: machineCode }),
   record({ kind: fc.constant('readBlock' as const), request: integer, id: objectId, block: u32 }),

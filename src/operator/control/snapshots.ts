@@ -2,7 +2,6 @@
 
 import { membersOf } from '../../core/quorum.ts';
 import { ScriptoriumError } from '../../errors.ts';
-import type { Access } from '../../net/security.ts';
 import { listSnapshots, readSnapshot, requestSnapshot } from '../../rpc/snapshots.ts';
 import { connectTo, scribeStatus } from '../../rpc/status-queries.ts';
 import type { ScribeStatus } from '../../status/status.ts';
@@ -11,24 +10,12 @@ import { writeSnapshotFile } from '../files/snapshot-file.ts';
 import { type Contacts, findLeader, newestConfiguration } from './members.ts';
 
 /**
- * Resolves when a scribe has stored the snapshot. Asks the leader only if no other worker can take one, since that costs
- * memory and time. Rejects like `findLeader`, and with SNAPSHOT_REFUSED if the state machine has no `snapshot`.
+ * Resolves when a quorum has a proven snapshot with every write that was acknowledged before. The leader chooses the
+ * worker that takes it. Rejects like `findLeader` and `WorkerNode.takeSnapshot`.
  */
 export async function takeSnapshot(contacts: Contacts): Promise<Snapshot> {
-  const { address: leader, status } = await findLeader(contacts);
-  for (const { address } of status.workers) {
-    try {
-      return await takeOn(address, contacts);
-    } catch {
-      // ask the next one; the leader's error tells the reason
-    }
-  }
-  return await takeOn(leader, contacts);
-}
-
-async function takeOn(address: string, access: Access): Promise<Snapshot> {
-  const worker = await connectTo(address, access);
-  return await requestSnapshot(worker).finally(() => worker.close());
+  const leader = await connectTo((await findLeader(contacts)).address, contacts);
+  return await requestSnapshot(leader).finally(() => leader.close());
 }
 
 export interface SnapshotHolder {

@@ -1,6 +1,6 @@
 /**
- * Finds the state with which a worker starts. The first scribe that answers has either the whole log or a snapshot that
- * stands for the start of it. If it cannot deliver the snapshot, another scribe is asked.
+ * Finds the state with which a worker starts: the newest proven snapshot. If that cannot be restored, the next
+ * incarnation tries the one before it, and at last the log from its first entry on, if a scribe still has it.
  */
 import { pause, systemClock } from '../../base/clock.ts';
 import { formatBytes } from '../../base/format.ts';
@@ -11,6 +11,7 @@ import type { Index, LoggedConfiguration } from '../../core/types.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../errors.ts';
 import type { Access } from '../../net/security.ts';
 import { listSnapshots } from '../../rpc/snapshots.ts';
+import { idOfSnapshot, type ObjectId } from '../../wire/objects.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { StateHost } from '../apply/engine.ts';
 import { restoreFrom } from './restore.ts';
@@ -31,6 +32,8 @@ export interface BootstrapOptions {
   readonly host: StateHost;
   /** Index that the snapshot must cover: scribes have dropped the log up to there. 0: any state will do. */
   readonly needs: Index;
+  /** The snapshots that earlier incarnations could not restore. Kept up to date here. */
+  readonly unusable: Set<ObjectId>;
   readonly log: Logger;
   /** Returns the address at which a scribe is reached. */
   whereIs(scribe: PeerKey): string | null;
@@ -49,10 +52,9 @@ export class Bootstrap {
   readonly #useless = new Set<PeerKey>();
   #needs: Index;
   #isBusy = false;
-  /** True once the state machine may have a part of a snapshot. Only a new one can try again. */
-  #isSpoiled = false;
   #restoring: Restoring | null = null;
   #cancel: () => void = () => {};
+  readonly #ending = new AbortController();
 
   constructor(options: BootstrapOptions) {
     this.#options = options;
@@ -72,6 +74,7 @@ export class Bootstrap {
   stop(): void {
     this.#cancel();
     this.#isBusy = true;
+    this.#ending.abort(new ScriptoriumError('CLOSED', 'the worker was stopped'));
   }
 
   /**
@@ -79,25 +82,43 @@ export class Bootstrap {
    * restored, with SNAPSHOT_REFUSED if it has no `restore`, and with CODE_MISSING if the log names another module.
    */
   async heard(from: PeerKey, { configuration, logStart }: ProbeReply): Promise<InitialState | null> {
-    if (this.#isBusy || this.#useless.has(from) || configuration.id.index === 0 || logStart.index < this.#needs)
-      return null;
+    if (this.#isBusy || this.#useless.has(from) || configuration.id.index === 0) return null;
     this.#isBusy = true;
-    try {
-      const snapshot = logStart.index === 0 ? null : await this.#restore(from, configuration);
-      this.#cancel();
-      return { configuration, snapshot };
-    } catch (error) {
-      if (!isScriptoriumError(error) || OWN_ERRORS.includes(error.code)) throw error;
-      this.#options.log.warn({ scribe: from, error: error.message }, 'a scribe does not deliver its snapshot');
-      if (this.#isSpoiled) {
-        await pause(AGAIN_MILLIS);
-        throw error;
-      }
-      this.#isBusy = false;
+    const address = this.#options.whereIs(from) ?? '';
+    const scribes = [...new Set([address, ...membersOf(configuration.configuration).map((member) => member.address)])];
+    const snapshot = await this.#choose(scribes, logStart.index);
+    if (snapshot === undefined) {
+      this.#isBusy = this.#ending.signal.aborted;
       this.#useless.add(from);
       this.#options.probe();
       return null;
     }
+    if (snapshot !== null) await this.#restore(snapshot, address, scribes);
+    this.#cancel();
+    return { configuration, snapshot };
+  }
+
+  /** Returns null for the log from its first entry on, and undefined if there is nothing to start from now. */
+  async #choose(scribes: readonly string[], logStart: Index): Promise<Snapshot | null | undefined> {
+    const { access, host, log, unusable } = this.#options;
+    const whole = logStart === 0 && this.#needs === 0 ? null : undefined;
+    if (!host.canSnapshot && logStart === 0) return whole;
+    if (!host.canSnapshot) {
+      const why = 'the scribes have dropped the start of the log, and the state machine has no `restore` for snapshots';
+      throw new ScriptoriumError('SNAPSHOT_REFUSED', why);
+    }
+    const listed = await listSnapshots(access, scribes, this.#ending.signal).catch((error: Error) => {
+      if (logStart > 0) log.warn({ error: error.message }, 'a scribe does not deliver its snapshot');
+      return [];
+    });
+    const fitting = listed
+      .map(({ snapshot }) => snapshot)
+      .filter(({ id }) => id.index >= Math.max(this.#needs, logStart));
+    const untried = fitting.find((snapshot) => !unusable.has(idOfSnapshot(snapshot)));
+    if (untried !== undefined) return untried;
+    if (whole === null) return null;
+    unusable.clear();
+    return fitting[0];
   }
 
   #askLater(): void {
@@ -110,23 +131,24 @@ export class Bootstrap {
     });
   }
 
-  async #restore(from: PeerKey, { configuration }: LoggedConfiguration): Promise<Snapshot> {
-    const { access, host, log, whereIs } = this.#options;
-    if (!host.canSnapshot) {
-      const why = 'the scribes have dropped the start of the log, and the state machine has no `restore` for snapshots';
-      throw new ScriptoriumError('SNAPSHOT_REFUSED', why);
-    }
-    const address = whereIs(from) ?? '';
-    const scribes = [address, ...membersOf(configuration).map((member) => member.address)];
+  async #restore(snapshot: Snapshot, address: string, scribes: readonly string[]): Promise<void> {
+    const { access, host, log, unusable } = this.#options;
+    const { signal } = this.#ending;
+    log.info(
+      { index: snapshot.id.index, bytes: snapshot.bytes, scribe: address },
+      'restoring the state machine from a snapshot',
+    );
+    const restoring = { snapshot, address, readBytes: 0 };
+    this.#restoring = restoring;
     try {
-      const snapshot = (await listSnapshots(access, [address]))[0]?.snapshot;
-      if (snapshot === undefined) throw new ScriptoriumError('RANGE_GONE', `${address} has lost its snapshot`);
-      const { id, bytes } = snapshot;
-      log.info({ index: id.index, bytes, scribe: address }, 'restoring the state machine from a snapshot');
-      const restoring = { snapshot, address, readBytes: 0 };
-      this.#restoring = restoring;
-      await restoreFrom({ access, scribes }, snapshot, host, (blocks) => counted(blocks, restoring));
-      return snapshot;
+      await restoreFrom({ access, scribes, signal }, snapshot, host, (blocks) => counted(blocks, restoring));
+      unusable.clear();
+    } catch (error) {
+      unusable.add(idOfSnapshot(snapshot));
+      if (!isScriptoriumError(error) || OWN_ERRORS.includes(error.code)) throw error;
+      log.warn({ index: snapshot.id.index, error: error.message }, 'a scribe does not deliver its snapshot');
+      await pause(AGAIN_MILLIS); // the state machine has a part of it, so only a new one can try again
+      throw error;
     } finally {
       this.#restoring = null;
     }

@@ -1,112 +1,114 @@
-/**
- * Keeps the log on the scribes short while this worker leads. When the log has grown enough, has another worker take a
- * snapshot, or takes one here if there is no other.
- */
+/** Keeps the log on the scribes short while this worker leads: has a snapshot taken when the log has grown enough. */
 import { systemClock } from '../../base/clock.ts';
-import type { Logger } from '../../base/log.ts';
 import { PeriodicTask, warnIn } from '../../base/periodic-task.ts';
-import type { Access } from '../../net/security.ts';
-import { requestSnapshot } from '../../rpc/snapshots.ts';
-import { connectTo } from '../../rpc/status-queries.ts';
+import type { Index } from '../../core/types.ts';
+import { storageOf } from '../../rpc/objects.ts';
 import type { ScribeStatus } from '../../status/status.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
-import type { WriteThrottle } from '../proposals/write-throttle.ts';
 import type { RunningWorker } from '../running-worker.ts';
 import type { Snapshots } from './snapshots.ts';
 
 const POLL_MILLIS = 1000;
-/** The scribes are asked every so many looks. A scribe that lacks a snapshot may be the one that a commit needs. */
+/** The scribes are asked every so many polls. */
 const POLLS_BETWEEN = 10;
 /** They are asked at once when this part of the allowed log has been committed since the last time. */
 const PART = 1 / 8;
+/** The pause after a failure. It doubles with each further one. */
+const RETRY_MILLIS = { min: 1000, max: 300_000 };
 /** While a snapshot is taken, the log may grow freely by this many times the size at which one is taken. */
 const FREE_GROWTH = 2;
 const THROTTLE_MILLIS = 100;
 /** Writes never get slower than this part of their free rate: clients must not take a slow leader for a dead one. */
 const SLOWEST = 1 / 32;
 
-interface Leading {
-  /** Addresses of the scribes, as `host:port`. */
-  readonly scribes: readonly string[];
-  /** Addresses of the other workers. */
-  readonly workers: readonly string[];
-  /** Bytes that were committed since this worker started. */
-  readonly committedBytes: number;
-  readonly throttle: Pick<WriteThrottle, 'limit'>;
-}
-
-interface SnapshotKeeperOptions {
-  readonly access: Access;
-  /** Size of the log on a scribe at which a snapshot is taken. Infinite: none is taken. */
-  readonly logBytes: number;
-  /** Null while this worker does not lead. */
-  leading(): Leading | null;
-  /** Takes a snapshot on this worker. */
-  take(): Promise<Snapshot>;
-  readonly log: Logger;
-}
+const coveredBy = ({ snapshot }: ScribeStatus): Index => snapshot?.index ?? 0;
 
 export class SnapshotScheduler {
-  readonly #options: SnapshotKeeperOptions;
-  /** Committed bytes and scribes when these were last asked. */
-  #asked: { readonly committedBytes: number; readonly scribes: string } | null = null;
-  #polls = 0;
-  readonly #repeated: PeriodicTask;
   readonly #worker: RunningWorker;
+  readonly #snapshots: Snapshots;
+  readonly #repeated: PeriodicTask;
+  /** Committed bytes when the scribes were last asked; null if they are to be asked at once. */
+  #askedAt: number | null = null;
+  #polls = 0;
+  #tailBefore: Index = 0;
+  /** The newest snapshot that is known. A scribe without it tells of a longer log than there needs to be. */
+  #covered: Index = 0;
+  #retry = { at: 0, millis: RETRY_MILLIS.min };
 
   constructor(worker: RunningWorker, snapshots: Snapshots) {
-    const { driver, options } = worker;
     this.#worker = worker;
-    this.#options = {
-      ...options,
-      logBytes: snapshots.status.logBytes ?? Number.POSITIVE_INFINITY,
-      take: () => snapshots.take(),
-      leading: () => {
-        if (driver.core.role !== 'leader' || driver.core.missingEntry !== null) return null;
-        const { scribeAddresses: scribes, committedBytes, throttle } = driver;
-        return { scribes, workers: worker.followers(), committedBytes, throttle };
-      },
-    };
-    this.#repeated = new PeriodicTask(POLL_MILLIS, () => this.#poll(), warnIn(options.log));
+    this.#snapshots = snapshots;
+    this.#repeated = new PeriodicTask(POLL_MILLIS, () => this.#poll(), warnIn(worker.options.log));
   }
 
   stop(): void {
     this.#repeated.stop();
   }
 
-  async #poll(): Promise<void> {
-    const leading = this.#options.leading();
-    if (leading === null) this.#asked = null;
-    if (leading === null || !this.#isTime(leading)) return;
-    try {
-      await this.#keep(leading);
-    } catch (error) {
-      this.#options.log.warn({ error: String(error) }, 'no snapshot was stored; the log keeps growing');
-    }
+  /** For an operator: see `Snapshots.order`. */
+  async takeNow(): Promise<Snapshot> {
+    const { snapshotBytes, logBytes } = await this.#survey();
+    return await this.#snapshots.order(snapshotBytes + logBytes);
   }
 
-  #isTime({ committedBytes, scribes }: Leading): boolean {
-    const names = scribes.join(' ');
-    const grown = Math.abs(committedBytes - (this.#asked?.committedBytes ?? 0)); // the count begins anew with a new leader
-    const isTime =
-      ++this.#polls >= POLLS_BETWEEN || this.#asked?.scribes !== names || grown > PART * this.#options.logBytes;
-    if (!isTime) return false;
-    this.#asked = { committedBytes, scribes: names };
+  async #poll(): Promise<void> {
+    const { core } = this.#worker.driver;
+    const { failures, logBytes: bound } = this.#snapshots.status;
+    const leads = core.role === 'leader' && core.missingEntry === null && bound !== null;
+    if (!leads) this.#askedAt = null;
+    if (failures === 0 && !(leads && this.#isTime(bound))) return;
+    const { snapshotBytes, logBytes, isShortOfSpace } = await this.#survey();
+    if (!leads) return;
+    // Writing a snapshot that is larger than the log would cost more than it saves.
+    const enough = Math.max(bound, snapshotBytes);
+    const isDue = logBytes >= enough || (isShortOfSpace && this.#worker.driver.applied > this.#covered);
+    if (isDue && systemClock.now() >= this.#retry.at) await this.#take(snapshotBytes + logBytes, enough);
+  }
+
+  #isTime(bound: number): boolean {
+    const { committedBytes, core } = this.#worker.driver;
+    const isStalled = core.commit < this.#tailBefore; // the disks may be full
+    this.#tailBefore = core.tail.index;
+    const hasGrown = this.#askedAt === null || committedBytes - this.#askedAt > PART * bound;
+    if (++this.#polls < POLLS_BETWEEN && !hasGrown && !isStalled) return false;
+    this.#askedAt = committedBytes;
     this.#polls = 0;
     return true;
   }
 
-  async #keep({ scribes, workers }: Leading): Promise<void> {
-    const { logBytes, log } = this.#options;
-    const answers = (await this.#worker.peers.scribes(scribes)).map(({ address, status }) => ({ at: address, status }));
-    const [newest] = answers.toSorted((one, other) => coveredBy(other.status) - coveredBy(one.status));
-    if (newest === undefined) return;
-    // Writing a snapshot that is larger than the log would cost more than it saves.
-    const enough = Math.max(logBytes, newest.status.snapshot?.bytes ?? 0);
-    if (newest.status.logBytesSinceSnapshot < enough) return;
-    const endPacing = this.#throttleWrites(enough);
-    const { id, bytes } = await this.#request(workers).finally(endPacing);
-    log.info({ index: id.index, bytes }, 'a snapshot was stored; the log before it is dropped');
+  /** Asks the scribes for the size of the newest snapshot and of the log after it, and whether a quorum has space. */
+  async #survey(): Promise<{ snapshotBytes: number; logBytes: number; isShortOfSpace: boolean }> {
+    const { peers, driver } = this.#worker;
+    const all = (await peers.scribes(driver.memberAddresses)).map(({ status }) => status);
+    this.#covered = Math.max(this.#covered, ...all.map(coveredBy));
+    if (this.#covered > 0) this.#snapshots.proven(this.#covered);
+    const current = all.filter((status) => coveredBy(status) === this.#covered);
+    const spacious = all.filter(({ isShortOfSpace }) => !isShortOfSpace).length;
+    return {
+      snapshotBytes: current[0]?.snapshot?.bytes ?? 0,
+      logBytes: Math.max(0, ...current.map(({ logBytesSinceSnapshot }) => logBytesSinceSnapshot)),
+      isShortOfSpace: spacious < all.length && spacious < storageOf(driver.core.configuration.configuration).quorum,
+    };
+  }
+
+  async #take(bytes: number, enough: number): Promise<void> {
+    const { options, signal } = this.#worker;
+    const endThrottle = this.#throttleWrites(enough);
+    try {
+      const snapshot = await this.#snapshots.order(bytes, () => this.#snapshots.takeApplied());
+      this.#covered = Math.max(this.#covered, snapshot.id.index);
+      this.#retry = { at: 0, millis: RETRY_MILLIS.min };
+      options.log.info(
+        { index: snapshot.id.index, bytes: snapshot.bytes },
+        'a snapshot was stored; the log before it is dropped',
+      );
+    } catch (error) {
+      const { millis } = this.#retry;
+      this.#retry = { at: systemClock.now() + millis, millis: Math.min(2 * millis, RETRY_MILLIS.max) };
+      if (!signal.aborted) options.log.warn({ error: String(error) }, 'no snapshot was stored; the log keeps growing');
+    } finally {
+      endThrottle();
+    }
   }
 
   /**
@@ -114,38 +116,24 @@ export class SnapshotScheduler {
    * On a busy machine, the snapshot would otherwise take longer than the disks have room. Returns a function that ends it.
    */
   #throttleWrites(logBytes: number): () => void {
+    const { driver, options } = this.#worker;
     const since = systemClock.now();
-    const first = this.#options.leading();
-    if (first === null) return () => {};
+    const before = driver.committedBytes;
     let freeRate: number | null = null;
     const poll = (): void => {
-      const grown = (this.#options.leading()?.committedBytes ?? 0) - first.committedBytes;
+      const grown = driver.committedBytes - before;
       const excess = grown / logBytes - FREE_GROWTH;
       if (freeRate === null && excess > 0) {
         freeRate = (1000 * grown) / (systemClock.now() - since);
-        this.#options.log.warn({ grown }, 'the log grows faster than a snapshot can be taken; writes are slowed down');
+        options.log.warn({ grown }, 'the log grows faster than a snapshot can be taken; writes are slowed down');
       }
-      if (freeRate !== null) first.throttle.limit(freeRate * Math.max(SLOWEST, 2 ** -excess));
+      if (freeRate !== null) driver.throttle.limit(freeRate * Math.max(SLOWEST, 2 ** -excess));
       cancel = systemClock.setTimer(THROTTLE_MILLIS, poll);
     };
     let cancel = systemClock.setTimer(THROTTLE_MILLIS, poll);
     return () => {
       cancel();
-      first.throttle.limit(Number.POSITIVE_INFINITY);
+      driver.throttle.limit(Number.POSITIVE_INFINITY);
     };
   }
-
-  async #request(workers: readonly string[]): Promise<Snapshot> {
-    for (const address of workers) {
-      try {
-        const worker = await connectTo(address, this.#options.access);
-        return await requestSnapshot(worker).finally(() => worker.close());
-      } catch (error) {
-        this.#options.log.debug({ address, error: String(error) }, 'another worker could not take a snapshot');
-      }
-    }
-    return await this.#options.take();
-  }
 }
-
-const coveredBy = ({ snapshot }: ScribeStatus): number => snapshot?.index ?? 0;

@@ -1,17 +1,25 @@
-/** Takes the snapshots of one incarnation, and lends out second copies of its state. */
-import { storageOf } from '../../rpc/objects.ts';
+/** Takes the snapshots of one incarnation, keeps count of those that fail, and lends out second copies of its state. */
+import type { Index } from '../../core/types.ts';
+import { ScriptoriumError } from '../../errors.ts';
 import type { SnapshotsStatus } from '../../status/status.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
-import { isEngine } from '../apply/engine.ts';
-import { DEFAULT_SNAPSHOT_LOG_BYTES, retentionOf } from '../options.ts';
-import { onlyByEngine, type RunningWorker } from '../running-worker.ts';
+import { DEFAULT_SNAPSHOT_LOG_BYTES } from '../options.ts';
+import type { RunningWorker } from '../running-worker.ts';
+import { catchUp } from './catch-up.ts';
+import { Copies, NoCopy } from './copies.ts';
+import { delegate } from './delegation.ts';
+import { takeEngineSnapshot } from './engine-snapshot.ts';
 import type { Shadow } from './shadow.ts';
-import { type SnapshotRequest, takeEngineSnapshot, takeSnapshot, withShadow } from './take-snapshot.ts';
+import { SnapshotStorage } from './storage.ts';
+import { SnapshotAttempt } from './take-snapshot.ts';
 
 export class Snapshots {
   readonly #worker: RunningWorker;
-  #taking: Promise<Snapshot> | null = null;
   #turn: Promise<unknown> = Promise.resolve();
+  /** The attempt that waits for its turn. It serves all who ask until then; one that has begun may be too old. */
+  #next: Promise<Snapshot> | null = null;
+  /** The failures in a row, and the entry that the last attempt was to cover. */
+  #failed: { readonly error: string; readonly count: number; readonly index: Index } | null = null;
 
   constructor(worker: RunningWorker) {
     this.#worker = worker;
@@ -20,23 +28,60 @@ export class Snapshots {
   get status(): SnapshotsStatus {
     const { host, options } = this.#worker;
     const { snapshotLogBytes = DEFAULT_SNAPSHOT_LOG_BYTES } = options;
-    return {
-      lastError: null,
-      failures: 0,
-      logBytes: snapshotLogBytes > 0 && host.canSnapshot ? snapshotLogBytes : null,
-    };
+    const logBytes = snapshotLogBytes > 0 && host.canSnapshot ? snapshotLogBytes : null;
+    return { lastError: this.#failed?.error ?? null, failures: this.#failed?.count ?? 0, logBytes };
   }
 
-  take(): Promise<Snapshot> {
-    this.#taking ??= this.#inTurn(() => this.#take()).finally(() => {
-      this.#taking = null;
-    });
-    return this.#taking;
+  /** Some worker has proven a snapshot up to this entry. That ends the failures of attempts that it covers. */
+  proven(index: Index): void {
+    if (this.#failed !== null && index >= this.#failed.index) this.#failed = null;
   }
 
-  /** Calls `use` with a second copy of the state, which is thrown away afterwards. */
+  /**
+   * Takes a snapshot here, with every write that was acknowledged before the call. Resolves when it is proven, and a
+   * quorum has it. `queries` help to prove it.
+   */
+  async take(queries: readonly Uint8Array[] = []): Promise<Snapshot> {
+    this.#check();
+    const isUnsure = (await catchUp(this.#worker)) !== null;
+    const snapshot = await this.#takeNext(queries);
+    if (!isUnsure) return snapshot;
+    // Full disks commit nothing until a snapshot has freed them.
+    const reason = await catchUp(this.#worker);
+    if (reason === null) return await this.#takeNext(queries);
+    const message = `a snapshot up to entry ${snapshot.id.index} was stored, but later writes may have been acknowledged (${reason.message}); take another one when the cluster serves`;
+    throw new ScriptoriumError('NO_LEADER', message, { outcome: 'executed' });
+  }
+
+  /** Like `take`, but a leader leaves the work to another worker if it can. `bytes`: about so much is to be read. */
+  async order(bytes: number, takeHere = (): Promise<Snapshot> => this.take()): Promise<Snapshot> {
+    this.#check();
+    const snapshot = await delegate(this.#worker, bytes, takeHere);
+    this.#failed = null;
+    return snapshot;
+  }
+
+  /** Like `take`, of whatever this worker has applied. */
+  takeApplied(): Promise<Snapshot> {
+    return this.#takeNext([]);
+  }
+
+  /** Calls `use` with a second copy of the state that serves, which is thrown away afterwards. */
   withCopy<T>(use: (copy: Shadow) => Promise<T>): Promise<T> {
-    return this.#inTurn(() => withShadow(this.#request(), this.#worker.signal, use));
+    return this.#inTurn(async () => {
+      this.#check();
+      const copies = this.#copies();
+      try {
+        return await copies.withRebuilt(({ copy }) => use(copy));
+      } catch (error) {
+        if (!(error instanceof NoCopy)) throw error;
+        this.#worker.options.log.warn(
+          { error: error.message },
+          'the state cannot be rebuilt; copying the one that serves',
+        );
+        return await copies.withCloned(use);
+      }
+    });
   }
 
   /** Resolves when all work that was begun has ended. */
@@ -44,18 +89,44 @@ export class Snapshots {
     await this.#turn;
   }
 
-  #take(): Promise<Snapshot> {
-    const { driver, engine, options, signal } = this.#worker;
+  #check(): void {
+    const { host, driver } = this.#worker;
     // Which of the logs is right is for an operator to decide. A snapshot would decide it.
-    if (driver.core.missingEntry) throw driver.notLeader();
-    if (engine === null) return takeSnapshot(this.#request(), signal);
-    return takeEngineSnapshot(engine, { access: options.access, ...this.#storage }, signal);
+    if (driver.core.missingEntry !== null) throw driver.notLeader();
+    if (host.canSnapshot) return;
+    const message = `${host.machineName} has no \`snapshot\` and \`restore\`, so its state can only be built from the whole log`;
+    throw new ScriptoriumError('SNAPSHOT_REFUSED', message);
   }
 
-  get #storage() {
-    const { driver, options } = this.#worker;
-    const { quorum } = storageOf(driver.core.configuration.configuration);
-    return { scribes: driver.memberAddresses, quorum, retention: retentionOf(options) };
+  #takeNext(queries: readonly Uint8Array[]): Promise<Snapshot> {
+    this.#next ??= this.#inTurn(async () => {
+      this.#next = null;
+      const index = this.#worker.driver.applied;
+      try {
+        const snapshot = await this.#attempt(queries);
+        this.#failed = null;
+        return snapshot;
+      } catch (error) {
+        this.#failed = { error: (error as Error).message, count: (this.#failed?.count ?? 0) + 1, index };
+        throw error;
+      }
+    });
+    return this.#next;
+  }
+
+  #attempt(queries: readonly Uint8Array[]): Promise<Snapshot> {
+    this.#check();
+    const worker = this.#worker;
+    return SnapshotStorage.marking(worker, (storage) =>
+      worker.engine === null
+        ? new SnapshotAttempt(this.#copies(), storage, queries).run()
+        : takeEngineSnapshot(worker, worker.engine, storage),
+    );
+  }
+
+  /** The log may double before writes are slowed down for it. */
+  #copies(): Copies {
+    return new Copies(this.#worker, this.status.logBytes ?? Number.POSITIVE_INFINITY);
   }
 
   /** There is one second copy of the state machine at a time, since it needs the memory of the state again. */
@@ -66,22 +137,5 @@ export class Snapshots {
     });
     this.#turn = turn.catch(() => {});
     return turn;
-  }
-
-  #request(): SnapshotRequest {
-    const { driver, options, host } = this.#worker;
-    const { machine, access, poison, metrics } = options;
-    if (isEngine(machine)) throw onlyByEngine(machine.name);
-    const before = driver.committedBytes;
-    // The log may double before writes are slowed down for it.
-    const isUrgent = (): boolean => driver.committedBytes - before > (this.status.logBytes ?? Number.POSITIVE_INFINITY);
-    return {
-      access,
-      machine,
-      ...this.#storage,
-      machineName: host.machineName,
-      poison,
-      demand: { isUrgent, served: () => driver.committedBytes + metrics.reads },
-    };
   }
 }

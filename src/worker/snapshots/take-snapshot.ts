@@ -1,110 +1,125 @@
-/** Works on a second copy of the state: stores a snapshot of it on the scribes, or tries other code on it. */
-import { systemClock } from '../../base/clock.ts';
-import { ScriptoriumError } from '../../errors.ts';
-import type { MachineHostOptions } from '../../machine/host.ts';
-import type { Access } from '../../net/security.ts';
-import { type Described, listSnapshots, markProven, storeSnapshot } from '../../rpc/snapshots.ts';
-import type { Retention } from '../../wire/objects.ts';
-import type { Snapshot } from '../../wire/snapshot.ts';
-import type { EngineHost, StateCopy } from '../apply/engine.ts';
-import type { PoisonEntries } from '../apply/poison-entries.ts';
-import { type Demand, DutyCycle } from './duty-cycle.ts';
-import { Shadow } from './shadow.ts';
-
-export interface SnapshotRequest {
-  readonly access: Access;
-  /** Addresses of the scribes that get the snapshot, as `host:port`. */
-  readonly scribes: readonly string[];
-  readonly quorum: number;
-  readonly retention: Retention;
-  readonly machine: MachineHostOptions;
-  readonly poison: PoisonEntries;
-  /** Name of the state machine in `status`. */
-  readonly machineName: string;
-  /** Tells when to make room for other work. */
-  readonly demand: Demand;
-}
-
 /**
- * Resolves when at least one scribe has stored the snapshot durably. The others get it later. Aborting `signal` ends the
- * attempt. Rejects with SNAPSHOT_REFUSED if the state machine has no `snapshot`, with UNREACHABLE if no scribe answers, and
- * with the last scribe's error if none could store it.
+ * Stores a snapshot of a state machine, proves it, and only then lets the scribes drop anything for it. There is never
+ * more than one copy of the state besides the one that serves.
  */
-export function takeSnapshot(request: SnapshotRequest, signal: AbortSignal): Promise<Snapshot> {
-  return withShadow(request, signal, async (shadow, newest) => {
-    if (newest !== null && newest.id.index === shadow.base?.id.index) return newest; // nothing has happened since
-    const { base, loggedCode: code } = shadow;
-    if (base === null) throw new ScriptoriumError('SNAPSHOT_REFUSED', 'the log is empty');
-    const described = { ...base, machine: code?.file ?? request.machineName, code };
-    return await store(request, signal, described, shadow.blocks(), () => shadow.checkSkipped());
-  });
+import { systemClock } from '../../base/clock.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
+import type { Checkpoint } from '../../machine/checkpoint.ts';
+import type { Snapshot } from '../../wire/snapshot.ts';
+import { type Copies, CopyDiffers, emptyLog, NoCopy, notRestored, type Rebuilt } from './copies.ts';
+import { answersOf, type Evidence, findFault, unlessItDies } from './evidence.ts';
+import { describe } from './shadow.ts';
+import type { SnapshotStorage } from './storage.ts';
+
+/** About so much of the log after a snapshot is applied to prove it, if so much comes meanwhile. */
+const FOLLOWING_BYTES = 4 * 1024 * 1024;
+const POLL_MILLIS = 50;
+/** Many state machines answer it with a summary of their state. */
+const EMPTY_QUERY = new Uint8Array(0);
+
+interface Stored {
+  readonly snapshot: Snapshot;
+  /** Null if the snapshot was proven before. */
+  readonly evidence: Evidence | null;
 }
 
-/** Like `takeSnapshot`, for a worker whose engine makes the copy of its state. */
-export async function takeEngineSnapshot(engine: EngineHost, request: Storage, signal: AbortSignal): Promise<Snapshot> {
-  const copy = await copyUnlessAborted(engine, signal);
-  const end = (): void => copy.close();
-  signal.addEventListener('abort', end);
-  try {
-    const [newest] = await listSnapshots(request.access, request.scribes, signal);
-    const covering = newest?.isWhole && newest.snapshot.id.index >= copy.base.id.index ? newest.snapshot : null;
-    return (
-      covering ??
-      (await store(request, signal, { ...copy.base, machine: engine.machineName, code: null }, copy.blocks()))
-    );
-  } finally {
-    signal.removeEventListener('abort', end);
-    end();
+export class SnapshotAttempt {
+  readonly #copies: Copies;
+  readonly #storage: SnapshotStorage;
+  readonly #queries: readonly Uint8Array[];
+  #cancelPoll: () => void = () => {};
+
+  /** `queries`: some that clients have asked another worker. */
+  constructor(copies: Copies, storage: SnapshotStorage, queries: readonly Uint8Array[]) {
+    this.#copies = copies;
+    this.#storage = storage;
+    this.#queries = queries;
   }
-}
 
-/** A leader's copy waits for a commit, which may never come. */
-function copyUnlessAborted(engine: EngineHost, signal: AbortSignal): Promise<StateCopy> {
-  return new Promise((resolve, reject) => {
-    const abort = (): void => reject(signal.reason);
-    signal.addEventListener('abort', abort);
-    engine
-      .copy()
-      .then((copy) => (signal.aborted ? copy.close() : resolve(copy)), reject)
-      .finally(() => signal.removeEventListener('abort', abort));
-  });
-}
-
-/** Brings a second copy of the state machine up to date, and then calls `use` with it. */
-export async function withShadow<T>(
-  request: SnapshotRequest,
-  signal: AbortSignal,
-  use: (shadow: Shadow, newest: Snapshot | null) => Promise<T>,
-): Promise<T> {
-  let shadow: Shadow | null = null;
-  const end = (): void => void shadow?.stop();
-  signal.addEventListener('abort', end);
-  try {
-    shadow = await Shadow.start(request.machine, request.poison, new DutyCycle(systemClock, request.demand));
-    signal.throwIfAborted();
-    if (!shadow.canSnapshot) {
-      const message = `${request.machineName} has no \`snapshot\` and \`restore\`, so its state can only be built from the whole log`;
-      throw new ScriptoriumError('SNAPSHOT_REFUSED', message);
+  /** Resolves with a snapshot that has all that this worker has applied now. Rejects with SNAPSHOT_REFUSED if it is wrong. */
+  async run(): Promise<Snapshot> {
+    try {
+      const { snapshot, evidence } = await this.#store();
+      if (evidence !== null) await this.#prove(snapshot, evidence);
+      return snapshot;
+    } finally {
+      this.#cancelPoll();
     }
-    const newest = await shadow.restore(request.access, request.scribes);
-    await shadow.catchUp(request.access, request.scribes);
-    return await use(shadow, newest);
-  } finally {
-    signal.removeEventListener('abort', end);
-    await shadow?.stop();
   }
-}
 
-type Storage = Pick<SnapshotRequest, 'access' | 'scribes' | 'quorum' | 'retention'>;
+  async #store(): Promise<Stored> {
+    const { driver, options } = this.#copies.worker;
+    try {
+      return await this.#copies.withRebuilt((rebuilt) => this.#storeCopy(rebuilt));
+    } catch (error) {
+      if (!(error instanceof NoCopy)) throw error;
+      // It is the leader whose answers clients have, so the state of another worker must not become that of all.
+      if (error.cause instanceof CopyDiffers && driver.otherLeader !== null)
+        throw new ScriptoriumError(
+          'SNAPSHOT_REFUSED',
+          `this worker may have a wrong state: ${error.message}; ask the leader`,
+        );
+      options.log.warn(
+        { error: error.message },
+        'the state cannot be rebuilt; taking a snapshot of the one that serves',
+      );
+      return await this.#storeLive();
+    }
+  }
 
-async function store(
-  { access, scribes, quorum, retention }: Storage,
-  signal: AbortSignal,
-  described: Described,
-  blocks: AsyncIterable<Uint8Array>,
-  check?: () => void,
-): Promise<Snapshot> {
-  const snapshot = await storeSnapshot(access, scribes, quorum, described, blocks, check, signal);
-  await markProven(access, scribes, quorum, snapshot, retention, signal);
-  return snapshot;
+  async #storeCopy({ copy, checkpoint, start }: Rebuilt): Promise<Stored> {
+    if (start?.id.index === checkpoint.index) return { snapshot: start, evidence: null };
+    if (copy.base === null) throw emptyLog();
+    const later = this.#later();
+    const snapshot = await this.#storage.store(describe(copy.host, copy.base), copy.blocks());
+    const queries = [...this.#queries, ...this.#copies.worker.driver.live.recentQueries, EMPTY_QUERY];
+    const answers = await unlessItDies(answersOf(copy.host, queries));
+    if (answers === null) return { snapshot, evidence: { checkpoint, later, answers: [], rehearsal: null } };
+    await copy.catchUp((await later()).index);
+    const commands = copy.lastCommands();
+    const after = await unlessItDies(copy.rehearse(commands));
+    return { snapshot, evidence: { checkpoint, later, answers, rehearsal: after && { commands, after } } };
+  }
+
+  /** The worker applies no entry meanwhile. Its state is asked only what it has answered before. */
+  async #storeLive(): Promise<Stored> {
+    const { live, worker } = this.#copies;
+    const { snapshot, ...seen } = await worker.driver.live.whilePaused(async (base) => {
+      if (base === null) throw emptyLog();
+      const checkpoint = await live.checkpoint();
+      const answers = await answersOf(live, [...worker.driver.live.recentQueries]);
+      return { checkpoint, answers, snapshot: await this.#storage.store(describe(live, base), live.snapshot()) };
+    });
+    return { snapshot, evidence: { ...seen, later: this.#later(), rehearsal: null } };
+  }
+
+  async #prove(snapshot: Snapshot, evidence: Evidence): Promise<void> {
+    const fault = await this.#copies.withEmpty(async (restored) => {
+      try {
+        await restored.restore(snapshot);
+        return await findFault(restored, evidence);
+      } catch (error) {
+        if (isScriptoriumError(error) && error.code === 'STATE_MACHINE_FAILED') return `fails (${error.message})`;
+        throw error;
+      }
+    });
+    if (fault !== null) throw notRestored(fault);
+  }
+
+  /** Returns `Evidence.later`. The checkpoint is made when it is first asked for, or when enough has followed. */
+  #later(): () => Promise<Checkpoint> {
+    const { driver } = this.#copies.worker;
+    const enough = driver.committedBytes + FOLLOWING_BYTES;
+    let checkpoint: Promise<Checkpoint> | null = null;
+    const later = (): Promise<Checkpoint> => {
+      checkpoint ??= this.#copies.liveCheckpoint();
+      return checkpoint;
+    };
+    const poll = (): void => {
+      if (driver.committedBytes < enough) this.#cancelPoll = systemClock.setTimer(POLL_MILLIS, poll);
+      else later().catch(() => {}); // reported when it is asked for
+    };
+    poll();
+    return later;
+  }
 }
