@@ -23,7 +23,7 @@ const FILES = {
     'wire',
     'worker',
   ],
-  default: [],
+  default: ['scribe/objects'],
   system: [
     'crash',
     'e2e/disks',

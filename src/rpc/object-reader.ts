@@ -13,6 +13,8 @@ const BLOCKS_AHEAD = 8;
 /** A second scribe is asked after this time, or after PATIENCE times as long as the fastest one takes. */
 const MIN_WAIT_MILLIS = 250;
 const PATIENCE = 3;
+/** Scribes that answer within this time count as equally fast, so they share the work. */
+const FAST_MILLIS = 50;
 /** A scribe that has failed counts as this slow, so it is asked last. */
 const FAILED_MILLIS = 60_000;
 
@@ -34,7 +36,7 @@ class Source {
 
   get expectedMillis(): number {
     const now = systemClock.now();
-    return Math.max(1, this.millis, now - (this.#asked[0] ?? now)) * (this.#asked.length + 1);
+    return Math.max(FAST_MILLIS, this.millis, now - (this.#asked[0] ?? now)) * (this.#asked.length + 1);
   }
 
   async time<T>(act: (holder: ObjectHolder) => Promise<T>): Promise<T> {

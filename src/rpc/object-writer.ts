@@ -2,12 +2,14 @@
 import { ScriptoriumError } from '../errors.ts';
 import type { ObjectCall } from '../wire/object-protocol.ts';
 import type { Descriptor } from '../wire/objects.ts';
-import { ask, failure, gather, type ObjectLink } from './object-links.ts';
+import { ask, failure, gather, type ObjectHolder } from './object-links.ts';
 
 /** Number of blocks that a scribe writes at once. More would delay the log's own writes on the same disk. */
 const BLOCKS_TO_WRITE = 2;
 /** A scribe that is more blocks behind the quorum is left behind, because they all wait in memory. */
 const MAX_BLOCKS_BEHIND = 32;
+
+type Receiver = ObjectHolder & { close(): void };
 
 /** The upload to one scribe. */
 class Upload {
@@ -16,12 +18,12 @@ class Upload {
   error: unknown = null;
   /** Number of calls that the scribe has not answered yet, sent or not. */
   behind = 0;
-  readonly #link: ObjectLink;
+  readonly #link: Receiver;
   readonly #changed: () => void;
   /** The newest calls. Each is sent when the one BLOCKS_TO_WRITE before it has ended. */
   readonly #last: Promise<void>[] = [];
 
-  constructor(link: ObjectLink, changed: () => void) {
+  constructor(link: Receiver, changed: () => void) {
     this.address = link.address;
     this.#link = link;
     this.#changed = changed;
@@ -56,7 +58,7 @@ export class ObjectWriter {
   #blocks = 0;
   #wake = (): void => {};
 
-  constructor(links: readonly ObjectLink[], quorum: number) {
+  constructor(links: readonly Receiver[], quorum: number) {
     this.#uploads = links.map((link) => new Upload(link, () => this.#wake()));
     this.#quorum = quorum;
   }

@@ -106,9 +106,12 @@ export interface Listings extends Gathered<{ readonly address: string; readonly 
   readonly asked: number;
 }
 
-/** Asks scribes what they have. Waits only briefly for the others once a majority has answered, or cannot. */
-export async function listObjects(holders: readonly ObjectHolder[]): Promise<Listings> {
-  const gathered = await gather(holders, majority(holders.length), async (holder) => {
+/** Asks scribes what they have. Waits only briefly for the others once `enough` have answered, or cannot. */
+export async function listObjects(
+  holders: readonly ObjectHolder[],
+  enough = majority(holders.length),
+): Promise<Listings> {
+  const gathered = await gather(holders, enough, async (holder) => {
     const { objects } = await ask(holder, { kind: 'listObjects' }, 'objectList');
     return { address: holder.address, objects };
   });

@@ -2,7 +2,7 @@
 
 import { systemClock } from '../base/clock.ts';
 import { silentLogger } from '../base/log.ts';
-import { membersOf } from '../core/quorum.ts';
+import { isNonVoter, membersOf } from '../core/quorum.ts';
 import { scribeTiming } from '../core/timing.ts';
 import { Links } from '../links/links.ts';
 import { selectTransport } from '../links/transport/select.ts';
@@ -226,12 +226,20 @@ export class ScribeNode {
       let called: readonly string[] = [];
       const wantLinks = (): void => links.want(new Set([...peers, ...called]));
       const logStore = new JournalStore(journal);
+      // The log is of no use without the code that it names. So a new scribe has the bundles before it tells the leader that it
+      // has the log: once it is a voter, the scribes that it replaces may go.
+      const awaitsBundles = (): boolean =>
+        mender?.hasBundles === false && driver !== null && isNonVoter(driver.core.peers.configuration, storageUuid);
       driver = new ScribeDriver({
         store: logStore,
         start: await recoverLog(journal, store.atStart(journal.group(CLUSTER_GROUP).logStart.index)),
         timing: scribeTiming(options, journal.group(CLUSTER_GROUP).hardState.term),
         clock: systemClock,
-        send: (to, message) => links.send(to, message),
+        send: (to, message) => {
+          if (message.kind !== 'appendReply' || !awaitsBundles()) return links.send(to, message);
+          mender?.soon();
+          return true;
+        },
         want: (addresses) => {
           peers = addresses;
           wantLinks();
@@ -250,6 +258,7 @@ export class ScribeNode {
         log,
         peers: () => (core.mayStore ? others().map(({ address }) => address) : null),
         logStart: () => journal.group(CLUSTER_GROUP).logStart.index,
+        tail: () => core.tail.index,
       });
       driver.damaged();
       const listener = await links.listen({ host: options.host, port: options.port });

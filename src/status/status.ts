@@ -9,6 +9,7 @@ import type { HostStatus } from './process-status.ts';
 
 /** An object that a scribe does not have whole. */
 export interface ObjectTrouble {
+  /** Empty, with the kind `snapshot`, if the damage does not let the scribe tell which object it is. */
   readonly id: string;
   readonly kind: 'snapshot' | 'bundle';
   /** For a snapshot, the last log entry that it covers. */

@@ -33,13 +33,14 @@ export class Intake {
   /**
    * Begins an object of `bytes`; null if that is not known yet. Throws SNAPSHOT_REFUSED on a disk that is no member's, which
    * must store nothing, NO_SPACE if it cannot fit, and like `ObjectStore.begin`.
+   * No unproven snapshot beyond the index `covers` is dropped to make room.
    */
-  begin(bytes: number | null): Upload {
+  begin(bytes: number | null, covers?: number): Upload {
     const { core, logStart } = this.#options;
     if (!core.mayStore) throw refused('this disk belongs to no member of the cluster');
     const expected = bytes ?? this.store.newest?.bytes ?? 0;
     if (!logStart.hasRoomFor(expected)) {
-      this.store.discardAll(); // the worker that stored them may have died
+      this.store.discardThrough(covers); // the worker that stored them may have died
       logStart.moveUp();
       // An unknown size is tried anyway: the state may have been made smaller so that it fits.
       if (bytes !== null) throw new ScriptoriumError('NO_SPACE', `this disk has no room for ${bytes} more bytes`);

@@ -21,10 +21,14 @@ import { ObjectService } from './service.ts';
 const SOON_MILLIS = 200;
 /** The pause after a round doubles up to this. */
 const MAX_PAUSE_MILLIS = 10_000;
+/** After a failed round, the next one waits as long as it took, within these bounds. A full disk stays full for a while. */
+const MIN_RETRY_MILLIS = 1000;
+const MAX_RETRY_MILLIS = 60_000;
 /** Leaves most of a disk and of a gigabit link to the log. */
 const BYTES_PER_MILLI = (48 * 1024 * 1024) / 1000;
 /** So that a status stays small. */
 const MAX_TROUBLES = 16;
+const UNKNOWN: ObjectTrouble = { id: '', kind: 'snapshot', index: null, blocks: 1 };
 
 export interface MenderOptions {
   readonly access: Access;
@@ -34,6 +38,8 @@ export interface MenderOptions {
   peers(): readonly string[] | null;
   /** Index after which the log starts. */
   logStart(): number;
+  /** Index of the last entry in the log. */
+  tail(): number;
 }
 
 export class Mender {
@@ -45,8 +51,10 @@ export class Mender {
   #repairedBlocks = 0;
   #lastError: string | null = null;
   #pauseMillis = SOON_MILLIS;
+  #retryAt = 0;
+  #hasBundles = false;
   #cancel = (): void => {};
-  #round: Promise<void> | null = null;
+  #isMending = false;
 
   constructor(options: MenderOptions) {
     const service = new ObjectService(options.intake, () => {});
@@ -59,17 +67,27 @@ export class Mender {
   soon(): void {
     if (this.#pauseMillis === SOON_MILLIS) return;
     this.#pauseMillis = SOON_MILLIS;
-    if (this.#round === null) this.#later();
+    if (!this.#isMending) this.#later();
+  }
+
+  /** True once this scribe has had all bundles of which its peers have a good copy. */
+  get hasBundles(): boolean {
+    return this.#hasBundles;
   }
 
   status(): ObjectsStatus {
     const { store } = this.#options.intake;
     const { all } = store;
-    const damaged = all.filter(({ damage }) => damage.length > 0);
+    const damaged = [
+      ...all
+        .filter(({ damage }) => damage.length > 0)
+        .map(({ id, snapshot, damage }) => trouble(id, snapshot, damage.length)),
+      ...Array.from({ length: store.unknown }, () => UNKNOWN),
+    ];
     return {
       held: all.length,
       bytes: all.reduce((sum, { descriptor }) => sum + descriptor.bytes, 0),
-      damaged: damaged.slice(0, MAX_TROUBLES).map(({ id, snapshot, damage }) => trouble(id, snapshot, damage.length)),
+      damaged: damaged.slice(0, MAX_TROUBLES),
       missing: [...this.#missing.values()].filter(({ id }) => store.find(id) === undefined).slice(0, MAX_TROUBLES),
       repairedBlocks: this.#repairedBlocks,
       lastError: this.#lastError,
@@ -85,39 +103,46 @@ export class Mender {
   #later(): void {
     this.#cancel();
     if (this.#stopping.signal.aborted) return;
-    this.#cancel = systemClock.setTimer(this.#pauseMillis, () => {
+    this.#cancel = systemClock.setTimer(Math.max(this.#pauseMillis, this.#retryAt - systemClock.now()), async () => {
+      const since = systemClock.now();
       this.#pauseMillis = Math.min(2 * this.#pauseMillis, MAX_PAUSE_MILLIS);
-      this.#round = this.#mend()
-        .catch((error: unknown) => this.#tell([error]))
-        .finally(() => {
-          this.#round = null;
-          this.#later();
-        });
+      this.#isMending = true;
+      const errors = await this.#mend().catch((error: unknown) => [error]);
+      this.#isMending = false;
+      const now = systemClock.now();
+      if (errors.length > 0) this.#retryAt = now + Math.min(Math.max(now - since, MIN_RETRY_MILLIS), MAX_RETRY_MILLIS);
+      this.#tell(errors);
+      this.#later();
     });
   }
 
-  async #mend(): Promise<void> {
+  /** One round. What fails does not keep the rest from being done. Resolves with the errors. */
+  async #mend(): Promise<readonly unknown[]> {
     const { access, intake, peers } = this.#options;
+    const { store } = intake;
     const addresses = peers();
-    if (addresses === null) return;
-    await withLinks(access, addresses, this.#stopping.signal, async (links) => {
+    if (addresses === null) return [];
+    return await withLinks(access, addresses, this.#stopping.signal, async (links) => {
       const errors: unknown[] = [];
       const attempt = (work: Promise<void>) => work.catch((error: unknown) => void errors.push(error));
-      const holders = [this.#self, ...links];
-      // Whether peers can be reached is told by the status of the links.
-      const { answers } = await listObjects(links);
+      // A peer that does not answer is no error here: its own status tells that.
+      const { answers } = await listObjects(links, 1);
       const listed = answers.flatMap(({ objects }) => objects);
       for (const { id, proven } of listed)
-        if (proven !== null && intake.store.find(id) !== undefined && intake.takes(proven.snapshot))
+        if (proven !== null && store.find(id) !== undefined && intake.takes(proven.snapshot))
           await attempt(intake.prove(id, proven.proof));
-      for (const object of intake.store.all) if (object.damage.length > 0) await attempt(this.#repair(holders, object));
       const wanted = this.#wanted(listed);
       if (answers.length > 0) this.#missing.clear();
       for (const { id, proven } of wanted)
         this.#missing.set(id, trouble(id, proven?.snapshot ?? null, proven?.snapshot.blocks ?? 1));
-      for (const { id, proven } of wanted) await attempt(this.#fetch(links, id, proven?.proof ?? null));
-      if (answers.length === links.length && errors.length === 0 && !this.#lacksStart) intake.store.dropUnknown();
-      this.#tell(errors);
+      for (const { id, proven } of wanted) if (proven === null) await attempt(this.#fetch(links, id, null));
+      this.#hasBundles ||= 2 * answers.length >= links.length && errors.every(isCorrupt);
+      for (const object of store.all)
+        if (object.damage.length > 0) await attempt(this.#repair([this.#self, ...links], object));
+      for (const { id, proven } of wanted)
+        if (proven !== null) await attempt(this.#fetch(links, id, proven.proof, proven.snapshot.id.index));
+      if (answers.length === links.length && errors.length === 0 && !this.#lacksStart) store.dropUnknown();
+      return errors;
     });
   }
 
@@ -126,7 +151,7 @@ export class Mender {
     return logStart > 0 && this.#options.intake.store.atStart(logStart) === null;
   }
 
-  /** All bundles, the snapshot that the log starts after, and the newest one. Older ones may have been dropped on purpose. */
+  /** Of the objects that this scribe lacks: all bundles, the snapshot that the log starts after, and the newest one. Older ones may have been dropped on purpose. */
   #wanted(listed: readonly ListedObject[]): readonly ListedObject[] {
     const { intake, logStart } = this.#options;
     const indexOf = ({ proven }: ListedObject): number => proven?.snapshot.id.index ?? 0;
@@ -142,11 +167,12 @@ export class Mender {
     return [...new Map(lacking.map((object) => [object.id, object])).values()];
   }
 
-  async #fetch(holders: readonly ObjectHolder[], id: ObjectId, proof: Proof | null): Promise<void> {
+  /** `covers`: for a snapshot, its last entry. A scribe whose log ends before that hurries, or it might never catch up. */
+  async #fetch(holders: readonly ObjectHolder[], id: ObjectId, proof: Proof | null, covers = 0): Promise<void> {
     const { intake, log } = this.#options;
     const reader = await ObjectReader.open(holders, id);
     const { descriptor } = reader;
-    const upload = intake.begin(descriptor.bytes);
+    const upload = intake.begin(descriptor.bytes, covers);
     try {
       let since = systemClock.now();
       for await (const block of reader.blocks()) {
@@ -154,7 +180,7 @@ export class Mender {
         const missing = this.#missing.get(id);
         if (missing !== undefined)
           this.#missing.set(id, { ...missing, blocks: descriptor.blocks - upload.sums.blocks });
-        since = await this.#pace(since, block.length);
+        since = await this.#pace(since, covers > this.#options.tail() ? 0 : block.length);
       }
       await intake.complete(upload, { descriptor, proof });
     } finally {
@@ -173,7 +199,7 @@ export class Mender {
     for (const part of damage.filter((entry) => entry < partsOf(descriptor))) {
       const since = systemClock.now();
       const bytes = await reader.part(part).catch((error: unknown) => {
-        if (!isScriptoriumError(error) || error.code !== 'CORRUPT') throw error;
+        if (!isCorrupt(error)) throw error;
         errors.push(error);
       });
       if (bytes === undefined) continue;
@@ -203,6 +229,8 @@ export class Mender {
     this.#lastError = message;
   }
 }
+
+const isCorrupt = (error: unknown): boolean => isScriptoriumError(error) && error.code === 'CORRUPT';
 
 const trouble = (id: ObjectId, snapshot: Snapshot | null, blocks: number): ObjectTrouble => ({
   id,

@@ -1,6 +1,6 @@
 /** A scribe's answers to requests for objects, one instance for each link. An upload ends with its link. */
 import { systemClock } from '../../base/clock.ts';
-import { ScriptoriumError } from '../../errors.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
 import { isWhole, type Upload } from '../../storage/objects/object-store.ts';
 import type { ListedObject, ObjectAnswer, ObjectCall } from '../../wire/object-protocol.ts';
 import { codeHashOf, type ObjectId, type Proof } from '../../wire/objects.ts';
@@ -30,7 +30,7 @@ export class ObjectService {
     const { store } = this.#intake;
     switch (call.kind) {
       case 'writeBlock':
-        await store.write(this.#uploadAt(call.block), call.bytes);
+        await this.#write(this.#uploadAt(call.block), call.bytes);
         return STORED;
       case 'completeObject':
         await this.#intake.complete(this.#uploadAt(call.descriptor.blocks), {
@@ -87,6 +87,17 @@ export class ObjectService {
     this.#cancelTimer();
     this.#cancelTimer = systemClock.setTimer(ABANDONED_MILLIS, () => this.close());
     return this.#upload;
+  }
+
+  async #write(upload: Upload, bytes: Uint8Array): Promise<void> {
+    const { store } = this.#intake;
+    try {
+      await store.write(upload, bytes);
+    } catch (error) {
+      // The snapshot of a worker that died before its proof must not keep the next one out.
+      if (isScriptoriumError(error) && error.code === 'NO_SPACE') store.discardThrough();
+      throw error;
+    }
   }
 
   async #prove(id: ObjectId, proof: Proof): Promise<void> {

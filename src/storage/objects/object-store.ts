@@ -146,7 +146,7 @@ export class ObjectStore {
       }
       this.#uploads.delete(upload);
       this.#put(object);
-      this.#dropUnproven(MAX_UNPROVEN);
+      this.#dropUnproven();
     } finally {
       this.abandon(upload);
     }
@@ -165,7 +165,7 @@ export class ObjectStore {
     await this.#waits.until(object.log.appendLabel({ descriptor: object.descriptor, proof }));
     if (this.#get(id) !== object) return await this.prove(id, proof); // another copy has replaced it meanwhile
     if (isLater(proof, object.proof)) object.proof = proof;
-    this.#dropUnproven(MAX_UNPROVEN);
+    this.#dropUnproven();
   }
 
   /** Reads a block, or a page of the table. Rejects with RANGE_GONE if there is none, and with CORRUPT if it is damaged. */
@@ -193,9 +193,14 @@ export class ObjectStore {
     if (this.#unproven.some((object) => object.id === id)) this.drop(id);
   }
 
-  /** Drops all snapshots that wait for their proof, to make room. */
-  discardAll(): void {
-    this.#dropUnproven(0);
+  /** Makes room: drops the snapshots that wait for their proof, unless they cover entries after `index`. */
+  discardThrough(index = Number.POSITIVE_INFINITY): void {
+    for (const { id, snapshot } of this.#unproven) if ((snapshot?.id.index ?? 0) <= index) this.drop(id);
+  }
+
+  /** Number of logs that are too damaged to tell what they hold. */
+  get unknown(): number {
+    return this.#unknown.length;
   }
 
   /** Drops what is too damaged to be recognised. Call this when nothing that the scribe needs is missing. */
@@ -227,10 +232,9 @@ export class ObjectStore {
     return this.all.filter((object) => object.snapshot !== null && object.proof === null && !isNeeded(object));
   }
 
-  #dropUnproven(kept: number): void {
-    const newest = this.newest?.id.index ?? 0;
-    for (const { id, snapshot } of this.#unproven) if ((snapshot?.id.index ?? 0) < newest) this.drop(id);
-    for (const { id } of this.#unproven.toReversed().slice(kept)) this.drop(id);
+  #dropUnproven(): void {
+    this.discardThrough((this.newest?.id.index ?? 0) - 1);
+    for (const { id } of this.#unproven.slice(0, -MAX_UNPROVEN)) this.drop(id);
   }
 
   #get(id: ObjectId): StoredObject {
