@@ -15,6 +15,8 @@ import { keptFrame, type Link, type LinkHandlers } from './transport/transport.t
 /** Milliseconds between checks for silent peers. Checks are counted, not time, because this process may have paused. */
 export const SWEEP_MILLIS = 500;
 const PING_AFTER_SWEEPS = 2;
+/** A dialler that hears the other side all the time never pings. So the other side does too, but later, to save pings. */
+const ACCEPTOR_PINGS_AFTER_SWEEPS = 4;
 const FRESH_SWEEPS = 2;
 /** One minute. */
 const TCP_STATISTICS_SWEEPS = 120;
@@ -137,7 +139,7 @@ export class PeerLink implements LinkHandlers {
     this.#silentSweeps = received === this.#received ? this.#silentSweeps + 1 : 0;
     this.#received = received;
     const dialled = this.wanted !== null;
-    if (dialled && this.#quietSweeps >= PING_AFTER_SWEEPS) this.link.send(PING);
+    if (this.#quietSweeps >= (dialled ? PING_AFTER_SWEEPS : ACCEPTOR_PINGS_AFTER_SWEEPS)) this.link.send(PING);
     const limit = dialled ? DIALLER_GIVES_UP_SWEEPS : ACCEPTOR_GIVES_UP_SWEEPS;
     if (this.#silentSweeps >= limit) this.close(CLOSE_POLICY, 'silent');
   }

@@ -385,6 +385,17 @@ for (const choice of ['uws', 'ws'] as const) {
       await server.listener.close();
     });
 
+    it('N13: a link stays on which only the side that accepted it speaks, as a leader does to a worker', async () => {
+      const clock = new ManualClock();
+      const { scribe, worker } = await linked({ clock });
+      for (let heartbeats = 1; heartbeats <= 60; heartbeats += 1) {
+        clock.advance(500);
+        assert.ok(scribe.links.send(worker.key, MESSAGES.probeReply), `lost before heartbeat ${heartbeats}`);
+        await worker.untilCount('message', heartbeats);
+      }
+      assert.deepEqual([scribe.count('down'), worker.count('down')], [0, 0]);
+    });
+
     it('N13: a peer that is asked answers', async () => {
       const scribe = node('scribe', 'aa');
       await scribe.listen();
