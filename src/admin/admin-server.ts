@@ -24,7 +24,7 @@ export interface AdminOptions {
   whyNotReady(): string | null;
   status(): object;
   /** Returns what `/metrics` answers. */
-  metrics(): string;
+  metrics(): string | Promise<string>;
   /** Returns the state of the whole cluster, for the dashboard. */
   cluster(): Promise<object>;
 }
@@ -71,7 +71,7 @@ async function answer(request: IncomingMessage, options: AdminOptions, isUnauthe
     case '/status':
       return json(options.status());
     case '/metrics':
-      return { code: 200, body: options.metrics(), type: EXPOSITION_TYPE };
+      return { code: 200, body: await options.metrics(), type: EXPOSITION_TYPE };
     case '/cluster':
       return json(await options.cluster());
     case '/':

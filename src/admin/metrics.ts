@@ -2,6 +2,7 @@
 import { readdirSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
 import { systemClock } from '../base/clock.ts';
+import { FINDINGS, type Finding } from '../operator/health/findings.ts';
 import type { ScribeMetrics } from '../scribe/metrics.ts';
 import type { ScribeStatus, WorkerStatus } from '../status/status.ts';
 import type { WorkerMetrics } from '../worker/health/metrics.ts';
@@ -49,20 +50,19 @@ export interface Certificate {
 interface Shared {
   readonly role: 'scribe' | 'worker';
   readonly id: string;
-  readonly isReady: boolean;
   readonly certificate: Certificate | null;
   readonly tailIndex: number;
 }
 
 function sharedMetrics(
   status: ScribeStatus | WorkerStatus,
-  { role, id, isReady, certificate, tailIndex }: Shared,
+  { role, id, certificate, tailIndex }: Shared,
 ): readonly Metric[] {
   const wanted = status.links?.wanted ?? [];
   const unreachable = wanted.filter(({ state, failure }) => failure !== null && state !== 'up' && state !== 'covered');
   return [
     gauge('scriptorium_info', 'Always 1. The labels name the server.', [{ labels: { role, id }, value: 1 }]),
-    gauge('scriptorium_ready', '1 if the server can do its work, else 0.', isReady ? 1 : 0),
+    gauge('scriptorium_ready', '1 if the server can do its work, else 0.', status.notReady === null ? 1 : 0),
     gauge(
       'scriptorium_certificate_expiry_timestamp_seconds',
       'When the certificate of the server ends, in seconds since 1970. Only with TLS.',
@@ -87,17 +87,20 @@ function sharedMetrics(
 }
 
 export function scribeMetrics(status: ScribeStatus, metrics: ScribeMetrics, certificate: Certificate | null): string {
-  const isReady = status.state === 'ok' && !status.noSpace;
   return expositionOf([
     ...sharedMetrics(status, {
       role: 'scribe',
       id: status.scribeId,
-      isReady,
       certificate,
       tailIndex: status.tail.index,
     }),
     gauge('scriptorium_scribe_durable_index', 'Index of the last log entry on its disk.', status.durableIndex),
     gauge('scriptorium_scribe_log_bytes', 'Size of the log on its disk.', status.logBytes),
+    gauge(
+      'scriptorium_scribe_log_bytes_since_snapshot',
+      'The part of its log that follows the newest snapshot.',
+      status.logBytesSinceSnapshot,
+    ),
     gauge(
       'scriptorium_scribe_free_bytes',
       'Free space in the file system of its disk.',
@@ -120,6 +123,16 @@ export function scribeMetrics(status: ScribeStatus, metrics: ScribeMetrics, cert
       status.repaired,
     ),
     gauge(
+      'scriptorium_scribe_damaged_objects',
+      'Snapshots and bundles of which the disk cannot read blocks.',
+      status.objects.damaged.length,
+    ),
+    counter(
+      'scriptorium_scribe_repaired_blocks_total',
+      'Damaged blocks of objects that other scribes replaced.',
+      status.objects.repairedBlocks,
+    ),
+    gauge(
       'scriptorium_scribe_snapshot_index',
       'The last log entry that its newest snapshot covers, 0 without one.',
       status.snapshot?.index ?? 0,
@@ -128,11 +141,22 @@ export function scribeMetrics(status: ScribeStatus, metrics: ScribeMetrics, cert
   ]);
 }
 
-export function workerMetrics(status: WorkerStatus, metrics: WorkerMetrics, certificate: Certificate | null): string {
-  const { workerId: id, notReady, tailIndex, commitIndex, memory } = status;
+const countsOf = (findings: readonly Finding[]): readonly Sample[] =>
+  Object.entries(FINDINGS).map(([code, { severity }]) => ({
+    labels: { code, severity },
+    value: findings.filter((finding) => finding.code === code).length,
+  }));
+
+export function workerMetrics(
+  status: WorkerStatus,
+  metrics: WorkerMetrics,
+  certificate: Certificate | null,
+  findings: readonly Finding[] | null,
+): string {
+  const { workerId: id, tailIndex, commitIndex, memory } = status;
   const failures = [...metrics.proposals.failed].map(([outcome, value]) => ({ labels: { outcome }, value }));
   return expositionOf([
-    ...sharedMetrics(status, { role: 'worker', id, isReady: notReady === null, certificate, tailIndex }),
+    ...sharedMetrics(status, { role: 'worker', id, certificate, tailIndex }),
     gauge('scriptorium_worker_leader', '1 if the worker leads, else 0.', status.role === 'leader' ? 1 : 0),
     gauge(
       'scriptorium_worker_applied_index',
@@ -174,6 +198,16 @@ export function workerMetrics(status: WorkerStatus, metrics: WorkerMetrics, cert
       'scriptorium_worker_state_memory_ratio',
       'Part of the memory for the state that the state needs. From 0.75 on, commands are refused.',
       memory === null ? [] : memory.share,
+    ),
+    gauge(
+      'scriptorium_worker_snapshot_failures',
+      'Attempts to take a snapshot that have failed in a row.',
+      status.snapshots.failures,
+    ),
+    gauge(
+      'scriptorium_findings',
+      'Findings about the whole cluster, by code and severity. Only on the leader.',
+      findings === null ? [] : countsOf(findings),
     ),
     gauge('scriptorium_worker_sessions', 'Sessions of clients in the state.', status.sessions),
     ...processMetrics(),

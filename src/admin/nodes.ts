@@ -2,8 +2,10 @@
 
 import { membersOf } from '../core/quorum.ts';
 import type { Security } from '../net/security.ts';
+import type { Overview } from '../operator/monitor/overview.ts';
+import { describeOverview } from '../operator/monitor/overview-text.ts';
 import type { ScribeNode } from '../scribe/node.ts';
-import type { ScribeStatus } from '../status/status.ts';
+import type { DashboardData } from '../web/browser/data.ts';
 import type { WorkerNode } from '../worker/node.ts';
 import type { AdminOptions } from './admin-server.ts';
 import { cachedOverview } from './cached-overview.ts';
@@ -14,30 +16,39 @@ type Answers = Omit<AdminOptions, 'host' | 'port' | 'security'>;
 const addressesOf = (servers: readonly { readonly address: string }[]): readonly string[] =>
   servers.map(({ address }) => address);
 
-export const adminOfWorker = (node: WorkerNode, security: Security): Answers => ({
-  whyNotReady: () => node.whyNotReady(),
-  status: () => node.status(),
-  metrics: () => workerMetrics(node.status(), node.metrics, security.credentials),
-  cluster: cachedOverview(() => {
+const dashboardOf = (overview: () => Promise<Overview>) => async (): Promise<DashboardData> =>
+  describeOverview(await overview());
+
+export function adminOfWorker(node: WorkerNode, security: Security): Answers {
+  const overview = cachedOverview(() => {
     const { clusterId, configuration, workers } = node.status();
     return {
       access: { clusterId, security },
       scribes: addressesOf(membersOf(configuration)),
       workers: [node.address, ...addressesOf(workers)],
     };
-  }),
-});
-
-const whyNotReady = ({ state, noSpace }: ScribeStatus): string | null =>
-  state !== 'ok' ? `this scribe is ${state}` : noSpace ? 'its disk is full' : null;
+  });
+  return {
+    whyNotReady: () => node.whyNotReady(),
+    status: () => node.status(),
+    metrics: async () => {
+      // Only the leader asks the others, so that a scrape of all servers costs one poll, and each alert fires once.
+      const findings = node.status().role === 'leader' ? (await overview()).findings : null;
+      return workerMetrics(node.status(), node.metrics, security.credentials, findings);
+    },
+    cluster: dashboardOf(overview),
+  };
+}
 
 export const adminOfScribe = (node: ScribeNode, security: Security): Answers => ({
-  whyNotReady: () => whyNotReady(node.status()),
+  whyNotReady: () => node.status().notReady,
   status: () => node.status(),
   metrics: () => scribeMetrics(node.status(), node.metrics, security.credentials),
-  cluster: cachedOverview(() => {
-    const { address, configuration, workers } = node.status();
-    const scribes = [address, ...addressesOf(membersOf(configuration))];
-    return { access: { clusterId: node.clusterId, security }, scribes, workers: addressesOf(workers) };
-  }),
+  cluster: dashboardOf(
+    cachedOverview(() => {
+      const { address, configuration, workers } = node.status();
+      const scribes = [address, ...addressesOf(membersOf(configuration))];
+      return { access: { clusterId: node.clusterId, security }, scribes, workers: addressesOf(workers) };
+    }),
+  ),
 });

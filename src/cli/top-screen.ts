@@ -1,5 +1,5 @@
 /** Draws the figures of a cluster for a terminal. */
-import type { Health } from '../operator/monitor/overview.ts';
+import type { Health } from '../operator/health/judge.ts';
 import type { OverviewText, TextTable } from '../operator/monitor/overview-text.ts';
 import { formatTable, printable } from './output.ts';
 

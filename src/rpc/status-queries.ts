@@ -86,8 +86,12 @@ export async function askStatusAndClock(
 const isObject = (value: unknown): boolean => typeof value === 'object' && value !== null;
 
 function hasAllParts(status: ScribeStatus | WorkerStatus): boolean {
-  const lists = isScribe(status) ? [status.damaged] : [status.digests, status.scribes];
-  const parts = isScribe(status) ? [status.logStart, status.tail, status.written, status.links] : [status.lease];
+  const lists = isScribe(status)
+    ? [status.damaged, status.objects?.damaged, status.objects?.missing]
+    : [status.digests, status.scribes];
+  const parts = isScribe(status)
+    ? [status.logStart, status.tail, status.written, status.links]
+    : [status.lease, status.snapshots];
   return (
     [...lists, status.workers, status.configuration?.scribes, status.history?.events].every(Array.isArray) &&
     [...parts, status.host, status.history.activity].every(isObject)

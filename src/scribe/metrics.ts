@@ -3,9 +3,10 @@ import type { Clock } from '../base/clock.ts';
 import { Durations } from '../base/durations.ts';
 import type { Logger } from '../base/log.ts';
 import type { ScribeCore } from '../core/scribe/core.ts';
-import type { Index, WorkerIdentity } from '../core/types.ts';
+import type { WorkerIdentity } from '../core/types.ts';
 import { History } from '../status/event-history.ts';
 import { freeBytes } from '../storage/free-space.ts';
+import { ScribeReadiness } from './readiness.ts';
 
 const POLL_MILLIS = 5000;
 
@@ -13,6 +14,7 @@ export class ScribeMetrics {
   readonly history: History;
   /** How long the disk takes to make a group commit durable. */
   readonly syncs = new Durations();
+  readonly readiness = new ScribeReadiness();
   readonly directory: string;
   readonly #clock: Pick<Clock, 'now' | 'setTimer'>;
   #freeBytes: number | null = null;
@@ -37,8 +39,12 @@ export class ScribeMetrics {
   }
 
   /** `measured` is called each time the free space was read, which is at least every few seconds. */
-  async start(commitIndex: () => Index, measured: () => void): Promise<void> {
-    this.history.sample(commitIndex, this.syncs);
+  async start(core: Pick<ScribeCore, 'commit' | 'following'>, measured: () => void): Promise<void> {
+    this.history.sample(
+      () => core.commit.index,
+      this.syncs,
+      () => this.readiness.sample(core.following),
+    );
     this.#measured = measured;
     await this.measureSpace();
   }

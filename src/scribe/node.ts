@@ -205,6 +205,7 @@ export class ScribeNode {
             metrics.history.linkDown(from);
             holds.left(from);
             driver?.step({ kind: 'linkDown', from });
+            if (driver?.core.leader === null) metrics.readiness.forget();
           },
           message: (from, message) => {
             driver?.step({ kind: 'message', from, message });
@@ -284,10 +285,7 @@ export class ScribeNode {
         advertise,
         opened,
       });
-      void metrics.start(
-        () => core.commit.index,
-        () => logStart?.moveUp(),
-      );
+      void metrics.start(core, () => logStart?.moveUp());
       const { durabilityWarning } = journal.stats();
       if (durabilityWarning !== null)
         log.warn({ durabilityWarning }, 'a power cut may take from this disk what was acknowledged');
@@ -319,6 +317,7 @@ export class ScribeNode {
     const { logStart, bytes: logBytes } = this.#journal.group(CLUSTER_GROUP);
     const { directIo, writeMode, blockBytes, syncs, noSpace, shortage, repaired, durabilityWarning } =
       this.#journal.stats();
+    const state = this.#driver.stopped ? 'failed' : standing;
     return {
       scribeId,
       storageUuid,
@@ -333,7 +332,8 @@ export class ScribeNode {
       ...this.#logStart.status,
       freeBytes: this.metrics.freeBytes,
       commitIndex: commit.index,
-      state: this.#driver.stopped ? 'failed' : standing,
+      state,
+      notReady: this.metrics.readiness.whyNot({ state, noSpace }, this.#driver.core.following, systemClock.now()),
       configuration: { index: configuration.id.index, ...configuration.configuration },
       directIo,
       writeMode,

@@ -21,7 +21,10 @@ export interface PastEvent {
   readonly who: string;
   /** For `leader` and `election`, else 0. */
   readonly term: number;
-  /** More about it, in words. For a `leader`: `elected` or `handed over`, if this server is the leader, else empty. */
+  /**
+   * More about it, in words. For a `leader`: `elected` or `handed over`, if this server is the leader, else empty. For
+   * `lost`: `worker` or `scribe`.
+   */
   readonly detail: string;
 }
 
@@ -56,7 +59,7 @@ export class History {
   readonly #clock: Pick<Clock, 'now' | 'setTimer'>;
   readonly #startedAt: number;
   readonly #events = new Map<EventKind, Noted[]>();
-  readonly #names = new Map<PeerKey, string>();
+  readonly #names = new Map<PeerKey, { readonly name: string; readonly role: Peer['role'] }>();
   readonly #lost = new Set<string>();
   #amounts: number[] = [];
   #p50: number[] = [];
@@ -92,17 +95,17 @@ export class History {
   linkUp(key: PeerKey, peer: Peer): void {
     const name = peer.role === 'scribe' ? peer.scribeId : peer.identity.workerId;
     if (name === LOG_READER) return; // comes and goes
-    this.#names.set(key, name);
+    this.#names.set(key, { name, role: peer.role });
     if (this.#lost.delete(name)) this.note('linked', { who: name });
   }
 
   linkDown(key: PeerKey): void {
-    const name = this.#names.get(key);
+    const { name, role = '' } = this.#names.get(key) ?? {};
     this.#names.delete(key);
     if (name === undefined) return;
     if (this.#lost.size >= KEPT_EVENTS) this.#lost.clear();
     this.#lost.add(name);
-    this.note('lost', { who: name });
+    this.note('lost', { who: name, detail: role });
   }
 
   /** From now on, keeps how much `total` grows in each interval, and the percentiles of the new `durations`. */

@@ -61,6 +61,8 @@ export interface ScribeStatus {
   readonly commitIndex: number;
   /** Membership of this scribe in the cluster. `failed`: the scribe does not take part, because its journal failed. */
   readonly state: Standing | 'failed';
+  /** Why this scribe does not count for the quorum now, as readable text; null if it does. */
+  readonly notReady: string | null;
   /** The newest configuration (members and quorum sizes) in this scribe's log. */
   readonly configuration: IndexedConfiguration;
   readonly directIo: boolean;
@@ -154,6 +156,8 @@ export interface WorkerStatus {
   readonly missing: MissingEntry | null;
   readonly tailIndex: number;
   readonly commitIndex: number;
+  /** The commit index of up to two seconds ago. A scribe that lacks this entry lags. */
+  readonly settledIndex: number;
   readonly appliedIndex: number;
   /** Timing as leader, in milliseconds: heartbeat interval, and silence after which this leader counts as lost (R8). */
   readonly heartbeatMillis: number;

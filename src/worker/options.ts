@@ -78,7 +78,7 @@ export interface WorkerIncarnationOptions extends Omit<WorkerSettings, 'transpor
   readonly log: Logger;
   /** May change while the worker runs. */
   readonly proposals: ProposalLimits;
-  readonly readiness: Pick<Readiness, 'whyNot'>;
+  readonly readiness: Pick<Readiness, 'whyNot' | 'settledIndex'>;
   /** The state machine must start from a snapshot that covers this index: scribes have dropped the log before it. */
   readonly needs: Index;
   readonly loggedClock: LoggedClock;

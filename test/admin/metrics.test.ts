@@ -9,11 +9,12 @@ import { expositionOf } from '../../src/admin/exposition.ts';
 import { scribeMetrics, workerMetrics } from '../../src/admin/metrics.ts';
 import { Durations } from '../../src/base/durations.ts';
 import { silentLogger } from '../../src/base/log.ts';
+import { judge } from '../../src/operator/health/judge.ts';
 import { ScribeMetrics } from '../../src/scribe/metrics.ts';
 import { missing } from '../../src/tools/cluster/command.ts';
 import { WorkerMetrics } from '../../src/worker/health/metrics.ts';
 import { listItemsOf } from '../harness/list-items.ts';
-import { madeUpScribe, madeUpWorker } from '../harness/made-up-status.ts';
+import { madeUpCluster, madeUpScribe, madeUpWorker } from '../harness/made-up-status.ts';
 import { ROOT } from '../harness/root.ts';
 import { UNLESS_SOAK } from '../harness/tier.ts';
 import { ManualClock } from '../manual-clock.ts';
@@ -34,6 +35,7 @@ function printed(): readonly string[] {
     madeUpWorker({ role: 'leader', memory: { share: 0.5, limitBytes: 1 }, scribes }),
     record,
     { endsMillis: 9000 },
+    judge({ cluster: madeUpCluster({ quorum: false }) }),
   );
   const scribe = scribeMetrics(madeUpScribe({}), new ScribeMetrics('/', new ManualClock(), silentLogger), null);
   return [worker, scribe];
@@ -48,6 +50,15 @@ describe('the metrics', () => {
     assert.deepEqual(valuesOf('scriptorium_worker_scribe_lag_entries'), [3]);
     assert.deepEqual(valuesOf('scriptorium_worker_proposals_total'), [3, 2]);
     assert.deepEqual(valuesOf('scriptorium_certificate_expiry_timestamp_seconds'), [9]);
+  });
+
+  test('count what the judge finds', () => {
+    const { samples } = families.find(({ name }) => name === 'scriptorium_findings')!;
+    const bad = samples.filter(({ labels, value }) => labels.severity === 'bad' && value > 0);
+    assert.deepEqual(
+      bad.map(({ labels, value }) => [labels.code, value]),
+      [['no-quorum', 1]],
+    );
   });
 
   test('are documented with their type and meaning, and no others are', () => {

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
 import { encodeCommand } from '../../src/kv/store/entry-codec.ts';
-import type { Verdict } from '../../src/operator/check/check.ts';
+import type { Verdict } from '../../src/operator/monitor/check.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { LazyDisk, noLazyDisk } from '../../src/tools/cluster/lazy-disk.ts';

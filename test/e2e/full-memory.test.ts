@@ -47,7 +47,7 @@ test('M15: a leader refuses commands before its heap is full, reads go on, and t
     await Promise.all(Array.from({ length: FURTHER }, () => propose(TEXT, true)));
     const kept = acknowledged + FURTHER;
     assert.equal(numberIn(await client.read(new Uint8Array(0), { deadlineMillis })), kept);
-    const reason = /the state needs \d+ % of the 40 MiB/;
+    const reason = /the state needs \d+ % of the 40(\.0)? MiB/;
     await assertRefused(['status', '--cluster', cluster.clusterFile], { exit: 4, code: 'MEMORY_FULL', reason });
 
     await cluster.startWorker('w2', LARGE_HEAP);

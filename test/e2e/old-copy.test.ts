@@ -39,7 +39,7 @@ test('S40: status and check name a scribe on an old copy of its disk, until it i
     await until('c to be fenced', async () => (await onLeader())?.isFenced || undefined);
     const [status, check] = await Promise.all([ask('status'), ask('check')]);
     assert.match(status.stdout, /^c +\S+ +fenced/m);
-    assert.match(status.stdout, /^scribe c: its disk has lost entries.*members replace/m);
+    assert.match(status.stdout, /^bad: fenced-scribe: scribe c: its disk has lost entries.*members replace/m);
     assert.match(check.stdout, /scribe c.*its disk has lost entries/);
     assert.equal(check.code, 5);
 

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import type { ClusterStatus, ScribeReport } from '../../src/operator/monitor/cluster-status.ts';
 import { overviewOf } from '../../src/operator/monitor/overview.ts';
+import { describeOverview } from '../../src/operator/monitor/overview-text.ts';
 import type { HistoryStatus, PastEvent } from '../../src/status/event-history.ts';
 import type { ScribeStatus, WorkerStatus } from '../../src/status/status.ts';
 import { madeUpCluster, madeUpScribe, madeUpWorker } from '../harness/made-up-status.ts';
@@ -19,10 +20,16 @@ const event = (kind: PastEvent['kind'], ageMillis: number, given: Partial<PastEv
 const remembers = (...events: readonly PastEvent[]): HistoryStatus => ({
   runsMillis: 3_600_000,
   events,
-  activity: { intervalMillis: 2000, ageMillis: 0, amounts: [2000], p50Micros: [800], p99Micros: [2000] },
+  activity: {
+    intervalMillis: 2000,
+    ageMillis: 0,
+    amounts: [2000, 2000, 2000],
+    p50Micros: [800, 800, 800],
+    p99Micros: [2000],
+  },
 });
 
-const LOST_W1 = event('lost', 60_300, { who: 'w1' });
+const LOST_W1 = event('lost', 60_300, { who: 'w1', detail: 'worker' });
 const LED_BY_W1 = event('leader', 600_000, { who: 'w1', term: 3 });
 
 const leaderSince = (detail: 'elected' | 'handed over', delays: readonly number[] = [800, 900, 700]): WorkerStatus =>
@@ -30,11 +37,12 @@ const leaderSince = (detail: 'elected' | 'handed over', delays: readonly number[
     workerId: 'w2',
     role: 'leader',
     commitIndex: 1000,
+    settledIndex: 900,
     scribes: ['a', 'b', 'c'].map((scribeId, at) => ({
       scribeId,
       durableIndex: 1000,
       isFenced: false,
-      delaysMicros: [delays[at] as number],
+      delaysMicros: Array(3).fill(delays[at]),
     })),
     history: remembers(LED_BY_W1, LOST_W1, event('leader', 60_000, { who: 'w2', term: 7, detail })),
   });
@@ -47,15 +55,16 @@ const cluster = (leader: WorkerStatus, scribes: readonly ScribeReport[]): Cluste
 
 const SOUND = [scribe('a'), scribe('b'), scribe('c')];
 
-const GONE = ['worker w1: gone for 1 min', 'only one worker is left: nobody can replace it'];
+const GONE = 'worker w1 has been gone for 1 min, and only w2 is left';
 
 describe('the overview', () => {
   test('says who leads since when, and when the last failover was', () => {
-    const { leader, lastFailover, health, problems } = overviewOf(cluster(leaderSince('elected'), SOUND));
+    const overview = overviewOf(cluster(leaderSince('elected'), SOUND));
+    const { leader, lastFailover, health } = overview;
     assert.deepEqual([leader?.id, leader?.change?.ageMillis], ['w2', 60_000]);
     assert.deepEqual([lastFailover?.from, lastFailover?.to, lastFailover?.gapMillis], ['w1', 'w2', 300]);
     // The worker that led before has not come back.
-    assert.deepEqual([health, problems], ['warning', GONE]);
+    assert.deepEqual([health, describeOverview(overview).problems], ['bad', [GONE]]);
   });
 
   test('does not call it a failover if leadership was handed over', () => {
@@ -67,12 +76,15 @@ describe('the overview', () => {
     const slow = leaderSince('elected', [800, 40_000, 700]);
     const [, network] = overviewOf(cluster(slow, SOUND)).scribes;
     assert.equal(network?.state, 'slow');
-    assert.match(network?.why ?? '', /40\.0 ms for a write, the others 700 µs: .* not its disk/);
+    assert.match(network?.why ?? '', /40\.0 ms, the others after 700 µs: .* not its disk/);
     const { activity } = SOUND[1]!.history;
-    const history = { ...remembers(), activity: { ...activity, p50Micros: [39_000] } };
-    const { scribes, health } = overviewOf(cluster(slow, [scribe('a'), scribe('b', { history }), scribe('c')]));
+    const history = { ...remembers(), activity: { ...activity, p50Micros: [39_000, 39_000, 39_000] } };
+    const { scribes } = overviewOf(cluster(slow, [scribe('a'), scribe('b', { history }), scribe('c')]));
     assert.match(scribes[1]?.why ?? '', /its disk is slow/);
-    assert.deepEqual([scribes.map((one) => one.health), health], [['good', 'warning', 'good'], 'warning']);
+    assert.deepEqual(
+      scribes.map((one) => one.health),
+      ['good', 'warning', 'good'],
+    );
   });
 
   test('names the scribe that lacks committed entries', () => {
@@ -90,9 +102,10 @@ describe('the overview', () => {
       why: 'no answer within 800 ms',
       answersAt: null,
     } as const;
-    const { scribes, problems } = overviewOf(cluster(leaderSince('elected'), [scribe('a'), silent, scribe('c')]));
-    assert.deepEqual([scribes[1]?.health, scribes[1]?.why], ['bad', silent.why]);
-    assert.deepEqual(problems, ['scribe b: unreachable', ...GONE]);
+    const overview = overviewOf(cluster(leaderSince('elected'), [scribe('a'), silent, scribe('c')]));
+    const { scribes } = overview;
+    assert.deepEqual([scribes[1]?.health, scribes[1]?.why], ['bad', `it does not answer at b:1: ${silent.why}`]);
+    assert.deepEqual(describeOverview(overview).problems, [GONE, 'scribe b: unreachable']);
   });
 
   test('tells an event once that several servers have seen', () => {

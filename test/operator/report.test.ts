@@ -4,8 +4,8 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { explain } from '../../src/operator/check/findings.ts';
-import { writeReport } from '../../src/operator/check/report.ts';
+import { explain } from '../../src/operator/health/findings.ts';
+import { writeReport } from '../../src/operator/monitor/report.ts';
 import { madeUpCluster, madeUpWorker } from '../harness/made-up-status.ts';
 
 test('a report has what was found, but no text of errors that may quote commands, and no digests', async () => {
@@ -13,10 +13,14 @@ test('a report has what was found, but no text of errors that may quote commands
   const path = join(directory, 'report.json');
   const worker = madeUpWorker({
     notReady: 'HALTED: the state machine does not get past the entry at index 7 (TypeError: hunter2)',
+    snapshots: { lastError: 'BAD_SNAPSHOT: hunter2', failures: 1, logBytes: null },
+    deploy: { wanted: 'ab', refusal: 'hunter2' },
     digests: [{ index: 5, digest: 'hunter2' }],
   });
   const verdict = {
-    findings: [explain({ code: 'slow-disk', where: 'disk of scribe a', what: 'a small write takes 64 ms' })],
+    findings: [
+      explain({ code: 'slow-disk', where: 'disk of scribe a', what: 'a small write takes 64 ms', detail: 'hunter2' }),
+    ],
     unknown: [],
     cluster: madeUpCluster({ workers: [worker] }),
     diskTimes: { a: { p50Micros: 64_000, maxMicros: 70_000 } },

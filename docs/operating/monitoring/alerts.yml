@@ -14,33 +14,26 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: The {{ $labels.role }} {{ $labels.id }} cannot do its work. Its `/readyz` says why.
-      - alert: ScriptoriumScribeLost
-        expr: max(scriptorium_unreachable_addresses) > 0
+      - alert: ScriptoriumIsNotHealthy
+        expr: max by (code) (scriptorium_findings{severity="bad"}) > 0
         for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: The cluster has the finding {{ $labels.code }}. `scriptorium status` says where, and the remedy.
+      - alert: ScriptoriumNeedsALook
+        expr: max by (code) (scriptorium_findings{severity="warning"}) > 0
+        for: 10m
         labels: { severity: warning }
         annotations:
-          summary: Servers do not reach one another. One more failure may stop the cluster.
-      - alert: ScriptoriumDiskFillsUp
-        expr: >-
-          (scriptorium_scribe_free_bytes < 2 * 1024 ^ 3) * on(instance) group_left(id) scriptorium_info
-        for: 5m
-        labels: { severity: warning }
-        annotations:
-          summary: The disk of scribe {{ $labels.id }} has less than 2 GiB left.
+          summary: The cluster has the finding {{ $labels.code }}. `scriptorium status` says where, and the remedy.
       - alert: ScriptoriumDiskIsDamaged
         expr: >-
-          (increase(scriptorium_scribe_repaired_batches_total[1d]) > 0 or scriptorium_scribe_damaged_ranges > 0)
+          (increase(scriptorium_scribe_repaired_batches_total[1d]) > 0
+          or increase(scriptorium_scribe_repaired_blocks_total[1d]) > 0)
           * on(instance) group_left(id) scriptorium_info
         labels: { severity: warning }
         annotations:
           summary: The disk of scribe {{ $labels.id }} returned damaged data. Replace it soon.
-      - alert: ScriptoriumCertificateEnds
-        expr: >-
-          (scriptorium_certificate_expiry_timestamp_seconds - time() < 14 * 86400)
-          * on(instance) group_left(role, id) scriptorium_info
-        labels: { severity: warning }
-        annotations:
-          summary: The certificate of the {{ $labels.role }} {{ $labels.id }} ends in less than two weeks. Renew it.
       - alert: ScriptoriumStateFillsMemory
         expr: (scriptorium_worker_state_memory_ratio > 0.6) * on(instance) group_left(id) scriptorium_info
         for: 10m

@@ -114,6 +114,11 @@ export class ScribeCore {
     const leader = this.#heard.leader;
     return leader?.linked === true ? leader.identity : null;
   }
+  /** How well this scribe follows its leader; null without a link to one. `agreed`: what it may acknowledge. */
+  get following(): (Pick<Leader, 'heardAt' | 'leaderTimeoutMillis' | 'commit'> & { readonly agreed: Index }) | null {
+    const { leader } = this.#heard;
+    return leader?.linked === true ? { ...leader, agreed: this.#agreed(leader).index } : null;
+  }
   /** The worker that last named a term too far ahead to be believed (P26); null if none did. */
   get disbelieved(): WorkerIdentity | null {
     return this.#disbelieved;
@@ -396,6 +401,7 @@ export class ScribeCore {
     const { leader } = this.#heard;
     if (leader?.key !== from || leader.term !== message.term || message.term !== this.#hardState.current.term) return;
     leader.heardAt = this.#now;
+    leader.commit = Math.max(leader.commit, message.upTo.index);
     const { terms } = this.#log;
     if (this.#contradictsStart(message.upTo, [])) this.#object(leader);
     else if (message.upTo.index < terms.base.index || terms.holds(message.upTo)) {

@@ -5,7 +5,7 @@
 import type { Peer, ScribeOptions, Send } from '../effects.ts';
 import { MAX_LEADER_TIMEOUT_MILLIS } from '../limits.ts';
 import type { Append, PeerKey, ProbeReply } from '../messages.ts';
-import { type EntryId, ORIGIN, type Term, type WorkerIdentity } from '../types.ts';
+import { type EntryId, type Index, ORIGIN, type Term, type WorkerIdentity } from '../types.ts';
 import { VotePromise } from './promise.ts';
 
 export interface Leader {
@@ -16,6 +16,8 @@ export interface Leader {
   linked: boolean;
   /** Up to this entry, the scribe's log is known to equal the leader's log in this term. */
   matched: EntryId;
+  /** The commit index that this leader has told. The scribe may lack entries up to it. */
+  commit: Index;
   round: number;
   /** The lease that the scribe last granted this leader, in milliseconds (R22). */
   leaseMillis: number;
@@ -63,6 +65,7 @@ export class HeardLeader {
       heardAt: now,
       linked: true,
       matched: ORIGIN,
+      commit: 0,
       round: 0,
       leaseMillis: 0,
       leaderTimeoutMillis,
@@ -70,7 +73,7 @@ export class HeardLeader {
     return this.#leader;
   }
 
-  hear(leader: Leader, { round, leaseMillis, leaderTimeoutMillis, term }: Append, now: number): void {
+  hear(leader: Leader, { commit, round, leaseMillis, leaderTimeoutMillis, term }: Append, now: number): void {
     leader.heardAt = now;
     // The leader sets its own heartbeat interval. A timeout shorter than that would expire between heartbeats (R8).
     leader.leaderTimeoutMillis = Math.max(
@@ -78,6 +81,7 @@ export class HeardLeader {
       Math.min(leaderTimeoutMillis, MAX_LEADER_TIMEOUT_MILLIS),
     );
     leader.linked = true;
+    leader.commit = commit;
     leader.round = Math.max(leader.round, round);
     leader.leaseMillis = this.#promise.allowed(leaseMillis);
     this.#promise.give(leaseMillis, term, now);

@@ -61,9 +61,6 @@ export interface ClusterContacts {
 type Status = ScribeStatus | WorkerStatus;
 type Answer = Status | { readonly why: string };
 
-/** What is wrong with a fenced scribe, in the words that `status`, `check` and the dashboard show. */
-export const FENCED = 'its disk has lost entries that it acknowledged';
-
 /** True if the leader no longer counts this scribe, because its disk has lost entries that it acknowledged (R26). */
 export const isFenced = ({ scribeId }: ScribeStatus, leader: WorkerStatus | null): boolean =>
   leader?.scribes.some((it) => it.scribeId === scribeId && it.isFenced) === true;

@@ -1,7 +1,10 @@
 /** The figures of an overview as texts, so that the dashboard and `top` say the same in the same words. */
 import { formatBytes, formatCount, formatMicros, formatSpan } from '../../base/format.ts';
+import { CLUSTER } from '../health/facts.ts';
+import { describe, type Finding } from '../health/findings.ts';
+import type { Health } from '../health/judge.ts';
 import type { Charts } from './charts.ts';
-import type { Health, Overview } from './overview.ts';
+import type { Overview } from './overview.ts';
 import { describeChange, type TimelineEvent } from './timeline.ts';
 
 interface Figure {
@@ -58,7 +61,7 @@ function failoverFigure({ lastFailover, knownMillis }: Overview): Figure {
 
 function scribesFigure({ scribes }: Overview): Figure {
   const label = 'Scribes';
-  const wrong = scribes.filter(({ health }) => health !== 'good');
+  const wrong = scribes.filter(({ state }) => state !== 'ok');
   if (wrong.length === 0)
     return { label, value: `all ${scribes.length} well`, note: 'none is slow', health: 'good', ageMillis: null };
   const health = wrong.some((one) => one.health === 'bad') ? 'bad' : 'warning';
@@ -88,12 +91,19 @@ function writesFigure({ writes, batchesInFlight, maxBatchesInFlight, sessions }:
   ];
 }
 
+/** The row of a server tells the rest of what is about that server. */
+function problemOf(finding: Finding): string {
+  const { where, server, state, code } = finding;
+  if (server !== undefined) return `${server}: ${state ?? code}`;
+  return where === CLUSTER ? describe(finding) : `${where}: ${describe(finding)}`;
+}
+
 export function describeOverview(overview: Overview): OverviewText {
-  const { clusterId, health, problems, scribes, workers, charts, events } = overview;
+  const { clusterId, health, findings, scribes, workers, charts, events } = overview;
   return {
     clusterId,
     health,
-    problems,
+    problems: [...new Set(findings.map(problemOf))],
     figures: [leaderFigure(overview), failoverFigure(overview), scribesFigure(overview), ...writesFigure(overview)],
     tables: [
       {

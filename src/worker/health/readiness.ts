@@ -32,6 +32,11 @@ export class Readiness {
     this.#cancel();
   }
 
+  /** The oldest commit index that is remembered; null after an outage, or at the start. */
+  get settledIndex(): number | null {
+    return this.#seen[0]?.commit ?? null;
+  }
+
   whyNot(): string | null {
     const { unavailableReason, commit, tail, applied } = this.#standing();
     if (unavailableReason !== null) return `${unavailableReason.code}: ${unavailableReason.message}`;

@@ -56,6 +56,7 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     haltedAt: core?.halted ?? null,
     missing: core?.missingEntry ?? null,
     commitIndex: core?.commit ?? 0,
+    settledIndex: readiness.settledIndex ?? core?.commit ?? 0,
     appliedIndex: driver?.applied ?? 0,
     heartbeatMillis,
     electionTimeoutMillis: electionTimeoutMinMillis,

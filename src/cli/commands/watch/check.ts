@@ -1,13 +1,13 @@
 /** `check`: says what is wrong with a running cluster, what it costs, and what to do. */
-import { checkCluster, type Verdict } from '../../../operator/check/check.ts';
-import type { Finding } from '../../../operator/check/findings.ts';
-import { writeReport } from '../../../operator/check/report.ts';
+import { checkCluster, type Verdict } from '../../../operator/monitor/check.ts';
+import { writeReport } from '../../../operator/monitor/report.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
+import { findingLines } from '../../finding-lines.ts';
 import { assertReached, clusterContacts, contactsIn } from '../../options/cluster-contacts.ts';
 import { filePath } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
-import { note, print, printable, printJson } from '../../output.ts';
+import { note, print, printJson } from '../../output.ts';
 
 const options = {
   ...clusterContacts,
@@ -18,19 +18,8 @@ const options = {
   json,
 };
 
-/** One line for all servers that have the same. */
-function linesOf(findings: readonly Finding[]): readonly string[] {
-  const addresses = new Map<string, string[]>();
-  for (const { severity, code, where, what, costs, remedy } of findings) {
-    const rest = `${what}. Cost: ${costs}. Remedy: ${remedy}.`;
-    const key = `${severity}: ${code}: \n: ${rest}`;
-    addresses.set(key, [...(addresses.get(key) ?? []), where]);
-  }
-  return [...addresses].map(([line, where]) => printable(line.replace('\n', () => where.join(', '))));
-}
-
 function printVerdict({ findings, unknown, cluster }: Verdict): void {
-  for (const line of linesOf(findings)) print(line);
+  for (const line of findingLines(findings)) print(line);
   const count = (servers: readonly unknown[], title: string): string =>
     `${servers.length} ${title}${servers.length === 1 ? '' : 's'}`;
   if (findings.length === 0)

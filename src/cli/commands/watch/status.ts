@@ -1,24 +1,22 @@
-/** `status`: shows what each server of a running cluster reports. */
+/** `status`: shows what each server of a running cluster reports. It ends with 0 if the next server may be stopped. */
 
 import { formatShare } from '../../../base/format.ts';
-import { ScriptoriumError } from '../../../errors.ts';
+import { type ErrorCode, ScriptoriumError } from '../../../errors.ts';
 import { describeTransport } from '../../../links/links.ts';
+import { titleOf } from '../../../operator/health/facts.ts';
+import type { Finding, FindingCode } from '../../../operator/health/findings.ts';
+import { findingsAbout, healthOf, judge, stateOf } from '../../../operator/health/judge.ts';
 import {
   answered,
   type BrokenLink,
   type ClusterStatus,
   ClusterWatch,
-  canStore,
-  FENCED,
-  isFenced,
   type ScribeReport,
 } from '../../../operator/monitor/cluster-status.ts';
-import { leaderAmong } from '../../../rpc/status-queries.ts';
-import { isFull, memoryFull } from '../../../status/memory-full.ts';
-import { describeDifference, findDifference } from '../../../status/state-difference.ts';
-import type { ScribeStatus, WorkerStatus } from '../../../status/status.ts';
+import type { WorkerStatus } from '../../../status/status.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
+import { findingLines } from '../../finding-lines.ts';
 import { assertReached, clusterContacts, contactsIn } from '../../options/cluster-contacts.ts';
 import { json } from '../../options/shared.ts';
 import { formatBytes, formatTable, note, print, printable, printJson } from '../../output.ts';
@@ -27,19 +25,23 @@ const DAY_MILLIS = 24 * 3600 * 1000;
 
 const options = { ...clusterContacts, json };
 
-function whatIsWrong({ leader, quorum, scribes, workers }: ClusterStatus): ScriptoriumError | null {
-  if (!quorum) {
-    const sound = scribes.filter((it) => answered(it) && canStore(it, leaderAmong(workers))).length;
-    const rest = 'nothing new can be written before others are back, or have room';
-    return new ScriptoriumError('NO_QUORUM', `only ${sound} of ${scribes.length} scribes can store: ${rest}`);
+/** With these findings clients are not served, and `status` fails as their calls do. */
+const OUTAGES: Partial<Record<FindingCode, ErrorCode>> = {
+  'no-quorum': 'NO_QUORUM',
+  'halted-log': 'HALTED',
+  'no-leader': 'NO_LEADER',
+  'full-memory': 'MEMORY_FULL',
+};
+
+function exitCodeFor(findings: readonly Finding[]): number {
+  for (const { code, what, costs, remedy } of findings) {
+    const outage = OUTAGES[code];
+    if (outage !== undefined) throw new ScriptoriumError(outage, `${what}: ${costs}; ${remedy}`);
   }
-  const memory = leaderAmong(workers)?.memory ?? null;
-  if (leader !== null) return isFull(memory) ? memoryFull(memory) : null;
-  const halted = workers.find(({ haltedAt }) => haltedAt !== null);
-  if (halted !== undefined)
-    return new ScriptoriumError('HALTED', `no scribe that answers can read entry ${halted.haltedAt}`);
-  const why = workers.length === 0 ? 'no worker answers: start one' : 'no worker leads at the moment';
-  return new ScriptoriumError('NO_LEADER', why);
+  if (healthOf(findings) !== 'bad') return EXIT.done;
+  const { where, what } = findings[0]!;
+  note(printable(`not healthy, so stop no further server: ${where}: ${what}`));
+  return EXIT.foundWrong;
 }
 
 /** Returns the state of a worker's read lease. `not held`: the leader asks for a lease, but no quorum grants it. */
@@ -90,15 +92,7 @@ function describeCertificates(status: ClusterStatus): string[] {
 
 const daysLeft = (days: number): string => (days < 0 ? 'ended' : `${days} day${days === 1 ? '' : 's'} left`);
 
-function stateOf(it: ScribeStatus, leader: WorkerStatus | null): string {
-  if (it.state !== 'ok') return it.state;
-  if (isFenced(it, leader)) return 'fenced';
-  if (!it.noSpace) return 'ok';
-  return it.shortage === 'RESOURCE_EXHAUSTED' ? 'no files' : 'no space';
-}
-
-function printStatus(status: ClusterStatus): void {
-  const leader = leaderAmong(status.workers);
+function printStatus(status: ClusterStatus, findings: readonly Finding[]): void {
   const applied = status.appliedIndex === null ? '' : `, applied ${status.appliedIndex}`;
   print(
     `cluster ${status.clusterId ?? 'unknown'}: term ${status.term}, leader ${status.leader ?? 'none'}, commit ${status.commitIndex}${applied}`,
@@ -108,7 +102,7 @@ function printStatus(status: ClusterStatus): void {
       ? [
           it.scribeId,
           it.address,
-          stateOf(it, leader),
+          stateOf(findingsAbout(findings, titleOf(it))),
           it.term,
           it.tail.index,
           it.durableIndex,
@@ -145,14 +139,12 @@ function printStatus(status: ClusterStatus): void {
         ...rows,
       ]),
     );
-  for (const it of status.scribes.filter(answered))
-    if (isFenced(it, leader))
-      print(printable(`scribe ${it.scribeId}: ${FENCED}; give it a new one with \`members replace\``));
   for (const line of brokenLines(status.brokenLinks)) print(printable(line));
   for (const line of describeLinks(status)) print(line);
   for (const line of describeCertificates(status)) print(line);
-  if (new Set(status.workers.map(({ code }) => code)).size > 1)
-    print('the workers run different state-machine code: their answers may differ until all run the same');
+  for (const { workerId, deploy } of status.workers)
+    if (deploy !== null) print(printable(`${workerId} waits to deploy the code ${deploy.wanted.slice(0, 6)}`));
+  for (const line of findingLines(findings)) print(line);
 }
 
 export const status = defineCommand({
@@ -165,16 +157,13 @@ export const status = defineCommand({
     const recovered = file?.recovered;
     const found = await new ClusterWatch().poll(contacts);
     assertReached(found);
-    if (settings.json) printJson(recovered === undefined ? found : { ...found, recovered });
+    const findings = judge({ cluster: found });
+    if (settings.json) printJson({ ...found, findings, ...(recovered !== undefined && { recovered }) });
     else {
-      printStatus(found);
+      printStatus(found, findings);
       if (recovered !== undefined)
         print(`recovered unsafely from cluster ${recovered.clusterId} at entry ${recovered.tail.index}`);
     }
-    const wrong = whatIsWrong(found);
-    const difference = findDifference(found.workers);
-    if (difference !== null) note(`${describeDifference(difference)}; see docs/operating/state-divergence.md`);
-    if (wrong !== null) throw wrong;
-    return difference === null ? EXIT.done : EXIT.foundWrong;
+    return exitCodeFor(findings);
   },
 });

@@ -2,7 +2,7 @@
 import { formatBytes, formatMicros } from '../../base/format.ts';
 import { median } from '../../base/median.ts';
 import type { ScribeStatus } from '../../status/status.ts';
-import { type Facts, scribesIn } from './facts.ts';
+import { about, type Facts, scribesIn } from './facts.ts';
 import type { Found } from './findings.ts';
 
 /** Above this, clients notice each write. A rotating disk needs a fifth of it. */
@@ -17,7 +17,7 @@ const HANGS = 5;
 const RECENT_INTERVALS = 30;
 const LITTLE_BYTES = 1024 ** 3;
 
-function whySlow({ diskTimes }: Facts, { scribeId, history }: ScribeStatus): string | null {
+function whySlow({ diskTimes = new Map() }: Facts, { scribeId, history }: ScribeStatus): string | null {
   const hangs = history.activity.p99Micros.slice(-RECENT_INTERVALS).filter((micros) => micros >= HANG_MICROS).length;
   if (hangs >= HANGS) return `it hung for more than a second ${hangs} times in the last minute`;
   const own = diskTimes.get(scribeId)?.p50Micros;
@@ -31,18 +31,20 @@ function whySlow({ diskTimes }: Facts, { scribeId, history }: ScribeStatus): str
 export function checkDisks(facts: Facts): readonly Found[] {
   return scribesIn(facts).flatMap((it) => {
     const found: Found[] = [];
-    const where = `disk of scribe ${it.scribeId}`;
+    const disk = { ...about(it), where: `disk of scribe ${it.scribeId}` };
     const slow = whySlow(facts, it);
-    if (slow !== null) found.push({ code: 'slow-disk', where, what: slow });
-    if (it.durabilityWarning !== null) found.push({ code: 'unsynced-disk', where, what: it.durabilityWarning });
+    if (slow !== null) found.push({ code: 'slow-disk', ...disk, state: 'slow', what: slow });
+    if (it.durabilityWarning !== null) found.push({ code: 'unsynced-disk', ...disk, what: it.durabilityWarning });
     if (it.shortage === 'NO_SPACE')
-      found.push({ code: 'full-disk', where, what: 'there is no room for the next log file' });
+      found.push({ code: 'full-disk', ...disk, state: 'no space', what: 'there is no room for the next log file' });
+    else if (it.noSpace)
+      found.push({ code: 'idle-scribe', ...about(it), state: 'no files', what: 'it cannot open the next log file' });
     else if (it.freeBytes !== null && it.freeBytes < LITTLE_BYTES)
-      found.push({ code: 'little-space', where, what: `${formatBytes(it.freeBytes)} are free` });
+      found.push({ code: 'little-space', ...disk, what: `${formatBytes(it.freeBytes)} are free` });
     return found;
   });
 }
 
 /** Names of the scribes of whose disks nothing can be said. */
 export const unmeasuredDisks = (facts: Facts): readonly string[] =>
-  scribesIn(facts).flatMap((it) => (facts.diskTimes.has(it.scribeId) ? [] : it.scribeId));
+  scribesIn(facts).flatMap((it) => (facts.diskTimes?.has(it.scribeId) ? [] : it.scribeId));

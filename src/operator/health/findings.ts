@@ -1,7 +1,10 @@
-/** All that `check` can find wrong with a running cluster: what each finding costs, and what helps. */
+/** All that can be found wrong with a running cluster: what each finding costs, and what helps. */
 
-/** `bad`: something does not work, or a promise is at risk. `warning`: it works, but it costs something, or will soon fail. */
-type Severity = 'bad' | 'warning';
+/**
+ * `bad`: something does not work, or a promise is at risk, so no further server should be stopped. `warning`: it works, but
+ * it costs something, or will soon fail.
+ */
+export type Severity = 'bad' | 'warning';
 
 interface Meaning {
   readonly severity: Severity;
@@ -33,10 +36,10 @@ export const FINDINGS = {
   'full-memory': {
     severity: 'bad',
     costs: 'commands are refused',
-    remedy: 'remove data, or start the workers with a larger heap',
+    remedy: 'remove data with `evenIfFull`, or give the workers more memory and a larger --max-old-space-size',
   },
   'worker-not-ready': {
-    severity: 'warning',
+    severity: 'bad',
     costs: 'it serves no clients, and cannot replace the leader at once',
     remedy: 'wait, if it has just started; else see its log',
   },
@@ -61,7 +64,7 @@ export const FINDINGS = {
     remedy: 'give it a new disk with `members replace`, before another worker leads',
   },
   'damaged-log': {
-    severity: 'warning',
+    severity: 'bad',
     costs: 'these entries are on fewer disks than the others',
     remedy: 'replace the disk soon; `verify --dir` lists what is damaged',
   },
@@ -76,7 +79,7 @@ export const FINDINGS = {
     remedy: 'keep other load off this disk, or take a faster one; `probe-disk` measures it',
   },
   'unsynced-disk': {
-    severity: 'bad',
+    severity: 'warning',
     costs: 'a power cut may take from it what was acknowledged',
     remedy: 'use a disk, mounted with barriers; a cache with a battery is safe without them',
   },
@@ -120,17 +123,66 @@ export const FINDINGS = {
     costs: 'when it has ended, nobody can connect',
     remedy: 'run `certificate renew`, and copy the new files to the host',
   },
+  'last-worker': {
+    severity: 'bad',
+    costs: 'no worker can replace the leader',
+    remedy: 'start another worker; if one is enough, this ends after ten minutes',
+  },
+  'lagging-scribe': {
+    severity: 'bad',
+    costs: 'writes wait or stop as soon as another scribe is away',
+    remedy: 'wait, if it has just started; else look at its disk, its network and its log',
+  },
+  'wrong-protocol': {
+    severity: 'bad',
+    costs: 'nothing is known of it, and other servers may not reach it',
+    remedy: 'install a version that works with the others; the changelog names them',
+  },
+  'failing-snapshots': {
+    severity: 'bad',
+    costs: 'no log is dropped, so the disks fill up, and there is no new backup',
+    remedy: 'mend what the error names, then run `snapshot take`',
+  },
+  'overdue-snapshot': {
+    severity: 'bad',
+    costs: 'the disks fill up, and workers take longer to start',
+    remedy: '`snapshot take` says what hinders it; raise --snapshot-log-mib if snapshots take too long',
+  },
+  'damaged-object': {
+    severity: 'bad',
+    costs: 'workers cannot start without a good copy of each block',
+    remedy: 'wait for the repair from other scribes; if it stays, run `snapshot take` before any worker is stopped',
+  },
+  'refused-deploy': {
+    severity: 'bad',
+    costs: 'the old code goes on serving',
+    remedy: 'mend what the error names, or start the workers with the old code',
+  },
+  'missing-object': {
+    severity: 'warning',
+    costs: 'it is on fewer disks than it should be',
+    remedy: 'wait until it is fetched; if it stays, look at the links between scribes and at free space',
+  },
 } as const satisfies Readonly<Record<string, Meaning>>;
 
-type FindingCode = keyof typeof FINDINGS;
+export type FindingCode = keyof typeof FINDINGS;
 
 /** What a rule has found. `where`: the server or the link. `what`: what is wrong there, and how much. */
 export interface Found {
   readonly code: FindingCode;
   readonly where: string;
   readonly what: string;
+  /** The text of an error. It may quote a command, so bug reports leave it out. */
+  readonly detail?: string;
+  /** The server that it is about, if any: `scribe a`, or `worker w1`. */
+  readonly server?: string;
+  /** What a table shows as the state of that server, in a word or two. */
+  readonly state?: string;
 }
 
 export interface Finding extends Found, Meaning {}
 
 export const explain = (found: Found): Finding => ({ ...found, ...FINDINGS[found.code] });
+
+/** What is wrong, with the text of the error if there is one. */
+export const describe = ({ what, detail }: Found): string => (detail === undefined ? what : `${what} (${detail})`);

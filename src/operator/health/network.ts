@@ -2,7 +2,18 @@
 import { formatCount, formatMicros } from '../../base/format.ts';
 import { scribeKey } from '../../core/messages.ts';
 import { answered, type SilentScribe } from '../monitor/cluster-status.ts';
-import { type Facts, foundAt, idOf, keyOf, membersIn, scribesIn, serversIn, titleOf } from './facts.ts';
+import {
+  about,
+  type Facts,
+  foundAt,
+  idOf,
+  keyOf,
+  leaderIn,
+  membersIn,
+  scribesIn,
+  serversIn,
+  titleOf,
+} from './facts.ts';
 import type { Found } from './findings.ts';
 
 /** From this share on, clients notice the losses. */
@@ -33,7 +44,7 @@ interface Silent {
 }
 
 function judgeSilent(facts: Facts, { title, address, why, answersAt, linkedTo }: Silent): Found {
-  if (why.startsWith('WRONG_PROTOCOL')) return { code: 'old-version', where: `${title} at ${address}`, what: why };
+  if (why.startsWith('WRONG_PROTOCOL')) return { code: 'wrong-protocol', where: `${title} at ${address}`, what: why };
   if (answersAt !== null)
     return { code: 'wrong-address', where: title, what: `it is at ${answersAt}, but looked for at ${address}` };
   const reaching = whoReaches(facts, address);
@@ -69,7 +80,7 @@ const checkAddresses = (facts: Facts): readonly Found[] =>
   scribesIn(facts).flatMap((it) => {
     if (!ANY_HOST.test(it.address)) return [];
     const what = `it tells others to connect to ${it.address}; it answers at ${foundAt(facts.cluster, it)}`;
-    return [{ code: 'wrong-address', where: titleOf(it), what }];
+    return [{ code: 'wrong-address', ...about(it), what }];
   });
 
 function checkCuts(facts: Facts): readonly Found[] {
@@ -82,7 +93,11 @@ function checkCuts(facts: Facts): readonly Found[] {
   return brokenLinks.flatMap(({ from, address, why }) => {
     const to = titles.get(address);
     if (from === null || to === undefined || silent.has(address)) return [];
-    return [{ code: 'cut-link', where: `${from} → ${to}`, what: `${from} does not reach ${address}: ${why}` }];
+    // The leader's links to scribes are judged with the scribes.
+    if (from === leaderIn(facts)?.workerId && to.startsWith('scribe ')) return [];
+    return [
+      { code: 'cut-link', where: `${from} → ${to}`, server: to, what: `${from} does not reach ${address}: ${why}` },
+    ];
   });
 }
 
@@ -106,7 +121,7 @@ export function checkNetwork(facts: Facts): readonly Found[] {
     ...unreachableWorkers.map((address) => silentWorker(facts, address)),
   ];
   return [
-    ...silent.map((one) => judgeSilent(facts, one)),
+    ...silent.map((one) => ({ ...judgeSilent(facts, one), server: one.title, state: 'unreachable' })),
     ...checkAddresses(facts),
     ...checkCuts(facts),
     ...checkLosses(facts),

@@ -4,14 +4,11 @@ import type { Access } from '../../net/security.ts';
 import { ANYBODY, measureDisk } from '../../rpc/status-queries.ts';
 import { hostStatus } from '../../status/process-status.ts';
 import type { DiskTimes } from '../../status/status.ts';
-import { answered, type ClusterContacts, type ClusterStatus, ClusterWatch } from '../monitor/cluster-status.ts';
-import { checkDisks, unmeasuredDisks } from './disks.ts';
-import { type Facts, foundAt } from './facts.ts';
-import { explain, type Finding, type Found } from './findings.ts';
-import { checkHosts } from './hosts.ts';
-import { checkNetwork } from './network.ts';
-import { checkScribes } from './scribes.ts';
-import { checkService } from './service.ts';
+import { unmeasuredDisks } from '../health/disks.ts';
+import { type Facts, foundAt } from '../health/facts.ts';
+import type { Finding, Found } from '../health/findings.ts';
+import { judge } from '../health/judge.ts';
+import { answered, type ClusterContacts, type ClusterStatus, ClusterWatch } from './cluster-status.ts';
 
 /** Longer than an election. */
 const BETWEEN_POLLS_MILLIS = 2000;
@@ -27,19 +24,13 @@ export interface Verdict {
   readonly diskTimes: Readonly<Record<string, DiskTimes>>;
 }
 
-export function judge(facts: Facts): readonly Finding[] {
-  const found = [checkService, checkNetwork, checkScribes, checkDisks, checkHosts].flatMap((rule) => rule(facts));
-  const all = found.map(explain);
-  return [...all.filter(({ severity }) => severity === 'bad'), ...all.filter(({ severity }) => severity !== 'bad')];
-}
-
 function unknownOf(facts: Facts): readonly string[] {
   const disks = unmeasuredDisks(facts).join(', ');
   const why = 'a full disk cannot be measured, and it takes the certificate of an administrator';
   return disks === '' ? [] : [`how fast the disks of ${disks} are: ${why}`];
 }
 
-async function timeDisks(cluster: ClusterStatus, access: Access): Promise<Facts['diskTimes']> {
+async function timeDisks(cluster: ClusterStatus, access: Access): Promise<ReadonlyMap<string, DiskTimes>> {
   const scribes = cluster.scribes.filter(answered);
   const times = await Promise.all(scribes.map((scribe) => measureDisk(foundAt(cluster, scribe), access)));
   return new Map(scribes.flatMap(({ scribeId }, at) => (times[at] == null ? [] : [[scribeId, times[at]]])));
@@ -51,7 +42,7 @@ const isSame = (one: Found, other: Found): boolean => one.code === other.code &&
 export async function checkCluster(contacts: ClusterContacts): Promise<Verdict> {
   const { access = ANYBODY } = contacts;
   const watch = new ClusterWatch();
-  const poll = async (workers: readonly string[]): Promise<Facts> => {
+  const poll = async (workers: readonly string[]): Promise<Required<Facts>> => {
     const cluster = await watch.poll({ ...contacts, workers });
     return { cluster, diskTimes: await timeDisks(cluster, access), own: hostStatus(access.security) };
   };

@@ -1,13 +1,13 @@
-/** Each fault that `check` knows, in made-up statuses of servers; and none where all is well. */
+/** Each fault that the judge knows, in made-up statuses of servers; and none where all is well. */
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { scribeKey } from '../../src/core/messages.ts';
 import type { LinksStatus } from '../../src/links/links.ts';
 import type { TcpStatus } from '../../src/links/tcp-statistics.ts';
-import { judge } from '../../src/operator/check/check.ts';
-import type { Facts } from '../../src/operator/check/facts.ts';
-import { FINDINGS } from '../../src/operator/check/findings.ts';
+import type { Facts } from '../../src/operator/health/facts.ts';
+import { FINDINGS } from '../../src/operator/health/findings.ts';
+import { healthOf, judge } from '../../src/operator/health/judge.ts';
 import type { BrokenLink, ClusterStatus } from '../../src/operator/monitor/cluster-status.ts';
 import type { HostStatus } from '../../src/status/process-status.ts';
 import type { DiskTimes, ScribeStatus, WorkerStatus } from '../../src/status/status.ts';
@@ -30,7 +30,12 @@ const SOUND: TcpStatus = { roundTripMicros: 200, packets: 3000, lostPackets: 1 }
 const linksTo = (line: TcpStatus, wanted: LinksStatus['wanted'] = []): LinksStatus => ({
   transport: 'uws',
   uwsUnavailableReason: null,
-  peers: [{ key: scribeKey(uuidOf('b')), remote: 'b:1', outboxBytes: 0, line }],
+  peers: ['a', 'b', 'c'].map((id) => ({
+    key: scribeKey(uuidOf(id)),
+    remote: `${id}:1`,
+    outboxBytes: 0,
+    line: id === 'b' ? line : SOUND,
+  })),
   wanted,
   accepted: 1,
   refusals: 0,
@@ -81,6 +86,38 @@ const silentB = (answersAt: string | null, ...brokenLinks: readonly BrokenLink[]
 });
 const unlinked = { w1: { links: null }, w2: { links: null } };
 const digest = (text: string) => [{ index: 4, digest: text }];
+
+const following = (durableOnB: number, delayOfB = 1000): WorkerStatus['scribes'] =>
+  ['a', 'b', 'c'].map((scribeId) => ({
+    scribeId,
+    durableIndex: scribeId === 'b' ? durableOnB : 900,
+    isFenced: false,
+    delaysMicros: [0, 1, 2].map(() => (scribeId === 'b' ? delayOfB : 1000)),
+  }));
+const objects = (given: Partial<ScribeStatus['objects']>) => ({ objects: { ...scribe('b').objects, ...given } });
+const SNAPSHOT = { id: 'ab'.repeat(32), kind: 'snapshot', index: 4, blocks: 1 } as const;
+const MEBIBYTE = 2 ** 20;
+const bounded = { snapshots: { lastError: null, failures: 0, logBytes: 4 * MEBIBYTE } };
+const logsOf = (...mebibytes: readonly number[]) =>
+  ['a', 'b', 'c'].map((id, at) => scribe(id, { logBytesSinceSnapshot: mebibytes[at]! * MEBIBYTE }));
+const alone = (detail: string, ageMillis: number): Planted => ({
+  workers: [
+    { ...LEADER, history: { ...LEADER.history, events: [{ kind: 'lost', who: 'x', term: 0, detail, ageMillis }] } },
+  ],
+});
+
+/** What looks like a fault, and is none. */
+const HARMLESS: Readonly<Record<string, Planted>> = {
+  'a scribe that lacks only the newest entries': {
+    w1: { commitIndex: 900, settledIndex: 500, scribes: following(500) },
+  },
+  'a snapshot that is just being made': { w1: bounded, scribes: logsOf(12, 12, 12) },
+  'one long log among short ones': { w1: bounded, scribes: logsOf(1, 90, 1) },
+  'the failed snapshot of a former leader': { w2: { snapshots: { lastError: 'X', failures: 1, logBytes: 1 } } },
+  'a deploy that waits for the other workers': { w1: { deploy: { wanted: 'abcdef12', refusal: null } } },
+  'a scribe that was removed': alone('scribe', 1000),
+  'a worker that was taken away long ago': alone('worker', 3_600_000),
+};
 
 /** What is planted, and what must be found: its code, where, and something of what is said. */
 const FAULTS: readonly (readonly [string, Planted, keyof typeof FINDINGS, string, RegExp])[] = [
@@ -185,7 +222,7 @@ const FAULTS: readonly (readonly [string, Planted, keyof typeof FINDINGS, string
     'certificate of scribe b',
     /ends in 10 d/,
   ],
-  ['too few scribes', { quorum: false }, 'no-quorum', 'the cluster', /too few/],
+  ['too few scribes', { quorum: false }, 'no-quorum', 'the cluster', /only \d of 3/],
   ['no leader', { w1: { role: 'learner' } }, 'no-leader', 'the cluster', /no worker leads/],
   ['an entry that nobody can read', { w1: { haltedAt: 77 } }, 'halted-log', 'worker w1', /entry 77/],
   [
@@ -227,15 +264,85 @@ const FAULTS: readonly (readonly [string, Planted, keyof typeof FINDINGS, string
   ],
   ['a damaged log', { b: { damaged: [{ from: 1, to: 2 }] } }, 'damaged-log', 'scribe b', /1 part/],
   [
-    'a scribe that is behind',
-    { w1: { commitIndex: 900, scribes: [{ scribeId: 'b', durableIndex: 100, isFenced: false, delaysMicros: [] }] } },
-    'slow-scribe',
+    'a scribe that stays one entry behind',
+    { w1: { commitIndex: 900, settledIndex: 900, scribes: following(899) } },
+    'lagging-scribe',
     'scribe b',
-    /lacks 800/,
+    /lacks 1 /,
+  ],
+  [
+    'a scribe that has confirmed nothing',
+    { w1: { settledIndex: 5, scribes: following(0) } },
+    'lagging-scribe',
+    'scribe b',
+    /confirmed nothing/,
+  ],
+  [
+    'a scribe that answers and has all entries, but no link to the leader',
+    { w1: { links: { ...linksTo(SOUND), peers: linksTo(SOUND).peers.filter(({ remote }) => remote !== 'b:1') } } },
+    'cut-link',
+    'w1 → scribe b',
+    /no link to b:1/,
+  ],
+  ['a slow scribe', { w1: { scribes: following(900, 40_000) } }, 'slow-scribe', 'scribe b', /40\.0 ms.*not its disk/],
+  [
+    'a scribe without files',
+    { b: { noSpace: true, shortage: 'RESOURCE_EXHAUSTED' } },
+    'idle-scribe',
+    'scribe b',
+    /open/,
+  ],
+  [
+    'a scribe of another protocol',
+    {
+      scribes: [
+        scribe('a'),
+        { scribeId: 'b', address: 'b:1', state: 'unreachable', why: 'WRONG_PROTOCOL: 9', answersAt: null },
+      ],
+    },
+    'wrong-protocol',
+    'scribe b at b:1',
+    /9/,
+  ],
+  ['a worker that did not come back', alone('worker', 5000), 'last-worker', 'the cluster', /x has been gone for 5/],
+  [
+    'snapshots that fail',
+    { w1: { snapshots: { lastError: 'BAD_SNAPSHOT: quoted', failures: 3, logBytes: null } } },
+    'failing-snapshots',
+    'the cluster',
+    /3 snapshots failed: BAD_SNAPSHOT$/,
+  ],
+  [
+    'a snapshot that never ends',
+    { w1: bounded, scribes: logsOf(48, 2, 48) },
+    'overdue-snapshot',
+    'the cluster',
+    /48.* after 4/,
+  ],
+  [
+    'a damaged snapshot',
+    { b: objects({ damaged: [SNAPSHOT] }) },
+    'damaged-object',
+    'scribe b',
+    /1 block of the snapshot at entry 4/,
+  ],
+  [
+    'a missing bundle',
+    { b: objects({ missing: [{ ...SNAPSHOT, kind: 'bundle', index: null }] }) },
+    'missing-object',
+    'scribe b',
+    /bundle ababab/,
+  ],
+  [
+    'a refused deploy',
+    { w1: { deploy: { wanted: 'abcdef12', refusal: 'quoted' } } },
+    'refused-deploy',
+    'the cluster',
+    /abcdef/,
   ],
 ];
 
-describe('check', () => {
+describe('the judge', () => {
   test('finds nothing wrong with a sound cluster', () => {
     assert.deepEqual(judge(factsWith({})), []);
   });
@@ -249,6 +356,17 @@ describe('check', () => {
       );
       assert.match(found[0]!.what, what);
     });
+
+  for (const [what, planted] of Object.entries(HARMLESS))
+    test(`finds nothing in ${what}`, () => assert.deepEqual(judge(factsWith(planted)), []));
+
+  test('lets a rolling restart go on only while every scribe counts', () => {
+    const healthWith = (planted: Planted) => healthOf(judge({ cluster: factsWith(planted).cluster }));
+    const lagging = { w1: { settledIndex: 900, scribes: following(800) } };
+    for (const planted of [silentB(null), lagging, { b: { state: 'joining' } }, { b: { noSpace: true } }] as const)
+      assert.equal(healthWith(planted), 'bad');
+    assert.deepEqual([healthWith({}), healthWith({ w2: host({ version: '1.1.9' }) })], ['good', 'warning']);
+  });
 
   test('has a test for each finding', () => {
     const planted = new Set(FAULTS.map(([, , code]) => code));

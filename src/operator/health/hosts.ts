@@ -52,10 +52,10 @@ function checkDescriptors({ descriptors }: HostStatus, where: string): readonly 
   return limit < FEW_DESCRIPTORS || open >= FULL_SHARE * limit ? [{ code: 'few-descriptors', where, what }] : [];
 }
 
-function checkCertificate({ certificate }: HostStatus, nowMillis: number, where: string): readonly Found[] {
+function checkCertificate({ certificate, wallMillis }: HostStatus, where: string): readonly Found[] {
   if (certificate === null) return [];
   const { startsMillis, endsMillis } = certificate;
-  const left = endsMillis - nowMillis;
+  const left = endsMillis - wallMillis;
   if (left >= Math.max(ENDING_MILLIS, ENDING_SHARE * (endsMillis - startsMillis))) return [];
   const what = left > 0 ? `it ends in ${formatSpan(left)}` : 'it has ended';
   return [{ code: 'ending-certificate', where: `certificate of ${where}`, what }];
@@ -64,19 +64,21 @@ function checkCertificate({ certificate }: HostStatus, nowMillis: number, where:
 export function checkHosts(facts: Facts): readonly Found[] {
   const { own } = facts;
   const servers = serversIn(facts);
-  const newest = servers.reduce((best, { host }) => (isOlder(best, host.version) ? host.version : best), own.version);
+  const newest = servers.reduce(
+    (best, { host }) => (isOlder(best, host.version) ? host.version : best),
+    own?.version ?? '0.0.0',
+  );
   return [
     ...checkClocks(facts),
-    ...checkVersion(own, newest, HERE),
-    ...checkCertificate(own, own.wallMillis, HERE),
-    ...servers.flatMap((server) => {
-      const { host } = server;
-      const where = titleOf(server);
+    ...(own === undefined ? [] : [...checkVersion(own, newest, HERE), ...checkCertificate(own, HERE)]),
+    ...servers.flatMap((it) => {
+      const { host } = it;
+      const server = titleOf(it);
       return [
-        ...checkVersion(host, newest, where),
-        ...checkDescriptors(host, where),
-        ...checkCertificate(host, own.wallMillis, where),
-      ];
+        ...checkVersion(host, newest, server),
+        ...checkDescriptors(host, server),
+        ...checkCertificate(host, server),
+      ].map((found) => ({ ...found, server }));
     }),
   ];
 }

@@ -8,12 +8,16 @@ import { hostStatus } from '../../status/process-status.ts';
 import type { WorkerStatus } from '../../status/status.ts';
 import type { ClusterFile } from '../files/cluster-file.ts';
 import { createFile } from '../files/directories.ts';
+import { codeOf } from '../health/facts.ts';
 import type { Verdict } from './check.ts';
-import { codeOf } from './facts.ts';
 
-const withoutQuotes = ({ digests: _, notReady, ...rest }: WorkerStatus): object => ({
+const codeOnly = (error: string | null): string | null => (error === null ? null : codeOf(error));
+
+const withoutQuotes = ({ digests: _, notReady, snapshots, deploy, ...rest }: WorkerStatus): object => ({
   ...rest,
-  notReady: notReady === null ? null : codeOf(notReady),
+  notReady: codeOnly(notReady),
+  snapshots: { ...snapshots, lastError: codeOnly(snapshots.lastError) },
+  deploy: deploy && { ...deploy, refusal: codeOnly(deploy.refusal) },
 });
 
 /** Rejects if the file exists or cannot be made. `file`: the cluster file, if there is one. */
@@ -25,7 +29,7 @@ export async function writeReport(path: string, verdict: Verdict, file: ClusterF
     version,
     node,
     system: `${process.platform} ${process.arch}`,
-    findings,
+    findings: findings.map(({ detail: _, ...finding }) => finding),
     unknown,
     diskTimes,
     cluster: { ...cluster, workers: cluster.workers.map(withoutQuotes) },

@@ -1,0 +1,14 @@
+/** Findings as lines of text, for `status` and `check`. */
+import { describe, type Finding } from '../operator/health/findings.ts';
+import { printable } from './output.ts';
+
+/** One line for all servers that have the same. */
+export function findingLines(findings: readonly Finding[]): readonly string[] {
+  const places = new Map<string, string[]>();
+  for (const finding of findings) {
+    const { severity, code, where, costs, remedy } = finding;
+    const key = `${severity}: ${code}: \n: ${describe(finding)}. Cost: ${costs}. Remedy: ${remedy}.`;
+    places.set(key, [...(places.get(key) ?? []), where]);
+  }
+  return [...places].map(([line, where]) => printable(line.replace('\n', () => where.join(', '))));
+}

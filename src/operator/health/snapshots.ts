@@ -1,0 +1,56 @@
+/** Whether snapshots are taken in time, and whether the scribes have their snapshots and bundles whole. */
+import { formatBytes, formatCount } from '../../base/format.ts';
+import { median } from '../../base/median.ts';
+import type { ObjectTrouble, ScribeStatus, WorkerStatus } from '../../status/status.ts';
+import { about, CLUSTER, codeOf, type Facts, leaderIn, scribesIn } from './facts.ts';
+import type { Found } from './findings.ts';
+
+/** The log grows while a snapshot is made. It is overdue beyond this many times its bound, and this much more. */
+const OVERDUE_RATIO = 2;
+const OVERDUE_BYTES = 16 * 1024 ** 2;
+
+/** Only the leader's attempts count: a former leader makes no further one, so its last error would stay for ever. */
+function checkTaking({ snapshots }: WorkerStatus, scribes: readonly ScribeStatus[]): readonly Found[] {
+  const { failures, lastError, logBytes: bound } = snapshots;
+  const found: Found[] = [];
+  if (lastError !== null) {
+    const what = `${failures === 1 ? 'the last snapshot' : `the last ${failures} snapshots`} failed: ${codeOf(lastError)}`;
+    found.push({ code: 'failing-snapshots', where: CLUSTER, what, detail: lastError });
+  }
+  const sizes = scribes.flatMap((it) => (it.state === 'ok' ? it.logBytesSinceSnapshot : []));
+  if (bound === null || sizes.length === 0) return found;
+  // A scribe with more lacks only a copy. One with less may lag, so the middle one counts.
+  const bytes = median(sizes) ?? 0;
+  if (bytes > Math.max(OVERDUE_RATIO * bound, bound + OVERDUE_BYTES)) {
+    const what = `${formatBytes(bytes)} of log follow the last snapshot; one was due after ${formatBytes(bound)}`;
+    found.push({ code: 'overdue-snapshot', where: CLUSTER, what });
+  }
+  return found;
+}
+
+const describe = (objects: readonly ObjectTrouble[]): string =>
+  objects
+    .map(({ id, kind, index, blocks }) => {
+      const name = index === null ? `${kind} ${id.slice(0, 6)}` : `the ${kind} at entry ${index}`;
+      return `${formatCount(blocks)} block${blocks === 1 ? '' : 's'} of ${name}`;
+    })
+    .join(', ');
+
+function checkObjects(it: ScribeStatus): readonly Found[] {
+  const { damaged, missing, lastError } = it.objects;
+  const why = lastError === null ? {} : { detail: lastError };
+  const found: Found[] = [];
+  if (damaged.length > 0) {
+    const what = `its disk cannot read ${describe(damaged)}`;
+    found.push({ code: 'damaged-object', ...about(it), state: 'damaged', what, ...why });
+  }
+  if (missing.length > 0)
+    found.push({ code: 'missing-object', ...about(it), what: `it lacks ${describe(missing)}`, ...why });
+  return found;
+}
+
+export function checkSnapshots(facts: Facts): readonly Found[] {
+  const leader = leaderIn(facts);
+  const scribes = scribesIn(facts);
+  return [...(leader === null ? [] : checkTaking(leader, scribes)), ...scribes.flatMap(checkObjects)];
+}
