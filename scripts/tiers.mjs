@@ -43,6 +43,7 @@ const FILES = {
     'e2e/certificates',
     'e2e/costly-commands',
     'e2e/crowds',
+    'e2e/deploys',
     'e2e/damaged-directories',
     'e2e/full-memory',
     'e2e/idle-sockets',

@@ -46,6 +46,8 @@ export interface MachineCode {
 export interface Swap {
   readonly from: MachineCode;
   readonly to: MachineCode;
+  /** The state is not handed over: `to` builds it again from the log, for which it has given the same answers as `from`. */
+  readonly replays?: true;
 }
 
 /** Stands for any file of a name. */

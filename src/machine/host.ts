@@ -14,7 +14,7 @@ import { CrashHistory } from './crash-history.ts';
 import { CrashLocation } from './crash-location.ts';
 import { MachineThread } from './machine-thread.ts';
 import { MemoryGauge } from './memory-gauge.ts';
-import { CodeLibrary } from './programs/library.ts';
+import { CodeLibrary, codeInPlaceOf, type StandIn } from './programs/library.ts';
 import { RunningCode } from './running-code.ts';
 import type {
   ApplyOutcome,
@@ -71,6 +71,8 @@ export interface MachineHostOptions extends MachineOptions {
   readonly isBackground?: boolean;
   /** Shared by all threads of a worker. Without it, the module is bundled as it is now. */
   readonly library?: CodeLibrary;
+  /** For a trial: an order to replay that is not in the log yet. */
+  readonly standIn?: StandIn | undefined;
 }
 
 interface Run {
@@ -99,6 +101,8 @@ export class MachineHost {
   #canSnapshot = false;
   /** Null until the thread has loaded the module. */
   #code: RunningCode | null = null;
+  /** What the thread runs. It differs from what the log names while other code stands in. */
+  #loaded: MachineCode;
   #handedIndex = 0;
   #appliedIndex = 0;
 
@@ -109,6 +113,7 @@ export class MachineHost {
     }
     this.#options = options;
     this.library = library;
+    this.#loaded = library.own;
     this.#crashes = crashes;
     this.#thread = new MachineThread({
       ...(resourceLimits === undefined ? {} : { resourceLimits }),
@@ -283,11 +288,17 @@ export class MachineHost {
    * of `apply` must have ended, and none may come before this has. `read` may be called. Does nothing if the log has named
    * other code than `from` before. Rejects like `CodeLibrary.programOf`, and with CODE_MISSING if the code cannot be loaded
    * here or the log is for another state machine. Rejects with STATE_MACHINE_FAILED if the new state machine does not take
-   * the state, which ends the thread.
+   * the state, which ends the thread, and if the state must be built again. `position` is the entry that the state stands for.
    */
-  async swap(command: Swap, index: number): Promise<void> {
+  async swap(command: Swap, index: number, position = index): Promise<void> {
     if (!this.#runningCode.obeys(command, index)) return;
-    if (!isSameCode(this.code, command.to)) await this.replace(command.to, index, isNamingCommand(command));
+    const { standIns } = this.library;
+    const code = codeInPlaceOf(command.to, position, standIns.concat(this.#options.standIn ?? []));
+    if (command.replays === true && !isSameCode(this.#loaded, code)) {
+      if (!standIns.some((one) => one.index === index)) standIns.push({ ...command, index });
+      throw new ScriptoriumError('STATE_MACHINE_FAILED', `entry ${index} has ${code.file} build the state again`);
+    }
+    if (!isSameCode(this.#loaded, code)) await this.replace(code, index, isNamingCommand(command));
     this.#runningCode.replaced(command.to);
   }
 
@@ -300,6 +311,7 @@ export class MachineHost {
     if (refusal !== null)
       throw new ScriptoriumError('CODE_MISSING', `${describeCode(code)} cannot be loaded here: ${refusal}`);
     this.#canSnapshot = canSnapshot;
+    this.#loaded = code;
   }
 
   /** Resolves with the checkpoint after all earlier `apply` calls. Must not overlap with `swap` and its entry. */

@@ -102,6 +102,22 @@ export async function findBundles(
   return [...ids];
 }
 
+/** Yields the bundles with this hash. One that cannot be read does not hide the others: its error is thrown at the end. */
+export async function* readBundles(
+  access: Access,
+  scribes: readonly string[],
+  codeHash: string,
+  maxBytes: number,
+  signal?: AbortSignal,
+): AsyncGenerator<{ meta: Uint8Array; bytes: Uint8Array }, void> {
+  const failures: unknown[] = [];
+  for (const id of await findBundles(access, scribes, codeHash, signal)) {
+    const bundle = await loadObject(access, scribes, id, maxBytes, signal).catch((error) => void failures.push(error));
+    if (bundle !== undefined) yield bundle;
+  }
+  if (failures.length > 0) throw failures[0];
+}
+
 export interface Listings extends Gathered<{ readonly address: string; readonly objects: readonly ListedObject[] }> {
   readonly asked: number;
 }

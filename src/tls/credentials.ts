@@ -198,7 +198,20 @@ export class Credentials {
       else this.#lookAt(endsMillis);
   }
 
+  /** Why a signature by the first of these certificates does not count; otherwise null. Dates do not matter for one. */
+  whyNotSigner(shown: Chain): string | null {
+    const chain = this.#chainOf(shown);
+    // No handshake has looked at this chain, and any holder can sign a certificate that names a worker.
+    return chain.slice(1).every(({ ca }) => ca) ? this.#whyNotTrusted(chain) : 'its signer has no authority as issuer';
+  }
+
   #whyNot(chain: Chain): string | null {
+    const name = nameIn(chain[0] as X509Certificate);
+    const subject = `the certificate of ${name?.role} ${name?.id}`;
+    return this.#whyNotTrusted(chain) ?? whyNotNow(chain, subject, systemClock.wallMillis());
+  }
+
+  #whyNotTrusted(chain: Chain): string | null {
     const certificate = chain[0] as X509Certificate;
     const name = nameIn(certificate);
     const { authorities, revoked } = this.#material;
@@ -208,7 +221,7 @@ export class Credentials {
     if (revoked.has(serialOf(certificate))) return `the certificate of ${role} ${id} was withdrawn`;
     if (!isTrusted(chain, authorities))
       return `the authority that signed the certificate of ${role} ${id} is not in ca.crt`;
-    return whyNotNow(chain, `the certificate of ${role} ${id}`, systemClock.wallMillis());
+    return null;
   }
 
   async #readAgain(): Promise<void> {

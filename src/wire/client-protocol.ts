@@ -8,7 +8,7 @@ import type { Index, MachineCode } from '../core/types.ts';
 import { ERRORS, type ErrorCode, type Outcome } from '../errors.ts';
 import { MAX_BODY_BYTES } from './batch/batch.ts';
 import { countEntries } from './batch/entries.ts';
-import { readCode, writeCode } from './batch/machine-code.ts';
+import { readCode, readSwapStep, SWAP_STEPS, type SwapStep, writeCode } from './batch/machine-code.ts';
 import { ByteReader, badFrame } from './byte-reader.ts';
 import { readChange, writeChange } from './configuration.ts';
 import { ADDRESS_PATTERN, readChoice, writeChoice } from './fields.ts';
@@ -113,8 +113,7 @@ interface SkipReply {
 interface SwapRequest {
   readonly kind: 'swap';
   readonly request: number;
-  /** True to try this on a copy of the state, and only on the worker that is asked. */
-  readonly isTrial: boolean;
+  readonly step: SwapStep;
   readonly code: MachineCode;
 }
 
@@ -207,7 +206,7 @@ export function encodeRequest(message: ClientRequest): Uint8Array {
       writer.u64(message.index);
       break;
     case 'swap':
-      writer.u8(message.isTrial ? 1 : 0);
+      writer.u8(SWAP_STEPS.indexOf(message.step));
       writeCode(writer, message.code);
       break;
     case 'takeSnapshot':
@@ -313,10 +312,10 @@ export function decodeRequest(frame: Uint8Array): ClientRequest {
       return { kind: 'skip', request, index };
     }
     case FRAME_TYPES.swap: {
-      const isTrial = head.flag();
+      const step = readSwapStep(head);
       const code = readCode(head);
       head.end();
-      return { kind: 'swap', request, isTrial, code };
+      return { kind: 'swap', request, step, code };
     }
     case FRAME_TYPES.takeSnapshot: {
       const rest = head.rest();

@@ -10,6 +10,7 @@ import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import type { Link, LinkHandlers } from '../links/transport/transport.ts';
 import { answerRequests } from '../rpc/serve.ts';
 import type { EntryWriter } from '../wire/batch/entries.ts';
+import type { SwapStep } from '../wire/batch/machine-code.ts';
 import { type ClientReply, type ClientRequest, encodeReply, MAX_RESULTS_BYTES } from '../wire/client-protocol.ts';
 import { fitResults } from '../wire/results.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
@@ -30,9 +31,7 @@ export interface ClientBackend {
   /** Resolves when the order to skip a log entry is committed. */
   skip(index: Index): Promise<void>;
   /** Resolves when all of the log is applied up to the order to replace the state machine, and this worker has replaced it. */
-  swap(to: MachineCode): Promise<void>;
-  /** Resolves if the module of another state machine accepts a copy of the state. */
-  trySwap(to: MachineCode): Promise<void>;
+  swap(to: MachineCode, step: SwapStep): Promise<void>;
   /** Resolves when a new snapshot is proven. `queries`: see `TakeSnapshotRequest`. */
   takeSnapshot(queries?: readonly Uint8Array[]): Promise<Snapshot>;
   status(): object;
@@ -84,8 +83,7 @@ export function openClientConnection(link: Link, backend: ClientBackend): LinkHa
         (error: unknown) => refuse(request, error),
       );
     } else if (message.kind === 'swap') {
-      const { code, isTrial } = message;
-      (isTrial ? backend.trySwap(code) : backend.swap(code)).then(
+      backend.swap(message.code, message.step).then(
         () => answer({ kind: 'swapped', request }),
         (error: unknown) => refuse(request, error),
       );

@@ -17,6 +17,7 @@ import type { Snapshot } from '../wire/snapshot.ts';
 import { type EngineHost, isEngine, type StateHost } from './apply/engine.ts';
 import { BackgroundJobs } from './background-jobs.ts';
 import { type ClientBackend, openClientConnection } from './client-connection.ts';
+import { type BundlePlace, fetchBundle } from './code/bundles.ts';
 import { WorkerDriver } from './driver.ts';
 import { engineLog } from './engine-log.ts';
 import { statusOf } from './health/worker-status.ts';
@@ -39,7 +40,10 @@ export class WorkerIncarnation {
   readonly #watching = new Set<() => void>();
   #driver: WorkerDriver | null = null;
   #contacts: readonly string[];
+  /** Addresses of the scribes as one of them has told, before the driver knows better. */
+  #heardMembers: readonly string[] = [];
   #ended = false;
+  readonly #ending = new AbortController();
   readonly #search: Bootstrap;
   #jobs: BackgroundJobs | null = null;
 
@@ -68,6 +72,7 @@ export class WorkerIncarnation {
         client: (link) => openClientConnection(link, this.#backend()),
       },
     });
+    if (this.thread !== null) this.thread.library.fetch = (code) => fetchBundle(this.#bundlePlace, code);
     this.#search = new Bootstrap({
       access: options.access,
       host,
@@ -152,12 +157,18 @@ export class WorkerIncarnation {
 
   async stop(): Promise<void> {
     this.#ended = true;
+    this.#ending.abort(new ScriptoriumError('CLOSED', 'the worker stopped or restarted'));
     this.#search.stop();
     const jobsEnded = this.#jobs?.stop();
     this.#driver?.stop();
     await this.#links.close();
     await this.host.stop();
     await jobsEnded;
+  }
+
+  get #bundlePlace(): BundlePlace {
+    const scribes = this.#driver?.scribeAddresses ?? [...new Set([...this.#contacts, ...this.#heardMembers])];
+    return { access: this.#options.access, scribes, signal: this.#ending.signal };
   }
 
   #withJobs<T>(use: (jobs: BackgroundJobs) => Promise<T>): Promise<T> {
@@ -188,6 +199,7 @@ export class WorkerIncarnation {
   }
 
   async #heardScribe(from: PeerKey, reply: ProbeReply): Promise<void> {
+    this.#heardMembers = membersOf(reply.configuration.configuration).map(({ address }) => address);
     try {
       const first = await this.#search.heard(from, reply);
       if (first !== null) this.#begin(first);
@@ -228,7 +240,7 @@ export class WorkerIncarnation {
         void this.#end(cause, index);
       },
       restart: () => void this.#end(new ScriptoriumError('STATE_MACHINE_FAILED', 'an entry is skipped'), 0),
-      isHeld: () => !this.host.isNamed,
+      isHeld: () => !this.host.isNamed || this.#jobs?.deploys.holdsWrites === true,
       changed: () =>
         systemClock.afterThis(() => {
           this.engine?.changed();
@@ -268,8 +280,7 @@ export class WorkerIncarnation {
       takeSnapshot: (queries) =>
         this.#withJobs(({ snapshots, scheduler }) => (queries ? snapshots.take(queries) : scheduler.takeNow())),
       skip: (index) => this.#withJobs(({ poisonWatch }) => poisonWatch.skip(index)),
-      swap: (to) => this.#withJobs(({ deploys }) => deploys.swap(to)),
-      trySwap: (to) => this.#withJobs(({ deploys }) => deploys.trySwap(to)),
+      swap: (to, step) => this.#withJobs(({ deploys }) => deploys.swap(to, step)),
       status: () => statusOf(this.#options, this),
       watchWorkers: (tell) => {
         const watching = (): void => tell(this.#otherWorkers());

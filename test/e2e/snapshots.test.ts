@@ -95,14 +95,14 @@ export default () => ({
   snapshot: () => [new Uint8Array(1)],
   restore(pieces) {
     const sleeper = new Int32Array(new SharedArrayBuffer(4));
-    while (!existsSync(new URL('go', import.meta.url))) Atomics.wait(sleeper, 0, 0, 10);
+    while (!existsSync('GO')) Atomics.wait(sleeper, 0, 0, 10);
     for (const _ of pieces);
   },
 });`;
 
 function writeHesitant(directory: string): string {
   const path = join(directory, 'hesitant.mjs');
-  writeFileSync(path, HESITANT);
+  writeFileSync(path, HESITANT.replace('GO', join(directory, 'go')));
   return path;
 }
 

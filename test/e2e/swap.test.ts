@@ -55,7 +55,7 @@ test('M07 M08: all workers change their code at one entry: no call is lost, and 
       ['tally-mute.js', /I keep it/],
       ['tally-dying.js', /died at index/],
     ] as const)
-      await assertRefused(swapTo(name), { exit: 1, code: 'STATE_MACHINE_FAILED', reason });
+      await assertRefused(swapTo(name), { exit: 1, code: 'CHANGE_REFUSED', reason });
     longestMillis = 0;
     const swapped = await scriptorium(...swapTo('tally-2.js'));
     assert.equal(swapped.code, 0, swapped.stdout + swapped.stderr);
@@ -70,7 +70,7 @@ test('M07 M08: all workers change their code at one entry: no call is lost, and 
     assert.deepEqual(byCount, expected, 'all are counted once, first by the old code, then by the new');
     context.diagnostic(`${first} calls before, ${answers.length - first} after; the longest took ${longestMillis} ms`);
 
-    // From now on, a worker needs only the new module, though its command line still names the old one.
+    // From now on, a worker runs the new module, though its command line still names the old one.
     for (const { id } of cluster.workers) await cluster.process(id).killHard();
     await cluster.startWorker('w1');
     const read = async (): Promise<string> =>
@@ -79,10 +79,9 @@ test('M07 M08: all workers change their code at one entry: no call is lost, and 
     assert.equal((await workerStatus(cluster.workers[0]!.address))?.machine, 'tally-2.js');
 
     rmSync(join(directory, 'tally-2.js'));
+    await cluster.process('w1').killHard();
     await cluster.startWorker('w2');
-    const { code } = await cluster.process('w2').exited;
-    assert.notEqual(code, 0);
-    assert.match(cluster.process('w2').output, /CODE_MISSING.*tally-2\.js/);
+    assert.equal(await read(), `2 ${answers.length}`, 'the scribes have the code');
   });
   remove();
 });
@@ -96,7 +95,7 @@ test('M06 M07: if all workers fail to hand over the state, the swap can be skipp
     const { clusterId } = await readClusterFile(cluster.clusterFile);
     const leader = await connectTo((await cluster.leader()).address, { clusterId });
     const code = await codeOf(pathToFileURL(join(modules, 'tally-refusing.js')));
-    const order = leader.request((request) => encodeRequest({ kind: 'swap', request, isTrial: false, code })); // no trial before
+    const order = leader.request((request) => encodeRequest({ kind: 'swap', request, step: 'order', code })); // no trial before
     order.catch(() => {}); // the leader may close the link before it answers
     const skipped = await scriptorium(
       'skip',

@@ -17,7 +17,7 @@ import { EntryWriter } from '../../src/wire/batch/entries.ts';
 import { SEGMENT_BYTES, TestJournal, temporaryDirectory } from '../storage/temporary.ts';
 import { coverStart, sourceOf } from './snapshot-sources.ts';
 
-const { module: MACHINE } = KEY_VALUE_STORE;
+const MACHINE = KEY_VALUE_STORE;
 const WITHOUT_RESTORE = pathToFileURL(join(import.meta.dirname, '../../examples/counter.js'));
 const INCREMENTS = 6;
 const COVERED = 4;
@@ -32,7 +32,7 @@ const increments = Array.from({ length: INCREMENTS }, (_, at) => {
 
 /** The snapshot that the state machine itself makes after the entry COVERED. */
 async function snapshotOf(genesis: Uint8Array) {
-  const host = await MachineHost.start({ module: MACHINE });
+  const host = await MachineHost.start(MACHINE);
   try {
     const covered = [...decodeBatches(genesis), ...increments.slice(0, COVERED - 1)];
     await host.apply(covered.map((batch) => machineBatch(batch, false)));
@@ -68,7 +68,7 @@ test('M08: a dropped start is replaced by the snapshot, from a directory and fro
     commands: 1 + INCREMENTS - COVERED,
   };
   assert.deepEqual(await withDirectoryHistory(directory, false, both), left);
-  const without = (history: History) => replay(history, WITHOUT_RESTORE, null);
+  const without = (history: History) => replay(history, { module: WITHOUT_RESTORE }, null);
   await assert.rejects(withDirectoryHistory(directory, false, without), { code: 'SNAPSHOT_REFUSED' });
 
   await using _scribe = await ScribeNode.start({ directory, host: '127.0.0.1', port });

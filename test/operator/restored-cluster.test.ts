@@ -37,8 +37,7 @@ test('the first log entry lies far beyond those of the old cluster, and names th
     const [stored] = snapshots;
     const configuration = { id, configuration: { scribes: cluster.scribes } };
     const timestampMillis = cluster.createdMillis;
-    const anyMachine = { machine: '', code: null };
-    assert.deepEqual(stored?.snapshot, { ...backup.snapshot, id, timestampMillis, configuration, ...anyMachine });
+    assert.deepEqual(stored?.snapshot, { ...backup.snapshot, id, timestampMillis, configuration });
     assert.deepEqual(await allOf(stored!), Buffer.concat(BLOCKS));
   });
 });

@@ -12,7 +12,7 @@ import { bitFlips, prefixes } from '../wire/frames.ts';
 import { allOf, BLOCKS, sourceOf } from './snapshot-sources.ts';
 
 const CLUSTER = '00112233445566778899aabbccddeeff';
-const GOLDEN = join(ROOT, 'test', 'golden', 'disk', 'snapshot-v1.hex');
+const GOLDEN = join(ROOT, 'test', 'golden', 'disk', 'snapshot-v2.hex');
 const golden = (): Buffer => Buffer.from(readFileSync(GOLDEN, 'ascii').replaceAll(/\s/g, ''), 'hex');
 const folder = temporary();
 after(() => folder.remove());

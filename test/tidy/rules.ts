@@ -34,7 +34,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   kv: ['resp', 'base', 'machine', 'net', 'status', 'client'],
   logs: ['base', 'wire', 'machine', 'client'],
   operator: ['core', 'base', 'wire', 'machine', 'storage', 'tls', 'net', 'status', 'rpc', 'client'],
-  worker: ['core', 'base', 'core/worker', 'wire', 'machine', 'net', 'links', 'status', 'rpc', 'client'],
+  worker: ['core', 'base', 'core/worker', 'wire', 'machine', 'tls', 'net', 'links', 'status', 'rpc', 'client'],
   '': [
     'addon',
     'core',

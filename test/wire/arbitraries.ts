@@ -1,4 +1,5 @@
 /** Generators of everything that crosses a link: any value an honest peer could send, limits included. */
+
 import fc from 'fast-check';
 import type { MembershipChange, QuorumChoice } from '../../src/core/membership.ts';
 import type { Message, ProbeReply } from '../../src/core/messages.ts';
@@ -7,6 +8,7 @@ import type { Batch, Configuration, EntryId, Quorums, Voters, WorkerIdentity } f
 import { ERRORS, type ErrorCode } from '../../src/errors.ts';
 import { encodeBatch, encodeConfigurationBatch, encodeNoopBatch } from '../../src/wire/batch/batch.ts';
 import { EntryWriter } from '../../src/wire/batch/entries.ts';
+import { SWAP_STEPS } from '../../src/wire/batch/machine-code.ts';
 import type { ClientReply, ClientRequest } from '../../src/wire/client-protocol.ts';
 import type { Hello, LinkIdentity, Refusal, Welcome } from '../../src/wire/handshake.ts';
 import { encodeResults } from '../../src/wire/results.ts';
@@ -289,7 +291,12 @@ export const clientRequest: fc.Arbitrary<ClientRequest> = fc.oneof(
     queries: fc.array(fc.uint8Array({ maxLength: 20 }), { maxLength: 3 }),
   }),
   record({ kind: fc.constant('skip' as const), request: integer, index: integer }),
-  record({ kind: fc.constant('swap' as const), request: integer, isTrial: fc.boolean(), code: machineCode }),
+  record({
+    kind: fc.constant('swap' as const),
+    request: integer,
+    step: fc.constantFrom(...SWAP_STEPS),
+    code: machineCode,
+  }),
   record({ kind: fc.constant('readBlock' as const), request: integer, id: objectId, block: u32 }),
 );
 

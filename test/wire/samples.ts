@@ -182,7 +182,7 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
   describeObject: { kind: 'describeObject', request: 8, id: OBJECT_ID },
   takeSnapshot: { kind: 'takeSnapshot', request: 9 },
   skip: { kind: 'skip', request: 10, index: 77 },
-  swap: { kind: 'swap', request: 11, isTrial: true, code: SHOP },
+  swap: { kind: 'swap', request: 11, step: 'try', code: SHOP },
   readBlock: { kind: 'readBlock', request: 9, id: OBJECT_ID, block: 1 },
 };
 

@@ -15,7 +15,6 @@ import { REQUESTS } from '../wire/samples.ts';
 const NO_ADMIN_COMMANDS = {
   skip: () => assert.fail('nothing is skipped'),
   swap: () => assert.fail('nothing is swapped'),
-  trySwap: () => assert.fail('nothing is swapped'),
   takeSnapshot: () => assert.fail('no snapshot is asked for'),
 };
 /** All of a link but `send` and `outboxBytes`. */

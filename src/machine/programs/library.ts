@@ -1,6 +1,6 @@
 /** The code that one worker can run. All its threads take their bytes from here, and only by their hash. */
 import { basename } from 'node:path';
-import type { MachineCode } from '../../core/types.ts';
+import type { Index, MachineCode, Swap } from '../../core/types.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import { bundleModule } from '../bundle.ts';
 import { type Bundle, describeCode, hashOfVersion, isSameCode, type Program, plainName, versionOf } from '../code.ts';
@@ -14,6 +14,15 @@ export interface CodeSource {
   readonly version?: number;
 }
 
+/** `to` applies what `from` has answered before the entry `index`. See `Swap.replays`. */
+export interface StandIn extends Swap {
+  readonly index: Index;
+}
+
+/** The code that really runs where the log names `code` at the entry `index`. `standIns` are in the order of the log. */
+export const codeInPlaceOf = (code: MachineCode, index: Index, standIns: readonly StandIn[]): MachineCode =>
+  standIns.reduce((now, one) => (index < one.index && isSameCode(now, one.from) ? one.to : now), code);
+
 export class CodeLibrary {
   /** The code that the worker was started with. */
   readonly own: MachineCode;
@@ -21,6 +30,8 @@ export class CodeLibrary {
   readonly home: URL;
   /** Gets a bundle from the scribes. Rejects with CODE_MISSING if they have none that can be trusted. */
   fetch: (code: MachineCode) => Promise<Bundle> = (code) => Promise.reject(codeMissing(code, 'it is not here'));
+  /** The orders to replay that a thread of this worker has come to. */
+  readonly standIns: StandIn[] = [];
   readonly #program: Program;
   readonly #others = new Map<string, Bundle>();
 
@@ -68,6 +79,6 @@ export class CodeLibrary {
 export const codeMissing = (code: MachineCode, why: string): ScriptoriumError =>
   new ScriptoriumError(
     'CODE_MISSING',
-    `the state machine is ${describeCode(code)}, and ${why}; start a worker with that module, or with one beside it`,
+    `the state machine is ${describeCode(code)}, and ${why}; start a worker with that module, or put it beside the leader's`,
     { outcome: 'not-executed' },
   );

@@ -5,7 +5,7 @@
 
 import { type Index, isNamingCommand, lastIndex } from '../../core/types.ts';
 import { ScriptoriumError } from '../../errors.ts';
-import { MachineHost } from '../../machine/host.ts';
+import { MachineHost, type MachineOptions } from '../../machine/host.ts';
 import { machineBatch } from '../../machine/tasks.ts';
 import { type CommandResult, decodeResults } from '../../wire/results.ts';
 import type { History } from './log-source.ts';
@@ -26,15 +26,19 @@ export interface Replay {
  * Rejects with STATE_MACHINE_FAILED if a state machine dies or cannot read the snapshot; the message says where. Rejects with
  * SNAPSHOT_REFUSED if there is a snapshot, and a state machine has no `restore`.
  */
-export async function replay(history: History, machine: URL, against: URL | null): Promise<Replay> {
+export async function replay(
+  history: History,
+  machine: MachineOptions,
+  against: MachineOptions | null,
+): Promise<Replay> {
   const hosts: MachineHost[] = [];
   const restoredIndex = history.start?.snapshot.id.index ?? 0;
   const found = { restoredIndex, entries: 0, commands: 0, thrown: 0, firstThrown: null, firstDifference: null } as {
     -readonly [field in keyof Replay]: Replay[field];
   };
   try {
-    for (const module of against === null ? [machine] : [machine, against])
-      hosts.push(await MachineHost.start({ module }));
+    for (const options of against === null ? [machine] : [machine, against])
+      hosts.push(await MachineHost.start(options));
     await Promise.all(hosts.map((host) => restore(host, history)));
     const skipped = await skippedIn(history);
     for await (const batch of history.batches()) {

@@ -2,6 +2,10 @@
 
 import { membersOf } from '../../core/quorum.ts';
 import { ScriptoriumError } from '../../errors.ts';
+import { versionOf } from '../../machine/code.ts';
+import { decodeBundle, MAX_BUNDLE_BYTES, type StoredBundle } from '../../machine/programs/stored-bundle.ts';
+import type { Access } from '../../net/security.ts';
+import { readBundles } from '../../rpc/objects.ts';
 import { listSnapshots, readSnapshot, requestSnapshot } from '../../rpc/snapshots.ts';
 import { connectTo, scribeStatus } from '../../rpc/status-queries.ts';
 import type { ScribeStatus } from '../../status/status.ts';
@@ -46,7 +50,20 @@ export async function exportSnapshot(contacts: Contacts, path: string): Promise<
   const { snapshot } = newest;
   await writeSnapshotFile(path, contacts.clusterId, {
     snapshot,
+    bundle: await bundleOf(snapshot, contacts, scribes),
     blocks: () => readSnapshot(contacts, scribes, snapshot),
   });
   return snapshot;
+}
+
+/** If the scribes have lost the bundle, the backup is still good for workers that are started with that code. */
+async function bundleOf(
+  { code }: Snapshot,
+  access: Access,
+  scribes: readonly string[],
+): Promise<StoredBundle | undefined> {
+  if (code === null || versionOf(code) !== null) return undefined;
+  for await (const stored of readBundles(access, scribes, code.hash, MAX_BUNDLE_BYTES))
+    if (decodeBundle(stored, code.hash) !== null) return stored;
+  return undefined;
 }

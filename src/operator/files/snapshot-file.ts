@@ -5,17 +5,24 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../errors.ts';
+import { MAX_BUNDLE_BYTES, type StoredBundle } from '../../machine/programs/stored-bundle.ts';
 import { u32At } from '../../wire/byte-reader.ts';
 import { checkedBlocks, type SnapshotSource } from '../../wire/checked-blocks.ts';
+import { MAX_META_BYTES } from '../../wire/objects.ts';
 import { decodeSnapshot, encodeSnapshot, SNAPSHOT_BLOCK_BYTES } from '../../wire/snapshot.ts';
 import { createFile } from './directories.ts';
 
 const MAGIC = Buffer.from('SSNAPSHT');
-const VERSION = 1;
+const VERSION = 2;
 const HEAD_BYTES = 32;
 const MAX_MANIFEST_BYTES = 64 * 1024;
 
-export interface SnapshotFile extends SnapshotSource {
+export interface Backup extends SnapshotSource {
+  /** The code that has made the snapshot. A state machine of this package has none. */
+  readonly bundle?: StoredBundle | undefined;
+}
+
+export interface SnapshotFile extends Backup {
   /** Id of the cluster whose state this is. */
   readonly clusterId: string;
 }
@@ -24,17 +31,17 @@ export interface SnapshotFile extends SnapshotSource {
  * Writes a snapshot of a cluster to a new file. Rejects with NOT_EMPTY if the file exists, and with the errors of `source`.
  * After any error, there is no such file.
  */
-export const writeSnapshotFile = (path: string, clusterId: string, source: SnapshotSource): Promise<void> =>
+export const writeSnapshotFile = (path: string, clusterId: string, source: Backup): Promise<void> =>
   createFile(path, encode(clusterId, source));
 
-async function* encode(clusterId: string, { snapshot, blocks }: SnapshotSource): AsyncGenerator<Uint8Array, void> {
+async function* encode(clusterId: string, { snapshot, blocks, bundle }: Backup): AsyncGenerator<Uint8Array, void> {
   const manifest = encodeSnapshot(snapshot);
   const head = Buffer.alloc(HEAD_BYTES);
   MAGIC.copy(head);
   head.writeUInt32LE(VERSION, 8);
   head.writeUInt32LE(manifest.length, 12);
   head.write(clusterId, 16, 'hex');
-  const described = Buffer.concat([head, manifest]);
+  const described = Buffer.concat([head, manifest, ...[bundle?.meta, bundle?.bytes].flatMap(withLength)]);
   yield described;
   yield u32(crc32(described));
   for await (const block of blocks()) {
@@ -42,6 +49,8 @@ async function* encode(clusterId: string, { snapshot, blocks }: SnapshotSource):
     yield block;
   }
 }
+
+const withLength = (bytes: Uint8Array = new Uint8Array(0)): Uint8Array[] => [u32(bytes.length), bytes];
 
 function u32(value: number): Uint8Array {
   const bytes = Buffer.alloc(4);
@@ -55,10 +64,10 @@ function u32(value: number): Uint8Array {
  */
 export async function readSnapshotFile(path: string): Promise<SnapshotFile> {
   const file = await openFile(path);
-  const { clusterId, snapshot } = await readHead(file, path).finally(() => file.close());
+  const { clusterId, snapshot, bundle } = await readHead(file, path).finally(() => file.close());
   const blocks = () => checkedBlocks(snapshot, path, readBlocks(path, snapshot.blocks));
   for await (const _ of blocks());
-  return { clusterId, snapshot, blocks };
+  return { clusterId, snapshot, bundle, blocks };
 }
 
 async function* readBlocks(path: string, blocks: number): AsyncGenerator<Uint8Array, void> {
@@ -77,7 +86,7 @@ async function* readBlocks(path: string, blocks: number): AsyncGenerator<Uint8Ar
 }
 
 /** Reads everything before the blocks. */
-async function readHead(file: FileHandle, path: string): Promise<Pick<SnapshotFile, 'clusterId' | 'snapshot'>> {
+async function readHead(file: FileHandle, path: string): Promise<Omit<SnapshotFile, 'blocks'>> {
   const head = await take(file, HEAD_BYTES, path);
   if (!head.subarray(0, MAGIC.length).equals(MAGIC)) throw new ScriptoriumError('BAD_OPTION', `${path} is no snapshot`);
   const version = u32At(head, 8);
@@ -85,14 +94,24 @@ async function readHead(file: FileHandle, path: string): Promise<Pick<SnapshotFi
   const length = u32At(head, 12);
   if (length > MAX_MANIFEST_BYTES) throw damaged(path, 'its manifest is too long');
   const manifest = await take(file, length, path);
+  const meta = await takeWithLength(file, MAX_META_BYTES, path);
+  const bytes = await takeWithLength(file, MAX_BUNDLE_BYTES, path);
+  const bundle = bytes.length === 0 ? undefined : { meta, bytes };
+  const described = Buffer.concat([head, manifest, ...[meta, bytes].flatMap(withLength)]);
   const checksum = u32At(await take(file, 4, path), 0);
-  if (crc32(Buffer.concat([head, manifest])) !== checksum) throw damaged(path, 'a checksum does not match');
+  if (crc32(described) !== checksum) throw damaged(path, 'a checksum does not match');
   try {
-    return { clusterId: head.toString('hex', 16, HEAD_BYTES), snapshot: decodeSnapshot(manifest) };
+    return { clusterId: head.toString('hex', 16, HEAD_BYTES), snapshot: decodeSnapshot(manifest), bundle };
   } catch (cause) {
     if (!isScriptoriumError(cause)) throw cause;
     throw unsupported(path, 'was written by another version', cause); // the checksum has shown that it is undamaged
   }
+}
+
+async function takeWithLength(file: FileHandle, maxBytes: number, path: string): Promise<Buffer> {
+  const length = u32At(await take(file, 4, path), 0);
+  if (length > maxBytes) throw damaged(path, 'its bundle is too long');
+  return await take(file, length, path);
 }
 
 async function take(file: FileHandle, length: number, path: string): Promise<Buffer> {

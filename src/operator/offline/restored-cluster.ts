@@ -40,6 +40,7 @@ export async function formatFromSnapshot(
     await OfflineJournal.withAll([directory], options.allowBuffered === true, async ([opened]) => {
       const { journal } = opened!;
       journal.saveHardState(CLUSTER_GROUP, { term: firstEntry(cluster).term, votedFor: null });
+      if (backup.bundle !== undefined) await opened!.storeBundle(backup.bundle);
       await opened!.beginWith({ snapshot: withMembers(backup.snapshot, cluster), blocks: backup.blocks });
     });
   } catch (error) {
@@ -54,6 +55,5 @@ function withMembers(snapshot: Snapshot, cluster: ClusterFile): Snapshot {
   const id = firstEntry(cluster);
   const configuration = quorums === undefined ? { scribes } : { scribes, quorums };
   const timestampMillis = Math.max(createdMillis, snapshot.timestampMillis);
-  // The new log has named no state machine yet, so any that can read the state may go on.
-  return { ...snapshot, id, timestampMillis, configuration: { id, configuration }, machine: '', code: null };
+  return { ...snapshot, id, timestampMillis, configuration: { id, configuration } };
 }

@@ -155,10 +155,16 @@ export async function recover(plan: RecoveryPlan, into: string, allowBuffered: b
   try {
     const sources = plan.survivors.map((survivor) => survivor.directory);
     await OfflineJournal.withAll(sources, allowBuffered, async (opened) => {
-      const log = logOf(plan.chosen, await Promise.all(opened.map(StoppedScribe.of)));
+      const scribes = await Promise.all(opened.map(StoppedScribe.of));
+      const log = logOf(plan.chosen, scribes);
       if (compareIds(log.tail, tail) !== 0)
         throw refusal(`${plan.chosen.directory} has changed since it was looked at`);
-      await OfflineJournal.withAll([directory], allowBuffered, ([target]) => copy(log, plan, target!, file));
+      await OfflineJournal.withAll([directory], allowBuffered, async ([target]) => {
+        // A bundle that one disk cannot read may be on the next, or come from a worker that is started with it.
+        for (const scribe of scribes)
+          for (const bundle of await scribe.bundles().catch(() => [])) await target!.storeBundle(bundle);
+        await copy(log, plan, target!, file);
+      });
     });
     // Write the cluster file last, so that it exists only if the whole log was copied.
     await writeClusterFile(join(into, 'cluster.json'), file);

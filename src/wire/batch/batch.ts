@@ -133,9 +133,10 @@ export function encodeSkipBatch(place: BatchPlace, index: Index): Batch {
 
 /** Encodes the order to replace the state machine. Its only entry names both modules; see machine-code.ts. */
 export function encodeSwapBatch(place: BatchPlace, swap: Swap): Batch {
-  const writer = new ByteWriter(2 * MAX_CODE_BYTES);
+  const writer = new ByteWriter(2 * MAX_CODE_BYTES + 1);
   writeCode(writer, swap.from);
   writeCode(writer, swap.to);
+  writer.u8(swap.replays === true ? 1 : 0);
   return { ...encodeBatch({ ...place, kind: 'swap', count: 1, body: encodeEntry(writer.written()) }), swap };
 }
 
@@ -211,7 +212,7 @@ function readSkipped(batch: Batch): Index {
 function readSwap(batch: Batch): Swap {
   const reader = new ByteReader(batchBody(batch.bytes).subarray(ENTRY_HEADER_BYTES));
   return asBadBatch(() => {
-    const swap = { from: readCode(reader), to: readCode(reader) };
+    const swap = { from: readCode(reader), to: readCode(reader), ...(reader.flag() && { replays: true as const }) };
     reader.end();
     return swap;
   });

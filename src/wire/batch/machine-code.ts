@@ -12,6 +12,16 @@ export const MAX_OVERRIDES = 8;
 /** Maximum size of an encoded identity in bytes. */
 export const MAX_CODE_BYTES = (2 + MAX_FILE_BYTES + 16) * (1 + MAX_OVERRIDES) + 1;
 
+/** `try`: on a copy of the state, and only on the worker that is asked. `replay`: see `Swap.replays`. */
+export const SWAP_STEPS = ['order', 'try', 'replay'] as const;
+export type SwapStep = (typeof SWAP_STEPS)[number];
+
+export function readSwapStep(reader: ByteReader): SwapStep {
+  const step = SWAP_STEPS[reader.u8()];
+  if (step === undefined) throw badFrame('an unknown step of a swap');
+  return step;
+}
+
 export function writeCode(writer: ByteWriter, code: MachineCode): void {
   const { overrides = [] } = code;
   writeOne(writer, code);

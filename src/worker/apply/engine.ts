@@ -2,7 +2,7 @@
  * An engine is a server beside the worker that holds the state in place of a state machine. The leader's server executes
  * commands first, and the log gets their effects. So an engine appends its own entries, and takes none from clients.
  */
-import type { MachineCode, SnapshotBase, Term } from '../../core/types.ts';
+import type { Index, MachineCode, SnapshotBase, Swap, Term } from '../../core/types.ts';
 import type { CrashHistory } from '../../machine/crash-history.ts';
 import type { ApplyTarget } from './applier.ts';
 
@@ -12,6 +12,8 @@ export interface StateHost extends ApplyTarget {
   readonly isNamed: boolean;
   readonly code: MachineCode;
   readonly canSnapshot: boolean;
+  /** `position`: the entry that the state stands for, if the order is not from the log but from a snapshot. */
+  swap(swap: Swap, index: Index, position?: Index): PromiseLike<void>;
   restore(index: number, blocks: AsyncIterable<Uint8Array>): Promise<void>;
   stop(): Promise<void>;
 }

@@ -9,10 +9,12 @@ import { ScriptoriumError } from '../../errors.ts';
 import { isSameCode, namingCommand, versionOf } from '../../machine/code.ts';
 import type { MachineHost } from '../../machine/host.ts';
 import type { WorkerStatus } from '../../status/status.ts';
-import { MAX_OVERRIDES } from '../../wire/batch/machine-code.ts';
+import { MAX_OVERRIDES, type SwapStep } from '../../wire/batch/machine-code.ts';
 import { HEX_128 } from '../../wire/fields.ts';
 import { onlyByEngine, type RunningWorker } from '../running-worker.ts';
 import type { Snapshots } from '../snapshots/snapshots.ts';
+import { storeBundle } from './bundles.ts';
+import { proveOldCode, tryCode, withReplay } from './trial.ts';
 
 const POLL_MILLIS = 500;
 /** A new leader has not heard of all workers yet, so they must agree in this many polls in a row. */
@@ -27,16 +29,26 @@ export class Deploys {
   readonly #polls: PeriodicTask;
   #isNaming = false;
   #agreeing = 0;
+  /** For which term and code the bundle is known to be on the scribes. */
+  #stored: string | null = null;
+  #storeAt = 0;
+  readonly #unwatch: (() => void) | undefined;
+  /** True while the last entries are replayed by other code. */
+  holdsWrites = false;
   #refusal: { readonly message: string; readonly pauseMillis: number; readonly at: number } | null = null;
 
   constructor(worker: RunningWorker, snapshots: Snapshots) {
     this.#worker = worker;
     this.#snapshots = snapshots;
     this.#polls = new PeriodicTask(POLL_MILLIS, () => this.#poll(), warnIn(worker.options.log));
+    this.#unwatch = worker.options.access.security?.credentials?.onChange(() => {
+      this.#stored = null;
+    });
   }
 
   stop(): void {
     this.#polls.stop();
+    this.#unwatch?.();
   }
 
   get status(): WorkerStatus['deploy'] {
@@ -52,18 +64,17 @@ export class Deploys {
     void this.#nameMachine();
   }
 
-  /** Resolves if `to` takes over a copy of the state. Rejects with the reason if not. */
-  async trySwap(to: MachineCode): Promise<void> {
-    await this.#snapshots.withCopy((copy) => copy.tryCode(to));
-  }
-
   /** An operator's order. It stays in force although workers are started with the code that they name now. */
-  async swap(to: MachineCode): Promise<void> {
+  async swap({ file, hash }: MachineCode, step: SwapStep): Promise<void> {
     const { code, library } = this.#thread;
-    const started = (await this.#startedCodes()).map((hash) => ({ file: library.own.file, hash }));
+    if (step === 'try') return await this.#try({ file, hash });
+    const started = (await this.#startedCodes()).map((one) => ({ file: library.own.file, hash: one }));
     const named = [library.own, ...started, ...(code.overrides ?? []), { file: code.file, hash: code.hash }];
     const overrides = named.filter((one, position) => named.findIndex((it) => isSameCode(it, one)) === position);
-    await this.#order({ file: to.file, hash: to.hash, overrides: overrides.slice(0, MAX_OVERRIDES) });
+    const to = { file, hash, overrides: overrides.slice(0, MAX_OVERRIDES) };
+    if (step === 'replay') return await this.#replay(to);
+    await this.#store(to);
+    await this.#order(to);
   }
 
   get #thread(): MachineHost {
@@ -96,6 +107,58 @@ export class Deploys {
     if (this.#agreeing === 0) this.#refusal = null;
     const isDue = this.#refusal === null || systemClock.now() >= this.#refusal.at + this.#refusal.pauseMillis;
     if (wanted !== null && this.#agreeing >= AGREEING_POLLS && isDue) await this.#attempt(() => this.#deploy(wanted));
+    await this.#keepStored();
+  }
+
+  /** Signs the running code anew if its signer or authority is going, and stores it again if the scribes have lost it. */
+  async #keepStored(): Promise<void> {
+    const { host, driver } = this.#worker;
+    const now = `${driver.core.term} ${host.code.hash}`;
+    if (now === this.#stored || !this.#isInCharge || systemClock.now() < this.#storeAt) return;
+    this.#storeAt = systemClock.now() + MIN_RETRY_MILLIS;
+    await this.#store(host.code);
+  }
+
+  async #store(code: MachineCode): Promise<void> {
+    const { thread, driver, options, signal } = this.#worker;
+    const program = await thread?.library.programOf(code);
+    if (program !== undefined && 'text' in program)
+      await storeBundle(
+        { access: options.access, scribes: driver.scribeAddresses, signal },
+        driver.core.configuration.configuration,
+        program,
+      );
+    this.#stored = `${driver.core.term} ${code.hash}`;
+  }
+
+  /** Rejects with the reason unless `to` takes over a copy of the state. */
+  async #try(to: MachineCode): Promise<void> {
+    const isLeader = this.#isInCharge;
+    await this.#thread.library.programOf(to);
+    await tryCode(this.#worker, this.#snapshots, to);
+    if (!isLeader) return;
+    await proveOldCode(this.#snapshots, to);
+    await this.#store(to);
+  }
+
+  /** Orders `to` right after the last entry that it has answered like the running code. All workers then restart. */
+  async #replay(to: MachineCode): Promise<void> {
+    const { driver, host } = this.#worker;
+    if (!this.#isInCharge) throw driver.notLeader();
+    const from = { file: host.code.file, hash: host.code.hash };
+    await withReplay(this.#worker, this.#snapshots, { from, to }, async (compare) => {
+      await this.#store(to);
+      this.holdsWrites = true;
+      try {
+        // Batches were on their way when the hold began.
+        for (let compared = 0; compared !== driver.core.tail.index; compared = await compare())
+          if (!this.#isInCharge) throw driver.notLeader();
+        await driver.swap({ from, to, replays: true });
+      } finally {
+        this.holdsWrites = false;
+        driver.step({ kind: 'tick' });
+      }
+    });
   }
 
   async #nameMachine(): Promise<void> {
@@ -103,6 +166,7 @@ export class Deploys {
     if (host.isNamed || this.#isNaming || !this.#isInCharge) return;
     this.#isNaming = true;
     await this.#attempt(async () => {
+      await this.#store(host.code);
       await driver.swap(namingCommand(host.machineName, thread?.code));
     });
     this.#isNaming = false;
@@ -110,8 +174,12 @@ export class Deploys {
 
   async #deploy(to: MachineCode): Promise<void> {
     const { host } = this.#worker;
-    if (!isSameCode(host.code, to)) await this.trySwap(to);
-    if (await this.#allWant(to)) await this.#order(to);
+    if (isSameCode(host.code, to)) return await this.#order(to);
+    await this.#try(to);
+    if (!(await this.#allWant(to))) return;
+    await this.#order(to);
+    // Workers that start from this snapshot do not need the old code. If it fails, `status` says so.
+    this.#snapshots.order(0).catch(() => {});
   }
 
   async #order(to: MachineCode): Promise<void> {

@@ -4,6 +4,7 @@ import type { Index } from '../../core/types.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import { type Checkpoint, differenceOf } from '../../machine/checkpoint.ts';
 import type { MachineHost } from '../../machine/host.ts';
+import type { StandIn } from '../../machine/programs/library.ts';
 import { listSnapshots } from '../../rpc/snapshots.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { isEngine } from '../apply/engine.ts';
@@ -48,12 +49,12 @@ export class Copies {
   }
 
   /** Calls `use` with a state machine that has no state yet. */
-  async withEmpty<T>(use: (copy: Shadow) => Promise<T>): Promise<T> {
+  async withEmpty<T>(use: (copy: Shadow) => Promise<T>, standIn?: StandIn): Promise<T> {
     const { options, driver, signal } = this.worker;
     const { machine, access, poison } = options;
     if (isEngine(machine)) throw onlyByEngine(machine.name);
     const source = { access, scribes: driver.scribeAddresses, signal };
-    const copy = await Shadow.start(machine, { source, poison, duty: this.#duty });
+    const copy = await Shadow.start({ ...machine, standIn }, { source, poison, duty: this.#duty });
     const end = (): void => void copy.stop();
     signal.addEventListener('abort', end);
     try {
@@ -66,14 +67,14 @@ export class Copies {
   }
 
   /** Calls `use` with a copy that was built from what the scribes hold. Rejects with `NoCopy` if there can be none. */
-  withRebuilt<T>(use: (rebuilt: Rebuilt) => Promise<T>): Promise<T> {
+  withRebuilt<T>(use: (rebuilt: Rebuilt) => Promise<T>, standIn?: StandIn): Promise<T> {
     return this.withEmpty(async (copy) => {
       const rebuilt = await this.#rebuild(copy).catch((cause: Error) => {
         this.worker.signal.throwIfAborted();
         throw new NoCopy(cause.message, { cause });
       });
       return await use(rebuilt);
-    });
+    }, standIn);
   }
 
   /** Calls `use` with a copy that was restored from the state that serves, which applies no entry meanwhile. */

@@ -49,6 +49,13 @@ export async function answersOf(host: MachineHost, queries: readonly Uint8Array[
   return steady;
 }
 
+/** Says which query is answered differently now; null if none. */
+export async function findOtherAnswer(host: MachineHost, answers: readonly Answered[]): Promise<string | null> {
+  for (const { query, checksum } of answers)
+    if ((await checksumOf(host, query)) !== checksum) return `answers a query of ${query.length} bytes differently`;
+  return null;
+}
+
 /** For calls that the log never made: a state machine may die of them without any fault of its snapshot. */
 export const unlessItDies = <T>(calls: Promise<T>): Promise<T | null> =>
   calls.catch((error: unknown) => {
@@ -62,8 +69,8 @@ export async function findFault(restored: Shadow, evidence: Evidence): Promise<s
   const { host } = restored;
   const atOnce = differenceOf(checkpoint, await host.checkpoint());
   if (atOnce !== null) return atOnce;
-  for (const { query, checksum } of answers)
-    if ((await checksumOf(host, query)) !== checksum) return `answers a query of ${query.length} bytes differently`;
+  const answered = await findOtherAnswer(host, answers);
+  if (answered !== null) return answered;
   const later = await evidence.later();
   await restored.catchUp(later.index);
   const afterwards = differenceOf(later, await host.checkpoint());

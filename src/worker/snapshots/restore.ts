@@ -19,7 +19,7 @@ export async function restoreBlocks(
   blocks: AsyncIterable<Uint8Array>,
 ): Promise<void> {
   // Without a name, any state machine that can read the state may go on.
-  if (code !== null || machine !== '') await host.swap(namingCommand(machine, code ?? undefined), 0);
+  if (code !== null || machine !== '') await host.swap(namingCommand(machine, code ?? undefined), 0, id.index);
   await host.restore(id.index, blocks);
 }
 

@@ -3,8 +3,7 @@
  * copy that serves clients never waits for it.
  */
 
-import { type Index, lastIndex, type MachineCode, type SnapshotBase, type Swap } from '../../core/types.ts';
-import { ScriptoriumError } from '../../errors.ts';
+import { type Index, lastIndex, type SnapshotBase, type Swap } from '../../core/types.ts';
 import type { Checkpoint } from '../../machine/checkpoint.ts';
 import { MachineHost, type MachineHostOptions } from '../../machine/host.ts';
 import { type MachineBatch, machineBatch } from '../../machine/tasks.ts';
@@ -30,10 +29,6 @@ import { restoreBlocks, restoreFrom, type SnapshotSource } from './restore.ts';
 const RUN_BYTES = 256 * 1024;
 /** So many of the last batches are remembered, as far as they fit into one run. The last one always is. */
 const LAST_BATCHES = 1000;
-
-/** New code is refused if its snapshot is this many times as large as that of the old code: it may never end. */
-const MAX_GROWTH = 10;
-const SMALL_SNAPSHOT_BLOCKS = 1000;
 
 interface ShadowOptions {
   readonly source: SnapshotSource;
@@ -136,13 +131,6 @@ export class Shadow {
     return await this.host.checkpoint();
   }
 
-  /** Hands the state to the state machine of another module. Rejects if it does not take it, or cannot give it back. */
-  async tryCode(to: MachineCode): Promise<void> {
-    const before = await countBlocks(this.blocks(), Number.POSITIVE_INFINITY);
-    await this.#swap({ from: this.host.code, to }, this.#base?.id.index ?? 0);
-    await countBlocks(this.blocks(), MAX_GROWTH * before + SMALL_SNAPSHOT_BLOCKS);
-  }
-
   async #swap(swap: Swap, index: Index): Promise<void> {
     await this.#apply();
     await this.#applying;
@@ -177,14 +165,4 @@ export class Shadow {
     this.#waitingBytes = 0;
     await before;
   }
-}
-
-async function countBlocks(blocks: AsyncIterable<Uint8Array>, limit: number): Promise<number> {
-  let count = 0;
-  for await (const _ of blocks) {
-    if (++count <= limit) continue;
-    const message = `the snapshot of the new code has more than ${limit} blocks, and that of the old code far fewer`;
-    throw new ScriptoriumError('STATE_MACHINE_FAILED', message, { outcome: 'not-executed' });
-  }
-  return count;
 }

@@ -1,6 +1,7 @@
 /** Takes the snapshots of one incarnation, keeps count of those that fail, and lends out second copies of its state. */
 import type { Index } from '../../core/types.ts';
 import { ScriptoriumError } from '../../errors.ts';
+import type { StandIn } from '../../machine/programs/library.ts';
 import type { SnapshotsStatus } from '../../status/status.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { DEFAULT_SNAPSHOT_LOG_BYTES } from '../options.ts';
@@ -82,6 +83,11 @@ export class Snapshots {
         return await copies.withCloned(use);
       }
     });
+  }
+
+  /** Like `withCopy`, with a copy that other code has built from the scribes. Rejects with `NoCopy` if it differs. */
+  withReplayed<T>(standIn: StandIn, use: (copy: Shadow) => Promise<T>): Promise<T> {
+    return this.#inTurn(() => this.#copies().withRebuilt(({ copy }) => use(copy), standIn));
   }
 
   /** Resolves when all work that was begun has ended. */

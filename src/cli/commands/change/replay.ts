@@ -52,8 +52,8 @@ export const replay = defineCommand({
     if (machine === undefined) throw badOption('--machine is needed');
     if ((dir === undefined) === (cluster === undefined)) throw badOption('either --dir or --cluster is needed');
     const modules = [
-      machineAt('--machine', machine).module,
-      baseline === undefined ? null : machineAt('--baseline', baseline).module,
+      machineAt('--machine', machine),
+      baseline === undefined ? null : machineAt('--baseline', baseline),
     ] as const;
     const use = (history: History): Promise<Replay> => replayHistory(history, ...modules);
     const found =

@@ -6,14 +6,17 @@ import { findLeader } from '../../../operator/control/members.ts';
 import { swapMachine } from '../../../operator/control/swap.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { badOption, filePath } from '../../options/options.ts';
+import { badOption, filePath, toggle } from '../../options/options.ts';
 import { cluster, json, readContacts, tls, workers } from '../../options/shared.ts';
 import { print, printJson } from '../../output.ts';
 
 const options = {
   machine: filePath({
-    description: 'The new state-machine module. It must lie beside the old one on the host of each worker.',
+    description: 'The new state-machine module. It must lie beside the old one on the host of the leader.',
     defaultValue: undefined,
+  }),
+  replay: toggle({
+    description: 'The new module builds the state from the log; for old code without a working snapshot.',
   }),
   cluster,
   workers,
@@ -26,7 +29,7 @@ export const swap = defineCommand({
   summary: 'replace the state machine of all workers at one place in the log',
   examples: ['--cluster data/cluster.json --machine counter-2.js'],
   options,
-  async run({ machine, workers: named, json: asJson, ...access }) {
+  async run({ machine, replay, workers: named, json: asJson, ...access }) {
     if (machine === undefined) throw badOption('--machine is needed');
     if (!existsSync(machine)) throw badOption(`--machine: there is no file ${machine}`);
     const contacts = await readContacts(access, named);
@@ -37,7 +40,7 @@ export const swap = defineCommand({
       throw badOption(
         `--machine: these workers run ${status.machine}; to replace it, restart one worker after the other`,
       );
-    const { id, machine: name } = await swapMachine(contacts, machine);
+    const { id, machine: name } = await swapMachine(contacts, machine, replay);
     if (asJson) printJson({ machine: name, snapshotIndex: id.index });
     else print(`the state machine is ${name} now; a snapshot of its state at entry ${id.index} is stored`);
     return EXIT.done;

@@ -1,0 +1,65 @@
+/** Keeps bundles on the scribes. With TLS, it must never hand out one that no worker has signed. */
+import type { Configuration, MachineCode } from '../../core/types.ts';
+import { ScriptoriumError } from '../../errors.ts';
+import type { Bundle } from '../../machine/code.ts';
+import { codeMissing } from '../../machine/programs/library.ts';
+import {
+  decodeBundle,
+  encodeBundle,
+  MAX_BUNDLE_BYTES,
+  type StoredBundle,
+  signatureOf,
+} from '../../machine/programs/stored-bundle.ts';
+import type { Access } from '../../net/security.ts';
+import { readBundles, storageOf, writeObject } from '../../rpc/objects.ts';
+import { hasOwnIssuer, signCode, whyNotSigned } from '../../tls/code-signature.ts';
+import { blocksOf } from '../../wire/objects.ts';
+
+export interface BundlePlace {
+  readonly access: Access;
+  readonly scribes: readonly string[];
+  readonly signal: AbortSignal;
+}
+
+/** Rejects with CODE_MISSING if the scribes have no such bundle that can be trusted, and with their errors if they do not tell. */
+export async function fetchBundle(place: BundlePlace, code: MachineCode): Promise<Bundle> {
+  const credentials = place.access.security?.credentials ?? null;
+  let why = 'no scribe has its bundle';
+  for await (const stored of candidates(place, code.hash)) {
+    const isOpen = credentials === null || credentials.isOptional;
+    const distrust = isOpen ? null : whyNotSigned(credentials, stored.bytes, signatureOf(stored));
+    const bundle = distrust === null ? decodeBundle(stored, code.hash) : null;
+    if (bundle !== null) return bundle;
+    why = `its bundle on the scribes is not trusted: ${distrust ?? 'it has another hash'}`;
+  }
+  throw codeMissing(code, why);
+}
+
+/** Resolves when a quorum has the bundle, with a signature under this worker's authority. Rejects like `writeObject`. */
+export async function storeBundle(place: BundlePlace, configuration: Configuration, bundle: Bundle): Promise<void> {
+  const { access, scribes, signal } = place;
+  const credentials = access.security?.credentials ?? null;
+  // Signatures differ each time, so a good one is used again: otherwise every leader would add an object.
+  const { meta, bytes } =
+    (await signedBefore(place, bundle).catch(() => null)) ??
+    encodeBundle(bundle, (content) => (credentials === null ? '' : signCode(credentials, content)));
+  if (bytes.length > MAX_BUNDLE_BYTES) {
+    const message = `the bundle has ${bytes.length} bytes, and the limit is ${MAX_BUNDLE_BYTES}; import less`;
+    throw new ScriptoriumError('TOO_LARGE', message, { outcome: 'not-executed' });
+  }
+  await writeObject(access, scribes, storageOf(configuration).quorum, 'bundle', blocksOf(bytes), meta, signal);
+}
+
+async function signedBefore(place: BundlePlace, { hash }: Bundle): Promise<StoredBundle | null> {
+  const credentials = place.access.security?.credentials ?? null;
+  if (credentials === null) return null;
+  for await (const stored of candidates(place, hash)) {
+    const signature = signatureOf(stored);
+    const isGood = whyNotSigned(credentials, stored.bytes, signature) === null && hasOwnIssuer(credentials, signature);
+    if (isGood && decodeBundle(stored, hash) !== null) return stored;
+  }
+  return null;
+}
+
+const candidates = ({ access, scribes, signal }: BundlePlace, hash: string): AsyncIterable<StoredBundle> =>
+  readBundles(access, scribes, hash, MAX_BUNDLE_BYTES, signal);

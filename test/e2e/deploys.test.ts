@@ -1,0 +1,102 @@
+/** Rolling deploys under load, and those that must be refused. */
+import assert from 'node:assert/strict';
+import { copyFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
+import { Client } from '../../src/client/client.ts';
+import { swapMachine } from '../../src/operator/control/swap.ts';
+import { until } from '../../src/tools/cluster/until.ts';
+import type { WorkerNode } from '../../src/worker/node.ts';
+import { budget } from '../harness/tier.ts';
+import { buy, deployed, LONG, release, SAVING, startCluster, text } from '../worker/releases.ts';
+
+const DEPLOYS = budget(10, 30);
+const CALLERS = 8;
+const NOTHING = new Uint8Array(0);
+
+const refusalOf = (worker: WorkerNode): Promise<string> =>
+  until('a refusal', () => worker.status().deploy?.refusal ?? undefined);
+
+test('rolling deploys under load fail no call, and a replay contradicts no answer', async (context) => {
+  const cluster = await startCluster(context, { scribes: 3 });
+  const prices = [1, 1000];
+  const releases = prices.map((price) => release(context, price));
+  const workers = [await cluster.start(0, releases[0]!), await cluster.start(1, releases[0]!)];
+  await using client = await Client.connect({ workers: workers.map(({ address }) => address) });
+  const answers: { index: number; owed: number }[] = [];
+  let isOver = false;
+  const callers = Promise.all(
+    Array.from({ length: CALLERS }, async () => {
+      while (!isOver) {
+        const { index, result } = await client.propose(NOTHING, LONG);
+        answers.push({ index, owed: Number(text(result)) });
+      }
+    }),
+  );
+  callers.catch(() => {}); // awaited below
+  const moreAnswers = (from = answers.length) => until('answers', () => answers.length > from + CALLERS || undefined);
+  try {
+    for (let deploy = 1; deploy <= DEPLOYS; deploy++) {
+      for (const number of [0, 1]) {
+        await moreAnswers();
+        workers[number] = await cluster.start(number, releases[deploy % 2]!);
+        await workers[number].read(NOTHING, LONG);
+      }
+      await Promise.all(workers.map(deployed));
+    }
+    await moreAnswers();
+  } finally {
+    isOver = true;
+    await callers;
+  }
+
+  answers.sort((one, other) => one.index - other.index);
+  const paid = answers.map(({ owed }, position) => owed - (answers[position - 1]?.owed ?? 0));
+  const periods = paid.filter((price, position) => price !== paid[position - 1]);
+  const expected = Array.from({ length: DEPLOYS + 1 }, (_, deploy) => prices[deploy % 2]);
+  assert.deepEqual(periods, expected, 'each answer follows from the one before, and each deploy happened at one entry');
+  for (const worker of workers) await worker.stop();
+  const rebuilt = await cluster.start(2, release(context, 7));
+  assert.equal(Number(text(await rebuilt.read(NOTHING, LONG))), answers.at(-1)?.owed);
+  context.diagnostic(`${answers.length} calls during ${DEPLOYS} deploys`);
+});
+
+test('code that does not restore its own snapshot is refused, and the old code serves', async (context) => {
+  const cluster = await startCluster(context);
+  await buy(await cluster.start(0, release(context, 10)));
+  const worker = await cluster.start(0, release(context, 1, SAVING.lossy));
+  assert.match(await refusalOf(worker), /restored from its own snapshot, it has another `digest`.*nothing has changed/);
+  assert.equal(await buy(worker), '20');
+});
+
+for (const saving of ['none', 'lossy'] as const)
+  test(`old code whose snapshot is ${saving} is replaced only by a replay with the same answers`, async (context) => {
+    const cluster = await startCluster(context);
+    await buy(await cluster.start(0, release(context, 10, SAVING[saving])));
+    const other = release(context, 1);
+    let worker = await cluster.start(0, other);
+    assert.match(await refusalOf(worker), /cannot pass on its state.*swap --replay/);
+    await assert.rejects(swapMachine(cluster.contacts, fileURLToPath(other), true), { outcome: 'not-executed' });
+    assert.equal(await buy(worker), '20');
+
+    const corrected = release(context, 10);
+    worker = await cluster.start(0, corrected);
+    await worker.read(NOTHING, LONG);
+    await swapMachine(cluster.contacts, fileURLToPath(corrected), true);
+    await deployed(worker);
+    assert.equal(await buy(worker), '30');
+    assert.equal(await buy(await cluster.start(0, corrected)), '40');
+  });
+
+test('a swap outlasts the command lines from before it, until they have caught up', async (context) => {
+  const cluster = await startCluster(context);
+  const first = release(context, 10);
+  await buy(await cluster.start(0, first));
+  const second = new URL('till-2.mjs', first);
+  copyFileSync(release(context, 10, `${SAVING.sound}, release: 2`), second);
+  await swapMachine(cluster.contacts, fileURLToPath(second));
+  const restarted = await cluster.start(0, first);
+  assert.equal(await buy(restarted), '20');
+  const { machine, deploy } = restarted.status();
+  assert.deepEqual([machine, deploy], ['till-2.mjs', null]);
+});

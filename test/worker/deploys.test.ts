@@ -1,0 +1,33 @@
+/** Workers run the code that the log names, whatever they were started with. */
+import assert from 'node:assert/strict';
+import { rmSync } from 'node:fs';
+import { test } from 'node:test';
+import { bundleModule } from '../../src/machine/bundle.ts';
+import { encodeBundle } from '../../src/machine/programs/stored-bundle.ts';
+import { openSecurity } from '../../src/net/security.ts';
+import { writeObject } from '../../src/rpc/objects.ts';
+import { fetchBundle } from '../../src/worker/code/bundles.ts';
+import { buy, deployed, release, startCluster } from './releases.ts';
+
+test('new code takes over at one entry, also when no old worker and no old file is left', async (context) => {
+  const cluster = await startCluster(context, { hasTls: true });
+  const old = release(context, 10);
+  assert.equal(await buy(await cluster.start(0, old)), '10');
+  rmSync(old);
+  const worker = await cluster.start(0, release(context, 1));
+  await deployed(worker);
+  assert.equal(await buy(worker), '11');
+  assert.equal(worker.status().deploy, null);
+});
+
+test('with TLS, a bundle on the scribes that no worker has signed is not run', async (context) => {
+  const { contacts, tlsOf } = await startCluster(context, { hasTls: true });
+  const { security, release: close } = await openSecurity((await tlsOf('worker', 'w0')).tls);
+  context.after(close);
+  const place = { access: { ...contacts, security }, scribes: contacts.scribes, signal: context.signal };
+  const bundle = await bundleModule(release(context, 10));
+  const { meta, bytes } = encodeBundle(bundle, () => '');
+  await writeObject(place.access, place.scribes, 1, 'bundle', [bytes], meta);
+  const fetching = fetchBundle(place, { file: 'till.mjs', hash: bundle.hash });
+  await assert.rejects(fetching, { code: 'CODE_MISSING', message: /not trusted: it is not signed/ });
+});
