@@ -6,6 +6,8 @@
 namespace scriptorium {
 namespace {
 
+constexpr uint8_t kNoop = 0;
+
 Status Bad(const char* what) { return Status(Code::kBadBatch, std::string("batch refused: ") + what); }
 
 // Reads the header of a batch and checks all fields except the checksums. `bytes` must hold at least the header.
@@ -30,7 +32,9 @@ Result<BatchHeader> ReadFields(std::span<const uint8_t> bytes) {
   }
   if (header.bytes() > kMaxBatchBytes) return Bad("longer than 4 MiB");
   // Each log entry takes at least 4 bytes, for its length. So the size of the batch body limits the number of entries.
-  if (header.body_bytes / 4 < header.count) return Bad("more entries than its body can hold");
+  // Only a no-op may stand for more, so that indexes can leap.
+  const uint32_t stored = header.kind == kNoop ? 1 : header.count;
+  if (header.body_bytes / 4 < stored) return Bad("more entries than its body can hold");
   if (header.bytes() > bytes.size()) return Bad("shorter than its header says");
   return header;
 }

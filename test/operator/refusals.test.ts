@@ -8,6 +8,7 @@ import { findLeader, newestConfiguration } from '../../src/operator/control/memb
 import { skipEntry } from '../../src/operator/control/skip.ts';
 import { createCluster, formatScribe } from '../../src/operator/files/cluster-file.ts';
 import { assertNotStarted } from '../../src/operator/offline/first-start.ts';
+import { planRecovery } from '../../src/operator/offline/unsafe-recovery.ts';
 import { furthestScribe } from '../../src/rpc/status-queries.ts';
 import { ScribeNode } from '../../src/scribe/node.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
@@ -34,6 +35,14 @@ test('without a fit certificate, an operator learns that, and formats nothing', 
     return { clusterId, security };
   };
   await assertNotStarted(file, 'a', await accessWith(admin));
+
+  const pair = createCluster([
+    { scribeId: 'a', address: scribe.address },
+    { scribeId: 'b', address: '127.0.0.1:1' },
+  ]);
+  const survivor = join(scratch.path, 'b');
+  await formatScribe(pair, 'b', survivor, { segmentBytes: 16 * 1024 * 1024, allowBuffered: true });
+  await assert.rejects(planRecovery([survivor], true), { code: 'CHANGE_REFUSED', message: /a server runs/ });
 
   for (const [tls, code, message] of [
     [undefined, 'BAD_CERTIFICATE', /the server wants a certificate/],

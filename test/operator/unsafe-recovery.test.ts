@@ -85,7 +85,7 @@ async function assertRecovered(lost: Lost, into: string, last: number): Promise<
     for (let index = 2; index <= last; index += 1)
       assert.deepEqual(await journal.read(0, index, 1), lost.entries[index - 2], `entry ${index}`);
     const { tail, hardState, configurations } = journal.group(0);
-    assert.deepEqual(tail, { index: last + 1, term: 4 });
+    assert.ok(tail.term === 4 && tail.index >= last + 2 ** 32, 'the indexes leap');
     assert.deepEqual(configurations, [1, last + 1]);
     assert.equal(hardState.term, 4, 'above all that survivors know');
   } finally {
@@ -124,19 +124,20 @@ test('P31 R24: a log that begins at a snapshot is copied with it, from any disk 
   );
   const into = temporaryDirectory();
   await recover(plan, into, false);
-  await OfflineJournal.withAll([join(into, 'a')], false, async ([opened]) => {
+  const tail = await OfflineJournal.withAll([join(into, 'a')], false, async ([opened]) => {
     const { log, snapshots } = await StoppedScribe.of(opened!);
-    assert.deepEqual([log.logStart, log.tail], [source.snapshot.id, { index: ENTRIES + 1, term: 4 }]);
+    assert.deepEqual([log.logStart, log.tail.term], [source.snapshot.id, 4]);
     for (let index = 6; index <= ENTRIES; index += 1)
       assert.deepEqual(await opened!.journal.read(0, index, 1), lost.entries[index - 2], `entry ${index}`);
     assert.deepEqual(snapshots[0]?.snapshot, source.snapshot);
     assert.deepEqual(await allOf(snapshots[0]!), Buffer.concat(BLOCKS));
+    return log.tail;
   });
   const { logs } = await inspectDirectory(join(into, 'a'));
   assert.deepEqual(
     logs.map(({ group, logStart, tail }) => [group, logStart.index, tail.index]),
     [
-      [CLUSTER_GROUP, 5, ENTRIES + 1],
+      [CLUSTER_GROUP, 5, tail.index],
       [1, 0, BLOCKS.length + 3], // the snapshot, its checksums and two labels
     ],
   );

@@ -25,12 +25,16 @@ import { askEach, scribeIn } from '../../rpc/status-queries.ts';
 import { Journal } from '../../storage/journal.ts';
 import type { JournalIdentity } from '../../storage/journal-types.ts';
 import { CLUSTER_GROUP } from '../../storage/journal-types.ts';
-import { decodeBatches, encodeConfigurationBatch } from '../../wire/batch/batch.ts';
+import { decodeBatches, encodeConfigurationBatch, encodeNoopBatch } from '../../wire/batch/batch.ts';
 import { type ClusterFile, writeClusterFile } from '../files/cluster-file.ts';
 import { makeDirectory } from '../files/directories.ts';
+import { indexLeap } from './index-leap.ts';
 import { OfflineJournal } from './offline-journal.ts';
 import { StoppedScribe } from './stopped-scribe.ts';
 import { SurvivingLog, type SurvivingSnapshot } from './surviving-log.ts';
+
+/** The most entries that one batch can count. */
+const MAX_COUNT = 2 ** 32 - 1;
 
 /** What the directory of a stopped scribe contains. */
 interface Survivor {
@@ -175,29 +179,38 @@ export async function recover(plan: RecoveryPlan, into: string, allowBuffered: b
   return file;
 }
 
-/** Copies the snapshot and the old log, then appends a configuration that makes the new scribe the only member. */
+/**
+ * Copies the snapshot and the old log. Then appends a configuration that makes the new scribe the only member, and no-ops that
+ * use up the indexes of all entries that may be lost.
+ */
 async function copy(log: SurvivingLog, plan: RecoveryPlan, target: OfflineJournal, file: ClusterFile): Promise<void> {
   const { snapshot, through, survivors } = plan;
   const source = snapshot && log.source(snapshot);
   if (source === undefined) throw refusal(`${snapshot?.directory} has changed since it was looked at`);
   if (source !== null) await target.beginWith(source);
   const start = source?.snapshot ?? { id: ORIGIN, timestampMillis: 0 };
-  let timestampMillis = Math.max(file.createdMillis, start.timestampMillis);
+  let writtenMillis = start.timestampMillis;
   for (let index = start.id.index + 1; index <= through.index; ) {
     let ticket = 0;
     for (const batch of decodeBatches(await log.read(index))) {
       if (batch.firstIndex > through.index) break;
       ticket = target.journal.append(batch.bytes);
       index = batch.firstIndex + batch.count;
-      timestampMillis = Math.max(timestampMillis, batch.timestampMillis);
+      writtenMillis = batch.timestampMillis;
     }
     await target.durable(ticket);
   }
   const term = Math.max(through.term, ...survivors.map((survivor) => survivor.term)) + 1;
   target.journal.saveHardState(CLUSTER_GROUP, { term, votedFor: null });
-  const place = { term, firstIndex: through.index + 1, timestampMillis };
+  const place = { term, firstIndex: through.index + 1, timestampMillis: Math.max(file.createdMillis, writtenMillis) };
   const batch = encodeConfigurationBatch(place, { scribes: file.scribes });
-  await target.durable(target.journal.append(batch.bytes));
+  let ticket = target.journal.append(batch.bytes);
+  const end = place.firstIndex + indexLeap(writtenMillis, file.createdMillis);
+  for (let last = place.firstIndex; last < end; last += MAX_COUNT)
+    ticket = target.journal.append(
+      encodeNoopBatch({ ...place, firstIndex: last + 1 }, Math.min(MAX_COUNT, end - last)).bytes,
+    );
+  await target.durable(ticket);
 }
 
 function inspect({ directory, identity, log, damage }: StoppedScribe): Survivor {

@@ -5,7 +5,7 @@
  *    0 u32 magic "SBAT"   4 u8 version = 1   5 u8 kind   6 u16 flags = 0
  *    8 u64 group         16 u64 term        24 u64 firstIndex   32 u64 timestampMillis
  *   40 u32 count ≥ 1     44 u32 bodyBytes   48 u32 CRC32C of the body   52 u32 CRC32C of bytes [0, 52)
- *   56 body: exactly `count` entries, encoded as in entries.ts
+ *   56 body: exactly `count` entries, encoded as in entries.ts. A no-op has one, whatever its `count`.
  */
 import { crc32c } from '../../addon/addon.ts';
 import { MAX_BATCH_BYTES, MAX_INTEGER } from '../../core/limits.ts';
@@ -117,9 +117,9 @@ function setInteger(view: DataView, offset: number, value: number): void {
   view.setUint32(offset + 4, Math.floor(value / TWO_32), true);
 }
 
-/** Encodes the no-op batch that a new leader appends first (R11): one empty entry. */
-export const encodeNoopBatch = (place: BatchPlace): Batch =>
-  encodeBatch({ ...place, kind: 'noop', count: 1, body: EMPTY_ENTRY });
+/** Encodes the no-op batch that a new leader appends first (R11). With a `count`, it uses up that many indexes. */
+export const encodeNoopBatch = (place: BatchPlace, count = 1): Batch =>
+  encodeBatch({ ...place, kind: 'noop', count, body: EMPTY_ENTRY });
 
 export const encodeConfigurationBatch = (place: BatchPlace, configuration: Configuration): Batch =>
   encodeBatch({ ...place, kind: 'configuration', count: 1, body: encodeEntry(encodeConfiguration(configuration)) });
@@ -194,8 +194,9 @@ export function decodeBatches(bytes: Uint8Array): Batch[] {
 function checkSense(batch: Batch): void {
   if (batch.term === 0 || batch.firstIndex === 0) throw badBatch('its term or first index is 0');
   if (batch.count === 0 || batch.firstIndex > MAX_INTEGER - batch.count) throw badBatch('its count is absurd');
-  if (countEntries(batchBody(batch.bytes)) !== batch.count) throw badBatch('its entries are not what it counts');
-  if (batch.kind !== 'command' && batch.count !== 1) throw badBatch('its kind holds exactly one entry');
+  const stored = batch.kind === 'noop' ? 1 : batch.count;
+  if (countEntries(batchBody(batch.bytes)) !== stored) throw badBatch('its entries are not what it counts');
+  if (batch.kind !== 'command' && stored !== 1) throw badBatch('its kind holds exactly one entry');
   if (batch.kind === 'noop' && batch.bytes.length !== BATCH_HEADER_BYTES + ENTRY_HEADER_BYTES) {
     throw badBatch('a no-op that says something');
   }
