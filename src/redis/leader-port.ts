@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { splitAddress } from '../net/address.ts';
+import { lookup } from '../net/name-lookup.ts';
 import type { Access } from '../net/security.ts';
 import { workerStatus } from '../rpc/status-queries.ts';
 import type { Credentials } from '../tls/credentials.ts';
@@ -35,7 +36,7 @@ export async function connectToLeader(leader: LeaderPort, credentials: Credentia
   const isPlain = credentials === null || (credentials.isOptional && !leader.hasCertificate);
   let socket: Socket | undefined;
   try {
-    const options = { ...splitAddress(leader.address), allowHalfOpen: true };
+    const options = { ...splitAddress(leader.address), allowHalfOpen: true, lookup };
     // A certificate names its holder, and not a host.
     socket = isPlain
       ? connect(options)

@@ -9,6 +9,7 @@ import type { TLSSocket } from 'node:tls';
 import { type ServerOptions, WebSocket, WebSocketServer } from 'ws';
 import { countsOf, type TcpCounts } from '../../base/tcp-counts.ts';
 import { isScriptoriumError } from '../../errors.ts';
+import { lookup } from '../../net/name-lookup.ts';
 import { openPort, type Port } from '../../net/port.ts';
 import { LOOPBACK_ONLY, type Security } from '../../net/security.ts';
 import type { CertifiedName } from '../../tls/certified-name.ts';
@@ -156,6 +157,7 @@ export function dialWs(
     generateMask: (mask) => mask.fill(0),
     handshakeTimeout,
     followRedirects: false,
+    lookup,
     skipUTF8Validation: true,
     ...(credentials !== null && { secureContext: credentials.context, checkServerIdentity: anyHost }),
     ...CLOSING,
