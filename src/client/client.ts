@@ -1,8 +1,8 @@
 /** Sends calls to the leader, and sends them again until they are answered or their deadline passes. */
 
-import { randomHex } from '../base/random.ts';
 import type { MembershipChange } from '../core/membership.ts';
 import { type ErrorCode, ScriptoriumError } from '../errors.ts';
+import { callerKey } from '../links/client-limits.ts';
 import { selectTransport } from '../links/transport/select.ts';
 import type { Transport } from '../links/transport/transport.ts';
 import { type Access, openSecurity, type SharingSecurity, TLS } from '../net/security.ts';
@@ -107,7 +107,7 @@ export class Client implements LogService {
       access,
       discover: options.discover ?? true,
       responseTimeoutMillis: options.responseTimeoutMillis ?? DEFAULT_RESPONSE_TIMEOUT_MILLIS,
-      identity: { role: 'client', id: 'client', key: randomHex(16), address: null },
+      identity: { role: 'client', id: 'client', key: callerKey(access.security), address: null },
     });
   }
 
@@ -126,7 +126,7 @@ export class Client implements LogService {
     try {
       const { clusterId } = options;
       if (clusterId !== undefined && clusterId !== ANY_CLUSTER) security.credentials?.checkCluster(clusterId);
-      const access = clusterId === undefined ? firstCluster() : { clusterId };
+      const access = clusterId === undefined ? firstCluster(security) : { clusterId, security };
       return new Client(options, await selectTransport('ws', security), access, release); // only ws can dial
     } catch (error) {
       release();

@@ -1,5 +1,7 @@
 /** What the clients of a server may take of its links and its memory, so that neither servers nor other clients go short (N12, N14). */
+import { randomHex } from '../base/random.ts';
 import { ScriptoriumError } from '../errors.ts';
+import type { Security } from '../net/security.ts';
 import type { Link } from './transport/transport.ts';
 
 /** Maximum share of the incoming links that clients may use. The rest is reserved for the cluster's own nodes. */
@@ -8,6 +10,17 @@ const CLIENTS_SHARE = 7 / 8;
 const HOLDER_SHARE = 3 / 4;
 /** Maximum number of unsent bytes on the links of all clients together. */
 const MAX_OUTBOXES_BYTES = 512 * 1024 * 1024;
+
+/** Servers also call each other as clients: for status, objects and log, and to forward commands. Their keys begin so. */
+const SERVER_PREFIX = 'f'.repeat(12);
+
+/** A new key for the handshake of a client or of a reader of the log. */
+export const callerKey = (security: Security | undefined): string =>
+  security?.isServer === true ? SERVER_PREFIX + randomHex(10) : randomHex(16);
+
+/** Whether a caller may use the places that are reserved for servers. With TLS, its certificate must be a server's. */
+const isServerCalling = ({ certified }: Pick<Link, 'certified'>, key: string): boolean =>
+  key.startsWith(SERVER_PREFIX) && (certified === null || certified.role === 'scribe' || certified.role === 'worker');
 
 type ClientLink = Pick<Link, 'certified' | 'outboxBytes' | 'abort'>;
 
@@ -21,7 +34,12 @@ export class ClientLimits {
   }
 
   /** Throws OVERLOADED if there is no room for this client. `openLinks` counts all incoming links, with this one. */
-  enter(link: ClientLink, openLinks: number): void {
+  enter(link: ClientLink, key: string, openLinks: number): void {
+    if (!isServerCalling(link, key)) this.#checkRoom(link, openLinks);
+    this.#links.add(link);
+  }
+
+  #checkRoom(link: ClientLink, openLinks: number): void {
     if (openLinks > this.#maxLinks) throw new ScriptoriumError('OVERLOADED', 'too many links');
     if (link.certified !== null) {
       const { role, id } = link.certified;
@@ -29,7 +47,6 @@ export class ClientLimits {
       if (own.length >= this.#maxLinks * HOLDER_SHARE)
         throw new ScriptoriumError('OVERLOADED', `${role} ${id} has ${own.length} links already`);
     }
-    this.#links.add(link);
   }
 
   leave(link: ClientLink): void {

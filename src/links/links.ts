@@ -245,7 +245,7 @@ export class Links {
     const isReader = other.role === 'worker' && other.id === LOG_READER;
     if (isReader && this.#identity.role === 'worker')
       throw new ScriptoriumError('HANDSHAKE_FAILED', 'a worker has no log to read; ask a scribe');
-    if (isReader || other.role === 'client') this.#clients.enter(link, this.#limiter.size);
+    if (isReader || other.role === 'client') this.#clients.enter(link, other.key, this.#limiter.size);
     if (other.role !== 'client') return this.#admitPeer(link, other, null);
     const handlers = this.#options.handlers.client(link, other);
     if (handlers === undefined) {

@@ -41,7 +41,12 @@ export function fullNames(resolvConf: string, host: string): readonly string[] {
 const withFamily = (address: string): LookupAddress => ({ address, family: isIP(address) });
 
 const linesOf = (text: string): string[][] =>
-  text.split('\n').map((line) => line.replace(/[#;].*/, '').trim().split(/\s+/));
+  text.split('\n').map((line) =>
+    line
+      .replace(/[#;].*/, '')
+      .trim()
+      .split(/\s+/),
+  );
 
 function read(file: string): string {
   try {

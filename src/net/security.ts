@@ -9,6 +9,8 @@ export interface Security {
   readonly credentials: Credentials | null;
   /** Without credentials: whether other machines may connect all the same. */
   readonly insecure: boolean;
+  /** True in a scribe or a worker. The connections that it opens do not count as those of clients. */
+  readonly isServer?: boolean;
 }
 
 export const LOOPBACK_ONLY: Security = { credentials: null, insecure: false };

@@ -2,10 +2,10 @@
 
 import { setStallAwareTimeout, systemClock } from '../base/clock.ts';
 import { silentLogger } from '../base/log.ts';
-import { randomHex } from '../base/random.ts';
 import type { Message, PeerKey, ReadReply } from '../core/messages.ts';
 import type { EntryId } from '../core/types.ts';
 import { ScriptoriumError } from '../errors.ts';
+import { callerKey } from '../links/client-limits.ts';
 import { Links } from '../links/links.ts';
 import { LOG_READER } from '../links/permission.ts';
 import { selectTransport } from '../links/transport/select.ts';
@@ -48,14 +48,17 @@ export class ReadLink {
   #waiting: Waiting | null = null;
   #closing: Promise<void> | null = null;
 
-  private constructor(transport: Transport, { clusterId, address, isThrottled = () => false }: LogReaderOptions) {
+  private constructor(
+    transport: Transport,
+    { clusterId, security, address, isThrottled = () => false }: LogReaderOptions,
+  ) {
     this.#isThrottled = isThrottled;
     this.#address = address;
     this.#links = new Links({
       transport,
       clusterId,
       // Servers announce an address where others can reach them. This client accepts no connections: it uses a dummy.
-      identity: { role: 'worker', id: LOG_READER, key: randomHex(16), address: '127.0.0.1:0' },
+      identity: { role: 'worker', id: LOG_READER, key: callerKey(security), address: '127.0.0.1:0' },
       log: silentLogger,
       clock: systemClock,
       copyFrames: true, // the transport reuses the memory of a frame, but batches are read later

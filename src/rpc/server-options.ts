@@ -45,7 +45,8 @@ export const SERVER_RULES: Rules<ServerOptions> = {
   logger: LOGGER,
 };
 
-export function openServerSecurity(options: SharingSecurity<ServerOptions>): Promise<OpenedSecurity> {
+export async function openServerSecurity(options: SharingSecurity<ServerOptions>): Promise<OpenedSecurity> {
   const { tls, insecure = false, logger } = options;
-  return openSecurity(tls ?? { credentials: null, insecure }, logger);
+  const { security, release } = await openSecurity(tls ?? { credentials: null, insecure }, logger);
+  return { security: { ...security, isServer: true }, release };
 }

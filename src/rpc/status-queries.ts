@@ -1,8 +1,8 @@
 /** Observes a running cluster without changing it: asks servers for their status and waits for a leader. */
 
 import { pause, setStallAwareTimeout, systemClock } from '../base/clock.ts';
-import { randomHex } from '../base/random.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
+import { callerKey } from '../links/client-limits.ts';
 import { selectTransport } from '../links/transport/select.ts';
 import type { Access, Security } from '../net/security.ts';
 import { type DiskTimes, type ScribeStatus, type WorkerStatus, WRONG_MACHINE } from '../status/status.ts';
@@ -41,7 +41,7 @@ export async function connectTo(
   { signal, ...patience }: Pick<ConnectionOptions, 'responseTimeoutMillis'> & { signal?: AbortSignal } = {},
 ): Promise<Connection> {
   const transport = await selectTransport('ws', access.security);
-  const identity = { role: 'client', id: 'observer', key: randomHex(16), address: null } as const;
+  const identity = { role: 'client', id: 'observer', key: callerKey(access.security), address: null } as const;
   const controller = new AbortController();
   const abort = (): void => controller.abort();
   signal?.throwIfAborted();
