@@ -30,3 +30,9 @@ export const MAX_LEADER_TIMEOUT_MILLIS = 60_000;
 
 /** Maximum number of catch-up reads that a worker runs at once, and that a scribe serves at once for one peer. */
 export const MAX_CATCH_UP_READS = 4;
+
+/**
+ * A worker's memory is full when the state needs this part of it. Beyond that, the next garbage collection, which is the next
+ * measurement of the heap, may come only when half of the rest is used up.
+ */
+export const FULL_SHARE = 3 / 4;

@@ -56,7 +56,7 @@ export const ANY_HASH = '0'.repeat(32);
 /** Whether an order says which state machine the log is for, before any command. */
 export const isNamingCommand = ({ from }: Swap): boolean => from.hash === ANY_HASH;
 
-/** How much memory the state of a state machine needs, without garbage. */
+/** How much memory a state needs: of its heap, or with the process and a snapshot's copy, of its container. */
 export interface MemoryUse {
   /** Part of `limitBytes` that the state needs. The state machine dies shortly before 1. */
   readonly share: number;

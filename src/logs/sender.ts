@@ -36,6 +36,8 @@ export class Sender {
   readonly #options: LogsOptions;
   #waiting: Waiting[] = [];
   #bytes = 0;
+  /** Whether appends are waiting. They travel apart from the rest, which must pass when the leader's memory is full. */
+  #areAppends = false;
 
   constructor(service: LogService, options: LogsOptions) {
     this.#service = service;
@@ -44,13 +46,15 @@ export class Sender {
 
   /** Resolves with the value of the answer, or rejects with the refusal. Encodes the operation before it returns. */
   async ask(operation: Operation): Promise<number> {
-    const answer = await this.#send(encode(operation));
+    const answer = await this.#send(encode(operation), operation.kind === OPERATION.append);
     if (answer.status !== STATUS.done) throw refusalOf(operation, answer);
     return answer.value;
   }
 
-  #send(operation: Uint8Array): Promise<Answer> {
-    if (this.#bytes + operation.length > MAX_ENTRY_BYTES || this.#waiting.length === MAX_OPERATIONS) this.#depart();
+  #send(operation: Uint8Array, isAppend: boolean): Promise<Answer> {
+    const fits = this.#bytes + operation.length <= MAX_ENTRY_BYTES && this.#waiting.length < MAX_OPERATIONS;
+    if (!fits || isAppend !== this.#areAppends) this.#depart();
+    this.#areAppends = isAppend;
     return new Promise((resolve, reject) => {
       if (this.#waiting.length === 0) systemClock.afterThis(() => this.#depart());
       this.#waiting.push({ operation, resolve, reject });
@@ -65,7 +69,7 @@ export class Sender {
     this.#bytes = 0;
     const command = Buffer.concat(sent.map(({ operation }) => operation));
     this.#service
-      .propose(command, { ...this.#options, evenIfFull: true }) // the logs have a limit of their own
+      .propose(command, { ...this.#options, evenIfFull: !this.#areAppends })
       .then(({ result }) => decodeAnswers(result, sent.length))
       .then(
         (answers) => {

@@ -13,7 +13,7 @@ import { describeCode, isSameCode } from './code.ts';
 import { CrashHistory } from './crash-history.ts';
 import { CrashLocation } from './crash-location.ts';
 import { MachineThread } from './machine-thread.ts';
-import { MemoryGauge } from './memory-gauge.ts';
+import { MemoryGauge } from './memory/memory-gauge.ts';
 import { CodeLibrary, codeInPlaceOf, type StandIn } from './programs/library.ts';
 import { RunningCode } from './running-code.ts';
 import type {
@@ -116,6 +116,8 @@ export class MachineHost {
     this.#loaded = library.own;
     this.#crashes = crashes;
     this.#thread = new MachineThread({
+      gauge: this.#gauge,
+      isCopy: options.isBackground === true,
       ...(resourceLimits === undefined ? {} : { resourceLimits }),
       died: (cause) => this.#died(cause),
     });
@@ -142,7 +144,7 @@ export class MachineHost {
     return this.#appliedIndex;
   }
 
-  /** How much memory the state needs. Null until garbage was collected for the first time. */
+  /** How much memory the state needs. Null until it was measured for the first time. */
   get memory(): MemoryUse | null {
     return this.#gauge.now;
   }

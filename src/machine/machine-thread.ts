@@ -1,13 +1,19 @@
 /** The state machine's thread. Its pool (piscina) replaces a dead thread silently, so this class reports each death. */
 import type { MessagePort, ResourceLimits } from 'node:worker_threads';
 import { move, Piscina, transferableSymbol, valueSymbol } from 'piscina';
+import type { MemoryGauge } from './memory/memory-gauge.ts';
 import type { Task } from './tasks.ts';
 
 const POSTED_TASKS = 64;
 /** Node's default of 48 MiB makes pauses of up to 40 ms when a state machine stores values of a few KiB. */
 const YOUNG_GENERATION_MEBIBYTES = 12;
 
+/** The threads of this process that hold a second copy of a state. */
+const copies = new Set<MachineThread>();
+
 export interface MachineThreadOptions {
+  readonly gauge: MemoryGauge;
+  readonly isCopy: boolean;
   readonly resourceLimits?: ResourceLimits;
   /** Called when the thread has died and its state is lost. The thread pool is already starting a new thread. */
   died(cause: unknown): void;
@@ -15,10 +21,13 @@ export interface MachineThreadOptions {
 
 export class MachineThread {
   readonly #pool: Piscina;
+  readonly #gauge: MemoryGauge;
   #cause: unknown = null;
   #stopping: Promise<void> | null = null;
 
-  constructor({ resourceLimits, died }: MachineThreadOptions) {
+  constructor({ gauge, isCopy, resourceLimits, died }: MachineThreadOptions) {
+    this.#gauge = gauge;
+    if (isCopy) copies.add(this);
     this.#pool = new Piscina({
       filename: new URL('./thread.js', import.meta.url).href,
       minThreads: 1,
@@ -39,6 +48,7 @@ export class MachineThread {
   }
 
   run(task: Task, transfer: (ArrayBuffer | MessagePort)[] = []): Promise<unknown> {
+    this.#gauge.tell(copies.size > 0);
     return this.#pool.run(task, { transferList: transfer });
   }
 
@@ -49,7 +59,9 @@ export class MachineThread {
   }
 
   stop(): Promise<void> {
-    this.#stopping ??= Promise.resolve().then(() => this.#pool.destroy());
+    this.#stopping ??= Promise.resolve()
+      .then(() => this.#pool.destroy())
+      .finally(() => copies.delete(this));
     return this.#stopping;
   }
 

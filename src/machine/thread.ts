@@ -6,8 +6,8 @@ import type { StateMachine, StateMachineFactory } from './contract.ts';
 import { CrashLocation } from './crash-location.ts';
 import { allowLateWork, forbidLateWork } from './late-work.ts';
 import { moved } from './machine-thread.ts';
-import { MemoryGauge } from './memory-gauge.ts';
-import { MemoryMeter } from './memory-meter.ts';
+import { MemoryGauge } from './memory/memory-gauge.ts';
+import { MemoryMeter, type StateKind } from './memory/memory-meter.ts';
 import { loadProgram, rethrowExplained } from './programs/load.ts';
 import { textOf } from './result-writer.ts';
 import { Runner } from './runner.ts';
@@ -45,6 +45,7 @@ function nextBlock(machine: Runner, { run, firstRun }: SnapshotTask): unknown {
   try {
     const { done, value: block } = snapshot.blocks.next();
     if (done === true) return { block: null } satisfies SnapshotOutcome;
+    meter?.worked(block.length);
     return moved({ block } satisfies SnapshotOutcome, block.buffer);
   } catch (error) {
     return { failure: textOf(error) } satisfies SnapshotOutcome;
@@ -55,18 +56,26 @@ function nextBlock(machine: Runner, { run, firstRun }: SnapshotTask): unknown {
 
 function restore(machine: Runner, { run, index, source }: RestoreTask): void {
   crashLocation.begin(run, 0);
-  machine.restore(index, receiveBlocks(source));
+  machine.restore(index, metered(receiveBlocks(source)));
   meter?.sample();
   crashLocation.end();
 }
 
+function* metered(blocks: Iterable<Uint8Array>): Generator<Uint8Array, void> {
+  for (const block of blocks) {
+    meter?.worked(block.length);
+    yield block;
+  }
+}
+
 async function load(task: LoadTask): Promise<LoadOutcome> {
   if (task.isBackground) setPriority(0, constants.priority.PRIORITY_BELOW_NORMAL); // on Linux, 0 means this thread alone
+  gauge = new MemoryGauge(task.gauge);
+  meter = new MemoryMeter(gauge);
   const machine = await create(task).catch(rethrowExplained);
   if (typeof machine === 'string') return { refusal: machine, canSnapshot: false };
   crashLocation = new CrashLocation(task.crashLocation);
-  gauge = new MemoryGauge(task.gauge);
-  meter = new MemoryMeter(gauge);
+  meter.kind = task.isBackground ? 'copy' : kindOf(machine);
   runner = new Runner(machine, crashLocation);
   return { refusal: null, canSnapshot: machine.snapshot !== undefined };
 }
@@ -81,8 +90,11 @@ async function swap(machine: Runner, task: SwapTask): Promise<LoadOutcome> {
   } catch (error) {
     throw new Error(`the new code cannot take over: ${textOf(error)}`, { cause: error });
   }
+  if (meter !== null && meter.kind !== 'copy') meter.kind = kindOf(next);
   return { refusal: null, canSnapshot: next.snapshot !== undefined };
 }
+
+const kindOf = ({ snapshot }: StateMachine): StateKind => (snapshot === undefined ? 'single' : 'copied');
 
 /** Returns the state machine of a module, or the reason why it has none that can be used. */
 async function create({ program, home, options }: LoadTask | SwapTask): Promise<StateMachine | string> {

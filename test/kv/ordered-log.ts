@@ -4,7 +4,7 @@
  */
 import { setImmediate } from 'node:timers/promises';
 import { checkCommands } from '../../src/client/commands.ts';
-import type { Applied, LogService } from '../../src/client/log-service.ts';
+import type { Applied, LogService, ProposeOptions } from '../../src/client/log-service.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../src/errors.ts';
 import type { StateMachine } from '../../src/machine/contract.ts';
 import { Entry } from '../../src/machine/entry.ts';
@@ -16,6 +16,8 @@ export class OrderedLog implements LogService {
   clockMillis = 1_000_000;
   /** What the next calls fail with, before they take effect. */
   failure: ScriptoriumError | null = null;
+  /** Whether the leader's memory is full. */
+  isFull = false;
   /** Sizes of the batches proposed, and queries asked, in order. */
   readonly calls: (number | 'read')[] = [];
   /** Every entry, in log order. */
@@ -25,19 +27,21 @@ export class OrderedLog implements LogService {
     this.#machine = machine;
   }
 
-  async propose(command: Uint8Array): Promise<Applied> {
-    const { firstIndex, results } = await this.proposeBatch([command]);
+  async propose(command: Uint8Array, options?: ProposeOptions): Promise<Applied> {
+    const { firstIndex, results } = await this.proposeBatch([command], options);
     if (!(results[0] instanceof Uint8Array)) throw results[0];
     return { index: firstIndex, result: results[0] };
   }
 
   async proposeBatch(
     commands: readonly Uint8Array[],
+    options?: ProposeOptions,
   ): Promise<{ firstIndex: number; results: readonly (Uint8Array | Error)[] }> {
     checkCommands(commands);
     this.calls.push(commands.length);
     await setImmediate();
     if (this.failure !== null) throw this.failure;
+    if (this.isFull && options?.evenIfFull !== true) throw new ScriptoriumError('MEMORY_FULL', 'full');
     const firstIndex = this.#index + 1;
     const results = commands.map((command) => this.#apply(command));
     await setImmediate();

@@ -474,3 +474,15 @@ test('a port in use and a host that is not loopback are refused', async () => {
     await assert.rejects(start({ host }), code('BAD_OPTION'));
   await assert.rejects(start({ maxConnections: 0 }), code('BAD_OPTION'));
 });
+
+test("M15: when the leader's memory is full, only commands that need more are refused, also within a pipeline", async () => {
+  const { server, log } = await start();
+  const socket = await open(server);
+  await expectTalk(socket, 'MSET a 1 b 2 c 3\r\n', '+OK\r\n');
+  log.isFull = true;
+  const full = "-OOM command not allowed when the leading worker's memory is full.\r\n";
+  await expectTalk(socket, 'SET d 4\r\n', full);
+  await expectTalk(socket, 'GETSET a 5\r\nSET d 4\r\nDEL a\r\nGET b\r\n', `${full}${full}:1\r\n$1\r\n2\r\n`);
+  await expectTalk(socket, 'MULTI\r\nDEL b\r\nSET d 4\r\nEXEC\r\n', `+OK\r\n+QUEUED\r\n+QUEUED\r\n${full}`);
+  await expectTalk(socket, 'MULTI\r\nDEL b\r\nEXEC\r\nDBSIZE\r\n', '+OK\r\n+QUEUED\r\n*1\r\n:1\r\n:1\r\n');
+});

@@ -11,11 +11,16 @@ export class LocalLogs {
   now = 1000;
   /** Number of commands so far. */
   index = 0;
+  /** Whether the leader's memory is full. */
+  isFull = false;
   readonly logs: NamedLogs;
 
   constructor() {
     const service: Partial<LogService> = {
-      propose: async (command) => ({ index: this.index + 1, result: this.apply(command) }),
+      propose: async (command, options) => {
+        if (this.isFull && options?.evenIfFull !== true) throw new ScriptoriumError('MEMORY_FULL', 'full');
+        return { index: this.index + 1, result: this.apply(command) };
+      },
       read: async (query) => new Uint8Array(this.#machine.read(query)),
     };
     this.logs = new NamedLogs(service as LogService);

@@ -171,3 +171,13 @@ test('logs are listed in order and in pages', async () => {
     names.toSorted().filter((name) => name > 'order-5'),
   );
 });
+
+test("M15: when the leader's memory is full, appends are refused, and what is called beside them is done", async () => {
+  const local = new LocalLogs();
+  const log = local.logs.log('events');
+  await log.appendBatch(bytes('a', 'b'));
+  local.isFull = true;
+  const append = () => assert.rejects(log.append(Buffer.from('c')), { code: 'MEMORY_FULL', outcome: 'not-executed' });
+  await Promise.all([append(), log.truncatePrefix(1), append()]);
+  assert.equal(await textsOf(log), '2:b');
+});

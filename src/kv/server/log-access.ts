@@ -4,6 +4,7 @@ import type { LogService, ProposeOptions } from '../../client/log-service.ts';
 import { type ErrorCode, isScriptoriumError, type ScriptoriumError } from '../../errors.ts';
 import type { Piece } from '../../resp/encode.ts';
 import * as resp from '../../resp/encode.ts';
+import { commandNamed } from '../store/commands.ts';
 import {
   decodeAnswer,
   decodeWatchAnswer,
@@ -26,8 +27,10 @@ const NO_CLUSTER: ReadonlySet<ErrorCode> = new Set([
   'CLOSED',
 ]);
 
-/** The store has a memory limit of its own, at which it refuses only the commands that need more. */
+/** For commands that need no further memory. They are the way out when the leader's memory is full. */
 const ALWAYS: ProposeOptions = { evenIfFull: true };
+
+const REFUSAL = [REPLY, Buffer.from(resp.error("OOM command not allowed when the leading worker's memory is full."))];
 
 /** A Redis command that may share a log entry with others. */
 export interface Grouped {
@@ -35,8 +38,19 @@ export interface Grouped {
   readonly isRead: boolean;
 }
 
+/** A transaction, or a command whose reply may be long. */
+export interface OwnEntry {
+  readonly entry: Uint8Array;
+  /** True if it may need further memory. */
+  readonly grows: boolean;
+}
+
+type Logged = OwnEntry | readonly Grouped[];
+
+export const grows = ([name]: readonly Buffer[]): boolean => commandNamed(String(name))?.grows === true;
+
 /** A reply that is already known, a log entry of its own, or successive commands that share a log entry. */
-export type Part = string | Uint8Array | readonly Grouped[];
+export type Part = string | Logged;
 
 export class LogAccess {
   readonly #service: LogService;
@@ -53,15 +67,13 @@ export class LogAccess {
    */
   async *execute(parts: readonly Part[], setting: Setting): AsyncGenerator<Piece[], void> {
     const entries = parts.filter((part) => typeof part !== 'string');
-    const results = await this.#propose(
-      entries.map((part) => (part instanceof Uint8Array ? part : encode(part, setting))),
-    );
+    const results = await this.#propose(entries, setting);
     const replies: Piece[] = [];
     let next = 0;
     let rest: readonly Grouped[] = [];
     for (const part of parts) {
       if (typeof part === 'string') replies.push(part);
-      else if (part instanceof Uint8Array) replies.push(resultOrFailure(results[next++]));
+      else if ('entry' in part) replies.push(resultOrFailure(results[next++]));
       else rest = collect(replies, part, results[next++]);
     }
     yield replies;
@@ -71,19 +83,26 @@ export class LogAccess {
       yield* this.read(reads, setting.database);
       rest = rest.slice(reads.length);
       if (rest.length === 0) return;
-      const [result] = await this.#propose([encode(rest, setting)]);
+      const [result] = await this.#propose([rest], setting);
       const more: Piece[] = [];
       rest = collect(more, rest, result);
       yield more;
     }
   }
 
-  async #propose(entries: readonly Uint8Array[]): Promise<readonly unknown[]> {
-    if (entries.length === 0) return [];
+  async #propose(parts: readonly Logged[], setting: Setting): Promise<readonly unknown[]> {
+    if (parts.length === 0) return [];
+    const mayGrow = parts.some((part) => ('entry' in part ? part.grows : part.some(({ words }) => grows(words))));
+    const entries = parts.map((part) => ('entry' in part ? part.entry : encode(part, setting)));
     try {
-      return (await this.#service.proposeBatch(entries, ALWAYS)).results;
+      return (await this.#service.proposeBatch(entries, mayGrow ? undefined : ALWAYS)).results;
     } catch (error) {
-      return entries.map(() => error);
+      const isFull = isScriptoriumError(error) && error.code === 'MEMORY_FULL' && error.outcome === 'not-executed';
+      if (!(isFull && mayGrow)) return entries.map(() => error);
+      return await this.#propose(
+        parts.map((part) => withoutGrowth(part, setting)),
+        setting,
+      );
     }
   }
 
@@ -117,6 +136,12 @@ export class LogAccess {
       return readFailure(error);
     }
   }
+}
+
+/** Puts a refusal in the place of each command that needs further memory, so that the others can be executed. */
+function withoutGrowth(part: Logged, setting: Setting): Logged {
+  if ('entry' in part) return part.grows ? { entry: encodeCommand(REFUSAL, setting), grows: false } : part;
+  return part.map((command) => (grows(command.words) ? { words: REFUSAL, isRead: false } : command));
 }
 
 function encode(group: readonly Grouped[], setting: Setting): Uint8Array {

@@ -4,7 +4,7 @@ import type { Piece } from '../../resp/encode.ts';
 import { inVersion3 } from '../../resp/resp3.ts';
 import { commandNamed } from '../store/commands.ts';
 import { REPLY, sizeOfWords } from '../store/entry-codec.ts';
-import type { Grouped, LogAccess, Part } from './log-access.ts';
+import type { Grouped, LogAccess, OwnEntry, Part } from './log-access.ts';
 import type { Place } from './server-info.ts';
 import type { Step } from './session.ts';
 
@@ -61,13 +61,13 @@ export class Pipeline {
         return this.#join(step.words, false);
       case 'entry':
         if (this.#mayStop) return false;
-        this.#add(step.entry, step.entry.length);
+        this.#add(step, step.entry.length);
         this.#executed = step.executed ?? null;
         return true;
     }
   }
 
-  #add(part: string | Uint8Array, bytes: number): void {
+  #add(part: string | OwnEntry, bytes: number): void {
     this.#parts.push(part);
     this.#bytes += bytes;
     this.#group = null;

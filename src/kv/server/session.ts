@@ -13,6 +13,7 @@ import {
   sizeOfWords,
   type Watch,
 } from '../store/entry-codec.ts';
+import { grows, type OwnEntry } from './log-access.ts';
 import type { Place, ServerInfo, SessionView } from './server-info.ts';
 import { NOT_AUTHENTICATED, OPEN_COMMANDS, SESSION_COMMANDS } from './session-commands.ts';
 import { type User, unlimited } from './users.ts';
@@ -25,7 +26,7 @@ export type Step =
   /** A write command with a short reply. It may share a log entry with others. */
   | { readonly kind: 'write'; readonly words: readonly Buffer[] }
   /** A transaction, or a write command whose reply may be long, as a log entry. */
-  | { readonly kind: 'entry'; readonly entry: Uint8Array; readonly executed?: (result: resp.Piece) => void }
+  | ({ readonly kind: 'entry'; readonly executed?: (result: resp.Piece) => void } & OwnEntry)
   /** A WATCH request. The server notes the last log entry. EXEC fails if a later entry changes a watched key. */
   | { readonly kind: 'watch'; readonly keys: readonly Buffer[] };
 
@@ -115,7 +116,9 @@ export class Session implements SessionView {
     if (commandNamed(name)?.kind === 'read') return { kind: 'read', words };
     const size = sizeOfCommand(words, this.place);
     if (size > MAX_ENTRY_BYTES) return tooLong(size);
-    return isBrief(words) ? { kind: 'write', words } : { kind: 'entry', entry: encodeCommand(words, this.place) };
+    return isBrief(words)
+      ? { kind: 'write', words }
+      : { kind: 'entry', entry: encodeCommand(words, this.place), grows: grows(words) };
   }
 
   #whyForbidden(name: string): string | null {
@@ -200,7 +203,8 @@ export class Session implements SessionView {
     };
     const entry = encodeTransaction(watches, commands, before);
     if (entry.length > MAX_ENTRY_BYTES) return tooLong(entry.length);
-    return after === before ? { kind: 'entry', entry } : { kind: 'entry', entry, executed };
+    const step = { kind: 'entry', entry, grows: commands.some(grows) } as const;
+    return after === before ? step : { ...step, executed };
   }
 
   /** Prepare a command for the log entry of a transaction. Commands such as PING are replaced by their reply. */

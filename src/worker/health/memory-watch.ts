@@ -6,16 +6,16 @@ import { systemClock } from '../../base/clock.ts';
 import { Debounce } from '../../base/debounce.ts';
 import type { Logger } from '../../base/log.ts';
 import { PeriodicTask } from '../../base/periodic-task.ts';
-import type { Incarnation, Index } from '../../core/types.ts';
+import type { Incarnation } from '../../core/types.ts';
 import type { MachineHost } from '../../machine/host.ts';
 import type { PeerStatus } from '../../rpc/peer-status.ts';
 import { isFull, memoryFull } from '../../status/memory-full.ts';
 
 const POLL_MILLIS = 1000;
-/** Buffers that were removed may count until the second collection. */
-const MEASUREMENTS = 2;
 /** A measurement stops the state machine. After it, this many times as long must pass before the next one. */
 const PAUSES_BETWEEN = 10;
+/** Without commands, memory comes free only when a second copy ends or the container grows, so the pause is longer. */
+const IDLE_PAUSES_BETWEEN = 100;
 /** Another worker has room if its state needed less than this at its last measurement, which may be a while ago. */
 const HEADROOM = 1 / 2;
 
@@ -31,12 +31,8 @@ export interface MemoryWatchOptions {
 export class MemoryWatch {
   readonly #options: MemoryWatchOptions;
   readonly #debounce = new Debounce(false);
-  /** What was applied at the last measurement, how often it was measured, and the time before which there is no other. */
-  #measured: { readonly index: Index; readonly times: number; readonly until: number } = {
-    index: 0,
-    times: 0,
-    until: 0,
-  };
+  /** What was applied at the last measurement, when that ended, and how long it took. */
+  #measured = { index: 0, end: 0, millis: 0 };
   readonly #polls: PeriodicTask;
 
   constructor(options: MemoryWatchOptions) {
@@ -66,11 +62,11 @@ export class MemoryWatch {
     const { host } = this.#options;
     const { appliedIndex: index } = host;
     const start = systemClock.now();
-    const times = index === this.#measured.index ? this.#measured.times : 0;
-    if (times === MEASUREMENTS || start < this.#measured.until) return;
+    const last = this.#measured;
+    if (start < last.end + last.millis * (index === last.index ? IDLE_PAUSES_BETWEEN : PAUSES_BETWEEN)) return;
     await host.collectGarbage();
     const end = systemClock.now();
-    this.#measured = { index, times: times + 1, until: end + PAUSES_BETWEEN * (end - start) };
+    this.#measured = { index, end, millis: end - start };
   }
 
   async #letOtherLead(): Promise<void> {

@@ -1,11 +1,15 @@
 /** Shows in shared memory how much memory the state needs and how many sessions it has, for the host to read at any time. */
-import type { MemoryUse } from '../core/types.ts';
+import { getHeapStatistics } from 'node:v8';
+import type { MemoryUse } from '../../core/types.ts';
 
-const FIELDS = 4;
+const FIELDS = 6;
+/** The host's heap and the process are looked at no more often, so that a write does not pay for it. */
+export const LOOK_MILLIS = 5;
 
 export class MemoryGauge {
   readonly memory: SharedArrayBuffer;
   readonly #fields: Float64Array;
+  #toldAt = 0;
 
   constructor(memory = new SharedArrayBuffer(FIELDS * Float64Array.BYTES_PER_ELEMENT)) {
     this.memory = memory;
@@ -35,7 +39,21 @@ export class MemoryGauge {
     this.#fields[3] = count;
   }
 
-  /** Null before the first garbage collection. */
+  /** The host calls this before each task, to tell the thread which memory of the process is not its state. */
+  tell(hasCopy: boolean): void {
+    this.#fields[4] = hasCopy ? 1 : 0;
+    const now = Date.now();
+    if (Math.abs(now - this.#toldAt) < LOOK_MILLIS) return;
+    this.#toldAt = now;
+    const { total_heap_size: pages, external_memory: outside } = getHeapStatistics();
+    this.#fields[5] = pages + outside;
+  }
+
+  get told(): { readonly hasCopy: boolean; readonly hostBytes: number } {
+    return { hasCopy: this.#fields[4] === 1, hostBytes: this.#fields[5]! };
+  }
+
+  /** Null before the first measurement. */
   get now(): MemoryUse | null {
     const share = this.#fields[0]!;
     return share === 0 ? null : { share, limitBytes: this.#fields[1]! };
