@@ -14,9 +14,9 @@ import type { Holds } from './holds.ts';
 import { type KeptSnapshot, needless, nextStart, type RetentionFacts } from './plan.ts';
 import { type DiskFacts, isShortOfSpace, roomToLeave, wantsSnapshot } from './room.ts';
 
-/** The log may grow by so many bytes before the plan is made again, and before the free space is read again. */
-const PLAN_BYTES = 256 * 1024;
-const MEASURE_BYTES = 8 * 1024 * 1024;
+/** The log may grow by so much before the plan is made again, and before the free space is read again. */
+const PLAN_SEGMENTS = 1 / 256;
+const MEASURE_SEGMENTS = 1 / 8;
 
 export interface LogStartParts {
   readonly journal: Journal;
@@ -34,6 +34,7 @@ interface Kept extends KeptSnapshot {
 
 export class LogStart {
   readonly #parts: LogStartParts;
+  readonly #segmentBytes: number;
   /** The snapshot that the core was last told to start at. The journal follows late if its disk is full. */
   #told: ProvenSnapshot | null = null;
   #isJournalBehind = false;
@@ -42,6 +43,7 @@ export class LogStart {
 
   constructor(parts: LogStartParts) {
     this.#parts = parts;
+    this.#segmentBytes = parts.journal.stats().segmentBytes;
   }
 
   get status(): { readonly logBytesSinceSnapshot: number; readonly isShortOfSpace: boolean } {
@@ -57,11 +59,11 @@ export class LogStart {
   /** Call this when journal records have become durable. */
   durable(): void {
     const { position } = this.#parts.log.sizes;
-    if (position - this.#measuredAt >= MEASURE_BYTES) {
+    if (position - this.#measuredAt >= MEASURE_SEGMENTS * this.#segmentBytes) {
       this.#measuredAt = position;
       void this.#parts.metrics.measureSpace();
     }
-    if (this.#isJournalBehind || position - this.#plannedAt >= PLAN_BYTES) this.moveUp();
+    if (this.#isJournalBehind || position - this.#plannedAt >= PLAN_SEGMENTS * this.#segmentBytes) this.moveUp();
   }
 
   /** Call this at the start, when the snapshots or the free space have changed, and from time to time. */

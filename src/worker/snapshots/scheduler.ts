@@ -98,10 +98,7 @@ export class SnapshotScheduler {
       const snapshot = await this.#snapshots.order(bytes, () => this.#snapshots.takeApplied());
       this.#covered = Math.max(this.#covered, snapshot.id.index);
       this.#retry = { at: 0, millis: RETRY_MILLIS.min };
-      options.log.info(
-        { index: snapshot.id.index, bytes: snapshot.bytes },
-        'a snapshot was stored; the log before it is dropped',
-      );
+      options.log.info({ index: snapshot.id.index, bytes: snapshot.bytes }, 'a snapshot was stored');
     } catch (error) {
       const { millis } = this.#retry;
       this.#retry = { at: systemClock.now() + millis, millis: Math.min(2 * millis, RETRY_MILLIS.max) };
