@@ -19,6 +19,8 @@ export interface PortOptions {
   readonly security: Security;
   /** Whether a caller without a certificate is accepted over TLS. */
   readonly isOpen?: boolean;
+  /** Whether the certificate of a scribe counts here. It must not open the state to whoever has a scribe's host. */
+  readonly admitsScribes?: boolean;
   /** Maximum number of connections. Those that are not known yet make room for new ones. */
   readonly capacity: number;
   /** Whether to close connections that are still not known after 5 to 10 seconds. */
@@ -147,7 +149,7 @@ class SecurePort {
   }
 
   #serve(): TlsServer {
-    const { isOpen = false, connected, refusal } = this.#options;
+    const { isOpen = false, admitsScribes = false, connected, refusal } = this.#options;
     const server = createTlsServer({
       ...this.#credentials.settings,
       requestCert: true,
@@ -175,6 +177,11 @@ class SecurePort {
           throw badCertificate(explainTls({ code, message: `its certificate is invalid: ${code}` }));
         }
         if (!isUnauthenticated) name = this.#credentials.identify(socket, 'accepted', certificate);
+        if (name?.role === 'scribe' && !admitsScribes) {
+          if (!isOpen)
+            throw new ScriptoriumError('FORBIDDEN', `the certificate of scribe ${name.id} is not for this port`);
+          name = null;
+        }
       } catch (error) {
         if (!isScriptoriumError(error)) throw error;
         this.#turnAway(socket, error);

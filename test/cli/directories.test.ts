@@ -86,10 +86,11 @@ describe('directories', () => {
 
   test('init --only makes the same scribe on another host, beside a certificate that is there already', async () => {
     const elsewhere = join(folder.path, 'elsewhere');
-    cpSync(await certified(await newAuthority(), { role: 'scribe', id: 'b' }), join(elsewhere, 'tls'), {
+    const file = join(cluster, 'cluster.json');
+    const { clusterId } = JSON.parse(readFileSync(file, 'utf8')) as { clusterId: string };
+    cpSync(await certified(await newAuthority(), { clusterId, role: 'scribe', id: 'b' }), join(elsewhere, 'tls'), {
       recursive: true,
     });
-    const file = join(cluster, 'cluster.json');
     assert.equal((await run('init', '--cluster', file, '--only', 'b', '--dir', elsewhere)).code, 0);
     const uuid = async (directory: string): Promise<string> =>
       JSON.parse((await run('inspect', '--json', '--dir', directory)).stdout).identity.storageUuid;

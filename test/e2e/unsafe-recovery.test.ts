@@ -94,7 +94,7 @@ test('P31 R26: when two of three scribes are lost for ever, the third becomes a 
       assert.match(status.stdout, new RegExp(`^a .* ok .* \\d+ KiB +${index} +0$`, 'm'), 'its log and its snapshot');
       // Nobody of the old cluster gets in.
       const old = await scriptorium('status', '--cluster', cluster.clusterFile);
-      assert.match(old.stderr, /UNREACHABLE/);
+      assert.match(old.stderr, /WRONG_CLUSTER/);
     } finally {
       await Promise.all([scribe.killHard(), server.killHard()]);
     }

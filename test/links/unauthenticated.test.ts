@@ -100,6 +100,7 @@ test(`N09 N11 N17: none of ${CALLERS} callers without a certificate of the clust
     await Promise.all(callers.map((call) => closed(call())));
     assert.ok(!causes.has('ERR_TLS_HANDSHAKE_TIMEOUT'), 'a caller that has stopped sending is not waited for');
   }
+  await closed(secure(keysIn(await certified(authority, { role: 'scribe', id: 'b' })))); // only links admit scribes
   assert.deepEqual(guests, []);
   await closed(secure(keysIn(await certified(authority, { role: 'worker', id: 'w1' }))));
   assert.deepEqual(guests, ['worker/w1']);

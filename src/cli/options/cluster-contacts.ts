@@ -46,11 +46,13 @@ export async function contactsIn({ cluster, scribes, workers, tls }: Settings<ty
   };
 }
 
-/** Throws UNREACHABLE, with the reason for each address, if no server has answered. */
+/** If no server has told its status, throws a refusal or UNREACHABLE, with the reason for each address. */
 export function assertReached({ scribes, workers, brokenLinks }: ClusterStatus): void {
   if (workers.length > 0 || scribes.some(answered)) return;
   const reasons = brokenLinks.map(({ address, why }) => `${address}: ${why}`).join('; ');
   const remedy = reasons.includes('certificate') ? '; --tls names the directory with yours' : '';
+  const refusal = brokenLinks.find((link) => link.refusal !== undefined)?.refusal;
+  if (refusal !== undefined) throw new ScriptoriumError(refusal, `no server lets this command in: ${reasons}${remedy}`);
   throw new ScriptoriumError('UNREACHABLE', `nobody answers at ${reasons}${remedy}`);
 }
 

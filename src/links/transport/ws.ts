@@ -233,6 +233,7 @@ export async function listenWs(options: ListenOptions, security: Security = LOOP
     security,
     capacity: options.maxConnections ?? Number.POSITIVE_INFINITY,
     hasLoginTimeout: true,
+    admitsScribes: true,
     connected: (socket, name) => {
       names.set(socket, name);
       http.emit('connection', socket);

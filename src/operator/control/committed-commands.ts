@@ -11,11 +11,12 @@ import { machinePieces, Runner } from '../../machine/runner.ts';
 import { machineBatch } from '../../machine/tasks.ts';
 import { type Access, openSecurity, TLS } from '../../net/security.ts';
 import { BOOLEAN, FUNCTION, INDEX, optionsCheck, required, SIGNAL, TIME } from '../../options.ts';
+import { isRefusal } from '../../rpc/connection.ts';
 import { readClusterLog } from '../../rpc/log-reader.ts';
 import { ADDRESSES, CLUSTER_ID } from '../../rpc/option-rules.ts';
 import { ScribeSurvey, type SurveyedScribe } from '../../rpc/scribe-survey.ts';
 import { listSnapshots, readSnapshot } from '../../rpc/snapshots.ts';
-import { workerStatus } from '../../rpc/status-queries.ts';
+import { askEach, workerIn } from '../../rpc/status-queries.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 
 /** A command that took effect, and its place in the log. */
@@ -222,7 +223,10 @@ class Feed {
 async function acknowledgedIndex(access: Access, answers: readonly SurveyedScribe[]): Promise<Index> {
   const statuses = answers.map(({ status }) => status).sort((one, other) => other.term - one.term);
   const leader = statuses.find((status) => status.leader !== null)?.leader;
-  const led = leader ? await workerStatus(leader.address, access) : null;
+  const [asked] = await askEach(leader ? [leader.address] : [], access);
+  // Where another cluster answers, the leader is gone. One that turns this reader away may have acknowledged more.
+  if (isRefusal(asked?.refusal) && asked.refusal.code !== 'WRONG_CLUSTER') throw asked.refusal;
+  const led = asked && workerIn(asked);
   return Math.max(led?.commitIndex ?? 0, ...statuses.map(({ commitIndex }) => commitIndex));
 }
 

@@ -7,8 +7,7 @@ import { decodeBundle, MAX_BUNDLE_BYTES, type StoredBundle } from '../../machine
 import type { Access } from '../../net/security.ts';
 import { readBundles } from '../../rpc/objects.ts';
 import { listSnapshots, readSnapshot, requestSnapshot } from '../../rpc/snapshots.ts';
-import { connectTo, scribeStatus } from '../../rpc/status-queries.ts';
-import type { ScribeStatus } from '../../status/status.ts';
+import { type Asked, askEach, connectTo } from '../../rpc/status-queries.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { writeSnapshotFile } from '../files/snapshot-file.ts';
 import { type Contacts, findLeader, newestConfiguration } from './members.ts';
@@ -22,19 +21,14 @@ export async function takeSnapshot(contacts: Contacts): Promise<Snapshot> {
   return await requestSnapshot(leader).finally(() => leader.close());
 }
 
-export interface SnapshotHolder {
-  readonly address: string;
-  /** Null if the scribe does not answer. */
-  readonly status: ScribeStatus | null;
-}
-
-/** Asks every scribe. Rejects with UNREACHABLE if none answers. */
-export async function findSnapshots(contacts: Contacts): Promise<readonly SnapshotHolder[]> {
+/** Asks every scribe. If none answers, rejects with a refusal or UNREACHABLE. */
+export async function findSnapshots(contacts: Contacts): Promise<readonly Asked[]> {
   const configuration = await newestConfiguration(contacts.scribes, contacts);
   if (configuration === null)
     throw new ScriptoriumError('UNREACHABLE', `no scribe answers at ${contacts.scribes.join(', ')}`);
-  return await Promise.all(
-    membersOf(configuration).map(async ({ address }) => ({ address, status: await scribeStatus(address, contacts) })),
+  return await askEach(
+    membersOf(configuration).map(({ address }) => address),
+    contacts,
   );
 }
 

@@ -2,7 +2,9 @@
 import { pause } from '../../base/clock.ts';
 import { isCommitQuorum, membersOf } from '../../core/quorum.ts';
 import type { ScribeMember } from '../../core/types.ts';
+import type { ErrorCode } from '../../errors.ts';
 import type { Access } from '../../net/security.ts';
+import { isRefusal } from '../../rpc/connection.ts';
 import { ANYBODY, askStatusAndClock, type ClockReading, isScribe, leaderAmong } from '../../rpc/status-queries.ts';
 import type { IndexedConfiguration, ScribeStatus, WorkerStatus } from '../../status/status.ts';
 import { ANY_CLUSTER } from '../../wire/handshake.ts';
@@ -26,6 +28,8 @@ export interface BrokenLink {
   readonly from: string | null;
   readonly address: string;
   readonly why: string;
+  /** Set if the server is there, and turns the program that asked away. */
+  readonly refusal?: ErrorCode;
 }
 
 export interface ClusterStatus {
@@ -59,7 +63,7 @@ export interface ClusterContacts {
 }
 
 type Status = ScribeStatus | WorkerStatus;
-type Answer = Status | { readonly why: string };
+type Answer = Status | Pick<BrokenLink, 'why' | 'refusal'>;
 
 /** True if the leader no longer counts this scribe, because its disk has lost entries that it acknowledged (R26). */
 export const isFenced = ({ scribeId }: ScribeStatus, leader: WorkerStatus | null): boolean =>
@@ -120,7 +124,7 @@ export class ClusterWatch {
           this.#clocks.set(status, clock);
           return status;
         })
-        .catch((error: unknown) => ({ why: whyNot(address, error) }))
+        .catch((error: unknown) => ({ why: whyNot(address, error), ...(isRefusal(error) && { refusal: error.code }) }))
         .finally(() => this.#asked.delete(address));
       this.#asked.set(address, asked);
     }
@@ -206,11 +210,15 @@ function summarize({
         from: null,
         address,
         why,
+        ...refusalIn(answers.get(address)),
       })),
       ...[...reports, ...workers].flatMap(brokenLinksOf),
     ],
   };
 }
+
+const refusalIn = (answer: Answer | undefined): Pick<BrokenLink, 'refusal'> =>
+  answer !== undefined && 'why' in answer && answer.refusal !== undefined ? { refusal: answer.refusal } : {};
 
 const nameOf = (status: Status): string => (isScribe(status) ? status.scribeId : status.workerId);
 

@@ -32,6 +32,6 @@ test('a cluster with certificates that loses its leader is valid, can be measure
     assert.equal(measured.code, 0, measured.stderr);
     assert.match(measured.stdout, /^syncs, bytes /m, 'the scribes were asked too');
     const plain = await scriptorium('bench', '--workers', workers.join(), ...load);
-    assert.match(plain.stderr, /UNREACHABLE: .*wants a certificate.*; --tls names/);
+    assert.match(plain.stderr, /BAD_CERTIFICATE: .*wants a certificate.*; --tls names/);
     assert.deepEqual([await read('DBSIZE'), await read('GET', 'bank:0:0')], [':1\r\n', '$4\r\nmine\r\n']);
   }));

@@ -1,6 +1,8 @@
 /** `snapshot take | list | export`: snapshots of the state machine on the scribes, and backups of them in files. */
+
 import { exportSnapshot, findSnapshots, takeSnapshot } from '../../../operator/control/snapshots.ts';
 import { compactLog } from '../../../rpc/snapshots.ts';
+import { scribeIn } from '../../../rpc/status-queries.ts';
 import { type CommandGroup, defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { badOption, filePath, toggle } from '../../options/options.ts';
@@ -38,14 +40,14 @@ const listSnapshots = defineCommand({
   examples: ['--cluster data/cluster.json'],
   options: { cluster, tls, json },
   async run({ json: asJson, ...access }) {
-    const found = (await findSnapshots(await readContacts(access))).map(({ address, status }) => {
-      const { scribeId = null, snapshot = null } = status ?? {};
-      return { scribeId, address, snapshot };
+    const found = (await findSnapshots(await readContacts(access))).map((asked) => {
+      const { scribeId = null, snapshot = null } = scribeIn(asked) ?? {};
+      return { scribeId, address: asked.address, snapshot, ...(asked.refusal && { refusal: asked.refusal.message }) };
     });
     if (asJson) printJson(found);
     else {
-      const rows = found.map(({ scribeId, address, snapshot }) => {
-        if (scribeId === null) return ['?', address, 'unreachable'];
+      const rows = found.map(({ scribeId, address, snapshot, refusal }) => {
+        if (scribeId === null) return ['?', address, refusal === undefined ? 'unreachable' : 'refuses'];
         if (snapshot === null) return [scribeId, address, 'none'];
         return [scribeId, address, snapshot.index, formatBytes(snapshot.bytes), snapshot.machine];
       });
