@@ -14,6 +14,7 @@ const PROGRAMS = {
     ['failover', 'bench/failover.js', 'how long writes stop when the leader is killed or frozen'],
     ['tls', 'bench/tls.js', 'what TLS costs of the throughput'],
     ['redis', 'bench/redis.js', 'Redis behind the log, beside a plain Redis that fsyncs every write'],
+    ['sick-scribe', 'bench/sick-scribe.js', 'what a stalled or full scribe costs, beside a dead one (as root)'],
     ['micro', 'bench/micro.js', 'the code that runs for each batch or entry'],
   ],
   e2e: [

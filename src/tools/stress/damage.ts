@@ -1,5 +1,5 @@
 /** Damages the files of a scribe, and brings the scribe back. */
-import { closeSync, fstatSync, openSync, readdirSync, readSync, writeSync } from 'node:fs';
+import { closeSync, fstatSync, openSync, readdirSync, readFileSync, readSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Cluster } from '../cluster/cluster.ts';
 import { scriptorium } from '../cluster/command.ts';
@@ -8,10 +8,28 @@ import type { Random } from './random.ts';
 
 const SAMPLE_BYTES = 4096;
 
+const segmentsIn = (directory: string): string[] =>
+  readdirSync(directory)
+    .filter((name) => name.startsWith('segment-'))
+    .map((name) => join(directory, name));
+
 /** Changes a bit of a byte that is not zero: most of a new segment holds nothing yet. Looks until it has found one. */
 export function flipBit(directory: string, random: Random): void {
-  const names = readdirSync(directory).filter((name) => name.startsWith('segment-'));
-  while (!flipBitIn(join(directory, random.pick(names)), random));
+  const paths = segmentsIn(directory);
+  while (!flipBitIn(random.pick(paths), random));
+}
+
+/** Changes a bit wherever `mark` stands. Returns how often that is. */
+export function flipMarked(directory: string, mark: Buffer): number {
+  let count = 0;
+  for (const path of segmentsIn(directory)) {
+    const bytes = readFileSync(path);
+    const file = openSync(path, 'r+');
+    for (let at = bytes.indexOf(mark); at >= 0; at = bytes.indexOf(mark, at + 1))
+      count += writeSync(file, Uint8Array.of(bytes[at]! ^ 1), 0, 1, at);
+    closeSync(file);
+  }
+  return count;
 }
 
 /** Returns false if the file has only zeros where this has looked. */

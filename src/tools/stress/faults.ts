@@ -1,14 +1,12 @@
 /** The faults that a cluster can be tried under. Each harms it for a while, heals it, and says in words what it did. */
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { KEY_VALUE_STORE } from '../../kv/store/module.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { scriptorium } from '../cluster/command.ts';
 import type { DiskCondition } from '../cluster/lazy-disk.ts';
 import { until } from '../cluster/until.ts';
-import { flipBit, replaceDisk, restartOrReplace } from './damage.ts';
+import { flipBit, flipMarked, replaceDisk, restartOrReplace } from './damage.ts';
 import type { Random } from './random.ts';
+import { rollOut, SNAPSHOT_MARK, writeMachine } from './releases.ts';
 
 export type Fault = (cluster: Cluster, random: Random) => Promise<string>;
 
@@ -54,12 +52,13 @@ async function command(cluster: Cluster, ...args: readonly string[]): Promise<vo
   }
 }
 
-/** Writes the key-value store as a module of its own, whose bytes differ from all others: new code, as far as workers know. */
-export function writeMachine(directory: string, version = 1): string {
-  const path = join(directory, `store-${version}.mjs`);
-  writeFileSync(path, `export { default } from '${KEY_VALUE_STORE.module}';\nexport const version = ${version};\n`);
-  return path;
+async function restartWorkers(cluster: Cluster): Promise<void> {
+  const ids = idsOf(cluster.workers);
+  await Promise.all(ids.map((id) => cluster.process(id).killHard()));
+  await Promise.all(ids.map((id) => cluster.startWorker(id)));
 }
+
+const newVersion = (random: Random): number => random.integer(2, 1_000_000);
 
 export const FAULTS = {
   kill: async (cluster, random) => {
@@ -128,9 +127,39 @@ export const FAULTS = {
     return `taken; ${id} started again from it`;
   },
   swap: async (cluster, random) => {
-    const version = random.integer(2, 1_000_000);
+    const version = newVersion(random);
     await command(cluster, 'swap', '--machine', writeMachine(cluster.machineDirectory, version));
     return `the state machine is store-${version}.mjs now`;
+  },
+  deploy: async (cluster, random) => {
+    const release = newVersion(random);
+    await rollOut(cluster, release);
+    return `the workers were restarted in turn with release ${release} of an imported file`;
+  },
+  'lossy-deploy': async (cluster, random) => {
+    const isRefused = (await rollOut(cluster, newVersion(random), true)) !== null;
+    await scriptorium('snapshot', 'take', '--compact', '--cluster', cluster.clusterFile); // it may be refused
+    await restartWorkers(cluster);
+    await rollOut(cluster, newVersion(random));
+    return `a release whose snapshots forget all keys was ${isRefused ? 'refused' : 'deployed'}, and replaced`;
+  },
+  'snapshot-rot': async (cluster, random) => {
+    await command(cluster, 'snapshot', 'take', '--compact');
+    const { id, directory } = random.pick(cluster.scribes);
+    await cluster.process(id).killHard();
+    const copies = flipMarked(directory, SNAPSHOT_MARK);
+    const how = await restartOrReplace(cluster, id);
+    await restartWorkers(cluster);
+    return `one bit changed in ${copies} snapshots of scribe ${id}, which was ${how}; all workers started again`;
+  },
+  'sick-scribe': async (cluster, random) => {
+    const id = random.pick(idsOf(cluster.scribes));
+    cluster.process(id).kill('SIGSTOP');
+    await command(cluster, 'snapshot', 'take', '--compact');
+    await restartWorkers(cluster);
+    await cluster.leader();
+    cluster.process(id).kill('SIGCONT');
+    return `scribe ${id} stood still while the log was compacted and all workers started again`;
   },
   members: async (cluster, random) => {
     const old = random.pick(idsOf(cluster.scribes));

@@ -1,11 +1,12 @@
-/** A cluster that is started for one run, and harmed once in each chapter. */
+/** A cluster that is started for one run, and harmed once in each phase. */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { ScriptoriumError } from '../../errors.ts';
 import { ANYBODY } from '../../rpc/status-queries.ts';
 import { Cluster } from '../cluster/cluster.ts';
-import { FAULTS, type FaultName, MOUNTING_FAULTS, whole, writeMachine } from './faults.ts';
+import { FAULTS, type FaultName, MOUNTING_FAULTS, whole } from './faults.ts';
 import { Random } from './random.ts';
+import { writeMachine, writeRelease } from './releases.ts';
 import type { Target } from './target.ts';
 
 export interface OwnClusterOptions {
@@ -27,7 +28,10 @@ async function startCluster({ directory, program, faults }: OwnClusterOptions): 
     initFlags: ['--segment-mebibytes', '16', '--allow-buffered'],
     scribeFlags: ['--allow-buffered'],
     workerNodeFlags: ['--import', join(import.meta.dirname, '..', 'cluster', 'clock-jump.js')],
-    machine: (path) => writeMachine(path),
+    machine: (path) => {
+      writeRelease(path, 1);
+      return writeMachine(path, 1);
+    },
     logDirectory,
     ...(program === undefined ? {} : { program }),
   });

@@ -1,0 +1,58 @@
+/** The code that a cluster under faults runs: the key-value store in a module of its own, in releases that can be deployed. */
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { KEY_VALUE_STORE } from '../../kv/store/module.ts';
+import type { Cluster } from '../cluster/cluster.ts';
+import { until } from '../cluster/until.ts';
+
+/** Each snapshot begins with these bytes, by which a fault finds it on a disk. The code itself must not contain them. */
+export const SNAPSHOT_MARK = Buffer.from('a snapshot of the store begins here');
+
+const moduleText = (version: number): string => `import createStore from '${KEY_VALUE_STORE.module}';
+import { release } from './release.mjs';
+export const version = ${version};
+export { release };
+export default function create() {
+  const store = createStore();
+  return {
+    ...store,
+    *snapshot() {
+      yield Buffer.from('${SNAPSHOT_MARK.toString('hex')}', 'hex');
+      yield* (release.isLossy ? createStore() : store).snapshot();
+    },
+    restore(pieces) {
+      const rest = pieces[Symbol.iterator]();
+      rest.next();
+      store.restore({ [Symbol.iterator]: () => rest });
+    },
+  };
+}
+`;
+
+/** Changes only the file that the modules import. The snapshots of a lossy release forget all keys. */
+export function writeRelease(directory: string, number: number, isLossy = false): void {
+  writeFileSync(join(directory, 'release.mjs'), `export const release = ${JSON.stringify({ number, isLossy })};\n`);
+}
+
+/** Writes a module whose bytes differ from those of all other versions: new code, as far as workers know. */
+export function writeMachine(directory: string, version: number): string {
+  const path = join(directory, `store-${version}.mjs`);
+  writeFileSync(path, moduleText(version));
+  return path;
+}
+
+/** Restarts one worker after the other with a release. Resolves with the leader's refusal, or with null when it runs. */
+export async function rollOut(cluster: Cluster, number: number, isLossy = false): Promise<string | null> {
+  writeRelease(cluster.machineDirectory, number, isLossy);
+  for (const { id } of cluster.workers) {
+    await cluster.process(id).stop();
+    await cluster.startWorker(id);
+    await until(`${id} to serve`, async () => (await cluster.workerStatus(id))?.notReady === null || undefined);
+  }
+  return await until(`release ${number} to run, or to be refused`, async () => {
+    const status = await cluster.workerStatus((await cluster.leader()).id);
+    if (status?.code === status?.startedCode && status !== undefined) return null;
+    // A trial that has failed only because the machine is busy is repeated.
+    return isLossy ? (status?.deploy?.refusal ?? undefined) : undefined;
+  });
+}
