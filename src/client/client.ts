@@ -15,6 +15,7 @@ import { EntryWriter } from '../wire/batch/entries.ts';
 import { type ClientRequest, encodeRequest } from '../wire/client-protocol.ts';
 import { ANY_CLUSTER } from '../wire/handshake.ts';
 import { splitResults } from '../wire/results.ts';
+import { causeOf } from '../wire/thrown-error.ts';
 import { Backoff, type Call, Calls } from './calls.ts';
 import { checkChange, checkQuery } from './commands.ts';
 import { LeaderFinder } from './leader-finder.ts';
@@ -304,7 +305,10 @@ export class Client implements LogService {
     if (reply.outcome === 'not-executed') for (const { call } of frame) call.sent = false;
     const asksWrongOne = ASKS_WRONG_ONE.has(reply.code);
     if (asksWrongOne && this.#finder.moveOn(connection, reply.leader)) this.#backoff.redirected();
-    throw new ScriptoriumError(reply.code, reply.message, { outcome: reply.outcome });
+    throw new ScriptoriumError(reply.code, reply.message, {
+      outcome: reply.outcome,
+      cause: causeOf(reply.message, reply.thrownCode),
+    });
   }
 
   #checkOpen(): void {

@@ -44,9 +44,9 @@ export interface LogService {
    * Appends one command of at most 1 MiB. Resolves when a quorum of scribes has fsynced it and the state machine has
    * applied it. Commands sent together may have 8 MiB of results in total, and all commands of a log batch 16 MiB.
    * @example const { index, result } = await client.propose(Buffer.from('add 5'), { deadlineMillis: 2000 });
-   * @throws COMMAND_FAILED with the state machine's error; TOO_LARGE, with outcome `executed` if only the result was
-   * dropped; MEMORY_FULL, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
-   * DEADLINE_EXCEEDED, ABORTED, BAD_OPTION, CLOSED. The error's `outcome` says whether the command took effect.
+   * @throws COMMAND_FAILED with the state machine's message, and its `code` as `cause.code`; TOO_LARGE, with outcome
+   * `executed` if only the result was dropped; MEMORY_FULL, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,
+   * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, ABORTED, BAD_OPTION, CLOSED. The error's `outcome` says whether the command took effect.
    */
   propose(command: Uint8Array, options?: ProposeOptions): Promise<Applied>;
   /**

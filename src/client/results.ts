@@ -1,6 +1,7 @@
 /** Converts the answer to a proposal into the values that the caller receives. */
 import { ScriptoriumError } from '../errors.ts';
 import { type CommandResult, decodeResults } from '../wire/results.ts';
+import { decodeThrown } from '../wire/thrown-error.ts';
 import type { Applied, AppliedBatch } from './log-service.ts';
 
 /** Reply of the leader after it has committed and applied the commands of a call. */
@@ -29,7 +30,7 @@ function failureOf({ bytes, isExpired }: CommandResult): ScriptoriumError {
       'SESSION_EXPIRED',
       "the workers have forgotten this client's session; the command may have taken effect",
     );
-  if (bytes.length > 0) return new ScriptoriumError('COMMAND_FAILED', Buffer.from(bytes).toString('utf8'));
+  if (bytes.length > 0) return decodeThrown(bytes);
   return new ScriptoriumError(
     'TOO_LARGE',
     'the command took effect, but its result did not fit beside those of the commands it travelled with; ask for less at a time',

@@ -7,6 +7,7 @@ import { assert } from '../core/assert.ts';
 import { isNamingCommand, type MachineCode, type MemoryUse, type StateDigest, type Swap } from '../core/types.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import { decodeResults } from '../wire/results.ts';
+import { decodeThrown } from '../wire/thrown-error.ts';
 import { BlockFeed, SourceFailed } from './block-feed.ts';
 import { asStateDigest, type Checkpoint } from './checkpoint.ts';
 import { describeCode, isSameCode } from './code.ts';
@@ -14,17 +15,11 @@ import { CrashHistory } from './crash-history.ts';
 import { CrashLocation } from './crash-location.ts';
 import { MachineThread } from './machine-thread.ts';
 import { MemoryGauge } from './memory/memory-gauge.ts';
+import { asBuffer, pack, unpack } from './packing.ts';
 import { CodeLibrary, codeInPlaceOf, type StandIn } from './programs/library.ts';
 import { RunningCode } from './running-code.ts';
-import type {
-  ApplyOutcome,
-  LoadOutcome,
-  MachineBatch,
-  PlacedBatch,
-  ReadOutcome,
-  SnapshotOutcome,
-  Task,
-} from './tasks.ts';
+import type { ApplyOutcome, LoadOutcome, MachineBatch, ReadOutcome, SnapshotOutcome, Task } from './tasks.ts';
+import type { ThrownError } from './thrown-errors.ts';
 import { Watchdog } from './watchdog.ts';
 
 /** Maximum number of unanswered calls to the state machine's thread. Further calls are refused with OVERLOADED. */
@@ -73,6 +68,8 @@ export interface MachineHostOptions extends MachineOptions {
   readonly library?: CodeLibrary;
   /** For a trial: an order to replay that is not in the log yet. */
   readonly standIn?: StandIn | undefined;
+  /** Is told of some of the errors that `apply` and `read` throw. */
+  threw?(error: ThrownError): void;
 }
 
 interface Run {
@@ -217,6 +214,7 @@ export class MachineHost {
       this.#appliedIndex = next - 1;
       this.#crashes.applied(this.#appliedIndex);
       if (outcome.checkpoint !== null) this.#keep(outcome.checkpoint);
+      for (const error of outcome.thrown) this.#options.threw?.(error);
       return unpack(outcome);
     });
   }
@@ -344,10 +342,9 @@ export class MachineHost {
     try {
       const run = this.#nextRun++;
       const answer = await this.#run({ kind: 'read', run, minimumIndex: this.#handedIndex, queries });
-      const { bytes: section, count } = answer as ReadOutcome;
-      return decodeResults(asBuffer(section), count).map(({ failed, bytes }) =>
-        failed ? new ScriptoriumError('COMMAND_FAILED', Buffer.from(bytes).toString()) : bytes,
-      );
+      const { bytes: section, count, thrown } = answer as ReadOutcome;
+      for (const error of thrown) this.#options.threw?.(error);
+      return decodeResults(asBuffer(section), count).map(({ failed, bytes }) => (failed ? decodeThrown(bytes) : bytes));
     } catch (error) {
       if (!(isScriptoriumError(error) && error.code === 'STATE_MACHINE_FAILED')) throw error;
       const harmless = new ScriptoriumError('NO_LEADER', `the query was not asked: ${error.message}`, { cause: error });
@@ -463,36 +460,7 @@ export class MachineHost {
 }
 
 /** The message of an error in a user's module, with the file and line that the stack names first. */
-function withPlace({ message, stack = '' }: Error): string {
-  const place = /file:\/\/(\/[^\s()]+:\d+)/.exec(stack)?.[1];
-  return place === undefined ? message : `${message} (${place})`;
-}
-
-/** Copies log batches into one buffer, which then moves to the state machine's thread. The log keeps the original. */
-function pack(batches: readonly MachineBatch[]): { placed: PlacedBatch[]; bytes: Uint8Array<ArrayBuffer> } {
-  let size = 0;
-  for (const { section } of batches) size += section?.length ?? 0;
-  const bytes = Buffer.allocUnsafeSlow(size);
-  let offset = 0;
-  const placed = batches.map(({ section, configuration: _, ...batch }) => {
-    if (section !== null) bytes.set(section, offset);
-    offset += section?.length ?? 0;
-    return { ...batch, sectionBytes: section?.length ?? null };
-  });
-  return { placed, bytes };
-}
-
-/** A Buffer loses its type when it moves between threads. Callers get the same type from every worker. */
-const asBuffer = ({ buffer, byteOffset, byteLength }: Uint8Array): Buffer =>
-  Buffer.from(buffer as ArrayBuffer, byteOffset, byteLength);
-
-function unpack({ bytes, sectionBytes }: ApplyOutcome): (Uint8Array | null)[] {
-  const results = asBuffer(bytes);
-  let offset = 0;
-  return sectionBytes.map((length) => {
-    if (length === null) return null;
-    const section = results.subarray(offset, offset + length);
-    offset += length;
-    return section;
-  });
+function withPlace(error: Error): string {
+  const place = /file:\/\/(\/[^\s()]+:\d+)/.exec(error.stack ?? '')?.[1];
+  return place === undefined ? error.message : `${error.message} (${place})`;
 }

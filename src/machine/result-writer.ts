@@ -6,13 +6,14 @@ import { types } from 'node:util';
 import { MAX_RESULT_BYTES } from '../core/limits.ts';
 import { u32At } from '../wire/byte-reader.ts';
 import { RESULT_STATUS } from '../wire/results.ts';
+import { codeOfThrown, encodeThrown, type ThrownCode } from '../wire/thrown-error.ts';
 import type { KeptAnswer } from './sessions.ts';
 
 const INITIAL_BYTES = 64 * 1024;
 const KEPT_BYTES = 1024 * 1024;
 const HEADER_BYTES = 5;
 const INDEX_BYTES = 8;
-const MAX_ERROR_CHARACTERS = 1024;
+export const MAX_ERROR_CHARACTERS = 1024;
 
 export class ResultWriter {
   #bytes = Buffer.allocUnsafeSlow(INITIAL_BYTES);
@@ -47,7 +48,7 @@ export class ResultWriter {
 
   /** Records what the state machine threw (R33). */
   threw(error: unknown): void {
-    this.#fail(textOf(error));
+    this.#fail(textOf(error), codeOfThrown(error));
   }
 
   /** The buffer of the recorded results. It is valid until the next result is recorded. */
@@ -85,10 +86,10 @@ export class ResultWriter {
     return taken;
   }
 
-  #fail(text: string): void {
+  #fail(text: string, code?: ThrownCode): void {
     this.#write(
       1,
-      Buffer.from(text.slice(0, MAX_ERROR_CHARACTERS) || 'the state machine threw an error without a text'),
+      encodeThrown(text.slice(0, MAX_ERROR_CHARACTERS) || 'the state machine threw an error without a text', code),
     );
   }
 

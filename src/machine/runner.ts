@@ -18,6 +18,7 @@ import { ResultWriter, textOf } from './result-writer.ts';
 import { Sessions, type Verdict } from './sessions.ts';
 import { encodeBlocks, PieceReader } from './snapshot-format.ts';
 import type { ApplyOutcome, ApplyTask, PlacedBatch, ReadOutcome, ReadTask } from './tasks.ts';
+import { ThrownErrors } from './thrown-errors.ts';
 
 /** Stop answering a group of queries when the answers reach this many bytes. The caller sends the rest again. */
 const ENOUGH_ANSWER_BYTES = 16 * 1024 * 1024;
@@ -43,6 +44,7 @@ export class Runner {
   #machine: StateMachine;
   readonly #crashLocation: CrashLocation;
   readonly #results = new ResultWriter();
+  readonly #thrown = new ThrownErrors();
   readonly #sessions = new Sessions();
   #appliedIndex = 0;
   /** See `Checkpoint.results`. It is part of the state. */
@@ -71,6 +73,7 @@ export class Runner {
       } else {
         const before = this.#results.byteLength;
         this.#results.allow(MAX_BATCH_RESULTS_BYTES);
+        this.#thrown.advance(batch.timestampMillis);
         this.#applySection(run, batch, bytes.subarray(offset, offset + batch.sectionBytes));
         this.#checksum = crc32(this.#results.bytes.subarray(before, this.#results.byteLength), this.#checksum);
         if (!batch.wantsResults) this.#results.cut(before);
@@ -81,7 +84,7 @@ export class Runner {
       if (batch === checkpointAfter) checkpoint = this.checkpoint();
     }
     this.#crashLocation.end();
-    return { bytes: this.#results.take(), sectionBytes, checkpoint };
+    return { bytes: this.#results.take(), sectionBytes, checkpoint, thrown: this.#thrown.take() };
   }
 
   checkpoint(): Checkpoint {
@@ -99,7 +102,7 @@ export class Runner {
       this.#read(query);
     }
     this.#crashLocation.end();
-    return { bytes: this.#results.take(), count };
+    return { bytes: this.#results.take(), count, thrown: this.#thrown.take() };
   }
 
   /**
@@ -213,6 +216,7 @@ export class Runner {
       result = this.#machine.apply(command, context);
     } catch (error) {
       this.#results.threw(error);
+      this.#thrown.note(error, context.index);
       return;
     }
     this.#results.returned(result);
@@ -224,6 +228,7 @@ export class Runner {
       answer = this.#machine.read(query);
     } catch (error) {
       this.#results.threw(error);
+      this.#thrown.note(error, null);
       return;
     }
     this.#results.returned(answer);

@@ -4,6 +4,7 @@ import { batchBody } from '../wire/batch/batch.ts';
 import type { BlockSource } from './block-feed.ts';
 import type { Checkpoint } from './checkpoint.ts';
 import type { Program } from './code.ts';
+import type { ThrownError } from './thrown-errors.ts';
 
 export interface MachineBatch {
   readonly firstIndex: number;
@@ -130,12 +131,14 @@ export interface ApplyOutcome {
   readonly sectionBytes: readonly (number | null)[];
   /** The newest checkpoint, if one was due. */
   readonly checkpoint: Checkpoint | null;
+  readonly thrown: readonly ThrownError[];
 }
 
 /** The answers to the first `count` queries of a `ReadTask`, at least one. The caller must resend the other queries. */
 export interface ReadOutcome {
   readonly count: number;
   readonly bytes: Uint8Array;
+  readonly thrown: readonly ThrownError[];
 }
 
 /** The next block of a snapshot, null after the last one; or why there is none. */

@@ -22,6 +22,10 @@ export class ByteReader {
     this.#offset = start;
   }
 
+  get isAtEnd(): boolean {
+    return this.#offset === this.#bytes.length;
+  }
+
   get offset(): number {
     return this.#offset;
   }

@@ -22,6 +22,7 @@ import {
   type ObjectRequest,
 } from './object-protocol.ts';
 import { decodeSnapshot, encodeSnapshot, type Snapshot } from './snapshot.ts';
+import { MAX_CODE_BYTES, parseCode, type ThrownCode } from './thrown-error.ts';
 
 /** Client request: append `count` entries to the log, without other entries between them. */
 export interface ProposeRequest {
@@ -65,6 +66,8 @@ export interface Failure {
   readonly outcome: Outcome;
   readonly message: string;
   readonly leader: string | null;
+  /** The `code` of what the state machine threw. */
+  readonly thrownCode?: ThrownCode;
 }
 
 interface StatusRequest {
@@ -379,12 +382,13 @@ function openClientFrame(frame: Uint8Array): { type: number; head: ByteReader } 
 }
 
 function encodeFailure(message: Failure): Uint8Array {
-  const writer = start(FRAME_TYPES.failure, message.request, MAX_MESSAGE_BYTES);
+  const writer = start(FRAME_TYPES.failure, message.request, MAX_MESSAGE_BYTES + MAX_CODE_BYTES);
   writer.ascii(message.code);
   writeChoice(writer, OUTCOMES, message.outcome);
   writer.u8(message.leader === null ? 0 : 1);
   if (message.leader !== null) writer.ascii(message.leader);
   writer.prose(message.message, MAX_MESSAGE_BYTES);
+  if (message.thrownCode !== undefined) writer.prose(JSON.stringify(message.thrownCode), MAX_CODE_BYTES);
   return finishFrame(writer);
 }
 
@@ -393,8 +397,12 @@ function decodeFailure(request: number, head: ByteReader): Failure {
   const outcome = readChoice(head, OUTCOMES);
   const leader = head.flag() ? head.ascii(ADDRESS_PATTERN) : null;
   const message = head.prose(MAX_MESSAGE_BYTES);
+  const failure = { kind: 'failure', request, code, outcome, message, leader } as const;
+  if (head.isAtEnd) return failure;
+  const thrownCode = parseCode(head.prose(MAX_CODE_BYTES));
+  if (thrownCode === undefined) throw badFrame('no code of an error');
   head.end();
-  return { kind: 'failure', request, code, outcome, message, leader };
+  return { ...failure, thrownCode };
 }
 
 /** Reads an error code. Throws BAD_FRAME for a code that errors.ts does not define. */

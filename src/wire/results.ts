@@ -1,6 +1,6 @@
 /**
  * Format of the results of a proposal. Per command: u8 status, u32 length, bytes. Status 1: the command failed, and the
- * bytes are the error text in UTF-8. An empty text: it took effect, but its result was too large for the reply. Status 2
+ * bytes are as in thrown-error.ts. Without bytes: it took effect, but its result was too large for the reply. Status 2
  * and 3: the first result of a repeated call; its bytes begin with a u64, the first log index of the call. Status 4:
  * the command was not applied, because its session is unknown.
  */

@@ -14,6 +14,7 @@ import type { SwapStep } from '../wire/batch/machine-code.ts';
 import { type ClientReply, type ClientRequest, encodeReply, MAX_RESULTS_BYTES } from '../wire/client-protocol.ts';
 import { fitResults } from '../wire/results.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
+import { codeOfThrown } from '../wire/thrown-error.ts';
 import type { Proposal, Settlement } from './proposals/proposals.ts';
 
 const MAX_OUTSTANDING = 4096;
@@ -54,7 +55,17 @@ export function openClientConnection(link: Link, backend: ClientBackend): LinkHa
       ? error
       : new ScriptoriumError('COMMAND_FAILED', String(error), { outcome: 'unknown' });
     const { code, outcome, message } = typed;
-    answer({ kind: 'failure', request, code, outcome, message, leader: backend.leaderAddress() });
+    const thrownCode = code === 'COMMAND_FAILED' ? codeOfThrown(typed.cause) : undefined;
+    const leader = backend.leaderAddress();
+    answer({
+      kind: 'failure',
+      request,
+      code,
+      outcome,
+      message,
+      leader,
+      ...(thrownCode !== undefined && { thrownCode }),
+    });
   };
 
   const handle = (message: ClientRequest): void => {

@@ -15,6 +15,7 @@ import { isFull, memoryFull } from '../status/memory-full.ts';
 import { MAX_WORKERS_TOLD } from '../wire/client-protocol.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
 import { type EngineHost, isEngine, type StateHost } from './apply/engine.ts';
+import { logThrown } from './apply/thrown-log.ts';
 import { BackgroundJobs } from './background-jobs.ts';
 import { type ClientBackend, openClientConnection } from './client-connection.ts';
 import { type BundlePlace, fetchBundle } from './code/bundles.ts';
@@ -86,7 +87,9 @@ export class WorkerIncarnation {
 
   static async start(options: WorkerIncarnationOptions): Promise<WorkerIncarnation> {
     const { machine, crashes } = options;
-    const host = await (isEngine(machine) ? machine.start(crashes) : MachineHost.start(machine, crashes));
+    const host = await (isEngine(machine)
+      ? machine.start(crashes)
+      : MachineHost.start({ ...machine, threw: logThrown(options.log) }, crashes));
     const current = new WorkerIncarnation(options, host);
     try {
       await current.#links.listen({ host: options.host, port: options.port });

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { afterEach, test } from 'node:test';
+import { asApplied } from '../../src/client/results.ts';
 import { isScriptoriumError, type ScriptoriumError } from '../../src/errors.ts';
 import { CrashHistory } from '../../src/machine/crash-history.ts';
 import { MachineHost, type MachineHostOptions } from '../../src/machine/host.ts';
@@ -92,6 +93,13 @@ test('C01: a call that comes into the log again gets its first answer and index,
     { failed: true, text: '', isExpired: true },
   ]);
   assert.equal(await read(host), '2/3/1000:a 3/3/1000:b');
+  for (const firstIndex of [7, 8]) {
+    const [results] = await host.apply([
+      call(firstIndex, { ...header, sequence: 2, count: 1 }, `throw-code AT_${firstIndex}`),
+    ]);
+    const cause = Object.assign(new Error('refused'), { code: 'AT_7' });
+    assert.throws(() => asApplied({ firstIndex, results: results as Uint8Array }), { code: 'COMMAND_FAILED', cause });
+  }
 });
 
 test('calls made without waiting are served in order, and a read sees what was handed over before it', async () => {

@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import { silentLogger } from '../../src/base/log.ts';
 import { Client } from '../../src/client/client.ts';
 import { addressOf } from '../../src/net/address.ts';
 import { createCluster, formatScribe } from '../../src/operator/files/cluster-file.ts';
@@ -9,12 +11,18 @@ import { ScribeNode } from '../../src/scribe/node.ts';
 import { freePorts } from '../../src/tools/cluster/ports.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { WorkerNode } from '../../src/worker/node.ts';
+import type { WorkerNodeOptions } from '../../src/worker/options.ts';
+import { writeModules } from '../machine/modules.ts';
 
 const RECORDER = new URL('../machine/machines/recorder.js', import.meta.url);
 /** Far longer than the test may take. */
 const TIMEOUT = { deadlineMillis: 600_000 };
 
-async function start(context: TestContext, host = '127.0.0.1'): Promise<WorkerNode> {
+async function start(
+  context: TestContext,
+  host = '127.0.0.1',
+  more: Partial<WorkerNodeOptions> = {},
+): Promise<WorkerNode> {
   const scratch = scratchDirectory();
   const [scribePort, port] = (await freePorts(2)) as [number, number];
   const cluster = createCluster([{ scribeId: 'a', address: addressOf(host, scribePort) }]);
@@ -28,6 +36,7 @@ async function start(context: TestContext, host = '127.0.0.1'): Promise<WorkerNo
     host,
     port,
     machine: { module: RECORDER, options: '#' },
+    ...more,
   });
   context.after(async () => {
     await worker.stop();
@@ -117,4 +126,28 @@ test('a worker on an IPv6 address is found at it by whoever asks a scribe or the
   assert.match(worker.address, /^\[::1\]:\d+$/);
   await using client = await Client.connect({ workers: [worker.address] });
   assert.equal((await client.status()).leader?.address, worker.address);
+});
+
+test('what a state machine throws keeps its code for every caller, and its file and line for the log', async (context) => {
+  const folder = writeModules(context, {
+    'rules.ts': `export function sell(): never {
+      throw Object.assign(new Error('it is sold'), { code: 'NO_LEADER' }); }`,
+    'seats.ts': `import { sell } from './rules.ts'; export default () => ({ apply: sell, read: sell });`,
+  });
+  const places: unknown[] = [];
+  const warn = (fields: object): void => void ('place' in fields && places.push(fields.place));
+  const machine = { module: pathToFileURL(join(folder, 'seats.ts')) };
+  const worker = await start(context, undefined, { machine, logger: { ...silentLogger, warn } });
+  await using client = await Client.connect({ workers: [worker.address] });
+  const command = Uint8Array.of(1);
+  for (const service of [worker, client]) {
+    const errors = [
+      await service.propose(command, TIMEOUT).catch((error) => error),
+      (await service.proposeBatch([command, command], TIMEOUT)).results[1],
+      await service.read(command, TIMEOUT).catch((error) => error),
+    ];
+    for (const { code, message, cause } of errors)
+      assert.deepEqual([code, message, cause.code], ['COMMAND_FAILED', 'it is sold', 'NO_LEADER']);
+  }
+  assert.deepEqual(places, [`${join(folder, 'rules.ts')}:2`]);
 });

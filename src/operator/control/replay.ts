@@ -8,6 +8,7 @@ import { ScriptoriumError } from '../../errors.ts';
 import { MachineHost, type MachineOptions } from '../../machine/host.ts';
 import { machineBatch } from '../../machine/tasks.ts';
 import { type CommandResult, decodeResults } from '../../wire/results.ts';
+import { codeOfThrown, decodeThrown } from '../../wire/thrown-error.ts';
 import type { History } from './log-source.ts';
 
 export interface Replay {
@@ -96,5 +97,9 @@ const isSame = (one: CommandResult, other: CommandResult): boolean =>
 
 const MAX_TEXT_BYTES = 200;
 
-const textOf = ({ failed, bytes }: CommandResult): string =>
-  `${failed ? 'error: ' : ''}${Buffer.from(bytes).toString('utf8', 0, MAX_TEXT_BYTES)}`;
+function textOf({ failed, bytes }: CommandResult): string {
+  if (!failed) return Buffer.from(bytes).toString('utf8', 0, MAX_TEXT_BYTES);
+  const { message, cause } = decodeThrown(bytes);
+  const code = codeOfThrown(cause);
+  return `error: ${code === undefined ? '' : `${code}: `}${message.slice(0, MAX_TEXT_BYTES)}`;
+}

@@ -19,6 +19,8 @@ function misbehave(word: string, rest: string): unknown {
   switch (word) {
     case 'throw':
       throw new Error(rest);
+    case 'throw-code':
+      throw Object.assign(new Error('refused'), { code: rest });
     case 'throw-null':
       throw null;
     case 'throw-trap':

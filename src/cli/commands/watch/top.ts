@@ -32,17 +32,18 @@ export const top = defineCommand({
   options,
   async run(settings) {
     const { contacts } = await contactsIn(settings);
-    const watch = new ClusterWatch(ANSWER_MILLIS);
     const { stdout } = process;
+    const isScreen = stdout.isTTY && !settings.once;
+    // A single look has no next one to correct it, so it waits as long as `status` does.
+    const watch = new ClusterWatch(isScreen ? ANSWER_MILLIS : undefined);
     const draw = async (): Promise<string> => {
       const status = await watch.poll(contacts);
       assertReached(status);
-      const isScreen = stdout.isTTY && !settings.once;
       const { columns = 120, rows = 40 } = stdout;
       const size = isScreen ? { columns, rows: rows - 1 } : { columns: 500, rows: 500 };
       return screenOf(describeOverview(overviewOf(status)), { ...size, hasColours: stdout.isTTY });
     };
-    if (settings.once || !stdout.isTTY) {
+    if (!isScreen) {
       print(await draw());
       return EXIT.done;
     }
