@@ -70,6 +70,7 @@ const FILES = {
     'tools/bench/etcd',
     'tools/stress/running-cluster',
     'transcripts/mutants',
+    'worker/unfit-workers',
   ],
 };
 
