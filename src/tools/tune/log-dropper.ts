@@ -1,7 +1,7 @@
 /**
- * Has the scribes of a temporary cluster drop their log, by giving them a snapshot without any content. A real snapshot applies
- * the log a second time, which takes longer than writing it. The state can never be rebuilt afterwards, so no real snapshot
- * can follow.
+ * Has the scribes of a temporary cluster drop their log, by giving them a snapshot without any content and calling it
+ * proven. A real snapshot applies the log a second time, which takes longer than writing it. The scribes can never rebuild
+ * the state afterwards.
  */
 import { ScriptoriumError } from '../../errors.ts';
 import { markProven, storeSnapshot } from '../../rpc/snapshots.ts';

@@ -1,4 +1,7 @@
-/** Keeps the log on the scribes short while this worker leads: has a snapshot taken when the log has grown enough. */
+/**
+ * Keeps the log on the scribes short while this worker leads: has a snapshot taken when the log has grown enough, when
+ * disks run out of space, or when no scribe has the newest one whole.
+ */
 import { systemClock } from '../../base/clock.ts';
 import { PeriodicTask, warnIn } from '../../base/periodic-task.ts';
 import type { Index } from '../../core/types.ts';
@@ -13,6 +16,8 @@ const POLL_MILLIS = 1000;
 const POLLS_BETWEEN = 10;
 /** They are asked at once when this part of the allowed log has been committed since the last time. */
 const PART = 1 / 8;
+/** The scribes get this long to repair a snapshot from each other. */
+const REPAIR_MILLIS = 5000;
 /** The pause after a failure. It doubles with each further one. */
 const RETRY_MILLIS = { min: 1000, max: 300_000 };
 /** While a snapshot is taken, the log may grow freely by this many times the size at which one is taken. */
@@ -22,6 +27,10 @@ const THROTTLE_MILLIS = 100;
 const SLOWEST = 1 / 32;
 
 const coveredBy = ({ snapshot }: ScribeStatus): Index => snapshot?.index ?? 0;
+
+/** The newest snapshot that a scribe has or should have. */
+const knownTo = (status: ScribeStatus): Index =>
+  Math.max(coveredBy(status), status.logStart.index, ...status.objects.damaged.map(({ index }) => index ?? 0));
 
 export class SnapshotScheduler {
   readonly #worker: RunningWorker;
@@ -33,6 +42,8 @@ export class SnapshotScheduler {
   #tailBefore: Index = 0;
   /** The newest snapshot that is known. A scribe without it tells of a longer log than there needs to be. */
   #covered: Index = 0;
+  /** Since when no scribe has that snapshot whole; null if one has. */
+  #lostSince: number | null = null;
   #retry = { at: 0, millis: RETRY_MILLIS.min };
 
   constructor(worker: RunningWorker, snapshots: Snapshots) {
@@ -56,12 +67,13 @@ export class SnapshotScheduler {
     const { failures, logBytes: bound } = this.#snapshots.status;
     const leads = core.role === 'leader' && core.missingEntry === null && bound !== null;
     if (!leads) this.#askedAt = null;
-    if (failures === 0 && !(leads && this.#isTime(bound))) return;
+    if (failures === 0 && !(leads && (this.#isTime(bound) || this.#lostSince !== null))) return;
     const { snapshotBytes, logBytes, isShortOfSpace } = await this.#survey();
     if (!leads) return;
     // Writing a snapshot that is larger than the log would cost more than it saves.
     const enough = Math.max(bound, snapshotBytes);
-    const isDue = logBytes >= enough || (isShortOfSpace && this.#worker.driver.applied > this.#covered);
+    const isLost = this.#lostSince !== null && systemClock.now() - this.#lostSince >= REPAIR_MILLIS;
+    const isDue = logBytes >= enough || isLost || (isShortOfSpace && this.#worker.driver.applied > this.#covered);
     if (isDue && systemClock.now() >= this.#retry.at) await this.#take(snapshotBytes + logBytes, enough);
   }
 
@@ -80,8 +92,10 @@ export class SnapshotScheduler {
   async #survey(): Promise<{ snapshotBytes: number; logBytes: number; isShortOfSpace: boolean }> {
     const { peers, driver } = this.#worker;
     const all = (await peers.scribes(driver.memberAddresses)).map(({ status }) => status);
-    this.#covered = Math.max(this.#covered, ...all.map(coveredBy));
-    if (this.#covered > 0) this.#snapshots.proven(this.#covered);
+    const whole = Math.max(0, ...all.map(coveredBy));
+    this.#covered = Math.max(this.#covered, ...all.map(knownTo));
+    this.#lostSince = all.length > 0 && whole < this.#covered ? (this.#lostSince ?? systemClock.now()) : null;
+    if (whole > 0) this.#snapshots.proven(whole);
     const current = all.filter((status) => coveredBy(status) === this.#covered);
     const spacious = all.filter(({ isShortOfSpace }) => !isShortOfSpace).length;
     return {
@@ -97,6 +111,7 @@ export class SnapshotScheduler {
     try {
       const snapshot = await this.#snapshots.order(bytes, () => this.#snapshots.takeApplied());
       this.#covered = Math.max(this.#covered, snapshot.id.index);
+      this.#lostSince = null;
       this.#retry = { at: 0, millis: RETRY_MILLIS.min };
       options.log.info({ index: snapshot.id.index, bytes: snapshot.bytes }, 'a snapshot was stored');
     } catch (error) {

@@ -8,7 +8,7 @@ import { DEFAULT_SNAPSHOT_LOG_BYTES } from '../options.ts';
 import type { RunningWorker } from '../running-worker.ts';
 import { catchUp } from './catch-up.ts';
 import { Copies, NoCopy } from './copies.ts';
-import { delegate } from './delegation.ts';
+import { Delegation } from './delegation.ts';
 import { takeEngineSnapshot } from './engine-snapshot.ts';
 import type { Shadow } from './shadow.ts';
 import { SnapshotStorage } from './storage.ts';
@@ -16,6 +16,7 @@ import { SnapshotAttempt } from './take-snapshot.ts';
 
 export class Snapshots {
   readonly #worker: RunningWorker;
+  readonly #delegation: Delegation;
   #turn: Promise<unknown> = Promise.resolve();
   /** The attempt that waits for its turn. It serves all who ask until then; one that has begun may be too old. */
   #next: Promise<Snapshot> | null = null;
@@ -24,6 +25,7 @@ export class Snapshots {
 
   constructor(worker: RunningWorker) {
     this.#worker = worker;
+    this.#delegation = new Delegation(worker);
   }
 
   get status(): SnapshotsStatus {
@@ -57,7 +59,7 @@ export class Snapshots {
   /** Like `take`, but a leader leaves the work to another worker if it can. `bytes`: about so much is to be read. */
   async order(bytes: number, takeHere = (): Promise<Snapshot> => this.take()): Promise<Snapshot> {
     this.#check();
-    const snapshot = await delegate(this.#worker, bytes, takeHere);
+    const snapshot = await this.#delegation.take(bytes, takeHere);
     this.#failed = null;
     return snapshot;
   }

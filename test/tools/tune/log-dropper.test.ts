@@ -19,13 +19,13 @@ test('all scribes drop their whole log again and again, and writes go on', { tim
   for (let round = 0; round < 3; round += 1) {
     const { index } = await worker.propose(command(round));
     await log.drop();
-    if (round === 0) continue; // a real snapshot ends at the last commit that the scribes know of
+    if (round === 0) continue; // the log before a real snapshot is kept for a while
     for (const { address } of cluster.local!.scribes)
       await until(`${address} to drop its log`, async () =>
         (await scribeStatus(address))?.logStart.index === index ? true : undefined,
       );
   }
-  // With a command in flight, a real snapshot would begin by restoring the one without content, and fail.
+  // With a command in flight, it takes no real snapshot instead.
   const inFlight = worker.propose(command(3));
   await setImmediate();
   assert.ok(worker.status().tailIndex > worker.status().appliedIndex);
