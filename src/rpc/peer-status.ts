@@ -24,9 +24,9 @@ export interface PeerAnswer<Kind> {
 
 interface Peer {
   link: Connection | null;
-  /** The question that is under way. */
+  /** Null unless a question is under way. Resolves when it has ended or is late. */
   asking: Promise<void> | null;
-  /** The answer to the last question that has ended; null if there was none. */
+  /** The last answer; null if a question has failed or become late since. */
   status: Status | null;
   /** True if the last question failed or was late. Such a peer is asked, but not waited for. */
   isSilent: boolean;
@@ -68,12 +68,7 @@ export class PeerStatus {
     let opened = 0;
     for (const { address, peer } of peers)
       peer.asking ??= this.#ask(address, peer, peer.link?.isOpen === true ? 0 : APART_MILLIS * opened++);
-    const awaited = peers.flatMap(({ peer }) => (peer.isSilent ? [] : peer));
-    await new Promise<void>((resolve) => {
-      const cancel = this.#clock.setTimer(WAIT_MILLIS + APART_MILLIS * opened, resolve);
-      void Promise.all(awaited.map(({ asking }) => asking)).then(() => resolve(cancel()));
-    });
-    for (const peer of awaited) peer.isSilent ||= peer.asking !== null;
+    await Promise.all(peers.map(({ peer }) => (peer.isSilent ? null : peer.asking)));
     return peers.flatMap(({ address, peer: { status } }) => (status === null ? [] : { address, status }));
   }
 
@@ -91,9 +86,21 @@ export class PeerStatus {
     return peer;
   }
 
-  async #ask(address: string, peer: Peer, afterMillis: number): Promise<void> {
-    const status = await this.#statusOf(address, peer, afterMillis).catch(() => null);
-    Object.assign(peer, { status, asking: null, isSilent: status === null });
+  #ask(address: string, peer: Peer, afterMillis: number): Promise<void> {
+    return new Promise((resolve) => {
+      let isLate = false;
+      const cancel = this.#clock.setTimer(afterMillis + WAIT_MILLIS, () => {
+        isLate = true;
+        Object.assign(peer, { status: null, isSilent: true });
+        resolve();
+      });
+      const end = (status: Status | null): void => {
+        cancel();
+        Object.assign(peer, { status, asking: null, isSilent: isLate || status === null });
+        resolve();
+      };
+      this.#statusOf(address, peer, afterMillis).then(end, () => end(null));
+    });
   }
 
   async #statusOf(address: string, peer: Peer, afterMillis: number): Promise<Status | null> {

@@ -70,3 +70,18 @@ test('a silent server is waited for once, and then delays nobody', async (contex
   await answerWith(quick, 7);
   assert.deepEqual(await termsOf(second), [7]);
 });
+
+test('what a server said before it fell silent is not told again', async (context) => {
+  await using worker = await ScriptedWorker.start();
+  worker.welcomeAll();
+  const clock = manualClock();
+  const peers = new PeerStatus(ANYBODY, clock);
+  context.after(() => peers.close());
+  const first = peers.workers([worker.address]);
+  await answerWith(worker, 1);
+  await first;
+  const second = peers.workers([worker.address]);
+  await worker.request();
+  clock.fire(1000);
+  assert.deepEqual(await second, []);
+});
