@@ -41,6 +41,7 @@ export class LeaderFinder {
   /** True if another worker named `#target` as the leader. `#target` is the address to connect to. */
   #isNamed = false;
   #suspect = { address: '', until: 0 };
+  #hasConnected = false;
   #closed = false;
 
   constructor(contacts: readonly string[], options: LeaderFinderOptions) {
@@ -93,13 +94,18 @@ export class LeaderFinder {
 
   /**
    * Why nobody was reached. A refusal ends a call at once only if all given addresses refuse: a single one, and any that was
-   * learned, may have a new owner.
+   * learned, may have a new owner. Certificates that have worked may just be being replaced, and a worker that
+   * forwards commands may hear of another leader.
    */
   #explain(error: unknown): unknown {
     const refusals = [...this.#refusals.values()];
     const cause = refusals.find(isRefusal);
     if (cause === undefined) return isRefusal(error) ? new ScriptoriumError('UNREACHABLE', error.message) : error;
-    return refusals.includes(null) ? new ScriptoriumError('UNREACHABLE', cause.message, { cause }) : cause;
+    const mayPass =
+      refusals.includes(null) ||
+      (this.#hasConnected && cause.code === 'BAD_CERTIFICATE') ||
+      this.#options.access.security?.isServer === true;
+    return mayPass ? new ScriptoriumError('UNREACHABLE', cause.message, { cause }) : cause;
   }
 
   /** Milliseconds to wait for an answer of a leader that may be busy, before trying other workers. */
@@ -174,6 +180,7 @@ export class LeaderFinder {
       },
     );
     note(null);
+    this.#hasConnected = true;
     this.#roundTripMillis = Math.max(connection.roundTripMillis, this.#roundTripMillis / 2);
     this.#learn([address]);
     this.#trust(address);

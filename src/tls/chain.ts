@@ -62,7 +62,7 @@ export function missingPurpose(chain: Chain, { role }: CertifiedName): string | 
   const needed: (keyof typeof PURPOSES)[] =
     role === 'scribe' || role === 'worker' ? ['clientAuth', 'serverAuth'] : ['clientAuth'];
   // Node calls the extended key usage `keyUsage`. A certificate without it serves any purpose.
-  const lacks = (purpose: keyof typeof PURPOSES): boolean =>
+  const isMissing = (purpose: keyof typeof PURPOSES): boolean =>
     chain.some(({ keyUsage }) => keyUsage?.includes(PURPOSES[purpose]) === false);
-  return needed.find(lacks) ?? null;
+  return needed.find(isMissing) ?? null;
 }

@@ -74,7 +74,7 @@ export class Credentials {
   readonly #stop: () => void;
   readonly #guarded = new Map<TLSSocket, Guarded>();
   readonly #listeners = new Set<() => void>();
-  #nextLook: { readonly atMillis: number; cancel(): void } | null = null;
+  #expiryTimer: { readonly atMillis: number; cancel(): void } | null = null;
 
   private constructor(directory: string, log: Logger, material: Material, seen: string) {
     this.directory = directory;
@@ -162,7 +162,7 @@ export class Credentials {
     if (why !== null || name === null) throw bad(`${why}`);
     const endsMillis = endOfConnection(chain);
     this.#guarded.set(socket, { shown, isDialled: side === 'dialled', endsMillis });
-    this.#lookAt(endsMillis);
+    this.#scheduleExpiry(endsMillis);
     socket.once('close', () => this.#guarded.delete(socket));
     return name;
   }
@@ -182,20 +182,20 @@ export class Credentials {
     return chainOf(shown, this.#material.authorities, systemClock.wallMillis());
   }
 
-  #lookAt(endsMillis: number): void {
+  #scheduleExpiry(endsMillis: number): void {
     const now = systemClock.wallMillis();
     const atMillis = Math.min(endsMillis, now + LONGEST_WAIT_MILLIS);
-    if (this.#nextLook !== null && this.#nextLook.atMillis <= atMillis) return;
-    this.#nextLook?.cancel();
-    this.#nextLook = { atMillis, cancel: idleClock.setTimer(Math.max(0, atMillis - now), () => this.#endExpired()) };
+    if (this.#expiryTimer !== null && this.#expiryTimer.atMillis <= atMillis) return;
+    this.#expiryTimer?.cancel();
+    this.#expiryTimer = { atMillis, cancel: idleClock.setTimer(Math.max(0, atMillis - now), () => this.#endExpired()) };
   }
 
   #endExpired(): void {
-    this.#nextLook = null;
+    this.#expiryTimer = null;
     const now = systemClock.wallMillis();
     for (const [socket, { endsMillis }] of this.#guarded)
       if (endsMillis <= now) this.#end(socket, 'the certificate with which it was opened, or its authority, ends');
-      else this.#lookAt(endsMillis);
+      else this.#scheduleExpiry(endsMillis);
   }
 
   /** Why a signature by the first of these certificates does not count; otherwise null. Dates do not matter for one. */
@@ -255,7 +255,7 @@ export class Credentials {
       const { shown, isDialled } = guarded;
       const chain = this.#chainOf(shown);
       guarded.endsMillis = endOfConnection(chain);
-      this.#lookAt(guarded.endsMillis);
+      this.#scheduleExpiry(guarded.endsMillis);
       const why = this.#whyNot(chain);
       if (why === null) continue;
       const end = (): void => this.#end(socket, why);

@@ -23,16 +23,16 @@ test('after a restore at the same address, an old client is told so', async () =
 
 test('a learned address that another cluster has is not used, and ends no call', async () => {
   await using own = await ScriptedWorker.start();
-  await using stranger = await ScriptedWorker.start();
-  stranger.clusterId = OTHER;
-  stranger.welcomeAll();
-  void answerStatus(stranger, 'stranger');
-  own.tellOf([stranger.address]);
+  await using foreign = await ScriptedWorker.start();
+  foreign.clusterId = OTHER;
+  foreign.welcomeAll();
+  void answerStatus(foreign, 'foreign');
+  own.tellOf([foreign.address]);
   await using client = await Client.connect({ workers: [own.address] });
   await Promise.all([client.status(), own.greeting().then((welcome) => welcome()), answerStatus(own, 'own')]);
   own.dropLinks();
   const asked = client.status({ deadlineMillis: 60_000 });
-  await Promise.race([asked, stranger.parting()]);
+  await Promise.race([asked, foreign.parting()]);
   own.welcomeAll();
   void answerStatus(own, 'own');
   assert.equal(await asked, 'own');

@@ -14,7 +14,7 @@ test('N09 N10: certificates are renewed, withdrawn and signed by a new authority
     await writers.more();
 
     await using anonymous = await connect(cluster);
-    await assert.rejects(anonymous.status({ deadlineMillis: 1000 }), { code: 'DEADLINE_BEFORE_SEND' });
+    await assert.rejects(anonymous.status(), { code: 'BAD_CERTIFICATE' });
     const skip = ['skip', '--index', '1', '--cluster', cluster.clusterFile, '--tls', shop];
     assert.match((await scriptorium(...skip)).stderr, /certificate of client shop does not allow skip/);
 

@@ -3,9 +3,9 @@
  * on in other programs: as fences, versions and positions of feeds. So the new cluster must never give them out again.
  */
 
-const LEAST_LEAP = 2 ** 32 - 1;
+const MIN_LEAP = 2 ** 32 - 1;
 /** Nine years. A wrong clock must not use up the indexes. */
-const GREATEST_LEAP = 2 ** 48;
+const MAX_LEAP = 2 ** 48;
 const ENTRIES_PER_MILLI = 1000;
 
 /**
@@ -13,4 +13,4 @@ const ENTRIES_PER_MILLI = 1000;
  * second restore from the same backup begins above the first one, too.
  */
 export const indexLeap = (writtenMillis: number, nowMillis: number): number =>
-  Math.min(GREATEST_LEAP, LEAST_LEAP + ENTRIES_PER_MILLI * Math.max(0, nowMillis - writtenMillis));
+  Math.min(MAX_LEAP, MIN_LEAP + ENTRIES_PER_MILLI * Math.max(0, nowMillis - writtenMillis));
