@@ -107,6 +107,21 @@ test('P31 S11: what the best disk cannot read is read from another one', async (
   await assertRecovered(lost, into, ENTRIES);
 });
 
+test('P31: a snapshot that is damaged on every disk, each time in another block, is pieced together', async () => {
+  const lost = await twoOfFive();
+  const directories = ['a', 'b'].map(lost.directoryOf);
+  const configuration = { id: { index: 1, term: 1 }, configuration: { scribes: lost.file.scribes } };
+  for (const [number, directory] of directories.entries()) {
+    await coverStart(directory, sourceOf({ id: { index: 5, term: 2 }, configuration }));
+    damageFirst(directory, BLOCKS[number]!);
+  }
+  const into = temporaryDirectory();
+  await recover(await planRecovery(directories, false), into, false);
+  await OfflineJournal.withAll([join(into, 'a')], false, async ([opened]) => {
+    assert.deepEqual(await allOf((await StoppedScribe.of(opened!)).snapshots[0]!), Buffer.concat(BLOCKS));
+  });
+});
+
 test('P31 R24: a log that begins at a snapshot is copied with it, from any disk that can read it', async () => {
   const lost = await twoOfFive();
   const [a, b] = ['a', 'b'].map(lost.directoryOf) as [string, string];
@@ -141,7 +156,7 @@ test('P31 R24: a log that begins at a snapshot is copied with it, from any disk 
       [1, 0, BLOCKS.length + 3], // the snapshot, its checksums and two labels
     ],
   );
-  damageFirst(b, BLOCKS[2]!);
+  damageFirst(b, BLOCKS[1]!);
   await assert.rejects(planRecovery([a, b], false), { code: 'CORRUPT', message: /begins after entry 5, and none/ });
 });
 

@@ -1,8 +1,10 @@
-/** Three scribes without any worker: what a quorum has stored reaches all of them, and damage is repaired from peers. */
+/** Scribes among themselves: what a quorum has stored reaches all of them, and damage is repaired from peers. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, type TestContext, test } from 'node:test';
-import { createCluster, formatScribe } from '../../src/operator/files/cluster-file.ts';
+import { Client } from '../../src/client/client.ts';
+import { NAMED_LOGS } from '../../src/logs.ts';
+import { createCluster, formatNonVoter, formatScribe } from '../../src/operator/files/cluster-file.ts';
 import { ObjectLink } from '../../src/rpc/object-links.ts';
 import { findBundles, loadObject, writeObject } from '../../src/rpc/objects.ts';
 import { discardSnapshot, listSnapshots, markProven, readSnapshot, storeSnapshot } from '../../src/rpc/snapshots.ts';
@@ -10,6 +12,8 @@ import { ScribeNode } from '../../src/scribe/node.ts';
 import { freePorts } from '../../src/tools/cluster/ports.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { SNAPSHOT_BLOCK_BYTES } from '../../src/wire/snapshot.ts';
+import { WorkerNode } from '../../src/worker/node.ts';
 import { blocksNamed, collect, damage, sumsOf } from '../storage/objects.ts';
 import { SEGMENT_BYTES } from '../storage/temporary.ts';
 import { SNAPSHOT } from '../wire/samples.ts';
@@ -17,6 +21,7 @@ import { SNAPSHOT } from '../wire/samples.ts';
 const HOST = '127.0.0.1';
 const BLOCKS = blocksNamed('the state', 20);
 const AT_ONCE = { bytes: 0, millis: 0 };
+const FORMAT = { allowBuffered: true, segmentBytes: SEGMENT_BYTES };
 const ALL = [0, 1, 2];
 
 async function startScribes(context: TestContext) {
@@ -35,10 +40,7 @@ async function startScribes(context: TestContext) {
     scratch.remove();
   });
   for (const number of ALL) {
-    await formatScribe(cluster, `s${number}`, directories[number]!, {
-      allowBuffered: true,
-      segmentBytes: SEGMENT_BYTES,
-    });
+    await formatScribe(cluster, `s${number}`, directories[number]!, FORMAT);
     await start(number);
   }
   const access = { clusterId: cluster.clusterId };
@@ -135,6 +137,36 @@ describe('objects on scribes', { concurrency: true }, () => {
     await assert.rejects(collect(readSnapshot(access, addresses, snapshot)), { code: 'CORRUPT' });
     await store(50);
     await whole(50);
+  });
+
+  test('a new scribe has the bundles by the time the only other one may go', async (context) => {
+    const scratch = scratchDirectory();
+    context.after(() => scratch.remove());
+    const [oldPort, newPort, port] = (await freePorts(3)) as [number, number, number];
+    const scribes = [`${HOST}:${oldPort}`];
+    const cluster = createCluster([{ scribeId: 'old', address: scribes[0]! }]);
+    const { clusterId } = cluster;
+    await formatScribe(cluster, 'old', join(scratch.path, 'old'), FORMAT);
+    await formatNonVoter(cluster, 'new', join(scratch.path, 'new'), FORMAT);
+    const start = (name: string, port: number) =>
+      ScribeNode.start({ directory: join(scratch.path, name), host: HOST, port, allowBuffered: true });
+    await using _ = await start('old', oldPort);
+    await using fresh = await start('new', newPort);
+    // Large enough to take longer than the change of members.
+    const code = Array.from({ length: 16 }, () => Buffer.alloc(SNAPSHOT_BLOCK_BYTES));
+    await writeObject({ clusterId }, scribes, 1, 'bundle', code, Buffer.alloc(16));
+    await using worker = await WorkerNode.start({
+      workerId: 'w',
+      clusterId,
+      scribes,
+      host: HOST,
+      port,
+      machine: NAMED_LOGS,
+    });
+    await using client = await Client.connect({ workers: [worker.address] });
+    const member = { scribeId: 'new', storageUuid: fresh.status().storageUuid, address: fresh.address };
+    await client.changeMembers({ kind: 'replace', scribeId: 'old', member }, { deadlineMillis: 60_000 });
+    assert.equal(fresh.status().objects.held, 1);
   });
 
   test('an upload ends with its link, and takes its blocks only in order', async (context) => {

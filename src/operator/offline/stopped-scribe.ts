@@ -3,6 +3,7 @@
  * nothing. The entries before the start of the log are in a snapshot.
  */
 import type { EntryId } from '../../core/types.ts';
+import { isScriptoriumError } from '../../errors.ts';
 import type { GroupState, JournalIdentity } from '../../storage/journal-types.ts';
 import { CLUSTER_GROUP } from '../../storage/journal-types.ts';
 import { isWhole } from '../../storage/objects/object-store.ts';
@@ -27,7 +28,7 @@ export class StoppedScribe {
   /** Rejects with UNSUPPORTED_FORMAT if another version has written an object, and with the errors of `Journal.read`. */
   static async of(opened: OfflineJournal): Promise<StoppedScribe> {
     const { objects } = await findObjects(opened.journal);
-    return new StoppedScribe(opened, objects.filter(isWhole));
+    return new StoppedScribe(opened, objects);
   }
 
   get identity(): JournalIdentity {
@@ -41,21 +42,25 @@ export class StoppedScribe {
 
   /** Proven snapshots that this disk can read as far as is known, the newest first. */
   get snapshots(): readonly SnapshotSource[] {
-    return this.#objects
-      .flatMap((object) => {
-        const { snapshot, proof } = object;
-        return snapshot === null || proof === null ? [] : [{ snapshot, blocks: () => this.#blocks(object) }];
-      })
-      .sort((one, other) => other.snapshot.id.index - one.snapshot.id.index);
+    return this.#sources(this.#objects.filter(isWhole), []);
   }
 
-  /** Reads the bundles that are not known to be damaged. Rejects like `Journal.read`. */
-  async bundles(): Promise<{ meta: Uint8Array; bytes: Uint8Array }[]> {
+  /** The same, and the damaged ones. A block that this disk cannot read is taken from `others`. */
+  snapshotsWith(others: readonly StoppedScribe[]): readonly SnapshotSource[] {
+    return this.#sources(this.#objects, others);
+  }
+
+  /** Reads the bundles, as far as this disk or `others` have each of their blocks. */
+  async bundles(others: readonly StoppedScribe[] = []): Promise<{ meta: Uint8Array; bytes: Uint8Array }[]> {
     const bundles = [];
     for (const object of this.#objects.filter(({ snapshot }) => snapshot === null)) {
       const blocks: Uint8Array[] = [];
-      for await (const block of this.#blocks(object)) blocks.push(block);
-      bundles.push({ meta: object.descriptor.meta, bytes: Buffer.concat(blocks) });
+      try {
+        for await (const block of this.#blocks(object, others)) blocks.push(block);
+        bundles.push({ meta: object.descriptor.meta, bytes: Buffer.concat(blocks) });
+      } catch (error) {
+        if (!isScriptoriumError(error) || error.code !== 'CORRUPT') throw error;
+      }
     }
     return bundles;
   }
@@ -65,9 +70,23 @@ export class StoppedScribe {
     return this.#opened.journal.read(CLUSTER_GROUP, index, maxBytes);
   }
 
-  #blocks({ descriptor, log }: StoredObject): AsyncGenerator<Uint8Array, void> {
+  #sources(objects: readonly StoredObject[], others: readonly StoppedScribe[]): readonly SnapshotSource[] {
+    return objects
+      .flatMap((object) => {
+        const { snapshot, proof } = object;
+        return snapshot === null || proof === null ? [] : [{ snapshot, blocks: () => this.#blocks(object, others) }];
+      })
+      .sort((one, other) => other.snapshot.id.index - one.snapshot.id.index);
+  }
+
+  #blocks({ id, descriptor, log }: StoredObject, others: readonly StoppedScribe[]): AsyncGenerator<Uint8Array, void> {
+    const copies = others.flatMap((other) => other.#objects.filter((object) => object.id === id));
     async function* read(): AsyncGenerator<Uint8Array, void> {
-      for (let block = 0; block < descriptor.blocks; block++) yield await log.readPart(block);
+      for (let block = 0; block < descriptor.blocks; block++) {
+        let reading = log.readPart(block);
+        for (const copy of copies) reading = reading.catch(() => copy.log.readPart(block));
+        yield await reading;
+      }
     }
     return checkedBlocks(descriptor, this.directory, read());
   }

@@ -3,6 +3,7 @@ import { type EntryId, type LoggedConfiguration, ORIGIN } from '../../core/types
 import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
 import { decodeBatches } from '../../wire/batch/batch.ts';
 import type { SnapshotSource } from '../../wire/checked-blocks.ts';
+import { idOfSnapshot } from '../../wire/objects.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { type StoppedScribe, termAt } from './stopped-scribe.ts';
 
@@ -34,13 +35,16 @@ export class SurvivingLog {
   }
 
   /**
-   * Finds the newest snapshot after which the log goes on, on any of the disks. Reads it to see that it is whole. Returns null
+   * Finds the newest snapshot after which the log goes on, on one disk or pieced together. Reads it to see that it is whole. Returns null
    * if there is none, and throws CORRUPT if the log needs one, because its start was dropped.
    */
   async snapshot(): Promise<SurvivingSnapshot | null> {
     const { logStart } = this.#best.log;
-    const candidates = [this.#best, ...this.#others]
-      .flatMap(({ directory, snapshots }) => snapshots.map((source) => ({ directory, source })))
+    const all = [this.#best, ...this.#others];
+    const candidates = [
+      ...all.flatMap(({ directory, snapshots }) => snapshots.map((source) => ({ directory, source }))),
+      ...all.flatMap((one) => one.snapshotsWith(all).map((source) => ({ directory: one.directory, source }))),
+    ]
       .filter(({ source: { snapshot } }) => snapshot.id.index >= logStart.index && this.holds(snapshot.id))
       .toSorted((left, right) => right.source.snapshot.id.index - left.source.snapshot.id.index);
     for (const { directory, source } of candidates)
@@ -55,8 +59,9 @@ export class SurvivingLog {
 
   /** Returns a snapshot that `snapshot` has found. */
   source({ directory, snapshot }: SurvivingSnapshot): SnapshotSource | undefined {
-    const scribe = [this.#best, ...this.#others].find((one) => one.directory === directory);
-    return scribe?.snapshots.find((source) => source.snapshot.digest === snapshot.digest);
+    const all = [this.#best, ...this.#others];
+    const sources = all.find((one) => one.directory === directory)?.snapshotsWith(all);
+    return sources?.find((source) => idOfSnapshot(source.snapshot) === idOfSnapshot(snapshot));
   }
 
   /** Read consecutive whole batches, starting at entry `index`. Throws CORRUPT if no disk can read the first batch. */

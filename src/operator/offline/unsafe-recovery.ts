@@ -164,9 +164,9 @@ export async function recover(plan: RecoveryPlan, into: string, allowBuffered: b
       if (compareIds(log.tail, tail) !== 0)
         throw refusal(`${plan.chosen.directory} has changed since it was looked at`);
       await OfflineJournal.withAll([directory], allowBuffered, async ([target]) => {
-        // A bundle that one disk cannot read may be on the next, or come from a worker that is started with it.
+        // A bundle that no disk can read may still come from a worker that is started with it.
         for (const scribe of scribes)
-          for (const bundle of await scribe.bundles().catch(() => [])) await target!.storeBundle(bundle);
+          for (const bundle of await scribe.bundles(scribes)) await target!.storeBundle(bundle);
         await copy(log, plan, target!, file);
       });
     });
