@@ -65,9 +65,9 @@ export type { Activity, EventKind, HistoryStatus, PastEvent } from './status/eve
 export type { HostStatus } from './status/process-status.ts';
 export type {
   FollowingScribe,
+  IncompleteObject,
   IndexedConfiguration,
   ObjectsStatus,
-  ObjectTrouble,
   ScribeStatus,
   WorkerStatus,
 } from './status/status.ts';

@@ -52,8 +52,8 @@ export class ObjectLink implements ObjectHolder {
 
   async #connect(): Promise<Connection> {
     try {
-      const patience = { responseTimeoutMillis: SILENCE_MILLIS, signal: this.#closing.signal };
-      const connection = await connectTo(this.address, this.#access, patience);
+      const options = { responseTimeoutMillis: SILENCE_MILLIS, signal: this.#closing.signal };
+      const connection = await connectTo(this.address, this.#access, options);
       connection.onClosed(() => {
         this.#connection = null;
       });
@@ -146,7 +146,7 @@ export function gather<Scribe extends { readonly address: string }, T>(
     const failed: Failed[] = [];
     let cancel: (() => void) | null = null;
     const end = (): void => resolve({ answers: [...answers], failed: [...failed] });
-    const look = (): void => {
+    const check = (): void => {
       if (answers.length + failed.length === scribes.length) {
         cancel?.();
         end();
@@ -159,7 +159,7 @@ export function gather<Scribe extends { readonly address: string }, T>(
           (answer) => answers.push(answer),
           (error: unknown) => failed.push({ address: scribe.address, error }),
         )
-        .then(look);
-    look();
+        .then(check);
+    check();
   });
 }

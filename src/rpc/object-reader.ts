@@ -10,9 +10,9 @@ import { ask, type Failed, failure, type ObjectHolder } from './object-links.ts'
 
 /** Number of blocks that are read ahead. More would help only on links that are both fast and long. */
 const BLOCKS_AHEAD = 8;
-/** A second scribe is asked after this time, or after PATIENCE times as long as the fastest one takes. */
+/** A second scribe is asked after this time, or after WAIT_FACTOR times as long as the fastest one takes. */
 const MIN_WAIT_MILLIS = 250;
-const PATIENCE = 3;
+const WAIT_FACTOR = 3;
 /** Scribes that answer within this time count as equally fast, so they share the work. */
 const FAST_MILLIS = 50;
 /** A scribe that has failed counts as this slow, so it is asked last. */
@@ -140,7 +140,7 @@ function fromAny<T>(
       if (source !== undefined) start(source);
       if (untried.size === 0) return;
       const fastest = Math.min(...sources.map(({ millis }) => millis));
-      cancel = systemClock.setTimer(Math.max(MIN_WAIT_MILLIS, PATIENCE * fastest), askNext);
+      cancel = systemClock.setTimer(Math.max(MIN_WAIT_MILLIS, WAIT_FACTOR * fastest), askNext);
     };
     const start = (source: Source): void => {
       untried.delete(source);

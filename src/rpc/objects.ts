@@ -19,8 +19,8 @@ export type Blocks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 export function storageOf(configuration: Configuration): { scribes: string[]; quorum: number } {
   const scribes = votersOf(configuration).map(({ address }) => address);
   const sets = [configuration, configuration.outgoing ?? configuration];
-  const mayLack = Math.min(...sets.map((set) => set.scribes.length - quorumsOf(set).commit));
-  return { scribes, quorum: Math.max(1, scribes.length - mayLack) };
+  const spare = Math.min(...sets.map((set) => set.scribes.length - quorumsOf(set).commit));
+  return { scribes, quorum: Math.max(1, scribes.length - spare) };
 }
 
 /**

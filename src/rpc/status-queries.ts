@@ -38,7 +38,7 @@ export function firstCluster(security?: Security): Access {
 export async function connectTo(
   address: string,
   access: Access,
-  { signal, ...patience }: Pick<ConnectionOptions, 'responseTimeoutMillis'> & { signal?: AbortSignal } = {},
+  { signal, ...timeouts }: Pick<ConnectionOptions, 'responseTimeoutMillis'> & { signal?: AbortSignal } = {},
 ): Promise<Connection> {
   const transport = await selectTransport('ws', access.security);
   const identity = { role: 'client', id: 'observer', key: callerKey(access.security), address: null } as const;
@@ -48,7 +48,7 @@ export async function connectTo(
   signal?.addEventListener('abort', abort);
   const cancel = setStallAwareTimeout(systemClock, ANSWER_MILLIS, abort);
   try {
-    return await Connection.open({ ...access, transport, address, identity, ...patience }, controller.signal);
+    return await Connection.open({ ...access, transport, address, identity, ...timeouts }, controller.signal);
   } finally {
     cancel();
     signal?.removeEventListener('abort', abort);

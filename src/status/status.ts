@@ -8,7 +8,7 @@ import type { HistoryStatus } from './event-history.ts';
 import type { HostStatus } from './process-status.ts';
 
 /** An object that a scribe does not have whole. */
-export interface ObjectTrouble {
+export interface IncompleteObject {
   /** Empty, with the kind `snapshot`, if the damage does not let the scribe tell which object it is. */
   readonly id: string;
   readonly kind: 'snapshot' | 'bundle';
@@ -23,9 +23,9 @@ export interface ObjectsStatus {
   readonly held: number;
   readonly bytes: number;
   /** At most 16. They are repaired from the other scribes. */
-  readonly damaged: readonly ObjectTrouble[];
+  readonly damaged: readonly IncompleteObject[];
   /** At most 16. Another scribe has them, and this one is fetching them. */
-  readonly missing: readonly ObjectTrouble[];
+  readonly missing: readonly IncompleteObject[];
   /** Number of blocks that were repaired since this scribe started. */
   readonly repairedBlocks: number;
   /** Why the last attempt to fetch or repair has failed; null if it has not. */

@@ -1,7 +1,7 @@
 /** Whether snapshots are taken in time, and whether the scribes have their snapshots and bundles whole. */
 import { formatBytes, formatCount } from '../../base/format.ts';
 import { median } from '../../base/median.ts';
-import type { ObjectTrouble, ScribeStatus, WorkerStatus } from '../../status/status.ts';
+import type { IncompleteObject, ScribeStatus, WorkerStatus } from '../../status/status.ts';
 import { about, CLUSTER, codeOf, type Facts, leaderIn, scribesIn } from './facts.ts';
 import type { Found } from './findings.ts';
 
@@ -28,7 +28,7 @@ function checkTaking({ snapshots }: WorkerStatus, scribes: readonly ScribeStatus
   return found;
 }
 
-const describe = (objects: readonly ObjectTrouble[]): string =>
+const describe = (objects: readonly IncompleteObject[]): string =>
   objects
     .map(({ id, kind, index, blocks }) => {
       const name = index === null ? `${kind} ${id.slice(0, 6)}` : `the ${kind} at entry ${index}`;

@@ -9,7 +9,7 @@ import type { Access } from '../../net/security.ts';
 import { type ObjectHolder, withLinks } from '../../rpc/object-links.ts';
 import { ObjectReader } from '../../rpc/object-reader.ts';
 import { listObjects } from '../../rpc/objects.ts';
-import type { ObjectsStatus, ObjectTrouble } from '../../status/status.ts';
+import type { IncompleteObject, ObjectsStatus } from '../../status/status.ts';
 import type { StoredObject } from '../../storage/objects/stored-objects.ts';
 import type { ListedObject } from '../../wire/object-protocol.ts';
 import { type ObjectId, type Proof, partsOf } from '../../wire/objects.ts';
@@ -27,8 +27,8 @@ const MAX_RETRY_MILLIS = 60_000;
 /** Leaves most of a disk and of a gigabit link to the log. */
 const BYTES_PER_MILLI = (48 * 1024 * 1024) / 1000;
 /** So that a status stays small. */
-const MAX_TROUBLES = 16;
-const UNKNOWN: ObjectTrouble = { id: '', kind: 'snapshot', index: null, blocks: 1 };
+const MAX_LISTED = 16;
+const UNKNOWN: IncompleteObject = { id: '', kind: 'snapshot', index: null, blocks: 1 };
 
 export interface MenderOptions {
   readonly access: Access;
@@ -47,7 +47,7 @@ export class Mender {
   readonly #stopping = new AbortController();
   /** This scribe's own disk, as one more source of blocks. */
   readonly #self: ObjectHolder;
-  readonly #missing = new Map<ObjectId, ObjectTrouble>();
+  readonly #missing = new Map<ObjectId, IncompleteObject>();
   #repairedBlocks = 0;
   #lastError: string | null = null;
   #pauseMillis = SOON_MILLIS;
@@ -81,14 +81,14 @@ export class Mender {
     const damaged = [
       ...all
         .filter(({ damage }) => damage.length > 0)
-        .map(({ id, snapshot, damage }) => trouble(id, snapshot, damage.length)),
+        .map(({ id, snapshot, damage }) => incomplete(id, snapshot, damage.length)),
       ...Array.from({ length: store.unknown }, () => UNKNOWN),
     ];
     return {
       held: all.length,
       bytes: all.reduce((sum, { descriptor }) => sum + descriptor.bytes, 0),
-      damaged: damaged.slice(0, MAX_TROUBLES),
-      missing: [...this.#missing.values()].filter(({ id }) => store.find(id) === undefined).slice(0, MAX_TROUBLES),
+      damaged: damaged.slice(0, MAX_LISTED),
+      missing: [...this.#missing.values()].filter(({ id }) => store.find(id) === undefined).slice(0, MAX_LISTED),
       repairedBlocks: this.#repairedBlocks,
       lastError: this.#lastError,
     };
@@ -134,19 +134,19 @@ export class Mender {
       const wanted = this.#wanted(listed);
       if (answers.length > 0) this.#missing.clear();
       for (const { id, proven } of wanted)
-        this.#missing.set(id, trouble(id, proven?.snapshot ?? null, proven?.snapshot.blocks ?? 1));
+        this.#missing.set(id, incomplete(id, proven?.snapshot ?? null, proven?.snapshot.blocks ?? 1));
       for (const { id, proven } of wanted) if (proven === null) await attempt(this.#fetch(links, id, null));
       this.#hasBundles ||= 2 * answers.length >= links.length && errors.every(isCorrupt);
       for (const object of store.all)
         if (object.damage.length > 0) await attempt(this.#repair([this.#self, ...links], object));
       for (const { id, proven } of wanted)
         if (proven !== null) await attempt(this.#fetch(links, id, proven.proof, proven.snapshot.id.index));
-      if (answers.length === links.length && errors.length === 0 && !this.#lacksStart) store.dropUnknown();
+      if (answers.length === links.length && errors.length === 0 && !this.#isStartMissing) store.dropUnknown();
       return errors;
     });
   }
 
-  get #lacksStart(): boolean {
+  get #isStartMissing(): boolean {
     const logStart = this.#options.logStart();
     return logStart > 0 && this.#options.intake.store.atStart(logStart) === null;
   }
@@ -160,11 +160,11 @@ export class Mender {
       .sort((one, other) => indexOf(other) - indexOf(one) || Number(other.isWhole) - Number(one.isWhole));
     const wanted = [
       ...listed.filter(({ proven }) => proven === null),
-      snapshots.find((object) => this.#lacksStart && indexOf(object) === logStart()),
+      snapshots.find((object) => this.#isStartMissing && indexOf(object) === logStart()),
       snapshots.find((object) => indexOf(object) > (intake.store.newest?.id.index ?? 0)),
     ].filter((object) => object !== undefined);
-    const lacking = wanted.filter(({ id }) => intake.store.find(id) === undefined);
-    return [...new Map(lacking.map((object) => [object.id, object])).values()];
+    const absent = wanted.filter(({ id }) => intake.store.find(id) === undefined);
+    return [...new Map(absent.map((object) => [object.id, object])).values()];
   }
 
   /** `covers`: for a snapshot, its last entry. A scribe whose log ends before that hurries, or it might never catch up. */
@@ -180,7 +180,7 @@ export class Mender {
         const missing = this.#missing.get(id);
         if (missing !== undefined)
           this.#missing.set(id, { ...missing, blocks: descriptor.blocks - upload.sums.blocks });
-        since = await this.#pace(since, covers > this.#options.tail() ? 0 : block.length);
+        since = await this.#throttle(since, covers > this.#options.tail() ? 0 : block.length);
       }
       await intake.complete(upload, { descriptor, proof });
     } finally {
@@ -206,7 +206,7 @@ export class Mender {
       await intake.repair(id, part, bytes);
       this.#repairedBlocks++;
       log.info({ id, kind: descriptor.kind, block: part }, 'a damaged block was repaired from another scribe');
-      await this.#pace(since, bytes.length);
+      await this.#throttle(since, bytes.length);
     }
     if (errors.length > 0) throw errors[0];
     // No peer has the same labels, so these are mended by writing the object anew.
@@ -214,7 +214,7 @@ export class Mender {
   }
 
   /** Waits until `bytes` are within the rate. Returns the time from which the next bytes count. */
-  async #pace(since: number, bytes: number): Promise<number> {
+  async #throttle(since: number, bytes: number): Promise<number> {
     const early = since + bytes / BYTES_PER_MILLI - systemClock.now();
     if (early >= 1) await pause(early);
     this.#stopping.signal.throwIfAborted();
@@ -232,7 +232,7 @@ export class Mender {
 
 const isCorrupt = (error: unknown): boolean => isScriptoriumError(error) && error.code === 'CORRUPT';
 
-const trouble = (id: ObjectId, snapshot: Snapshot | null, blocks: number): ObjectTrouble => ({
+const incomplete = (id: ObjectId, snapshot: Snapshot | null, blocks: number): IncompleteObject => ({
   id,
   kind: snapshot === null ? 'bundle' : 'snapshot',
   index: snapshot?.id.index ?? null,
