@@ -8,7 +8,7 @@ import { systemClock } from '../base/clock.ts';
 import { membersOf } from '../core/quorum.ts';
 import type { LoggedConfiguration, StorageUuid, WorkerIdentity } from '../core/types.ts';
 import type { Access } from '../net/security.ts';
-import { scribeStatus } from '../rpc/status-queries.ts';
+import { PeerStatus } from '../rpc/peer-status.ts';
 import { type KnownWorkers, MAX_KNOWN_WORKERS } from './known-workers.ts';
 
 const POLL_MILLIS = 1000;
@@ -30,6 +30,7 @@ export interface Searching {
 
 export class WorkerSearch {
   readonly #searching: Searching;
+  readonly #peers: PeerStatus;
   #cancel: () => void;
   #failedSearches = 0;
   #calls = false;
@@ -37,11 +38,13 @@ export class WorkerSearch {
 
   constructor(searching: Searching) {
     this.#searching = searching;
+    this.#peers = new PeerStatus(searching.access);
     this.#cancel = this.#later();
   }
 
   stop(): void {
     this.#stopped = true;
+    this.#peers.close();
     this.#cancel();
   }
 
@@ -54,7 +57,7 @@ export class WorkerSearch {
   }
 
   async #poll(): Promise<void> {
-    const { storageUuid, address, access, known } = this.#searching;
+    const { storageUuid, address, known } = this.#searching;
     const members = membersOf(this.#searching.configuration().configuration);
     const hasMoved = members.some((member) => member.storageUuid === storageUuid && member.address !== address);
     const isLed = this.#searching.isLed();
@@ -65,8 +68,8 @@ export class WorkerSearch {
     const timeout = workers.length === 0 ? 1 : POLLS_BEFORE_SEARCH;
     if (this.#failedSearches < timeout) return;
     const others = members.filter((member) => member.storageUuid !== storageUuid);
-    const told = await Promise.all(others.map((other) => scribeStatus(other.address, access)));
-    const toldOf = told.flatMap((status) => [...(status?.leader ? [status.leader] : []), ...(status?.workers ?? [])]);
+    const told = await this.#peers.scribes(others.map((other) => other.address));
+    const toldOf = told.flatMap(({ status }) => [...(status.leader ? [status.leader] : []), ...(status.workers ?? [])]);
     const found = new Set([...toldOf.map((worker) => worker.address), ...known.addresses]);
     if (found.size > 0 && !this.#stopped) this.#call([...found].slice(0, MAX_KNOWN_WORKERS));
   }

@@ -4,7 +4,7 @@
  */
 
 import assert from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
@@ -108,18 +108,21 @@ function writeHesitant(directory: string): string {
 
 test('a worker that restores a snapshot says so, and does not blame the scribes', () =>
   withCluster({ scribes: 1, workers: 1, machine: writeHesitant }, async (cluster) => {
+    const go = join(cluster.machineDirectory, 'go');
+    writeFileSync(go, ''); // the proof of the snapshot restores it too
     const taken = await scriptorium('snapshot', 'take', '--compact', '--cluster', cluster.clusterFile);
     assert.equal(taken.code, 0, taken.stderr);
     await until('the log to be dropped', async () =>
       ((await cluster.scribeStatus('a'))?.logStart.index ?? 0) > 0 ? true : undefined,
     );
     await cluster.process('w1').killHard();
+    rmSync(go);
     await cluster.startWorker('w1');
     const saysRestoring = /^NO_LEADER: this worker is restoring the snapshot up to entry \d+: (\S+ \S+) of \1 are read/;
     await until('the worker to say what it does', async () =>
       saysRestoring.test((await cluster.workerStatus('w1'))?.notReady ?? '') ? true : undefined,
     );
-    writeFileSync(join(cluster.machineDirectory, 'go'), '');
+    writeFileSync(go, '');
     await until('the worker to be ready', async () =>
       (await cluster.workerStatus('w1'))?.notReady === null ? true : undefined,
     );

@@ -17,7 +17,7 @@ export interface Answered {
   readonly checksum: number;
 }
 
-export interface Rehearsal {
+interface Rehearsal {
   readonly commands: readonly Uint8Array[];
   readonly after: Checkpoint;
 }

@@ -44,6 +44,6 @@ export const DRIVER_MUTANTS: readonly Mutant[] = [
     name: 'a read is answered before the state machine has applied what the read must see',
     rule: 'R19',
     caughtBy: 'stale-read',
-    patches: [{ file: 'worker/apply/applier.js', find: 'query.index <= this.#applied', replace: 'true' }],
+    patches: [{ file: 'worker/apply/applier.js', find: '(query.index <= this.#applied && ready', replace: '(ready' }],
   },
 ];

@@ -26,6 +26,22 @@ const patched = (name: string, patch: Patch, ...faults: readonly FaultName[]): S
   faults,
 });
 
+/** Without these patches, a wrong snapshot would be refused, and no client could notice it. */
+const NO_PROOF: readonly Patch[] = [
+  {
+    file: 'worker/snapshots/copies.js',
+    find: 'if (difference !== null)\n            throw new CopyDiffers',
+    replace: 'if (false)\n            throw new CopyDiffers',
+  },
+  { file: 'worker/snapshots/take-snapshot.js', find: 'if (evidence !== null)', replace: 'if (false)' },
+];
+
+const unproven = (name: string, patch: Patch, ...faults: readonly FaultName[]): ServerMutant => ({
+  name,
+  patches: [patch, ...NO_PROOF],
+  faults,
+});
+
 export const SERVER_MUTANTS: readonly ServerMutant[] = [
   known('the leader counts itself', 'partition'),
   known('acknowledge before fsync', 'power-loss'),
@@ -90,7 +106,7 @@ export const SERVER_MUTANTS: readonly ServerMutant[] = [
     'kill',
     'partition',
   ),
-  patched(
+  unproven(
     'a worker that starts from a snapshot forgets the sessions',
     {
       file: 'machine/runner.js',
@@ -99,12 +115,12 @@ export const SERVER_MUTANTS: readonly ServerMutant[] = [
     },
     'snapshot',
   ),
-  patched(
+  unproven(
     'a snapshot lacks the entries before its end',
     {
       file: 'worker/snapshots/shadow.js',
-      find: 'this.#base = baseAfter(batch, this.#base);\n        }\n        await this.#apply();',
-      replace: 'this.#base = baseAfter(batch, this.#base);\n        }\n        this.#waiting = [];',
+      find: 'signal?.throwIfAborted();',
+      replace: 'this.#waiting = [];',
     },
     'snapshot',
     'kill-all',
