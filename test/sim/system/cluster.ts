@@ -126,14 +126,15 @@ export class Cluster {
     return new Process(this.world, name).load('index.js').Client.connect({ workers: this.workers.map(addressOf) });
   }
 
-  /** What `status` and the dashboard say of the cluster. */
-  async health(): Promise<string> {
+  /** What `status`, `check` and the dashboard find wrong with the cluster. */
+  async findings(): Promise<string> {
     const { ClusterWatch } = this.operator.load('operator/monitor/cluster-status.js');
     const { clusterId, scribes } = this.contacts;
     const status = await new ClusterWatch().poll({ access: { clusterId }, scribes, workers: [] });
     const overview = this.operator.load('operator/monitor/overview.js').overviewOf(status);
-    this.world.note(`status: ${overview.health}`);
-    return overview.health;
+    const findings = overview.health === 'good' ? '' : JSON.stringify(overview.findings);
+    this.world.note(`status: ${overview.health} ${findings}`);
+    return findings;
   }
 
   #common({ port }: Server<unknown>, { logger }: Process) {

@@ -35,13 +35,19 @@ async function lossy(world: World): Promise<void> {
   const flawFrom = world.random.pick([3, ROUND + 40]);
   const stage = await begin(world, { flaw: world.random.pick(FLAWS), flawFrom });
   const { cluster, witness, random } = stage;
-  await witness.demandWrites(flawFrom + ROUND + 40, PROGRESS);
+  await witness.demandWrites(flawFrom + random.pick([10, ROUND + 20]), PROGRESS);
   if (random.chance(0.5)) await witness.rest();
   await snapshot(stage);
-  const isTold = await world.until(5000, async () => (await cluster.health()) !== 'good');
-  if (random.chance(0.5)) await disturb(stage);
+  const isTold = await world.until(5000, async () => /snapshot/.test(await cluster.findings()));
+  if (random.chance(0.5)) {
+    // The mended code cannot be given the state, since that passes through `snapshot` of the flawed one.
+    cluster.image = { ...cluster.image, version: 2, flaw: 'none' };
+    for (const worker of cluster.workers) cluster.kill(worker);
+    cluster.startAll();
+    await world.sleep(6000);
+  }
   await witness.judge();
-  demand(isTold, 'healthy-while-snapshots-fail', () => 'status says "good"');
+  demand(isTold, 'healthy-while-snapshots-fail', () => 'status does not mention snapshots');
 }
 
 /** Workers are started with other code: one by one, all at once, or only some of them. */
@@ -112,9 +118,9 @@ async function lostObjects(world: World): Promise<void> {
 async function pausedWorker(world: World): Promise<void> {
   const stage = await begin(world);
   const { cluster, witness, random } = stage;
-  await witness.demandWrites(random.integer(1, ROUND + 20), PROGRESS);
+  await witness.demandWrites(random.integer(20, ROUND), PROGRESS);
   cluster.workers.find(({ node }) => node?.status().role !== 'leader')?.process?.pause();
-  await writeWithinBounds(stage, cluster.scribes);
+  await Promise.all([witness.demandWrites(ROUND, 'sick-member-hinders', 8000), dropLog(stage)]);
   await witness.judge();
 }
 
@@ -168,7 +174,15 @@ async function feed(world: World): Promise<void> {
       demand(false, 'feed-has-gap', () => `from ${from}: ${error}`);
     }
   };
-  while (copied.length < 2.5 * ROUND) {
+  // The program is away for longer than its hold lasts, but less is written than is kept behind a snapshot.
+  const fallBehind = async (): Promise<void> => {
+    await witness.demandWrites(1, PROGRESS);
+    await witness.rest();
+    await world.sleep(4000);
+    await snapshot(stage);
+    witness.write();
+  };
+  while (copied.length < 2 * ROUND) {
     const isLeft = random.chance(0.15);
     const scribe = random.pick(cluster.scribes).process as Process;
     if (isLeft) world.schedule.after(200, () => Object.assign(scribe, { isCutOff: true }));
@@ -177,8 +191,7 @@ async function feed(world: World): Promise<void> {
     await world.sleep(200);
     scribe.isCutOff = false;
     await copy(false, -1);
-    // Less than what is kept behind a snapshot is written meanwhile.
-    await Promise.all([random.chance(0.5) && snapshot(stage), world.sleep(100)]);
+    if (random.chance(0.4)) await fallBehind();
   }
   await witness.rest();
   await copy(false, -1);

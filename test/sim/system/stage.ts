@@ -69,8 +69,8 @@ export const logOn = (cluster: Cluster, scribe: Scribe): Log => cluster.diskOf(s
 
 /** Writes until every scribe has dropped log, so that the state depends on a snapshot. */
 export async function dropLog({ world, cluster }: Stage): Promise<void> {
-  const isDropped = await world.until(60_000, () => cluster.scribes.every((it) => logOn(cluster, it).start.index > 0));
-  demand(isDropped, 'log-unbounded', () => 'a scribe has dropped nothing in a minute of writes');
+  const isDropped = await world.until(20_000, () => cluster.scribes.every((it) => logOn(cluster, it).start.index > 0));
+  demand(isDropped, 'log-unbounded', () => 'a scribe has dropped nothing in 20 s of writes');
 }
 
 export const objectsOn = (cluster: Cluster, scribe: Scribe): StoredBatch[] =>

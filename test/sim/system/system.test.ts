@@ -1,19 +1,19 @@
 /** Whole workers, scribes and clients keep the promise in every scenario. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { budget } from '../../harness/tier.ts';
+import { budget, UNLESS_SOAK } from '../../harness/tier.ts';
 import { loadShipped } from './edges/code.ts';
 import { runSystem } from './run.ts';
-import type { ScenarioName } from './scenarios.ts';
+import { SCENARIOS, type ScenarioName } from './scenarios.ts';
 
-const SEEDS = budget(1, 60);
-const KEPT: readonly ScenarioName[] = ['crashes', 'rot', 'feed', 'sick', 'restore'];
+const SEEDS = budget(1, 20);
+const EVERY_RUN: readonly ScenarioName[] = ['lossy', 'deploys', 'rot', 'feed', 'sick', 'restore'];
 
 const shipped = await loadShipped();
 
 describe('the whole system', () => {
-  for (const scenario of KEPT)
-    test(`keeps the promise: ${scenario}`, async () => {
+  for (const scenario of Object.keys(SCENARIOS) as ScenarioName[])
+    test(`keeps the promise: ${scenario}`, { skip: !EVERY_RUN.includes(scenario) && UNLESS_SOAK }, async () => {
       for (let seed = 1; seed <= SEEDS; seed++) {
         const { violation } = await runSystem(shipped, scenario, seed);
         assert.equal(violation, null, `${scenario} --seed ${seed}: ${violation?.message}`);

@@ -1,0 +1,35 @@
+/** Each bug that is put into the shipped code is caught by the invariant that is there for it. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, test } from 'node:test';
+import { UNLESS_SOAK } from '../../harness/tier.ts';
+import { COMPILED, loadShipped } from './edges/code.ts';
+import { SYSTEM_MUTANTS } from './mutants.ts';
+import { runSystem } from './run.ts';
+
+const MAX_SEEDS = 30;
+
+describe('mutants of the whole system', () => {
+  for (const { name, scenario, caughtBy, seed: known, patches } of SYSTEM_MUTANTS)
+    test(`${name}: caught by ${caughtBy}`, { skip: UNLESS_SOAK }, async (context) => {
+      const mutant = await loadShipped(patches);
+      const others = new Set<string>();
+      for (let seed = known; seed < known + MAX_SEEDS; seed++) {
+        const { violation } = await runSystem(mutant, scenario, seed);
+        if (violation?.invariant === caughtBy) {
+          context.diagnostic(`seed ${seed}: ${violation.message}`);
+          const original = await runSystem(await loadShipped(), scenario, seed);
+          assert.equal(original.violation, null, 'the shipped code keeps this seed');
+          return;
+        }
+        if (violation !== null) others.add(violation.invariant);
+      }
+      assert.fail(`not caught in ${MAX_SEEDS} seeds, but by ${[...others].join(', ') || 'nothing'}`);
+    });
+
+  test('each patch matches the code', () => {
+    for (const { file, find } of SYSTEM_MUTANTS.flatMap(({ patches }) => patches))
+      assert.equal(readFileSync(join(COMPILED, file), 'utf8').split(find).length, 2, `${file}: ${find}`);
+  });
+});

@@ -1,0 +1,100 @@
+/** Bugs that are put into the shipped code around the log, one at least for each part of the promise. */
+import type { Patch } from '../mutants/patched-core.ts';
+import type { ScenarioName } from './scenarios.ts';
+
+export interface SystemMutant {
+  readonly name: string;
+  readonly scenario: ScenarioName;
+  /** The invariant that must name it. */
+  readonly caughtBy: string;
+  /** A seed that has found it. It is tried first; a change of the code may make it useless. */
+  readonly seed: number;
+  readonly patches: readonly Patch[];
+}
+
+export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
+  {
+    name: 'a worker replays the log with its own code, whichever the log names',
+    scenario: 'deploys',
+    caughtBy: 'answer-not-rebuilt',
+    seed: 1,
+    patches: [{ file: 'machine/host.js', find: 'if (!isSameCode(this.#loaded, code))', replace: 'if (false)' }],
+  },
+  {
+    name: 'a deploy passes the state through a snapshot that was never proven',
+    scenario: 'lossy',
+    caughtBy: 'answer-not-rebuilt',
+    seed: 1,
+    patches: [{ file: 'worker/code/deploys.js', find: 'await proveOldCode(this.#snapshots, to);', replace: '' }],
+  },
+  {
+    name: 'a snapshot counts although its proof has failed',
+    scenario: 'lossy',
+    caughtBy: 'answer-not-rebuilt',
+    seed: 1,
+    patches: [{ file: 'worker/snapshots/take-snapshot.js', find: 'if (fault !== null)', replace: 'if (false)' }],
+  },
+  {
+    name: 'a worker does not tell that its snapshots fail',
+    scenario: 'lossy',
+    caughtBy: 'healthy-while-snapshots-fail',
+    seed: 1,
+    patches: [{ file: 'worker/snapshots/snapshots.js', find: 'this.#failed = { error', replace: 'void { error' }],
+  },
+  {
+    name: 'a scribe leaves damaged blocks as they are',
+    scenario: 'rot',
+    caughtBy: 'rot-never-repaired',
+    seed: 1,
+    patches: [{ file: 'scribe/objects/mender.js', find: 'if (object.damage.length > 0)', replace: 'if (false)' }],
+  },
+  {
+    name: 'a scribe keeps no history behind a snapshot',
+    scenario: 'feed',
+    caughtBy: 'feed-has-gap',
+    seed: 1,
+    patches: [
+      {
+        file: 'scribe/retention/plan.js',
+        find: 'return logBytes >= retention.bytes || ageMillis >= retention.millis;',
+        replace: 'return true;',
+      },
+    ],
+  },
+  {
+    name: 'an upload waits for every scribe',
+    scenario: 'sick',
+    caughtBy: 'log-unbounded',
+    seed: 1,
+    patches: [
+      { file: 'rpc/object-writer.js', find: '.length < this.#quorum) {', replace: '.length < this.#going.length) {' },
+    ],
+  },
+  {
+    name: 'the log takes the room of the snapshot that would free the disk',
+    scenario: 'smallDisks',
+    caughtBy: 'no-way-out',
+    seed: 1,
+    patches: [{ file: 'scribe/retention/log-start.js', find: 'log.roomBytes = roomToLeave(disk);', replace: '' }],
+  },
+  {
+    name: 'a client forgets which cluster has answered it',
+    scenario: 'restore',
+    caughtBy: 'another-history',
+    seed: 1,
+    patches: [{ file: 'rpc/connection.js', find: 'options.keepTo?.(clusterId);', replace: '' }],
+  },
+  {
+    name: 'a restored cluster gives out indexes a second time',
+    scenario: 'restore',
+    caughtBy: 'another-history',
+    seed: 1,
+    patches: [
+      {
+        file: 'operator/offline/restored-cluster.js',
+        find: 'indexLeap(timestampMillis, cluster.createdMillis)',
+        replace: '0',
+      },
+    ],
+  },
+];
