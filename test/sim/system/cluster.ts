@@ -127,12 +127,12 @@ export class Cluster {
   }
 
   /** What `status`, `check` and the dashboard find wrong with the cluster. */
-  async findings(): Promise<string> {
+  async findings(): Promise<readonly string[]> {
     const { ClusterWatch } = this.operator.load('operator/monitor/cluster-status.js');
     const { clusterId, scribes } = this.contacts;
     const status = await new ClusterWatch().poll({ access: { clusterId }, scribes, workers: [] });
     const overview = this.operator.load('operator/monitor/overview.js').overviewOf(status);
-    const findings = overview.health === 'good' ? '' : JSON.stringify(overview.findings);
+    const findings = overview.findings.map(({ code }) => code);
     this.world.note(`status: ${overview.health} ${findings}`);
     return findings;
   }

@@ -28,6 +28,8 @@ async function crashes(world: World): Promise<void> {
   }
   await stage.witness.demandWrites(5, PROGRESS);
   await stage.witness.judge();
+  const isHealthy = await world.until(30_000, async () => (await stage.cluster.findings()).length === 0);
+  demand(isHealthy, 'unhealthy-after-faults', () => `${world.trace.at(-1)}`);
 }
 
 /** From some size on, the state machine's snapshots lose data. Nothing may be dropped for them, and `status` must tell. */
@@ -38,7 +40,7 @@ async function lossy(world: World): Promise<void> {
   await witness.demandWrites(flawFrom + random.pick([10, ROUND + 20]), PROGRESS);
   if (random.chance(0.5)) await witness.rest();
   await snapshot(stage);
-  const isTold = await world.until(5000, async () => /snapshot/.test(await cluster.findings()));
+  const isTold = await world.until(5000, async () => (await cluster.findings()).includes('failing-snapshots'));
   if (random.chance(0.5)) {
     // The mended code cannot be given the state, since that passes through `snapshot` of the flawed one.
     cluster.image = { ...cluster.image, version: 2, flaw: 'none' };
@@ -47,7 +49,7 @@ async function lossy(world: World): Promise<void> {
     await world.sleep(6000);
   }
   await witness.judge();
-  demand(isTold, 'healthy-while-snapshots-fail', () => 'status does not mention snapshots');
+  demand(isTold, 'healthy-while-snapshots-fail', () => 'status does not find them failing');
 }
 
 /** Workers are started with other code: one by one, all at once, or only some of them. */
@@ -178,8 +180,8 @@ async function feed(world: World): Promise<void> {
   const fallBehind = async (): Promise<void> => {
     await witness.demandWrites(1, PROGRESS);
     await witness.rest();
-    await world.sleep(4000);
     await snapshot(stage);
+    await world.sleep(9000);
     witness.write();
   };
   while (copied.length < 2 * ROUND) {
@@ -191,7 +193,7 @@ async function feed(world: World): Promise<void> {
     await world.sleep(200);
     scribe.isCutOff = false;
     await copy(false, -1);
-    if (random.chance(0.4)) await fallBehind();
+    if (random.chance(0.3)) await fallBehind();
   }
   await witness.rest();
   await copy(false, -1);

@@ -25,7 +25,7 @@ export class Disk {
   readonly durable = new Logs();
   /** Bytes of records that were accepted and are not durable yet. */
   pendingBytes = 0;
-  capacityBytes = 2 ** 30;
+  capacityBytes = 2 ** 40;
   /** Milliseconds that each read and write takes longer. While this is infinite, none ends. */
   delayMillis = 0;
 
