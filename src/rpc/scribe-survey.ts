@@ -111,9 +111,14 @@ export class ScribeSurvey {
     }
   }
 
+  /** Closes the links. The next question opens them again. */
+  rest(): void {
+    for (const { link } of this.#watched.values()) link?.close();
+  }
+
   close(): void {
     this.#isClosed = true;
-    for (const { link } of this.#watched.values()) link?.close();
+    this.rest();
     for (const end of this.#waiting) end();
   }
 

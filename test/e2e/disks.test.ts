@@ -4,6 +4,8 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
+import { Client } from '../../src/client/client.ts';
+import { encodeCommand } from '../../src/kv/store/entry-codec.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
@@ -77,7 +79,40 @@ describe('a scribe', () => {
       await cluster.end();
     }
   });
+
+  test('keeps room on a disk that is full of log for the snapshot that frees it', { skip: noLoopDisks() }, async () => {
+    const workerFlags = ['--snapshot-log-mib', '0'];
+    const cluster = await createCluster({ scribes: 1, workers: 1, initFlags: SMALL_SEGMENTS, workerFlags });
+    try {
+      await withDisk(cluster, (disk) => fillWithLog(cluster, disk));
+    } finally {
+      await cluster.end();
+    }
+  });
 });
+
+async function fillWithLog(cluster: Cluster, disk: LoopDisk): Promise<void> {
+  const directory = join(disk.path, 'a');
+  const from = ['--cluster', cluster.clusterFile, '--only', 'a'];
+  assert.equal((await scriptorium('init', ...from, '--dir', directory, ...SMALL_SEGMENTS)).code, 0);
+  cluster.scribes[0]!.directory = directory;
+  await cluster.startAll();
+  await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
+  const command = encodeCommand([Buffer.from('set'), Buffer.from('key'), Buffer.alloc(MEBIBYTE / 2)]);
+  let isFull = false;
+  const writing = (async () => {
+    while (!isFull) await client.propose(command, { deadlineMillis: 120_000 });
+  })();
+  await until('the log to stand still', async () => {
+    const [worker, scribe] = [await cluster.workerStatus('w1'), await cluster.scribeStatus('a')];
+    return (scribe?.noSpace === true && (worker?.tailIndex ?? 0) > scribe.tail.index) || undefined;
+  });
+  isFull = true;
+  const taken = await scriptorium('snapshot', 'take', '--cluster', cluster.clusterFile);
+  assert.equal(taken.code, 0, taken.stderr);
+  await writing;
+  await client.propose(command, { deadlineMillis: 60_000 });
+}
 
 async function reconnect(redis: RedisClient, worker: { redis: string }): Promise<RedisClient> {
   redis.close();

@@ -56,6 +56,24 @@ test('a feed goes on after a snapshot; after compaction it is refused, or begins
   assert.deepEqual(states, [[id.index, ['a', 'b', 'c']]]);
 });
 
+test('a live feed that is overtaken by compaction goes on from the snapshot, without gap or repeat', async (context) => {
+  const { where, worker, write } = await start(context);
+  await write('a');
+  let copy: string[] = [];
+  const onSnapshot: CommittedOptions['onSnapshot'] = ({ pieces }) => {
+    copy = Array.from(pieces, (piece) => textOf(piece).toUpperCase());
+  };
+  for await (const { command } of committedCommands({ ...where, live: true, onSnapshot })) {
+    copy.push(textOf(command));
+    if (copy.at(-1) === 'd') break;
+    if (copy.length > 1) continue;
+    for (const text of ['b', 'c']) await write(text);
+    await worker.takeSnapshot({ compact: true });
+    await write('d');
+  }
+  assert.deepEqual(copy, ['A', 'B', 'C', 'd']);
+});
+
 test('a snapshot that is being read outlives newer ones, and the log after it stays', async (context) => {
   const { where, scribe, worker, write } = await start(context, { retainLogMillis: 0 });
   await write('a');

@@ -151,6 +151,7 @@ class Feed {
     for (let fruitless = 1; ; fruitless++) {
       const beginning = await this.#beginPatiently();
       if (beginning === null) return;
+      this.#survey.rest();
       const { reader, replacement } = beginning;
       this.#from = Math.max(this.#from ?? 0, reader.last.index + 1);
       if (replacement !== null) await onSnapshot?.(replacement);
