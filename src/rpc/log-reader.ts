@@ -16,7 +16,7 @@ const PAUSE_MILLIS = 20;
 /** How long to wait for new entries at the end of a log: from the first to the second, twice as long each time. */
 const WAIT_MILLIS = { min: 5, max: 100 };
 /** A scribe is left if it has not delivered for this long what another one has. */
-const PATIENCE_MILLIS = 1000;
+const STALL_MILLIS = 1000;
 const RETRY_MILLIS = 100;
 /** A read that has an end fails after this long without progress. */
 const GIVE_UP_MILLIS = 15_000;
@@ -100,7 +100,7 @@ class ClusterReader {
   /** When the caller asked for the next batch. The time that the caller takes is no scribe's fault. */
   #waitsSince = systemClock.now();
   /** Doubles when a request is given up, or a slow network would never get one through. */
-  #patienceMillis = PATIENCE_MILLIS;
+  #stallMillis = STALL_MILLIS;
   /** The scribes that were left, and why; the most recent last. */
   readonly #left = new Map<string, ScriptoriumError>();
   /** True if all was read that the present scribe knows to be committed. */
@@ -204,13 +204,13 @@ class ClusterReader {
   /** Ends the visit when this scribe does not deliver what another one had a while ago. */
   #watch(address: string, end: Index, visit: AbortController): void {
     let elsewhere: Index = 0;
-    const look = async (): Promise<void> => {
+    const poll = async (): Promise<void> => {
       const waitedMillis = systemClock.now() - this.#waitsSince;
-      const isStuck = waitedMillis >= this.#patienceMillis;
+      const isStuck = waitedMillis >= this.#stallMillis;
       const isHere = this.#holders().includes(address);
       const isBehind = this.#prev.index < elsewhere && (isStuck || (this.#isLevel && waitedMillis >= 0));
       if (isBehind || (end !== Number.POSITIVE_INFINITY && waitedMillis > GIVE_UP_MILLIS && !isHere)) {
-        if (isHere && isStuck) this.#patienceMillis = Math.min(2 * this.#patienceMillis, GIVE_UP_MILLIS);
+        if (isHere && isStuck) this.#stallMillis = Math.min(2 * this.#stallMillis, GIVE_UP_MILLIS);
         const why = `the scribe at ${address} does not deliver entry ${this.#prev.index + 1}`;
         visit.abort(new ScriptoriumError('UNREACHABLE', why));
         return;
@@ -221,9 +221,9 @@ class ClusterReader {
       const isOnlyHere = first === address && second === undefined;
       const other = this.#survey.answers.find((it) => it.address !== address);
       elsewhere = isOnlyHere ? 0 : (other?.status.commitIndex ?? 0);
-      cancel = setStallAwareTimeout(systemClock, PATIENCE_MILLIS, () => void look());
+      cancel = setStallAwareTimeout(systemClock, STALL_MILLIS, () => void poll());
     };
-    let cancel = setStallAwareTimeout(systemClock, PATIENCE_MILLIS, () => void look());
+    let cancel = setStallAwareTimeout(systemClock, STALL_MILLIS, () => void poll());
     visit.signal.addEventListener('abort', () => cancel(), { once: true });
   }
 }

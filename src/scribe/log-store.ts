@@ -26,7 +26,7 @@ export interface LogStore extends FreeSpace {
 
 export class JournalStore implements LogStore {
   readonly sizes: LogSizes;
-  roomBytes = 0;
+  headroomBytes = 0;
   readonly #journal: Journal;
 
   constructor(journal: Journal) {

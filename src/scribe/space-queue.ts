@@ -13,7 +13,7 @@ export type Verdict = 'whole' | 'unstored' | 'lost';
 
 export interface FreeSpace {
   /** What commands must leave free, for the snapshot that will free the disk. */
-  readonly roomBytes?: number;
+  readonly headroomBytes?: number;
   admits(batches: number, bytes: number): boolean;
   stats(): { readonly noSpace: boolean };
 }
@@ -65,12 +65,12 @@ export class SpaceQueue<Item> {
   }
 
   #takes(batches: readonly Batch[]): boolean {
-    const { roomBytes = 0 } = this.#journal;
+    const { headroomBytes = 0 } = this.#journal;
     // A new leader must be able to begin, and members to be changed, when only the room for a snapshot is left.
-    const mayUseRoom = roomBytes > 0 && batches.length > 0 && batches.every(({ kind }) => kind !== 'command');
-    if (this.#skipping && !mayUseRoom && this.#journal.stats().noSpace) return false;
+    const mayUseHeadroom = headroomBytes > 0 && batches.length > 0 && batches.every(({ kind }) => kind !== 'command');
+    if (this.#skipping && !mayUseHeadroom && this.#journal.stats().noSpace) return false;
     const bytes = batches.reduce((sum, batch) => sum + batch.bytes.length, 0);
-    this.#skipping = !this.#admits(batches.length, mayUseRoom || bytes === 0 ? bytes : bytes + roomBytes);
+    this.#skipping = !this.#admits(batches.length, mayUseHeadroom || bytes === 0 ? bytes : bytes + headroomBytes);
     return !this.#skipping;
   }
 

@@ -68,7 +68,7 @@ describe('S27: a scribe with a full disk', () => {
   });
 
   test('leaves room for a snapshot, which only entries that are no commands may take', () => {
-    const disk = Object.assign(new Disk(), { roomBytes: 600, full: true });
+    const disk = Object.assign(new Disk(), { headroomBytes: 600, full: true });
     const space = new SpaceQueue(disk, taken);
     const of = (kind: Batch['kind'], size: number): Append => ({
       ...append(),

@@ -149,7 +149,7 @@ class Feed {
   async *commands(): AsyncGenerator<CommittedCommand, void> {
     const { signal, onSnapshot } = this.#options;
     for (let fruitless = 1; ; fruitless++) {
-      const beginning = await this.#beginPatiently();
+      const beginning = await this.#beginWithRetries();
       if (beginning === null) return;
       this.#survey.rest();
       const { reader, replacement } = beginning;
@@ -171,7 +171,7 @@ class Feed {
   }
 
   /** Null if the feed was aborted. A live feed waits for scribes however long it takes. */
-  async #beginPatiently(): Promise<Beginning | null> {
+  async #beginWithRetries(): Promise<Beginning | null> {
     for (let attempt = 1; !this.#isOver; attempt++) {
       try {
         const beginning = await this.#begin();

@@ -10,7 +10,7 @@ import type { LogStart } from '../retention/log-start.ts';
 export interface IntakeOptions {
   readonly store: ObjectStore;
   readonly core: Pick<ScribeCore, 'mayStore' | 'takes'>;
-  readonly logStart: Pick<LogStart, 'hasRoomFor' | 'moveUp'>;
+  readonly logStart: Pick<LogStart, 'hasSpaceFor' | 'moveUp'>;
   readonly history: Pick<History, 'note'>;
 }
 
@@ -39,7 +39,7 @@ export class Intake {
     const { core, logStart } = this.#options;
     if (!core.mayStore) throw refused('this disk belongs to no member of the cluster');
     const expected = bytes ?? this.store.newest?.bytes ?? 0;
-    if (!logStart.hasRoomFor(expected)) {
+    if (!logStart.hasSpaceFor(expected)) {
       this.store.discardThrough(covers); // the worker that stored them may have died
       logStart.moveUp();
       // An unknown size is tried anyway: the state may have been made smaller so that it fits.

@@ -1,5 +1,5 @@
 /**
- * Carries out what plan.ts and room.ts decide: drops the start of the log and old snapshots, and tells how much of the
+ * Carries out what plan.ts and headroom.ts decide: drops the start of the log and old snapshots, and tells how much of the
  * disk the log must leave. It never drops an entry unless a whole, proven snapshot on the same disk covers it (R24).
  */
 import type { Clock } from '../../base/clock.ts';
@@ -10,9 +10,9 @@ import type { ObjectStore, ProvenSnapshot } from '../../storage/objects/object-s
 import type { ScribeDriver } from '../driver.ts';
 import type { JournalStore } from '../log-store.ts';
 import type { ScribeMetrics } from '../metrics.ts';
+import { type DiskFacts, headroomOf, isShortOfSpace, wantsSnapshot } from './headroom.ts';
 import type { Holds } from './holds.ts';
 import { type KeptSnapshot, needless, nextStart, type RetentionFacts } from './plan.ts';
-import { type DiskFacts, isShortOfSpace, roomToLeave, wantsSnapshot } from './room.ts';
 
 /** The log may grow by so much before the plan is made again, and before the free space is read again. */
 const PLAN_SEGMENTS = 1 / 256;
@@ -52,7 +52,7 @@ export class LogStart {
   }
 
   /** False if an object of this size cannot fit. The journal counts on half of each segment; objects fill them. */
-  hasRoomFor(bytes: number): boolean {
+  hasSpaceFor(bytes: number): boolean {
     return this.#parts.journal.admits(1, Math.ceil(bytes / 2));
   }
 
@@ -72,7 +72,7 @@ export class LogStart {
     if (driver.stopped) return;
     this.#plannedAt = log.sizes.position;
     const disk = this.#disk();
-    log.roomBytes = roomToLeave(disk);
+    log.headroomBytes = headroomOf(disk);
     const before = this.#facts(disk);
     // The snapshot at the start also tells the core its configuration, which it may have lost with an earlier copy.
     const start = nextStart(before) ?? before.snapshots.findLast((it) => it.isWhole && it.index === before.logStart);

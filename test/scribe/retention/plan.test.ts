@@ -1,10 +1,10 @@
 /** When a scribe drops log and snapshots, and what readers hold. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { headroomOf, isShortOfSpace, wantsSnapshot } from '../../../src/scribe/retention/headroom.ts';
 import { Holds } from '../../../src/scribe/retention/holds.ts';
 import { LogSizes } from '../../../src/scribe/retention/log-sizes.ts';
 import { type KeptSnapshot, needless, nextStart, type RetentionFacts } from '../../../src/scribe/retention/plan.ts';
-import { isShortOfSpace, roomToLeave, wantsSnapshot } from '../../../src/scribe/retention/room.ts';
 
 type Facts = Partial<RetentionFacts<KeptSnapshot>>;
 const MIB = 1024 * 1024;
@@ -99,6 +99,6 @@ test('a disk that runs short wants a snapshot and keeps room for it, unless that
   assert.equal(isShortOfSpace({ ...disk, logBytes: 90 * MIB }), false);
   assert.equal(wantsSnapshot({ ...disk, logBytes: 100 * MIB }), true);
   assert.equal(wantsSnapshot({ ...disk, isFull: true, logBytes: MIB }), false);
-  assert.ok(roomToLeave({ ...disk, logBytes: 10 * MIB }) > disk.snapshotBytes);
-  assert.ok(roomToLeave({ ...disk, logBytes: MIB }) < disk.snapshotBytes);
+  assert.ok(headroomOf({ ...disk, logBytes: 10 * MIB }) > disk.snapshotBytes);
+  assert.ok(headroomOf({ ...disk, logBytes: MIB }) < disk.snapshotBytes);
 });

@@ -31,7 +31,7 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: 'scribe/space-queue.js',
-        find: 'if (this.#skipping && this.#journal.stats().noSpace)',
+        find: 'if (this.#skipping && !mayUseHeadroom && this.#journal.stats().noSpace)',
         replace: 'if (this.#skipping)',
       },
     ],

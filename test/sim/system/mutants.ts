@@ -75,7 +75,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'smallDisks',
     caughtBy: 'no-way-out',
     seed: 1,
-    patches: [{ file: 'scribe/retention/log-start.js', find: 'log.roomBytes = roomToLeave(disk);', replace: '' }],
+    patches: [{ file: 'scribe/retention/log-start.js', find: 'log.headroomBytes = headroomOf(disk);', replace: '' }],
   },
   {
     name: 'a client forgets which cluster has answered it',

@@ -1,7 +1,7 @@
 /** Decides when a disk is short of space, and how much of it the log must leave to the snapshot that will free it. */
 
 /** Always left: for a small snapshot, and for the entries with which a leader begins or members are changed. */
-const MIN_ROOM_SEGMENTS = 1 / 16;
+const MIN_HEADROOM_SEGMENTS = 1 / 16;
 /** Dropping less log than this frees nothing worth a snapshot. Such a log may grow, or no data could be removed. */
 const MIN_LOG_SEGMENTS = 1 / 8;
 /** The next snapshot is expected to be larger than the last by this part of the log since. */
@@ -28,11 +28,11 @@ export const wantsSnapshot = (disk: DiskFacts): boolean =>
   disk.logBytes >= Math.max(MIN_LOG_SEGMENTS * disk.segmentBytes, disk.isFull ? 0 : disk.snapshotBytes / 2);
 
 /** What commands must leave free, as bytes for `Journal.admits`, which takes that space from the file system. */
-export function roomToLeave({ freeBytes, segmentBytes, snapshotBytes, logBytes }: DiskFacts): number {
-  const leastBytes = MIN_ROOM_SEGMENTS * segmentBytes;
-  const expectedBytes = leastBytes + snapshotBytes + GROWTH * logBytes;
+export function headroomOf({ freeBytes, segmentBytes, snapshotBytes, logBytes }: DiskFacts): number {
+  const minBytes = MIN_HEADROOM_SEGMENTS * segmentBytes;
+  const expectedBytes = minBytes + snapshotBytes + GROWTH * logBytes;
   const isAmple = freeBytes > 2 * expectedBytes + 16 * segmentBytes;
-  return isAmple || logBytes < MIN_LOG_SEGMENTS * segmentBytes ? leastBytes : admittedAs(expectedBytes, segmentBytes);
+  return isAmple || logBytes < MIN_LOG_SEGMENTS * segmentBytes ? minBytes : admittedAs(expectedBytes, segmentBytes);
 }
 
 /** `admits` counts on half of each further segment, because batches may be large. Blocks of snapshots fill them. */
