@@ -69,6 +69,7 @@ export type {
   IndexedConfiguration,
   ObjectsStatus,
   ScribeStatus,
+  SnapshotsStatus,
   WorkerStatus,
 } from './status/status.ts';
 export type { WriteOptions } from './storage/journal-types.ts';

@@ -288,7 +288,10 @@ export const clientRequest: fc.Arbitrary<ClientRequest> = fc.oneof(
   record({
     kind: fc.constant('takeSnapshot' as const),
     request: integer,
-    queries: fc.array(fc.uint8Array({ maxLength: 20 }), { maxLength: 3 }),
+    queries: fc.array(
+      fc.uint8Array({ maxLength: 20 }).map((query) => Buffer.from(query)),
+      { maxLength: 3 },
+    ),
   }),
   record({ kind: fc.constant('skip' as const), request: integer, index: integer }),
   record({
