@@ -104,7 +104,7 @@ export class Swaps {
     for (const site of this.#world.workers) {
       const { process } = site;
       if (process === null || process.paused || process.stuckAt === null || process.pollsBeyond()) continue;
-      if (this.#isHopeless(process.stuckAt)) this.#skip(process, process.stuckAt);
+      if (!process.missesCode && this.#isHopeless(process.stuckAt)) this.#skip(process, process.stuckAt);
       else if (this.#isCured(site, process, process.stuckAt)) this.#restart(site);
     }
     if (this.#isOver && !this.#isSound && this.#isDone(this.#world.leader)) this.#order(FLAWLESS);

@@ -159,6 +159,11 @@ export class WorkerHost extends Host {
     return this.thread.state;
   }
 
+  /** Whether it has stopped for want of a module, which is no reason to skip an entry. */
+  get missesCode(): boolean {
+    return this.stuckAt !== null && this.#poison.whyNotSkip(this.stuckAt) !== null;
+  }
+
   /** The entry before which the state machine has stopped; null if it goes on. */
   get stuckAt(): number | null {
     return this.#poison.stuckAt;

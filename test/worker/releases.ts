@@ -2,19 +2,20 @@
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { pause } from '../../src/base/clock.ts';
 import { createCluster, formatScribe } from '../../src/operator/files/cluster-file.ts';
 import { ScribeNode } from '../../src/scribe/node.ts';
 import { freePorts } from '../../src/tools/cluster/ports.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
-import { until } from '../../src/tools/cluster/until.ts';
 import { WorkerNode } from '../../src/worker/node.ts';
 import { writeModules } from '../machine/modules.ts';
 import { certified, newAuthority } from '../tls/certified.ts';
 
 export const LONG = { deadlineMillis: 120_000 };
+const POLL_MILLIS = 20;
 const host = '127.0.0.1';
 
-/** Bodies of `snapshot` and `restore`. */
+/** Source text of `snapshot` and `restore`. */
 export const SAVING = {
   sound: 'snapshot: () => [now()], restore([piece]) { owed = Number(Buffer.from(piece)); }',
   lossy: "snapshot: () => [Buffer.from('0')], restore([piece]) { owed = Number(Buffer.from(piece)); }",
@@ -74,5 +75,6 @@ export const buy = async (worker: WorkerNode): Promise<string> =>
 /** Resolves when the worker has caught up with the log, and runs the code that it was started with. */
 export async function deployed(worker: WorkerNode): Promise<void> {
   await worker.read(new Uint8Array(0), LONG);
-  await until('the deploy', () => worker.status().code === worker.status().startedCode || undefined);
+  // A deploy yields to other work, so on a busy host only the time limit of the test bounds it.
+  while (worker.status().code !== worker.status().startedCode) await pause(POLL_MILLIS);
 }

@@ -79,6 +79,6 @@ export class CodeLibrary {
 export const codeMissing = (code: MachineCode, why: string): ScriptoriumError =>
   new ScriptoriumError(
     'CODE_MISSING',
-    `the state machine is ${describeCode(code)}, and ${why}; start a worker with that module, or put it beside the leader's`,
+    `the state machine is ${describeCode(code)}, and ${why}; start a worker with that module, or put it beside this worker's, and try again`,
     { outcome: 'not-executed' },
   );

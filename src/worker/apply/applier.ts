@@ -1,7 +1,7 @@
 /** Applies committed batches to the state machine. Runs each query once the index that it needs is applied (R19). */
 
 import type { Clock } from '../../base/clock.ts';
-import { type Batch, type Index, isNamingCommand, lastIndex, type SnapshotBase, type Swap } from '../../core/types.ts';
+import { type Batch, type Index, lastIndex, type SnapshotBase, type Swap } from '../../core/types.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
 import { type MachineBatch, machineBatch } from '../../machine/tasks.ts';
 import type { PoisonEntries } from './poison-entries.ts';
@@ -219,9 +219,10 @@ export class Applier {
       },
       (error: unknown) => {
         if (this.#stopped !== null) return;
-        // The order may be skipped by a later entry, so this worker goes on to read the log.
+        // Other workers may have obeyed the order and answered after it, so missing code is no reason to skip it. But it
+        // may have been skipped for another reason by a later entry, so this worker goes on to read the log.
         if (isScriptoriumError(error) && error.code === 'CODE_MISSING') {
-          this.#poison.stopBefore(index, error.message, !isNamingCommand(swap));
+          this.#poison.stopBefore(index, error.message, false);
           this.#handlers.failed(new ScriptoriumError('STATE_MACHINE_FAILED', error.message, { cause: error }));
         } else this.#handlers.failed(error);
       },

@@ -1,0 +1,90 @@
+/**
+ * The golden histories in test/golden/machines: commands, their results, and a snapshot from the middle, for each version of
+ * this package's state machines. Run as a program it writes those that are missing, and never touches one that exists.
+ */
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { encodeCommand, encodeTransaction } from '../../src/kv/store/entry-codec.ts';
+import createKeyValueStore from '../../src/kv/store/machine.ts';
+import { KEY_VALUE_STORE } from '../../src/kv/store/module.ts';
+import createNamedLogs from '../../src/logs/machine.ts';
+import { NAMED_LOGS } from '../../src/logs/module.ts';
+import { encodeOperation, OPERATION, type Operation } from '../../src/logs/operations.ts';
+import type { StateMachine } from '../../src/machine/contract.ts';
+import { Entry } from '../../src/machine/entry.ts';
+import { Random } from '../../src/tools/stress/random.ts';
+import { ROOT } from '../harness/root.ts';
+
+/** All bytes are in base64. A step is a command and its result, with a space between them. */
+export interface History {
+  readonly before: readonly string[];
+  readonly snapshot: readonly string[];
+  readonly after: readonly string[];
+}
+
+const STEPS = 150;
+const STEP_MILLIS = 300;
+
+const LINES =
+  `SET $ 1,SET $ text PX 900,SET $ 2 NX,SET $ 3 XX GET,SET $ 4 KEEPTTL,SETNX $ 5,SETEX $ 2 6,GETSET $ 7,GETDEL $
+PSETEX $ 500 1,MSET $ 8 $ 9,MSETNX $ 1 $ 2,APPEND $ 0,DECR $,INCR $,DECRBY $ 3,INCRBY $ 5,DEL $ $,EXPIRE $ 2
+PEXPIRE $ 700 NX,PERSIST $,UNLINK $,EXPIREAT $ 40 GT,FLUSHDB,MOVE $ 1,SWAPDB 0 1,PTTL $,MGET $ $,DBSIZE`.split(/[,\n]/);
+
+function storeCommand(random: Random): Uint8Array {
+  const words = (): Buffer[] =>
+    random
+      .pick(LINES)
+      .split(' ')
+      .map((word) => Buffer.from(word === '$' ? random.pick(['a', 'b', 'c']) : word));
+  return random.chance(0.2) ? encodeTransaction([], [words(), words()]) : encodeCommand(words());
+}
+
+function logsCommand(random: Random, index: number): Uint8Array {
+  const log = random.pick(['orders', 'events']);
+  const fence = random.pick([0, 0, 0, 1]);
+  const cursor = { name: 'reader', position: random.integer(0, index) };
+  const append = { kind: OPERATION.append, log, fence, at: 0, cursor: null, records: [Buffer.from(`${index}`)] };
+  const operations: Operation[] = [
+    append,
+    append,
+    { ...append, at: random.integer(1, 4) },
+    { ...append, cursor },
+    { ...append, cursor: { ...cursor, from: 0 } },
+    { kind: OPERATION.setCursor, log, fence, cursor },
+    { kind: OPERATION.truncatePrefix, log, fence, upTo: random.integer(0, 6) },
+    { kind: OPERATION.delete, log, fence },
+    { kind: OPERATION.acquire, log: index > 2 * STEPS - 20 ? log : 'lock' },
+    { kind: OPERATION.limit, bytes: random.pick([1, 10_000, 10_000]) },
+  ];
+  return encodeOperation(random.pick(operations));
+}
+
+export const MACHINES = [
+  { ...KEY_VALUE_STORE, create: (): StateMachine => createKeyValueStore(undefined), command: storeCommand },
+  { ...NAMED_LOGS, create: createNamedLogs, command: logsCommand },
+].map((one) => {
+  const path = join(ROOT, 'test', 'golden', 'machines', `${one.name.replaceAll(' ', '-')}-v${one.version}.json`);
+  return { ...one, path };
+});
+
+const encoded = (bytes: Uint8Array = new Uint8Array(0)): string => Buffer.from(bytes).toString('base64');
+
+export function step(machine: StateMachine, command: Uint8Array, index: number): string {
+  return `${encoded(command)} ${encoded(machine.apply(command, new Entry(index, 1, index * STEP_MILLIS)))}`;
+}
+
+if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
+  for (const { path, create, command } of MACHINES.filter((one) => !existsSync(one.path))) {
+    const [machine, random] = [create(), new Random(1)];
+    const steps = (first: number): string[] =>
+      Array.from({ length: STEPS }, (_, count) => step(machine, command(random, first + count), first + count));
+    const before = steps(1);
+    const snapshot = Array.from(machine.snapshot?.() ?? [], (piece) => encoded(piece));
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(
+      path,
+      `${JSON.stringify({ before, snapshot, after: steps(1 + STEPS) } satisfies History, null, 2)}\n`,
+    );
+  }
+}
