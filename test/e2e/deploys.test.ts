@@ -4,7 +4,9 @@ import { copyFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { Client } from '../../src/client/client.ts';
+import { exportSnapshot } from '../../src/operator/control/snapshots.ts';
 import { swapMachine } from '../../src/operator/control/swap.ts';
+import { readSnapshotFile } from '../../src/operator/files/snapshot-file.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import type { WorkerNode } from '../../src/worker/node.ts';
 import { budget } from '../harness/tier.ts';
@@ -99,4 +101,18 @@ test('a swap outlasts the command lines from before it, until they have caught u
   assert.equal(await buy(restarted), '20');
   const { machine, deploy } = restarted.status();
   assert.deepEqual([machine, deploy], ['till-2.mjs', null]);
+});
+
+test('a backup carries its code, so workers that have only other code can restore it', async (context) => {
+  const cluster = await startCluster(context);
+  const old = release(context, 10);
+  const worker = await cluster.start(0, old);
+  await buy(worker);
+  await worker.takeSnapshot();
+  const path = fileURLToPath(new URL('backup', old));
+  await exportSnapshot(cluster.contacts, path);
+  const restored = await startCluster(context, { backup: await readSnapshotFile(path) });
+  const next = await restored.start(0, release(context, 1));
+  await deployed(next);
+  assert.equal(await buy(next), '11');
 });

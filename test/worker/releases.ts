@@ -4,6 +4,8 @@ import type { TestContext } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { pause } from '../../src/base/clock.ts';
 import { createCluster, formatScribe } from '../../src/operator/files/cluster-file.ts';
+import type { SnapshotFile } from '../../src/operator/files/snapshot-file.ts';
+import { formatFromSnapshot, restoredFrom } from '../../src/operator/offline/restored-cluster.ts';
 import { ScribeNode } from '../../src/scribe/node.ts';
 import { freePorts } from '../../src/tools/cluster/ports.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
@@ -33,12 +35,16 @@ export function release(context: TestContext, price: number, saving = SAVING.sou
   return pathToFileURL(join(directory, 'till.mjs'));
 }
 
-export async function startCluster(context: TestContext, { scribes = 1, hasTls = false } = {}) {
+export async function startCluster(
+  context: TestContext,
+  { scribes = 1, hasTls = false, backup = null as SnapshotFile | null } = {},
+) {
   const scratch = scratchDirectory();
   const ports = await freePorts(scribes + 3);
-  const cluster = createCluster(
+  const created = createCluster(
     ports.slice(0, scribes).map((port, position) => ({ scribeId: `s${position}`, address: `${host}:${port}` })),
   );
+  const cluster = backup === null ? created : restoredFrom(created, backup);
   const { clusterId } = cluster;
   const authority = hasTls ? await newAuthority() : null;
   const tlsOf = async (role: 'scribe' | 'worker', id: string) =>
@@ -51,7 +57,8 @@ export async function startCluster(context: TestContext, { scribes = 1, hasTls =
   });
   for (const [position, { scribeId }] of cluster.scribes.entries()) {
     const place = { directory: join(scratch.path, scribeId), host, port: ports[position]!, allowBuffered: true };
-    await formatScribe(cluster, scribeId, place.directory, { allowBuffered: true });
+    if (backup === null) await formatScribe(cluster, scribeId, place.directory, { allowBuffered: true });
+    else await formatFromSnapshot(cluster, scribeId, place.directory, backup, { allowBuffered: true });
     nodes.push(await ScribeNode.start({ ...place, ...(await tlsOf('scribe', scribeId)) }));
   }
   const contacts = { clusterId, scribes: cluster.scribes.map(({ address }) => address) };

@@ -127,7 +127,7 @@ export const SERVER_MUTANTS: readonly ServerMutant[] = [
   ),
   patched(
     'new code starts without the state of the old',
-    { file: 'machine/runner.js', find: 'if (this.#appliedIndex > 0) {', replace: 'if (false) {' },
+    { file: 'machine/runner.js', find: 'if (!isFirst && this.#appliedIndex > 0) {', replace: 'if (false) {' },
     'swap',
   ),
 ];
