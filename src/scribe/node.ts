@@ -212,6 +212,7 @@ export class ScribeNode {
             if (driver !== null) metrics.heard(driver.core);
             if (message.kind === 'read') holds.reads(from, message.prev.index);
             if (message.kind === 'readReply' && message.outcome === 'gone') mender?.soon();
+            if (message.kind === 'configurationNotice' && driver?.core.standing === 'unsure') mender?.soon();
           },
           moving: (from) => driver?.step({ kind: 'moving', from }),
           client: (link) =>

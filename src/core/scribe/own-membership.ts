@@ -45,7 +45,7 @@ export class OwnMembership {
     return !this.#log.isConfigurationLost && this.#isIn(this.logged) && this.#isIn(this.settled);
   }
 
-  /** If the configuration in the scribe's log is unreadable, a worker's copy lets it store entries, not vote (R29). */
+  /** If the configuration in the scribe's log is unreadable, a worker's copy lets it store, but not vote (R29). */
   get mayStore(): boolean {
     if (this.isMember || isNonVoter(this.newest.configuration, this.#storageUuid)) return true;
     return this.#log.isConfigurationLost && this.#told !== null && this.#isIn(this.#told.configuration);

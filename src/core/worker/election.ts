@@ -155,9 +155,19 @@ export class Election {
       return GOING;
     }
     if (!this.#isVoter(from)) return GOING; // ignore the log of a scribe that has no vote (R26, R27)
+    if (reply.configuration.id.index === 0) this.#namePeers(from, reply.term);
     this.#probes.set(from, reply);
     this.#spent.delete(from);
     return this.#phase === 'probing' ? this.#decide() : GOING;
+  }
+
+  /**
+   * A voter that cannot read its configuration does not know whom to ask for it, and there may be no leader without its vote.
+   * This word gives it peers, but no vote: that comes back only with the lost bytes (R26, R29).
+   */
+  #namePeers(to: PeerKey, term: Term): void {
+    const { configuration } = this.#state;
+    this.#state.send(to, { kind: 'configurationNotice', term, configuration, committed: false });
   }
 
   #decide(): ElectionResult {

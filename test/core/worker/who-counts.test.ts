@@ -58,6 +58,25 @@ describe('who counts', () => {
     assert.ok(bench.probeReply('scribe:c', round, at(0, 0)) !== undefined, 'it reads what the others lack');
   });
 
+  test('R26 R29: a candidate names its peers to a voter that cannot read them, and still does not count it', () => {
+    const bench = new Bench();
+    bench.linkScribe('stranger');
+    const round = bench.campaign();
+    const lost = { id: at(0, 0), configuration: { scribes: [] } };
+    const unsure = {
+      ...bench.probeAnswer(round, at(0, 0)),
+      term: 4,
+      configuration: lost,
+      storage: 'not-member',
+    } as const;
+    assert.deepEqual(sent(bench.receive('scribe:stranger', unsure), 'configurationNotice'), []);
+    assert.deepEqual(sent(bench.receive('scribe:a', unsure), 'configurationNotice'), [
+      { kind: 'configurationNotice', term: 4, configuration: bench.core.configuration, committed: false },
+    ]);
+    const whole = bench.receive('scribe:b', bench.probeAnswer(round, at(1, 1)));
+    assert.deepEqual([sent(whole, 'configurationNotice'), sent(whole, 'read')], [[], []]);
+  });
+
   test('P29 R27: answers and votes of a removed scribe elect nobody', () => {
     const [a, b, c] = configuration.scribes as [ScribeMember, ScribeMember, ScribeMember];
     const bench = withScribes([a, b, { ...c, scribeId: 'd', storageUuid: 'd' }]);
