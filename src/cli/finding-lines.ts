@@ -4,11 +4,11 @@ import { printable } from './output.ts';
 
 /** One line for all servers that have the same. */
 export function findingLines(findings: readonly Finding[]): readonly string[] {
-  const places = new Map<string, string[]>();
+  const locations = new Map<string, string[]>();
   for (const finding of findings) {
     const { severity, code, where, costs, remedy } = finding;
     const key = `${severity}: ${code}: \n: ${describe(finding)}. Cost: ${costs}. Remedy: ${remedy}.`;
-    places.set(key, [...(places.get(key) ?? []), where]);
+    locations.set(key, [...(locations.get(key) ?? []), where]);
   }
-  return [...places].map(([line, where]) => printable(line.replace('\n', () => where.join(', '))));
+  return [...locations].map(([line, where]) => printable(line.replace('\n', () => where.join(', '))));
 }

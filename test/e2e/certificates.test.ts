@@ -28,7 +28,10 @@ test('N09 N10: certificates are renewed, withdrawn and signed by a new authority
     await cluster.process(id).killHard();
     await writers.more();
     await cluster.startWorker(id);
-    assert.match(await run(cluster, 'status'), /^certificates of a, b, c, w\d.*: 89 days left$/m);
+    assert.match(
+      (await scriptorium('status', '--cluster', cluster.clusterFile)).stdout,
+      /^certificates of a, b, c, w\d.*: 89 days left$/m,
+    );
     await writers.stop();
   }));
 

@@ -113,8 +113,10 @@ test('O06 P31: an outage is told in a few lines, and a lost quorum by every work
     await lost.hears('quorum back', 3);
     await allReady(cluster);
     assert.deepEqual([lost.count('quorum lost'), lost.count('quorum back')], [3, 3], 'each once');
-    const healed = await scriptorium('status', '--cluster', cluster.clusterFile, '--json');
-    assert.equal(healed.code, 0, healed.stderr);
+    const healed = await until('`status` to end with 0', async () => {
+      const finished = await scriptorium('status', '--cluster', cluster.clusterFile, '--json');
+      return finished.code === 0 ? finished : undefined;
+    });
     const { workers, quorum } = JSON.parse(healed.stdout) as { workers: unknown[]; quorum: boolean };
     assert.deepEqual([workers.length, quorum], [3, true]);
   }));

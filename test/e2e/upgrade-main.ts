@@ -11,6 +11,7 @@ import { Client } from '../../src/client/client.ts';
 import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { runCommand } from '../../src/tools/cluster/command.ts';
 import { PROGRAM } from '../../src/tools/cluster/server-process.ts';
+import { until } from '../../src/tools/cluster/until.ts';
 import { Writers } from './writers.ts';
 
 function shell(directory: string, command: string, ...args: readonly string[]): string {
@@ -42,10 +43,11 @@ async function restartAll(cluster: Cluster, writers: Writers, program: string): 
     else await cluster.startWorker(id);
     await writers.more();
     // The operator may have either version.
-    for (const tool of [program, PROGRAM]) {
-      const { code, stderr } = await runCommand(process.execPath, tool, 'status', '--cluster', cluster.clusterFile);
-      if (code !== 0) throw new Error(`status, after ${id} was restarted: ${stderr}`);
-    }
+    for (const tool of [program, PROGRAM])
+      await until(`status to end with 0 after ${id} was restarted`, async () => {
+        const { code } = await runCommand(process.execPath, tool, 'status', '--cluster', cluster.clusterFile);
+        return code === 0 || undefined;
+      });
   }
 }
 

@@ -310,7 +310,7 @@ const FAULTS: readonly (readonly [string, Planted, keyof typeof FINDINGS, string
     { w1: { snapshots: { lastError: 'BAD_SNAPSHOT: quoted', failures: 3, logBytes: null } } },
     'failing-snapshots',
     'the cluster',
-    /3 snapshots failed: BAD_SNAPSHOT$/,
+    /3 snapshots failed$/,
   ],
   [
     'a snapshot that never ends',

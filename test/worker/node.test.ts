@@ -134,8 +134,8 @@ test('what a state machine throws keeps its code for every caller, and its file 
       throw Object.assign(new Error('it is sold'), { code: 'NO_LEADER' }); }`,
     'seats.ts': `import { sell } from './rules.ts'; export default () => ({ apply: sell, read: sell });`,
   });
-  const places: unknown[] = [];
-  const warn = (fields: object): void => void ('place' in fields && places.push(fields.place));
+  const logged: unknown[] = [];
+  const warn = (fields: object): void => void ('place' in fields && logged.push(fields.place));
   const machine = { module: pathToFileURL(join(folder, 'seats.ts')) };
   const worker = await start(context, undefined, { machine, logger: { ...silentLogger, warn } });
   await using client = await Client.connect({ workers: [worker.address] });
@@ -149,5 +149,5 @@ test('what a state machine throws keeps its code for every caller, and its file 
     for (const { code, message, cause } of errors)
       assert.deepEqual([code, message, cause.code], ['COMMAND_FAILED', 'it is sold', 'NO_LEADER']);
   }
-  assert.deepEqual(places, [`${join(folder, 'rules.ts')}:2`]);
+  assert.deepEqual(logged, [`${join(folder, 'rules.ts')}:2`]);
 });

@@ -28,7 +28,7 @@ function muchLonger(facts: Facts, it: ScribeStatus, of: (scribe: ScribeStatus) =
   return { own, others };
 }
 
-function checkPace(facts: Facts, it: ScribeStatus, leader: WorkerStatus): readonly Found[] {
+function checkDelay(facts: Facts, it: ScribeStatus, leader: WorkerStatus): readonly Found[] {
   const delays = muchLonger(facts, it, (scribe) => typicalOf(followerOf(scribe, leader)?.delaysMicros));
   if (delays === null) return [];
   const isDisk = muchLonger(facts, it, ({ history }) => typicalOf(history.activity.p50Micros)) !== null;
@@ -46,7 +46,7 @@ function checkFollows(facts: Facts, it: ScribeStatus, leader: WorkerStatus): rea
     return [{ code: 'cut-link', ...about(it), where: `${leader.workerId} → ${titleOf(it)}`, state: 'cut off', what }];
   }
   const durableIndex = followerOf(it, leader)?.durableIndex ?? 0;
-  if (durableIndex >= leader.settledIndex) return checkPace(facts, it, leader);
+  if (durableIndex >= leader.settledIndex) return checkDelay(facts, it, leader);
   const what =
     durableIndex === 0
       ? 'it has confirmed nothing to this leader'

@@ -1,8 +1,8 @@
 /** Whether snapshots are taken in time, and whether the scribes have their snapshots and bundles whole. */
 import { formatBytes, formatCount } from '../../base/format.ts';
 import { median } from '../../base/median.ts';
-import type { IncompleteObject, ScribeStatus, WorkerStatus } from '../../status/status.ts';
-import { about, CLUSTER, codeOf, type Facts, leaderIn, scribesIn } from './facts.ts';
+import type { ObjectsStatus, ScribeStatus, WorkerStatus } from '../../status/status.ts';
+import { about, CLUSTER, type Facts, leaderIn, scribesIn } from './facts.ts';
 import type { Found } from './findings.ts';
 
 /** The log grows while a snapshot is made. It is overdue beyond this many times its bound, and this much more. */
@@ -14,7 +14,7 @@ function checkTaking({ snapshots }: WorkerStatus, scribes: readonly ScribeStatus
   const { failures, lastError, logBytes: bound } = snapshots;
   const found: Found[] = [];
   if (lastError !== null) {
-    const what = `${failures === 1 ? 'the last snapshot' : `the last ${failures} snapshots`} failed: ${codeOf(lastError)}`;
+    const what = `${failures === 1 ? 'the last snapshot' : `the last ${failures} snapshots`} failed`;
     found.push({ code: 'failing-snapshots', where: CLUSTER, what, detail: lastError });
   }
   const sizes = scribes.flatMap((it) => (it.state === 'ok' ? it.logBytesSinceSnapshot : []));
@@ -28,7 +28,7 @@ function checkTaking({ snapshots }: WorkerStatus, scribes: readonly ScribeStatus
   return found;
 }
 
-const describe = (objects: readonly IncompleteObject[]): string =>
+const describe = (objects: ObjectsStatus['damaged']): string =>
   objects
     .map(({ id, kind, index, blocks }) => {
       const name = index === null ? `${kind} ${id.slice(0, 6)}` : `the ${kind} at entry ${index}`;

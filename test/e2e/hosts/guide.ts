@@ -60,7 +60,9 @@ export class Guide {
       }
       const [ip = '', ...within] = this.#network.on(OPERATOR);
       finished = await runCommand(ip, ...within, process.execPath, PROGRAM, ...words);
-      if (finished.code !== 0) throw new Error(`${command}: ${finished.code}\n${finished.stdout}${finished.stderr}`);
+      // `status` also ends with 5 while a server is down, and has printed what it knows.
+      const hasWorked = finished.code === 0 || (words[0] === 'status' && finished.code === 5);
+      if (!hasWorked) throw new Error(`${command}: ${finished.code}\n${finished.stdout}${finished.stderr}`);
     }
     return finished?.stdout ?? '';
   }
