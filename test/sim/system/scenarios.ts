@@ -94,6 +94,8 @@ async function rot(world: World): Promise<void> {
   const isStopped = random.chance(0.5);
   if (isStopped) for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
   rotObjects(stage);
+  // Workers with other code need the bundle from the scribes too.
+  cluster.image = { ...cluster.image, version: random.integer(1, 3) };
   cluster.startAll();
   await witness.judge();
   const damaged = () => cluster.scribes.filter((it) => objectsOn(cluster, it).some(({ damage }) => damage !== 'none'));
