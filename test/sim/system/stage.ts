@@ -65,7 +65,7 @@ export function snapshot({ world, cluster }: Stage): Promise<boolean> {
   );
 }
 
-export const logOn = (cluster: Cluster, scribe: Scribe): Log => cluster.diskOf(scribe).durable.of(CLUSTER_GROUP);
+const logOn = (cluster: Cluster, scribe: Scribe): Log => cluster.diskOf(scribe).durable.of(CLUSTER_GROUP);
 
 /** Writes until every scribe has dropped log, so that the state depends on a snapshot. */
 export async function dropLog({ world, cluster }: Stage): Promise<void> {

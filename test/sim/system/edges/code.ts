@@ -50,7 +50,7 @@ const GLOBALS = [
   'simulatedNow',
 ] as const;
 
-export type Globals = Record<(typeof GLOBALS)[number], unknown>;
+type Globals = Record<(typeof GLOBALS)[number], unknown>;
 export type Copy = { readonly [Name in keyof Modules]: () => Modules[Name] };
 export type Shipped = (globals: Globals) => Copy;
 
