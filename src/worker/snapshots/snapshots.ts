@@ -1,6 +1,6 @@
 /** Takes the snapshots of one incarnation, keeps count of those that fail, and lends out second copies of its state. */
 import type { Index } from '../../core/types.ts';
-import { ScriptoriumError } from '../../errors.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
 import type { StandIn } from '../../machine/programs/library.ts';
 import type { SnapshotsStatus } from '../../status/status.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
@@ -115,7 +115,8 @@ export class Snapshots {
         this.#failed = null;
         return snapshot;
       } catch (error) {
-        this.#failed = { error: (error as Error).message, count: (this.#failed?.count ?? 0) + 1, index };
+        const text = isScriptoriumError(error) ? `${error.code}: ${error.message}` : String(error);
+        this.#failed = { error: text, count: (this.#failed?.count ?? 0) + 1, index };
         throw error;
       }
     });
