@@ -141,7 +141,7 @@ export const FINDINGS = {
   'failing-snapshots': {
     severity: 'bad',
     costs: 'no log is dropped, so the disks fill up, and there is no new backup',
-    remedy: 'mend what the error names, then run `snapshot take`',
+    remedy: 'mend what the error names, then run `snapshot take`; a corrected `snapshot` needs `swap --replay`',
   },
   'overdue-snapshot': {
     severity: 'bad',

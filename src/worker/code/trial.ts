@@ -104,7 +104,7 @@ const blameOldCode =
   ({ file }: MachineCode) =>
   (cause: unknown): never => {
     if (!(isScriptoriumError(cause) && ['SNAPSHOT_REFUSED', 'STATE_MACHINE_FAILED'].includes(cause.code))) throw cause;
-    const remedy = `deploy code that answers alike and has a sound \`snapshot\` with \`scriptorium swap --replay --machine ${file}\``;
+    const remedy = `if ${file} answers alike and has a sound \`snapshot\`, deploy it with \`scriptorium swap --replay\``;
     const message = `the running code cannot pass on its state (${cause.message}); ${remedy}`;
     throw new ScriptoriumError('SNAPSHOT_REFUSED', message, { outcome: 'not-executed', cause });
   };
