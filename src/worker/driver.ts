@@ -9,7 +9,7 @@ import { WakeTimer } from '../base/wake-timer.ts';
 import type { WorkerEffects, WorkerEvent } from '../core/effects.ts';
 import type { MembershipChange } from '../core/membership.ts';
 import { scribeKey } from '../core/messages.ts';
-import { membersOf } from '../core/quorum.ts';
+import { membersOf, votersOf } from '../core/quorum.ts';
 import {
   type Batch,
   type Index,
@@ -427,6 +427,11 @@ export class WorkerDriver {
   /** Addresses of the scribes in the newest configuration. The others may have left for ever. */
   get memberAddresses(): readonly string[] {
     return [...this.#knownAddresses.addressesOf(membersOf(this.#core.configuration.configuration))];
+  }
+
+  /** Where objects are stored. Only voters count towards a quorum, and each of them once. */
+  get voterAddresses(): readonly string[] {
+    return this.#knownAddresses.oneEach(votersOf(this.#core.configuration.configuration));
   }
 
   wantLinks(): void {

@@ -31,6 +31,14 @@ export class ScribeAddresses {
     return new Set([...scribes.map(({ address }) => address), ...met.values()]);
   }
 
+  /** One address for each scribe, so that none counts twice: the configured one, unless it answers only at another. */
+  oneEach(scribes: readonly ScribeMember[]): string[] {
+    return scribes.map((member) => {
+      const address = this.#routes.whereIs(scribeKey(member.storageUuid)) ?? member.address;
+      return this.hasMoved({ ...member, address }, member.address) ? address : member.address;
+    });
+  }
+
   /** The scribes whose last known address differs from the configured one, each with its last known address. */
   strays(scribes: readonly ScribeMember[]): readonly ScribeMember[] {
     return scribes.flatMap((member) => {

@@ -29,7 +29,7 @@ export class Deploys {
   readonly #polls: PeriodicTask;
   #isNaming = false;
   #agreeing = 0;
-  /** For which term and code the bundle is known to be on the scribes. */
+  /** For which term, members and code the bundle is known to be on the scribes. */
   #stored: string | null = null;
   #storeAt = 0;
   readonly #unwatch: (() => void) | undefined;
@@ -112,23 +112,28 @@ export class Deploys {
 
   /** Signs the running code anew if its signer or authority is going, and stores it again if the scribes have lost it. */
   async #keepStored(): Promise<void> {
-    const { host, driver } = this.#worker;
-    const now = `${driver.core.term} ${host.code.hash}`;
-    if (now === this.#stored || !this.#isInCharge || systemClock.now() < this.#storeAt) return;
+    const { host } = this.#worker;
+    if (this.#keyOf(host.code) === this.#stored || !this.#isInCharge || systemClock.now() < this.#storeAt) return;
     this.#storeAt = systemClock.now() + MIN_RETRY_MILLIS;
     await this.#store(host.code);
   }
 
+  #keyOf({ hash }: MachineCode): string {
+    const { term, configuration } = this.#worker.driver.core;
+    return `${term} ${configuration.id.index} ${hash}`;
+  }
+
   async #store(code: MachineCode): Promise<void> {
     const { thread, driver, options, signal } = this.#worker;
+    const key = this.#keyOf(code);
     const program = await thread?.library.programOf(code);
     if (program !== undefined && 'text' in program)
       await storeBundle(
-        { access: options.access, scribes: driver.scribeAddresses, signal },
+        { access: options.access, scribes: driver.voterAddresses, signal },
         driver.core.configuration.configuration,
         program,
       );
-    this.#stored = `${driver.core.term} ${code.hash}`;
+    this.#stored = key;
   }
 
   /** Rejects with the reason unless `to` takes over a copy of the state. */

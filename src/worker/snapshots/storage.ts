@@ -45,6 +45,6 @@ export class SnapshotStorage {
 
   get #members(): ReturnType<typeof storageOf> {
     const { driver } = this.#worker;
-    return { ...storageOf(driver.core.configuration.configuration), scribes: [...driver.memberAddresses] };
+    return { ...storageOf(driver.core.configuration.configuration), scribes: [...driver.voterAddresses] };
   }
 }

@@ -264,6 +264,43 @@ async function restore(world: World): Promise<void> {
   }
 }
 
+/** Every scribe is replaced and gone at once, amid deploys, snapshots and crashes. The new ones must have all code and state. */
+async function members(world: World): Promise<void> {
+  const stage = await begin(world);
+  const { cluster, witness, random } = stage;
+  const { findLeader, nonVoterAt, seeThrough } = cluster.operator.load('operator/control/members.js');
+  if (random.chance(0.5)) await dropLog(stage);
+  for (const [position, old] of [...cluster.scribes].entries()) {
+    const fresh = { name: `n${position + 1}`, port: old.port + 10, process: null, node: null };
+    await cluster.operator
+      .load('operator/files/cluster-file.js')
+      .formatNonVoter(cluster.file, fresh.name, cluster.directoryOf(fresh));
+    cluster.startScribe(fresh);
+    if (random.chance(0.6)) {
+      cluster.image = { ...cluster.image, version: random.integer(1, 4) };
+      for (const worker of cluster.workers) cluster.kill(worker);
+      cluster.startAll();
+    }
+    if (random.chance(0.3)) cluster.kill(old);
+    await world.sleep(random.integer(500, 5000));
+    if (random.chance(0.5)) void snapshot(stage);
+    await witness.demandWrites(1, PROGRESS);
+    const { contacts } = cluster;
+    const leader = await findLeader(contacts);
+    const member = await nonVoterAt(`127.0.0.1:${fresh.port}`, contacts, leader.status.configuration);
+    world.note(`${fresh.name} replaces ${old.name}`);
+    const change = { kind: 'replace', scribeId: old.name, member } as const;
+    await seeThrough(contacts, { leader, change, deadlineMillis: 60_000 });
+    cluster.kill(old);
+    cluster.scribes[position] = fresh;
+    if (random.chance(0.3)) await disturb(stage);
+  }
+  await witness.demandWrites(5, PROGRESS);
+  demand(await snapshot(stage), 'no-new-snapshot', () => 'all scribes are replaced');
+  cluster.image = { ...cluster.image, version: 5 };
+  await witness.judge();
+}
+
 export const SCENARIOS = {
   crashes,
   lossy,
@@ -275,6 +312,7 @@ export const SCENARIOS = {
   pausedWorker,
   smallDisks,
   restore,
+  members,
   mixed,
 };
 export type ScenarioName = keyof typeof SCENARIOS;

@@ -18,6 +18,8 @@ export interface Modules {
   'machine/thread.js': typeof import('../../../../src/machine/thread.ts');
   'operator/control/snapshots.js': typeof import('../../../../src/operator/control/snapshots.ts');
   'operator/files/snapshot-file.js': typeof import('../../../../src/operator/files/snapshot-file.ts');
+  'operator/control/members.js': typeof import('../../../../src/operator/control/members.ts');
+  'operator/files/cluster-file.js': typeof import('../../../../src/operator/files/cluster-file.ts');
   'operator/monitor/cluster-status.js': typeof import('../../../../src/operator/monitor/cluster-status.ts');
   'operator/monitor/overview.js': typeof import('../../../../src/operator/monitor/overview.ts');
   'operator/offline/restored-cluster.js': typeof import('../../../../src/operator/offline/restored-cluster.ts');
@@ -28,6 +30,8 @@ const CALLED: readonly (keyof Modules)[] = [
   'machine/thread.js',
   'operator/control/snapshots.js',
   'operator/files/snapshot-file.js',
+  'operator/control/members.js',
+  'operator/files/cluster-file.js',
   'operator/monitor/cluster-status.js',
   'operator/monitor/overview.js',
   'operator/offline/restored-cluster.js',
