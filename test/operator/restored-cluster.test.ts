@@ -48,6 +48,11 @@ test('a second restore of one backup begins above all that the first can have re
   assert.ok(firstIndexAfter(61_000) >= firstIndexAfter(1000) + 60 * 1_000_000);
 });
 
+test('a backup from a clock that stood at 1970 leaves indexes that can name a session', () => {
+  const old = { ...backup, snapshot: { ...backup.snapshot, timestampMillis: 0 } };
+  assert.ok(firstEntry(restoredFrom(made, old)).index < 2 ** 47);
+});
+
 test('no scribe begins without the snapshot, or with another one', async () => {
   const directory = join(folder.path, 'refused');
   const cluster = restoredFrom(made, backup);

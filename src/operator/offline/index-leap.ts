@@ -4,8 +4,8 @@
  */
 
 const MIN_LEAP = 2 ** 32 - 1;
-/** Nine years. A wrong clock must not use up the indexes. */
-const MAX_LEAP = 2 ** 48;
+/** Two years. A wrong clock must not use up the indexes: a session is named by one, in 48 bits. */
+const MAX_LEAP = 2 ** 46;
 const ENTRIES_PER_MILLI = 1000;
 
 /**
