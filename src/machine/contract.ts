@@ -22,7 +22,10 @@ export interface StateMachine {
    * most 16 MiB: a result beyond that is dropped, and its caller gets TOO_LARGE with outcome `executed`.
    */
   apply(command: Uint8Array, context: EntryContext): Uint8Array | undefined;
-  /** Answers a query from the current state without changing the state. The answer has at most 4 MiB. */
+  /**
+   * Answers a query from the current state alone, without changing it: no clock, and no counters of this instance.
+   * Snapshots are verified by comparing answers. The answer has at most 4 MiB.
+   */
   read(query: Uint8Array): Uint8Array;
   /**
    * Yields the whole state in pieces of up to 1 GiB, usually as a generator. Each piece is copied before the next is

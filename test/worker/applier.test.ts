@@ -190,3 +190,15 @@ test("R19 M05: a thread that dies over a query is the end: nothing is read from 
   assert.equal(((await crash) as ScriptoriumError).code, dead.code);
   await host.stop();
 });
+
+test('a query is remembered as it was asked, also if its caller uses the buffer again', async () => {
+  const { host, applier } = await start();
+  const query = Buffer.from('?');
+  await new Promise((resolve, reject) => applier.query(0, query, TIMEOUT, { resolve, reject }));
+  query.fill(0);
+  await host.stop();
+  assert.deepEqual(
+    applier.recentQueries.map((it) => Buffer.from(it).toString()),
+    ['?'],
+  );
+});

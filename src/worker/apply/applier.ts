@@ -269,8 +269,9 @@ export class Applier {
           if (answer instanceof Uint8Array) reader.resolve(answer);
           else reader.reject(answer);
         }
+        // A copy, since the caller may now use its buffer for something else.
         if (answers[0] instanceof Uint8Array)
-          this.#recentQueries[this.#answered++ % RECENT_QUERIES] = (ready[0] as Query).query;
+          this.#recentQueries[this.#answered++ % RECENT_QUERIES] = new Uint8Array((ready[0] as Query).query);
         const rest = ready.slice(answers.length);
         if (this.#stopped === null) this.#queries = [...rest, ...this.#queries];
         else for (const { reader } of rest) reader.reject(this.#stopped.error);

@@ -114,5 +114,5 @@ export const emptyLog = (): ScriptoriumError => new ScriptoriumError('SNAPSHOT_R
 export const notRestored = (how: string): ScriptoriumError =>
   new ScriptoriumError(
     'SNAPSHOT_REFUSED',
-    `a state machine that is restored from the new snapshot ${how}; the snapshot is not used, and the log is kept; see that \`snapshot\` and \`restore\` cover the whole state, and that \`apply\` depends on the log alone, then deploy the correction with \`scriptorium swap --replay\``,
+    `a state machine that is restored from the new snapshot ${how}; the snapshot is not used, and the log is kept; see that \`snapshot\` and \`restore\` cover the whole state, and that \`apply\` and \`read\` depend on the log alone, then deploy the correction with \`scriptorium swap --replay\``,
   );
