@@ -10,6 +10,10 @@ const POLL_MILLIS = 10_000;
 
 const covers = (status: ScribeStatus | null, index: Index): boolean => (status?.snapshot?.index ?? 0) >= index;
 
+/** A damaged snapshot is not shown as a scribe's snapshot, but it may be repaired, or be read from several scribes. */
+const mayCover = (status: ScribeStatus | null, index: Index): boolean =>
+  status?.objects.damaged.some((object) => (object.index ?? 0) >= index) === true;
+
 export class PoisonWatch {
   readonly #worker: RunningWorker;
   readonly #polls: PeriodicTask;
@@ -29,7 +33,7 @@ export class PoisonWatch {
     const addresses = driver.memberAddresses;
     // Every scribe is asked anew and waited for: an earlier answer proves nothing.
     const statuses = await Promise.all(addresses.map((address) => scribeStatus(address, options.access)));
-    if (statuses.some((status) => covers(status, index))) {
+    if (statuses.some((status) => covers(status, index) || mayCover(status, index))) {
       const message = `a snapshot covers entry ${index}; workers that stopped before it go on from there by themselves`;
       throw new ScriptoriumError('CHANGE_REFUSED', message);
     }

@@ -54,7 +54,7 @@ export class SnapshotAttempt {
     } catch (error) {
       if (!(error instanceof NoCopy)) throw error;
       // It is the leader whose answers clients have, so the state of another worker must not become that of all.
-      if (error.cause instanceof CopyDiffers && driver.otherLeader !== null)
+      if (error.cause instanceof CopyDiffers && driver.core.role !== 'leader')
         throw new ScriptoriumError(
           'SNAPSHOT_REFUSED',
           `this worker may have a wrong state: ${error.message}; ask the leader`,
