@@ -1,13 +1,15 @@
 /** Workers run the code that the log names, whatever they were started with. */
 import assert from 'node:assert/strict';
-import { rmSync } from 'node:fs';
+import { rmSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { bundleModule } from '../../src/machine/bundle.ts';
 import { encodeBundle } from '../../src/machine/programs/stored-bundle.ts';
 import { openSecurity } from '../../src/net/security.ts';
 import { writeObject } from '../../src/rpc/objects.ts';
+import { connectTo } from '../../src/rpc/status-queries.ts';
+import { encodeRequest } from '../../src/wire/client-protocol.ts';
 import { fetchBundle } from '../../src/worker/code/bundles.ts';
-import { buy, deployed, release, startCluster } from './releases.ts';
+import { buy, deployed, release, SAVING, startCluster } from './releases.ts';
 
 test('new code takes over at one entry, also when no old worker and no old file is left', async (context) => {
   const cluster = await startCluster(context, { hasTls: true });
@@ -30,4 +32,18 @@ test('with TLS, a bundle on the scribes that no worker has signed is not run', a
   await writeObject(place.access, place.scribes, 1, 'bundle', [bytes], meta);
   const fetching = fetchBundle(place, { file: 'till.mjs', hash: bundle.hash });
   await assert.rejects(fetching, { code: 'CODE_MISSING', message: /not trusted: it is not signed/ });
+});
+
+test('an order that no leader has tried does not pass the state through a snapshot that loses it', async (context) => {
+  const cluster = await startCluster(context);
+  const old = release(context, 10, SAVING.lossy);
+  const worker = await cluster.start(0, old);
+  assert.equal(await buy(worker), '10');
+  writeFileSync(new URL('price.mjs', old), 'export const price = 1;');
+  const code = { file: 'till.mjs', hash: (await bundleModule(old)).hash };
+  const link = await connectTo(worker.address, cluster.contacts);
+  const reply = await link.request((request) => encodeRequest({ kind: 'swap', request, step: 'order', code }));
+  link.close();
+  assert.equal(await buy(worker), '20');
+  assert.deepEqual(reply, { ...reply, kind: 'failure', code: 'SNAPSHOT_REFUSED', outcome: 'not-executed' });
 });

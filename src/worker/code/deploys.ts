@@ -5,7 +5,7 @@
 import { systemClock } from '../../base/clock.ts';
 import { PeriodicTask, warnIn } from '../../base/periodic-task.ts';
 import type { MachineCode } from '../../core/types.ts';
-import { ScriptoriumError } from '../../errors.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
 import { isSameCode, namingCommand, versionOf } from '../../machine/code.ts';
 import type { MachineHost } from '../../machine/host.ts';
 import type { WorkerStatus } from '../../status/status.ts';
@@ -23,6 +23,13 @@ const AGREEING_POLLS = 3;
 const MIN_RETRY_MILLIS = 2000;
 const MAX_RETRY_MILLIS = 600_000;
 
+/** The outcome of such an error is that of a snapshot, not of the order. */
+function notOrdered(cause: unknown): never {
+  throw isScriptoriumError(cause)
+    ? new ScriptoriumError(cause.code, cause.message, { outcome: 'not-executed' })
+    : cause;
+}
+
 export class Deploys {
   readonly #worker: RunningWorker;
   readonly #snapshots: Snapshots;
@@ -32,6 +39,8 @@ export class Deploys {
   /** For which term, members and code the bundle is known to be on the scribes. */
   #stored: string | null = null;
   #storeAt = 0;
+  /** For which of these a trial has shown that the running code passes on its whole state. */
+  #proven: string | null = null;
   readonly #unwatch: (() => void) | undefined;
   /** True while the last entries are replayed by other code. */
   holdsWrites = false;
@@ -73,6 +82,8 @@ export class Deploys {
     const overrides = named.filter((one, position) => named.findIndex((it) => isSameCode(it, one)) === position);
     const to = { file, hash, overrides: overrides.slice(0, MAX_OVERRIDES) };
     if (step === 'replay') return await this.#replay(to);
+    // The trial may have met this worker before it was in charge, and then nobody has looked at the old code.
+    if (this.#proven !== this.#keyOf(code)) await this.#prove(to).catch(notOrdered);
     await this.#store(to);
     await this.#order(to);
   }
@@ -142,8 +153,14 @@ export class Deploys {
     await this.#thread.library.programOf(to);
     await tryCode(this.#worker, this.#snapshots, to);
     if (!isLeader) return;
-    await proveOldCode(this.#snapshots, to);
+    await this.#prove(to);
     await this.#store(to);
+  }
+
+  async #prove(to: MachineCode): Promise<void> {
+    const key = this.#keyOf(this.#worker.host.code);
+    await proveOldCode(this.#snapshots, to);
+    this.#proven = key;
   }
 
   /** Orders `to` right after the last entry that it has answered like the running code. All workers then restart. */
