@@ -153,7 +153,8 @@ class Feed {
       if (beginning === null) return;
       this.#survey.rest();
       const { reader, replacement } = beginning;
-      this.#from = Math.max(this.#from ?? 0, reader.last.index + 1);
+      // A replaced copy needs all that follows, also if the scribes that answer have only an older snapshot.
+      this.#from = Math.max(replacement === null ? (this.#from ?? 0) : 0, reader.last.index + 1);
       if (replacement !== null) await onSnapshot?.(replacement);
       const end = { until: this.#end ?? 0, signal };
       try {
