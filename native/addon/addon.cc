@@ -1,4 +1,5 @@
 // The functions that JavaScript calls in the native addon. They check arguments, convert values and call the engine.
+#include <malloc.h>
 #include <napi.h>
 
 #include <cstring>
@@ -173,6 +174,13 @@ Napi::Value TcpCountsOf(const Napi::CallbackInfo& info) {
 
 Napi::Value Hold(const Napi::CallbackInfo& info) { return Napi::Number::New(info.Env(), HoldMemory()); }
 
+// The allocator of glibc keeps freed memory that lies below memory in use. That of musl gives it back by itself.
+void ReleaseFreedMemory(const Napi::CallbackInfo&) {
+#ifdef __GLIBC__
+  malloc_trim(0);
+#endif
+}
+
 Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
   exports["NativeJournal"] = NativeJournal::Class(env);
   exports["crc32c"] = Napi::Function::New<Crc32cOf>(env, "crc32c");
@@ -182,6 +190,7 @@ Napi::Object Initialize(Napi::Env env, Napi::Object exports) {
   exports["repair"] = Napi::Function::New<Repair>(env, "repair");
   exports["bootMillis"] = Napi::Function::New<BootMillis>(env, "bootMillis");
   exports["holdMemory"] = Napi::Function::New<Hold>(env, "holdMemory");
+  exports["releaseFreedMemory"] = Napi::Function::New<ReleaseFreedMemory>(env, "releaseFreedMemory");
   exports["tcpCounts"] = Napi::Function::New<TcpCountsOf>(env, "tcpCounts");
   exports["inspect"] = Napi::Function::New<Inspect>(env, "inspect");
   return exports;

@@ -94,6 +94,8 @@ void NativeJournal::Deliver(Napi::Env env) {
   const Napi::HandleScope scope(env);
   // Clear the "wake-up queued" flag before reading the events, so that any later event queues a new wake-up.
   wake_waits_.store(false);
+  // The engine's threads report events before `journal_` is set, and even if opening fails. These wait for Open().
+  if (!recovered_) return;
   if (driveable_.exchange(false) && watch_ != nullptr) Drive();
   const uint64_t durable = durable_ticket_.load(std::memory_order_acquire);
   DeliverReads(env);
@@ -211,7 +213,7 @@ Napi::Value NativeJournal::Open(const Napi::CallbackInfo& info) {
         }
         recovered_ = true;
         usable_ = true;
-        if (space_changed_ || blocked_on_space_) WakeUp();
+        WakeUp();  // for what has happened while the journal was being opened
         Napi::Object answer = Napi::Object::New(env);
         answer["identity"] = ToObject(env, journal_->identity());
         answer["report"] = ToObject(env, journal_->report());

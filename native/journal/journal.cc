@@ -93,7 +93,10 @@ Status Journal::Begin(const OpenOptions& options, uint32_t segment) {
     if (Status status = scrubber_.Start(options.scrub_bytes_per_second); !status.ok()) return status;
   }
   // Write a block now. Its header says that the recovered blocks are durable, so a later recovery cannot drop them.
-  if (!NothingToWitness() && segments_->Exists(segment)) commit_->BeginSegment();
+  if (!NothingToWitness() && segments_->Exists(segment)) {
+    const std::lock_guard lock(mutex_);  // This reads the index, which compaction and the scrubber already use.
+    commit_->BeginSegment();
+  }
   if (driven_by_ == DrivenBy::kNobody) return Status();
   Status status = segments_->Ensure(segment);
   if (status.code() == Code::kNoSpace) {

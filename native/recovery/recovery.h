@@ -12,8 +12,8 @@
 //              being written at the same time. The journal continues in the next unused segment, so that dropped data
 //              cannot return to the log.
 //   corrupt     A later block says that s was durable, so the disk has lost or damaged s. If checksums still prove all
-//              of s except some batch bodies (self_proof.h), recovery keeps s and marks those batches as damaged.
-//              Otherwise recovery refuses the directory and names file and offset.
+//              of s except some batch bodies (checksum_reconstruction.h), recovery keeps s and marks those batches as
+//              damaged. Otherwise recovery refuses the directory and names file and offset.
 //   uncertain  All sectors of s were written, but no later block says that s was durable. So s was damaged after the
 //              write, and may have been acknowledged. Recovery keeps s if its content is proven as above, and else
 //              refuses the directory.

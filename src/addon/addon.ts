@@ -100,6 +100,7 @@ interface Addon {
   repair(directory: string, cut: CutPlace | null): Promise<Repaired>;
   probeDisk(directory: string, writes: number): Promise<NativeDiskProbe>;
   holdMemory(): number;
+  releaseFreedMemory(): void;
   bootMillis(): number;
   tcpCounts(descriptor: number): TcpCounts | null;
 }
@@ -114,6 +115,9 @@ export const crc32c: (bytes: Uint8Array, start?: number, end?: number) => number
  * memory before it closes the sockets, so other servers notice sooner. Returns the helper's process id; 0: not allowed.
  */
 export const holdMemory: () => number = addon.holdMemory;
+
+/** Gives memory that native code has freed back to the kernel, which counts it against the process until then. */
+export const releaseFreedMemory: () => void = addon.releaseFreedMemory;
 
 /** Milliseconds since the machine was booted, including suspended time, with fractions. Never decreases. */
 export const bootMillis: () => number = addon.bootMillis;

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
@@ -107,4 +108,11 @@ test('reads that were asked for before closing are answered, and nothing is poss
   assert.throws(() => opened.journal.append(makeBatch({ firstIndex: 2 })), { code: 'CLOSED' });
   await assert.rejects(opened.journal.read(0, 1, 1), { code: 'CLOSED' });
   assert.equal(opened.journal.group(0).tail.index, 1);
+});
+
+test('what the engine writes while the journal is being opened is reported afterwards, and crashes nothing', async (context) => {
+  const home = mkdtempSync('/dev/shm/scriptorium-'); // only a very fast disk writes before `open` has ended
+  context.after(() => rmSync(home, { recursive: true }));
+  const child = spawn(process.execPath, [join(import.meta.dirname, 'reopener.js'), home], { stdio: 'inherit' });
+  assert.deepEqual(await once(child, 'exit'), [0, null]);
 });

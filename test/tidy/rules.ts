@@ -22,7 +22,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   'core/scribe': ['core'],
   'core/worker': ['core'],
   wire: ['addon', 'core'],
-  machine: ['core', 'wire'],
+  machine: ['addon', 'core', 'wire'],
   storage: ['addon', 'wire'],
   tls: ['base', 'wire'],
   net: ['base', 'tls'],

@@ -8,6 +8,7 @@
 import { GCProfiler, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { resourceLimits } from 'node:worker_threads';
+import { releaseFreedMemory } from '../../addon/addon.ts';
 import { FULL_SHARE } from '../../core/limits.ts';
 import type { MemoryUse } from '../../core/types.ts';
 import { LOOK_MILLIS, type MemoryGauge } from './memory-gauge.ts';
@@ -169,4 +170,5 @@ function collectGarbage(): void {
   const collect = runInNewContext('gc') as (options?: { type: 'minor' }) => void;
   collect();
   collect({ type: 'minor' }); // buffers that the first collection has found dead are freed in the background; the next one waits for that
+  releaseFreedMemory();
 }

@@ -19,7 +19,12 @@ export function modulesFor(owner: Process): (name: string) => unknown {
     Buffer.from(Array.from({ length }, () => owner.random.integer(0, 256)));
   const makers: Readonly<Record<string, () => unknown>> = {
     'simulated:addon/binary.js': () => ({
-      loadBinary: () => ({ ...journalsOf(owner), crc32c, bootMillis: () => world.schedule.now }),
+      loadBinary: () => ({
+        ...journalsOf(owner),
+        crc32c,
+        releaseFreedMemory() {},
+        bootMillis: () => world.schedule.now,
+      }),
     }),
     'simulated:links/transport/select.js': () => ({
       selectTransport: async () => world.network.transportOf(owner),
