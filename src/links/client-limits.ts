@@ -35,11 +35,11 @@ export class ClientLimits {
 
   /** Throws OVERLOADED if there is no room for this client. `openLinks` counts all incoming links, with this one. */
   enter(link: ClientLink, key: string, openLinks: number): void {
-    if (!isServerCalling(link, key)) this.#checkRoom(link, openLinks);
+    if (!isServerCalling(link, key)) this.#checkLimits(link, openLinks);
     this.#links.add(link);
   }
 
-  #checkRoom(link: ClientLink, openLinks: number): void {
+  #checkLimits(link: ClientLink, openLinks: number): void {
     if (openLinks > this.#maxLinks) throw new ScriptoriumError('OVERLOADED', 'too many links');
     if (link.certified !== null) {
       const { role, id } = link.certified;

@@ -8,7 +8,7 @@ const QUERY_MILLIS = 1000;
 const UNKNOWN: readonly unknown[] = ['ENOTFOUND', 'ENODATA'];
 
 /** Finds nothing if the name is unknown, if no name server answers, or when `signal` is aborted. */
-export async function lookUpDirectly(host: string, signal: AbortSignal): Promise<readonly LookupAddress[]> {
+export async function resolveDirectly(host: string, signal: AbortSignal): Promise<readonly LookupAddress[]> {
   const listed = listedIn(read('/etc/hosts'), host);
   if (listed.length > 0) return listed.map(withFamily);
   const resolver = new promises.Resolver({ timeout: QUERY_MILLIS, tries: 1 });
@@ -29,9 +29,9 @@ export const listedIn = (hosts: string, host: string): readonly string[] =>
   );
 
 /** The names to ask for, in the order of resolv.conf(5). */
-export function fullNames(resolvConf: string, host: string): readonly string[] {
+export function fullNames(settings: string, host: string): readonly string[] {
   if (host.endsWith('.')) return [host];
-  const lines = linesOf(resolvConf);
+  const lines = linesOf(settings);
   const domains = lines.findLast(([key]) => key === 'search' || key === 'domain')?.slice(1) ?? [];
   const minDots = Number(/\bndots:(\d+)/.exec(lines.flat().join(' '))?.[1] ?? 1);
   const searched = domains.filter((domain) => domain !== '.').map((domain) => `${host}.${domain}`);

@@ -7,10 +7,10 @@
 import { type LookupAddress, promises } from 'node:dns';
 import type { LookupFunction } from 'node:net';
 import { type Clock, systemClock } from '../base/clock.ts';
-import { lookUpDirectly } from './direct-lookup.ts';
+import { resolveDirectly } from './direct-lookup.ts';
 
 /** How long each way has before the next one is tried as well. */
-export const PATIENCE_MILLIS = 100;
+export const HEAD_START_MILLIS = 100;
 /** Names come from peers too, so their number needs a bound. */
 const MAX_REMEMBERED = 1024;
 
@@ -56,8 +56,8 @@ export class NameLookup {
         if (found !== undefined) settle(found);
       };
       const timers = [
-        clock.setTimer(PATIENCE_MILLIS, () => void askDirectly()),
-        clock.setTimer(2 * PATIENCE_MILLIS, recall),
+        clock.setTimer(HEAD_START_MILLIS, () => void askDirectly()),
+        clock.setTimer(2 * HEAD_START_MILLIS, recall),
       ];
       waiters.add(settle);
     });
@@ -96,7 +96,7 @@ type Waiter = (outcome: Addresses | Error) => void;
 const names = new NameLookup({
   clock: systemClock,
   system: (host, hints) => promises.lookup(host, { all: true, hints }),
-  direct: lookUpDirectly,
+  direct: resolveDirectly,
 });
 
 /** The option `lookup` of every connection to another member. */

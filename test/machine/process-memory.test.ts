@@ -48,9 +48,11 @@ test('M15: the state counts twice, native memory included, and no more often whi
 /** A meter in a process that may have 100 GiB, beside which this test's own heap is nothing. */
 function meterOf(kind: MemoryMeter['kind']) {
   const gauge = new MemoryGauge();
+  let seconds = 0;
   const gibibytes = { kept: 0, garbage: 0 };
   const meter = new MemoryMeter(gauge, {
     residentBytes: () => (gibibytes.kept + gibibytes.garbage) * GIBIBYTE,
+    now: () => 1000 * ++seconds,
     limitBytes: () => 100 * GIBIBYTE,
     collectGarbage: () => {
       gibibytes.garbage = 0;
@@ -60,11 +62,9 @@ function meterOf(kind: MemoryMeter['kind']) {
   return { gauge, gibibytes, meter };
 }
 
-test('M15: garbage does not fill the process, and a second copy gives up before the process is killed', (context) => {
-  context.mock.timers.enable({ apis: ['Date'], now: 1_000_000 });
+test('M15: garbage does not fill the process, and a second copy gives up before the process is killed', () => {
   const percentWith = ({ gauge, gibibytes, meter }: ReturnType<typeof meterOf>, kept: number, garbage = 0): number => {
     Object.assign(gibibytes, { kept, garbage });
-    context.mock.timers.tick(1000);
     meter.worked(1);
     return Math.round(100 * (gauge.now?.share ?? 0));
   };

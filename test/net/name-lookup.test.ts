@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import type { LookupAddress } from 'node:dns';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { fullNames, listedIn, lookUpDirectly } from '../../src/net/direct-lookup.ts';
-import { NameLookup, PATIENCE_MILLIS } from '../../src/net/name-lookup.ts';
+import { fullNames, listedIn, resolveDirectly } from '../../src/net/direct-lookup.ts';
+import { HEAD_START_MILLIS, NameLookup } from '../../src/net/name-lookup.ts';
 import { ManualClock } from '../manual-clock.ts';
 
 const at = (address: string): LookupAddress[] => [{ address, family: 4 }];
@@ -45,9 +45,9 @@ test('while all threads hang, a name is asked for directly, or else its last add
   direct.set('moved', at('10.0.0.2')).set('new', at('10.0.0.3'));
   for (const host of ['gone', 'gone-too']) void names.find(host);
   const found = Promise.all(['stayed', 'moved', 'new'].map((host) => names.find(host)));
-  clock.advance(PATIENCE_MILLIS);
+  clock.advance(HEAD_START_MILLIS);
   await nextTurn();
-  clock.advance(PATIENCE_MILLIS);
+  clock.advance(HEAD_START_MILLIS);
   assert.deepEqual(await found, [at('10.0.0.1'), at('10.0.0.2'), at('10.0.0.3')]);
 });
 
@@ -70,6 +70,6 @@ test('a direct look-up follows the hosts file and the search domains', async () 
   assert.deepEqual(fullNames(search, 'a.pods'), ['a.pods', 'a.pods.x.local', 'a.pods.y.local']);
   assert.deepEqual(fullNames(`${search}options ndots:5`, 'a.pods'), ['a.pods.x.local', 'a.pods.y.local', 'a.pods']);
   assert.deepEqual(fullNames(search, 'a.'), ['a.']);
-  const found = await lookUpDirectly('localhost', new AbortController().signal);
+  const found = await resolveDirectly('localhost', new AbortController().signal);
   assert.ok(found.some(({ address, family }) => address === '127.0.0.1' && family === 4));
 });

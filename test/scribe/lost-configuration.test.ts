@@ -14,7 +14,7 @@ import { SEGMENT_BYTES } from '../storage/temporary.ts';
 const host = '127.0.0.1';
 /** A proven snapshot has its manifest in two labels, each written twice. */
 const LABELS = 4;
-const patient = { deadlineMillis: 60_000 };
+const CALL_OPTIONS = { deadlineMillis: 60_000 };
 
 describe('a scribe that has lost its configuration', { concurrency: true }, () => {
   for (const place of ['log', 'manifest'])
@@ -49,19 +49,19 @@ describe('a scribe that has lost its configuration', { concurrency: true }, () =
         });
       const [hurt] = await Promise.all([startScribe(0), startScribe(1)]);
       const first = await startWorker();
-      await first.propose(Buffer.from('one'), patient);
+      await first.propose(Buffer.from('one'), CALL_OPTIONS);
       if (place === 'manifest') {
         await first.takeSnapshot({ compact: true });
         await until('the log to be dropped', () => hurt.status().logStart.index > 0 || undefined);
       }
-      await first.propose(Buffer.from('two'), patient);
+      await first.propose(Buffer.from('two'), CALL_OPTIONS);
       await first.stop();
       await hurt.stop();
 
       damage(directoryOf(0), Buffer.from(addresses[2]!), place === 'manifest' ? LABELS : 1);
       const again = await startScribe(0);
       assert.equal(again.status().state, 'unsure');
-      const { result } = await (await startWorker()).propose(Buffer.from('three'), patient);
+      const { result } = await (await startWorker()).propose(Buffer.from('three'), CALL_OPTIONS);
       assert.deepEqual([Buffer.from(result).toString(), again.status().state], ['3', 'ok']);
     });
 });

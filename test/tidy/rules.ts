@@ -22,7 +22,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   'core/scribe': ['core'],
   'core/worker': ['core'],
   wire: ['addon', 'core'],
-  machine: ['addon', 'core', 'wire'],
+  machine: ['addon', 'base', 'core', 'wire'],
   storage: ['addon', 'wire'],
   tls: ['base', 'wire'],
   net: ['base', 'tls'],

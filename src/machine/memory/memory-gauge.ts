@@ -1,15 +1,16 @@
 /** Shows in shared memory how much memory the state needs and how many sessions it has, for the host to read at any time. */
 import { getHeapStatistics } from 'node:v8';
+import { systemClock } from '../../base/clock.ts';
 import type { MemoryUse } from '../../core/types.ts';
 
 const FIELDS = 6;
 /** The host's heap and the process are looked at no more often, so that a write does not pay for it. */
-export const LOOK_MILLIS = 5;
+export const POLL_MILLIS = 5;
 
 export class MemoryGauge {
   readonly memory: SharedArrayBuffer;
   readonly #fields: Float64Array;
-  #toldAt = 0;
+  #toldAt = Number.NEGATIVE_INFINITY;
 
   constructor(memory = new SharedArrayBuffer(FIELDS * Float64Array.BYTES_PER_ELEMENT)) {
     this.memory = memory;
@@ -42,8 +43,8 @@ export class MemoryGauge {
   /** The host calls this before each task, to tell the thread which memory of the process is not its state. */
   tell(hasCopy: boolean): void {
     this.#fields[4] = hasCopy ? 1 : 0;
-    const now = Date.now();
-    if (Math.abs(now - this.#toldAt) < LOOK_MILLIS) return;
+    const now = systemClock.now();
+    if (now - this.#toldAt < POLL_MILLIS) return;
     this.#toldAt = now;
     const { total_heap_size: pages, external_memory: outside } = getHeapStatistics();
     this.#fields[5] = pages + outside;

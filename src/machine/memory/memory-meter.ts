@@ -9,9 +9,10 @@ import { GCProfiler, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { resourceLimits } from 'node:worker_threads';
 import { releaseFreedMemory } from '../../addon/addon.ts';
+import { systemClock } from '../../base/clock.ts';
 import { FULL_SHARE } from '../../core/limits.ts';
 import type { MemoryUse } from '../../core/types.ts';
-import { LOOK_MILLIS, type MemoryGauge } from './memory-gauge.ts';
+import { type MemoryGauge, POLL_MILLIS } from './memory-gauge.ts';
 import { limitBytes, residentBytes } from './process-memory.ts';
 import { ProcessNeed, type ProcessReading } from './process-need.ts';
 
@@ -41,7 +42,7 @@ interface Reading {
   readonly outside: number;
 }
 
-const SYSTEM = { residentBytes, limitBytes, collectGarbage };
+const SYSTEM = { residentBytes, limitBytes, collectGarbage, now: () => systemClock.now() };
 
 export class MemoryMeter {
   readonly #gauge: MemoryGauge;
@@ -52,7 +53,7 @@ export class MemoryMeter {
   kind: StateKind = 'single';
   #ofHeap: MemoryUse = { share: 0, limitBytes: this.#heapBytes };
   #ofProcess: MemoryUse;
-  #lookedAt = 0;
+  #polledAt = 0;
   /** The lowest share of the process since garbage was collected last, and whether there was a copy then. */
   #lowest = { share: 0, hasCopy: false };
   #profiler = startProfiler();
@@ -76,7 +77,7 @@ export class MemoryMeter {
    */
   worked(bytes: number): void {
     // By time and not by bytes, because a small command can take much native memory.
-    if (Math.abs(Date.now() - this.#lookedAt) >= LOOK_MILLIS) this.#watchProcess();
+    if (this.#system.now() - this.#polledAt >= POLL_MILLIS) this.#watchProcess();
     this.#appliedBytes += Math.max(bytes, MIN_TASK_BYTES);
     if (this.#appliedBytes < SAMPLE_BYTES) return;
     this.#appliedBytes = 0;
@@ -129,7 +130,7 @@ export class MemoryMeter {
   }
 
   #noteProcess(limit: number): void {
-    this.#lookedAt = Date.now();
+    this.#polledAt = this.#system.now();
     const neededBytes = this.#need.bytesAt(this.#readProcess(), this.kind === 'copied');
     this.#ofProcess = { share: neededBytes / limit, limitBytes: limit };
   }
