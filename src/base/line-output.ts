@@ -78,7 +78,24 @@ export class LineOutput {
 }
 
 /** Keeps sockets from being garbage-collected, which would close their descriptors. */
-const sockets: Socket[] = [];
+const sockets: { readonly descriptor: number; readonly socket: Socket }[] = [];
+
+function makeNonBlocking(descriptor: number): void {
+  try {
+    // Node.js makes a descriptor non-blocking when it creates a Socket for it. This is the socket's only purpose.
+    sockets.push({ descriptor, socket: new Socket({ fd: descriptor, readable: false, writable: true }) });
+  } catch {
+    // This output is neither a socket, a pipe nor a terminal. Use it unchanged, although writing to it may block.
+  }
+}
+
+/**
+ * Call this after starting a child process that inherits an output, as esbuild 0.28 does with standard error. Node.js makes
+ * such a descriptor blocking, also for this process.
+ */
+export function restoreNonBlocking(): void {
+  for (const descriptor of new Set(sockets.map((it) => it.descriptor))) makeNonBlocking(descriptor);
+}
 
 /** Opens a pipe or terminal again to make writes non-blocking: the shell expects the original descriptor to block. */
 function withoutBlocking(descriptor: number): number {
@@ -89,12 +106,7 @@ function withoutBlocking(descriptor: number): number {
   } catch {
     // Opening the output again as non-blocking fails for sockets. So make the original descriptor non-blocking.
   }
-  try {
-    // Node.js makes a descriptor non-blocking when it creates a Socket for it. This is the socket's only purpose.
-    sockets.push(new Socket({ fd: descriptor, readable: false, writable: true }));
-  } catch {
-    // This output is neither a socket, a pipe nor a terminal. Use it unchanged, although writing to it may block.
-  }
+  makeNonBlocking(descriptor);
   return descriptor;
 }
 

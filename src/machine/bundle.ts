@@ -2,11 +2,13 @@
  * Bundles a state machine's module with all that it imports. Nothing in the text of a bundle may depend on the directory or
  * the host: workers compare its hash.
  */
+
 import { realpathSync } from 'node:fs';
 import { createRequire, isBuiltin } from 'node:module';
 import { dirname, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type * as Esbuild from 'esbuild';
+import { restoreNonBlocking } from '../base/line-output.ts';
 import { ScriptoriumError } from '../errors.ts';
 import { type Bundle, HOST_REQUIRE, hashOf, isOwnPackage, type NativePackage, NOWHERE } from './code.ts';
 import { nativePackageAt } from './programs/native-packages.ts';
@@ -35,6 +37,7 @@ export async function bundleModule(module: URL): Promise<Bundle> {
     throw new ScriptoriumError('STATE_MACHINE_FAILED', message, { outcome: 'not-executed', cause });
   } finally {
     await esbuild.stop();
+    restoreNonBlocking();
   }
 }
 
