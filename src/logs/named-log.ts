@@ -91,7 +91,11 @@ const CURSOR_RULES = { name: required(LOG_NAME), position: required(POSITION) };
 const checkCursor = optionsCheck<Cursor>(CURSOR_RULES);
 const checkCursorMove = optionsCheck<CursorMove>({ ...CURSOR_RULES, from: POSITION });
 const checkFenceOptions = optionsCheck<FenceOptions>({ fence: integer(0) });
-const checkAppendOptions = optionsCheck<AppendOptions>({ at: INDEX, fence: integer(0), cursor: nested(checkCursorMove) });
+const checkAppendOptions = optionsCheck<AppendOptions>({
+  at: INDEX,
+  fence: integer(0),
+  cursor: nested(checkCursorMove),
+});
 const checkReadOptions = optionsCheck<ReadOptions>({ from: INDEX, since: TIME, limit: integer(1, MAX_LIMIT) });
 const checkFollowOptions = optionsCheck<FollowOptions>({ from: INDEX, since: TIME, signal: SIGNAL });
 
@@ -160,7 +164,12 @@ export class NamedLog {
    */
   async truncatePrefix(index: number, options: FenceOptions = {}): Promise<void> {
     checkArgument('index', index, POSITION);
-    await this.#access.sender.ask({ kind: OPERATION.truncatePrefix, log: this.name, fence: fenceIn(options), upTo: index });
+    await this.#access.sender.ask({
+      kind: OPERATION.truncatePrefix,
+      log: this.name,
+      fence: fenceIn(options),
+      upTo: index,
+    });
   }
 
   /**

@@ -202,9 +202,7 @@ export function memberOf({ scribes }: ClusterFile, scribeId: ScribeId): ScribeMe
  * cluster: state machines may rely on indexes that never come again.
  */
 export const firstEntry = ({ restored }: ClusterFile): EntryId =>
-  restored === undefined
-    ? { index: 1, term: FIRST_TERM }
-    : { index: restored.firstIndex, term: restored.id.term + 1 };
+  restored === undefined ? { index: 1, term: FIRST_TERM } : { index: restored.firstIndex, term: restored.id.term + 1 };
 
 const genesis = ({ createdMillis, scribes, quorums }: ClusterFile): Batch =>
   encodeConfigurationBatch(
@@ -266,7 +264,8 @@ function parseRestored(value: unknown, bad: (rule: string) => ScriptoriumError):
   const { clusterId, digest, firstIndex, ...rest } = (value ?? {}) as Partial<Record<keyof RestoredFrom, unknown>>;
   const id = parseEntryId(rest.id);
   const isAfter = id !== null && Number.isSafeInteger(firstIndex) && (firstIndex as number) > id.index;
-  if (isHex(clusterId) && typeof digest === 'string' && isAfter) return { clusterId, id, digest, firstIndex: firstIndex as number };
+  if (isHex(clusterId) && typeof digest === 'string' && isAfter)
+    return { clusterId, id, digest, firstIndex: firstIndex as number };
   throw bad('restored must have clusterId, digest, id with index and term, and a higher firstIndex');
 }
 
