@@ -23,7 +23,7 @@ const FILES = {
     'wire',
     'worker',
   ],
-  default: ['scribe/objects'],
+  default: ['scribe/objects', 'worker/deploys', 'worker/node', 'worker/snapshots', 'worker/state-comparison'],
   system: [
     'crash',
     'e2e/disks',

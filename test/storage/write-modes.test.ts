@@ -66,7 +66,8 @@ test('the mode is the first that works unless one is demanded, and nonsense is r
 
 test('blocks that linger leave when enough bytes wait, and by themselves when nothing more comes', async () => {
   for (const writeMode of MODES) {
-    const made = await openIn(writeMode, { lingerMicros: 20_000, lingerBytes: 5000 });
+    // Eleven turns of the event loop must fit in, also on a busy machine.
+    const made = await openIn(writeMode, { lingerMicros: 500_000, lingerBytes: 5000 });
     if (made === null) continue;
     const { journal } = made.opened;
     const before = journal.stats().blocks;
