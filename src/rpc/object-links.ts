@@ -12,7 +12,7 @@ const TIMEOUT_MILLIS = 60_000;
 /** A block on a slow link delays the answer to a ping. Nobody waits this long unless the scribe is needed. */
 const SILENCE_MILLIS = 5000;
 /** How long the other scribes are waited for once enough have answered. A healthy one then need not catch up later. */
-const GRACE_MILLIS = 500;
+const GRACE_MILLIS = 200;
 
 /** Whoever answers requests for objects: a scribe over a link, or a scribe's own disk. */
 export interface ObjectHolder {

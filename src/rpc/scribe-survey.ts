@@ -13,7 +13,7 @@ import { type Connection, isRefusal } from './connection.ts';
 import { connectTo, isScribe, statusOver } from './status-queries.ts';
 
 /** After the first answer, the other scribes get this long for theirs. */
-const OTHERS_MILLIS = 500;
+const OTHERS_MILLIS = 200;
 
 export interface SurveyedScribe {
   readonly address: string;

@@ -14,6 +14,9 @@ import type { Shadow } from './shadow.ts';
 import { SnapshotStorage } from './storage.ts';
 import { SnapshotAttempt } from './take-snapshot.ts';
 
+/** A snapshot hurries once the log has grown by this part of its bound meanwhile, to keep it within twice the bound. */
+const URGENT_GROWTH = 1 / 4;
+
 export class Snapshots {
   readonly #worker: RunningWorker;
   readonly #delegation: Delegation;
@@ -133,9 +136,8 @@ export class Snapshots {
     );
   }
 
-  /** The log may double before writes are slowed down for it. */
   #copies(): Copies {
-    return new Copies(this.#worker, this.status.logBytes ?? Number.POSITIVE_INFINITY);
+    return new Copies(this.#worker, URGENT_GROWTH * (this.status.logBytes ?? Number.POSITIVE_INFINITY));
   }
 
   /** There is one second copy of the state machine at a time, since it needs the memory of the state again. */
