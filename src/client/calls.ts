@@ -72,6 +72,8 @@ export class Call<T> {
   evenIfFull = false;
   /** True if the latest attempt was sent and may change something. */
   sent = false;
+  /** Called when the call ends, however it does. */
+  ended: (() => void) | null = null;
   /** True if an earlier attempt was sent and never answered, so that it may have taken effect. */
   #isInDoubt = false;
   #session: Session | null = null;
@@ -224,6 +226,7 @@ export class Call<T> {
     this.#settled = true;
     this.#calls.delete(this);
     this.#session?.end(this.#sequence);
+    this.ended?.();
     if (this.#abort !== undefined) this.#signal?.removeEventListener('abort', this.#abort);
     return true;
   }

@@ -18,6 +18,7 @@ import { splitResults } from '../wire/results.ts';
 import { causeOf } from '../wire/thrown-error.ts';
 import { Backoff, type Call, Calls } from './calls.ts';
 import { checkChange, checkQuery } from './commands.ts';
+import type { EncodedCommands } from './encoded-commands.ts';
 import { LeaderFinder } from './leader-finder.ts';
 import {
   type Applied,
@@ -27,7 +28,7 @@ import {
   type LogService,
   type ProposeOptions,
 } from './log-service.ts';
-import { appendCall, Proposer } from './proposer.ts';
+import { Proposer } from './proposer.ts';
 import type { Proposed } from './results.ts';
 
 /** Options of `Client.connect`. */
@@ -60,14 +61,12 @@ export interface ClientOptions {
 /** The commands of one call. They are kept until the call ends, so that refused commands can be sent again. */
 interface Outgoing {
   readonly call: Call<Proposed>;
-  readonly commands: readonly Uint8Array[];
-  readonly count: number;
-  readonly bytes: number;
+  readonly commands: EncodedCommands;
   failed(error: unknown, pauseMillis: number): void;
 }
 
-/** Maximum bytes of commands when several calls share one frame. A call with more bytes gets its own frame. */
-const MAX_FRAME_FILL_BYTES = 256 * 1024;
+/** Maximum bytes of commands when several callers share one frame. A call with more bytes gets its own frame. */
+const MAX_FRAME_FILL_BYTES = 128 * 1024;
 /** Error codes after which the client tries another worker, which may know the leader or reach more scribes. */
 const ASKS_WRONG_ONE: ReadonlySet<ErrorCode> = new Set(['NOT_LEADER', 'NO_LEADER', 'NO_QUORUM', 'HALTED']);
 const CHANGE_DEADLINE_MILLIS = 60_000;
@@ -89,7 +88,11 @@ const checkOptions = optionsCheck<ClientOptions>({
  */
 export class Client implements LogService {
   readonly #calls = new Calls();
-  readonly #proposer = new Proposer(this.#calls, (call, commands, bytes) => this.#propose(call, commands, bytes));
+  readonly #proposer = new Proposer(
+    this.#calls,
+    () => MAX_FRAME_FILL_BYTES,
+    (call, commands) => this.#propose(call, commands),
+  );
   readonly #finder: LeaderFinder;
   readonly #releaseSecurity: () => void;
   readonly #backoff = new Backoff();
@@ -141,6 +144,10 @@ export class Client implements LogService {
 
   proposeBatch(commands: readonly Uint8Array[], options?: ProposeOptions): Promise<AppliedBatch> {
     return this.#proposer.proposeBatch(commands, options);
+  }
+
+  proposePacked(records: Uint8Array, options?: ProposeOptions): Promise<AppliedBatch> {
+    return this.#proposer.proposePacked(records, options);
   }
 
   /**
@@ -199,6 +206,7 @@ export class Client implements LogService {
    */
   async close(): Promise<void> {
     this.#closed = true;
+    this.#proposer.flush();
     this.#calls.rejectAll('the client was closed');
     await this.#finder.close();
     this.#releaseSecurity();
@@ -212,8 +220,8 @@ export class Client implements LogService {
    * Sends the commands of `call` once. An error is passed to `failed`, and the caller decides whether to retry.
    * @internal
    */
-  passOn(call: Call<Proposed>, commands: readonly Uint8Array[], bytes: number, failed: (error: unknown) => void): void {
-    this.#gather({ call, commands, count: commands.length, bytes, failed });
+  passOn(call: Call<Proposed>, commands: EncodedCommands, failed: (error: unknown) => void): void {
+    this.#gather({ call, commands, failed });
   }
 
   /**
@@ -225,9 +233,9 @@ export class Client implements LogService {
     this.#finder.closeWhenIdle();
   }
 
-  #propose(call: Call<Proposed>, commands: readonly Uint8Array[], bytes: number): void {
+  #propose(call: Call<Proposed>, commands: EncodedCommands): void {
     this.#checkOpen();
-    const gather = (): void => this.#gather({ call, commands, count: commands.length, bytes, failed });
+    const gather = (): void => this.#gather({ call, commands, failed });
     const failed = (error: unknown, pauseMillis: number): void => call.retry(error, pauseMillis, gather);
     gather();
   }
@@ -242,11 +250,12 @@ export class Client implements LogService {
     const waiting = this.#gathering.filter(({ call }) => !call.settled);
     this.#gathering = [];
     for (let start = 0; start < waiting.length; ) {
-      let { bytes, call: first } = waiting[start] as Outgoing;
+      const { commands, call: first } = waiting[start] as Outgoing;
+      let { bytes } = commands;
       let end = start + 1;
       for (; end < waiting.length; end++) {
         const next = waiting[end] as Outgoing;
-        bytes += next.bytes;
+        bytes += next.commands.bytes;
         if (bytes > MAX_FRAME_FILL_BYTES || next.call.evenIfFull !== first.evenIfFull) break;
       }
       void this.#send(waiting.slice(start, end));
@@ -317,8 +326,8 @@ export class Client implements LogService {
 }
 
 function proposalOf(frame: readonly Outgoing[]): (request: number) => ClientRequest {
-  const writer = new EntryWriter();
-  for (const { call, commands } of frame) appendCall(writer, call, commands);
+  const writer = new EntryWriter(frame.reduce((bytes, { commands }) => bytes + commands.bytes, 0));
+  for (const { call, commands } of frame) commands.writeTo(writer, call.sessionHeader(commands.count));
   const { count, section } = writer.take();
   const deadlineMillis = Math.max(...frame.map(({ call }) => call.remainingMillis));
   const evenIfFull = frame[0]?.call.evenIfFull === true; // the same for all calls of a frame
@@ -329,15 +338,18 @@ function settle(frame: readonly Outgoing[], answer: Answer): void {
   if (answer.kind !== 'proposed') throw mismatch('a proposal', answer);
   let { firstIndex } = answer;
   const parts = resultsOf(frame, answer.results);
-  for (const [position, { call, count }] of frame.entries()) {
+  for (const [position, { call, commands }] of frame.entries()) {
     call.resolve({ firstIndex, results: parts[position] as Uint8Array });
-    firstIndex += count;
+    firstIndex += commands.count;
   }
 }
 
 function resultsOf(frame: readonly Outgoing[], results: Uint8Array): Uint8Array[] {
   try {
-    return splitResults(results, frame);
+    return splitResults(
+      results,
+      frame.map(({ commands }) => commands),
+    );
   } catch (cause) {
     throw new ScriptoriumError('BAD_FRAME', 'the results are not those of the proposal', { cause, outcome: 'unknown' });
   }

@@ -10,21 +10,22 @@ import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
 import { SESSION_HEADER_BYTES } from '../wire/batch/session-header.ts';
 import { decodeRequest, encodeRequest, MAX_QUERY_BYTES } from '../wire/client-protocol.ts';
 
+/** Throws BAD_OPTION or TOO_LARGE. */
+export function checkCommand(command: Uint8Array): void {
+  checkBytes('a command', command);
+  const { length } = command;
+  if (length > MAX_ENTRY_BYTES)
+    throw new ScriptoriumError('TOO_LARGE', `a command has ${length} bytes, the bound is ${MAX_ENTRY_BYTES}; split it`);
+}
+
 /** Checks the commands of a call and returns their encoded size in bytes. Throws BAD_OPTION or TOO_LARGE. */
 export function checkCommands(commands: readonly Uint8Array[]): number {
   if (!Array.isArray(commands) || commands.length === 0)
     throw new ScriptoriumError('BAD_OPTION', 'a batch needs at least one command, in an array');
   let bytes = SESSION_HEADER_BYTES;
   for (const command of commands) {
-    checkBytes('a command', command);
-    const { length } = command;
-    if (length > MAX_ENTRY_BYTES) {
-      throw new ScriptoriumError(
-        'TOO_LARGE',
-        `a command has ${length} bytes, the bound is ${MAX_ENTRY_BYTES}; split it`,
-      );
-    }
-    bytes += ENTRY_HEADER_BYTES + length;
+    checkCommand(command);
+    bytes += ENTRY_HEADER_BYTES + command.length;
   }
   if (bytes > MAX_BODY_BYTES) {
     throw new ScriptoriumError('TOO_LARGE', `a batch takes ${bytes} bytes, the bound is ${MAX_BODY_BYTES}; split it`);

@@ -38,11 +38,12 @@ export interface AppliedBatch {
   readonly results: readonly (Uint8Array | Error)[];
 }
 
-/** The replicated log. Do not change the bytes of a command or query during its call: a retry sends them again. */
+/** The replicated log. Commands are copied at once. Do not change a query during its call: a retry sends it again. */
 export interface LogService {
   /**
    * Appends one command of at most 1 MiB. Resolves when a quorum of scribes has fsynced it and the state machine has
-   * applied it. Commands sent together may have 8 MiB of results in total, and all commands of a log batch 16 MiB.
+   * applied it. Commands that are proposed in one tick with equal options are sent together, which is much faster.
+   * Commands sent together may have 8 MiB of results in total, and all commands of a log batch 16 MiB.
    * @example const { index, result } = await client.propose(Buffer.from('add 5'), { deadlineMillis: 2000 });
    * @throws COMMAND_FAILED with the state machine's message, and its `code` as `cause.code`; TOO_LARGE, with outcome
    * `executed` if only the result was dropped; MEMORY_FULL, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,
@@ -55,6 +56,13 @@ export interface LogService {
    * @throws BAD_OPTION for an empty array, and like `propose`; but the errors of single commands are in `results`.
    */
   proposeBatch(commands: readonly Uint8Array[], options?: ProposeOptions): Promise<AppliedBatch>;
+  /**
+   * Like `proposeBatch`, for commands in one buffer: each as a u32 length (little-endian) and its bytes, 4 MiB in total.
+   * This is the fastest way for small commands. `results` is decoded when it is first read.
+   * @example const { firstIndex } = await client.proposePacked(Buffer.from('\x02\0\0\0hi\x03\0\0\0you'));
+   * @throws BAD_OPTION if the lengths do not add up to the buffer's, and like `proposeBatch`.
+   */
+  proposePacked(records: Uint8Array, options?: ProposeOptions): Promise<AppliedBatch>;
   /**
    * Linearizable read: the answer reflects every command that was acknowledged before the call.
    * @example const answer = await client.read(Buffer.from('total'));

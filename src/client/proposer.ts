@@ -5,9 +5,12 @@
 import { systemClock } from '../base/clock.ts';
 import { randomHex } from '../base/random.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
-import type { EntryWriter } from '../wire/batch/entries.ts';
+import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
+import { SESSION_HEADER_BYTES } from '../wire/batch/session-header.ts';
 import type { Call, Calls } from './calls.ts';
-import { checkCommands } from './commands.ts';
+import { CommandGroup } from './command-group.ts';
+import { checkCommand } from './commands.ts';
+import { EncodedCommands } from './encoded-commands.ts';
 import {
   type Applied,
   type AppliedBatch,
@@ -15,11 +18,11 @@ import {
   checkProposeOptions,
   type ProposeOptions,
 } from './log-service.ts';
-import { asApplied, asBatchResult, type Proposed } from './results.ts';
+import { asBatchResult, asPackedResult, type Proposed } from './results.ts';
 import { Session } from './session.ts';
 
-/** Sends the commands of a call, `bytes` when encoded. If it throws, the call rejects with that error. */
-type Send = (call: Call<Proposed>, commands: readonly Uint8Array[], bytes: number) => void;
+/** Sends the commands of a call. If it throws, the call rejects with that error. */
+type Send = (call: Call<Proposed>, commands: EncodedCommands) => void;
 
 interface Waiting {
   readonly call: Call<never>;
@@ -37,6 +40,10 @@ const MIN_OPENING_MILLIS = 5_000;
 export class Proposer {
   readonly #calls: Calls;
   readonly #send: Send;
+  readonly #maxGroupBytes: () => number;
+  /** The commands that were proposed in this tick and are not sent yet. */
+  #group: CommandGroup | null = null;
+  #lastGroupBytes = 0;
   #session: Session | null = null;
   /** Calls that wait until a session is open. */
   #waiting: Waiting[] = [];
@@ -45,29 +52,61 @@ export class Proposer {
   /** The call that opens a session. */
   #opening: Call<Proposed> | null = null;
 
-  constructor(calls: Calls, send: Send) {
+  /** `maxGroupBytes`: the size at which a group of commands leaves before the end of its tick. */
+  constructor(calls: Calls, maxGroupBytes: () => number, send: Send) {
     this.#calls = calls;
+    this.#maxGroupBytes = maxGroupBytes;
     this.#send = send;
   }
 
   propose(command: Uint8Array, options: ProposeOptions = NO_OPTIONS): Promise<Applied> {
-    return this.#calls.start<Proposed, Applied>(
-      options,
-      (call) => this.#begin(call, [command]),
-      asApplied,
-      checkProposeOptions,
-    );
+    try {
+      if (options !== NO_OPTIONS) checkProposeOptions(options);
+      checkCommand(command);
+    } catch (refusal) {
+      return Promise.reject(refusal); // not an async function, which would cost every command a second promise
+    }
+    return this.#groupFor(ENTRY_HEADER_BYTES + command.length, options).add(command);
   }
 
-  proposeBatch(commands: readonly Uint8Array[], options: ProposeOptions = NO_OPTIONS): Promise<AppliedBatch> {
-    // The caller may change its own list while the call waits for an answer.
-    const own = Array.isArray(commands) ? [...commands] : commands;
-    return this.#calls.start<Proposed, AppliedBatch>(
-      options,
-      (call) => this.#begin(call, own),
-      (proposed) => asBatchResult(proposed, own.length),
-      checkProposeOptions,
-    );
+  async proposeBatch(commands: readonly Uint8Array[], options: ProposeOptions = NO_OPTIONS): Promise<AppliedBatch> {
+    const encoded = EncodedCommands.of(commands);
+    this.flush();
+    return await this.#start(encoded, options, (proposed) => asBatchResult(proposed, encoded.count));
+  }
+
+  async proposePacked(records: Uint8Array, options: ProposeOptions = NO_OPTIONS): Promise<AppliedBatch> {
+    const encoded = EncodedCommands.ofPacked(records);
+    this.flush();
+    return await this.#start(encoded, options, (proposed) => asPackedResult(proposed, encoded.count));
+  }
+
+  /** Sends the commands of this tick now. Their deadline counts from here, so none expires early. */
+  readonly flush = (): void => {
+    const group = this.#group;
+    if (group === null) return;
+    this.#group = null;
+    this.#lastGroupBytes = group.commands.bytes - SESSION_HEADER_BYTES;
+    const answered = this.#start(group.commands, group.options, (proposed) => group.resolve(proposed));
+    answered.catch((error: unknown) => group.reject(error));
+  };
+
+  #groupFor(bytes: number, options: ProposeOptions): CommandGroup {
+    const group = this.#group;
+    if (group === null) systemClock.afterThis(this.flush);
+    else if (group.commands.bytes + bytes <= this.#maxGroupBytes() && group.hasOptions(options)) return group;
+    else this.flush();
+    this.#group = new CommandGroup(options, Math.max(bytes, this.#lastGroupBytes));
+    return this.#group;
+  }
+
+  #start<T>(commands: EncodedCommands, options: ProposeOptions, convert: (proposed: Proposed) => T): Promise<T> {
+    const begin = (call: Call<Proposed>): void => {
+      call.ended = () => commands.release();
+      if (!this.#usable(call.beganAt)) this.#wait({ call, begin: (opened) => this.#number(opened, call, commands) });
+      else this.#number(this.#session as Session, call, commands);
+    };
+    return this.#calls.start(options, begin, convert, checkProposeOptions);
   }
 
   /** Resolves when a session is open. Does not ask the cluster if an earlier call has opened one. */
@@ -78,20 +117,10 @@ export class Proposer {
     });
   }
 
-  #begin(call: Call<Proposed>, commands: readonly Uint8Array[]): void {
-    const bytes = checkCommands(commands);
-    const session = this.#session;
-    if (session === null || !this.#usable(call.beganAt)) {
-      this.#wait({ call, begin: (opened) => this.#number(opened, call, commands, bytes) });
-      return;
-    }
-    session.usedAt = call.beganAt;
-    this.#number(session, call, commands, bytes);
-  }
-
-  #number(session: Session, call: Call<Proposed>, commands: readonly Uint8Array[], bytes: number): void {
+  #number(session: Session, call: Call<Proposed>, commands: EncodedCommands): void {
+    session.usedAt = Math.max(session.usedAt, call.beganAt);
     call.assignNumber(session);
-    this.#send(call, commands, bytes);
+    this.#send(call, commands);
   }
 
   #usable(now: number): boolean {
@@ -120,7 +149,7 @@ export class Proposer {
       this.#opening = opening;
       for (const { call } of this.#waiting) call.waitFor(opening);
       opening.assignNumber(new Session(0, key, 0));
-      this.#send(opening, NO_COMMAND, checkCommands(NO_COMMAND));
+      this.#send(opening, EncodedCommands.of(NO_COMMAND));
     });
     opened.then(
       ({ firstIndex }) => {
@@ -151,15 +180,6 @@ export class Proposer {
     this.#waiting = [];
     this.#opening = null;
     return waiting;
-  }
-}
-
-/** Encodes the commands of a call. The first one carries the number of the call. */
-export function appendCall(writer: EntryWriter, call: Call<Proposed>, commands: readonly Uint8Array[]): void {
-  let session = call.sessionHeader(commands.length);
-  for (const command of commands) {
-    writer.append(command, session);
-    session = null;
   }
 }
 

@@ -1,35 +1,56 @@
 /** Converts the answer to a proposal into the values that the caller receives. */
 import { ScriptoriumError } from '../errors.ts';
-import { type CommandResult, decodeResults } from '../wire/results.ts';
+import { ResultReader } from '../wire/results.ts';
 import { decodeThrown } from '../wire/thrown-error.ts';
-import type { Applied, AppliedBatch } from './log-service.ts';
+import type { AppliedBatch } from './log-service.ts';
 
 /** Reply of the leader after it has committed and applied the commands of a call. */
 export interface Proposed {
   readonly firstIndex: number;
+  /** Encoded as in wire/results.ts, one for each command. */
   readonly results: Uint8Array;
 }
 
-export function asApplied({ firstIndex, results }: Proposed): Applied {
-  const result = decodeResults(results, 1)[0]!;
-  if (result.failed) throw failureOf(result);
-  return { index: result.repeatedFrom ?? firstIndex, result: result.bytes };
+/** Where the call took effect: for one that was sent again, at an earlier index. Throws SESSION_EXPIRED. */
+export function firstIndexOf({ firstIndex, results }: Proposed): number {
+  const first = new ResultReader(results);
+  first.next();
+  if (!first.isExpired) return first.repeatedFrom ?? firstIndex;
+  throw new ScriptoriumError(
+    'SESSION_EXPIRED',
+    "the workers have forgotten this client's session; the command may have taken effect",
+  );
 }
 
-export function asBatchResult({ firstIndex, results }: Proposed, count: number): AppliedBatch {
-  const decoded = decodeResults(results, count);
-  if (decoded[0]?.isExpired === true) throw failureOf(decoded[0]);
-  const each = decoded.map((result) => (result.failed ? failureOf(result) : result.bytes));
-  return { firstIndex: decoded[0]?.repeatedFrom ?? firstIndex, results: each };
+export const asBatchResult = (proposed: Proposed, count: number): AppliedBatch => ({
+  firstIndex: firstIndexOf(proposed),
+  results: decodeEach(proposed, count),
+});
+
+/** An object for each result would cost more than all the rest of a packed record, so they are made when asked for. */
+export function asPackedResult(proposed: Proposed, count: number): AppliedBatch {
+  let results: AppliedBatch['results'] | undefined;
+  return {
+    firstIndex: firstIndexOf(proposed),
+    get results() {
+      results ??= decodeEach(proposed, count);
+      return results;
+    },
+  };
+}
+
+function decodeEach({ results }: Proposed, count: number): (Uint8Array | Error)[] {
+  const reader = new ResultReader(results);
+  const each: (Uint8Array | Error)[] = [];
+  while (each.length < count) {
+    const result = reader.next();
+    each.push(reader.failed ? failureOf(result) : result);
+  }
+  return each;
 }
 
 /** A worker sends an empty error text if a command took effect but its result was too large for the reply. */
-function failureOf({ bytes, isExpired }: CommandResult): ScriptoriumError {
-  if (isExpired === true)
-    return new ScriptoriumError(
-      'SESSION_EXPIRED',
-      "the workers have forgotten this client's session; the command may have taken effect",
-    );
+export function failureOf(bytes: Uint8Array): ScriptoriumError {
   if (bytes.length > 0) return decodeThrown(bytes);
   return new ScriptoriumError(
     'TOO_LARGE',

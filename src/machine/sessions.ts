@@ -6,6 +6,7 @@
 import type { SessionHeader } from '../wire/batch/session-header.ts';
 import { ByteReader } from '../wire/byte-reader.ts';
 import { ByteWriter } from '../wire/byte-writer.ts';
+import { withoutLargeResults } from '../wire/results.ts';
 import type { PieceReader } from './snapshot-format.ts';
 
 /** Maximum number of sessions. */
@@ -24,7 +25,7 @@ const MAX_SPAN = 256 * 1024;
 
 /** Maximum size of all results. Beyond it, those of the least recently used sessions are dropped, but not their calls. */
 export const MAX_RESULTS_BYTES = 64 * 1024 * 1024;
-/** Larger results of one call are not kept. The call is still not applied twice. */
+/** A larger result of one command is not kept. The command is still not applied twice. */
 export const MAX_KEPT_ANSWER_BYTES = 64 * 1024;
 const MAX_SHARED_BYTES = 32;
 /** The array of a session is shortened once this many answers at its start are forgotten. */
@@ -97,7 +98,11 @@ export class Sessions {
     const { session: number, sequence, count } = header;
     const session = this.#sessions.get(number);
     if (session === undefined) return;
-    const kept = end - start <= MAX_KEPT_ANSWER_BYTES ? this.#keep(results, start, end) : null;
+    let kept: Uint8Array | null = null;
+    if (end - start <= MAX_KEPT_ANSWER_BYTES) kept = this.#keep(results, start, end);
+    // The commands of a call may have different callers: none loses its result because of the others.
+    else if (count > 1)
+      kept = this.#keep(withoutLargeResults(results.subarray(start, end), count, MAX_KEPT_ANSWER_BYTES));
     this.#add(session, sequence - session.base, { firstIndex, count, results: kept });
     if (this.#tableBytes > MAX_TABLE_BYTES) this.#shrink();
   }

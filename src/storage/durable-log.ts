@@ -65,7 +65,7 @@ export class DurableLog extends LogGroup {
   /**
    * Locks the directory and recovers its logs. If the call rejects, the directory is unchanged.
    * @example const log = await DurableLog.open({ directory: './orders', create: true });
-   * @throws BAD_OPTION, NOT_FORMATTED, NOT_EMPTY, LOCKED, CORRUPT, UNCERTAIN_TAIL, NEWER_FORMAT, NO_DIRECT_IO,
+   * @throws BAD_OPTION, NOT_FORMATTED, NOT_EMPTY, LOCKED, CORRUPT, UNCERTAIN_TAIL, UNSUPPORTED_FORMAT, NO_DIRECT_IO,
    * NO_SPACE, READ_ONLY, IO_ERROR; WRONG_IDENTITY if the directory belongs to a scribe.
    */
   static async open(options: DurableLogOptions): Promise<DurableLog> {

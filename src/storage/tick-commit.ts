@@ -81,6 +81,14 @@ export class TickCommit {
     return this.#added(appender, entries.length, bytes);
   }
 
+  /** Like `appendBatch`, for `count` entries that are encoded already. */
+  appendSection(appender: Appender, section: Uint8Array, count: number): Promise<number> {
+    if (!this.#admits(section.length)) return Promise.reject(this.#whyNot());
+    this.#prepare(appender, section.length);
+    this.#stage.addSection(section, count);
+    return this.#added(appender, count, section.length);
+  }
+
   whenDurable(ticket: number): Promise<void> {
     return new Promise((resolve, reject) => {
       const settle = (error: ScriptoriumError | null): void => (error === null ? resolve() : reject(error));

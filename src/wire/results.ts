@@ -43,22 +43,46 @@ const sizeOf = ({ bytes, repeatedFrom }: CommandResult): number =>
 export function decodeResults(section: Uint8Array, count: number): CommandResult[] {
   if (count * HEADER_BYTES > section.length) throw badFrame('fewer results than it counts');
   const results: CommandResult[] = [];
-  let offset = 0;
-  for (let read = 0; read < count; read += 1) {
-    const end = endOfResult(section, offset);
-    results.push(decodeResult(section[offset] as number, section.subarray(offset + HEADER_BYTES, end)));
-    offset = end;
+  const reader = new ResultReader(section);
+  while (results.length < count) {
+    const bytes = reader.next();
+    const { failed, repeatedFrom, isExpired } = reader;
+    results.push({ failed, bytes, ...(repeatedFrom !== null && { repeatedFrom }), ...(isExpired && { isExpired }) });
   }
-  if (offset !== section.length) throw badFrame('more results than it counts');
+  if (!reader.isAtEnd) throw badFrame('more results than it counts');
   return results;
 }
 
-function decodeResult(status: number, bytes: Uint8Array): CommandResult {
-  const failed = status % 2 === 1;
-  if (status < RESULT_STATUS.repeated) return { failed, bytes };
-  if (status === RESULT_STATUS.expired) return { failed: true, bytes, isExpired: true };
-  if (bytes.length < INDEX_BYTES) throw badFrame('a repeated result without its index');
-  return { failed, bytes: bytes.subarray(INDEX_BYTES), repeatedFrom: new ByteReader(bytes).u64() };
+/** Reads results one by one, without an object for each. Its fields describe the one that `next` has returned last. */
+export class ResultReader {
+  readonly #section: Uint8Array;
+  #offset = 0;
+  failed = false;
+  isExpired = false;
+  repeatedFrom: number | null = null;
+
+  constructor(section: Uint8Array) {
+    this.#section = section;
+  }
+
+  get isAtEnd(): boolean {
+    return this.#offset === this.#section.length;
+  }
+
+  /** The bytes of the next result, as a view. Throws BAD_FRAME. */
+  next(): Uint8Array {
+    const start = this.#offset;
+    this.#offset = endOfResult(this.#section, start);
+    const status = this.#section[start] as number;
+    const bytes = this.#section.subarray(start + HEADER_BYTES, this.#offset);
+    this.isExpired = status === RESULT_STATUS.expired;
+    this.failed = this.isExpired || (status & RESULT_STATUS.failed) !== 0;
+    this.repeatedFrom = null;
+    if ((status & RESULT_STATUS.repeated) === 0) return bytes;
+    if (bytes.length < INDEX_BYTES) throw badFrame('a repeated result without its index');
+    this.repeatedFrom = new ByteReader(bytes).u64();
+    return bytes.subarray(INDEX_BYTES);
+  }
 }
 
 function endOfResult(section: Uint8Array, offset: number): number {
@@ -81,6 +105,19 @@ export function fitResults(section: Uint8Array, count: number, maxBytes: number)
       return result;
     }),
   );
+}
+
+/** Replaces each result above `maxBytes` by a failure without error text. Returns `section` itself if it has none. */
+export function withoutLargeResults(section: Uint8Array, count: number, maxBytes: number): Uint8Array {
+  for (let start = 0, end = 0; start < section.length; start = end) {
+    end = endOfResult(section, start);
+    if (end - start <= maxBytes) continue;
+    const isLarge = ({ bytes }: CommandResult): boolean => HEADER_BYTES + bytes.length > maxBytes;
+    return encodeResults(
+      decodeResults(section, count).map((one) => (isLarge(one) ? { failed: true, bytes: NOTHING } : one)),
+    );
+  }
+  return section;
 }
 
 const NOTHING = new Uint8Array(0);

@@ -63,10 +63,14 @@ export class WorkerNode implements LogService {
   /** All incarnations of this worker share this object, so a change takes effect at once. */
   readonly #proposals: ProposalLimits;
   readonly #calls = new Calls();
-  readonly #proposer = new Proposer(this.#calls, (call, commands, bytes) => {
-    this.#checkRunning();
-    this.#tryPropose(new OwnProposal(call, commands, bytes, this.#proposalSettled));
-  });
+  readonly #proposer = new Proposer(
+    this.#calls,
+    () => this.#proposals.baseBatchBytes,
+    (call, commands) => {
+      this.#checkRunning();
+      this.#tryPropose(new OwnProposal(call, commands, this.#proposalSettled));
+    },
+  );
   readonly #backoff = new Backoff();
   #contacts: readonly string[];
   #fail: (cause: unknown) => void = () => {};
@@ -146,6 +150,10 @@ export class WorkerNode implements LogService {
 
   proposeBatch(commands: readonly Uint8Array[], options?: ProposeOptions): Promise<AppliedBatch> {
     return this.#proposer.proposeBatch(commands, options);
+  }
+
+  proposePacked(records: Uint8Array, options?: ProposeOptions): Promise<AppliedBatch> {
+    return this.#proposer.proposePacked(records, options);
   }
 
   /**
@@ -230,6 +238,7 @@ export class WorkerNode implements LogService {
    * @throws Never.
    */
   stop(): Promise<void> {
+    this.#proposer.flush();
     this.#stopping ??= this.#stop();
     return this.#stopping;
   }
@@ -292,8 +301,8 @@ export class WorkerNode implements LogService {
       );
       return;
     }
-    const { call, commands, bytes } = proposal;
-    this.#forwarding.to(address).then((client) => client.passOn(call, commands, bytes, again), again);
+    const { call, commands } = proposal;
+    this.#forwarding.to(address).then((client) => client.passOn(call, commands, again), again);
   }
 
   #tryRead(call: Call<Uint8Array>, query: Uint8Array): void {

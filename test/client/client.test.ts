@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { Calls } from '../../src/client/calls.ts';
 import { Client } from '../../src/client/client.ts';
+import { EncodedCommands } from '../../src/client/encoded-commands.ts';
 import type { Proposed } from '../../src/client/results.ts';
 import type { MembershipChange } from '../../src/core/membership.ts';
 import { ScriptoriumError } from '../../src/errors.ts';
@@ -26,7 +27,9 @@ const nothing = (count: number): Uint8Array =>
   encodeResults(Array.from({ length: count }, () => ({ failed: false, bytes: new Uint8Array(0) })));
 /** A call of somebody else's, passed on once. */
 const passOn = (client: Client, name: string): Promise<Proposed> =>
-  new Calls().start({}, (call) => client.passOn(call, [bytes(name)], name.length, (error) => call.reject(error)));
+  new Calls().start({}, (call) =>
+    client.passOn(call, EncodedCommands.of([bytes(name)]), (error) => call.reject(error)),
+  );
 
 describe('a client', () => {
   test('C06: a command given up before there was a connection is not executed, and not sent when there is one', async () => {

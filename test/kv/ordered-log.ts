@@ -8,6 +8,7 @@ import type { Applied, LogService, ProposeOptions } from '../../src/client/log-s
 import { isScriptoriumError, ScriptoriumError } from '../../src/errors.ts';
 import type { StateMachine } from '../../src/machine/contract.ts';
 import { Entry } from '../../src/machine/entry.ts';
+import { iterateEntries } from '../../src/wire/batch/entries.ts';
 
 export class OrderedLog implements LogService {
   readonly #machine: StateMachine;
@@ -46,6 +47,10 @@ export class OrderedLog implements LogService {
     const results = commands.map((command) => this.#apply(command));
     await setImmediate();
     return { firstIndex, results };
+  }
+
+  proposePacked(records: Uint8Array, options?: ProposeOptions): ReturnType<LogService['proposePacked']> {
+    return this.proposeBatch([...iterateEntries(records)], options);
   }
 
   async read(query: Uint8Array): Promise<Uint8Array> {

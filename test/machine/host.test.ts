@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { afterEach, test } from 'node:test';
-import { asApplied } from '../../src/client/results.ts';
+import { asBatchResult } from '../../src/client/results.ts';
 import { isScriptoriumError, type ScriptoriumError } from '../../src/errors.ts';
 import { CrashHistory } from '../../src/machine/crash-history.ts';
 import { MachineHost, type MachineHostOptions } from '../../src/machine/host.ts';
@@ -98,7 +98,8 @@ test('C01: a call that comes into the log again gets its first answer and index,
       call(firstIndex, { ...header, sequence: 2, count: 1 }, `throw-code AT_${firstIndex}`),
     ]);
     const cause = Object.assign(new Error('refused'), { code: 'AT_7' });
-    assert.throws(() => asApplied({ firstIndex, results: results as Uint8Array }), { code: 'COMMAND_FAILED', cause });
+    const [failure] = asBatchResult({ firstIndex, results: results as Uint8Array }, 1).results;
+    await assert.rejects(Promise.reject(failure), { code: 'COMMAND_FAILED', cause });
   }
 });
 

@@ -10,6 +10,7 @@ import {
   Sessions,
 } from '../../src/machine/sessions.ts';
 import { encodeBlocks, PieceReader } from '../../src/machine/snapshot-format.ts';
+import { decodeResults, encodeResults } from '../../src/wire/results.ts';
 
 const bytesOf = (table: Sessions): Buffer => Buffer.concat([...encodeBlocks(table.snapshot())]);
 
@@ -111,6 +112,23 @@ describe('the session table', () => {
     for (let sequence = 1; sequence <= max; sequence++) assert.equal(call(2, sequence, MAX_KEPT_ANSWER_BYTES), 'apply');
     assert.equal((call(1, 1, 0) as KeptAnswer).results, null, 'the least recently used session loses them first');
     assert.equal((call(2, max, 0) as KeptAnswer).results?.length, MAX_KEPT_ANSWER_BYTES);
+  });
+
+  test('C01: a command keeps its result however large those of the others in its call are', () => {
+    const table = new Sessions();
+    const header = { session: 1, key: 5, sequence: 1, firstOpen: 1, count: 4 };
+    const sizes = [40_000, MAX_KEPT_ANSWER_BYTES, 40_000, 2];
+    table.open(1, 5);
+    table.applied(
+      header,
+      9,
+      Buffer.from(encodeResults(sizes.map((size) => ({ failed: false, bytes: Buffer.alloc(size) })))),
+    );
+    const kept = decodeResults((table.begin(header) as KeptAnswer).results as Uint8Array, 4);
+    assert.deepEqual(
+      kept.map(({ failed, bytes }) => (failed ? 'dropped' : bytes.length)),
+      [40_000, 'dropped', 40_000, 2],
+    );
   });
 
   test('the memory of calls that are numbered far apart is bounded as well', () => {

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { Calls } from '../../src/client/calls.ts';
+import { EncodedCommands } from '../../src/client/encoded-commands.ts';
 import type { Proposed } from '../../src/client/results.ts';
 import { encodeResults } from '../../src/wire/results.ts';
 import { ForwardingClients } from '../../src/worker/proposals/forwarding-clients.ts';
@@ -13,7 +14,7 @@ const NOTHING = encodeResults([{ failed: false, bytes: new Uint8Array(0) }]);
 const passOn = (routes: ForwardingClients, address: string, name: string): Promise<Proposed> =>
   new Calls().start({}, (call) => {
     void routes.to(address).then((client) => {
-      client.passOn(call, [Buffer.from(name)], name.length, (error) => call.reject(error));
+      client.passOn(call, EncodedCommands.of([Buffer.from(name)]), (error) => call.reject(error));
     });
   });
 

@@ -51,6 +51,14 @@ export class BatchStage {
     this.#count += 1;
   }
 
+  /** Adds `count` entries that are encoded already. */
+  addSection(section: Uint8Array, count: number): void {
+    this.#reserve(section.length);
+    this.#bytes.set(section, this.#end);
+    this.#end += section.length;
+    this.#count += count;
+  }
+
   close(): void {
     if (this.#count === 0) return;
     writeBatchHeader(this.#view, this.#start, this.batchBytes, {

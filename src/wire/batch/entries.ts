@@ -57,10 +57,15 @@ export class EntryWriter {
     this.#count += 1;
   }
 
-  appendSection(section: Uint8Array, count: number): void {
-    const start = this.#reserve(section.length);
-    this.#bytes.set(section, start);
+  /** Appends encoded entries. With `session`, they are one call, and must have no session header yet. */
+  appendSection(section: Uint8Array, count: number, session: SessionHeader | null = null): void {
+    const head = session === null ? 0 : SESSION_HEADER_BYTES;
+    const start = this.#reserve(head + section.length);
+    this.#bytes.set(section, start + head);
     this.#count += count;
+    if (session === null) return;
+    this.#bytes.writeUInt32LE(HAS_SESSION + head + u32At(section, 0), start);
+    writeSessionHeader(this.#bytes, start + ENTRY_HEADER_BYTES, session);
   }
 
   take(): { readonly count: number; readonly section: Uint8Array } {

@@ -1,31 +1,32 @@
 /** A proposal that a program makes by calling its own worker. The same object is proposed again after a refusal. */
 import type { Call } from '../../client/calls.ts';
-import { appendCall } from '../../client/proposer.ts';
+import type { EncodedCommands } from '../../client/encoded-commands.ts';
 import type { Proposed } from '../../client/results.ts';
 import type { EntryWriter } from '../../wire/batch/entries.ts';
 import type { Proposal, Settlement } from './proposals.ts';
 
 export class OwnProposal implements Proposal {
   readonly call: Call<Proposed>;
-  readonly commands: readonly Uint8Array[];
-  readonly bytes: number;
+  readonly commands: EncodedCommands;
   readonly #settled: (proposal: OwnProposal, settlement: Settlement) => void;
 
   /** `settled` receives the result. It is shared by all proposals of a worker, to save a closure for each. */
   constructor(
     call: Call<Proposed>,
-    commands: readonly Uint8Array[],
-    bytes: number,
+    commands: EncodedCommands,
     settled: (proposal: OwnProposal, settlement: Settlement) => void,
   ) {
     this.call = call;
     this.commands = commands;
-    this.bytes = bytes;
     this.#settled = settled;
   }
 
   get count(): number {
-    return this.commands.length;
+    return this.commands.count;
+  }
+
+  get bytes(): number {
+    return this.commands.bytes;
   }
 
   get evenIfFull(): boolean {
@@ -37,7 +38,7 @@ export class OwnProposal implements Proposal {
   }
 
   write(writer: EntryWriter): void {
-    appendCall(writer, this.call, this.commands);
+    this.commands.writeTo(writer, this.call.sessionHeader(this.count));
   }
 
   settle(settlement: Settlement): void {
