@@ -57,7 +57,7 @@ export class PeerLink implements LinkHandlers {
   /** Number of half-second checks since any data arrived from the peer. */
   #silentSweeps = 0;
   #received = 0;
-  /** A heartbeat made from the leader's last append message, by leaving out the log entries. */
+  /** The leader's last append message, which is a heartbeat without its batches. Those are not valid any more. */
   #lastAppend: Append | null = null;
   /** Start of the current 60 ms interval. While a large message arrives, each such interval counts as a heartbeat. */
   #partsSince = 0;
@@ -97,7 +97,7 @@ export class PeerLink implements LinkHandlers {
       this.close(CLOSE_PROTOCOL_ERROR, error.message);
       return;
     }
-    if (message.kind === 'append') this.#lastAppend = { ...message, batches: [], echo: true };
+    if (message.kind === 'append') this.#lastAppend = message;
     this.#options.message(this, message);
   }
 
@@ -109,7 +109,7 @@ export class PeerLink implements LinkHandlers {
     if (now - this.#partsSince < REPEAT_MILLIS) return;
     this.#partsSince = now;
     this.#options.moving(this);
-    if (this.#lastAppend !== null) this.#options.message(this, this.#lastAppend);
+    if (this.#lastAppend !== null) this.#options.message(this, { ...this.#lastAppend, batches: [], echo: true });
   }
 
   closed(code: number, reason: string): void {

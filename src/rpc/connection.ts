@@ -192,8 +192,10 @@ export class Connection {
   #receive(frame: Uint8Array): void {
     this.#silentSweeps = 0;
     this.#received = this.#link.received;
-    for (const heard of this.#listening) heard.resolve();
-    this.#listening.clear();
+    if (this.#listening.size > 0) {
+      for (const heard of this.#listening) heard.resolve();
+      this.#listening.clear();
+    }
     if (livenessOf(frame) !== undefined) return;
     const reply = decodeReply(keptFrame(this.#link, frame));
     if (reply.kind === 'workers') {

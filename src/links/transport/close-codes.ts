@@ -4,7 +4,9 @@ export const CLOSE_GOING_AWAY = 1001;
 export const CLOSE_PROTOCOL_ERROR = 1002;
 /** Code 1003: the peer sent a text frame, but only binary frames are allowed. */
 export const CLOSE_UNSUPPORTED = 1003;
-/** Code 1006 is never sent. The WebSocket library reports it when a connection breaks without a close frame. */
+/** Code 1005 is never sent. It stands for a close frame without a code. */
+export const CLOSE_NO_CODE = 1005;
+/** Code 1006 is never sent. It is reported when a connection breaks without a close frame. */
 export const CLOSE_ABNORMAL = 1006;
 export const CLOSE_POLICY = 1008;
 export const CLOSE_TOO_BIG = 1009;

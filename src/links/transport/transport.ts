@@ -4,9 +4,6 @@ import type { TcpCounts } from '../../base/tcp-counts.ts';
 import type { ScriptoriumError } from '../../errors.ts';
 import type { CertifiedName } from '../../tls/certified-name.ts';
 
-/** A sender adds a ping after this many bytes. The answers show that a very slow link still transfers data. */
-export const MARK_BYTES = 64 * 1024;
-
 export interface Link {
   /**
    * Queues one frame. The caller must not change the bytes afterwards. Returns false if the link is closing. If the
@@ -23,7 +20,7 @@ export interface Link {
   readonly remote: string;
   /** Whom the peer's certificate names; null without TLS. */
   readonly certified: CertifiedName | null;
-  /** True if the transport never uses the memory of a received frame again, so that `keptFrame` need not always copy. */
+  /** True if the transport never reuses a received frame that covers all of its memory: `keptFrame` need not copy it. */
   readonly givesFramesAway?: boolean;
   /** What the kernel counted on this connection; null if it does not tell. uWebSockets.js offers no way to ask it. */
   counts?(): TcpCounts | null;

@@ -13,7 +13,8 @@ import {
   closeReason,
 } from './close-codes.ts';
 import { watchDrain } from './drain.ts';
-import { type Link, type LinkHandlers, type Listener, type ListenOptions, MARK_BYTES } from './transport.ts';
+import { MARK_BYTES, Receipts } from './receipts.ts';
+import type { Link, LinkHandlers, Listener, ListenOptions } from './transport.ts';
 import { hasDescriptors, isHeardOut, UwsLimiter } from './uws-limiter.ts';
 
 type Library = typeof import('uWebSockets.js');
@@ -51,7 +52,7 @@ class UwsLink implements Link {
   #closing = false;
   #draining: { readonly code: number; readonly reason: string; said(): void } | null = null;
   #closeCode: number | undefined;
-  #unmarkedBytes = 0;
+  readonly #receipts = new Receipts();
   /** Number of frames, pings and pongs received. Counts no bytes: uWebSockets.js reports only complete frames. */
   #received = 0;
 
@@ -77,19 +78,10 @@ class UwsLink implements Link {
     const socket = this.#socket;
     if (socket === undefined || this.#closing) return false;
     const fits = socket.getBufferedAmount() + frame.length <= this.#maxOutboxBytes;
-    if (fits && this.#put(socket, frame)) return true;
+    this.#receipts.sent();
+    if (fits && socket.send(frame, true) !== SEND_DROPPED) return true;
     this.abort();
     return false;
-  }
-
-  #put(socket: WebSocket<UserData>, frame: Uint8Array): boolean {
-    if (socket.send(frame, true) === SEND_DROPPED) return false;
-    this.#unmarkedBytes += frame.length;
-    if (this.#unmarkedBytes >= MARK_BYTES) {
-      this.#unmarkedBytes = 0;
-      socket.ping();
-    }
-    return true;
   }
 
   close(code: number, reason: string): void {
@@ -104,13 +96,21 @@ class UwsLink implements Link {
     });
   }
 
-  mark(): void {
+  /** `isFragment`: this is the pong that a dialler puts between the fragments of a large frame. */
+  mark(isFragment: boolean): void {
     this.#received += 1;
     if (!this.#closing) this.#handlers?.partial?.();
+    if (isFragment) this.#acknowledge(MARK_BYTES);
+  }
+
+  /** The receipt is a ping here, because uWebSockets.js cannot send a pong. */
+  #acknowledge(bytes: number): void {
+    if (this.#receipts.isDueAfter(bytes)) this.#socket?.ping();
   }
 
   message(message: ArrayBuffer, isBinary: boolean): void {
     this.#received += 1;
+    this.#acknowledge(message.byteLength);
     if (this.#closing) return;
     if (isBinary) this.#handlers?.message(Buffer.from(message));
     else this.close(CLOSE_UNSUPPORTED, 'text frame');
@@ -234,10 +234,10 @@ function route(app: TemplatedApp, options: ListenOptions, links: Set<UwsLink>): 
       socket.getUserData().link?.drained();
     },
     ping(socket) {
-      socket.getUserData().link?.mark();
+      socket.getUserData().link?.mark(false);
     },
-    pong(socket) {
-      socket.getUserData().link?.mark();
+    pong(socket, payload) {
+      socket.getUserData().link?.mark(payload.byteLength > 0);
     },
     close(socket, code, message) {
       const link = socket.getUserData().link;

@@ -1,0 +1,33 @@
+/** Reads sockets into one buffer. A `data` event would allocate for each read, and with TLS for each 16 KiB. */
+import type { Socket } from 'node:net';
+
+const READ_BYTES = 256 * 1024;
+
+/** Serves all sockets of this thread, because each read is handled before the next begins. */
+let shared: Buffer | undefined;
+
+interface Internals {
+  readonly _handle?: { useUserBuffer?(buffer: Buffer): void } | null;
+}
+
+/**
+ * Calls `read` with all that `socket` has received and receives from now on. The first `length` bytes are valid, and only
+ * during the call.
+ *
+ * This is Node's option `onread`, which it offers neither for accepted sockets nor after an HTTP upgrade. So the fields
+ * behind that option are set here. If a version of Node lacks them, `data` events do the same work more slowly.
+ */
+export function readReusing(socket: Socket, read: (bytes: Buffer, length: number) => void): void {
+  socket.on('data', (bytes: Buffer) => read(bytes, bytes.length));
+  while (socket.read() !== null); // emits what is buffered, which later reads would overtake
+  const fields = Object.getOwnPropertySymbols(socket);
+  const [buffer, callback] = ['kBuffer', 'kBufferCb'].map((name) => fields.find((it) => it.description === name));
+  const { _handle: handle } = socket as Internals;
+  if (buffer === undefined || callback === undefined || handle?.useUserBuffer === undefined) return;
+  shared ??= reusedBuffer(READ_BYTES);
+  Object.assign(socket, { [buffer]: shared, [callback]: (length: number, bytes: Buffer) => void read(bytes, length) });
+  handle.useUserBuffer(shared);
+}
+
+/** No view of this buffer covers all of its memory. That tells it from memory which a receiver may keep. */
+export const reusedBuffer = (bytes: number): Buffer => Buffer.allocUnsafeSlow(bytes + 1).subarray(0, bytes);
