@@ -144,11 +144,21 @@ void NativeJournal::Drive() {
   driving_ = false;
 }
 
+void NativeJournal::OnTurn(Napi::Env env) {
+  Drive();
+  if (std::exchange(received_, false) && durable_ticket_.load(std::memory_order_acquire) == delivered_ticket_) {
+    watch_->Await();
+    Drive();
+  }
+  Deliver(env);
+}
+
 Napi::Value NativeJournal::Flush(const Napi::CallbackInfo& info) {
   // flush() does nothing if the engine writes on its own thread, or if the journal is not open.
   if (watch_ == nullptr) return info.Env().Undefined();
   // flush() never calls a JavaScript listener. The event loop calls the listeners after a write completes.
   Drive();
+  if (durable_ticket_.load(std::memory_order_acquire) > delivered_ticket_) watch_->Soon();
   return info.Env().Undefined();
 }
 
@@ -206,10 +216,7 @@ Napi::Value NativeJournal::Open(const Napi::CallbackInfo& info) {
           return env.Undefined();
         }
         if (const int event = journal_->event_descriptor(); event >= 0) {
-          watch_ = LoopWatch::Start(env, event, [this](Napi::Env env) {
-            Drive();
-            Deliver(env);
-          });
+          watch_ = LoopWatch::Start(env, event, [this](Napi::Env env) { OnTurn(env); });
         }
         recovered_ = true;
         usable_ = true;
@@ -264,6 +271,33 @@ Napi::Value NativeJournal::FinishAndAppend(const Napi::CallbackInfo& info) {
   if (!length.ok()) return Throw(info.Env(), length.status());
   if (length.value() > array.ByteLength()) return Throw(info.Env(), BadArgument("length must lie within batches"));
   return Ticket(info.Env(), journal_->FinishAndAppend(std::span(array.Data(), length.value())));
+}
+
+// Appends the batches of a frame and a commit hint, and writes them when the event loop has read all that has arrived.
+Napi::Value NativeJournal::AppendReceived(const Napi::CallbackInfo& info) {
+  const Napi::Env env = info.Env();
+  if (!CheckOpen(env)) return env.Undefined();
+  Result<std::span<const uint8_t>> frame = ToBytes(info[0], "frame");
+  if (!frame.ok()) return Throw(env, frame.status());
+  uint64_t numbers[4];
+  for (size_t at = 0; at < std::size(numbers); ++at) {
+    Result<uint64_t> number = ToInteger(info[at + 1], "each argument after the frame");
+    if (!number.ok()) return Throw(env, number.status());
+    numbers[at] = number.value();
+  }
+  const auto [offset, spare_bytes, commit, term] = numbers;
+  if (offset > frame.value().size()) return Throw(env, BadArgument("offset must lie within the frame"));
+  const Result<uint64_t> ticket = journal_->AppendAll(frame.value().subspan(offset), spare_bytes);
+  if (!ticket.ok()) {
+    const Code code = ticket.status().code();
+    const bool refused = ticket.status().is_short() || code == Code::kOverloaded || code == Code::kBadBatch;
+    return refused ? ToNumber(env, 0) : Throw(env, ticket.status());
+  }
+  // A hint that finds no space is not missed, and a failure of the journal is reported to the listener.
+  if (commit > 0) (void)journal_->SaveCommitHint(0, {commit, term});
+  if (watch_ != nullptr) watch_->Soon();
+  received_ = true;
+  return Ticket(env, ticket);
 }
 
 Napi::Value NativeJournal::Admits(const Napi::CallbackInfo& info) {

@@ -33,6 +33,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
         {InstanceMethod<&NativeJournal::Open>("open"), InstanceMethod<&NativeJournal::Close>("close"),
          InstanceMethod<&NativeJournal::Append>("append"), InstanceMethod<&NativeJournal::Flush>("flush"),
          InstanceMethod<&NativeJournal::FinishAndAppend>("finishAndAppend"),
+         InstanceMethod<&NativeJournal::AppendReceived>("appendReceived"),
          InstanceMethod<&NativeJournal::Admits>("admits"),
          InstanceMethod<&NativeJournal::SaveHardState>("saveHardState"),
          InstanceMethod<&NativeJournal::TruncateSuffix>("truncateSuffix"),
@@ -74,7 +75,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   // The journal calls these listener methods from any thread, including the JavaScript thread.
   void OnDurable(uint64_t ticket) override {
     durable_ticket_.store(ticket, std::memory_order_release);
-    // If the JavaScript thread writes to the disk itself, the kernel wakes its event loop. Otherwise, wake it here.
+    // If the JavaScript thread is in Drive(), its caller reports the ticket. Otherwise, wake the event loop.
     if (std::this_thread::get_id() != thread_ || !driving_) WakeUp();
   }
   void OnFailure(const Status& status) override {
@@ -108,6 +109,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
     if (!wake_waits_.exchange(true)) wake_.NonBlockingCall();
   }
   void Drive();
+  void OnTurn(Napi::Env env);
 
   void DeliverReads(Napi::Env env);
   void DeliverDamage(Napi::Env env);
@@ -119,6 +121,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   Napi::Value Close(const Napi::CallbackInfo& info);
   Napi::Value Append(const Napi::CallbackInfo& info);
   Napi::Value FinishAndAppend(const Napi::CallbackInfo& info);
+  Napi::Value AppendReceived(const Napi::CallbackInfo& info);
   Napi::Value Admits(const Napi::CallbackInfo& info);
   Napi::Value Flush(const Napi::CallbackInfo& info);
   Napi::Value SaveHardState(const Napi::CallbackInfo& info);
@@ -177,7 +180,8 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   size_t pending_reads_ = 0;
 
   const std::thread::id thread_ = std::this_thread::get_id();
-  bool driving_ = false;  // True while the JavaScript thread writes blocks to disk in Drive().
+  bool driving_ = false;   // True while the JavaScript thread writes blocks to disk in Drive().
+  bool received_ = false;  // True if appendReceived() has added records since the last OnTurn().
   LoopWatch* watch_ = nullptr;
   std::atomic<bool> driveable_{false};
   std::atomic<bool> space_changed_{false};

@@ -1,6 +1,6 @@
 #include "addon/addon_loop.h"
 
-#include <unistd.h>
+#include <poll.h>
 
 #include <memory>
 
@@ -13,6 +13,8 @@ LoopWatch* LoopWatch::Start(Napi::Env env, int descriptor, std::function<void(Na
   watch->poll_.data = watch.get();
   if (uv_poll_init(loop, &watch->poll_, descriptor) != 0) return nullptr;
   LoopWatch* started = watch.release();
+  uv_idle_init(loop, &started->soon_);
+  started->soon_.data = started;
   uv_unref(reinterpret_cast<uv_handle_t*>(&started->poll_));
   uv_poll_start(&started->poll_, UV_READABLE, OnReadable);
   napi_add_async_cleanup_hook(env, OnEnvironmentEnd, started, &started->hook_);
@@ -24,31 +26,46 @@ void LoopWatch::Reference(bool alive) {
   alive ? uv_ref(handle) : uv_unref(handle);
 }
 
+void LoopWatch::Soon() {
+  uv_idle_start(&soon_, [](uv_idle_t* soon) {
+    uv_idle_stop(soon);
+    static_cast<LoopWatch*>(soon->data)->Call();
+  });
+}
+
+// The event loop would need up to three calls for the same sleep: it polls first, and a completion interrupts it.
+void LoopWatch::Await() {
+  if (uv_backend_timeout(poll_.loop) == 0) return;
+  pollfd ready[] = {{descriptor_, POLLIN, 0}, {uv_backend_fd(poll_.loop), POLLIN, 0}};
+  poll(ready, 2, 1);
+}
+
 void LoopWatch::Stop() {
   if (stopped_) return;
   stopped_ = true;
-  uv_close(reinterpret_cast<uv_handle_t*>(&poll_), [](uv_handle_t* handle) {
+  const uv_close_cb closed = [](uv_handle_t* handle) {
     auto* watch = static_cast<LoopWatch*>(handle->data);
+    if (--watch->open_handles_ > 0) return;
     const napi_async_cleanup_hook_handle hook = watch->hook_;
     delete watch;
     // Remove the shutdown hook last, because Node.js may exit as soon as the hook is removed.
     napi_remove_async_cleanup_hook(hook);
-  });
+  };
+  uv_close(reinterpret_cast<uv_handle_t*>(&poll_), closed);
+  uv_close(reinterpret_cast<uv_handle_t*>(&soon_), closed);
 }
 
 void LoopWatch::OnEnvironmentEnd(napi_async_cleanup_hook_handle, void* watch) {
   static_cast<LoopWatch*>(watch)->Stop();
 }
 
-void LoopWatch::OnReadable(uv_poll_t* poll, int, int) {
-  auto* watch = static_cast<LoopWatch*>(poll->data);
-  uint64_t signals = 0;
-  // Read the eventfd to reset its signal. The value that is read is not used.
-  if (read(watch->descriptor_, &signals, sizeof signals) < 0) return;
-  const Napi::Env env = watch->env_;
+void LoopWatch::OnReadable(uv_poll_t* poll, int, int) { static_cast<LoopWatch*>(poll->data)->Call(); }
+
+void LoopWatch::Call() {
+  const Napi::Env env = env_;
   const Napi::HandleScope handles(env);
-  const Napi::CallbackScope scope(env, watch->context_);
-  watch->ready_(env);
+  const Napi::CallbackScope scope(env, context_);
+  ready_(env);
   // An error thrown by a JavaScript listener becomes an uncaught exception, as in any other event loop callback.
   if (env.IsExceptionPending()) napi_fatal_exception(env, env.GetAndClearPendingException().Value());
 }

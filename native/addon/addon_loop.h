@@ -12,16 +12,21 @@ namespace scriptorium::addon {
 
 class LoopWatch {
  public:
-  // Calls `ready` when the eventfd `descriptor` is signalled. Returns null if the event loop accepts no more handles.
+  // Calls `ready` while `descriptor` is readable. Returns null if the event loop accepts no more handles.
   static LoopWatch* Start(Napi::Env env, int descriptor, std::function<void(Napi::Env)> ready);
   // Sets whether this watch keeps the Node.js process alive. By default, the watch does not.
   void Reference(bool alive);
+  // Calls `ready` once, after the event loop has handled what has arrived and before it sleeps.
+  void Soon();
+  // Sleeps until the descriptor is readable or the event loop has other work, but for a millisecond at most.
+  void Await();
   void Stop();
 
  private:
   LoopWatch(Napi::Env env, int descriptor, std::function<void(Napi::Env)> ready)
       : env_(env), context_(env, "scriptorium journal"), descriptor_(descriptor), ready_(std::move(ready)) {}
   static void OnReadable(uv_poll_t* poll, int status, int events);
+  void Call();
   static void OnEnvironmentEnd(napi_async_cleanup_hook_handle hook, void* watch);
 
   Napi::Env env_;
@@ -29,6 +34,8 @@ class LoopWatch {
   int descriptor_;
   std::function<void(Napi::Env)> ready_;
   uv_poll_t poll_{};
+  uv_idle_t soon_{};
+  int open_handles_ = 2;
   napi_async_cleanup_hook_handle hook_ = nullptr;
   bool stopped_ = false;
 };

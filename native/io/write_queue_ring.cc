@@ -2,7 +2,6 @@
 // so it is durable when it completes. The completion ring has twice as many places as writes in flight. If the kernel
 // still reports an overflow, all writes in flight fail, because their state is unknown.
 #include <linux/io_uring.h>
-#include <sys/eventfd.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -52,7 +51,6 @@ class Ring final : public WriteQueue {
   Ring& operator=(const Ring&) = delete;
   ~Ring() override {
     if (ring_ >= 0) close(ring_);
-    if (event_ >= 0) close(event_);
   }
 
   Status SetUp(uint32_t depth) {
@@ -76,11 +74,6 @@ class Ring final : public WriteQueue {
     completion_mask_ = *rings_.At<uint32_t>(completion.ring_mask);
     completion_overflow_ = rings_.At<uint32_t>(completion.overflow);
     completions_ = rings_.At<io_uring_cqe>(completion.cqes);
-    event_ = eventfd(0, EFD_NONBLOCK | EFD_CLOEXEC);
-    if (event_ < 0) return FromErrno(errno, "make", "eventfd");
-    if (syscall(SYS_io_uring_register, ring_, IORING_REGISTER_EVENTFD, &event_, 1) != 0) {
-      return FromErrno(errno, "register an eventfd with", "io_uring");
-    }
     slots_.resize(depth);
     return Status();
   }
@@ -108,7 +101,8 @@ class Ring final : public WriteQueue {
     }
   }
 
-  int event_descriptor() const override { return event_; }
+  // A ring is readable for as long as it holds completions, so there is no signal to reset.
+  int event_descriptor() const override { return ring_; }
 
  private:
   struct Slot {
@@ -194,7 +188,6 @@ class Ring final : public WriteQueue {
   }
 
   int ring_ = -1;
-  int event_ = -1;
   Mapping rings_;
   Mapping entries_;
   uint32_t* submission_tail_ = nullptr;

@@ -182,6 +182,24 @@ Result<uint64_t> Journal::FinishAndAppend(std::span<uint8_t> batches) {
   }
   if (headers.empty()) return Status(Code::kBadBatch, "batch refused: none was given");
   if (Status status = commit_->AdmitAll(headers.size(), record_bytes); !status.ok()) return status;
+  return AppendEach(headers, batches);
+}
+
+Result<uint64_t> Journal::AppendAll(std::span<const uint8_t> batches, size_t spare_bytes) {
+  std::vector<BatchHeader> headers;
+  std::span<const uint8_t> rest = batches;
+  do {
+    Result<BatchHeader> header = ParseBatchHeader(rest);
+    if (header.ok()) header = ParseBatch(rest.first(header.value().bytes()));
+    if (!header.ok()) return header.status();
+    headers.push_back(header.value());
+    rest = rest.subspan(header.value().bytes());
+  } while (!rest.empty());
+  if (Status status = Admit(headers.size(), batches.size() + spare_bytes); !status.ok()) return status;
+  return AppendEach(headers, batches);
+}
+
+Result<uint64_t> Journal::AppendEach(std::span<const BatchHeader> headers, std::span<const uint8_t> batches) {
   Result<uint64_t> ticket = 0;
   for (const BatchHeader& header : headers) {
     ticket = AppendParsed(header, batches.first(header.bytes()));

@@ -95,6 +95,8 @@ class Journal {
   // Fills in the checksums of batches that are adjacent in memory, and appends the batches. Appends nothing if a batch
   // is invalid or space is lacking. After any other error, the batches before the failed one stay appended.
   Result<uint64_t> FinishAndAppend(std::span<uint8_t> batches);
+  // Like FinishAndAppend(), but verifies the checksums. `spare_bytes` more than the batches must fit.
+  Result<uint64_t> AppendAll(std::span<const uint8_t> batches, size_t spare_bytes);
   // Returns OK if `batches` batches of `bytes` bytes in total can be appended now. The next append of this size then
   // succeeds even if the disk becomes full. With 0 batches, checks the space for terms, votes and truncations.
   Status Admit(size_t batches, size_t bytes);
@@ -151,6 +153,7 @@ class Journal {
   Status NoteDurable(uint64_t sequence);
   // True if the journal was empty, idle or closed when its last process ended. Its blocks are then known to be durable.
   bool NothingToWitness() const { return report_.sealed || report_.blocks == 0; }
+  Result<uint64_t> AppendEach(std::span<const BatchHeader> headers, std::span<const uint8_t> batches);
   Result<uint64_t> AppendParsed(const BatchHeader& header, std::span<const uint8_t> batch);
   template <typename Check, typename Apply>
   Result<uint64_t> Take(RecordType type, uint64_t group, std::span<const uint8_t> payload, Check check, Apply apply);

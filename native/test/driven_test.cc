@@ -70,8 +70,6 @@ TEST("a driven journal seals itself when it is idle, and ends a linger, though n
     while (journal.stats().blocks < blocks) {
       pollfd ready{journal.event_descriptor(), POLLIN, 0};
       CHECK(poll(&ready, 1, 10'000) == 1);
-      uint64_t signals;
-      CHECK(read(journal.event_descriptor(), &signals, sizeof signals) == sizeof signals);
       journal.Drive(false);
     }
   }

@@ -27,6 +27,7 @@ export interface NativeJournal {
   open(): Promise<{ readonly identity: JournalIdentity; readonly report: RecoveryReport }>;
   append(batch: Uint8Array): number;
   finishAndAppend(batches: Uint8Array, length: number): number;
+  appendReceived(frame: Uint8Array, offset: number, spareBytes: number, commit: number, term: number): number;
   admits(batches: number, bytes: number): boolean;
   flush(): void;
   saveHardState(group: number, term: number, votedFor: string | null): number;

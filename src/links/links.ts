@@ -38,6 +38,8 @@ export interface LinksHandlers {
   linkDown(key: PeerKey): void;
   /** Called for each message from a peer. Without `copyFrames`, its log batches are valid only during the call. */
   message(key: PeerKey, message: Message): void;
+  /** Offered each frame of a peer that has sent an append, before it is checked. True: it is dealt with. */
+  takes?(key: PeerKey, frame: Uint8Array): boolean;
   /** Called repeatedly while a large message from a peer arrives, so that requests to this peer do not time out. */
   moving?(key: PeerKey): void;
   /** Called when a client has finished its handshake. Returns handlers for the client, or undefined to refuse it. */
@@ -170,6 +172,11 @@ export class Links {
       this.#lastMessage = message;
     }
     return peer.link.send(this.#lastFrame);
+  }
+
+  /** Like `send`, for a message that is encoded already. */
+  sendFrame(to: PeerKey, frame: Uint8Array): boolean {
+    return this.#peers.get(to)?.link.send(frame) === true;
   }
 
   whereIs(key: PeerKey): string | null {
@@ -307,6 +314,7 @@ export class Links {
       copyFrames,
       ownRole: this.#identity.role,
       message: (from, message) => handlers.message(from.key, message),
+      takes: handlers.takes,
       moving: (from) => handlers.moving?.(from.key),
       violated: (from, { code, message }) => {
         this.#violations += 1;

@@ -36,6 +36,7 @@ export interface PeerLinkOptions {
   readonly listensAt: string | null;
   readonly copyFrames: boolean;
   readonly clock: Clock;
+  readonly takes?: ((from: PeerKey, frame: Uint8Array) => boolean) | undefined;
   message(from: PeerLink, message: Message): void;
   moving(from: PeerLink): void;
   violated(from: PeerLink, error: ScriptoriumError): void;
@@ -57,7 +58,7 @@ export class PeerLink implements LinkHandlers {
   /** Number of half-second checks since any data arrived from the peer. */
   #silentSweeps = 0;
   #received = 0;
-  /** The leader's last append message, which is a heartbeat without its batches. Those are not valid any more. */
+  /** The leader's last decoded append, which is a heartbeat without its batches. Those are not valid any more. */
   #lastAppend: Append | null = null;
   /** Start of the current 60 ms interval. While a large message arrives, each such interval counts as a heartbeat. */
   #partsSince = 0;
@@ -83,6 +84,7 @@ export class PeerLink implements LinkHandlers {
     this.#silentSweeps = 0;
     this.#received = this.link.received;
     this.#partsSince = 0;
+    if (this.#lastAppend !== null && this.#options.takes?.(this.key, frame) === true) return;
     const liveness = livenessOf(frame);
     if (liveness !== undefined) {
       if (liveness === 'ping') this.link.send(PONG);

@@ -10,9 +10,11 @@ import type { Persist, ScribeEffects, ScribeEvent, ScribeOptions, ScribeStart } 
 import type { Message, PeerKey } from '../core/messages.ts';
 import { membersOf } from '../core/quorum.ts';
 import { ScribeCore } from '../core/scribe/core.ts';
+import type { Lane } from '../core/scribe/lane.ts';
 import { type Batch, lastIndex } from '../core/types.ts';
 import { isScriptoriumError } from '../errors.ts';
-import type { IndexRange, LogStore } from './log-store.ts';
+import { LaneFrames } from '../wire/lane-frames.ts';
+import type { IndexRange, JournalStore, LogStore } from './log-store.ts';
 import { SpaceQueue } from './space-queue.ts';
 
 /** Error codes of a write that failed because the disk is full or too many files are open. A later retry may work. */
@@ -26,6 +28,11 @@ export interface ScribeDriverOptions {
   readonly timing: ScribeOptions;
   readonly clock: Clock;
   send(to: PeerKey, message: Message): boolean;
+  /** Where the lane writes and replies. Without this, `takes` takes no frame. */
+  readonly frames?: {
+    readonly store: Pick<JournalStore, 'writeFrame'>;
+    reply(to: PeerKey, frame: Uint8Array): void;
+  };
   /** Keep links to the scribes at these addresses, to read log entries from them (R16). */
   want(addresses: ReadonlySet<string>): void;
   failed(error: unknown): void;
@@ -44,6 +51,8 @@ export class ScribeDriver {
   #repairs: { ticket: number; batch: Batch }[] = [];
   #written = 0;
   #stopped = false;
+  #lane: Lane | null = null;
+  #laneFrames: LaneFrames | null = null;
 
   constructor(options: ScribeDriverOptions) {
     const { store, start, timing, clock } = options;
@@ -54,7 +63,7 @@ export class ScribeDriver {
     this.#timer = new WakeTimer(clock, () => this.step({ kind: 'tick' }));
   }
 
-  get core(): Omit<ScribeCore, 'step' | 'wakeAt'> {
+  get core(): Omit<ScribeCore, 'step' | 'lane' | 'wakeAt'> {
     return this.#core;
   }
 
@@ -65,6 +74,40 @@ export class ScribeDriver {
   step(event: ScribeEvent): void {
     if (this.#stopped || !this.#events.push(event)) return;
     if (!this.#stopped) this.#timer.want(this.#core.wakeAt);
+  }
+
+  /** Stores an append that just continues the leader's log. False: nothing has changed; decode the frame and `step`. */
+  takes(from: PeerKey, frame: Uint8Array): boolean {
+    const lane = this.#lane ?? this.#openLane();
+    if (lane?.leader.key !== from) return false;
+    const append = this.#laneFrames as LaneFrames;
+    const tail = lane.leader.matched.index;
+    if (!append.read(frame, tail)) return false;
+    try {
+      const ticket = this.#options.frames!.store.writeFrame(
+        frame,
+        tail + append.count,
+        lane.hintOf(append),
+        append.term,
+      );
+      if (ticket === 0) return false;
+      this.#tickets.push({ write: ++this.#written, ticket });
+    } catch (error) {
+      this.#giveUp(error);
+      return true;
+    }
+    lane.appended(append, this.#options.clock.now());
+    return true;
+  }
+
+  #openLane(): Lane | null {
+    if (this.#options.frames === undefined || this.#stopped || !this.#space.isClear) return null;
+    this.#lane = this.#core.lane();
+    const leader = this.#lane?.leader;
+    // A term has one leader (R1).
+    if (leader !== undefined && leader.term !== this.#laneFrames?.term)
+      this.#laneFrames = new LaneFrames(leader.term, leader.identity.incarnation);
+    return this.#lane;
   }
 
   /** Reports damaged log entries to the protocol machine (R29), except those truncated or repaired in the meantime. */
@@ -81,7 +124,15 @@ export class ScribeDriver {
     if (done === 0) return;
     const { write } = this.#tickets[done - 1] as { write: number };
     this.#tickets.splice(0, done);
-    this.step({ kind: 'durable', write, fsyncMicros });
+    if (this.#lane === null) this.step({ kind: 'durable', write, fsyncMicros });
+    else this.#acknowledge(this.#lane, write, fsyncMicros);
+  }
+
+  #acknowledge(lane: Lane, write: number, fsyncMicros: number): void {
+    const durable = lane.durable(write, fsyncMicros);
+    if (durable === null) return;
+    const { key, round, leaseMillis } = lane.leader;
+    this.#options.frames!.reply(key, this.#laneFrames!.reply(durable, round, leaseMillis, fsyncMicros));
   }
 
   #repairsDurable(ticket: number): void {
@@ -97,11 +148,13 @@ export class ScribeDriver {
 
   stop(): void {
     this.#stopped = true;
+    this.#lane = null;
     this.#events.clear();
     this.#timer.stop();
   }
 
   #handle(event: ScribeEvent): void {
+    this.#lane = null;
     let heard: ScribeEvent | null;
     try {
       heard = this.#space.allow(event);

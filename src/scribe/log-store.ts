@@ -1,9 +1,17 @@
 /** Stores the log of one scribe in a journal on disk. The simulator replaces this store with a simulated disk. */
 import type { Persist, ReadLog, ScribeStart } from '../core/effects.ts';
-import { type Batch, type FoundConfiguration, type Index, lastIndex, type SnapshotBase } from '../core/types.ts';
+import {
+  type Batch,
+  type FoundConfiguration,
+  type Index,
+  lastIndex,
+  type SnapshotBase,
+  type Term,
+} from '../core/types.ts';
 import type { Journal } from '../storage/journal.ts';
 import { CLUSTER_GROUP } from '../storage/journal-types.ts';
 import { decodeBatches } from '../wire/batch/batch.ts';
+import { APPEND_HEAD_BYTES } from '../wire/lane-frames.ts';
 import { LogSizes } from './retention/log-sizes.ts';
 import type { FreeSpace } from './space-queue.ts';
 
@@ -56,6 +64,13 @@ export class JournalStore implements LogStore {
       case 'commitHint':
         return this.#journal.saveCommitHint(CLUSTER_GROUP, persist.commit);
     }
+  }
+
+  /** Writes the batches of an append that ends with entry `tail`. Returns and throws as `Journal.appendReceived` does. */
+  writeFrame(frame: Uint8Array, tail: Index, commit: Index, term: Term): number {
+    const ticket = this.#journal.appendReceived(frame, APPEND_HEAD_BYTES, this.headroomBytes, commit, term);
+    if (ticket !== 0) this.sizes.appended(tail, frame.length - APPEND_HEAD_BYTES);
+    return ticket;
   }
 
   repair(batch: Batch): number {

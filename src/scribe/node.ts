@@ -207,6 +207,7 @@ export class ScribeNode {
             driver?.step({ kind: 'linkDown', from });
             if (driver?.core.leader === null) metrics.readiness.forget();
           },
+          takes: (from, frame) => driver?.takes(from, frame) === true,
           message: (from, message) => {
             driver?.step({ kind: 'message', from, message });
             if (driver !== null) metrics.heard(driver.core);
@@ -241,6 +242,10 @@ export class ScribeNode {
           if (message.kind !== 'appendReply' || !awaitsBundles()) return links.send(to, message);
           mender?.soon();
           return true;
+        },
+        frames: {
+          store: logStore,
+          reply: (to, frame) => (awaitsBundles() ? mender?.soon() : links.sendFrame(to, frame)),
         },
         want: (addresses) => {
           peers = addresses;

@@ -30,6 +30,11 @@ export class SpaceQueue<Item> {
     this.#write = write;
   }
 
+  /** True if no record waits for space, and the last append was not refused. */
+  get isClear(): boolean {
+    return this.#waiting.length === 0 && !this.#skipping;
+  }
+
   /** Write records to the journal in order. If the disk is full, keep them and retry later. Throws other errors. */
   write(records: readonly Item[]): void {
     this.#waiting.push(...records);

@@ -110,6 +110,19 @@ export class Journal {
   }
 
   /**
+   * Verifies and appends the batches that fill `frame` from `offset` on, and saves the commit hint of the cluster's log
+   * unless `commit` is 0. Returns the ticket of the last batch. Returns 0 and appends nothing if a batch is invalid, or if
+   * they do not fit with `spareBytes` to spare. Throws the other errors of `append`.
+   */
+  appendReceived(frame: Uint8Array, offset: number, spareBytes: number, commit: number, term: number): number {
+    try {
+      return this.#native.appendReceived(frame, offset, spareBytes, commit, term);
+    } catch (error) {
+      throw toScriptoriumError(error);
+    }
+  }
+
+  /**
    * True if `batches` more batches with `bytes` bytes in total can be appended, even if the disk fills up. If `batches`
    * is 0: true if terms, votes and truncations, which use a small reserved space, can still be saved.
    */

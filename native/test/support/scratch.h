@@ -70,10 +70,7 @@ void DriveUntil(Journal& journal, Done done) {
     pollfd ready{journal.event_descriptor(), POLLIN, 0};
     if (journal.event_descriptor() >= 0) {
       // What other threads append shows in no descriptor, so look again now and then.
-      if (poll(&ready, 1, 1) > 0) {
-        uint64_t signals;
-        CHECK(read(journal.event_descriptor(), &signals, sizeof signals) == sizeof signals);
-      }
+      poll(&ready, 1, 1);
       journal.Drive(false);
     } else {
       std::this_thread::yield();

@@ -7,19 +7,17 @@
 import type { Peer, ReadLog, ScribeEffects, ScribeEvent, ScribeOptions, ScribeStart, Send } from '../effects.ts';
 import { MAX_TERM_LEAP } from '../limits.ts';
 import { matchBatches } from '../matching.ts';
-import {
-  type Append,
-  type Fetch,
-  type Message,
-  type PeerKey,
-  type Probe,
-  type ProbeReply,
-  type StorageState,
-  scribeKey,
-  type TransferVoteRequest,
-  type VoteRequest,
+import type {
+  Append,
+  Fetch,
+  Message,
+  PeerKey,
+  Probe,
+  ProbeReply,
+  StorageState,
+  TransferVoteRequest,
+  VoteRequest,
 } from '../messages.ts';
-import { membersOf } from '../quorum.ts';
 import {
   type Batch,
   type EntryId,
@@ -38,6 +36,7 @@ import { ScribeReads } from './donor.ts';
 import { ScribeFetch } from './fetch.ts';
 import { OwnHardState } from './hard-state.ts';
 import { HeardLeader, type Leader, tellGone } from './heard-leader.ts';
+import { Lane } from './lane.ts';
 import { ScribeLog } from './log.ts';
 import { OwnMembership } from './own-membership.ts';
 import { ScribeRepair } from './repair.ts';
@@ -48,7 +47,6 @@ export class ScribeCore {
   readonly #reads: ScribeReads;
   readonly #fetch: ScribeFetch;
   readonly #repair: ScribeRepair;
-  readonly #self: PeerKey;
   readonly #peers = new Map<PeerKey, Peer>();
   readonly #hardState: OwnHardState;
   readonly #heard: HeardLeader;
@@ -66,7 +64,6 @@ export class ScribeCore {
     this.#log = new ScribeLog(start);
     this.#membership = new OwnMembership(start.storageUuid, this.#log);
     this.#repair = new ScribeRepair(this.#log, options);
-    this.#self = scribeKey(start.storageUuid);
     this.#reads = new ScribeReads(this.#log, this.#repair);
     this.#fetch = new ScribeFetch(this.#log, options);
     this.#hardState = new OwnHardState(this.#log, start.hardState);
@@ -130,6 +127,26 @@ export class ScribeCore {
     return Math.min(this.#fetch.wakeAt, this.#repair.wakeAt, this.#heard.wakeAt);
   }
 
+  /** Grants a lane, which is valid until the next step. Null unless the scribe just follows a leader, without a gap. */
+  lane(): Lane | null {
+    const { leader } = this.#heard;
+    if (leader?.linked !== true || leader.term !== this.#commit.term || !this.#membership.mayStore) return null;
+    if (leader.matched.index !== this.#log.tail.index || !this.#hardState.isDurable) return null;
+    if (this.#waitingVotes.length > 0 || this.#fetch.isActive || this.#repair.damaged.length > 0) return null;
+    return new Lane(leader, this.#log, this.#heard, {
+      commit: this.#commit.index,
+      committed: (id) => {
+        this.#commit = id;
+      },
+      synced: (durable, fsyncMicros) => {
+        this.#fsyncMicros = fsyncMicros;
+        if (durable <= this.#acknowledged) return false;
+        this.#acknowledged = durable;
+        return true;
+      },
+    });
+  }
+
   step(event: ScribeEvent, now: number): ScribeEffects {
     this.#now = now;
     let reads: readonly ReadLog[] = [];
@@ -177,7 +194,7 @@ export class ScribeCore {
     this.#sends.push(...this.#hardState.release());
     this.#acknowledge();
     this.#sends.push(...this.#fetch.poll(this.#now, this.#log.drained));
-    if (this.#repair.damaged.length > 0) this.#sends.push(...this.#repair.poll(this.#now, this.#otherScribes()));
+    if (this.#repair.damaged.length > 0) this.#sends.push(...this.#repair.poll(this.#now, this.#membership.others));
     const effects = { persists: this.#log.takePersists(), sends: this.#sends, reads, repairs: this.#repairs };
     this.#sends = [];
     this.#repairs = [];
@@ -339,7 +356,7 @@ export class ScribeCore {
 
   /** Stores batches of the leader's log, sent by the leader or by another scribe (R16). Returns how many are new. */
   #accept(leader: Leader, prev: EntryId, batches: readonly Batch[]): number | 'conflict' {
-    if (prev.index <= this.#log.terms.base.index && this.#contradictsStart(prev, batches)) {
+    if (prev.index <= this.#log.terms.base.index && this.#log.contradictsStart(prev, batches)) {
       this.#object(leader);
       return 0;
     }
@@ -361,15 +378,6 @@ export class ScribeCore {
       match.through > tail.index ? tail : { index: match.through, term: batches.at(-1)?.term ?? prev.term };
     if (through.index > leader.matched.index) leader.matched = through;
     return match.fresh.length;
-  }
-
-  /** True if a log with `prev` and these batches cannot hold what was committed and dropped here. */
-  #contradictsStart(prev: EntryId, batches: readonly Batch[]): boolean {
-    const { base } = this.#log.terms;
-    const ends = batches.map((batch) => ({ index: lastIndex(batch), term: batch.term }));
-    return [prev, ...ends].some(({ index, term }) =>
-      index === base.index ? term !== base.term : index < base.index && term > base.term,
-    );
   }
 
   /** Tells the leader that its log contradicts a committed entry. The leader then serves no reads or writes (R31). */
@@ -403,7 +411,7 @@ export class ScribeCore {
     leader.heardAt = this.#now;
     leader.commit = Math.max(leader.commit, message.upTo.index);
     const { terms } = this.#log;
-    if (this.#contradictsStart(message.upTo, [])) this.#object(leader);
+    if (this.#log.contradictsStart(message.upTo, [])) this.#object(leader);
     else if (message.upTo.index < terms.base.index || terms.holds(message.upTo)) {
       // Log Matching: all earlier entries are equal, too.
       if (message.upTo.index > leader.matched.index) leader.matched = message.upTo;
@@ -431,11 +439,6 @@ export class ScribeCore {
   #storageState(): StorageState {
     if (!this.#membership.isMember) return 'not-member';
     return this.#repair.damaged.length === 0 ? 'ok' : 'repairing';
-  }
-
-  #otherScribes(): PeerKey[] {
-    const members = membersOf(this.#membership.newest.configuration);
-    return members.map(({ storageUuid }) => scribeKey(storageUuid)).filter((key) => key !== this.#self);
   }
 
   /** Sends one acknowledgement for all appends that have become durable since the last one (R14). */

@@ -35,6 +35,10 @@ export class ScribeFetch {
     return this.#task?.deadline ?? Number.POSITIVE_INFINITY;
   }
 
+  get isActive(): boolean {
+    return this.#task !== null;
+  }
+
   start({ source, upTo }: Fetch, now: number): void {
     const key = scribeKey(source);
     if (this.#task?.source === key && this.#task.upTo.index === upTo.index) return;

@@ -23,6 +23,10 @@ export class OwnHardState {
     return this.#current;
   }
 
+  get isDurable(): boolean {
+    return this.#hardStateWrite <= this.#log.durableWrite;
+  }
+
   save(hardState: HardState): void {
     // After the term rises, the scribe must not acknowledge entries in the old term (R4).
     if (hardState.term > this.#current.term) this.retract();

@@ -24,6 +24,9 @@ export interface Leader {
   leaderTimeoutMillis: number;
 }
 
+/** What each append tells of its leader. */
+export type Heard = Pick<Append, 'term' | 'commit' | 'round' | 'leaseMillis' | 'leaderTimeoutMillis'>;
+
 type Peers = ReadonlyMap<PeerKey, Peer>;
 
 export class HeardLeader {
@@ -73,7 +76,7 @@ export class HeardLeader {
     return this.#leader;
   }
 
-  hear(leader: Leader, { commit, round, leaseMillis, leaderTimeoutMillis, term }: Append, now: number): void {
+  hear(leader: Leader, { commit, round, leaseMillis, leaderTimeoutMillis, term }: Heard, now: number): void {
     leader.heardAt = now;
     // The leader sets its own heartbeat interval. A timeout shorter than that would expire between heartbeats (R8).
     leader.leaderTimeoutMillis = Math.max(

@@ -11,8 +11,10 @@ import {
   type HardState,
   type Index,
   type LoggedConfiguration,
+  lastIndex,
   type SnapshotBase,
   sameId,
+  type Term,
 } from '../types.ts';
 
 /** The configuration that was in force where the log starts now: in the snapshot, since its entry was dropped. */
@@ -83,6 +85,21 @@ export class ScribeLog {
     }
     this.#persist({ kind: 'append', batch });
     this.#inFlight.push({ write: this.#written, tailIndex: this.tail.index });
+  }
+
+  /** Notes commands that the journal has taken already, as one write. */
+  extend(count: number, term: Term): void {
+    this.terms.append(count, term);
+    this.#inFlight.push({ write: ++this.#written, tailIndex: this.tail.index });
+  }
+
+  /** True if a log with `prev` and these batches cannot hold what was committed and dropped here. */
+  contradictsStart(prev: EntryId, batches: readonly Batch[]): boolean {
+    const { base } = this.terms;
+    const ends = batches.map((batch) => ({ index: lastIndex(batch), term: batch.term }));
+    return [prev, ...ends].some(({ index, term }) =>
+      index === base.index ? term !== base.term : index < base.index && term > base.term,
+    );
   }
 
   /** Restores a configuration that was unreadable, now that the journal has repaired its batch. */

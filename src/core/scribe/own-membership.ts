@@ -4,8 +4,8 @@
  * but does not vote (R26). A scribe that a committed configuration has removed does not vote (R27).
  */
 
-import type { ConfigurationNotice } from '../messages.ts';
-import { isMember, isNonVoter, isVoter } from '../quorum.ts';
+import { type ConfigurationNotice, type PeerKey, scribeKey } from '../messages.ts';
+import { isMember, isNonVoter, isVoter, membersOf } from '../quorum.ts';
 import { compareIds, type LoggedConfiguration, ORIGIN, type Standing, type StorageUuid } from '../types.ts';
 import type { ScribeLog } from './log.ts';
 
@@ -61,6 +61,11 @@ export class OwnMembership {
     if (!this.isMember && this.#isIn(this.logged)) return 'removed';
     if (isVoter(this.logged.configuration, this.#storageUuid)) return 'ok';
     return this.mayStore ? 'joining' : 'not-member';
+  }
+
+  get others(): PeerKey[] {
+    const others = membersOf(this.newest.configuration).filter(({ storageUuid }) => storageUuid !== this.#storageUuid);
+    return others.map(({ storageUuid }) => scribeKey(storageUuid));
   }
 
   hear(notice: ConfigurationNotice): void {

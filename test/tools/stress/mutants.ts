@@ -81,8 +81,8 @@ export const SERVER_MUTANTS: readonly ServerMutant[] = [
     'a scribe reports a write as durable when it has handed it to the disk',
     {
       file: 'scribe/driver.js',
-      find: 'this.#written++;',
-      replace: "this.#written++;\nthis.step({ kind: 'durable', write: this.#written, fsyncMicros: 0 });",
+      find: 'lane.appended(append, this.#options.clock.now());',
+      replace: 'lane.appended(append, this.#options.clock.now());\nthis.#acknowledge(lane, this.#written, 0);',
     },
     'power-loss',
   ),

@@ -1,7 +1,7 @@
 /** The native journal on a simulated disk. A crash keeps what was durable, and a part of the records that followed. */
 import { crc32c, type NativeJournal } from '../../../../src/addon/addon.ts';
 import type { DamagedRange, JournalIdentity, JournalStats, RecoveryReport } from '../../../../src/addon/values.ts';
-import { BATCH_HEADER_BYTES } from '../../../../src/wire/batch/batch.ts';
+import { BATCH_HEADER_BYTES, decodeBatches } from '../../../../src/wire/batch/batch.ts';
 import { Disk, Logs, SEGMENT_BYTES } from './disk.ts';
 import { type Log, nativeError, type StoredBatch } from './log.ts';
 import type { Process } from './process.ts';
@@ -122,6 +122,22 @@ class Journal implements NativeJournal {
       rest = rest.subarray(end);
     }
     return this.#ticket;
+  }
+
+  appendReceived(frame: Uint8Array, offset: number, spareBytes: number, commit: number, term: number): number {
+    const bytes = frame.length - offset;
+    if (this.#disk.pendingBytes + bytes > MAX_PENDING_BYTES || !this.admits(1, bytes + spareBytes)) return 0;
+    let batches: readonly StoredBatch[];
+    try {
+      batches = decodeBatches(frame.subarray(offset)).map((batch) => parse(batch.bytes));
+    } catch {
+      return 0;
+    }
+    for (const batch of batches) this.#append(batch);
+    const ticket = this.#ticket;
+    if (commit > 0) this.saveCommitHint(0, commit, term);
+    this.#owner.after(0, () => this.flush());
+    return ticket;
   }
 
   admits(batches: number, bytes: number): boolean {
