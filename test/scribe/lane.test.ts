@@ -88,10 +88,10 @@ class Scribe {
 function spoil(frame: Buffer, random: Random, isSealed: boolean): void {
   const batch = APPEND_HEAD_BYTES;
   const end = batch + 56 + frame.readUInt32LE(batch + 44);
-  const at = random.below(frame.length);
+  const at = random.integer(0, frame.length);
   // A leader with another valid term or commit index is no spoilt frame, and would end the scene.
   if (isSealed && ((at >= 24 && at < 31) || (at >= 64 && at < 71))) return;
-  frame[at]! ^= 1 << (isSealed && (at === 31 || at === 71) ? 7 : random.below(8));
+  frame[at]! ^= 1 << (isSealed && (at === 31 || at === 71) ? 7 : random.integer(0, 8));
   if (!isSealed) return;
   frame.writeUInt32LE(crc32c(frame, 4, batch), 0);
   frame.writeUInt32LE(crc32c(frame, batch + 56, end), batch + 48);
@@ -100,10 +100,12 @@ function spoil(frame: Buffer, random: Random, isSealed: boolean): void {
 
 function batchesAfter(prev: EntryId, term: number, random: Random): Batch[] {
   let firstIndex = prev.index + 1;
-  return Array.from({ length: 1 + random.below(3) }, () => {
+  return Array.from({ length: 1 + random.integer(0, 3) }, () => {
     const place = { term, firstIndex, timestampMillis: 5 };
-    const body = Array.from({ length: 1 + random.below(2) }, () => encodeEntry(new Uint8Array(random.below(9))));
-    const isNoop = random.below(40) === 0;
+    const body = Array.from({ length: 1 + random.integer(0, 2) }, () =>
+      encodeEntry(new Uint8Array(random.integer(0, 9))),
+    );
+    const isNoop = random.integer(0, 40) === 0;
     const batch = isNoop
       ? encodeNoopBatch(place)
       : encodeBatch({ ...place, kind: 'command', count: body.length, body });
@@ -121,7 +123,7 @@ test('R3, R4, R14, R22: a scribe with a lane says, stores and promises what its 
   const { core } = plain.driver;
   const step = (event: ScribeEvent): void => both.forEach(({ driver }) => void driver.step(event));
   const receive = (from: Worker, frame: Uint8Array): void => both.forEach((one) => void one.receive(from.key, frame));
-  const rarely = (times: number): boolean => random.below(times) === 0;
+  const rarely = (times: number): boolean => random.integer(0, times) === 0;
   let [leader, rival] = WORKERS as [Worker, Worker];
   let term = 2;
   let unsynced: number[] = [];
@@ -136,21 +138,21 @@ test('R3, R4, R14, R22: a scribe with a lane says, stores and promises what its 
       incarnation: leader.peer.identity.incarnation,
       prev,
       batches: rarely(20) ? [] : batchesAfter(prev, term, random),
-      commit: Math.max(0, prev.index - 6 + random.below(14)),
-      round: Math.max(0, round - random.below(9)),
+      commit: Math.max(0, prev.index - 6 + random.integer(0, 14)),
+      round: Math.max(0, round - random.integer(0, 9)),
       echo: rarely(30),
-      leaseMillis: random.below(600),
-      leaderTimeoutMillis: random.below(300),
+      leaseMillis: random.integer(0, 600),
+      leaderTimeoutMillis: random.integer(0, 300),
     };
     const frame = Buffer.from(encodeMessage(message));
     if (message.batches.length > 0 && rarely(3)) spoil(frame, random, !rarely(3));
-    receive(rarely(40) ? rival : leader, rarely(60) ? frame.subarray(0, random.below(frame.length)) : frame);
+    receive(rarely(40) ? rival : leader, rarely(60) ? frame.subarray(0, random.integer(0, frame.length)) : frame);
     if (rarely(40)) receive(leader, frame);
   };
   const disturb = (): void => {
     const candidacy = { term: term + 1, incarnation: rival.peer.identity.incarnation, tail: core.tail };
     const { index } = core.tail;
-    const choice = random.below(12);
+    const choice = random.integer(0, 12);
     if (choice < 5) receive(rival, encodeMessage({ kind: 'probe', round: 1 }));
     else if (choice < 8) receive(rival, encodeMessage({ kind: 'vote', ...candidacy }));
     else if (choice < 9) receive(rival, encodeMessage({ kind: 'transferVote', ...candidacy, askedIn: term }));
@@ -163,14 +165,14 @@ test('R3, R4, R14, R22: a scribe with a lane says, stores and promises what its 
   };
 
   for (let round = 0; round < ROUNDS; round++) {
-    clock.advance(rarely(40) ? random.below(500) : 1);
+    clock.advance(rarely(40) ? random.integer(0, 500) : 1);
     const [damaged] = core.damaged;
     if (rarely(10)) disturb();
     else if (damaged !== undefined && rarely(8)) {
       const batch = encodeNoopBatch({ term, firstIndex: damaged.from, timestampMillis: 0 });
       step({ kind: 'repaired', batch });
     } else if (unsynced.length > 0 && rarely(3)) {
-      const count = 1 + random.below(unsynced.length);
+      const count = 1 + random.integer(0, unsynced.length);
       for (const { driver } of both) driver.durable(unsynced[count - 1]!, round);
       unsynced = unsynced.slice(count);
     } else append(round);
