@@ -10,11 +10,15 @@ export class EventQueue<Event> {
 
   /** Adds an event and handles all waiting events. Returns false if an earlier call is already handling them. */
   push(event: Event): boolean {
-    this.#events.push(event);
-    if (this.#handling) return false;
+    if (this.#handling) {
+      this.#events.push(event);
+      return false;
+    }
     this.#handling = true;
     try {
-      for (let next = this.#events.shift(); next !== undefined; next = this.#events.shift()) this.#handle(next);
+      if (this.#events.length === 0) this.#handle(event);
+      else this.#events.push(event); // behind those that a handler has left by throwing
+      while (this.#events.length > 0) this.#handle(this.#events.shift() as Event);
     } finally {
       this.#handling = false;
     }

@@ -42,11 +42,21 @@ export const isVoteQuorum = (configuration: Configuration, holds: (storageUuid: 
 
 /** The highest value that a whole commit quorum has reached. `value` returns a scribe's value, such as an index. */
 export function commitValue(configuration: Configuration, value: (storageUuid: StorageUuid) => number): number {
-  const reached = sets(configuration).map((set) => {
-    const values = set.scribes.map(({ storageUuid }) => value(storageUuid)).sort((left, right) => right - left);
-    return values[commitQuorumOf(set) - 1] ?? 0;
-  });
-  return Math.min(...reached);
+  let reached = Number.POSITIVE_INFINITY;
+  for (const set of sets(configuration)) reached = Math.min(reached, reachedIn(set, value));
+  return reached;
+}
+
+/** Sorts by insertion, highest first. This runs for every commit, and `sort` allocates far more than these few values. */
+function reachedIn(set: Voters, value: (storageUuid: StorageUuid) => number): number {
+  const values: number[] = [];
+  for (const { storageUuid } of set.scribes) {
+    const own = value(storageUuid);
+    let at = values.length;
+    for (; at > 0 && values[at - 1]! < own; at--) values[at] = values[at - 1]!;
+    values[at] = own;
+  }
+  return values[commitQuorumOf(set) - 1] ?? 0;
 }
 
 function distinct(members: readonly ScribeMember[]): readonly ScribeMember[] {

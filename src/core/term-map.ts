@@ -14,12 +14,12 @@ export class TermMap {
   /** The last entry that was dropped from the start of the log. The log holds the entries `(base, tail]`. */
   #base: EntryId;
   #runs: TermRun[] = [];
-  #tailIndex: Index;
+  #tail: EntryId;
 
   constructor(base: EntryId, runs: readonly TermRun[] = [], tailIndex: Index = base.index) {
     this.#base = base;
     this.#runs = [...runs];
-    this.#tailIndex = tailIndex;
+    this.#tail = { index: tailIndex, term: runs.at(-1)?.term ?? base.term };
     assert(runs.length === 0 ? tailIndex === base.index : runs[0]?.firstIndex === base.index + 1, 'runs start at base');
   }
 
@@ -28,12 +28,12 @@ export class TermMap {
   }
 
   get tail(): EntryId {
-    return { index: this.#tailIndex, term: this.#runs.at(-1)?.term ?? this.#base.term };
+    return this.#tail;
   }
 
   termAt(index: Index): Term | undefined {
     if (index === this.#base.index) return this.#base.term;
-    if (index < this.#base.index || index > this.#tailIndex) return undefined;
+    if (index < this.#base.index || index > this.#tail.index) return undefined;
     return this.#runs[this.#runAt(index)]?.term;
   }
 
@@ -49,31 +49,35 @@ export class TermMap {
 
   append(count: number, term: Term): void {
     assert(term >= this.tail.term, 'terms never fall along a log');
-    const last = this.#runs.at(-1);
-    if (last?.term !== term) this.#runs.push({ term, firstIndex: this.#tailIndex + 1 });
-    this.#tailIndex += count;
+    if (this.#runs.length === 0 || this.#tail.term !== term)
+      this.#runs.push({ term, firstIndex: this.#tail.index + 1 });
+    this.#tail = { index: this.#tail.index + count, term };
   }
 
   truncateFrom(from: Index): void {
     assert(from > this.#base.index, 'the base is never truncated');
-    if (from > this.#tailIndex) return;
-    this.#tailIndex = from - 1;
+    if (from > this.#tail.index) return;
+    this.#tail = this.idAt(from - 1);
     while (this.#runs.length > 0 && (this.#runs.at(-1) as TermRun).firstIndex >= from) this.#runs.pop();
   }
 
   /** Drops the start of the log, up to and including the entry at `index`. That entry becomes the new `base`. */
   dropThrough(index: Index): void {
     if (index <= this.#base.index) return;
-    const base = this.idAt(index);
-    const kept = index === this.#tailIndex ? [] : this.#runs.slice(this.#runAt(index + 1));
-    this.#runs = kept.map((run, position) => (position === 0 ? { term: run.term, firstIndex: index + 1 } : run));
-    this.#base = base;
+    this.#base = this.idAt(index);
+    if (index === this.#tail.index) {
+      this.#runs = [];
+      return;
+    }
+    const first = this.#runAt(index + 1);
+    if (first > 0) this.#runs.splice(0, first);
+    this.#runs[0] = { term: (this.#runs[0] as TermRun).term, firstIndex: index + 1 };
   }
 
   /** The first entry of the first run that cannot be in a log with `id`: of a later term, or with another entry there. */
   firstAgainst({ index, term }: EntryId): Index | null {
     const found = this.#runs.find(
-      (run, position) => run.term > term || index < (this.#runs[position + 1]?.firstIndex ?? this.#tailIndex + 1),
+      (run, position) => run.term > term || index < (this.#runs[position + 1]?.firstIndex ?? this.#tail.index + 1),
     );
     return found === undefined || this.termAt(index) === term ? null : found.firstIndex;
   }
@@ -82,18 +86,18 @@ export class TermMap {
   restart(base: EntryId): void {
     this.#base = base;
     this.#runs = [];
-    this.#tailIndex = base.index;
+    this.#tail = { index: base.index, term: base.term };
   }
 
   /** Guesses the last entry shared with another log, which has entry `id`. At most one guess per term fails (R18). */
   hintFor(id: EntryId): EntryId {
-    const index = Math.min(id.index, this.#tailIndex);
+    const index = Math.min(id.index, this.#tail.index);
     if (index <= this.#base.index) return this.#base;
     for (let position = this.#runAt(index); position >= 0; position--) {
       const run = this.#runs[position] as TermRun;
       if (run.term > id.term) continue;
       const next = this.#runs[position + 1];
-      return { index: Math.min(index, next === undefined ? this.#tailIndex : next.firstIndex - 1), term: run.term };
+      return { index: Math.min(index, next === undefined ? this.#tail.index : next.firstIndex - 1), term: run.term };
     }
     return this.#base;
   }

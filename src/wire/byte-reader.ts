@@ -10,20 +10,23 @@ export const badFrame = (why: string): ScriptoriumError => new ScriptoriumError(
 export const u32At = (bytes: Uint8Array, offset: number): number =>
   (bytes[offset]! | (bytes[offset + 1]! << 8) | (bytes[offset + 2]! << 16) | (bytes[offset + 3]! << 24)) >>> 0;
 
+/** The last id that was read. Message after message names the same leader, and comparing is cheaper than converting. */
+const lastId = { bytes: Buffer.alloc(16), hex: '0'.repeat(32) };
+
 export class ByteReader {
-  readonly #bytes: Buffer;
-  readonly #view: DataView;
+  readonly #bytes: Uint8Array;
+  readonly #end: number;
   #offset: number;
 
-  /** The first read starts at offset `start` of `bytes`. The methods `raw` and `rest` return views, not copies. */
-  constructor(bytes: Uint8Array, start = 0) {
-    this.#bytes = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+  /** Reads `bytes[start, end)`. The methods `raw` and `rest` return views, not copies. */
+  constructor(bytes: Uint8Array, start = 0, end = bytes.length) {
+    this.#bytes = bytes;
+    this.#end = end;
     this.#offset = start;
   }
 
   get isAtEnd(): boolean {
-    return this.#offset === this.#bytes.length;
+    return this.#offset === this.#end;
   }
 
   get offset(): number {
@@ -31,23 +34,26 @@ export class ByteReader {
   }
 
   u8(): number {
-    return this.#view.getUint8(this.#advance(1));
+    return this.#bytes[this.#advance(1)]!;
   }
 
   u16(): number {
-    return this.#view.getUint16(this.#advance(2), true);
+    const offset = this.#advance(2);
+    return this.#bytes[offset]! | (this.#bytes[offset + 1]! << 8);
   }
 
   u32(): number {
-    return this.#view.getUint32(this.#advance(4), true);
+    return u32At(this.#bytes, this.#advance(4));
   }
 
   /** Reads an unsigned 64-bit integer. Throws BAD_FRAME if the value is 2^53 or more (N20). */
   u64(): number {
     const offset = this.#advance(8);
-    const high = this.#view.getUint32(offset + 4, true);
+    const low = u32At(this.#bytes, offset);
+    const high = u32At(this.#bytes, offset + 4);
+    if (high === 0) return low; // V8 would keep the sum below as a double on the heap, however small it is
     if (high >= MAX_HIGH_WORD) throw badFrame('an integer of 2^53 or more');
-    return high * TWO_32 + this.#view.getUint32(offset, true);
+    return high * TWO_32 + low;
   }
 
   /** Reads one byte as a boolean. Throws BAD_FRAME for a byte other than 0 or 1. */
@@ -59,43 +65,51 @@ export class ByteReader {
 
   hex128(): string {
     const offset = this.#advance(16);
-    return this.#bytes.toString('hex', offset, offset + 16);
+    let same = 0;
+    while (same < 16 && this.#bytes[offset + same] === lastId.bytes[same]) same += 1;
+    if (same < 16) {
+      lastId.bytes.set(this.#bytes.subarray(offset, offset + 16));
+      lastId.hex = lastId.bytes.toString('hex');
+    }
+    return lastId.hex;
   }
 
   /** Reads a 16-bit length, then UTF-8 text. Control characters become spaces, to protect logs and terminals (N21). */
   prose(maxBytes: number): string {
     const length = this.u16();
     if (length > maxBytes) throw badFrame('a text beyond its limit');
-    const offset = this.#advance(length);
-    return this.#bytes.toString('utf8', offset, offset + length).replaceAll(/\p{Cc}/gu, ' ');
+    return this.#buffer(length)
+      .toString('utf8')
+      .replaceAll(/\p{Cc}/gu, ' ');
   }
 
   /** Reads an 8-bit length, then text. Throws BAD_FRAME if it does not match `pattern`, which must allow only ASCII. */
   ascii(pattern: RegExp): string {
-    const length = this.u8();
-    const offset = this.#advance(length);
-    const text = this.#bytes.toString('latin1', offset, offset + length);
+    const text = this.#buffer(this.u8()).toString('latin1');
     if (!pattern.test(text)) throw badFrame('a name with characters or a length that is not allowed');
     return text;
   }
 
   raw(length: number): Uint8Array {
-    const offset = this.#advance(length);
-    return this.#bytes.subarray(offset, offset + length);
+    return this.#buffer(length);
   }
 
   rest(): Uint8Array {
-    return this.raw(this.#bytes.length - this.#offset);
+    return this.raw(this.#end - this.#offset);
   }
 
   /** Throws BAD_FRAME if some bytes have not been read. */
   end(): void {
-    if (this.#offset !== this.#bytes.length) throw badFrame('bytes left over');
+    if (this.#offset !== this.#end) throw badFrame('bytes left over');
+  }
+
+  #buffer(length: number): Buffer {
+    return Buffer.from(this.#bytes.buffer, this.#bytes.byteOffset + this.#advance(length), length);
   }
 
   #advance(count: number): number {
     const offset = this.#offset;
-    if (count > this.#bytes.length - offset) throw badFrame('it ends too early');
+    if (count > this.#end - offset) throw badFrame('it ends too early');
     this.#offset = offset + count;
     return offset;
   }

@@ -1,14 +1,31 @@
 /** Writes little-endian fields. A value that does not fit is a bug of this process and throws a RangeError. */
+import { crc32c } from '../addon/addon.ts';
+
 const TWO_32 = 2 ** 32;
+
+/** Writes a little-endian u32 that lies within `bytes`. */
+export function putU32(bytes: Uint8Array, offset: number, value: number): void {
+  bytes[offset] = value;
+  bytes[offset + 1] = value >>> 8;
+  bytes[offset + 2] = value >>> 16;
+  bytes[offset + 3] = value >>> 24;
+}
+
+/** Writes a little-endian u64 that lies within `bytes`. Throws a RangeError beyond 2^53 - 1. */
+export function putU64(bytes: Uint8Array, offset: number, value: number): void {
+  putU32(bytes, offset, within(value, Number.MAX_SAFE_INTEGER) >>> 0);
+  putU32(bytes, offset + 4, value < TWO_32 ? 0 : Math.floor(value / TWO_32));
+}
+
+/** The last id that was written. Message after message names the same leader, so it is converted once. */
+const lastId = { bytes: Buffer.alloc(16), hex: '0'.repeat(32) };
 
 export class ByteWriter {
   #bytes: Buffer;
-  #view: DataView;
   #length = 0;
 
   constructor(capacity: number) {
     this.#bytes = Buffer.allocUnsafe(capacity);
-    this.#view = new DataView(this.#bytes.buffer, this.#bytes.byteOffset, capacity);
   }
 
   get length(): number {
@@ -17,30 +34,33 @@ export class ByteWriter {
 
   u8(value: number): void {
     const offset = this.#advance(1);
-    this.#view.setUint8(offset, within(value, 0xff));
+    this.#bytes[offset] = within(value, 0xff);
   }
 
   u16(value: number): void {
     const offset = this.#advance(2);
-    this.#view.setUint16(offset, within(value, 0xffff), true);
+    this.#bytes[offset] = within(value, 0xffff);
+    this.#bytes[offset + 1] = value >>> 8;
   }
 
   u32(value: number): void {
     const offset = this.#advance(4);
-    this.#view.setUint32(offset, within(value, 0xffff_ffff), true);
+    putU32(this.#bytes, offset, within(value, 0xffff_ffff));
   }
 
   u64(value: number): void {
-    within(value, Number.MAX_SAFE_INTEGER);
     const offset = this.#advance(8);
-    this.#view.setUint32(offset, value % TWO_32, true);
-    this.#view.setUint32(offset + 4, Math.floor(value / TWO_32), true);
+    putU64(this.#bytes, offset, value);
   }
 
   hex128(value: string): void {
-    if (value.length !== 32) throw new RangeError('not 32 hex digits');
-    const offset = this.#advance(16);
-    if (this.#bytes.write(value, offset, 16, 'hex') !== 16) throw new RangeError('not 32 hex digits');
+    if (value !== lastId.hex) {
+      const bytes = Buffer.alloc(16);
+      if (value.length !== 32 || bytes.write(value, 'hex') !== 16) throw new RangeError('not 32 hex digits');
+      lastId.bytes = bytes;
+      lastId.hex = value;
+    }
+    this.raw(lastId.bytes);
   }
 
   /** Writes a 16-bit length, then UTF-8 text. Cuts off text beyond `maxBytes`, so use this only for error messages. */
@@ -64,14 +84,19 @@ export class ByteWriter {
   }
 
   patchU32(offset: number, value: number): void {
-    this.#view.setUint32(offset, within(value, 0xffff_ffff), true);
+    putU32(this.#bytes, offset, within(value, 0xffff_ffff));
+  }
+
+  /** The CRC32C of what was written from `start` on. */
+  checksum(start: number): number {
+    return crc32c(this.#bytes, start, this.#length);
   }
 
   written(): Uint8Array {
     return this.#bytes.subarray(0, this.#length);
   }
 
-  /** Reserves `count` bytes and returns their offset. This may replace `#view`, so use `#view` only after the call. */
+  /** Reserves `count` bytes and returns their offset. This may replace `#bytes`, so use `#bytes` only after the call. */
   #advance(count: number): number {
     const offset = this.#length;
     const needed = offset + count;
@@ -84,7 +109,6 @@ export class ByteWriter {
     const grown = Buffer.allocUnsafe(Math.max(needed, this.#bytes.length * 2));
     grown.set(this.#bytes.subarray(0, this.#length));
     this.#bytes = grown;
-    this.#view = new DataView(grown.buffer, grown.byteOffset, grown.length);
   }
 }
 

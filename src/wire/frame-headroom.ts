@@ -4,13 +4,17 @@
  */
 export const FRAME_HEADROOM_BYTES = 128;
 
-const free = new WeakSet<Uint8Array>();
+/** Only the newest batch is remembered: a leader sends a batch when it has encoded it, unless its followers lag. */
+let free: Uint8Array | null = null;
 
-export const offerHeadroom = (batch: Uint8Array): void => void free.add(batch);
+export function offerHeadroom(batch: Uint8Array): void {
+  free = batch;
+}
 
 /** Writes `head` into the free memory in front of `batch`. Returns both as one frame; null if no memory is free. */
 export function frameInPlace(head: Uint8Array, batch: Uint8Array): Uint8Array | null {
-  if (head.length > FRAME_HEADROOM_BYTES || !free.delete(batch)) return null;
+  if (head.length > FRAME_HEADROOM_BYTES || batch !== free) return null;
+  free = null;
   const start = batch.byteOffset - head.length;
   const frame = Buffer.from(batch.buffer as ArrayBuffer, start, head.length + batch.length);
   frame.set(head);

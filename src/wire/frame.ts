@@ -12,13 +12,15 @@
  */
 import { crc32c } from '../addon/addon.ts';
 import { MAX_FRAME_BYTES } from '../core/limits.ts';
-import { ByteReader, badFrame } from './byte-reader.ts';
+import { ByteReader, badFrame, u32At } from './byte-reader.ts';
 import { ByteWriter } from './byte-writer.ts';
 
 export const FRAME_HEADER_BYTES = 24;
 const HEAD_BYTES_OFFSET = 4;
 const TYPE_OFFSET = 8;
 const FRAME_BYTES_OFFSET = 12;
+const GROUP_OFFSET = 16;
+const NO_BYTES = Buffer.alloc(0);
 
 /** Number of each frame type. Never reuse the number of a removed type. */
 export const FRAME_TYPES = {
@@ -100,7 +102,7 @@ export function startFrame(type: number, headCapacity: number, batchBytes = 0): 
 export function finishHead(writer: ByteWriter, batchBytes = 0): void {
   writer.patchU32(HEAD_BYTES_OFFSET, writer.length);
   writer.patchU32(FRAME_BYTES_OFFSET, writer.length + batchBytes);
-  writer.patchU32(0, crc32c(writer.written(), HEAD_BYTES_OFFSET, writer.length));
+  writer.patchU32(0, writer.checksum(HEAD_BYTES_OFFSET));
 }
 
 export function finishFrame(writer: ByteWriter): Uint8Array {
@@ -114,18 +116,17 @@ export const claimedType = (frame: Uint8Array): number | undefined => frame[TYPE
 export function openFrame(frame: Uint8Array): OpenFrame {
   if (frame.length < FRAME_HEADER_BYTES) throw badFrame('shorter than its header');
   if (frame.length > MAX_FRAME_BYTES) throw badFrame('longer than the limit');
-  const header = new ByteReader(frame);
-  const checksum = header.u32();
-  const headBytes = header.u32();
+  const headBytes = u32At(frame, HEAD_BYTES_OFFSET);
   if (headBytes < FRAME_HEADER_BYTES || headBytes > frame.length) throw badFrame('its head length lies');
-  if (crc32c(frame, HEAD_BYTES_OFFSET, headBytes) !== checksum) throw badFrame('its checksum does not match');
-  const type = header.u8();
-  if (header.u8() !== 0 || header.u16() !== 0) throw badFrame('reserved bits are set');
-  if (header.u32() !== frame.length) throw badFrame('not as long as it says');
-  if (header.u64() !== 0) throw badFrame('a group this build does not serve');
+  if (crc32c(frame, HEAD_BYTES_OFFSET, headBytes) !== u32At(frame, 0)) throw badFrame('its checksum does not match');
+  const type = u32At(frame, TYPE_OFFSET); // with the flags and the reserved bits above it
+  if (type > 0xff) throw badFrame('reserved bits are set');
+  if (u32At(frame, FRAME_BYTES_OFFSET) !== frame.length) throw badFrame('not as long as it says');
+  if (u32At(frame, GROUP_OFFSET) !== 0 || u32At(frame, GROUP_OFFSET + 4) !== 0)
+    throw badFrame('a group this build does not serve');
   return {
     type,
-    head: new ByteReader(frame.subarray(0, headBytes), FRAME_HEADER_BYTES),
-    batches: frame.subarray(headBytes),
+    head: new ByteReader(frame, FRAME_HEADER_BYTES, headBytes),
+    batches: headBytes === frame.length ? NO_BYTES : frame.subarray(headBytes),
   };
 }

@@ -73,9 +73,8 @@ export function encodeMessage(message: Message): Uint8Array {
   codec.write(writer, message);
   finishHead(writer, batchBytes);
   const head = writer.written();
-  const [first] = batches;
-  if (first === undefined) return head;
-  const frame = batches.length === 1 ? frameInPlace(head, first.bytes) : null;
+  if (batches.length === 0) return head;
+  const frame = batches.length === 1 ? frameInPlace(head, batches[0]!.bytes) : null;
   return frame ?? Buffer.concat([head, ...batches.map(({ bytes }) => bytes)], head.length + batchBytes);
 }
 

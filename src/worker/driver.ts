@@ -60,13 +60,11 @@ export class WorkerDriver {
     const effects = this.#core.step(event, now);
     const { timestampMillis, role } = this.#core;
     if (timestampMillis > before && role !== 'leader') this.#options.loggedClock.heard(timestampMillis);
-    this.#perform(effects);
+    this.#perform(effects, now);
     // When the link to a scribe breaks, also dial the other addresses at which the scribe may be.
     if ((event.kind === 'linkUp' || event.kind === 'linkDown') && event.from.startsWith('scribe:')) this.wantLinks();
   });
   readonly #reads: WaitingReads;
-  /** Commit time of each batch whose proposals wait for results. */
-  readonly #committedAt = new Map<Batch, number>();
   #committedBytes = 0;
   /** The term of the last entry that this driver has applied. */
   appliedTerm = 0;
@@ -99,7 +97,7 @@ export class WorkerDriver {
       now: this.#clock.now(),
     });
     this.#applier = new Applier(options.host, options.clock, options.snapshot?.id.index ?? 0, options.poison, {
-      wantsResults: (batch) => this.#committedAt.has(batch),
+      wantsResults: (batch) => this.#proposals.awaits(batch),
       applied: (batches, results) => this.#applied(batches, results),
       failed: (error) => this.#fail(error),
     });
@@ -184,14 +182,15 @@ export class WorkerDriver {
       return;
     }
     this.#proposing = true;
-    const flush = (): void => {
-      this.#proposing = false;
-      this.#flush();
-    };
     // While other batches are on their way, first hear all clients that have sent something: they can share a batch.
-    if (this.#proposals.uncommitted === 0) this.#clock.afterThis(flush);
-    else this.#clock.soon(flush);
+    if (this.#proposals.uncommitted === 0) this.#clock.afterThis(this.#endTurn);
+    else this.#clock.soon(this.#endTurn);
   }
+
+  readonly #endTurn = (): void => {
+    this.#proposing = false;
+    this.#flush();
+  };
 
   /** Appends the proposal at once and in `term`, or never. Returns false if this worker does not lead in it, or has no room. */
   appendIn(term: number, proposal: Proposal): boolean {
@@ -314,14 +313,24 @@ export class WorkerDriver {
     this.#transferred(false);
   }
 
-  #perform(effects: WorkerEffects): void {
+  #perform(effects: WorkerEffects, now: number): void {
     if (effects.truncatedFrom !== null) this.#proposals.truncated(effects.truncatedFrom);
     for (const { to, message } of effects.sends) this.#options.send(to, message);
-    if (effects.commits.length > 0) this.#committed(effects.commits);
-    this.#options.metrics.reads += effects.readable.length;
-    for (const { request, index } of effects.readable)
+    if (effects.commits.length > 0) this.#committed(effects.commits, now);
+    if (effects.readable.length + effects.refusedReads.length > 0) this.#answerReads(effects);
+    if (effects.changes.length + effects.transfers.length + effects.alarms.length > 0) this.#report(effects);
+    if (effects.changed) this.#changed();
+    if (effects.outdatedBy !== null) this.#outdated(effects.outdatedBy);
+  }
+
+  #answerReads({ readable, refusedReads }: WorkerEffects): void {
+    this.#options.metrics.reads += readable.length;
+    for (const { request, index } of readable)
       this.#reads.readable(request, (...read) => this.#applier.query(index, ...read));
-    this.#reads.refuse(effects.refusedReads, () => this.notLeader());
+    this.#reads.refuse(refusedReads, () => this.notLeader());
+  }
+
+  #report(effects: WorkerEffects): void {
     for (const answer of effects.changes) this.#changes.answer(answer, () => this.notLeader());
     for (const { outcome, reason } of effects.transfers) {
       const isRoutine = this.#options.poison.unavailableReason !== null; // it is offered again and again
@@ -329,21 +338,17 @@ export class WorkerDriver {
       this.#transferred(outcome === 'done');
     }
     for (const alarm of effects.alarms) this.#options.log.error(alarm, ALARMS[alarm.kind]);
-    if (effects.changed) this.#changed();
-    if (effects.outdatedBy !== null) this.#outdated(effects.outdatedBy);
   }
 
-  #committed(batches: readonly Batch[]): void {
-    const now = this.#clock.now();
+  #committed(batches: readonly Batch[], now: number): void {
     for (const batch of batches) {
       this.#committedBytes += batch.bytes.length;
       if (batch.skipped !== undefined) this.#skip(batch.skipped);
       this.#adminCommands.done('skip', lastIndex(batch));
-      const encodedAt = this.#proposals.committed(batch);
+      const encodedAt = this.#proposals.committed(batch, now);
       if (encodedAt === null) continue;
       this.#options.metrics.committedEntries += batch.count;
       this.#options.metrics.stages.record('quorum', (now - encodedAt) * 1000);
-      this.#committedAt.set(batch, now);
     }
     this.#applier.push(batches);
     // Nothing after a poison entry is applied here. It need not be kept either: the state is rebuilt from the log.
@@ -354,14 +359,13 @@ export class WorkerDriver {
 
   #applied(batches: readonly Batch[], results: readonly (Uint8Array | null)[]): void {
     const now = this.#clock.now();
-    for (const [position, batch] of batches.entries()) {
-      const committedAt = this.#committedAt.get(batch);
-      const section = results[position];
+    for (let position = 0; position < batches.length; position++) {
+      const batch = batches[position] as Batch;
+      const section = results[position] ?? null;
       if (batch.swap !== undefined && !this.#options.poison.skipped.has(batch.firstIndex))
         this.#options.log.info(batch.swap.to, 'the log names the state machine');
-      if (committedAt !== undefined) this.#options.metrics.stages.record('apply', (now - committedAt) * 1000);
-      this.#committedAt.delete(batch);
-      if (section !== null && section !== undefined) this.#proposals.applied(batch, section);
+      const committedAt = section === null ? null : this.#proposals.applied(batch, section);
+      if (committedAt !== null) this.#options.metrics.stages.record('apply', (now - committedAt) * 1000);
     }
     this.#options.metrics.stages.record('reply', (this.#clock.now() - now) * 1000);
     this.appliedTerm = (batches[batches.length - 1] as Batch).term;

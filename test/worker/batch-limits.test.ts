@@ -55,7 +55,7 @@ function round(proposals: Proposals, count: number, resultBytes = 0): number[] {
   for (let index = 1; proposals.waiting !== 'none'; index += batches.at(-1)!.count)
     batches.push(proposals.seal(1, index, 0, 0).batch);
   for (const batch of batches) {
-    proposals.committed(batch);
+    proposals.committed(batch, 0);
     proposals.applied(
       batch,
       encodeResults(new Array(batch.count).fill({ failed: false, bytes: Buffer.alloc(resultBytes) })),
@@ -101,7 +101,7 @@ test('under the heaviest load, a batch that is not full waits for those before i
   });
   for (const batch of sent) {
     assert.equal(proposals.isHeldBack, true);
-    proposals.committed(batch);
+    proposals.committed(batch, 0);
   }
   assert.deepEqual([proposals.waiting, proposals.isHeldBack], ['some', false]);
 });

@@ -35,7 +35,7 @@ test('each proposal of a batch gets its own results', () => {
   propose(proposals, second);
   const batch = seal(proposals, 3, 10);
   assert.equal(batch.count, 2);
-  proposals.committed(batch);
+  proposals.committed(batch, 0);
   const results = ['a', 'bb'].map((text) => ({ failed: false, bytes: Buffer.from(text) }));
   proposals.applied(batch, encodeResults(results));
   assert.deepEqual([codes(first), codes(second)], [[10], [11]]);
@@ -51,9 +51,9 @@ test('C12 a batch cut from the log is not called superseded until another entry 
   seal(proposals, 3, 10);
   proposals.truncated(10);
   assert.deepEqual(codes(settled), []);
-  proposals.committed(foreign(3, 9));
+  proposals.committed(foreign(3, 9), 0);
   assert.deepEqual(codes(settled), []);
-  proposals.committed(foreign(5, 10));
+  proposals.committed(foreign(5, 10), 0);
   assert.deepEqual(codes(settled), ['SUPERSEDED']);
 });
 
@@ -63,7 +63,7 @@ test('C12 a batch cut from the log is superseded once a later term is committed 
   propose(proposals, settled);
   seal(proposals, 3, 10);
   proposals.truncated(10);
-  proposals.committed(foreign(4, 9));
+  proposals.committed(foreign(4, 9), 0);
   assert.deepEqual(codes(settled), ['SUPERSEDED']);
 });
 
@@ -74,7 +74,7 @@ test('C12 a batch cut from the log that a later leader brings back is executed',
   seal(proposals, 3, 10);
   proposals.truncated(10);
   const again = foreign(3, 10); // the same entry, read back from a scribe
-  proposals.committed(again);
+  proposals.committed(again, 0);
   proposals.applied(again, encodeResults([{ failed: false, bytes: new Uint8Array(0) }]));
   assert.deepEqual(codes(settled), [10]);
 });
@@ -88,7 +88,7 @@ test('C12 a leader elected again at the same index tells old and new proposals a
   proposals.truncated(10);
   propose(proposals, young);
   const batch = seal(proposals, 6, 10);
-  proposals.committed(batch);
+  proposals.committed(batch, 0);
   proposals.applied(batch, encodeResults([{ failed: false, bytes: new Uint8Array(0) }]));
   assert.deepEqual([codes(old), codes(young)], [['SUPERSEDED'], [10]]);
 });
@@ -133,7 +133,7 @@ test('what is proposed again while it is refused waits for the next leader, and 
   assert.deepEqual([codes(refused), codes(again)], [['NO_LEADER'], []]);
   assert.equal(proposals.waiting, 'some');
   const batch = seal(proposals, 3, 10);
-  proposals.committed(batch);
+  proposals.committed(batch, 0);
   proposals.applied(batch, encodeResults([{ failed: false, bytes: new Uint8Array(0) }]));
   assert.deepEqual(codes(again), [10]);
 });

@@ -183,7 +183,7 @@ export class WorkerCore {
         break;
       }
       case 'applied':
-        this.#state.markApplied(event.index);
+        this.#state.markApplied(event.index, this.#leadership?.shared ?? 0);
         this.#progress(this.#election?.applied());
         this.#following.applied();
         break;

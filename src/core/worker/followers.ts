@@ -17,6 +17,8 @@ export class Followers {
   /** Scribes whose disks have lost entries that they acknowledged. */
   readonly #fenced = new Set<PeerKey>();
   readonly #members = new Map<PeerKey, ScribeMember>();
+  /** The key of each member, so that counting a quorum builds and hashes no strings. */
+  readonly #keys = new Map<StorageUuid, PeerKey>();
   #leaving: ScribeMember[] = [];
   /** New scribes that must still be told that they are members (R26), each with the number of its admission request. */
   readonly #unadmitted = new Map<PeerKey, number>();
@@ -43,6 +45,7 @@ export class Followers {
     for (const member of membersOf(configuration.configuration)) {
       const key = scribeKey(member.storageUuid);
       this.#members.set(key, member);
+      this.#keys.set(member.storageUuid, key);
       if (this.#progress.has(key) || this.#fenced.has(key)) continue;
       this.#progress.set(key, new Progress(log.tail.index + 1, now));
       this.#awaitAdmission(key);
@@ -51,6 +54,7 @@ export class Followers {
     for (const [key, member] of this.#members) {
       if (isMember(configuration.configuration, member.storageUuid)) continue;
       this.#members.delete(key);
+      this.#keys.delete(member.storageUuid);
       this.#progress.delete(key);
       this.#leaving.push(member);
     }
@@ -83,20 +87,31 @@ export class Followers {
     return this.#heartbeatAt;
   }
 
+  get lowestMatch(): Index {
+    let lowest = this.#state.log.tail.index;
+    for (const { match } of this.#progress.values()) lowest = Math.min(lowest, match);
+    return lowest;
+  }
+
+  #progressOf(storageUuid: StorageUuid): Progress | undefined {
+    const key = this.#keys.get(storageUuid);
+    return key === undefined ? undefined : this.#progress.get(key);
+  }
+
   matchOf(storageUuid: StorageUuid): Index {
-    return this.#progress.get(scribeKey(storageUuid))?.match ?? 0;
+    return this.#progressOf(storageUuid)?.match ?? 0;
   }
 
   roundOf(storageUuid: StorageUuid): number {
-    return this.#progress.get(scribeKey(storageUuid))?.round ?? 0;
+    return this.#progressOf(storageUuid)?.round ?? 0;
   }
 
   promisedRoundOf(storageUuid: StorageUuid): number {
-    return this.#progress.get(scribeKey(storageUuid))?.promisedRound ?? 0;
+    return this.#progressOf(storageUuid)?.promisedRound ?? 0;
   }
 
   answeredAt(storageUuid: StorageUuid): number {
-    return this.#progress.get(scribeKey(storageUuid))?.answeredAt ?? Number.NEGATIVE_INFINITY;
+    return this.#progressOf(storageUuid)?.answeredAt ?? Number.NEGATIVE_INFINITY;
   }
 
   get learners(): ReadonlySet<PeerKey> {
@@ -243,7 +258,7 @@ export class Followers {
   }
 
   supplyAll(): void {
-    for (const [key, progress] of this.#progress) this.supply(key, progress);
+    this.#progress.forEach((progress, key) => void this.supply(key, progress));
   }
 
   supply(key: PeerKey, progress: Progress): void {
@@ -267,11 +282,9 @@ export class Followers {
     while (progress.next <= log.tail.index && progress.hasSpace(options)) {
       const batches = log.slice(progress.next, options.maxAppendBytes);
       this.#append(key, progress, batches, false);
-      const last = batches[batches.length - 1] as Batch;
-      progress.sent(
-        lastIndex(last),
-        batches.reduce((sum, batch) => sum + batch.bytes.length, 0),
-      );
+      let bytes = 0;
+      for (const batch of batches) bytes += batch.bytes.length;
+      progress.sent(lastIndex(batches[batches.length - 1] as Batch), bytes);
     }
   }
 
@@ -319,7 +332,7 @@ export class Followers {
       shared !== null &&
       shared.prev.index === prev.index &&
       shared.batches.length === batches.length &&
-      shared.batches.at(-1) === batches.at(-1) &&
+      (batches.length === 0 || shared.batches[batches.length - 1] === batches[batches.length - 1]) &&
       shared.commit === commit &&
       shared.round === round &&
       shared.echo === echo;

@@ -54,6 +54,11 @@ export class Leadership {
     return this.#followers.leaving;
   }
 
+  /** The last entry that all followers hold. */
+  get shared(): Index {
+    return this.#followers.lowestMatch;
+  }
+
   get wakeAt(): number {
     return Math.min(this.#followers.heartbeatAt, this.#transfer.wakeAt);
   }
@@ -151,7 +156,7 @@ export class Leadership {
   receive(from: PeerKey, reply: AppendReply): void {
     const progress = this.#followers.heard(from, reply);
     if (progress === null) return;
-    this.#commitDurable();
+    if (progress.match > this.#state.commit) this.#commitDurable();
     this.#confirmReads();
     this.#followers.supply(from, progress);
     this.#advanceMembers();

@@ -8,6 +8,11 @@ import { type Batch, type EntryId, type Index, lastIndex } from '../types.ts';
 
 /** Dropped batches leave empty slots at the front of the array. The slots are removed once there are this many. */
 const COMPACT_AFTER = 1024;
+/**
+ * What a leader keeps although all its followers have it, for a learner that reconnects. It is little, so that batches
+ * are freed by the young generation's collector: buffers that outlive it cause full collections.
+ */
+const SHARED_BYTES = 64 * 1024;
 
 export class VolatileLog {
   readonly terms: TermMap;
@@ -60,17 +65,22 @@ export class VolatileLog {
     }
   }
 
-  /** The state machine has applied entries up to `index`. Drop the oldest ones if the log exceeds `windowBytes`. */
-  applied(index: Index, windowBytes: number): void {
-    for (const batch of this.#after(this.#applied)) {
+  /**
+   * The state machine has applied entries up to `index`, and all followers hold those up to `shared`. Drops the oldest
+   * applied batches while the log exceeds `windowBytes`, and the shared ones among them while it exceeds SHARED_BYTES.
+   */
+  applied(index: Index, shared: Index, windowBytes: number): void {
+    for (let position = this.#positionAfter(this.#applied); position < this.#batches.length; position++) {
+      const batch = this.#batches[position] as Batch;
       if (lastIndex(batch) > index) break;
       this.#unappliedBytes -= batch.bytes.length;
       this.#applied = lastIndex(batch);
     }
     let dropped: Batch | null = null;
-    while (this.#head < this.#batches.length && this.#bytes > windowBytes) {
+    while (this.#head < this.#batches.length) {
       const batch = this.#batches[this.#head] as Batch;
-      if (lastIndex(batch) > this.#applied) break;
+      const keptBytes = lastIndex(batch) <= shared ? Math.min(SHARED_BYTES, windowBytes) : windowBytes;
+      if (lastIndex(batch) > this.#applied || this.#bytes <= keptBytes) break;
       this.#bytes -= batch.bytes.length;
       this.#batches[this.#head++] = undefined; // free the batch now; the array is shortened later (R16)
       dropped = batch;
@@ -94,7 +104,8 @@ export class VolatileLog {
   slice(from: Index, maxBytes: number): readonly Batch[] {
     const batches: Batch[] = [];
     let bytes = 0;
-    for (const batch of this.#after(from - 1)) {
+    for (let position = this.#positionAfter(from - 1); position < this.#batches.length; position++) {
+      const batch = this.#batches[position] as Batch;
       if (batches.length > 0 && bytes + batch.bytes.length > maxBytes) break;
       batches.push(batch);
       bytes += batch.bytes.length;
@@ -104,17 +115,12 @@ export class VolatileLog {
 
   between(after: Index, through: Index): readonly Batch[] {
     const batches: Batch[] = [];
-    for (const batch of this.#after(after)) {
+    for (let position = this.#positionAfter(after); position < this.#batches.length; position++) {
+      const batch = this.#batches[position] as Batch;
       if (lastIndex(batch) > through) break;
       batches.push(batch);
     }
     return batches;
-  }
-
-  *#after(index: Index): Generator<Batch> {
-    for (let position = this.#positionAfter(index); position < this.#batches.length; position++) {
-      yield this.#batches[position] as Batch;
-    }
   }
 
   #positionAfter(index: Index): number {

@@ -52,7 +52,8 @@ export class Reconfiguration {
     const { commit, configuration } = this.#state;
     const { id, configuration: newest } = configuration;
     if (commit < this.#firstOfTerm || commit < id.index) return null;
-    this.#answerDone();
+    if (this.#waiting.length > 0 || this.#waitingForMove.length > 0) this.#answerDone();
+    if (isStable(newest)) return null;
     return nextStep(newest, (uuid) => matchOf(uuid) >= Math.max(id.index, this.#keepsUpAt));
   }
 

@@ -33,6 +33,11 @@ export interface KnownLeader {
   readonly term: Term;
 }
 
+const NONE: readonly never[] = [];
+
+/** Empties a list of effects. Most steps have few kinds of effects, and the others cost no allocation. */
+const take = <T>(list: T[]): readonly T[] => (list.length === 0 ? NONE : list.splice(0));
+
 export class WorkerState {
   readonly identity: WorkerIdentity;
   readonly options: WorkerOptions;
@@ -65,14 +70,14 @@ export class WorkerState {
   #loggedConfigurations: LoggedConfiguration[] = [];
   #configuration: LoggedConfiguration;
   #requests = 0;
-  #sends: Send[] = [];
-  #commits: Batch[] = [];
+  readonly #sends: Send[] = [];
+  readonly #commits: Batch[] = [];
   #truncatedFrom: Index | null = null;
-  #readable: { request: number; index: Index }[] = [];
-  #refusedReads: number[] = [];
-  #changes: ChangeAnswer[] = [];
-  #transfers: TransferAnswer[] = [];
-  #alarms: Alarm[] = [];
+  readonly #readable: { request: number; index: Index }[] = [];
+  readonly #refusedReads: number[] = [];
+  readonly #changes: ChangeAnswer[] = [];
+  readonly #transfers: TransferAnswer[] = [];
+  readonly #alarms: Alarm[] = [];
   readonly #alarmed = new Set<string>();
   #outdatedBy: Index | null = null;
 
@@ -241,10 +246,11 @@ export class WorkerState {
     if (index > this.#commit) this.advanceCommit(index);
   }
 
-  markApplied(index: Index): void {
+  /** `shared`: the last entry that all followers hold; 0 if this worker does not lead. */
+  markApplied(index: Index, shared: Index): void {
     assert(index <= this.#commit, 'only committed entries are applied');
     this.#applied = Math.max(this.#applied, index);
-    this.log.applied(this.#applied, this.options.windowBytes);
+    this.log.applied(this.#applied, shared, this.options.windowBytes);
   }
 
   readable(request: number, index: Index): void {
@@ -285,25 +291,18 @@ export class WorkerState {
 
   takeEffects(): WorkerEffects {
     const effects: WorkerEffects = {
-      sends: this.#sends,
-      commits: this.#commits,
+      sends: take(this.#sends),
+      commits: take(this.#commits),
       truncatedFrom: this.#truncatedFrom,
-      readable: this.#readable,
-      refusedReads: this.#refusedReads,
-      changes: this.#changes,
-      transfers: this.#transfers,
-      alarms: this.#alarms,
+      readable: take(this.#readable),
+      refusedReads: take(this.#refusedReads),
+      changes: take(this.#changes),
+      transfers: take(this.#transfers),
+      alarms: take(this.#alarms),
       outdatedBy: this.#outdatedBy,
       changed: this.changed,
     };
-    this.#sends = [];
-    this.#commits = [];
     this.#truncatedFrom = null;
-    this.#readable = [];
-    this.#refusedReads = [];
-    this.#changes = [];
-    this.#transfers = [];
-    this.#alarms = [];
     this.#outdatedBy = null;
     this.changed = false;
     return effects;

@@ -61,7 +61,7 @@ export class BatchStage {
 
   close(): void {
     if (this.#count === 0) return;
-    writeBatchHeader(this.#view, this.#start, this.batchBytes, {
+    writeBatchHeader(this.#bytes, this.#start, this.batchBytes, {
       kind: 'command',
       group: this.#group,
       term: this.#term,

@@ -12,7 +12,7 @@ import { MAX_BATCH_BYTES, MAX_INTEGER } from '../../core/limits.ts';
 import type { Batch, BatchKind, Configuration, Index, Swap, Term } from '../../core/types.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
 import { ByteReader } from '../byte-reader.ts';
-import { ByteWriter } from '../byte-writer.ts';
+import { ByteWriter, putU32, putU64 } from '../byte-writer.ts';
 import { decodeConfiguration, encodeConfiguration } from '../configuration.ts';
 import { FRAME_HEADROOM_BYTES, offerHeadroom } from '../frame-headroom.ts';
 import { countEntries, ENTRY_HEADER_BYTES, type EntryWriter, encodeEntry } from './entries.ts';
@@ -62,7 +62,7 @@ export function encodeBatch(parts: BatchParts): Batch {
     bytes.set(piece, end);
     end += piece.length;
   }
-  finishBatch(bytes, new DataView(bytes.buffer, bytes.byteOffset), parts);
+  finishBatch(bytes, parts);
   const { kind, term, firstIndex, count, timestampMillis } = parts;
   const batch: Batch = { kind, term, firstIndex, count, timestampMillis, bytes };
   return kind === 'configuration' ? { ...batch, configuration: readLoggedConfiguration(batch) } : batch;
@@ -74,10 +74,11 @@ export function encodeBatchInPlace(writer: EntryWriter, place: Omit<BatchHeader,
   checkBodyBytes(section.length);
   const start = section.byteOffset - BATCH_HEADER_BYTES;
   const bytes = Buffer.from(section.buffer as ArrayBuffer, start, BATCH_HEADER_BYTES + section.length);
-  const header = { ...place, count };
-  finishBatch(bytes, new DataView(bytes.buffer, bytes.byteOffset), header);
+  const { kind, term, firstIndex, timestampMillis } = place;
+  const batch: Batch = { kind, term, firstIndex, count, timestampMillis, bytes };
+  finishBatch(bytes, batch);
   offerHeadroom(bytes);
-  return { ...header, bytes };
+  return batch;
 }
 
 function checkBodyBytes(bytes: number): void {
@@ -85,36 +86,28 @@ function checkBodyBytes(bytes: number): void {
   throw new ScriptoriumError('TOO_LARGE', `a batch body of ${bytes} bytes; the limit is ${MAX_BODY_BYTES}`);
 }
 
-/** Writes the header and both checksums of a batch. `bytes` already holds the body. `view` covers the same memory. */
-function finishBatch(bytes: Uint8Array, view: DataView, header: BatchHeader): void {
-  writeBatchHeader(view, 0, bytes.length, header);
-  view.setUint32(BODY_CRC_OFFSET, crc32c(bytes, BATCH_HEADER_BYTES, bytes.length), true);
-  view.setUint32(HEADER_CRC_OFFSET, crc32c(bytes, 0, HEADER_CRC_OFFSET), true);
+/** Writes the header and both checksums of a batch. `bytes` already holds the body. */
+function finishBatch(bytes: Uint8Array, header: BatchHeader): void {
+  writeBatchHeader(bytes, 0, bytes.length, header);
+  putU32(bytes, BODY_CRC_OFFSET, crc32c(bytes, BATCH_HEADER_BYTES, bytes.length));
+  putU32(bytes, HEADER_CRC_OFFSET, crc32c(bytes, 0, HEADER_CRC_OFFSET));
 }
 
 /** Writes a batch header without checksums. `byteLength`: of the whole batch. Throws a RangeError beyond 2^53 - 1. */
 export function writeBatchHeader(
-  view: DataView,
+  bytes: Uint8Array,
   offset: number,
   byteLength: number,
   { kind, group = 0, term, firstIndex, timestampMillis, count }: BatchHeader,
 ): void {
-  view.setUint32(offset, MAGIC, true);
-  view.setUint8(offset + 4, VERSION);
-  view.setUint8(offset + 5, KINDS.indexOf(kind));
-  view.setUint16(offset + 6, 0, true);
-  setInteger(view, offset + 8, group);
-  setInteger(view, offset + 16, term);
-  setInteger(view, offset + 24, firstIndex);
-  setInteger(view, offset + 32, timestampMillis);
-  view.setUint32(offset + 40, count, true);
-  view.setUint32(offset + 44, byteLength - BATCH_HEADER_BYTES, true);
-}
-
-function setInteger(view: DataView, offset: number, value: number): void {
-  if (!Number.isSafeInteger(value) || value < 0) throw new RangeError(`${value} is not in 0..2^53`);
-  view.setUint32(offset, value % TWO_32, true);
-  view.setUint32(offset + 4, Math.floor(value / TWO_32), true);
+  putU32(bytes, offset, MAGIC);
+  putU32(bytes, offset + 4, VERSION | (KINDS.indexOf(kind) << 8));
+  putU64(bytes, offset + 8, group);
+  putU64(bytes, offset + 16, term);
+  putU64(bytes, offset + 24, firstIndex);
+  putU64(bytes, offset + 32, timestampMillis);
+  putU32(bytes, offset + 40, count);
+  putU32(bytes, offset + 44, byteLength - BATCH_HEADER_BYTES);
 }
 
 /** Encodes the no-op batch that a new leader appends first (R11). With a `count`, it uses up that many indexes. */
@@ -145,7 +138,7 @@ export const batchBody = (batchBytes: Uint8Array): Uint8Array => batchBytes.suba
 /** Decodes the batch at `offset`. The result contains views of `bytes`. Throws BAD_BATCH if the batch is invalid. */
 export function decodeBatch(bytes: Uint8Array, offset = 0): Batch {
   if (bytes.length - offset < BATCH_HEADER_BYTES) throw badBatch('it ends inside its header');
-  const reader = new ByteReader(bytes.subarray(offset, offset + BATCH_HEADER_BYTES));
+  const reader = new ByteReader(bytes, offset, offset + BATCH_HEADER_BYTES);
   if (reader.u32() !== MAGIC) throw badBatch('its magic is wrong');
   if (reader.u8() !== VERSION) throw badBatch('it is of another version');
   const kind = KINDS[reader.u8()];

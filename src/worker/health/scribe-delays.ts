@@ -15,13 +15,15 @@ interface Scribe {
 }
 
 export class ScribeDelays {
-  /** The newest batches of this leader, the oldest first. */
-  #sent: { readonly last: Index; readonly at: number }[] = [];
+  /** Rings with the last index and the time of this leader's newest batches. `#count` batches were put into them. */
+  readonly #lasts = new Float64Array(KEPT_BATCHES);
+  readonly #times = new Float64Array(KEPT_BATCHES);
+  #count = 0;
   readonly #scribes = new Map<PeerKey, Scribe>();
 
   sent(last: Index, at: number): void {
-    this.#sent.push({ last, at });
-    if (this.#sent.length >= 2 * KEPT_BATCHES) this.#sent = this.#sent.slice(-KEPT_BATCHES);
+    this.#lasts[this.#count % KEPT_BATCHES] = last;
+    this.#times[this.#count++ % KEPT_BATCHES] = at;
   }
 
   /** A scribe has reported that its log is durable up to `durable`. */
@@ -29,14 +31,15 @@ export class ScribeDelays {
     const scribe = this.#scribes.get(key) ?? this.#add(key);
     if (durable <= scribe.durable) return;
     scribe.durable = durable;
-    let at = this.#sent.length - 1;
-    while (at > 0 && this.#sent[at]!.last > durable) at -= 1;
-    if (at >= 0) scribe.delays.record((now - this.#sent[at]!.at) * 1000);
+    const oldest = Math.max(0, this.#count - KEPT_BATCHES);
+    let at = this.#count - 1;
+    while (at > oldest && this.#lasts[at % KEPT_BATCHES]! > durable) at -= 1;
+    if (at >= 0) scribe.delays.record((now - this.#times[at % KEPT_BATCHES]!) * 1000);
   }
 
   /** The worker leads no more, or anew: its batches may get other places in the log. */
   forget(): void {
-    this.#sent = [];
+    this.#count = 0;
     for (const scribe of this.#scribes.values()) scribe.durable = 0;
   }
 

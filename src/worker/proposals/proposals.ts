@@ -63,6 +63,7 @@ interface InFlight {
   readonly batch: Batch;
   readonly proposals: readonly Proposal[];
   readonly encodedAt: number;
+  committedAt: number;
 }
 
 export class Proposals {
@@ -134,7 +135,7 @@ export class Proposals {
     this.#typicalBytes = Math.min(writer.byteLength, this.#size.limitBytes);
     this.#queuedBytes -= writer.byteLength;
     const batch = encodeBatchInPlace(writer, { kind: 'command', term, firstIndex, timestampMillis });
-    this.#uncommitted.push({ batch, proposals, encodedAt: now });
+    this.#uncommitted.push({ batch, proposals, encodedAt: now, committedAt: now });
     this.#size.loaded(this.#queuedBytes + bytesOf(this.#uncommitted) + bytesOf(this.#committed));
     return { batch, queuedSince: since };
   }
@@ -149,7 +150,7 @@ export class Proposals {
    * Records that `batch` is committed, and fails all proposals that can no longer be committed because of it. Returns
    * the time at which this worker created the batch, or null if another worker did.
    */
-  committed(batch: Batch): number | null {
+  committed(batch: Batch, now: number): number | null {
     const last = lastIndex(batch);
     let found: InFlight | null = null;
     const decide = (entry: InFlight): boolean => {
@@ -164,23 +165,34 @@ export class Proposals {
     }
     if (this.#displaced.length > 0) this.#displaced = this.#displaced.filter(decide);
     if (found === null) return null;
-    this.#committed.push(found);
-    return (found as InFlight).encodedAt;
+    const own: InFlight = found;
+    own.committedAt = now;
+    this.#committed.push(own);
+    return own.encodedAt;
   }
 
-  applied(batch: Batch, results: Uint8Array): void {
+  /** True if `batch` is committed, and proposals wait for its results. */
+  awaits(batch: Batch): boolean {
+    for (const entry of this.#committed)
+      if (entry.batch.firstIndex >= batch.firstIndex) return isSame(entry.batch, batch);
+    return false;
+  }
+
+  /** Hands out the results. Returns the time at which the batch was committed, or null if another worker created it. */
+  applied(batch: Batch, results: Uint8Array): number | null {
     const entry = this.#committed[0];
-    if (entry === undefined || !isSame(entry.batch, batch)) return;
+    if (entry === undefined || !isSame(entry.batch, batch)) return null;
     this.#committed.shift();
     this.#size.applied(batch.bytes.length, results.length);
     let firstIndex = batch.firstIndex;
-    const parts = splitResults(results, entry.proposals);
+    const parts = entry.proposals.length === 1 ? [results] : splitResults(results, entry.proposals);
     this.#outcomes.applied += parts.length;
     for (let position = 0; position < parts.length; position += 1) {
       const proposal = entry.proposals[position] as Proposal;
       proposal.settle({ kind: 'applied', firstIndex, results: parts[position] as Uint8Array });
       firstIndex += proposal.count;
     }
+    return entry.committedAt;
   }
 
   /** Refuse all proposals that are not in the log yet. They are reported as not executed. */

@@ -27,6 +27,7 @@ export class WriteThrottle {
   }
 
   get mayAppend(): boolean {
+    if (this.#paidAt === 0) return true;
     const millis = this.#paidAt - this.#clock.now();
     if (millis <= 0) return true;
     this.#cancel ??= this.#clock.setTimer(millis, () => this.#wake());

@@ -27,3 +27,22 @@ test('a follower that is far behind gets one full message, and then twice as man
     counts.push(sent(leader.acknowledge('worker:v1', at(held, 1)), 'append').length);
   assert.deepEqual(counts, [1, 2, 4, 8, 8, 8]);
 });
+
+/** Applies ten batches of 100 KB, the last of which is entry 11. Returns what a new learner is sent whose log ends at entry 3. */
+function offeredAfter(heldByThird: number): string[] {
+  const roomy = 1 << 24;
+  const leader = new Bench(0, { windowBytes: roomy, maxUnappliedBytes: roomy, maxInflightBytes: roomy });
+  leader.lead();
+  for (let index = 2; index <= 11; index++)
+    leader.core.step({ kind: 'propose', batch: { ...batch(index, 1), bytes: new Uint8Array(100_000) } }, leader.now);
+  leader.acknowledge('scribe:a', at(11, 1));
+  leader.acknowledge('scribe:b', at(11, 1));
+  leader.acknowledge('scribe:c', at(heldByThird, 1));
+  leader.core.step({ kind: 'applied', index: 11 }, leader.now);
+  return leader.receive('worker:v1', { kind: 'follow', tail: at(3, 1) }).sends.map(({ message }) => message.kind);
+}
+
+test('R16 a leader keeps applied batches for as long as a follower lacks them, and no longer', () => {
+  assert.deepEqual(offeredAfter(3), ['append']);
+  assert.equal(offeredAfter(4).at(-1), 'fetch');
+});
