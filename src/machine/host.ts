@@ -15,10 +15,19 @@ import { CrashHistory } from './crash-history.ts';
 import { CrashLocation } from './crash-location.ts';
 import { MachineThread } from './machine-thread.ts';
 import { MemoryGauge } from './memory/memory-gauge.ts';
-import { asBuffer, pack, unpack } from './packing.ts';
+import { type PackedResults, type PackedTask, packApply, packRead, unpackResults } from './packing.ts';
 import { CodeLibrary, codeInPlaceOf, type StandIn } from './programs/library.ts';
 import { RunningCode } from './running-code.ts';
-import type { ApplyOutcome, LoadOutcome, MachineBatch, ReadOutcome, SnapshotOutcome, Task } from './tasks.ts';
+import type {
+  ApplyTask,
+  LoadOutcome,
+  MachineBatch,
+  ReadOutcome,
+  ReadTask,
+  Reply,
+  SnapshotOutcome,
+  Task,
+} from './tasks.ts';
 import type { ThrownError } from './thrown-errors.ts';
 import { Watchdog } from './watchdog.ts';
 
@@ -73,7 +82,9 @@ export interface MachineHostOptions extends MachineOptions {
 }
 
 interface Run {
-  readonly task: Task;
+  readonly task:
+    | Exclude<Task, ApplyTask>
+    | { readonly kind: 'apply'; readonly run: number; readonly lastIndex: number };
   resolve(value: unknown): void;
   reject(error: unknown): void;
 }
@@ -91,7 +102,7 @@ export class MachineHost {
   readonly #loadWatchdog: Watchdog;
   readonly #crashListeners: ((error: ScriptoriumError) => void)[] = [];
   /** Unanswered calls to the state machine's thread, in order. */
-  readonly #pending = new Set<Run>();
+  readonly #pending: Run[] = [];
   /** Why calls to the state machine are refused: it was stopped, has died or cannot be loaded. Null if calls are accepted. */
   #closed: ScriptoriumError | null = null;
   #crash: ScriptoriumError | null = null;
@@ -116,6 +127,7 @@ export class MachineHost {
       gauge: this.#gauge,
       isCopy: options.isBackground === true,
       ...(resourceLimits === undefined ? {} : { resourceLimits }),
+      replied: (reply) => this.#replied(reply),
       died: (cause) => this.#died(cause),
     });
     const place = (): string => JSON.stringify(this.#crashLocation.now);
@@ -203,20 +215,11 @@ export class MachineHost {
       }
       next += count;
     }
-    const refusal = this.#refusal;
-    if (refusal !== null) return Promise.reject(refusal);
-    const { placed, bytes } = pack(batches);
     const run = this.#nextRun++;
-    const answer = this.#run({ kind: 'apply', run, batches: placed, bytes }, [bytes.buffer]);
-    this.#handedIndex = next - 1;
-    return answer.then((value) => {
-      const outcome = value as ApplyOutcome;
-      this.#appliedIndex = next - 1;
-      this.#crashes.applied(this.#appliedIndex);
-      if (outcome.checkpoint !== null) this.#keep(outcome.checkpoint);
-      for (const error of outcome.thrown) this.#options.threw?.(error);
-      return unpack(outcome);
-    });
+    const packed = packApply(run, batches);
+    if (this.#refusal === null) this.#handedIndex = next - 1;
+    const answer = this.#run({ kind: 'apply', run, lastIndex: next - 1 }, [packed[0]], packed);
+    return answer as Promise<(Uint8Array | null)[]>;
   }
 
   /**
@@ -340,11 +343,13 @@ export class MachineHost {
   async #ask(queries: readonly Uint8Array[]): Promise<readonly (Uint8Array | ScriptoriumError)[]> {
     if (queries.length === 0) return [];
     try {
-      const run = this.#nextRun++;
-      const answer = await this.#run({ kind: 'read', run, minimumIndex: this.#handedIndex, queries });
-      const { bytes: section, count, thrown } = answer as ReadOutcome;
+      const task: ReadTask = { kind: 'read', run: this.#nextRun++, minimumIndex: this.#handedIndex, queries };
+      const packed = packRead(task);
+      const { bytes: section, count, thrown } = (await this.#run(task, [packed[0]], packed)) as ReadOutcome;
       for (const error of thrown) this.#options.threw?.(error);
-      return decodeResults(asBuffer(section), count).map(({ failed, bytes }) => (failed ? decodeThrown(bytes) : bytes));
+      return decodeResults(Buffer.from(section.buffer), count).map(({ failed, bytes }) =>
+        failed ? decodeThrown(bytes) : bytes,
+      );
     } catch (error) {
       if (!(isScriptoriumError(error) && error.code === 'STATE_MACHINE_FAILED')) throw error;
       const harmless = new ScriptoriumError('NO_LEADER', `the query was not asked: ${error.message}`, { cause: error });
@@ -360,54 +365,67 @@ export class MachineHost {
   }
 
   get #refusal(): ScriptoriumError | null {
-    if (this.#closed !== null || this.#pending.size < MAX_PENDING_RUNS) return this.#closed;
+    if (this.#closed !== null || this.#pending.length < MAX_PENDING_RUNS) return this.#closed;
     return new ScriptoriumError(
       'OVERLOADED',
       `${MAX_PENDING_RUNS} runs wait for the state machine; slow down and retry`,
     );
   }
 
-  #run(task: Task, transfer: (ArrayBuffer | MessagePort)[] = []): Promise<unknown> {
+  #run(task: Run['task'], transfer: (ArrayBuffer | MessagePort)[] = [], packed?: PackedTask): Promise<unknown> {
     const refusal = this.#refusal;
     if (refusal !== null) return Promise.reject(refusal);
     return new Promise((resolve, reject) => {
-      const run: Run = { task, resolve, reject };
-      if (this.#pending.size === 0) this.#runWatchdog.progress(true);
-      this.#pending.add(run);
-      this.#post(run, transfer);
+      this.#thread.post(packed ?? (task as Task), transfer);
+      if (this.#pending.push({ task, resolve, reject }) === 1) this.#progress();
     });
   }
 
-  #post(run: Run, transfer: (ArrayBuffer | MessagePort)[]): void {
-    this.#thread.run(run.task, transfer).then(
-      (value) => {
-        if (!this.#pending.delete(run)) return;
-        this.#runWatchdog.progress(this.#pending.size > 0);
-        run.resolve(value);
-      },
-      (error: unknown) => {
-        // The task threw an error. The thread is still alive, but its state cannot be trusted, so end the thread.
-        if (this.#pending.has(run)) this.#thread.terminate(error);
-      },
-    );
+  #progress(): void {
+    const isBusy = this.#pending.length > 0;
+    this.#thread.keepAlive(isBusy);
+    (this.#code === null ? this.#loadWatchdog : this.#runWatchdog).progress(isBusy);
+  }
+
+  #replied(reply: Reply): void {
+    if ('error' in reply) {
+      // The thread is still alive, but its state cannot be trusted.
+      if (this.#code === null) this.#died(reply.error);
+      else this.#thread.terminate(reply.error);
+      return;
+    }
+    const run = Array.isArray(reply) ? null : reply.run;
+    const position = this.#pending.findIndex(({ task }) => (run === null ? task.kind === 'apply' : task.run === run));
+    if (position < 0) return; // the host was closed
+    const { task, resolve } = (position === 0 ? this.#pending.shift() : this.#pending.splice(position, 1)[0]) as Run;
+    this.#progress();
+    if (!Array.isArray(reply)) resolve(reply.outcome);
+    else if (task.kind === 'apply') resolve(this.#applied(task.lastIndex, reply));
+  }
+
+  #applied(index: number, results: PackedResults): (Uint8Array | null)[] {
+    const { 1: checkpoint, 2: thrown } = results;
+    this.#appliedIndex = index;
+    this.#crashes.applied(index);
+    if (checkpoint !== null) this.#keep(checkpoint);
+    if (thrown !== null) for (const error of thrown) this.#options.threw?.(error);
+    return unpackResults(results);
   }
 
   async #load(): Promise<void> {
-    this.#loadWatchdog.progress(true);
     const { options, isBackground = false } = this.#options;
     const { own, home } = this.library;
     try {
       const shared = { crashLocation: this.#crashLocation.memory, gauge: this.#gauge.memory };
       const code = { program: await this.library.programOf(own), home: home.href };
-      const loaded = await this.#thread.run({ kind: 'load', ...code, options, isBackground, ...shared });
+      const loaded = await this.#run({ kind: 'load', run: this.#nextRun++, ...code, options, isBackground, ...shared });
       const { refusal, canSnapshot } = loaded as LoadOutcome;
       if (refusal !== null) return await this.#cannotLoad('BAD_OPTION', refusal);
       this.#canSnapshot = canSnapshot;
       this.#code = new RunningCode(own);
     } catch (error) {
-      return await this.#cannotLoad('STATE_MACHINE_FAILED', error instanceof Error ? withPlace(error) : String(error));
+      return await this.#cannotLoad('STATE_MACHINE_FAILED', reasonOf(error));
     }
-    this.#loadWatchdog.progress(false);
   }
 
   async #cannotLoad(code: ErrorCode, reason: string): Promise<void> {
@@ -420,7 +438,11 @@ export class MachineHost {
   }
 
   #died(cause: unknown): void {
-    if (this.#closed !== null || this.#code === null) return; // while the module is loaded, `#load` tells the reason
+    if (this.#closed !== null) return;
+    if (this.#code === null) {
+      void this.#cannotLoad('STATE_MACHINE_FAILED', reasonOf(cause));
+      return;
+    }
     const why = cause instanceof Error ? cause.message : String(cause);
     const isFull = (cause as NodeJS.ErrnoException | null)?.code === 'ERR_WORKER_OUT_OF_MEMORY';
     const message = `the state machine thread died ${this.#notePlace(cause)}: ${why}${isFull ? MORE_MEMORY : ''}`;
@@ -434,10 +456,10 @@ export class MachineHost {
   /** Adds the crash to the crash history. Returns where the thread died, as text for the error message. */
   #notePlace(cause: unknown): string {
     const place = this.#crashLocation.now;
-    const tasks = [...this.#pending].map(({ task }) => task);
+    const tasks = this.#pending.map(({ task }) => task);
     // Queries may run while a module is loaded, but the swap is what can go wrong.
     const swap = tasks.find(({ kind }) => kind === 'swap');
-    const task = swap ?? tasks.find((one) => one.kind !== 'load' && one.run === place?.run);
+    const task = swap ?? tasks.find((one) => one.run === place?.run);
     const query = task?.kind === 'read' ? task.queries[place?.at ?? 0] : undefined;
     if (query !== undefined) {
       this.#crashes.ofQuery(query);
@@ -453,14 +475,13 @@ export class MachineHost {
     this.#closed ??= error;
     this.#runWatchdog.stop();
     this.#loadWatchdog.stop();
-    const rejected = [...this.#pending];
-    this.#pending.clear();
-    for (const run of rejected) run.reject(error);
+    for (const run of this.#pending.splice(0)) run.reject(error);
   }
 }
 
 /** The message of an error in a user's module, with the file and line that the stack names first. */
-function withPlace(error: Error): string {
+function reasonOf(error: unknown): string {
+  if (!(error instanceof Error)) return String(error);
   const place = /file:\/\/(\/[^\s()]+:\d+)/.exec(error.stack ?? '')?.[1];
   return place === undefined ? error.message : `${error.message} (${place})`;
 }

@@ -1,10 +1,14 @@
-/** The state machine's thread. Its pool (piscina) replaces a dead thread silently, so this class reports each death. */
-import type { MessagePort, ResourceLimits } from 'node:worker_threads';
-import { move, Piscina, transferableSymbol, valueSymbol } from 'piscina';
+/**
+ * The state machine's thread. Its pool (piscina) starts and ends it, and replaces a dead thread silently, so this class
+ * reports each death. The pool's only task hands the thread a port. All other tasks go through that, in order.
+ */
+import { MessageChannel, type MessagePort, type ResourceLimits, receiveMessageOnPort } from 'node:worker_threads';
+import { Piscina } from 'piscina';
+import { type Mailbox, send } from './mailbox.ts';
 import type { MemoryGauge } from './memory/memory-gauge.ts';
-import type { Task } from './tasks.ts';
+import type { PackedTask } from './packing.ts';
+import type { Reply, Task } from './tasks.ts';
 
-const POSTED_TASKS = 64;
 /** Node's default of 48 MiB makes pauses of up to 40 ms when a state machine stores values of a few KiB. */
 const YOUNG_GENERATION_MEBIBYTES = 12;
 
@@ -15,6 +19,7 @@ export interface MachineThreadOptions {
   readonly gauge: MemoryGauge;
   readonly isCopy: boolean;
   readonly resourceLimits?: ResourceLimits;
+  replied(reply: Reply): void;
   /** Called when the thread has died and its state is lost. The thread pool is already starting a new thread. */
   died(cause: unknown): void;
 }
@@ -22,34 +27,51 @@ export interface MachineThreadOptions {
 export class MachineThread {
   readonly #pool: Piscina;
   readonly #gauge: MemoryGauge;
+  readonly #mailbox: Mailbox;
   #cause: unknown = null;
   #stopping: Promise<void> | null = null;
 
-  constructor({ gauge, isCopy, resourceLimits, died }: MachineThreadOptions) {
+  constructor({ gauge, isCopy, resourceLimits, replied, died }: MachineThreadOptions) {
     this.#gauge = gauge;
     if (isCopy) copies.add(this);
     this.#pool = new Piscina({
       filename: new URL('./thread.js', import.meta.url).href,
       minThreads: 1,
       maxThreads: 1,
-      concurrentTasksPerWorker: POSTED_TASKS,
-      stricterFIFO: true,
-      atomics: 'sync', // an idle thread sleeps in Atomics.wait: a new task wakes it within microseconds, no timer does
+      atomics: 'disabled', // the thread waits at its mailbox instead
       recordTiming: false,
       resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MEBIBYTES, ...resourceLimits },
     });
-    this.#pool.on('workerCreate', () => this.#watch());
-    this.#pool.on('workerDestroy', () => {
-      const cause = this.#cause;
-      this.#cause = null;
-      if (this.#stopping === null) died(cause);
+    const { port1: port, port2 } = new MessageChannel();
+    const sent = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+    this.#mailbox = { port, sent };
+    port.on('message', replied);
+    // The port closes before the pool tells of a death, and the process must live until then.
+    port.on('close', () => {
+      for (const thread of this.#pool.threads) thread.ref();
     });
+    const report = (cause: unknown): void => {
+      if (this.#stopping !== null) return;
+      // What the thread answered before its death still counts.
+      for (let last = receiveMessageOnPort(port); last !== undefined; last = receiveMessageOnPort(port))
+        replied(last.message);
+      died(cause);
+    };
+    this.#pool.on('workerCreate', () => this.#watch());
+    this.#pool.on('workerDestroy', () => report(this.#cause));
     this.#pool.on('error', () => {}); // ignored: the 'workerDestroy' handler reports why a thread died
+    this.#pool.run({ port: port2, sent } satisfies Mailbox, { transferList: [port2] }).catch(report);
   }
 
-  run(task: Task, transfer: (ArrayBuffer | MessagePort)[] = []): Promise<unknown> {
+  post(task: Task | PackedTask, transfer: readonly (ArrayBuffer | MessagePort)[]): void {
     this.#gauge.tell(copies.size > 0);
-    return this.#pool.run(task, { transferList: transfer });
+    send(this.#mailbox, task, transfer);
+  }
+
+  /** An idle thread does not keep the process alive. */
+  keepAlive(isBusy: boolean): void {
+    if (isBusy) this.#mailbox.port.ref();
+    else this.#mailbox.port.unref();
   }
 
   /** Ends the thread, even in the middle of an endless loop. The `died` handler is then called with `cause`. */
@@ -59,6 +81,7 @@ export class MachineThread {
   }
 
   stop(): Promise<void> {
+    this.#mailbox.port.close();
     this.#stopping ??= Promise.resolve()
       .then(() => this.#pool.destroy())
       .finally(() => copies.delete(this));
@@ -76,9 +99,4 @@ export class MachineThread {
       });
     }
   }
-}
-
-/** Marks `buffer`, which is part of `value`, to be moved between threads instead of copied. */
-export function moved(value: object, buffer: ArrayBuffer): unknown {
-  return move({ [transferableSymbol]: buffer, [valueSymbol]: value });
 }

@@ -1,31 +1,103 @@
-/** Batches and their results, as they move between the worker and the state machine's thread. */
-import type { ApplyOutcome, MachineBatch, PlacedBatch } from './tasks.ts';
+/**
+ * Commands, queries and results, as they move between the worker and the state machine's thread: a flat array of numbers
+ * and one buffer, which is moved. Cloning objects would cost more than a small batch does.
+ */
+import type { Checkpoint } from './checkpoint.ts';
+import type { ApplyOutcome, ApplyTask, MachineBatch, PlacedBatch, ReadTask } from './tasks.ts';
+import type { ThrownError } from './thrown-errors.ts';
 
-/** Copies log batches into one buffer, which then moves to the state machine's thread. The log keeps the original. */
-export function pack(batches: readonly MachineBatch[]): { placed: PlacedBatch[]; bytes: Uint8Array<ArrayBuffer> } {
+export type PackedTask = [bytes: ArrayBuffer, kind: number, run: number, ...fields: number[]];
+export type PackedResults = [
+  bytes: ArrayBuffer,
+  checkpoint: Checkpoint | null,
+  thrown: readonly ThrownError[] | null,
+  ...sectionBytes: (number | null)[],
+];
+
+const APPLY = 0;
+const READ = 1;
+const FIRST_FIELD = 3;
+const FIRST_SECTION = 3;
+const NO_SECTION = -1;
+
+/** Copies the batches, since the log keeps them. The buffer is new, so that no command changes under a state machine. */
+export function packApply(run: number, batches: readonly MachineBatch[]): PackedTask {
   let size = 0;
   for (const { section } of batches) size += section?.length ?? 0;
   const bytes = Buffer.allocUnsafeSlow(size);
+  const packed: PackedTask = [bytes.buffer, APPLY, run];
   let offset = 0;
-  const placed = batches.map(({ section, configuration: _, ...batch }) => {
-    if (section !== null) bytes.set(section, offset);
-    offset += section?.length ?? 0;
-    return { ...batch, sectionBytes: section?.length ?? null };
-  });
-  return { placed, bytes };
+  for (const { firstIndex, term, timestampMillis, count, section, wantsResults, skipped } of batches) {
+    packed.push(firstIndex, term, timestampMillis, count, section?.length ?? NO_SECTION, wantsResults ? 1 : 0);
+    packed.push(skipped?.length ?? 0);
+    if (skipped !== undefined) for (const index of skipped) packed.push(index);
+    if (section === null) continue;
+    bytes.set(section, offset);
+    offset += section.length;
+  }
+  return packed;
 }
 
-/** A Buffer loses its type when it moves between threads. Callers get the same type from every worker. */
-export const asBuffer = ({ buffer, byteOffset, byteLength }: Uint8Array): Buffer =>
-  Buffer.from(buffer as ArrayBuffer, byteOffset, byteLength);
-
-export function unpack({ bytes, sectionBytes }: ApplyOutcome): (Uint8Array | null)[] {
-  const results = asBuffer(bytes);
+/** Copies only the queries. Cloning a view would copy the whole buffer that it is part of. */
+export function packRead({ run, minimumIndex, queries }: ReadTask): PackedTask {
+  let size = 0;
+  for (const query of queries) size += query.length;
+  const bytes = Buffer.allocUnsafeSlow(size);
+  const packed: PackedTask = [bytes.buffer, READ, run, minimumIndex];
   let offset = 0;
-  return sectionBytes.map((length) => {
-    if (length === null) return null;
-    const section = results.subarray(offset, offset + length);
-    offset += length;
-    return section;
+  for (const query of queries) {
+    bytes.set(query, offset);
+    offset += query.length;
+    packed.push(query.length);
+  }
+  return packed;
+}
+
+export const unpackTask = (packed: PackedTask): ApplyTask | ReadTask =>
+  packed[1] === APPLY ? unpackApply(packed) : unpackRead(packed);
+
+function unpackApply(packed: PackedTask): ApplyTask {
+  const fields = packed as number[];
+  const batches: PlacedBatch[] = [];
+  for (let at = FIRST_FIELD; at < fields.length; ) {
+    const firstIndex = fields[at++]!;
+    const term = fields[at++]!;
+    const timestampMillis = fields[at++]!;
+    const count = fields[at++]!;
+    const size = fields[at++]!;
+    const wantsResults = fields[at++] === 1;
+    const skips = fields[at++]!;
+    const skipped = skips === 0 ? undefined : fields.slice(at, at + skips);
+    at += skips;
+    const sectionBytes = size === NO_SECTION ? null : size;
+    batches.push({ firstIndex, term, timestampMillis, count, sectionBytes, wantsResults, skipped });
+  }
+  return { kind: 'apply', run: packed[2], batches, bytes: new Uint8Array(packed[0]) };
+}
+
+function unpackRead([buffer, , run, minimumIndex = 0, ...lengths]: PackedTask): ReadTask {
+  let end = 0;
+  const queries = lengths.map((length) => {
+    end += length;
+    return new Uint8Array(buffer, end - length, length);
   });
+  return { kind: 'read', run, minimumIndex, queries };
+}
+
+export function packResults({ bytes, checkpoint, thrown, sectionBytes }: ApplyOutcome): PackedResults {
+  const packed: PackedResults = [bytes.buffer, checkpoint, thrown.length === 0 ? null : thrown];
+  for (const size of sectionBytes) packed.push(size);
+  return packed;
+}
+
+/** The results of each batch. They are Buffers, so that callers get the same type from every worker. */
+export function unpackResults(packed: PackedResults): (Uint8Array | null)[] {
+  const sections: (Uint8Array | null)[] = [];
+  let offset = 0;
+  for (let at = FIRST_SECTION; at < packed.length; at++) {
+    const size = packed[at] as number | null;
+    sections.push(size === null ? null : Buffer.from(packed[0], offset, size));
+    offset += size ?? 0;
+  }
+  return sections;
 }

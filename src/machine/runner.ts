@@ -61,7 +61,7 @@ export class Runner {
     return this.#sessions.size;
   }
 
-  apply({ run, batches, bytes }: ApplyTask): ApplyOutcome & { readonly bytes: Uint8Array<ArrayBuffer> } {
+  apply({ run, batches, bytes }: ApplyTask): ApplyOutcome {
     const sectionBytes: (number | null)[] = [];
     let offset = 0;
     let checkpoint: Checkpoint | null = null;
@@ -92,7 +92,7 @@ export class Runner {
     return { index: this.#appliedIndex, results: this.#checksum, digest };
   }
 
-  read({ run, minimumIndex, queries }: ReadTask): ReadOutcome & { readonly bytes: Uint8Array<ArrayBuffer> } {
+  read({ run, minimumIndex, queries }: ReadTask): ReadOutcome {
     assert(this.#appliedIndex >= minimumIndex, `a read at ${minimumIndex} on the state of ${this.#appliedIndex}`);
     this.#results.allow(Number.POSITIVE_INFINITY);
     let count = 0;

@@ -4,6 +4,7 @@ import { batchBody } from '../wire/batch/batch.ts';
 import type { BlockSource } from './block-feed.ts';
 import type { Checkpoint } from './checkpoint.ts';
 import type { Program } from './code.ts';
+import type { PackedResults } from './packing.ts';
 import type { ThrownError } from './thrown-errors.ts';
 
 export interface MachineBatch {
@@ -42,6 +43,7 @@ export interface PlacedBatch extends Omit<MachineBatch, 'section' | 'configurati
 
 export interface LoadTask {
   readonly kind: 'load';
+  readonly run: number;
   readonly program: Program;
   /** URL of the module that the worker was started with. */
   readonly home: string;
@@ -119,6 +121,15 @@ export type Task =
   | CollectTask
   | CheckpointTask;
 
+/**
+ * The outcome of a task, or what the thread has thrown; it then takes no more tasks. Results carry no number: they belong
+ * to the oldest unanswered `ApplyTask`.
+ */
+export type Reply =
+  | PackedResults
+  | { readonly run: number; readonly outcome: unknown; readonly moved?: ArrayBuffer | undefined }
+  | { readonly error: unknown };
+
 export interface LoadOutcome {
   /** Why the module has no usable state machine; null if it is loaded. */
   readonly refusal: string | null;
@@ -127,7 +138,7 @@ export interface LoadOutcome {
 
 /** The results of all batches, joined in `bytes`. `sectionBytes[i]`: size of the results of batch i; null if none. */
 export interface ApplyOutcome {
-  readonly bytes: Uint8Array;
+  readonly bytes: Uint8Array<ArrayBuffer>;
   readonly sectionBytes: readonly (number | null)[];
   /** The newest checkpoint, if one was due. */
   readonly checkpoint: Checkpoint | null;
@@ -137,9 +148,9 @@ export interface ApplyOutcome {
 /** The answers to the first `count` queries of a `ReadTask`, at least one. The caller must resend the other queries. */
 export interface ReadOutcome {
   readonly count: number;
-  readonly bytes: Uint8Array;
+  readonly bytes: Uint8Array<ArrayBuffer>;
   readonly thrown: readonly ThrownError[];
 }
 
 /** The next block of a snapshot, null after the last one; or why there is none. */
-export type SnapshotOutcome = { readonly block: Uint8Array | null } | { readonly failure: string };
+export type SnapshotOutcome = { readonly block: Uint8Array<ArrayBuffer> | null } | { readonly failure: string };

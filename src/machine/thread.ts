@@ -1,17 +1,28 @@
-/** Runs in the state machine's thread. If `handle` throws, the host ends the thread: its state cannot be trusted. */
+/** Runs in the state machine's thread. If a task throws, the host ends the thread: its state cannot be trusted. */
 import { constants, setPriority } from 'node:os';
 import { types } from 'node:util';
+import type { MessagePort } from 'node:worker_threads';
 import { receiveBlocks } from './block-feed.ts';
 import type { StateMachine, StateMachineFactory } from './contract.ts';
 import { CrashLocation } from './crash-location.ts';
 import { allowLateWork, forbidLateWork } from './late-work.ts';
-import { moved } from './machine-thread.ts';
+import { type Mailbox, receive } from './mailbox.ts';
 import { MemoryGauge } from './memory/memory-gauge.ts';
 import { MemoryMeter, type StateKind } from './memory/memory-meter.ts';
+import { type PackedTask, packResults, unpackTask } from './packing.ts';
 import { loadProgram, rethrowExplained } from './programs/load.ts';
 import { textOf } from './result-writer.ts';
 import { Runner } from './runner.ts';
-import type { LoadOutcome, LoadTask, RestoreTask, SnapshotOutcome, SnapshotTask, SwapTask, Task } from './tasks.ts';
+import type {
+  LoadOutcome,
+  LoadTask,
+  Reply,
+  RestoreTask,
+  SnapshotOutcome,
+  SnapshotTask,
+  SwapTask,
+  Task,
+} from './tasks.ts';
 
 const METHODS = ['apply', 'read', 'snapshot', 'restore', 'digest'] as const;
 
@@ -22,33 +33,107 @@ let gauge = new MemoryGauge();
 /** The last snapshot that was begun. Null if an entry was applied since then. */
 let snapshot: { readonly firstRun: number; readonly blocks: Iterator<Uint8Array<ArrayBuffer>, void> } | null = null;
 
-export default function handle(task: Task): unknown {
-  if (task.kind === 'load') return load(task);
-  if (runner === null) throw new Error('no state machine is loaded in this thread');
-  if (task.kind === 'snapshot') return nextBlock(runner, task);
-  if (task.kind === 'checkpoint') return runner.checkpoint();
-  if (task.kind === 'restore') return restore(runner, task);
-  if (task.kind === 'apply' || task.kind === 'swap') snapshot = null;
-  if (task.kind === 'swap') return swap(runner, task);
-  if (task.kind === 'collect') return meter?.collect();
-  const outcome = task.kind === 'read' ? runner.read(task) : runner.apply(task);
-  meter?.worked(task.kind === 'apply' ? task.bytes.length : 0);
-  gauge.sessions = runner.sessions;
-  return moved(outcome, outcome.bytes.buffer);
+/** The pool's only task. It ends before the thread begins to sleep at its mailbox. */
+export default function connect(mailbox: Mailbox): void {
+  setImmediate(() => serve(mailbox).catch((error: unknown) => fail(mailbox.port, error)));
 }
 
-function nextBlock(machine: Runner, { run, firstRun }: SnapshotTask): unknown {
+async function serve(mailbox: Mailbox): Promise<never> {
+  const { port } = mailbox;
+  for (;;) {
+    const task = taskOf(await receive(mailbox)); // `await`, so that promises of the state machine do not pile up
+    const isLoading = task.kind === 'load' || task.kind === 'swap';
+    const reply = isLoading ? { run: task.run, outcome: await whileServing(port, task) } : handle(task);
+    // Output leaves the thread only while its event loop runs.
+    if (process.stdout.writableLength > 0) await flushed(process.stdout);
+    if (process.stderr.writableLength > 0) await flushed(process.stderr);
+    post(port, reply);
+    // After the reply, so that no caller waits for it.
+    if (task.kind === 'apply' || task.kind === 'read') meter?.worked(task.kind === 'apply' ? task.bytes.length : 0);
+  }
+}
+
+const taskOf = (message: unknown): Task =>
+  Array.isArray(message) ? unpackTask(message as PackedTask) : (message as Task);
+
+const flushed = (stream: NodeJS.WriteStream): Promise<unknown> => new Promise((resolve) => stream.write('', resolve));
+
+/** Loads code. Queries that come meanwhile are answered by the old state machine. */
+function whileServing(port: MessagePort, task: LoadTask | SwapTask): Promise<LoadOutcome> {
+  snapshot = null;
+  let answer: (message: unknown) => void;
+  return new Promise<LoadOutcome>((resolve, reject) => {
+    answer = (message) => {
+      try {
+        post(port, handle(taskOf(message)));
+      } catch (error) {
+        reject(error);
+      }
+    };
+    port.on('message', answer);
+    (task.kind === 'load' ? load(task) : swap(loaded(), task)).then(resolve, reject);
+  }).finally(() => port.off('message', answer));
+}
+
+function post(port: MessagePort, reply: Reply): void {
+  if (Array.isArray(reply)) port.postMessage(reply, [reply[0]]);
+  else port.postMessage(reply, 'moved' in reply && reply.moved !== undefined ? [reply.moved] : []);
+}
+
+function fail(port: MessagePort, error: unknown): void {
+  try {
+    post(port, { error });
+  } catch {
+    post(port, { error: new Error(textOf(error)) }); // what was thrown cannot be cloned
+  }
+}
+
+function handle(task: Task): Reply {
+  const machine = loaded();
+  const { run } = task;
+  switch (task.kind) {
+    case 'apply': {
+      snapshot = null;
+      const outcome = machine.apply(task);
+      gauge.sessions = machine.sessions;
+      return packResults(outcome);
+    }
+    case 'read': {
+      const outcome = machine.read(task);
+      gauge.sessions = machine.sessions;
+      return { run, outcome, moved: outcome.bytes.buffer };
+    }
+    case 'snapshot': {
+      const outcome = nextBlock(machine, task);
+      return { run, outcome, moved: 'block' in outcome ? outcome.block?.buffer : undefined };
+    }
+    case 'checkpoint':
+      return { run, outcome: machine.checkpoint() };
+    case 'restore':
+      return { run, outcome: restore(machine, task) };
+    case 'collect':
+      return { run, outcome: meter?.collect() };
+    default:
+      throw new Error(`a ${task.kind} came while other code was being loaded`);
+  }
+}
+
+function loaded(): Runner {
+  if (runner === null) throw new Error('no state machine is loaded in this thread');
+  return runner;
+}
+
+function nextBlock(machine: Runner, { run, firstRun }: SnapshotTask): SnapshotOutcome {
   if (run === firstRun) snapshot = { firstRun, blocks: machine.snapshot() };
-  if (snapshot?.firstRun !== firstRun)
-    return { failure: 'a later call of apply or snapshot ended it' } satisfies SnapshotOutcome;
+  if (snapshot?.firstRun !== firstRun) return { failure: 'a later call of apply or snapshot ended it' };
   crashLocation.begin(run, 0);
   try {
     const { done, value: block } = snapshot.blocks.next();
-    if (done === true) return { block: null } satisfies SnapshotOutcome;
+    if (done === true) return { block: null };
     meter?.worked(block.length);
-    return moved({ block } satisfies SnapshotOutcome, block.buffer);
+    return { block };
   } catch (error) {
-    return { failure: textOf(error) } satisfies SnapshotOutcome;
+    return { failure: textOf(error) };
   } finally {
     crashLocation.end();
   }
@@ -80,7 +165,6 @@ async function load(task: LoadTask): Promise<LoadOutcome> {
   return { refusal: null, canSnapshot: machine.snapshot !== undefined };
 }
 
-/** Queries that come while the module is loaded are answered by the old state machine. */
 async function swap(machine: Runner, task: SwapTask): Promise<LoadOutcome> {
   const next = await create(task).catch(rethrowExplained).catch(textOf);
   if (typeof next === 'string') return { refusal: next, canSnapshot: false };

@@ -251,7 +251,7 @@ export class Applier {
   }
 
   #serve(): void {
-    if (this.#queryRuns >= MAX_RUNS) return;
+    if (this.#queries.length === 0 || this.#queryRuns >= MAX_RUNS) return;
     const ready: Query[] = [];
     const waiting: Query[] = [];
     for (const query of this.#queries) {

@@ -38,7 +38,13 @@ const CALLED: readonly (keyof Modules)[] = [
 ];
 
 /** The only files of src/ that do not run. A process gets others in their place, by these names. */
-const REPLACED = ['addon/binary.js', 'links/transport/select.js', 'machine/bundle.js', 'machine/programs/load.js'];
+const REPLACED = [
+  'addon/binary.js',
+  'links/transport/select.js',
+  'machine/bundle.js',
+  'machine/mailbox.js',
+  'machine/programs/load.js',
+];
 
 const GLOBALS = [
   'require',

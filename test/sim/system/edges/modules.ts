@@ -6,7 +6,7 @@ import { crc32c } from '../../../../src/addon/addon.ts';
 import { type Bundle, hashOf } from '../../../../src/machine/code.ts';
 import { journalsOf } from './journal.ts';
 import type { Process } from './process.ts';
-import { poolsOf, threadsOf } from './threads.ts';
+import { mailboxes, poolsOf, threadsOf } from './threads.ts';
 
 const real = createRequire(import.meta.url);
 /** These only compute. */
@@ -35,6 +35,7 @@ export function modulesFor(owner: Process): (name: string) => unknown {
         return { hash: hashOf(text), text, map: '', packages: [] };
       },
     }),
+    'simulated:machine/mailbox.js': () => mailboxes,
     'simulated:machine/programs/load.js': () => ({
       loadProgram: async ({ text }: Bundle) => evaluate(text),
       rethrowExplained: (error: unknown) => Promise.reject(error),

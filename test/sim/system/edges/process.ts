@@ -41,6 +41,8 @@ export class Process {
         pid: 1,
         env: {},
         execArgv: [],
+        stdout: { writableLength: 0 },
+        stderr: { writableLength: 0 },
         platform: 'linux',
         versions: process.versions,
         constrainedMemory: () => 0,

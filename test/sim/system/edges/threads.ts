@@ -1,28 +1,35 @@
 /** Threads and message ports in virtual time. The shipped code on both of their sides runs as it is. */
 import { EventEmitter } from 'node:events';
-import type { Task } from '../../../../src/machine/tasks.ts';
+import type { Mailbox } from '../../../../src/machine/mailbox.ts';
 import { Process } from './process.ts';
 
 const MESSAGE_MILLIS = 0.02;
 const START_MILLIS = 30;
-const VALUE = Symbol('value');
 
 class Port extends EventEmitter {
   other: Port = this;
   /** Messages that came while nobody listened. */
   readonly queued: unknown[] = [];
-  readonly #owner: Process;
+  /** The process or thread that has this end. */
+  owner: Process;
+  /** Settles when the last task for this end has arrived. */
+  turn: Promise<unknown> = Promise.resolve();
+  isPrefetched = false;
   #isClosed = false;
 
   constructor(owner: Process) {
     super();
-    this.#owner = owner;
+    this.owner = owner;
   }
 
   postMessage(message: unknown): void {
     if (this.#isClosed) return;
-    this.#owner.after(MESSAGE_MILLIS, () => this.other.emit('message', message));
+    this.owner.after(MESSAGE_MILLIS, () => this.other.emit('message', message));
   }
+
+  ref(): void {}
+
+  unref(): void {}
 
   close(): void {
     this.#isClosed = true;
@@ -30,6 +37,7 @@ class Port extends EventEmitter {
 
   /** A simulated thread cannot sleep inside a call. So it asks for all blocks of a snapshot before the call begins. */
   prefetch(): Promise<void> {
+    this.isPrefetched = true;
     return new Promise((resolve) => {
       this.on('message', (block) => {
         this.queued.push(block);
@@ -45,6 +53,7 @@ class Port extends EventEmitter {
 export const threadsOf = (owner: Process): object => ({
   resourceLimits: {},
   receiveMessageOnPort(port: Port) {
+    if (port.queued.length === 0 && port.listenerCount('message') > 0 && !port.isPrefetched) return undefined;
     if (port.queued.length === 0) throw new Error('a simulated thread would sleep for ever');
     return { message: port.queued.shift() };
   },
@@ -59,54 +68,45 @@ export const threadsOf = (owner: Process): object => ({
   },
 });
 
+/** A simulated thread cannot sleep at its mailbox, so it gets a promise of the next task. */
+export const mailboxes = {
+  send({ port: { other } }: { port: Port }, task: unknown, transfer: readonly unknown[]): void {
+    other.turn = other.turn.then(async () => {
+      for (const port of transfer) if (port instanceof Port) await port.prefetch();
+      await other.owner.later(other.owner.random.skewed(MESSAGE_MILLIS, 2), () => {
+        if (!other.emit('message', task)) other.queued.push(task);
+      });
+    });
+  },
+  receive: ({ port }: { port: Port }): unknown =>
+    port.queued.shift() ?? new Promise((resolve) => port.once('message', resolve)),
+};
+
 class Thread extends EventEmitter {
   readonly #owner: Process;
   readonly #inside: Process;
-  readonly #unanswered = new Set<(error: Error) => void>();
-  /** Settles when the last task has begun. */
-  #turn: Promise<unknown>;
 
   constructor(owner: Process) {
     super();
     this.#owner = owner;
     this.#inside = new Process(owner.world, owner.name, owner);
-    this.#turn = this.#inside.later(START_MILLIS, () => {});
   }
 
-  run(task: Task, transfer: readonly unknown[]): Promise<unknown> {
+  run(mailbox: Mailbox): Promise<void> {
     const inside = this.#inside;
-    return new Promise((resolve, reject) => {
-      this.#unanswered.add(reject);
-      const answer = (settle: () => void): void =>
-        inside.after(MESSAGE_MILLIS, () => this.#unanswered.delete(reject) && settle());
-      const begin = (): void => {
-        new Promise((done) => done(inside.load('machine/thread.js').default(task))).then(
-          (value) => answer(() => resolve((value as { [VALUE]?: unknown } | undefined)?.[VALUE] ?? value)),
-          (error: unknown) => answer(() => reject(error)),
-        );
-      };
-      this.#turn = this.#turn.then(async () => {
-        for (const port of transfer) if (port instanceof Port) await port.prefetch();
-        await inside.later(inside.random.skewed(MESSAGE_MILLIS, 2), begin);
-      });
-    });
+    (mailbox.port as unknown as Port).owner = inside;
+    return inside.later(START_MILLIS, () => inside.load('machine/thread.js').default(mailbox));
   }
 
   async terminate(): Promise<void> {
     if (!this.#inside.isAlive) return;
     this.#inside.kill();
-    await this.#owner.later(1, () => {
-      this.emit('exit', 1);
-      for (const reject of this.#unanswered) reject(new Error('Terminating worker thread'));
-    });
+    await this.#owner.later(1, () => this.emit('exit', 1));
   }
 }
 
 /** As much of piscina as a pool of one thread needs. */
 export const poolsOf = (owner: Process): object => ({
-  move: (value: unknown) => value,
-  transferableSymbol: Symbol('transferable'),
-  valueSymbol: VALUE,
   Piscina: class extends EventEmitter {
     threads: Thread[] = [];
     #isDestroyed = false;
@@ -116,10 +116,10 @@ export const poolsOf = (owner: Process): object => ({
       this.#start();
     }
 
-    async run(task: Task, { transferList = [] }: { transferList?: unknown[] } = {}): Promise<unknown> {
+    async run(mailbox: Mailbox): Promise<void> {
       const [thread] = this.threads;
       if (thread === undefined) throw new Error('Terminating worker thread');
-      return await thread.run(task, transferList);
+      await thread.run(mailbox);
     }
 
     async destroy(): Promise<void> {
