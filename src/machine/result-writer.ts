@@ -13,11 +13,12 @@ const INITIAL_BYTES = 64 * 1024;
 const KEPT_BYTES = 1024 * 1024;
 const HEADER_BYTES = 5;
 const INDEX_BYTES = 8;
+/** Up to this size, a loop copies faster than a call of `set`. */
+const SHORT_BYTES = 16;
 export const MAX_ERROR_CHARACTERS = 1024;
 
 export class ResultWriter {
   #bytes = Buffer.allocUnsafeSlow(INITIAL_BYTES);
-  #view = new DataView(this.#bytes.buffer);
   #length = 0;
   #space = Number.POSITIVE_INFINITY;
 
@@ -37,13 +38,8 @@ export class ResultWriter {
   /** Records what the state machine returned. */
   returned(result: unknown): void {
     if (result === undefined) this.#append(0, EMPTY);
-    else if (!types.isUint8Array(result))
-      this.#fail(
-        `the state machine returned ${types.isPromise(result) ? 'a promise; it must return its result at once' : 'something that is not a Uint8Array'}`,
-      );
-    else if (result.byteLength > MAX_RESULT_BYTES)
-      this.#fail(`the state machine returned ${result.byteLength} bytes; the limit is ${MAX_RESULT_BYTES}`);
-    else this.#write(0, result);
+    else if (types.isUint8Array(result) && result.length <= MAX_RESULT_BYTES) this.#write(0, result);
+    else this.#fail(`the state machine returned ${describeWrong(result)}`);
   }
 
   /** Records what the state machine threw (R33). */
@@ -94,20 +90,28 @@ export class ResultWriter {
   }
 
   #write(failed: 0 | 1, bytes: Uint8Array): void {
-    if (bytes.byteLength > this.#space) this.#append(1, EMPTY);
+    const { length } = bytes;
+    if (length > this.#space) this.#append(1, EMPTY);
     else {
-      this.#space -= bytes.byteLength;
+      this.#space -= length;
       this.#append(failed, bytes);
     }
   }
 
   #append(status: number, bytes: Uint8Array): void {
-    const length = bytes.byteLength;
-    if (this.#length + HEADER_BYTES > this.#bytes.length) this.#grow(this.#length + HEADER_BYTES);
-    this.#view.setUint8(this.#length, status);
-    this.#view.setUint32(this.#length + 1, length, true);
-    this.#length += HEADER_BYTES;
-    if (length > 0) this.#copy(bytes);
+    const { length } = bytes;
+    const at = this.#length;
+    const start = at + HEADER_BYTES;
+    if (start + length > this.#bytes.length) this.#grow(start + length);
+    const target = this.#bytes;
+    target[at] = status;
+    target[at + 1] = length;
+    target[at + 2] = length >>> 8;
+    target[at + 3] = length >>> 16;
+    target[at + 4] = length >>> 24;
+    if (length > SHORT_BYTES) target.set(bytes, start);
+    else for (let offset = 0; offset < length; offset++) target[start + offset] = bytes[offset]!;
+    this.#length = start + length;
   }
 
   #copy(bytes: Uint8Array): void {
@@ -125,11 +129,17 @@ export class ResultWriter {
     const resized = Buffer.allocUnsafeSlow(size);
     this.#bytes.copy(resized, 0, 0, this.#length);
     this.#bytes = resized;
-    this.#view = new DataView(resized.buffer);
   }
 }
 
 const EMPTY = new Uint8Array(0);
+
+function describeWrong(result: unknown): string {
+  if (types.isUint8Array(result)) return `${result.length} bytes; the limit is ${MAX_RESULT_BYTES}`;
+  return types.isPromise(result)
+    ? 'a promise; it must return its result at once'
+    : 'something that is not a Uint8Array';
+}
 
 /** Returns the text of a thrown value. State machines may throw any value, not only an Error. */
 export function textOf(thrown: unknown): string {

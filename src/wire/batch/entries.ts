@@ -149,7 +149,7 @@ export function entryLength(section: Uint8Array, offset: number): number {
   if (section.length - offset < ENTRY_HEADER_BYTES) return -1;
   const word = u32At(section, offset);
   const head = word >= HAS_SESSION ? SESSION_HEADER_BYTES : 0;
-  const length = word % HAS_SESSION;
+  const length = word & ~HAS_SESSION;
   const fits = length >= head && length <= MAX_ENTRY_BYTES + head;
   return fits && length <= section.length - offset - ENTRY_HEADER_BYTES ? length : -1;
 }
