@@ -223,7 +223,8 @@ describe('dev', { timeout: 120_000 }, () => {
     );
     assert.equal(code, 0, stderr);
     const report = JSON.parse(readFileSync(path, 'utf8'));
-    assert.equal(report.schema, 3);
+    assert.equal(report.schema, 4);
+    assert.equal(report.steps[0].load.workload, 'set');
     const [{ result, environment }] = report.steps;
     assert.deepEqual(result.errors, {});
     assert.ok(result.acknowledged > 0);

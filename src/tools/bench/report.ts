@@ -9,7 +9,7 @@ import { describeEnvironment, type Environment } from './environment.ts';
 import type { ReaderFigures } from './reader.ts';
 import { type SystemSample, SystemSampler } from './system-samples.ts';
 
-export type WorkloadName = 'append' | 'kv' | 'journal';
+export type WorkloadName = 'append' | 'set' | 'kv' | 'journal';
 
 export interface BenchReport {
   readonly load: {

@@ -1,7 +1,7 @@
 /** Puts the figures of a run into a table: each load below the disk alone, which was measured right before it. */
 import { formatCount, formatMicros } from '../../base/format.ts';
 import { nameOf, timesAsMuch } from './findings.ts';
-import type { BenchReport } from './report.ts';
+import type { BenchReport, WorkloadName } from './report.ts';
 import type { BenchRun } from './run.ts';
 
 export const HEAD = ['', 'writes/s', '× disk', 'p50', '× disk', 'p99', '× disk', 'p99.9', 'max', 'syncs', 'bytes'];
@@ -90,12 +90,28 @@ function diskRow({ diskAlone }: BenchReport): string[][] {
 
 const listOf = (details: readonly (string | null)[]): string => details.filter((detail) => detail !== null).join(', ');
 
+const LOADS: Readonly<Record<WorkloadName, string>> = {
+  append: 'appends',
+  set: 'SET commands',
+  kv: 'SET by the Redis protocol',
+  journal: 'appends',
+};
+
 /** Describes in two lines what was measured and where. */
 export function environmentOf({ load, environment }: BenchReport): string[][] {
   const { scribes, writeMode, transport, directIo, fileSystem, device, loadAverage, cores } = environment;
   const writes = directIo === false ? `${writeMode}, buffered` : writeMode;
   return [
-    ['system', listOf([load.mode, scribes === null ? null : `${scribes} scribes`, writes, `links by ${transport}`])],
+    [
+      'system',
+      listOf([
+        LOADS[load.workload],
+        load.mode,
+        scribes === null ? null : `${scribes} scribes`,
+        writes,
+        `links by ${transport}`,
+      ]),
+    ],
     ['machine', listOf([`load ${loadAverage.toFixed(1)} on ${cores} cores`, fileSystem, device])],
   ];
 }

@@ -7,7 +7,7 @@ import { type DiskAlone, measureDiskAlone } from './disk-alone.ts';
 import { Reader } from './reader.ts';
 import { type BenchReport, measureTarget, type WorkloadName } from './report.ts';
 
-export const RUN_SCHEMA = 3;
+export const RUN_SCHEMA = 4;
 
 /** The result of `scriptorium bench`. The schema is documented in docs/reference/report-formats.md. */
 export interface BenchRun {

@@ -4,6 +4,7 @@
  */
 
 import { rm } from 'node:fs/promises';
+import { fileURLToPath } from 'node:url';
 import { Client } from '../../client/client.ts';
 import type { LogService } from '../../client/log-service.ts';
 import { ScriptoriumError } from '../../errors.ts';
@@ -30,8 +31,13 @@ export interface TargetCluster extends MeasuredSystem {
   close(): Promise<void>;
 }
 
+/** The state machine that does next to nothing. */
+export const COUNTER = new URL('../load/counter.js', import.meta.url);
+
 export interface OwnClusterOptions {
   readonly mode: Mode;
+  /** Module of the state machine. Default: the key-value store. */
+  readonly machine?: URL | undefined;
   /** Where to create the temporary directory. The benchmark measures the disk that holds it. */
   readonly parentDirectory: string;
   readonly scribes: number;
@@ -68,7 +74,8 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
     for (let closer = closers.pop(); closer !== undefined; closer = closers.pop()) await closer();
   };
   try {
-    const cluster = await startLocalCluster({ directory, basePort, scribes, workers, allowBuffered, flags });
+    const machine = options.machine && fileURLToPath(options.machine);
+    const cluster = await startLocalCluster({ directory, basePort, scribes, workers, allowBuffered, flags, machine });
     closers.push(() => cluster.stop());
     const pids = [process.pid, ...[...cluster.processes.values()].map(({ pid }) => pid)];
     const measured = await scribeStatus(cluster.scribes[0]!.address);
@@ -108,7 +115,7 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
 
 const startWorkerHere = (
   cluster: LocalCluster,
-  { basePort, transport, snapshotLogBytes }: OwnClusterOptions,
+  { basePort, transport, snapshotLogBytes, machine }: OwnClusterOptions,
 ): Promise<WorkerNode> =>
   WorkerNode.start({
     workerId: 'bench',
@@ -116,7 +123,7 @@ const startWorkerHere = (
     scribes: cluster.scribes.map(({ address }) => address),
     host: HOST,
     port: basePort + WORKER_PORT,
-    machine: KEY_VALUE_STORE,
+    machine: machine === undefined ? KEY_VALUE_STORE : { module: machine },
     ...(snapshotLogBytes !== undefined && { snapshotLogBytes }),
     transport,
   });

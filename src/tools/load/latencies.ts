@@ -22,8 +22,24 @@ export interface Latencies {
 /** Longer waits count as ten minutes. */
 const HIGHEST_MICROS = 600_000_000;
 
+/** Three significant digits take 11 bits. So each doubling of the latency has 2^10 buckets, as in HdrHistogram. */
+const BUCKET_BITS = 10;
+
+function bucketOf(micros: number): number {
+  const shift = Math.max(0, 31 - BUCKET_BITS - Math.clz32(micros));
+  return (shift << BUCKET_BITS) + (micros >> shift);
+}
+
+function lowestMicrosOf(bucket: number): number {
+  const shift = Math.max(0, (bucket >> BUCKET_BITS) - 1);
+  return (bucket - (shift << BUCKET_BITS)) << shift;
+}
+
 export class LatencyHistogram {
-  readonly histogram: Histogram = build({
+  /** Counts that are not in the histogram yet. The library finds a bucket with Math.pow, which is too slow for each call. */
+  readonly #recent = new Uint32Array(bucketOf(HIGHEST_MICROS) + 1);
+  #hasRecent = false;
+  readonly #histogram: Histogram = build({
     bitBucketSize: 32,
     lowestDiscernibleValue: 1,
     highestTrackableValue: HIGHEST_MICROS,
@@ -31,7 +47,19 @@ export class LatencyHistogram {
   });
 
   record(millis: number): void {
-    this.histogram.recordValue(Math.min(HIGHEST_MICROS, Math.max(1, Math.round(millis * 1000))));
+    this.#recent[bucketOf(Math.min(HIGHEST_MICROS, Math.max(1, Math.round(millis * 1000))))]! += 1;
+    this.#hasRecent = true;
+  }
+
+  get histogram(): Histogram {
+    if (!this.#hasRecent) return this.#histogram;
+    for (let bucket = 0; bucket < this.#recent.length; bucket += 1) {
+      const count = this.#recent[bucket]!;
+      if (count > 0) this.#histogram.recordValueWithCount(lowestMicrosOf(bucket), count);
+    }
+    this.#recent.fill(0);
+    this.#hasRecent = false;
+    return this.#histogram;
   }
 
   /** Adds all latencies of another histogram. This is exact, whereas percentiles must never be averaged. */

@@ -142,8 +142,9 @@ class Load<Answer> {
   async #call(caller: number): Promise<void> {
     const { batch } = this.#options;
     const call = this.#target.caller();
+    // In a closed loop, a call is due when the one before it ends, so the clock is read once for each call.
+    let due = performance.now();
     while (!this.#stopped) {
-      let due = performance.now();
       if (this.#schedule !== null) due = this.#schedule.take() ?? (await this.#schedule.next());
       if (this.#stopped) break;
       const first = this.#sequence;
@@ -154,13 +155,16 @@ class Load<Answer> {
       try {
         // A single `await` for each call: every further promise would cost as much as the call itself.
         this.#target.acknowledged(await call(first, due), first);
-        this.#recorder.acknowledge(batch, due, sent, performance.now());
+        const now = performance.now();
+        this.#recorder.acknowledge(batch, due, sent, now);
+        due = now;
       } catch (error) {
         if (!isScriptoriumError(error)) throw error;
         if (error.outcome === 'unknown') this.#recorder.wait(due, sent, performance.now());
         this.#recorder.fail(error.code);
         this.#dueAt[caller] = NOTHING;
         await delay(AFTER_FAILURE_MILLIS);
+        due = performance.now();
       }
     }
     this.#dueAt[caller] = NOTHING;

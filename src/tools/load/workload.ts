@@ -1,19 +1,21 @@
-/** Creates the commands of a load: SET commands for the key-value store, all different, over 10,000 keys. */
+/** Creates the commands of a load, all different: plain values, or SET commands of such values over 10,000 keys. */
 import { createCipheriv } from 'node:crypto';
 import { encodeCommand } from '../../kv/store/entry-codec.ts';
 
 export const KEYS = 10_000;
 const SEQUENCE_DIGITS = 16;
+const HALF_DIGITS = SEQUENCE_DIGITS / 2;
+const HALF_RANGE = 10 ** HALF_DIGITS;
 
 const digits = (value: number, count: number): string => String(value).padStart(count, '0');
 export const keyOf = (prefix: string, sequence: number): string => `${prefix}${digits(sequence % KEYS, 4)}`;
 
-/** Writes a decimal number with `count` digits. A string would cost several times as much. */
+/** Writes a decimal number below 2^31 with `count` digits. A string, or floating point, would cost several times as much. */
 function writeDigits(bytes: Buffer, value: number, offset: number, count: number): void {
-  let rest = value;
+  let rest = value | 0;
   for (let at = offset + count - 1; at >= offset; at -= 1) {
     bytes[at] = 48 + (rest % 10);
-    rest = Math.floor(rest / 10);
+    rest = (rest / 10) | 0;
   }
 }
 
@@ -32,7 +34,8 @@ export const removalWords = (prefix: string): Buffer[] => [
 /** Creates the log entry that deletes every key of a load. */
 export const removalOf = (prefix: string): Buffer => encodeCommand(removalWords(prefix));
 
-/** Random bytes are copied from this many different places, so that few values have the same. */
+/** Values take their random bytes from this many prepared parts in turn, which begin all over a mebibyte. */
+const RANDOM_PARTS = 4096;
 const RANDOM_OFFSETS = 1 << 20;
 
 /** Returns bytes that no disk can compress, always the same: a command must be repeatable, to be looked for later. */
@@ -46,32 +49,51 @@ export interface WorkloadOptions {
   readonly encode?: (words: readonly Buffer[]) => Buffer;
 }
 
+function randomParts(length: number): Buffer[] {
+  const random = randomBytes(RANDOM_OFFSETS + length);
+  return Array.from({ length: RANDOM_PARTS }, (_, part) => {
+    const start = (part * 4099) % RANDOM_OFFSETS;
+    return random.subarray(start, start + length);
+  });
+}
+
+const blankValue = (valueBytes: number): Buffer => Buffer.from(digits(0, SEQUENCE_DIGITS).padEnd(valueBytes, '.'));
+
+/** Makes copies of `pattern` in which the value at `offset` has the sequence number, and random bytes after that. */
+function valuesIn(pattern: Buffer, offset: number, valueBytes: number, entropy: number): Workload {
+  const randomLength = Math.round(Math.max(0, valueBytes - SEQUENCE_DIGITS) * entropy);
+  const parts = randomLength === 0 ? null : randomParts(randomLength);
+  return (sequence, reused) => {
+    const command = reused ?? Buffer.from(pattern);
+    const high = Math.floor(sequence / HALF_RANGE);
+    writeDigits(command, high, offset, HALF_DIGITS);
+    writeDigits(command, sequence - high * HALF_RANGE, offset + HALF_DIGITS, HALF_DIGITS);
+    if (parts !== null) command.set(parts[sequence & (RANDOM_PARTS - 1)]!, offset + SEQUENCE_DIGITS);
+    return command;
+  };
+}
+
 /**
- * Returns a function that makes the SET command for a sequence number, always with the same bytes. Each key starts with
- * `prefix`. Each value has `valueBytes` bytes (at least 16) and starts with the sequence number, so no two are equal.
+ * Returns a function that makes the value for a sequence number, always with the same bytes. Each value has `valueBytes`
+ * bytes (at least 16) and starts with the sequence number, so no two are equal.
  */
+export const appendWorkload = (valueBytes: number, entropy = 0): Workload =>
+  valuesIn(blankValue(valueBytes), 0, valueBytes, entropy);
+
+/** Like `appendWorkload`, with each value in a SET command. Each key starts with `prefix`. */
 export function keyValueWorkload(
   valueBytes: number,
   prefix = 'bench:',
   { entropy = 0, encode = encodeCommand }: WorkloadOptions = {},
 ): Workload {
-  const padding = Math.max(0, valueBytes - SEQUENCE_DIGITS);
-  const value = `${digits(0, SEQUENCE_DIGITS)}${'.'.repeat(padding)}`;
+  const value = blankValue(valueBytes);
   // Encoding each command would be slow, so overwrite the digits and the random part of an encoded command.
-  const pattern = encode([Buffer.from('SET'), Buffer.from(keyOf(prefix, 0)), Buffer.from(value)]);
+  const pattern = encode([Buffer.from('SET'), Buffer.from(keyOf(prefix, 0)), value]);
   const keyOffset = pattern.indexOf(prefix) + prefix.length;
-  const valueOffset = pattern.lastIndexOf(value);
-  const randomOffset = valueOffset + SEQUENCE_DIGITS;
-  const randomLength = Math.round(padding * entropy);
-  const random = randomLength === 0 ? null : randomBytes(RANDOM_OFFSETS + randomLength);
+  const withValue = valuesIn(pattern, pattern.lastIndexOf(value), valueBytes, entropy);
   return (sequence, reused) => {
-    const command = reused ?? Buffer.from(pattern);
+    const command = withValue(sequence, reused);
     writeDigits(command, sequence % KEYS, keyOffset, 4);
-    writeDigits(command, sequence, valueOffset, SEQUENCE_DIGITS);
-    if (random !== null) {
-      const place = (sequence * 4099) % RANDOM_OFFSETS;
-      random.copy(command, randomOffset, place, place + randomLength);
-    }
     return command;
   };
 }

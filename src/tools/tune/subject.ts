@@ -9,7 +9,7 @@ import type { TargetCluster } from '../bench/target-cluster.ts';
 import { commandTarget } from '../load/command-target.ts';
 import type { Target } from '../load/load.ts';
 import type { MeasuredSystem } from '../load/subject.ts';
-import { keyValueWorkload } from '../load/workload.ts';
+import { appendWorkload } from '../load/workload.ts';
 import { LogDropper } from './log-dropper.ts';
 
 export interface Load {
@@ -52,7 +52,7 @@ const LOG_BYTES = 16 * 1024 * 1024;
 export function clusterSubject(cluster: TargetCluster, valueBytes: number): Subject {
   const { service } = cluster;
   if (!(service instanceof WorkerNode)) throw new TypeError('the worker of the cluster is not in this process');
-  const command = keyValueWorkload(valueBytes);
+  const command = appendWorkload(valueBytes);
   const log = new LogDropper(service);
   let writtenAtDrop = 0;
   return {

@@ -81,6 +81,6 @@ test('loads that are too short or that only one report has are not compared', ()
 test('what is no report is refused', () => {
   const text = JSON.stringify(runOf([1, 1]));
   assert.ok(parseRun(text));
-  for (const wrong of ['', 'null', '{}', text.replace('"schema":3', '"schema":2'), text.replace('"perSecond"', '"x"')])
+  for (const wrong of ['', 'null', '{}', text.replace('"schema":4', '"schema":3'), text.replace('"perSecond"', '"x"')])
     assert.equal(parseRun(wrong), null);
 });

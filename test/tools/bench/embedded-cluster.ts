@@ -9,7 +9,7 @@ import {
 import { reservePortBlock } from '../../../src/tools/cluster/ports.ts';
 
 export const startEmbeddedCluster = async (
-  options: Pick<OwnClusterOptions, 'snapshotLogBytes'> = {},
+  options: Pick<OwnClusterOptions, 'snapshotLogBytes' | 'machine'> = {},
 ): Promise<TargetCluster> =>
   await startOwnCluster({
     mode: 'embedded',

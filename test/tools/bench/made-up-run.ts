@@ -70,7 +70,7 @@ export const stagesWith = (slow: string): NonNullable<BenchReport['stages']> =>
   );
 
 export const madeUpRun = (...steps: readonly MadeUpStep[]): BenchRun => ({
-  schema: 3,
+  schema: 4,
   steps: steps.map(madeUpStep),
   others: [],
   readBack: { of: 'entries', acknowledged: 1200, found: 1200, inSnapshot: 0 },

@@ -11,7 +11,7 @@ import { cannotMake } from '../../../storage/file-errors.ts';
 import { fileSystemOf } from '../../../tools/bench/environment.ts';
 import { isComplete } from '../../../tools/bench/findings.ts';
 import { intervalLogOf } from '../../../tools/bench/interval-log.ts';
-import { failedCalls } from '../../../tools/bench/report.ts';
+import { failedCalls, type WorkloadName } from '../../../tools/bench/report.ts';
 import { type BenchRun, runSteps, type Step } from '../../../tools/bench/run.ts';
 import { runPageOf } from '../../../tools/bench/run-page.ts';
 import { appendSubject } from '../../../tools/bench/subjects/append.ts';
@@ -19,7 +19,7 @@ import { journalSubject } from '../../../tools/bench/subjects/journal.ts';
 import { keyValueSubject, UNOBSERVED } from '../../../tools/bench/subjects/kv.ts';
 import { OTHERS, type Other, openOther } from '../../../tools/bench/subjects/others.ts';
 import { Unavailable } from '../../../tools/bench/subjects/store.ts';
-import { joinCluster, startOwnCluster } from '../../../tools/bench/target-cluster.ts';
+import { COUNTER, joinCluster, startOwnCluster } from '../../../tools/bench/target-cluster.ts';
 import type { Subject } from '../../../tools/load/subject.ts';
 import { KEYS, keyValueWorkload } from '../../../tools/load/workload.ts';
 import { describeRun } from '../../bench-table.ts';
@@ -46,9 +46,10 @@ import { formatCount, formatMicros, note, print, progressLine } from '../../outp
 
 const options = {
   workload: choice({
-    description: 'append: commands to a cluster; kv: SET through the Redis protocol; journal: the log alone.',
-    defaultValue: 'append',
-    choices: ['append', 'kv', 'journal'],
+    description:
+      'append: commands that are only counted; set: commands to the key-value store; kv: SET through the Redis protocol; journal: the log alone; auto: append, but set for a running cluster and with --against.',
+    defaultValue: 'auto',
+    choices: ['auto', 'append', 'set', 'kv', 'journal'],
   }),
   cluster: filePath({
     description: 'Cluster file: measure this running cluster; without it a cluster is made and removed.',
@@ -153,6 +154,12 @@ const stepsOf = ({ outstanding, batch, valueBytes }: BenchSettings): Step[] =>
 
 const namesCluster = ({ cluster, workers }: BenchSettings): boolean => cluster !== undefined || workers.length > 0;
 
+/** A running cluster has the key-value store, and a comparison is fair only if all stores keep what they are sent. */
+function workloadOf(settings: BenchSettings): WorkloadName {
+  if (settings.workload !== 'auto') return settings.workload;
+  return namesCluster(settings) || settings.against.length > 0 ? 'set' : 'append';
+}
+
 /** Whether the load runs on a system of somebody else. */
 const isJoined = (settings: BenchSettings): boolean => namesCluster(settings) || settings.redis !== undefined;
 
@@ -164,7 +171,8 @@ function isVerified(settings: BenchSettings): boolean {
 }
 
 async function openSubject(settings: BenchSettings, parentDirectory: string): Promise<Subject> {
-  const { workload, redis, scribeCount: scribes, basePort, transport: wanted } = settings;
+  const { redis, scribeCount: scribes, basePort, transport: wanted } = settings;
+  const workload = workloadOf(settings);
   const joined = isJoined(settings);
   const verify = isVerified(settings);
   const prefix = joined ? `bench:${randomHex(8)}:` : 'bench:';
@@ -183,13 +191,14 @@ async function openSubject(settings: BenchSettings, parentDirectory: string): Pr
   const mode = workload === 'kv' ? 'client' : settings.mode;
   const cluster = await startOwnCluster({
     mode,
+    machine: workload === 'append' ? COUNTER : undefined,
     parentDirectory,
     scribes,
     basePort,
     allowBuffered: settings.allowBuffered,
     transport: wanted,
   });
-  if (workload === 'append') return appendSubject({ cluster, mode, prefix, verify });
+  if (workload !== 'kv') return appendSubject({ cluster, mode, prefix: workload === 'set' ? prefix : null, verify });
   try {
     const { host, port } = splitAddress(cluster.local!.workers[0]!.redis);
     return await keyValueSubject({ host, port, system: cluster, prefix, verify, onClose: () => cluster.close() });
@@ -218,12 +227,13 @@ async function openOthers(names: readonly string[], parentDirectory: string): Pr
 
 /** Checks the options before the benchmark starts, so that an invalid option does not waste a long measurement. */
 async function check(settings: BenchSettings): Promise<void> {
-  const { workload, redis, verify } = settings;
+  const { redis, verify } = settings;
+  const workload = workloadOf(settings);
   const isRunning = namesCluster(settings);
   const flag = settings.cluster === undefined ? '--workers' : '--cluster';
   if (redis !== undefined && workload !== 'kv') throw badOption('--redis goes with --workload kv');
-  if (isRunning && workload !== 'append')
-    throw badOption(`${flag} goes with --workload append${workload === 'kv' ? '; for kv give --redis' : ''}`);
+  if (isRunning && workload !== 'set')
+    throw badOption(`${flag} goes with --workload set${workload === 'kv' ? '; for kv give --redis' : ''}`);
   if (settings.reader && (workload === 'kv' || isRunning))
     throw badOption('--reader needs a log of its own: it goes neither with --workload kv nor with a running cluster');
   if (verify === 'always' && isRunning)
@@ -266,6 +276,7 @@ async function measureAll(settings: BenchSettings, signal: AbortSignal): Promise
     others = await openOthers(settings.against, parentDirectory);
     return await runSteps(subject, {
       ...settings,
+      workload: workloadOf(settings),
       others,
       steps,
       rate: settings.rate ?? null,

@@ -5,7 +5,7 @@ import { dirname } from 'node:path';
 import { ScriptoriumError } from '../../../errors.ts';
 import { cannotMake } from '../../../storage/file-errors.ts';
 import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
-import { startOwnCluster } from '../../../tools/bench/target-cluster.ts';
+import { COUNTER, startOwnCluster } from '../../../tools/bench/target-cluster.ts';
 import { type Goal, MAX_THROUGHPUT, parseGoal } from '../../../tools/tune/goal.ts';
 import { frontierOf, type Point } from '../../../tools/tune/load-choice.ts';
 import { pageOfTuning } from '../../../tools/tune/page.ts';
@@ -130,6 +130,7 @@ async function openSubject(settings: Settings<typeof options>): Promise<Subject>
   const cluster = await startOwnCluster({
     ...settings,
     mode: 'embedded',
+    machine: COUNTER,
     parentDirectory,
     scribes: 3,
     snapshotLogBytes: 0,

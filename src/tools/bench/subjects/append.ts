@@ -4,15 +4,18 @@ import { committedCommands } from '../../../operator/control/committed-commands.
 import { readClusterFile } from '../../../operator/files/cluster-file.ts';
 import { commandTarget } from '../../load/command-target.ts';
 import type { Calls, Subject } from '../../load/subject.ts';
-import { keyValueWorkload, removalOf } from '../../load/workload.ts';
+import { appendWorkload, keyValueWorkload, removalOf } from '../../load/workload.ts';
 import type { TargetCluster } from '../target-cluster.ts';
 import { Written } from './written.ts';
 
 export interface AppendOptions {
   readonly cluster: TargetCluster;
   readonly mode: string;
-  /** Beginning of every key. In a cluster of somebody else, no other key may begin like that. */
-  readonly prefix: string;
+  /**
+   * Beginning of every key. In a cluster of somebody else, no other key may begin like that. Null: the commands are plain
+   * values, for a state machine that only counts them.
+   */
+  readonly prefix: string | null;
   /** Whether to remember every acknowledged entry. Only for an own cluster. */
   readonly verify: boolean;
 }
@@ -24,7 +27,8 @@ export function appendSubject({ cluster, mode, prefix, verify }: AppendOptions):
     mode,
     system: cluster,
     target({ batch, valueBytes, entropy }: Calls) {
-      const command = keyValueWorkload(valueBytes, prefix, { entropy });
+      const command =
+        prefix === null ? appendWorkload(valueBytes, entropy) : keyValueWorkload(valueBytes, prefix, { entropy });
       const onAcknowledged = written.begin(command);
       return commandTarget({ service, command, batch, ...(verify ? { onAcknowledged } : {}) });
     },
@@ -40,7 +44,8 @@ export function appendSubject({ cluster, mode, prefix, verify }: AppendOptions):
     },
     async close() {
       try {
-        if (local === null && written.loads > 0) await service.propose(removalOf(prefix), { evenIfFull: true });
+        if (local === null && prefix !== null && written.loads > 0)
+          await service.propose(removalOf(prefix), { evenIfFull: true });
       } finally {
         await cluster.close();
       }

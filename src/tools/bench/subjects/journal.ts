@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { DurableLog } from '../../../journal.ts';
 import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
 import type { Calls, Subject } from '../../load/subject.ts';
-import { keyValueWorkload } from '../../load/workload.ts';
+import { appendWorkload } from '../../load/workload.ts';
 import { Written } from './written.ts';
 
 const TRIM_MILLIS = 50;
@@ -64,7 +64,7 @@ export async function journalSubject({ parentDirectory, allowBuffered, verify }:
       resetStages: () => {},
     },
     target({ batch, valueBytes, entropy }: Calls) {
-      const command = keyValueWorkload(valueBytes, 'bench:', { entropy });
+      const command = appendWorkload(valueBytes, entropy);
       const onAcknowledged = written.begin(command);
       return {
         caller() {

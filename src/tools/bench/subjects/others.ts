@@ -5,7 +5,7 @@ import { setImmediate } from 'node:timers/promises';
 import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
 import { freePorts } from '../../cluster/ports.ts';
 import type { Calls, Subject } from '../../load/subject.ts';
-import { keyValueWorkload } from '../../load/workload.ts';
+import { appendWorkload } from '../../load/workload.ts';
 import { classicLevel, lmdb, sqlite } from './database-stores.ts';
 import { startEtcd } from './etcd.ts';
 import { startServer, whenStarted } from './foreign-server.ts';
@@ -39,7 +39,7 @@ async function openStore(kind: StoreKind, directory: string, remove: () => Promi
     mode: kind.name,
     system: { ...UNOBSERVED, transport: 'none', directory },
     target({ batch, valueBytes, entropy }: Calls) {
-      const command = keyValueWorkload(valueBytes, 'bench:', { entropy });
+      const command = appendWorkload(valueBytes, entropy);
       return {
         caller() {
           const entries = Array.from({ length: batch }, () => command(0));
