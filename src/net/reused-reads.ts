@@ -24,10 +24,8 @@ export function readReusing(socket: Socket, read: (bytes: Buffer, length: number
   const [buffer, callback] = ['kBuffer', 'kBufferCb'].map((name) => fields.find((it) => it.description === name));
   const { _handle: handle } = socket as Internals;
   if (buffer === undefined || callback === undefined || handle?.useUserBuffer === undefined) return;
-  shared ??= reusedBuffer(READ_BYTES);
+  // With a byte to spare, no view covers all of this memory. That tells it from memory which a receiver may keep.
+  shared ??= Buffer.allocUnsafeSlow(READ_BYTES + 1).subarray(0, READ_BYTES);
   Object.assign(socket, { [buffer]: shared, [callback]: (length: number, bytes: Buffer) => void read(bytes, length) });
   handle.useUserBuffer(shared);
 }
-
-/** No view of this buffer covers all of its memory. That tells it from memory which a receiver may keep. */
-export const reusedBuffer = (bytes: number): Buffer => Buffer.allocUnsafeSlow(bytes + 1).subarray(0, bytes);

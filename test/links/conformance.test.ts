@@ -238,6 +238,43 @@ for (const choice of ['uws', 'ws', 'tls'] as const) {
       }
     });
 
+    it('N19: a side that only receives shows that it is alive, but not for each frame', async () => {
+      const { near, far } = await pair();
+      for (const [from, to] of [
+        [near, far],
+        [far, near],
+      ] as const) {
+        let signs = 0;
+        const startedAt = performance.now();
+        await new Promise<void>((resolve) => {
+          from.partial = () => {
+            signs += 1;
+            resolve();
+          };
+          for (let turn = 0; turn < 48; turn += 1) from.link!.send(new Uint8Array(64 * 1024));
+        });
+        await to.frameCount(48 + (to === near ? 1 : 0));
+        to.link!.send(new Uint8Array(1));
+        await from.frameCount(from === near ? 1 : 49);
+        // One more may answer a sign of the turn before.
+        assert.ok(signs <= 2 + (performance.now() - startedAt) / 25, `${signs} signs of life`);
+      }
+    });
+
+    it('reads into the same memory each time', async () => {
+      const { near, far } = await pair();
+      const memories = new Set<ArrayBufferLike>();
+      near.onFrame = (frame) => memories.add(frame.buffer);
+      far.onFrame = choice === 'uws' ? far.onFrame : near.onFrame;
+      for (let turn = 1; turn <= 3; turn += 1) {
+        near.link!.send(pattern(10, turn));
+        await far.frameCount(turn);
+        far.link!.send(pattern(10, turn));
+        await near.frameCount(turn);
+      }
+      assert.equal(memories.size, 1);
+    });
+
     it('N12: sockets that say nothing, or half of something, lock nobody out', async () => {
       const server = await serve({ ...LIMITS, maxConnections: 16 });
       const before = await dial(transport, server.address);

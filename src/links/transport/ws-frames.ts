@@ -1,5 +1,5 @@
 /** The frames of RFC 6455 §5, without extensions and text. Only browsers need a mask, so the one that is sent is zero. */
-import { reusedBuffer } from '../../net/reused-reads.ts';
+import { BufferPool } from '../../base/buffer-pool.ts';
 import { CLOSE_NO_CODE, CLOSE_PROTOCOL_ERROR, CLOSE_TOO_BIG, CLOSE_UNSUPPORTED } from './close-codes.ts';
 
 export const FINAL = 0x80;
@@ -56,10 +56,9 @@ export interface FrameHandlers {
   violated(code: number, reason: string): void;
 }
 
-/** A message that arrives in parts is put together in a spare buffer. A larger one gets memory of its own. */
-const SPARE_BYTES = 512 * 1024;
-const MAX_SPARES = 8;
-const spares: Buffer[] = [];
+/** A message that arrives in parts is put together in a pooled buffer. A larger one gets memory of its own. */
+const MAX_POOLED_BYTES = 512 * 1024;
+const pool = new BufferPool(8 * MAX_POOLED_BYTES);
 const NOTHING: Buffer = Buffer.alloc(0);
 
 /** Reads the frames of one connection. It holds one message at most, and copies none that arrives in one piece. */
@@ -77,7 +76,7 @@ export class FrameReader {
   /** The parts of a message so far. */
   #parts = NOTHING;
   #partsLength = 0;
-  #isSpare = false;
+  #isPooled = false;
   #isInMessage = false;
   #isOver = false;
 
@@ -163,22 +162,22 @@ export class FrameReader {
     return to;
   }
 
+  /** A pooled buffer has a byte to spare, so that no message covers all of it. */
   #reserve(needed: number, isAll: boolean): void {
-    if (needed <= this.#parts.length) return;
-    const isSpare = needed <= SPARE_BYTES;
-    const parts = isSpare
-      ? (spares.pop() ?? reusedBuffer(SPARE_BYTES))
-      : Buffer.allocUnsafeSlow(isAll ? needed : Math.min(2 * needed, this.#maxMessageBytes));
+    if (needed + (this.#isPooled ? 1 : 0) <= this.#parts.length) return;
+    const bytes = isAll ? needed : Math.min(2 * needed, this.#maxMessageBytes);
+    const isPooled = bytes < MAX_POOLED_BYTES;
+    const parts = isPooled ? pool.take(bytes + 1) : Buffer.allocUnsafeSlow(bytes);
     this.#parts.copy(parts, 0, 0, this.#partsLength);
     this.#release();
     this.#parts = parts;
-    this.#isSpare = isSpare;
+    this.#isPooled = isPooled;
   }
 
   #release(): void {
-    if (this.#isSpare && spares.length < MAX_SPARES) spares.push(this.#parts);
+    if (this.#isPooled) pool.give(this.#parts);
     this.#parts = NOTHING;
-    this.#isSpare = false;
+    this.#isPooled = false;
   }
 
   #endMessage(): void {
