@@ -38,7 +38,7 @@ export class ResultWriter {
   /** Records what the state machine returned. */
   returned(result: unknown): void {
     if (result === undefined) this.#append(0, EMPTY);
-    else if (types.isUint8Array(result) && result.length <= MAX_RESULT_BYTES) this.#write(0, result);
+    else if (types.isUint8Array(result) && result.byteLength <= MAX_RESULT_BYTES) this.#write(0, result);
     else this.#fail(`the state machine returned ${describeWrong(result)}`);
   }
 
@@ -90,7 +90,7 @@ export class ResultWriter {
   }
 
   #write(failed: 0 | 1, bytes: Uint8Array): void {
-    const { length } = bytes;
+    const length = bytes.byteLength;
     if (length > this.#space) this.#append(1, EMPTY);
     else {
       this.#space -= length;
@@ -99,7 +99,7 @@ export class ResultWriter {
   }
 
   #append(status: number, bytes: Uint8Array): void {
-    const { length } = bytes;
+    const length = bytes.byteLength;
     const at = this.#length;
     const start = at + HEADER_BYTES;
     if (start + length > this.#bytes.length) this.#grow(start + length);
@@ -135,7 +135,7 @@ export class ResultWriter {
 const EMPTY = new Uint8Array(0);
 
 function describeWrong(result: unknown): string {
-  if (types.isUint8Array(result)) return `${result.length} bytes; the limit is ${MAX_RESULT_BYTES}`;
+  if (types.isUint8Array(result)) return `${result.byteLength} bytes; the limit is ${MAX_RESULT_BYTES}`;
   return types.isPromise(result)
     ? 'a promise; it must return its result at once'
     : 'something that is not a Uint8Array';
