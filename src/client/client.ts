@@ -1,5 +1,6 @@
 /** Sends calls to the leader, and sends them again until they are answered or their deadline passes. */
 
+import { BufferPool } from '../base/buffer-pool.ts';
 import type { MembershipChange } from '../core/membership.ts';
 import { type ErrorCode, ScriptoriumError } from '../errors.ts';
 import { callerKey } from '../links/client-limits.ts';
@@ -12,7 +13,7 @@ import { ADDRESSES, CLUSTER_ID } from '../rpc/option-rules.ts';
 import { firstCluster } from '../rpc/status-queries.ts';
 import type { WorkerStatus } from '../status/status.ts';
 import { EntryWriter } from '../wire/batch/entries.ts';
-import { type ClientRequest, encodeRequest } from '../wire/client-protocol.ts';
+import { type ClientRequest, encodeRequest, PROPOSAL_HEAD_BYTES } from '../wire/client-protocol.ts';
 import { ANY_CLUSTER } from '../wire/handshake.ts';
 import { splitResults } from '../wire/results.ts';
 import { causeOf } from '../wire/thrown-error.ts';
@@ -67,6 +68,7 @@ interface Outgoing {
 
 /** Maximum bytes of commands when several callers share one frame. A call with more bytes gets its own frame. */
 const MAX_FRAME_FILL_BYTES = 128 * 1024;
+const framePool = new BufferPool(8 * 1024 * 1024);
 /** Error codes after which the client tries another worker, which may know the leader or reach more scribes. */
 const ASKS_WRONG_ONE: ReadonlySet<ErrorCode> = new Set(['NOT_LEADER', 'NO_LEADER', 'NO_QUORUM', 'HALTED']);
 const CHANGE_DEADLINE_MILLIS = 60_000;
@@ -269,7 +271,9 @@ export class Client implements LogService {
       // Do not send the commands of a call that has already ended: its caller was told that nothing was executed.
       const frame = gathered.filter(({ call }) => !call.settled);
       if (frame.length === 0) return;
-      const answer = await this.#exchange(connection, proposalOf(frame), frame);
+      const memory = framePool.take(frame.reduce((bytes, { commands }) => bytes + commands.bytes, PROPOSAL_HEAD_BYTES));
+      const answer = await this.#exchange(connection, proposalOf(frame, memory), frame, memory);
+      framePool.give(memory); // only an answer shows that the link has sent it
       settle(frame, answer);
     } catch (error) {
       const pause = this.#backoff.next();
@@ -304,9 +308,10 @@ export class Client implements LogService {
     connection: Connection,
     build: (request: number) => ClientRequest,
     frame: readonly { readonly call: { sent: boolean } }[],
+    memory?: Buffer,
   ): Promise<Answer> {
     for (const { call } of frame) call.sent = true;
-    const reply = await connection.request((request) => encodeRequest(build(request)));
+    const reply = await connection.request((request) => encodeRequest(build(request), memory));
     if (reply.kind !== 'failure') {
       this.#backoff.reset();
       return reply;
@@ -325,8 +330,8 @@ export class Client implements LogService {
   }
 }
 
-function proposalOf(frame: readonly Outgoing[]): (request: number) => ClientRequest {
-  const writer = new EntryWriter(frame.reduce((bytes, { commands }) => bytes + commands.bytes, 0));
+function proposalOf(frame: readonly Outgoing[], memory: Buffer): (request: number) => ClientRequest {
+  const writer = EntryWriter.into(memory, PROPOSAL_HEAD_BYTES);
   for (const { call, commands } of frame) commands.writeTo(writer, call.sessionHeader(commands.count));
   const { count, section } = writer.take();
   const deadlineMillis = Math.max(...frame.map(({ call }) => call.remainingMillis));

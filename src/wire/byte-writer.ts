@@ -24,8 +24,9 @@ export class ByteWriter {
   #bytes: Buffer;
   #length = 0;
 
-  constructor(capacity: number) {
-    this.#bytes = Buffer.allocUnsafe(capacity);
+  /** `memory`: the buffer to begin with, or its size. */
+  constructor(memory: number | Buffer) {
+    this.#bytes = typeof memory === 'number' ? Buffer.allocUnsafe(memory) : memory;
   }
 
   get length(): number {

@@ -12,7 +12,7 @@ import { readCode, readSwapStep, SWAP_STEPS, type SwapStep, writeCode } from './
 import { ByteReader, badFrame } from './byte-reader.ts';
 import { readChange, writeChange } from './configuration.ts';
 import { ADDRESS_PATTERN, readChoice, writeChoice } from './fields.ts';
-import { FRAME_TYPES, finishFrame, openFrame, startFrame } from './frame.ts';
+import { FRAME_HEADER_BYTES, FRAME_TYPES, finishFrame, openFrame, startFrame } from './frame.ts';
 import {
   decodeObjectReply,
   decodeObjectRequest,
@@ -189,10 +189,14 @@ export const MAX_WORKERS_TOLD = 32;
 export const MAX_QUERY_BYTES = MAX_FRAME_BYTES / 2;
 export const MAX_RESULTS_BYTES = MAX_FRAME_BYTES - HEAD_CAPACITY;
 
-export function encodeRequest(message: ClientRequest): Uint8Array {
+/** Where the entries begin in the frame of a proposal. */
+export const PROPOSAL_HEAD_BYTES = FRAME_HEADER_BYTES + 17;
+
+/** `memory`: where to write the frame. The entries of a proposal may be in their place there already. */
+export function encodeRequest(message: ClientRequest, memory?: Buffer): Uint8Array {
   if (isAboutObjects(message)) return encodeObjectMessage(message);
   const payload = payloadOf(message);
-  const writer = start(FRAME_TYPES[message.kind], message.request, payload.length);
+  const writer = start(FRAME_TYPES[message.kind], message.request, payload.length, memory);
   switch (message.kind) {
     case 'propose':
       writer.u32(message.deadlineMillis);
@@ -369,8 +373,8 @@ export function decodeReply(frame: Uint8Array): ClientReply {
   }
 }
 
-function start(type: number, request: number, payloadBytes: number) {
-  const writer = startFrame(type, HEAD_CAPACITY, payloadBytes);
+function start(type: number, request: number, payloadBytes: number, memory?: Buffer) {
+  const writer = startFrame(type, HEAD_CAPACITY, payloadBytes, memory);
   writer.u64(request);
   return writer;
 }

@@ -86,8 +86,9 @@ export interface OpenFrame {
   readonly batches: Uint8Array;
 }
 
-export function startFrame(type: number, headCapacity: number, batchBytes = 0): ByteWriter {
-  const writer = new ByteWriter(FRAME_HEADER_BYTES + headCapacity + batchBytes);
+/** `memory`: where to write the frame, instead of a new buffer. */
+export function startFrame(type: number, headCapacity: number, batchBytes = 0, memory?: Buffer): ByteWriter {
+  const writer = new ByteWriter(memory ?? FRAME_HEADER_BYTES + headCapacity + batchBytes);
   writer.u32(0);
   writer.u32(0);
   writer.u8(type);

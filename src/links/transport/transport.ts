@@ -6,8 +6,9 @@ import type { CertifiedName } from '../../tls/certified-name.ts';
 
 export interface Link {
   /**
-   * Queues one frame. The caller must not change the bytes afterwards. Returns false if the link is closing. If the
-   * queue would exceed `maxOutboxBytes`, `send` closes the link and returns false, so that no frame is ever skipped.
+   * Queues one frame. The caller must not change the bytes until the peer has them. Returns false if the link is
+   * closing. If the queue would exceed `maxOutboxBytes`, `send` closes the link and returns false, so that no
+   * frame is ever skipped.
    */
   send(frame: Uint8Array): boolean;
   /** Sends all later events of this link to other handlers. Used when the handshake has ended. */

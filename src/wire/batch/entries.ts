@@ -16,7 +16,7 @@ import {
 export const ENTRY_HEADER_BYTES = 4;
 const HAS_SESSION = 0x8000_0000;
 const MAX_SPARE_BYTES = 4096;
-const NO_BYTES = Buffer.alloc(0);
+const NO_BYTES: Buffer = Buffer.alloc(0);
 
 /** Builds an entry section (an encoded list of entries) in a growing buffer. `take` returns it without copying. */
 export class EntryWriter {
@@ -31,6 +31,13 @@ export class EntryWriter {
     this.#initialBytes = headroomBytes + initialBytes;
     this.#headroomBytes = headroomBytes;
     this.#end = headroomBytes;
+  }
+
+  /** A writer that begins with `memory` as its buffer. */
+  static into(memory: Buffer, headroomBytes: number): EntryWriter {
+    const writer = new EntryWriter(0, headroomBytes);
+    writer.#bytes = memory;
+    return writer;
   }
 
   get count(): number {
