@@ -49,9 +49,11 @@ export class CommandGroup {
       resolve(results.failed ? Promise.reject(failureOf(result)) : { index: firstIndex + this.#answered, result });
       this.#answered++;
     }
+    // Once V8 allocates such arrays in its old generation, a dead one keeps its promises alive through scavenges.
+    this.#callers.length = 0;
   }
 
   reject(error: unknown): void {
-    for (const resolve of this.#callers.slice(this.#answered)) resolve(Promise.reject(error));
+    for (const resolve of this.#callers.splice(0).slice(this.#answered)) resolve(Promise.reject(error));
   }
 }
