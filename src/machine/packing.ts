@@ -2,17 +2,9 @@
  * Commands, queries and results, as they move between the worker and the state machine's thread: a flat array of numbers
  * and one buffer, which is moved. Cloning objects would cost more than a small batch does.
  */
-import type { Checkpoint } from './checkpoint.ts';
-import type { ApplyOutcome, ApplyTask, MachineBatch, PlacedBatch, ReadTask } from './tasks.ts';
-import type { ThrownError } from './thrown-errors.ts';
+import type { ApplyOutcome, ApplyTask, MachineBatch, PackedResults, PlacedBatch, ReadTask } from './tasks.ts';
 
 export type PackedTask = [bytes: ArrayBuffer, kind: number, run: number, ...fields: number[]];
-export type PackedResults = [
-  bytes: ArrayBuffer,
-  checkpoint: Checkpoint | null,
-  thrown: readonly ThrownError[] | null,
-  ...sectionBytes: (number | null)[],
-];
 
 const APPLY = 0;
 const READ = 1;

@@ -4,7 +4,6 @@ import { batchBody } from '../wire/batch/batch.ts';
 import type { BlockSource } from './block-feed.ts';
 import type { Checkpoint } from './checkpoint.ts';
 import type { Program } from './code.ts';
-import type { PackedResults } from './packing.ts';
 import type { ThrownError } from './thrown-errors.ts';
 
 export interface MachineBatch {
@@ -120,6 +119,14 @@ export type Task =
   | SwapTask
   | CollectTask
   | CheckpointTask;
+
+/** An `ApplyOutcome` on its way to the host. */
+export type PackedResults = [
+  bytes: ArrayBuffer,
+  checkpoint: Checkpoint | null,
+  thrown: readonly ThrownError[] | null,
+  ...sectionBytes: (number | null)[],
+];
 
 /**
  * The outcome of a task, or what the thread has thrown; it then takes no more tasks. Results carry no number: they belong
