@@ -3,9 +3,11 @@ import { getHeapStatistics } from 'node:v8';
 import { systemClock } from '../../base/clock.ts';
 import type { MemoryUse } from '../../core/types.ts';
 
-const FIELDS = 6;
-/** The host's heap and the process are looked at no more often, so that a write does not pay for it. */
-export const POLL_MILLIS = 5;
+const FIELDS = 7;
+/** Bounds of the time between two looks at the process. With cold caches a look takes 0.4 ms, as long as a write. */
+const POLL_MILLIS = { min: 5, max: 250 };
+/** How fast the need of a process can grow: it gets about 2 GiB of new pages a second, and the state counts twice. */
+const MAX_BYTES_PER_MILLI = 4 * 1024 * 1024;
 
 export class MemoryGauge {
   readonly memory: SharedArrayBuffer;
@@ -40,11 +42,21 @@ export class MemoryGauge {
     this.#fields[3] = count;
   }
 
+  /** The time after which the process and the host's heap are to be looked at again. */
+  get pollMillis(): number {
+    return Math.min(POLL_MILLIS.max, Math.max(POLL_MILLIS.min, this.#fields[6]! / MAX_BYTES_PER_MILLI));
+  }
+
+  /** The process is full when it needs so many more bytes. It is looked at again before it can have taken them. */
+  set spareBytes(bytes: number) {
+    this.#fields[6] = bytes;
+  }
+
   /** The host calls this before each task, to tell the thread which memory of the process is not its state. */
   tell(hasCopy: boolean): void {
     this.#fields[4] = hasCopy ? 1 : 0;
     const now = systemClock.now();
-    if (now - this.#toldAt < POLL_MILLIS) return;
+    if (now - this.#toldAt < this.pollMillis) return;
     this.#toldAt = now;
     const { total_heap_size: pages, external_memory: outside } = getHeapStatistics();
     this.#fields[5] = pages + outside;

@@ -12,7 +12,7 @@ import { releaseFreedMemory } from '../../addon/addon.ts';
 import { systemClock } from '../../base/clock.ts';
 import { FULL_SHARE } from '../../core/limits.ts';
 import type { MemoryUse } from '../../core/types.ts';
-import { type MemoryGauge, POLL_MILLIS } from './memory-gauge.ts';
+import type { MemoryGauge } from './memory-gauge.ts';
 import { limitBytes, residentBytes } from './process-memory.ts';
 import { ProcessNeed, type ProcessReading } from './process-need.ts';
 
@@ -77,7 +77,7 @@ export class MemoryMeter {
    */
   worked(bytes: number): void {
     // By time and not by bytes, because a small command can take much native memory.
-    if (this.#system.now() - this.#polledAt >= POLL_MILLIS) this.#watchProcess();
+    if (this.#system.now() - this.#polledAt >= this.#gauge.pollMillis) this.#watchProcess();
     this.#appliedBytes += Math.max(bytes, MIN_TASK_BYTES);
     if (this.#appliedBytes < SAMPLE_BYTES) return;
     this.#appliedBytes = 0;
@@ -133,6 +133,7 @@ export class MemoryMeter {
     this.#polledAt = this.#system.now();
     const neededBytes = this.#need.bytesAt(this.#readProcess(), this.kind === 'copied');
     this.#ofProcess = { share: neededBytes / limit, limitBytes: limit };
+    this.#gauge.spareBytes = FULL_SHARE * limit - neededBytes;
   }
 
   #readProcess(): ProcessReading {
