@@ -119,3 +119,15 @@ test('under a lighter load, or with a fixed size, it leaves at once', () => {
     assert.equal(proposals.isHeldBack, false);
   }
 });
+
+test('a batch that has no space for another proposal like its last one is full', () => {
+  const states = [60, 70].map((kibibytes) => {
+    const proposals = new Proposals(proposalLimits({}));
+    const command = Buffer.alloc(kibibytes * KIBIBYTE);
+    const write: Proposal['write'] = (writer) => writer.append(command);
+    const bytes = ENTRY_HEADER_BYTES + command.length;
+    proposals.add({ count: 1, bytes, evenIfFull: false, timeoutMillis: 0, write, settle() {} }, { now: () => 0 });
+    return proposals.waiting;
+  });
+  assert.deepEqual(states, ['some', 'full']);
+});

@@ -284,6 +284,7 @@ export class Leadership {
   }
 
   #confirmReads(): void {
+    if (!this.#reads.isAsking) return;
     const { configuration } = this.#state.configuration;
     const confirmed = this.#reads.confirm((round) =>
       isCommitQuorum(configuration, (uuid) => this.#followers.roundOf(uuid) >= round),

@@ -102,25 +102,20 @@ export class VolatileLog {
 
   /** Whole batches from index `from`, which must start a batch: about `maxBytes`, but at least one if there is any. */
   slice(from: Index, maxBytes: number): readonly Batch[] {
-    const batches: Batch[] = [];
-    let bytes = 0;
-    for (let position = this.#positionAfter(from - 1); position < this.#batches.length; position++) {
-      const batch = this.#batches[position] as Batch;
-      if (batches.length > 0 && bytes + batch.bytes.length > maxBytes) break;
-      batches.push(batch);
-      bytes += batch.bytes.length;
+    const start = this.#positionAfter(from - 1);
+    let end = start;
+    for (let bytes = 0; end < this.#batches.length; end++) {
+      bytes += (this.#batches[end] as Batch).bytes.length;
+      if (end > start && bytes > maxBytes) break;
     }
-    return batches;
+    return this.#batches.slice(start, end) as Batch[];
   }
 
   between(after: Index, through: Index): readonly Batch[] {
-    const batches: Batch[] = [];
-    for (let position = this.#positionAfter(after); position < this.#batches.length; position++) {
-      const batch = this.#batches[position] as Batch;
-      if (lastIndex(batch) > through) break;
-      batches.push(batch);
-    }
-    return batches;
+    const start = this.#positionAfter(after);
+    let end = start;
+    while (end < this.#batches.length && lastIndex(this.#batches[end] as Batch) <= through) end++;
+    return this.#batches.slice(start, end) as Batch[];
   }
 
   #positionAfter(index: Index): number {

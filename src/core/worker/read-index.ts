@@ -37,6 +37,11 @@ export class ReadIndex {
     return this.#round;
   }
 
+  /** True while reads wait for the answers to a round. */
+  get isAsking(): boolean {
+    return this.#asked !== null;
+  }
+
   /** Start a ReadIndex round although no read waits for it. Its answers renew the lease (R22). */
   renew(): number {
     return ++this.#round;

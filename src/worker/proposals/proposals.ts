@@ -72,6 +72,8 @@ export class Proposals {
   readonly #size: BatchSize;
   #forming: Forming[] = [];
   #queuedBytes = 0;
+  /** Size of the newest proposal. */
+  #lastBytes = 0;
   /** Size of the last batch. The buffer of the next batch starts with this size, so that it seldom has to grow. */
   #typicalBytes = 0;
   /** Batches that this worker has appended, but that are not known to be committed yet, sorted by log index. */
@@ -90,11 +92,13 @@ export class Proposals {
     return this.#uncommitted.length;
   }
 
-  /** How much the oldest waiting batch holds. */
+  /** How much the oldest waiting batch holds. It is full if another proposal like its last one would not fit. */
   get waiting(): 'none' | 'some' | 'full' {
     const first = this.#forming[0];
     if (first === undefined) return 'none';
-    return this.#forming.length > 1 || first.writer.byteLength >= this.#size.limitBytes ? 'full' : 'some';
+    return this.#forming.length > 1 || first.writer.byteLength + this.#lastBytes > this.#size.limitBytes
+      ? 'full'
+      : 'some';
   }
 
   /**
@@ -127,6 +131,7 @@ export class Proposals {
     proposal.write(forming.writer);
     forming.proposals.push(proposal);
     this.#queuedBytes += bytes;
+    this.#lastBytes = bytes;
   }
 
   /** Complete the oldest batch of queued proposals and give it its log index. The caller must then append the batch. */
