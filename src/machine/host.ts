@@ -15,13 +15,14 @@ import { CrashHistory } from './crash-history.ts';
 import { CrashLocation } from './crash-location.ts';
 import { MachineThread } from './machine-thread.ts';
 import { MemoryGauge } from './memory/memory-gauge.ts';
-import { type PackedResults, type PackedTask, packApply, packRead, unpackResults } from './packing.ts';
+import { type PackedTask, packApply, packRead, unpackResults } from './packing.ts';
 import { CodeLibrary, codeInPlaceOf, type StandIn } from './programs/library.ts';
 import { RunningCode } from './running-code.ts';
 import type {
   ApplyTask,
   LoadOutcome,
   MachineBatch,
+  PackedResults,
   ReadOutcome,
   ReadTask,
   Reply,
