@@ -13,7 +13,8 @@ import { Connection, type ConnectionOptions, isRefusal } from './connection.ts';
 /** Milliseconds to wait for the status of a server. The time must suffice for four round trips between continents. */
 const ANSWER_MILLIS = 4000;
 const TIMEOUT_MILLIS = 15_000;
-const POLL_MILLIS = 10;
+/** Each question costs the workers time that they need for the log, so the pauses grow with the time that has passed. */
+const POLL_MILLIS = { min: 10, max: 100, share: 1 / 4 };
 
 /** To ask a server of whatever cluster. */
 export const ANYBODY: Access = { clusterId: ANY_CLUSTER };
@@ -233,7 +234,8 @@ export async function awaitLeader(
 ): Promise<WorkerStatus> {
   const known = new Set(workers);
   let before: Replay = { appliedIndex: 0, tailIndex: 0 };
-  let end = systemClock.now() + timeoutMillis;
+  const since = systemClock.now();
+  let end = since + timeoutMillis;
   let reasons = '';
   let firstSeen: WorkerStatus | undefined;
   while (systemClock.now() < end) {
@@ -258,7 +260,8 @@ export async function awaitLeader(
       end = systemClock.now() + timeoutMillis;
       onReplay?.(before);
     }
-    await pause(POLL_MILLIS);
+    const { min, max, share } = POLL_MILLIS;
+    await pause(Math.min(max, min + share * (systemClock.now() - since)));
   }
   throw new ScriptoriumError(
     'NO_LEADER',

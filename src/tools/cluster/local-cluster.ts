@@ -85,9 +85,14 @@ export class LocalCluster {
     this.#options = options;
   }
 
-  async startAll(): Promise<void> {
+  /** Starts the scribes, and then these workers. */
+  async startAll(workers = this.workers): Promise<void> {
     await allStarted(this.scribes.map(({ id }) => this.startScribe(id)));
-    await allStarted(this.workers.map(({ id }) => this.startWorker(id)));
+    await this.startWorkers(workers);
+  }
+
+  async startWorkers(workers: readonly LocalWorker[]): Promise<void> {
+    await allStarted(workers.map(({ id }) => this.startWorker(id)));
   }
 
   async startScribe(id: string, moreFlags: readonly string[] = []): Promise<void> {
@@ -168,6 +173,18 @@ export const MAX_LOCAL_WORKERS = 16;
 
 /** Starts the cluster that the directory holds, or a new one, on fixed ports. The caller must stop it. */
 export async function startLocalCluster(options: LocalClusterOptions): Promise<LocalCluster> {
+  const cluster = await openLocalCluster(options);
+  try {
+    await cluster.startAll();
+  } catch (error) {
+    await cluster.stop();
+    throw error;
+  }
+  return cluster;
+}
+
+/** Like `startLocalCluster`, but starts nothing. */
+export async function openLocalCluster(options: LocalClusterOptions): Promise<LocalCluster> {
   const { directory, engineFlags, workerFlags = [], allowBuffered = false } = options;
   const file = await openOrCreate(options);
   const at = (offset: number, position: number): string =>
@@ -189,14 +206,7 @@ export async function startLocalCluster(options: LocalClusterOptions): Promise<L
     workerFlags: [...(engineFlags ?? []), ...workerFlags],
   };
   const layout = { clusterId: file.clusterId, directory, scribes, workers };
-  const cluster = new LocalCluster(layout, { ...options, ...flags, logDirectory, foreground: true });
-  try {
-    await cluster.startAll();
-  } catch (error) {
-    await cluster.stop();
-    throw error;
-  }
-  return cluster;
+  return new LocalCluster(layout, { ...options, ...flags, logDirectory, foreground: true });
 }
 
 const portOf = (address: string): number => Number(address.slice(address.lastIndexOf(':') + 1));

@@ -5,7 +5,7 @@ import { MAX_SCRIBES } from '../../../core/limits.ts';
 import { isScriptoriumError } from '../../../errors.ts';
 import { SERVICE_NAME } from '../../../redis/sentinel.ts';
 import { awaitLeader, type Replay } from '../../../rpc/status-queries.ts';
-import { type LocalCluster, MAX_LOCAL_WORKERS, startLocalCluster } from '../../../tools/cluster/local-cluster.ts';
+import { type LocalCluster, MAX_LOCAL_WORKERS, openLocalCluster } from '../../../tools/cluster/local-cluster.ts';
 import { startFailure } from '../../../tools/cluster/server-process.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
@@ -91,6 +91,15 @@ function tellReplay(): (replay: Replay) => void {
   };
 }
 
+/** Resolves when a worker leads. Rejects if a server ends before, as a worker does whose snapshot is of another state machine. */
+function serving({ processes, workers }: LocalCluster, signal: AbortSignal): Promise<object> {
+  const failures = [...processes].map(async ([id, server]) => {
+    throw startFailure(id, await server.exited, server.output);
+  });
+  const started = workers.filter(({ id }) => processes.has(id)).map(({ address }) => address);
+  return Promise.race([awaitLeader(started, { signal, onReplay: tellReplay() }), ...failures]);
+}
+
 export const dev = defineCommand({
   name: 'dev',
   summary: 'run a whole cluster on this machine',
@@ -102,7 +111,7 @@ export const dev = defineCommand({
     const stopped = toldToStop();
     const { dir, scribeCount: scribes, workerCount: workers, basePort, allowBuffered: buffered } = settings;
     const timeout = millis('--election-timeout-millis', settings.electionTimeoutMillis);
-    const cluster = await startLocalCluster({
+    const cluster = await openLocalCluster({
       directory: dir,
       basePort,
       scribes,
@@ -115,15 +124,10 @@ export const dev = defineCommand({
     });
     const giveUp = new AbortController();
     try {
-      // A worker reads the snapshot after its start, and ends if that is of another state machine.
-      const failures = [...cluster.processes].map(async ([id, server]) => {
-        throw startFailure(id, await server.exited, server.output);
-      });
-      const serving = awaitLeader(
-        cluster.workers.map(({ address }) => address),
-        { signal: giveUp.signal, onReplay: tellReplay() },
-      );
-      if ((await Promise.race([serving, stopped, ...failures])) !== undefined) {
+      // One worker replays the log sooner than several that share the processors.
+      await cluster.startAll(cluster.workers.slice(0, 1));
+      if ((await Promise.race([serving(cluster, giveUp.signal), stopped])) !== undefined) {
+        await cluster.startWorkers(cluster.workers.slice(1));
         const described = describe(cluster, settings.machine === undefined);
         if (settings.json) printJson({ ready: true, ...described });
         else printReady(described, cluster.clusterFile);
