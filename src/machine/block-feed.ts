@@ -4,8 +4,10 @@
  */
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 
-/** Number of blocks that are sent before the thread asks for them. */
-const BLOCKS_AHEAD = 1;
+/** Number of blocks that are sent before the thread asks for them. Blocks come in bursts, and neither side should wait. */
+export const BLOCKS_AHEAD = 16;
+/** A block owns its buffer if that has no more than this besides, such as the head of the frame in which it came. */
+const MAX_OTHER_BYTES = 64;
 
 /** The thread's end of the feed. */
 export interface BlockSource {
@@ -43,14 +45,17 @@ export class BlockFeed {
     });
   }
 
-  /** Sends copies of all blocks. Begins to read them when the thread asks for the first. Rejects if reading fails. */
+  /**
+   * Sends all blocks. One that owns its buffer is moved, and empty afterwards; others are copied. Begins to read them when the
+   * thread asks for the first. Rejects if reading fails.
+   */
   async send(blocks: AsyncIterable<Uint8Array>): Promise<void> {
     while (this.#asked === 0 && !this.#isClosed) await this.#change();
     if (this.#isClosed) return;
     for await (const block of blocks) {
       while (this.#sent >= this.#asked + BLOCKS_AHEAD && !this.#isClosed) await this.#change();
       if (this.#isClosed) return;
-      this.#post(new Uint8Array(block));
+      this.#post(ownsBuffer(block) ? block : new Uint8Array(block));
     }
     this.#post(null);
   }
@@ -76,6 +81,9 @@ export class BlockFeed {
     this.#progress(this.#sent >= this.#asked);
   }
 }
+
+const ownsBuffer = (block: Uint8Array): block is Uint8Array<ArrayBuffer> =>
+  block.buffer.byteLength - block.length <= MAX_OTHER_BYTES;
 
 /** Yields the blocks in the state machine's thread, which sleeps until each of them arrives. */
 export function* receiveBlocks({ port, counter }: BlockSource): Generator<Uint8Array, void> {

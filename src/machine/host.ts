@@ -260,8 +260,8 @@ export class MachineHost {
   /**
    * Restores a new state machine from a snapshot of the state after the log entry `index`. Must be the first call after
    * `start`; `apply` then goes on with the next entry. Reads `blocks` as fast as the
-   * state machine takes them. If they or the state machine throw, the thread is ended. Rejects with the error of `blocks`,
-   * or with STATE_MACHINE_FAILED.
+   * state machine takes them, and takes over their memory. If they or the state machine throw, the thread is ended. Rejects
+   * with the error of `blocks`, or with STATE_MACHINE_FAILED.
    */
   async restore(index: number, blocks: AsyncIterable<Uint8Array>): Promise<void> {
     assert(this.#canSnapshot && this.#handedIndex === 0, 'only a new state machine with `restore` is restored');

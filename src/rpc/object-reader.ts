@@ -8,8 +8,10 @@ import { CHECKSUM_BYTES, type Descriptor, idOf, type ObjectId, pageOf, partsOf, 
 import { MAX_BLOCK_REQUESTS } from '../wire/snapshot.ts';
 import { ask, type Failed, failure, type ObjectHolder } from './object-links.ts';
 
-/** Number of blocks that are read ahead. More would help only on links that are both fast and long. */
+/** Number of blocks that are read ahead. More would make slow links ask a second scribe for more of them. */
 const BLOCKS_AHEAD = 8;
+/** While the scribes are fast, so many more are asked for at once: each process then wakes once for several blocks. */
+const BURST_BLOCKS = 24;
 /** A second scribe is asked after this time, or after WAIT_FACTOR times as long as the fastest one takes. */
 const MIN_WAIT_MILLIS = 250;
 const WAIT_FACTOR = 3;
@@ -107,13 +109,18 @@ export class ObjectReader {
   async *blocks(): AsyncGenerator<Uint8Array, void> {
     const asked: Promise<Uint8Array>[] = [];
     for (let next = 0; next < this.descriptor.blocks || asked.length > 0; ) {
-      while (next < this.descriptor.blocks && asked.length < BLOCKS_AHEAD) {
+      const ahead = asked.length < BLOCKS_AHEAD ? BLOCKS_AHEAD + (next > 0 && this.#isFast ? BURST_BLOCKS : 0) : 0;
+      while (next < this.descriptor.blocks && asked.length < ahead) {
         const block = this.part(next++);
         block.catch(() => {}); // reported when it is its turn
         asked.push(block);
       }
       yield await asked.shift()!;
     }
+  }
+
+  get #isFast(): boolean {
+    return this.#sources.every(({ millis }) => millis < FAST_MILLIS);
   }
 }
 

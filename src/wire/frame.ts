@@ -111,6 +111,16 @@ export function finishFrame(writer: ByteWriter): Uint8Array {
   return writer.written();
 }
 
+/** Like `finishFrame` after `writer.raw(rest)`, without a copy: the head is written over the memory in front of `rest`. */
+export function finishFrameBefore(writer: ByteWriter, rest: Uint8Array): Uint8Array {
+  const frame = Buffer.from(rest.buffer, rest.byteOffset - writer.length, writer.length + rest.length);
+  writer.patchU32(HEAD_BYTES_OFFSET, frame.length);
+  writer.patchU32(FRAME_BYTES_OFFSET, frame.length);
+  frame.set(writer.written());
+  frame.writeUInt32LE(crc32c(frame, HEAD_BYTES_OFFSET, frame.length));
+  return frame;
+}
+
 /** Returns the frame type without verifying the frame, or undefined if the frame is too short. */
 export const claimedType = (frame: Uint8Array): number | undefined => frame[TYPE_OFFSET];
 

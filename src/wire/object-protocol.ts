@@ -1,7 +1,7 @@
 /** The requests with which objects are stored on a scribe and read from it, and their replies. See objects.ts. */
 import { type ByteReader, badFrame } from './byte-reader.ts';
 import type { ByteWriter } from './byte-writer.ts';
-import { FRAME_TYPES, finishFrame, startFrame } from './frame.ts';
+import { FRAME_TYPES, finishFrame, finishFrameBefore, startFrame } from './frame.ts';
 import {
   type Descriptor,
   descriptorOf,
@@ -44,7 +44,8 @@ export type ObjectAnswer =
   | { readonly kind: 'objectStored' }
   | { readonly kind: 'objectList'; readonly objects: readonly ListedObject[] }
   | { readonly kind: 'objectDescription'; readonly descriptor: Descriptor }
-  | { readonly kind: 'objectBlock'; readonly bytes: Uint8Array };
+  /** `hasHeadroom`, which is not sent: the 32 bytes in front of `bytes` are free for the head of the frame. */
+  | { readonly kind: 'objectBlock'; readonly bytes: Uint8Array; readonly hasHeadroom?: true };
 
 export type ObjectRequest = ObjectCall & { readonly request: number };
 export type ObjectReply = ObjectAnswer & { readonly request: number };
@@ -68,8 +69,14 @@ export const isAboutObjects = <Message extends { readonly kind: string }>(
 ): message is Extract<Message, ObjectRequest | ObjectReply> => KINDS.has(message.kind);
 
 export function encodeObjectMessage(message: ObjectRequest | ObjectReply): Uint8Array {
-  const writer = startFrame(FRAME_TYPES[message.kind], 128, 'bytes' in message ? message.bytes.length : 0);
+  const isInPlace = message.kind === 'objectBlock' && message.hasHeadroom === true;
+  const writer = startFrame(
+    FRAME_TYPES[message.kind],
+    128,
+    'bytes' in message && !isInPlace ? message.bytes.length : 0,
+  );
   writer.u64(message.request);
+  if (isInPlace) return finishFrameBefore(writer, message.bytes);
   if ('id' in message) writeHash(writer, message.id);
   if ('block' in message) writer.u32(message.block);
   if ('proof' in message) writeProof(writer, message.proof);

@@ -42,7 +42,7 @@ async function snapshotOf(host: MachineHost): Promise<Uint8Array[]> {
 }
 
 async function* each(blocks: readonly Uint8Array[]): AsyncGenerator<Uint8Array, void> {
-  yield* blocks;
+  for (const block of blocks) yield new Uint8Array(block); // `restore` takes over their memory
 }
 
 const failed = (message: RegExp) => ({ code: 'STATE_MACHINE_FAILED', message });
@@ -105,7 +105,7 @@ test('blocks that cannot be read end the thread, and their error comes back; tha
   const error = new Error('the scribe is gone');
   for (let sent = 0; sent < 4; sent++) {
     const source = async function* () {
-      yield* blocks.slice(0, sent);
+      yield* each(blocks.slice(0, sent));
       throw error;
     };
     await assert.rejects((await start(crashes)).restore(1, source()), error);

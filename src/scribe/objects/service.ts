@@ -55,7 +55,7 @@ export class ObjectService {
       }
       case 'readBlock':
         this.#hold(call.id);
-        return { kind: 'objectBlock', bytes: await store.read(call.id, call.block) };
+        return { kind: 'objectBlock', bytes: await store.read(call.id, call.block), hasHeadroom: true };
     }
   }
 

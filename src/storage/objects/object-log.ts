@@ -62,7 +62,7 @@ export class ObjectLog {
     return this.#journal.repair(encodeBatch({ ...place, kind: 'command', body }).bytes);
   }
 
-  /** Rejects like `Journal.read`. */
+  /** The memory of the result is the caller's, also the header of the batch in front of it. Rejects like `Journal.read`. */
   async readPart(part: number): Promise<Uint8Array> {
     return (await this.#read(this.#firstIndex + part)).subarray(1);
   }
