@@ -44,7 +44,7 @@ export class ScriptedWorker {
         return {
           message: (frame) => {
             if (!greeted) worker.#greet(link, decodeHandshake(frame) as Hello);
-            else if (livenessOf(frame) === undefined) worker.#take(link, frame);
+            else if (livenessOf(frame) === undefined) worker.#take(link, Buffer.from(frame));
             else if (!worker.hangs) link.send(PONG);
             greeted = true;
           },
