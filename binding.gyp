@@ -54,6 +54,7 @@
         'native/write/segment_store.cc',
         'native/write/space.cc',
         'native/write/write_mode.cc',
+        'native/write/zero_filler.cc',
       ],
       'include_dirs': ['native', "<!(node -p \"require('node-addon-api').include_dir\")"],
       # The last one: a thread that is being terminated takes no exception, and must not end the process for it.

@@ -15,6 +15,7 @@ const PROGRAMS = {
     ['tls', 'bench/tls.js', 'what TLS costs of the throughput'],
     ['redis', 'bench/redis.js', 'Redis behind the log, beside a plain Redis that fsyncs every write'],
     ['sick-scribe', 'bench/sick-scribe.js', 'what a stalled or full scribe costs, beside a dead one (as root)'],
+    ['growing', 'bench/growing.js', 'what the disk gets of a growing log, and how fast, beside fio'],
     ['micro', 'bench/micro.js', 'the code that runs for each batch or entry'],
   ],
   e2e: [

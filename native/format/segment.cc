@@ -12,7 +12,6 @@ constexpr uint64_t kSegmentMagic = 0x544e454d47455353;  // Marks a segment file 
 constexpr char kSegmentPrefix[] = "segment-";
 constexpr char kSegmentSuffix[] = ".log";
 constexpr size_t kNumberDigits = 16;
-// New segments are filled with zeros in chunks of this size. Small chunks delay block writes only briefly.
 constexpr size_t kZeroChunkBytes = 256 << 10;
 
 Status DecodeSegmentHeader(const uint8_t* at, const std::string& path, SegmentHeader* header) {
@@ -149,16 +148,15 @@ Result<std::unique_ptr<File>> EnsureSpace(FileSystem& files, const std::string& 
   return status;
 }
 
-Status FillSegment(File& file, const SegmentHeader& header, const std::atomic<bool>* abandon) {
-  AlignedBuffer bytes(kZeroChunkBytes, kMaxAlignment);
+Status FillSegment(File& file, const SegmentHeader& header, uint64_t end, const std::atomic<bool>* abandon) {
+  AlignedBuffer bytes(std::min<uint64_t>(kZeroChunkBytes, end), kMaxAlignment);
   EncodeSegmentHeader(header, bytes.data());
   EncodeSegmentHeader(header, bytes.data() + kSegmentHeaderBytes);
-  // Also write zeros. Otherwise each first write to reserved space makes fsync commit the file system's journal.
-  for (uint64_t offset = 0; offset < header.segment_bytes; offset += bytes.size()) {
+  for (uint64_t offset = 0; offset < end; offset += bytes.size()) {
     if (abandon != nullptr && abandon->load(std::memory_order_relaxed)) {
       return Status(Code::kClosed, "preparing a segment was abandoned");
     }
-    const size_t chunk = std::min<uint64_t>(bytes.size(), header.segment_bytes - offset);
+    const size_t chunk = std::min<uint64_t>(bytes.size(), end - offset);
     if (Status status = WriteFully(file, bytes.data(), chunk, offset, header.alignment); !status.ok()) return status;
     if (offset == 0) std::memset(bytes.data(), 0, 2 * kSegmentHeaderBytes);
   }
@@ -169,7 +167,8 @@ Status PrepareSegment(FileSystem& files, const std::string& directory, const Seg
   const std::string temporary = JoinPath(directory, kPrepareName);
   Result<std::unique_ptr<File>> file = EnsureSpace(files, temporary, header.segment_bytes, direct);
   if (!file.ok()) return file.status();
-  Status status = FillSegment(*file.value(), header, nullptr);
+  // No append can wait for these zeros, and with them the very first ones cost one flush each.
+  Status status = FillSegment(*file.value(), header, header.segment_bytes, nullptr);
   if (status.ok()) status = files.Rename(temporary, JoinPath(directory, SegmentName(header.number)));
   if (status.ok()) status = files.SyncDirectory(directory);
   // Free the space of an unfinished file. After the renaming there is none: the next attempt replaces the segment.

@@ -1,6 +1,6 @@
 // A segment is a file of fixed size. Its whole content is durable before the first block is written: zeros in a new
-// file, old data in a reused one (prior_content.h). So appending changes neither the file's length nor its extents, and
-// fdatasync waits only for data. Each segment starts with two identical headers, in case one is damaged.
+// file, old data in a reused one (prior_content.h). The zeros may be reserved space that was never written
+// (zero_filler.h). Each segment starts with two identical headers, in case one is damaged.
 #ifndef SCRIPTORIUM_SEGMENT_H_
 #define SCRIPTORIUM_SEGMENT_H_
 
@@ -74,8 +74,8 @@ Result<PriorContent> LoadPriorContent(File& file, const SegmentHeader& header);
 
 // Creates or replaces a file and reserves its disk space. If the disk is full, removes the file and returns NO_SPACE.
 Result<std::unique_ptr<File>> EnsureSpace(FileSystem& files, const std::string& path, uint64_t bytes, bool direct);
-// Writes a new segment without blocks to a file, and syncs it. Stops with CLOSED if `*abandon` becomes true.
-Status FillSegment(File& file, const SegmentHeader& header, const std::atomic<bool>* abandon);
+// Writes a new segment's headers, and zeros up to `end`, and syncs. Stops with CLOSED if `*abandon` becomes true.
+Status FillSegment(File& file, const SegmentHeader& header, uint64_t end, const std::atomic<bool>* abandon);
 // Creates the first segment of a directory. Returns NO_SPACE if the disk is full; the call may be repeated.
 Status PrepareSegment(FileSystem& files, const std::string& directory, const SegmentHeader& header, bool direct);
 

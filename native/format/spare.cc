@@ -57,6 +57,14 @@ Status Recycle(File& file, uint64_t spare, SegmentHeader* header, PriorContent* 
   return status.ok() ? file.Sync() : status;
 }
 
+// Makes a segment of a file that never was one. It needs only headers, if the rest is known to read as zeros.
+Status UseNew(File& file, const SegmentHeader& header, const std::atomic<bool>* abandon) {
+  const uint64_t front = RoundUp(2 * kSegmentHeaderBytes, header.alignment);
+  const Hole hole = file.NextHole(front);
+  const bool is_blank = hole.begin == front && hole.end == header.segment_bytes;
+  return FillSegment(file, header, is_blank ? front : header.segment_bytes, abandon);
+}
+
 }  // namespace
 
 std::string SpareName(uint64_t number) { return kSparePrefix + HexNumber(number) + kSpareSuffix; }
@@ -81,7 +89,7 @@ Result<MadeSegment> UseSpare(FileSystem& files, const std::string& directory, ui
   Result<std::unique_ptr<File>> file = files.Open(path, OpenMode::kReadWrite, direct);
   if (!file.ok()) return file.status();
   PriorContent prior;
-  Status status = spare >= kFirstNewSpare ? FillSegment(*file.value(), header, abandon)
+  Status status = spare >= kFirstNewSpare ? UseNew(*file.value(), header, abandon)
                                           : Recycle(*file.value(), spare, &header, &prior, abandon);
   if (status.ok()) status = files.Rename(path, JoinPath(directory, SegmentName(header.number)));
   if (status.ok()) status = files.SyncDirectory(directory);

@@ -14,6 +14,12 @@
 
 namespace scriptorium {
 
+// A range of a file that was never written. It reads as zeros, and may have reserved disk space.
+struct Hole {
+  uint64_t begin = 0;
+  uint64_t end = 0;
+};
+
 class File {
  public:
   virtual ~File() = default;
@@ -28,6 +34,8 @@ class File {
   virtual Status Allocate(uint64_t bytes) = 0;
   // Prepares an old file of the given length for reuse. If this fails, the caller must create a new file instead.
   virtual Status Reuse(uint64_t) { return Status(); }
+  // Returns the first hole at or after `offset`. It is empty if there is none, or if the file system does not tell.
+  virtual Hole NextHole(uint64_t) { return {}; }
   virtual Result<uint64_t> Size() = 0;
   virtual const std::string& path() const = 0;
   // The file descriptor of the kernel, or -1 for a file on a simulated disk.

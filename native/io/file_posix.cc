@@ -67,6 +67,14 @@ class PosixFile final : public File {
     return error == 0 ? Status() : FromErrno(error, "keep in place", path_);
   }
 
+  Hole NextHole(uint64_t offset) override {
+    const off_t begin = lseek(descriptor_.number(), static_cast<off_t>(offset), SEEK_HOLE);
+    if (begin < 0) return {};
+    off_t end = lseek(descriptor_.number(), begin, SEEK_DATA);
+    if (end < 0 && errno == ENXIO) end = lseek(descriptor_.number(), 0, SEEK_END);
+    return end > begin ? Hole{static_cast<uint64_t>(begin), static_cast<uint64_t>(end)} : Hole{};
+  }
+
   Result<uint64_t> Size() override {
     struct stat info {};
     if (fstat(descriptor_.number(), &info) != 0) return FromErrno(errno, "stat", path_);

@@ -142,7 +142,7 @@ Journal::Journal(FileSystem& files, const OpenOptions& options, Identity identit
                          NothingToWitness(),
                          report_.last_sequence - (report_.sealed ? 1 : 0)},
       *segments_, std::move(queue.queue), [this] { return index_.EncodeBases(); }, listener, counters_);
-  segments_->OnIdle([this] { return NoteBegun() || Compact(); });
+  segments_->OnIdle([this] { return NoteBegun() || commit_->zeros().Step() || Compact(); });
   segments_->OnLost([this](const Status& status) { commit_->GiveUp(status); });
   counters_.damaged = index_.Damage().size();
 }

@@ -48,7 +48,7 @@ struct OpenOptions {
   uint32_t blocks_in_flight = 4;        // Maximum number of concurrent block writes. Only io_uring can do more than 1.
   std::shared_ptr<const BatchingPolicy> batching = std::make_shared<ImmediateBatching>();
   size_t window_bytes = 8 << 20;        // Maximum size in bytes of the recent blocks that stay in memory for reads.
-  uint32_t max_spares = 2;              // Maximum number of unneeded segment files to keep for reuse.
+  uint32_t max_spares = 6;              // Maximum number of unneeded segment files to keep for reuse.
   uint64_t scrub_bytes_per_second = 0;  // Read rate of the background scrubber, which looks for damage; 0 disables it.
   // With kCaller, the journal still uses its own thread if the write mode cannot signal completed writes.
   DrivenBy driven_by = DrivenBy::kThread;

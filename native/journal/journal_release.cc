@@ -26,7 +26,7 @@ void Journal::ReleaseDead() {
 bool Journal::Drive(bool wait) {
   bool moved = commit_->Drive(wait);
   if (driven_by_ != DrivenBy::kNobody) return moved;
-  while (segments_->RunOnce() || NoteBegun() || Compact()) moved = true;
+  while (segments_->RunOnce() || NoteBegun() || commit_->zeros().Step() || Compact()) moved = true;
   return moved;
 }
 

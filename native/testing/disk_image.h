@@ -50,6 +50,9 @@ class PagedBytes {
     }
   }
 
+  // True if nothing was ever written to the page at `offset`.
+  bool IsBlank(uint64_t offset) const { return offset >= size_ || pages_[offset / kPageBytes] == nullptr; }
+
   uint64_t Fingerprint() const {
     uint64_t mixed = size_;
     for (const auto& page : pages_) {

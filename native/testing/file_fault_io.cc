@@ -82,6 +82,17 @@ class FaultFile final : public File {
     return Disk::Done(fault, "allocate", path_);
   }
 
+  Hole NextHole(uint64_t offset) override {
+    std::lock_guard lock(disk_.mutex_);
+    const auto is_blank = [&](uint64_t at) {
+      return node_->durable.IsBlank(at) && !node_->unsynced.contains(at / kSectorBytes);
+    };
+    Hole hole{RoundUp(offset, kSectorBytes), 0};
+    while (hole.begin < node_->size && !is_blank(hole.begin)) hole.begin += kSectorBytes;
+    for (hole.end = hole.begin; hole.end < node_->size && is_blank(hole.end);) hole.end += kSectorBytes;
+    return hole;
+  }
+
   Result<uint64_t> Size() override {
     std::lock_guard lock(disk_.mutex_);
     return node_->size;

@@ -32,6 +32,7 @@ class TraceFile final : public File {
     return status;
   }
 
+  Hole NextHole(uint64_t offset) override { return inner_->NextHole(offset); }
   Result<uint64_t> Size() override { return inner_->Size(); }
   const std::string& path() const override { return inner_->path(); }
   File& inner() { return *inner_; }

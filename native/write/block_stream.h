@@ -64,6 +64,11 @@ class BlockStream {
 
   bool empty() const { return closed_.empty() && open_->empty(); }
   uint32_t front_segment() const { return (closed_.empty() ? open_ : closed_.front())->position().segment; }
+  // Returns where the block that Take() would return ends.
+  Position front_end() const {
+    const BlockBuffer& front = *(closed_.empty() ? open_ : closed_.front());
+    return {front.position().segment, front.position().offset + static_cast<uint32_t>(front.block_bytes())};
+  }
   uint64_t open_sequence() const { return open_->sequence(); }
   uint32_t open_segment() const { return open_->position().segment; }
   uint64_t next_ordinal() const { return next_ordinal_; }

@@ -27,6 +27,7 @@ GroupCommit::GroupCommit(const Options& options, const Start& start, SegmentStor
       previous_crc_(start.previous_crc),
       segment_previous_crc_(start.stream.segment.previous_crc),
       told_sequence_(start.told_sequence),
+      zeros_(segments, start.stream.position, [this] { OnPrepared(); }),
       window_(options.window_bytes),
       durable_end_(start.stream.position.Packed()) {
   segments_.OnSpace([this] { listener_.OnSpace(); });
@@ -149,7 +150,7 @@ bool GroupCommit::TakeNext(InFlight* next) {
   }
   // No other thread can remove the oldest waiting block, because this thread holds disk_mutex_.
   if (!EnterSegment(segment)) return false;
-  const std::lock_guard lock(mutex_);
+  std::unique_lock lock(mutex_);
   if (!stream_.has_full_block() && !closing_) {
     const Clock::time_point now = Clock::now();
     if (!lingering_since_) lingering_since_ = now;
@@ -162,6 +163,12 @@ bool GroupCommit::TakeNext(InFlight* next) {
     }
   }
   lingering_since_.reset();
+  while (!zeros_.Claim(stream_.front_end())) {
+    if (options_.driven_by == DrivenBy::kCaller && !closing_) return false;
+    lock.unlock();
+    zeros_.AwaitPiece();
+    lock.lock();
+  }
   next->block = stream_.Take();
   next->only_seal = next->block->sequence() == seal_sequence_ && next->block->record_count() == 1;
   next->done = false;
@@ -336,6 +343,7 @@ void GroupCommit::FinishSegment(const BlockHeader& last) {
 void GroupCommit::Count(const InFlight& block) {
   counters_.last_durable_micros = MicrosSince(block.submitted);
   segments_.Written();
+  zeros_.Count(block.header.block_bytes);
   ++counters_.syncs;
   ++counters_.blocks;
   counters_.block_bytes += block.header.block_bytes;
@@ -425,7 +433,7 @@ void GroupCommit::RunTimer() {
   AwaitWrites();
 }
 
-// Called when the file of the next segment is ready. Blocks that wait for this file can now be written.
+// Called when the file of the next segment is ready, or zeros are out of the way. Waiting blocks can now be written.
 void GroupCommit::OnPrepared() {
   if (options_.driven_by == DrivenBy::kCaller) return listener_.OnDriveable();
   {

@@ -46,6 +46,7 @@
 #include "write/block_window.h"
 #include "write/segment_store.h"
 #include "write/space.h"
+#include "write/zero_filler.h"
 
 namespace scriptorium {
 
@@ -127,6 +128,7 @@ class GroupCommit {
   // Returns NO_SPACE with the cause while appended records wait for free disk space.
   Status blocked_on_space() const;
   int event_descriptor() const { return queue_->event_descriptor(); }
+  ZeroFiller& zeros() { return zeros_; }
   const BlockWindow& window() const { return window_; }
 
  private:
@@ -210,6 +212,7 @@ class GroupCommit {
   Status shortage_;        // Last NO_SPACE error of the blocks in flight; OK if there is none.
   std::atomic<size_t> in_flight_count_{0};
 
+  ZeroFiller zeros_;
   BlockWindow window_;
   std::atomic<uint64_t> durable_end_;
   Thread thread_;

@@ -126,7 +126,7 @@ Result<SegmentStore::Writable> SegmentStore::OpenExisting(uint64_t number) {
     header = headers_[number];
     if (made_ && made_->header.number == number) made.swap(made_);
   }
-  Result<std::unique_ptr<File>> file = files_.Open(PathOf(number), OpenMode::kReadWrite, options_.volume.direct);
+  Result<std::unique_ptr<File>> file = OpenFile(number);
   if (!file.ok()) return file.status();
   if (made) return Writable{std::move(file.value()), header, std::move(made->prior)};
   Result<PriorContent> prior = LoadPriorContent(*file.value(), header);
@@ -422,7 +422,7 @@ void SegmentStore::WriteTrailerOf(std::unique_lock<std::mutex>& lock) {
   if (found == headers_.end() || !CanWriteTrailer(found->second, options_.volume.alignment)) return;
   const SegmentHeader header = found->second;
   lock.unlock();
-  Result<std::unique_ptr<File>> file = files_.Open(PathOf(header.number), OpenMode::kReadWrite, options_.volume.direct);
+  Result<std::unique_ptr<File>> file = OpenFile(header.number);
   if (file.ok()) {
     const bool sums = finished.sums != nullptr;
     const Status status = sums ? finished.sums->Write(*file.value(), header, &finished.trailer) : Status();

@@ -5,8 +5,8 @@
 //
 // A segment is made in two steps. First the store reserves disk space: it takes a spare file, or creates one. This is
 // quick, and shows whether the disk is full. If the thread is late, whoever appends batches does it instead, before
-// they take the room that is kept for votes (block_stream.h). Then the thread fills the file, which needs no more
-// space.
+// they take the room that is kept for votes (block_stream.h). Then the thread writes the file's headers, which
+// needs no more space.
 #ifndef SCRIPTORIUM_SEGMENT_STORE_H_
 #define SCRIPTORIUM_SEGMENT_STORE_H_
 
@@ -77,6 +77,9 @@ class SegmentStore {
   bool Prepared(uint64_t number);
   void OnPrepared(std::function<void()> callback);
   Result<std::shared_ptr<File>> OpenForReading(uint64_t number);
+  Result<std::unique_ptr<File>> OpenFile(uint64_t number) {
+    return files_.Open(PathOf(number), OpenMode::kReadWrite, options_.volume.direct);
+  }
   void PrepareAhead(uint64_t number);
   // Call this when all blocks of a full segment are durable. Its trailer and the sector checksums are written later.
   void Finish(const Trailer& trailer, std::unique_ptr<SectorSums> sums);

@@ -94,8 +94,9 @@ export interface DurableLogOptions extends WriteOptions {
    */
   readonly segmentBytes?: number;
   /**
-   * Maximum number of old segment files that are kept for reuse: 0 to 64.
-   * @defaultValue 2 files
+   * Maximum number of old segment files that are kept for reuse: 0 to 64. A reused file needs no zeros, so keep as many
+   * as one truncation frees.
+   * @defaultValue 6 files
    */
   readonly spareSegments?: number;
   /**

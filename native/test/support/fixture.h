@@ -91,6 +91,7 @@ inline OpenOptions TinyOpen(WriteMode mode = WriteMode::kSync) {
   options.directory = kDirectory;
   options.max_block_bytes = 64 << 10;
   options.max_pending_bytes = 1 << 20;
+  options.max_spares = 2;
   options.driven_by = DrivenBy::kNobody;
   options.write_mode = mode;
   return options;

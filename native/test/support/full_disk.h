@@ -8,6 +8,7 @@
 #include <cerrno>
 #include <thread>
 
+#include "base/little_endian.h"
 #include "format/witness.h"
 #include "io/file.h"
 
@@ -52,6 +53,8 @@ class FullDisk final : public FileSystem {
   int asked() const { return asked_; }
   // Where the journal's own thread comes by when a segment has begun, and when it asks for space for the next one.
   Latch& latch() { return latch_; }
+  // Where it comes by before it writes zeros, on a disk that `copies`.
+  Latch& zeros_latch() { return zeros_latch_; }
 
   Result<std::unique_ptr<File>> Open(const std::string& path, OpenMode mode, bool direct) override {
     if (path.ends_with(kWitnessName)) latch_.Pass();
@@ -83,6 +86,7 @@ class FullDisk final : public FileSystem {
     }
     Result<size_t> WriteAt(const uint8_t* from, size_t bytes, uint64_t offset) override {
       if (disk_.full_ && (disk_.copies_ || disk_.breaks_)) return FromErrno(ENOSPC, "write", path());
+      if (AllZero(from, bytes)) disk_.zeros_latch_.Pass();
       return file_->WriteAt(from, bytes, offset);
     }
     Status DataSync() override { return file_->DataSync(); }
@@ -93,6 +97,7 @@ class FullDisk final : public FileSystem {
       return disk_.full_ ? FromErrno(ENOSPC, "allocate", path()) : file_->Allocate(bytes);
     }
     Status Reuse(uint64_t bytes) override { return file_->Reuse(bytes); }
+    Hole NextHole(uint64_t offset) override { return file_->NextHole(offset); }
     Result<uint64_t> Size() override { return file_->Size(); }
     const std::string& path() const override { return file_->path(); }
     int descriptor() const override { return file_->descriptor(); }
@@ -110,6 +115,7 @@ class FullDisk final : public FileSystem {
   std::atomic<int> asked_{0};
   std::atomic<int> fill_at_{0};
   Latch latch_;
+  Latch zeros_latch_;
 };
 
 }  // namespace scriptorium::test

@@ -1,0 +1,99 @@
+#include "write/zero_filler.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace scriptorium {
+namespace {
+
+// So many blocks earn one piece, in proportion to their size. Larger, rarer pieces made the slowest blocks slower.
+constexpr uint32_t kBlocksPerPiece = 10;
+// The next segment is made when a quarter of the current one is used, so zeros need more than 4/3 of the log's speed.
+constexpr uint32_t kZerosPercent = 160;
+// A piece in the current segment makes the next block flush the file's metadata, so such pieces must be rare.
+constexpr uint32_t kMinNearPieceBytes = 256 << 10;
+// A thread that is late does not catch up in one burst, which would delay blocks.
+constexpr uint32_t kMaxPieceBytes = 768 << 10;
+
+}  // namespace
+
+bool ZeroFiller::Claim(Position end) {
+  const std::lock_guard lock(mutex_);
+  claimed_ = end;
+  refused_ = piece_ && *piece_ < end;
+  return !refused_;
+}
+
+void ZeroFiller::AwaitPiece() {
+  std::unique_lock lock(mutex_);
+  piece_ended_.wait(lock, [&] { return !refused_; });
+}
+
+void ZeroFiller::Count(uint32_t block_bytes) {
+  const std::lock_guard lock(mutex_);
+  bytes_ += block_bytes;
+  if (++blocks_ < kBlocksPerPiece) return;
+  const bool earns = bytes_ < kBlocksPerPiece * kLargeBlockBytes && segments_.Exists(Next().segment);
+  earned_ = earns ? std::min(earned_ + bytes_ * kZerosPercent / 100, kMaxPieceBytes) : 0;
+  blocks_ = bytes_ = 0;
+  if (IsDue()) segments_.Wake();
+}
+
+// Returns where to look for the next hole. The caller of this function, and of the next one, must hold the mutex.
+Position ZeroFiller::Next() const { return std::max(filled_, Position{claimed_.segment, claimed_.offset + kGapBytes}); }
+
+bool ZeroFiller::IsDue() const { return earned_ > (Next().segment == claimed_.segment ? kMinNearPieceBytes : 0); }
+
+bool ZeroFiller::Step() {
+  std::unique_lock lock(mutex_);
+  if (!IsDue()) return false;
+  const Position from = Next();
+  const uint32_t bytes = std::exchange(earned_, 0);
+  if (!segments_.Exists(from.segment)) return false;
+  lock.unlock();
+  // After an error, leave the rest of the segment as it is: blocks can be written without zeros.
+  const Position reached = Fill(from, bytes).value_or(Position{from.segment + 1, 0});
+  lock.lock();
+  filled_ = reached;
+  return true;
+}
+
+// Writes a piece into the first hole at or after `from`. Returns where to go on; nothing if the segment is done.
+std::optional<Position> ZeroFiller::Fill(Position from, uint32_t bytes) {
+  const Volume& volume = segments_.options().volume;
+  Result<std::unique_ptr<File>> file = segments_.OpenFile(from.segment);
+  if (!file.ok()) return std::nullopt;
+  const Hole hole = file.value()->NextHole(from.offset);
+  const uint64_t begin = RoundUp(hole.begin, volume.alignment);
+  const uint64_t end = std::min(RoundUp(begin + bytes, volume.alignment), RoundDown(hole.end, volume.alignment));
+  if (hole.begin == hole.end || hole.end > kMaxSegmentBytes) return std::nullopt;
+  if (end <= begin) return Position{from.segment, static_cast<uint32_t>(hole.end)};
+  if (!zeros_) zeros_.emplace(kMaxPieceBytes, kMaxAlignment);
+  if (!BeginPiece({from.segment, static_cast<uint32_t>(begin)})) return from;
+  Status status = WriteFully(*file.value(), zeros_->data(), end - begin, begin, volume.alignment);
+  EndPiece();
+  // Zeros need not be durable. But if they stayed in the page cache, the sync of a block would have to write them all.
+  if (status.ok() && !volume.direct) status = file.value()->DataSync();
+  if (!status.ok()) return std::nullopt;
+  return Position{from.segment, static_cast<uint32_t>(end)};
+}
+
+// Returns false if the log has passed `at` meanwhile.
+bool ZeroFiller::BeginPiece(Position at) {
+  const std::lock_guard lock(mutex_);
+  if (at < claimed_) return false;
+  piece_ = at;
+  return true;
+}
+
+void ZeroFiller::EndPiece() {
+  {
+    const std::lock_guard lock(mutex_);
+    piece_.reset();
+    if (!std::exchange(refused_, false)) return;
+  }
+  piece_ended_.notify_all();
+  on_free_();
+}
+
+}  // namespace scriptorium

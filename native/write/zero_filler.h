@@ -1,0 +1,67 @@
+// Writes zeros ahead of the log while its blocks are small.
+//
+// A new segment is only reserved disk space: a hole, which reads as zeros. A durable write into a hole also changes the
+// file's metadata, and so costs a second flush. Writing zeros first avoids that, but the disk gets each byte twice.
+// This pays for small blocks only. So small blocks earn zeros, a piece at a time, which the background thread writes
+// into the first hole ahead of the log: in the current segment, or else in the next one.
+//
+// Zeros only replace holes, so they never change what a file reads as, and recovery need not know about them. The one
+// danger is a piece that lands on a block. So the writer claims each block's place before it writes there.
+#ifndef SCRIPTORIUM_ZERO_FILLER_H_
+#define SCRIPTORIUM_ZERO_FILLER_H_
+
+#include <condition_variable>
+#include <functional>
+#include <mutex>
+#include <optional>
+
+#include "base/aligned_buffer.h"
+#include "format/block.h"
+#include "write/segment_store.h"
+
+namespace scriptorium {
+
+class ZeroFiller {
+ public:
+  // Blocks are small if their average size is below this.
+  static constexpr uint32_t kLargeBlockBytes = 32 << 10;
+  // Zeros keep this distance from the log, so that the log does not reach a piece while the piece is being written.
+  static constexpr uint32_t kGapBytes = 512 << 10;
+
+  // `end`: where the log ends. `on_free` is called, on any thread, when a claim that was refused can be repeated.
+  ZeroFiller(SegmentStore& segments, Position end, std::function<void()> on_free)
+      : segments_(segments), on_free_(std::move(on_free)), claimed_(end) {}
+
+  // Keeps zeros away from everything before `end`. Returns false if a piece is being written there right now.
+  bool Claim(Position end);
+  void AwaitPiece();
+  // Call this for each durable block.
+  void Count(uint32_t block_bytes);
+  // Writes one piece; returns false if none is due. Only the journal's background work calls this.
+  bool Step();
+
+ private:
+  Position Next() const;
+  bool IsDue() const;
+  std::optional<Position> Fill(Position from, uint32_t bytes);
+  bool BeginPiece(Position at);
+  void EndPiece();
+
+  SegmentStore& segments_;
+  const std::function<void()> on_free_;
+  std::optional<AlignedBuffer> zeros_;
+
+  std::mutex mutex_;
+  std::condition_variable piece_ended_;
+  Position claimed_;
+  Position filled_{};              // No hole before this position is worth filling.
+  std::optional<Position> piece_;  // Start of the piece that is being written.
+  bool refused_ = false;           // True if a claim was refused because of this piece.
+  uint32_t earned_ = 0;            // Size of the next piece.
+  uint32_t blocks_ = 0;            // Blocks since the last decision about a piece, and their bytes.
+  uint32_t bytes_ = 0;
+};
+
+}  // namespace scriptorium
+
+#endif  // SCRIPTORIUM_ZERO_FILLER_H_
