@@ -179,6 +179,12 @@ export class Links {
     return this.#peers.get(to)?.link.send(frame) === true;
   }
 
+  /** True if the operating system has taken all that was sent on the links that are up. */
+  get isAllSent(): boolean {
+    for (const { link } of this.#peers.values()) if (link.outboxBytes > 0) return false;
+    return true;
+  }
+
   whereIs(key: PeerKey): string | null {
     const peer = this.#peers.get(key);
     return peer?.wanted?.address ?? peer?.listensAt ?? null;

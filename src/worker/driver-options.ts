@@ -8,6 +8,7 @@ import type { Index, LoggedConfiguration, SnapshotBase, WorkerIdentity } from '.
 import type { ApplyTarget } from './apply/applier.ts';
 import type { PoisonEntries } from './apply/poison-entries.ts';
 import type { WorkerMetrics } from './health/metrics.ts';
+import type { BatchMemory } from './proposals/batch-memory.ts';
 import type { ProposalLimits } from './proposals/proposals.ts';
 import type { Routes } from './scribe-addresses.ts';
 
@@ -21,6 +22,8 @@ export interface WorkerDriverOptions {
   readonly routes: Routes;
   readonly timing: WorkerOptions;
   readonly proposals: ProposalLimits;
+  /** Reuses the memory of batches. Only for a `host` that keeps no view of a batch once it has applied it. */
+  readonly memory?: BatchMemory | undefined;
   readonly host: ApplyTarget;
   /** Kept when the state machine restarts. */
   readonly poison: PoisonEntries;

@@ -101,7 +101,7 @@ export class WorkerDriver {
       applied: (batches, results) => this.#applied(batches, results),
       failed: (error) => this.#fail(error),
     });
-    this.#proposals = new Proposals(options.proposals, options.metrics.proposals);
+    this.#proposals = new Proposals(options.proposals, options.metrics.proposals, options.memory);
     this.#reads = new WaitingReads(options.proposals.maxQueuedBytes, options.clock);
     this.#knownAddresses = new ScribeAddresses(options.routes);
     this.throttle = new WriteThrottle(this.#clock, () => this.#flush());
@@ -371,6 +371,7 @@ export class WorkerDriver {
     this.appliedTerm = (batches[batches.length - 1] as Batch).term;
     this.#adminCommands.done('swap', this.#applier.applied);
     this.step({ kind: 'applied', index: this.#applier.applied });
+    this.#options.memory?.reclaim(this.#core.base.index);
     if (this.#options.isHeld?.() === true) this.#options.changed?.();
   }
 

@@ -23,6 +23,7 @@ import { WorkerDriver } from './driver.ts';
 import { engineLog } from './engine-log.ts';
 import { statusOf } from './health/worker-status.ts';
 import type { WorkerIncarnationOptions } from './options.ts';
+import { BatchMemory } from './proposals/batch-memory.ts';
 import type { Proposal } from './proposals/proposals.ts';
 import { onlyByEngine } from './running-worker.ts';
 import { Bootstrap, type InitialState } from './snapshots/bootstrap.ts';
@@ -36,6 +37,7 @@ export class WorkerIncarnation {
   /** The server of the engine; null if the worker has a state machine. */
   readonly engine: EngineHost | null;
   readonly #links: Links;
+  readonly #memory = new BatchMemory(() => this.#links.isAllSent);
   readonly #peers = new Map<PeerKey, Peer>();
   /** Clients that subscribed to the list of workers. */
   readonly #watching = new Set<() => void>();
@@ -183,6 +185,7 @@ export class WorkerIncarnation {
   }
 
   #linkUp(from: PeerKey, peer: Peer): void {
+    if (this.#peers.has(from)) this.#memory.linkEnded();
     this.#peers.set(from, peer);
     this.#options.metrics.history.linkUp(from, peer);
     if (peer.role === 'worker') for (const tell of this.#watching) tell();
@@ -191,6 +194,7 @@ export class WorkerIncarnation {
   }
 
   #linkDown(from: PeerKey): void {
+    this.#memory.linkEnded();
     this.#peers.delete(from);
     this.#options.metrics.history.linkDown(from);
     this.#driver?.step({ kind: 'linkDown', from });
@@ -228,6 +232,7 @@ export class WorkerIncarnation {
       routes: this.#links,
       timing: workerTiming(this.#options),
       proposals: this.#options.proposals,
+      memory: this.thread === null ? undefined : this.#memory,
       host: this.host,
       poison: this.#options.poison,
       metrics: this.#options.metrics,

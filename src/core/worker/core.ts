@@ -72,6 +72,10 @@ export class WorkerCore {
   get leader(): KnownLeader | null {
     return this.#state.leader;
   }
+  /** The last entry that this worker has dropped from its memory. */
+  get base(): EntryId {
+    return this.#state.log.base;
+  }
   get tail(): EntryId {
     return this.#state.log.tail;
   }

@@ -22,12 +22,14 @@ const NO_BYTES: Buffer = Buffer.alloc(0);
 export class EntryWriter {
   readonly #initialBytes: number;
   readonly #headroomBytes: number;
+  readonly #allocate: (bytes: number) => Buffer;
   #bytes = NO_BYTES;
   #end: number;
   #count = 0;
 
   /** `initialBytes`: initial buffer size. `headroomBytes`: bytes left free before the encoded entries, for a header. */
-  constructor(initialBytes = 4096, headroomBytes = 0) {
+  constructor(initialBytes = 4096, headroomBytes = 0, allocate: (bytes: number) => Buffer = Buffer.allocUnsafe) {
+    this.#allocate = allocate;
     this.#initialBytes = headroomBytes + initialBytes;
     this.#headroomBytes = headroomBytes;
     this.#end = headroomBytes;
@@ -94,8 +96,8 @@ export class EntryWriter {
   }
 
   #move(size: number): void {
-    const moved = Buffer.allocUnsafe(size);
-    moved.set(this.#bytes.subarray(this.#headroomBytes, this.#end), this.#headroomBytes);
+    const moved = this.#allocate(size);
+    if (this.byteLength > 0) moved.set(this.#bytes.subarray(this.#headroomBytes, this.#end), this.#headroomBytes);
     this.#bytes = moved;
   }
 }

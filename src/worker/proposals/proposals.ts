@@ -8,6 +8,7 @@ import { type ErrorCode, ScriptoriumError } from '../../errors.ts';
 import { BATCH_HEADROOM_BYTES, encodeBatchInPlace } from '../../wire/batch/batch.ts';
 import { EntryWriter } from '../../wire/batch/entries.ts';
 import { splitResults } from '../../wire/results.ts';
+import type { BatchBuffer, BatchMemory } from './batch-memory.ts';
 import { BatchSize, type BatchSizes } from './batch-size.ts';
 
 /** With so many batches on their way, the next one leaves only when it has the usual size, or when one of them is committed. */
@@ -55,12 +56,14 @@ export class Outcomes {
 
 interface Forming {
   readonly writer: EntryWriter;
+  readonly buffer: BatchBuffer | undefined;
   readonly proposals: Proposal[];
   readonly since: number;
 }
 
 interface InFlight {
   readonly batch: Batch;
+  readonly buffer: BatchBuffer | undefined;
   readonly proposals: readonly Proposal[];
   readonly encodedAt: number;
   committedAt: number;
@@ -70,6 +73,7 @@ export class Proposals {
   readonly #limits: ProposalLimits;
   readonly #outcomes: Outcomes;
   readonly #size: BatchSize;
+  readonly #memory: BatchMemory | undefined;
   #forming: Forming[] = [];
   #queuedBytes = 0;
   /** Size of the newest proposal. */
@@ -82,7 +86,8 @@ export class Proposals {
   #displaced: InFlight[] = [];
   #committed: InFlight[] = [];
 
-  constructor(limits: ProposalLimits, outcomes = new Outcomes()) {
+  constructor(limits: ProposalLimits, outcomes = new Outcomes(), memory?: BatchMemory) {
+    this.#memory = memory;
     this.#limits = limits;
     this.#outcomes = outcomes;
     this.#size = new BatchSize(limits);
@@ -121,8 +126,10 @@ export class Proposals {
     let forming = this.#forming.at(-1);
     const fits = forming !== undefined && forming.writer.byteLength + bytes <= this.#size.limitBytes;
     if (forming === undefined || !fits) {
+      const buffer = this.#memory?.forBatch();
       forming = {
-        writer: new EntryWriter(this.#typicalBytes, BATCH_HEADROOM_BYTES),
+        writer: new EntryWriter(this.#typicalBytes, BATCH_HEADROOM_BYTES, buffer?.allocate),
+        buffer,
         proposals: [],
         since: clock.now(),
       };
@@ -136,11 +143,11 @@ export class Proposals {
 
   /** Complete the oldest batch of queued proposals and give it its log index. The caller must then append the batch. */
   seal(term: number, firstIndex: Index, timestampMillis: number, now: number): { batch: Batch; queuedSince: number } {
-    const { writer, proposals, since } = this.#forming.shift() as Forming;
+    const { writer, buffer, proposals, since } = this.#forming.shift() as Forming;
     this.#typicalBytes = Math.min(writer.byteLength, this.#size.limitBytes);
     this.#queuedBytes -= writer.byteLength;
     const batch = encodeBatchInPlace(writer, { kind: 'command', term, firstIndex, timestampMillis });
-    this.#uncommitted.push({ batch, proposals, encodedAt: now, committedAt: now });
+    this.#uncommitted.push({ batch, buffer, proposals, encodedAt: now, committedAt: now });
     this.#size.loaded(this.#queuedBytes + bytesOf(this.#uncommitted) + bytesOf(this.#committed));
     return { batch, queuedSince: since };
   }
@@ -188,6 +195,7 @@ export class Proposals {
     const entry = this.#committed[0];
     if (entry === undefined || !isSame(entry.batch, batch)) return null;
     this.#committed.shift();
+    entry.buffer?.applied(lastIndex(batch));
     this.#size.applied(batch.bytes.length, results.length);
     let firstIndex = batch.firstIndex;
     const parts = entry.proposals.length === 1 ? [results] : splitResults(results, entry.proposals);
