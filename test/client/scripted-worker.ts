@@ -44,7 +44,7 @@ export class ScriptedWorker {
         return {
           message: (frame) => {
             if (!greeted) worker.#greet(link, decodeHandshake(frame) as Hello);
-            else if (livenessOf(frame) === undefined) worker.#take(link, Buffer.from(frame));
+            else if (livenessOf(frame) === undefined) worker.#take(link, frame);
             else if (!worker.hangs) link.send(PONG);
             greeted = true;
           },
@@ -112,7 +112,7 @@ export class ScriptedWorker {
   }
 
   #take(link: Link, frame: Uint8Array): void {
-    const request = decodeRequest(frame.slice());
+    const request = decodeRequest(Buffer.from(frame));
     if (request.kind === 'watchWorkers') this.#tell(link, request.request);
     else if (request.kind === 'propose' && sessionHeaderAt(request.section, 0)?.session === 0)
       link.send(
