@@ -20,8 +20,8 @@ const NOISE = Buffer.from(Array.from({ length: 2 * MAX_BYTES }, () => source.int
 
 /** Written apart from the product: with any mask, and with lengths in more bytes than they need. */
 function frame(random: Random, first: number, payload: Buffer, isMasked: boolean): Buffer {
-  const least = payload.length < 126 ? 0 : payload.length < 65_536 ? 2 : 8;
-  const width = random.chance(0.05) ? 8 : least;
+  const minWidth = payload.length < 126 ? 0 : payload.length < 65_536 ? 2 : 8;
+  const width = random.chance(0.05) ? 8 : minWidth;
   const length = Buffer.alloc(8);
   length.writeBigUInt64BE(BigInt(payload.length));
   const second = (isMasked ? 128 : 0) + (width === 0 ? payload.length : width === 2 ? 126 : 127);

@@ -19,12 +19,12 @@ const LENGTH_16 = 126;
 const LENGTH_64 = 127;
 const MAX_HEADER_BYTES = 14;
 
-/** Returns the header of a frame of `length` bytes, and `room` more bytes behind it. `first`: the opcode and FINAL. */
-export function frameHeader(first: number, length: number, isMasked: boolean, room = 0): Buffer {
+/** Returns the header of a frame of `length` bytes, with `extraBytes` behind it. `first`: the opcode and FINAL. */
+export function frameHeader(first: number, length: number, isMasked: boolean, extraBytes = 0): Buffer {
   const short = length <= MAX_SHORT_LENGTH ? length : length <= 0xffff ? LENGTH_16 : LENGTH_64;
   const second = isMasked ? MASKED | short : short;
   const size = headerBytes(second);
-  const bytes = Buffer.allocUnsafe(size + room);
+  const bytes = Buffer.allocUnsafe(size + extraBytes);
   bytes[0] = first;
   bytes[1] = second;
   for (let at = 2; at < size; at++) bytes[at] = 0;
