@@ -138,18 +138,14 @@ void NativeJournal::DeliverDamage(Napi::Env env) {
   }
 }
 
-void NativeJournal::Drive() {
+void NativeJournal::Drive(bool is_idle) {
   driving_ = true;
-  journal_->Drive(false);
+  journal_->Drive(false, is_idle);
   driving_ = false;
 }
 
 void NativeJournal::OnTurn(Napi::Env env) {
-  Drive();
-  if (std::exchange(received_, false) && durable_ticket_.load(std::memory_order_acquire) == delivered_ticket_) {
-    watch_->Await();
-    Drive();
-  }
+  Drive(std::exchange(received_, false) && watch_->IsIdle());
   Deliver(env);
 }
 

@@ -108,7 +108,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   void WakeUp() {
     if (!wake_waits_.exchange(true)) wake_.NonBlockingCall();
   }
-  void Drive();
+  void Drive(bool is_idle = false);
   void OnTurn(Napi::Env env);
 
   void DeliverReads(Napi::Env env);

@@ -1,7 +1,5 @@
 #include "addon/addon_loop.h"
 
-#include <poll.h>
-
 #include <memory>
 
 namespace scriptorium::addon {
@@ -31,13 +29,6 @@ void LoopWatch::Soon() {
     uv_idle_stop(soon);
     static_cast<LoopWatch*>(soon->data)->Call();
   });
-}
-
-// The event loop would need up to three calls for the same sleep: it polls first, and a completion interrupts it.
-void LoopWatch::Await() {
-  if (uv_backend_timeout(poll_.loop) == 0) return;
-  pollfd ready[] = {{descriptor_, POLLIN, 0}, {uv_backend_fd(poll_.loop), POLLIN, 0}};
-  poll(ready, 2, 1);
 }
 
 void LoopWatch::Stop() {

@@ -18,8 +18,8 @@ class LoopWatch {
   void Reference(bool alive);
   // Calls `ready` once, after the event loop has handled what has arrived and before it sleeps.
   void Soon();
-  // Sleeps until the descriptor is readable or the event loop has other work, but for a millisecond at most.
-  void Await();
+  // True if the event loop knows of nothing that it must do before it sleeps.
+  bool IsIdle() const { return uv_backend_timeout(poll_.loop) != 0; }
   void Stop();
 
  private:

@@ -45,9 +45,14 @@ class WriteQueue {
   // At most `depth` writes may be in flight. `alignment` is the required alignment of file offsets and lengths.
   virtual void Submit(File& file, const uint8_t* from, size_t bytes, uint64_t offset, size_t alignment,
                       uint64_t tag) = 0;
+  // Like Submit(), but the same system call then sleeps until a write completes, or for `micros` at most.
+  virtual void SubmitAndWait(File& file, const uint8_t* from, size_t bytes, uint64_t offset, size_t alignment,
+                             uint64_t tag, uint32_t /* micros */) {
+    Submit(file, from, bytes, offset, alignment, tag);
+  }
   // Adds the results of all finished writes to `completions`. With `wait`, first waits for a write in flight, if any.
   virtual void Reap(bool wait, std::vector<Completion>* completions) = 0;
-  // Returns a descriptor that is readable when a write has completed; -1 if the queue blocks in Submit().
+  // Returns a descriptor that is readable while completions wait for Reap(); -1 if the queue blocks in Submit().
   virtual int event_descriptor() const { return -1; }
 };
 

@@ -18,6 +18,15 @@ namespace {
 constexpr int kMaxRetries = 64;
 constexpr useconds_t kRetryPauseMicros = 5000;
 
+// Waiting with a timeout, since Linux 5.11. The kernel's headers may be too old to define these.
+constexpr uint32_t kHasWaitArgument = 1U << 8;
+constexpr uint32_t kEnterWithWaitArgument = 1U << 3;
+struct WaitArgument {
+  uint64_t unused[2];
+  const int64_t* timeout;  // Seconds and nanoseconds.
+};
+static_assert(sizeof(WaitArgument) == 24);
+
 class Mapping {
  public:
   Mapping() = default;
@@ -74,11 +83,17 @@ class Ring final : public WriteQueue {
     completion_mask_ = *rings_.At<uint32_t>(completion.ring_mask);
     completion_overflow_ = rings_.At<uint32_t>(completion.overflow);
     completions_ = rings_.At<io_uring_cqe>(completion.cqes);
+    can_wait_ = (parameters.features & kHasWaitArgument) != 0;
     slots_.resize(depth);
     return Status();
   }
 
   void Submit(File& file, const uint8_t* from, size_t bytes, uint64_t offset, size_t alignment, uint64_t tag) override {
+    SubmitAndWait(file, from, bytes, offset, alignment, tag, 0);
+  }
+
+  void SubmitAndWait(File& file, const uint8_t* from, size_t bytes, uint64_t offset, size_t alignment, uint64_t tag,
+                     uint32_t micros) override {
     size_t slot = 0;
     while (slot < slots_.size() && slots_[slot].file != nullptr) ++slot;
     if (slot == slots_.size()) {
@@ -87,7 +102,7 @@ class Ring final : public WriteQueue {
     }
     slots_[slot] = {&file, from, bytes, offset, alignment, tag, 0};
     ++in_flight_;
-    Start(slot);
+    Start(slot, micros);
   }
 
   void Reap(bool wait, std::vector<Completion>* completions) override {
@@ -115,7 +130,16 @@ class Ring final : public WriteQueue {
     int retries = 0;
   };
 
-  void Start(size_t slot) {
+  // Returns 1 if the kernel has taken the request, also if the wait was cut short.
+  long Enter(uint32_t wait_micros) const {
+    if (wait_micros == 0 || !can_wait_) return syscall(SYS_io_uring_enter, ring_, 1, 0, 0, nullptr, 0);
+    const int64_t timeout[] = {0, int64_t{wait_micros} * 1000};
+    const WaitArgument argument{{}, timeout};
+    return syscall(SYS_io_uring_enter, ring_, 1, 1, IORING_ENTER_GETEVENTS | kEnterWithWaitArgument, &argument,
+                   sizeof argument);
+  }
+
+  void Start(size_t slot, uint32_t wait_micros = 0) {
     const Slot& write = slots_[slot];
     const uint32_t tail = *submission_tail_;
     const uint32_t index = tail & submission_mask_;
@@ -131,7 +155,7 @@ class Ring final : public WriteQueue {
     submission_array_[index] = index;
     __atomic_store_n(submission_tail_, tail + 1, __ATOMIC_RELEASE);
     for (int attempt = 0;; ++attempt) {
-      const long result = syscall(SYS_io_uring_enter, ring_, 1, 0, 0, nullptr, 0);
+      const long result = Enter(wait_micros);
       if (result == 1) return;
       if (result < 0 && errno != EINTR && errno != EAGAIN && errno != EBUSY && errno != ENOMEM) break;
       if (attempt >= kMaxRetries) break;
@@ -188,6 +212,7 @@ class Ring final : public WriteQueue {
   }
 
   int ring_ = -1;
+  bool can_wait_ = false;
   Mapping rings_;
   Mapping entries_;
   uint32_t* submission_tail_ = nullptr;

@@ -128,7 +128,7 @@ class Journal {
   std::vector<uint64_t> Groups() const;
 
   // Starts block writes and handles completed ones, if the journal has no thread for this (see GroupCommit::Drive).
-  bool Drive(bool wait);
+  bool Drive(bool wait, bool is_idle = false);
   // Returns a descriptor that is readable when the caller must call Drive(), or -1 if there is none.
   int event_descriptor() const { return driven_by_ == DrivenBy::kCaller ? commit_->event_descriptor() : -1; }
   // Writes all appended records and unlocks the directory. Returns an error if the journal has failed. Idempotent.

@@ -10,6 +10,7 @@ namespace {
 // Two batches are read in one request if at most this many bytes lie between them: this is faster than two requests.
 constexpr uint32_t kJoinGapBytes = 64 << 10;
 constexpr uint32_t kMaxSpanBytes = 4 << 20;
+constexpr uint32_t kKeptBufferBytes = 512 << 10;
 
 Status CheckStored(std::span<const uint8_t> bytes, const ReadPlan::Piece& piece, const std::string& path) {
   Result<BatchHeader> batch = ParseBatch(bytes);
@@ -60,7 +61,9 @@ Status Journal::PlanAgain(ReadPlan* plan) const {
 
 Status Journal::ReadLocations(const ReadPlan& plan, uint8_t* to) {
   const uint32_t alignment = std::max<uint32_t>(volume_.alignment, 4096);
-  AlignedBuffer buffer;
+  // The page faults of a new buffer cost more than the read, so each thread keeps one for small reads.
+  thread_local AlignedBuffer small;
+  AlignedBuffer large;
   for (size_t at = 0; at < plan.pieces.size();) {
     const ReadPlan::Piece& first = plan.pieces[at];
     const auto begin = static_cast<uint32_t>(RoundDown(first.offset, alignment));
@@ -73,6 +76,7 @@ Status Journal::ReadLocations(const ReadPlan& plan, uint8_t* to) {
       end = next.offset + next.bytes;
     }
     const size_t bytes = RoundUp(end - begin, alignment);
+    AlignedBuffer& buffer = bytes <= kKeptBufferBytes ? small : large;
     if (buffer.size() < bytes) buffer = AlignedBuffer(bytes, kMaxAlignment);
     Result<std::shared_ptr<File>> file = segments_->OpenForReading(first.segment);
     if (!file.ok()) return file.status();

@@ -23,8 +23,8 @@ void Journal::ReleaseDead() {
   based_.insert(appended.value().payload.segment);
 }
 
-bool Journal::Drive(bool wait) {
-  bool moved = commit_->Drive(wait);
+bool Journal::Drive(bool wait, bool is_idle) {
+  bool moved = commit_->Drive(wait, is_idle);
   if (driven_by_ != DrivenBy::kNobody) return moved;
   while (segments_->RunOnce() || NoteBegun() || commit_->zeros().Step() || Compact()) moved = true;
   return moved;

@@ -5,6 +5,27 @@
 #include "journal/journal.h"
 
 namespace scriptorium {
+namespace {
+
+// Shortens a plan to about `max_bytes` of disk, and returns how many it covers. A small batch that was written alone
+// has a block to itself, so batches can cover many times their size.
+size_t Shorten(ReadPlan* plan, size_t max_bytes) {
+  size_t covered = 0;
+  size_t kept = 0;
+  plan->bytes = 0;
+  for (; kept < plan->pieces.size() && covered < max_bytes; ++kept) {
+    const ReadPlan::Piece& piece = plan->pieces[kept];
+    const ReadPlan::Piece& before = plan->pieces[kept == 0 ? 0 : kept - 1];
+    const uint32_t end = before.offset + before.bytes;
+    const uint32_t gap = piece.segment == before.segment && piece.offset >= end ? piece.offset - end : 0;
+    covered += piece.bytes + std::min(gap, kMaxAlignment);
+    plan->bytes += piece.bytes;
+  }
+  plan->pieces.resize(kept);
+  return covered;
+}
+
+}  // namespace
 
 Status Scrubber::Start(uint64_t bytes_per_second) {
   bytes_per_second_ = bytes_per_second;
@@ -29,6 +50,7 @@ size_t Scrubber::Step() {
       NextGroup();
       continue;
     }
+    disk_bytes_ = Shorten(&plan.value(), kStepBytes);
     const ReadPlan& read = plan.value();
     bytes_.resize(read.bytes);
     const uint64_t known = counters_.damaged;
@@ -78,10 +100,10 @@ void Scrubber::Run() {
       if (!Wait(kBetweenPasses)) return;
       continue;
     }
-    const std::chrono::nanoseconds turn(bytes * 1'000'000'000 / bytes_per_second_);
     for (int yields = 0; yields <= kMaxYields; ++yields) {
       const uint64_t blocks = counters_.blocks;
-      if (!Wait(turn)) return;
+      const size_t paid_for = yields == 0 ? bytes : disk_bytes_;
+      if (!Wait(std::chrono::nanoseconds(paid_for * 1'000'000'000 / bytes_per_second_))) return;
       if (counters_.blocks == blocks) break;
     }
   }

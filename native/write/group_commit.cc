@@ -121,9 +121,11 @@ void GroupCommit::BeginSegment() {
   pending_bytes_ += stream_.BeginSegment();
 }
 
-bool GroupCommit::Drive(bool wait) {
+bool GroupCommit::Drive(bool wait, bool is_idle) {
   const std::lock_guard lock(disk_mutex_);
+  may_sleep_ = is_idle && in_flight_.empty() && counters_.last_durable_micros < kShortWaitMicros;
   bool moved = WriteAgain() || SubmitWaiting();
+  may_sleep_ = false;
   while (Collect(wait && !moved)) {
     moved = true;
     SubmitWaiting();
@@ -222,8 +224,9 @@ void GroupCommit::Submit(InFlight next) {
 
 void GroupCommit::Write(const InFlight& block) {
   const BlockHeader& header = block.header;
-  queue_->Submit(*segment_.file, block.block->data(), header.block_bytes, header.offset, segment_.header.alignment,
-                 header.sequence);
+  const bool sleeps = std::exchange(may_sleep_, false) && header.block_bytes <= kSmallBlockBytes;
+  queue_->SubmitAndWait(*segment_.file, block.block->data(), header.block_bytes, header.offset,
+                        segment_.header.alignment, header.sequence, sleeps ? kShortWaitMicros : 0);
 }
 
 // Whether blocks must be written again because the disk was full. Returns false while a write is in progress.

@@ -113,7 +113,8 @@ class GroupCommit {
   void BeginSegment();
   // Writes waiting blocks to disk. Call this only if no background thread does so. Returns false if there was nothing
   // to do. With `wait`, if no write can be started, waits until one completes.
-  bool Drive(bool wait);
+  // If `is_idle`, the caller has nothing else to do: it may sleep for one small write, but for kShortWaitMicros at most.
+  bool Drive(bool wait, bool is_idle = false);
   void GiveUp(const Status& cause);
   // Writes all waiting records and ends the background thread. Returns the error if the journal has failed. Idempotent.
   Status Close();
@@ -169,6 +170,8 @@ class GroupCommit {
   void OnPrepared();
 
   static constexpr std::chrono::milliseconds kSealAfter{5};
+  static constexpr uint32_t kShortWaitMicros = 1000;
+  static constexpr uint32_t kSmallBlockBytes = 32 << 10;
 
   const Options options_;
   SegmentStore& segments_;
@@ -208,6 +211,7 @@ class GroupCommit {
   std::atomic<uint64_t> told_sequence_;
   std::atomic<uint64_t> begun_sequence_{0};
   bool failed_ = false;
+  bool may_sleep_ = false;
   bool is_short_ = false;  // True while blocks must be written again because the disk was full.
   Status shortage_;        // Last NO_SPACE error of the blocks in flight; OK if there is none.
   std::atomic<size_t> in_flight_count_{0};
