@@ -7,6 +7,8 @@ import { MAX_FRAME_BYTES, MAX_INTEGER } from '../core/limits.ts';
 import { type EntryId, type Index, ORIGIN, type Term } from '../core/types.ts';
 import { BATCH_HEADER_BYTES } from './batch/batch.ts';
 import { countEntries } from './batch/entries.ts';
+import { u32At } from './byte-reader.ts';
+import { putU32, putU64 } from './byte-writer.ts';
 import { encodeMessage } from './message.ts';
 
 const FRAME = { checked: 4, frameBytes: 12 } as const;
@@ -46,13 +48,13 @@ export class LaneFrames {
     if (length <= APPEND_HEAD_BYTES || length > MAX_FRAME_BYTES) return false;
     const append = this.#append;
     for (let at: number = FRAME.checked; at < APPEND.prevIndex; at += 4)
-      if (u32(frame, at) !== (at === FRAME.frameBytes ? length : u32(append, at))) return false;
-    if (u64(frame, APPEND.prevIndex) !== tail || u64(frame, APPEND.prevTerm) !== this.term) return false;
-    if (frame[APPEND.echo] !== 0 || u32(frame, 0) !== crc32c(frame, FRAME.checked, APPEND_HEAD_BYTES)) return false;
-    this.commit = u64(frame, APPEND.commit);
-    this.round = u64(frame, APPEND.round);
-    this.leaseMillis = u32(frame, APPEND.lease);
-    this.leaderTimeoutMillis = u32(frame, APPEND.timeout);
+      if (u32At(frame, at) !== (at === FRAME.frameBytes ? length : u32At(append, at))) return false;
+    if (u64At(frame, APPEND.prevIndex) !== tail || u64At(frame, APPEND.prevTerm) !== this.term) return false;
+    if (frame[APPEND.echo] !== 0 || u32At(frame, 0) !== crc32c(frame, FRAME.checked, APPEND_HEAD_BYTES)) return false;
+    this.commit = u64At(frame, APPEND.commit);
+    this.round = u64At(frame, APPEND.round);
+    this.leaseMillis = u32At(frame, APPEND.lease);
+    this.leaderTimeoutMillis = u32At(frame, APPEND.timeout);
     this.count = this.#countCommands(frame, tail);
     return this.count > 0 && this.commit <= MAX_INTEGER && this.round <= MAX_INTEGER;
   }
@@ -61,12 +63,12 @@ export class LaneFrames {
   reply(durable: EntryId, round: number, leaseMillis: number, fsyncMicros: number): Uint8Array {
     const frame = Buffer.allocUnsafe(this.#reply.length);
     frame.set(this.#reply);
-    setU64(frame, REPLY.index, durable.index);
-    setU64(frame, REPLY.term, durable.term);
-    setU64(frame, REPLY.round, round);
-    setU32(frame, REPLY.lease, leaseMillis);
-    setU64(frame, REPLY.fsync, Math.round(fsyncMicros));
-    setU32(frame, 0, crc32c(frame, FRAME.checked, frame.length));
+    putU64(frame, REPLY.index, durable.index);
+    putU64(frame, REPLY.term, durable.term);
+    putU64(frame, REPLY.round, round);
+    putU32(frame, REPLY.lease, leaseMillis);
+    putU64(frame, REPLY.fsync, Math.round(fsyncMicros));
+    putU32(frame, 0, crc32c(frame, FRAME.checked, frame.length));
     return frame;
   }
 
@@ -75,11 +77,12 @@ export class LaneFrames {
     let total = 0;
     for (let at = APPEND_HEAD_BYTES; at < frame.length; ) {
       const body = at + BATCH_HEADER_BYTES;
-      if (body > frame.length || frame[at + BATCH.kind] !== COMMAND || u64(frame, at + BATCH.group) !== 0) return 0;
-      if (u64(frame, at + BATCH.term) !== this.term || u64(frame, at + BATCH.firstIndex) !== tail + total + 1) return 0;
-      const count = u32(frame, at + BATCH.count);
-      const end = body + u32(frame, at + BATCH.bodyBytes);
-      if (end > frame.length || u64(frame, at + BATCH.timestamp) > MAX_INTEGER) return 0;
+      if (body > frame.length || frame[at + BATCH.kind] !== COMMAND || u64At(frame, at + BATCH.group) !== 0) return 0;
+      if (u64At(frame, at + BATCH.term) !== this.term || u64At(frame, at + BATCH.firstIndex) !== tail + total + 1)
+        return 0;
+      const count = u32At(frame, at + BATCH.count);
+      const end = body + u32At(frame, at + BATCH.bodyBytes);
+      if (end > frame.length || u64At(frame, at + BATCH.timestamp) > MAX_INTEGER) return 0;
       if (countEntries(frame.subarray(body, end)) !== count) return 0;
       total += count;
       at = end;
@@ -88,20 +91,5 @@ export class LaneFrames {
   }
 }
 
-const u32 = (bytes: Uint8Array, at: number): number =>
-  (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0;
-
 /** Inexact from 2^53 on, but never less than that. */
-const u64 = (bytes: Uint8Array, at: number): number => u32(bytes, at) + u32(bytes, at + 4) * TWO_32;
-
-function setU32(bytes: Uint8Array, at: number, value: number): void {
-  bytes[at] = value;
-  bytes[at + 1] = value >>> 8;
-  bytes[at + 2] = value >>> 16;
-  bytes[at + 3] = value >>> 24;
-}
-
-function setU64(bytes: Uint8Array, at: number, value: number): void {
-  setU32(bytes, at, value >>> 0);
-  setU32(bytes, at + 4, (value / TWO_32) >>> 0);
-}
+const u64At = (bytes: Uint8Array, at: number): number => u32At(bytes, at) + u32At(bytes, at + 4) * TWO_32;
