@@ -17,6 +17,8 @@ import { type KeptSnapshot, needless, nextStart, type RetentionFacts } from './p
 /** The log may grow by so much before the plan is made again, and before the free space is read again. */
 const PLAN_SEGMENTS = 1 / 256;
 const MEASURE_SEGMENTS = 1 / 8;
+/** A plan costs more than a large append. So a log that grows fast is planned for only this often. */
+const PLAN_MILLIS = 20;
 
 export interface LogStartParts {
   readonly journal: Journal;
@@ -39,6 +41,7 @@ export class LogStart {
   #told: ProvenSnapshot | null = null;
   #isJournalBehind = false;
   #plannedAt = 0;
+  #plannedMillis = 0;
   #measuredAt = 0;
 
   constructor(parts: LogStartParts) {
@@ -63,7 +66,9 @@ export class LogStart {
       this.#measuredAt = position;
       void this.#parts.metrics.measureSpace();
     }
-    if (this.#isJournalBehind || position - this.#plannedAt >= PLAN_SEGMENTS * this.#segmentBytes) this.moveUp();
+    const hasGrown = position - this.#plannedAt >= PLAN_SEGMENTS * this.#segmentBytes;
+    const isDue = hasGrown && Math.abs(this.#parts.clock.wallMillis() - this.#plannedMillis) >= PLAN_MILLIS;
+    if (this.#isJournalBehind || isDue) this.moveUp();
   }
 
   /** Call this at the start, when the snapshots or the free space have changed, and from time to time. */
@@ -71,6 +76,7 @@ export class LogStart {
     const { log, store, driver } = this.#parts;
     if (driver.stopped) return;
     this.#plannedAt = log.sizes.position;
+    this.#plannedMillis = this.#parts.clock.wallMillis();
     const disk = this.#disk();
     log.headroomBytes = headroomOf(disk);
     const before = this.#facts(disk);
