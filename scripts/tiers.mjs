@@ -38,6 +38,7 @@ const FILES = {
     'storage/late-writes',
     'storage/mounted',
     'storage/volumes',
+    'tools/bench/cost',
     'tools/bench/run-report',
     'tools/stress/stress',
   ],

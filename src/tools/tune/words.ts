@@ -12,7 +12,7 @@ const BUSY_SHARE = 0.2;
 const NOISY_SPREAD = 0.1;
 
 const WITHOUT_SNAPSHOTS =
-  'No snapshots were taken during the measurements. A lasting load shares the processors with them: bench shows what that costs.';
+  'The load was appends: its state machine only counted, and no snapshots were taken. A lasting load shares the processors with both: bench shows what snapshots cost.';
 
 const NAMES = {
   cluster: { unit: 'command', owner: 'a worker' },

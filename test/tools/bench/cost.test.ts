@@ -1,65 +1,73 @@
 /**
- * What a write costs, counted and not timed: memory that the leader allocates, and blocks on a scribe's disk. If a change
- * that needs more is worth it, say so in its commit and raise the bound.
+ * What a write costs, counted and not timed, so that a busy machine cannot fail it. If a change that needs more is worth
+ * it, say so in its commit and raise the bound.
  */
 import assert from 'node:assert/strict';
-import { Session } from 'node:inspector/promises';
+import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
-import { after, before, describe, it } from 'node:test';
+import { describe, it } from 'node:test';
+import { fileURLToPath } from 'node:url';
 import { inspectDirectory } from '../../../src/journal.ts';
-import type { TargetCluster } from '../../../src/tools/bench/target-cluster.ts';
-import { keyValueWorkload } from '../../../src/tools/load/workload.ts';
+import { COUNTER } from '../../../src/tools/bench/target-cluster.ts';
+import { missing, runCommand } from '../../../src/tools/cluster/command.ts';
+import { appendWorkload } from '../../../src/tools/load/workload.ts';
+import type { Count } from './cost-main.ts';
 import { startEmbeddedCluster } from './embedded-cluster.ts';
 
-/** Memory that the leader's process allocates for each of 64 writes in flight, measured at 2,600 bytes, and a tenth. */
-const MAX_ALLOCATED_BYTES = 2860;
+/**
+ * The JavaScript heap of the leader's main thread, with 1,000 calls in flight: a call's promise, its result of eight bytes,
+ * and its share of the batch. Not the caller's `await`, the state machine's thread, or the bytes inside buffers.
+ */
+const MAX_ALLOCATED_BYTES = 500;
+
+/** Of all threads of the leader and three scribes, for a write that follows another and that no timer disturbs. */
+const MAX_SYSTEM_CALLS = 28;
 
 const SEAL_BYTES = 24;
-const command = keyValueWorkload(230);
 
-describe('the cost of a write', { timeout: 120_000 }, () => {
-  let cluster: TargetCluster;
+async function count(what: string): Promise<Count & { readonly stdout: string }> {
+  const program = fileURLToPath(new URL('cost-main.js', import.meta.url));
+  // The memory reducer starts full collections by the clock, whatever was allocated.
+  const { code, stdout, stderr } = await runCommand(process.execPath, '--no-memory-reducer', program, what);
+  assert.equal(code, 0, stderr);
+  return { ...(JSON.parse(stderr) as Count), stdout };
+}
 
-  before(async () => {
-    cluster = await startEmbeddedCluster();
-  });
-  after(() => cluster.close());
+/** Why system calls cannot be counted, or false. A container may forbid it, in CI too. */
+function cannotTrace(): string | false {
+  const { status, error } = spawnSync('perf', ['stat', '-e', 'raw_syscalls:sys_enter', 'true']);
+  if (error !== undefined) return missing('perf');
+  return status !== 0 && "perf may not read the kernel's tracepoints here";
+}
 
-  async function write(count: number, callers: number): Promise<void> {
-    let sequence = 0;
-    const call = async (): Promise<void> => {
-      const own = command(0);
-      while (sequence < count) await cluster.service.propose(command(sequence++, own));
-    };
-    await Promise.all(Array.from({ length: callers }, call));
-  }
-
-  async function bytesForEachWrite(): Promise<number> {
-    const session = new Session();
-    session.connect();
-    await session.post('HeapProfiler.startSampling', {
-      samplingInterval: 4096,
-      includeObjectsCollectedByMajorGC: true,
-      includeObjectsCollectedByMinorGC: true,
-    } as object);
-    await write(20_000, 64);
-    const { profile } = await session.post('HeapProfiler.stopSampling');
-    session.disconnect();
-    const sizeOf = (node: typeof profile.head): number =>
-      node.children.reduce((sum, child) => sum + sizeOf(child), node.selfSize);
-    return sizeOf(profile.head) / 20_000;
-  }
-
+describe('the cost of a write', { timeout: 300_000 }, () => {
   it(`allocates at most ${MAX_ALLOCATED_BYTES} bytes in the leader`, async () => {
-    await write(20_000, 64);
-    // Code allocates more until it is optimised, which happens in the background, and late on a busy machine.
-    let each = await bytesForEachWrite();
-    for (let round = 0; round < 3 && each > MAX_ALLOCATED_BYTES; round++) each = await bytesForEachWrite();
-    assert.ok(each <= MAX_ALLOCATED_BYTES, `${each.toFixed(0)} bytes`);
+    const { total, parts } = await count('bytes');
+    assert.ok(total > 0 && total <= MAX_ALLOCATED_BYTES, `${total.toFixed(0)} bytes: ${parts.join(', ')}`);
   });
 
-  it('takes one block of the disk when it comes alone', async () => {
-    await write(1000, 1);
+  it('causes no full collection in any thread of the leader in a million calls', async () => {
+    const lines = (await count('collections')).stdout.split('\n');
+    assert.ok(
+      lines.some((line) => line.includes('Scavenge')),
+      'V8 reported no collection at all',
+    );
+    assert.deepEqual(
+      lines.filter((line) => /Mark-(Compact|sweep)/.test(line)),
+      [],
+    );
+  });
+
+  it(`takes at most ${MAX_SYSTEM_CALLS} system calls when it comes alone`, { skip: cannotTrace() }, async () => {
+    const { total, parts } = await count('system-calls');
+    assert.ok(total <= MAX_SYSTEM_CALLS, `${total} calls: ${parts.join(', ')}`);
+  });
+
+  it('takes one block of the disk when it comes alone', async (context) => {
+    const cluster = await startEmbeddedCluster({ machine: COUNTER });
+    context.after(() => cluster.close());
+    const command = appendWorkload(256);
+    for (let sequence = 0; sequence < 1000; sequence++) await cluster.service.propose(command(sequence));
     const { blocks } = await inspectDirectory(join(cluster.directory as string, 'a'), 500);
     // A write waits for two scribes of three, so this one may fall behind for a moment and store several at once.
     const larger = blocks.filter(({ blockBytes }) => blockBytes > 4096);

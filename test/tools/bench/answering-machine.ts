@@ -1,0 +1,18 @@
+/** A state machine that answers each command with eight bytes of its own, so that the way of a result is counted too. */
+import type { StateMachine } from '../../../src/machine/contract.ts';
+
+export default function answering(): StateMachine {
+  let count = 0;
+  const read = (): Buffer => {
+    const result = Buffer.allocUnsafe(8);
+    result.writeDoubleLE(count);
+    return result;
+  };
+  return {
+    apply() {
+      count += 1;
+      return read();
+    },
+    read,
+  };
+}

@@ -1,0 +1,156 @@
+/**
+ * A program that leads a cluster of three scribes, and counts what calls cost: `cost-main.js bytes|collections|system-calls`.
+ * It is a process of its own because the test runner watches every promise, which allocates. It prints a `Count`
+ * to stderr, because V8 prints to stdout.
+ */
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { writeSync } from 'node:fs';
+import type { HeapProfiler } from 'node:inspector';
+import { Session } from 'node:inspector/promises';
+import { basename, join } from 'node:path';
+import { setFlagsFromString } from 'node:v8';
+import { startEmbeddedCluster } from './embedded-cluster.ts';
+
+export interface Count {
+  readonly total: number;
+  /** Where it comes from, the largest first. */
+  readonly parts: readonly string[];
+}
+
+const CALLERS = 1000;
+const WARM_CALLS = 300_000;
+const SAMPLED_CALLS = 100_000;
+const SINGLE_WRITES = 1000;
+
+const machine = new URL('answering-machine.js', import.meta.url);
+const cluster = await startEmbeddedCluster({ machine, snapshotLogBytes: 0 });
+const command = Buffer.alloc(256, 7);
+const propose = (): Promise<unknown> => cluster.service.propose(command);
+
+async function repeat(call: () => Promise<unknown>, count: number, callers: number): Promise<void> {
+  let left = count;
+  const caller = async (): Promise<void> => {
+    while (left-- > 0) await call();
+  };
+  await Promise.all(Array.from({ length: callers }, caller));
+}
+
+class Tally {
+  readonly #amounts = new Map<string, number>();
+  total = 0;
+
+  add(name: string, amount: number): void {
+    this.#amounts.set(name, (this.#amounts.get(name) ?? 0) + amount);
+    this.total += amount;
+  }
+
+  atLeast(least: number): string[] {
+    const largest = [...this.#amounts].filter(([, amount]) => amount >= least).sort(([, a], [, b]) => b - a);
+    return largest.map(([name, amount]) => `${name} ${amount.toFixed(1)}`);
+  }
+}
+
+async function allocatedBy(call: () => Promise<unknown>): Promise<Tally> {
+  const session = new Session();
+  session.connect();
+  await session.post('HeapProfiler.startSampling', {
+    samplingInterval: 4096,
+    includeObjectsCollectedByMajorGC: true,
+    includeObjectsCollectedByMinorGC: true,
+  } as object);
+  await repeat(call, SAMPLED_CALLS, CALLERS);
+  const { profile } = await session.post('HeapProfiler.stopSampling');
+  session.disconnect();
+  const tally = new Tally();
+  const visit = ({ callFrame, selfSize, children }: HeapProfiler.SamplingHeapProfileNode, above: string): void => {
+    const name = `${callFrame.url === '' ? above : basename(callFrame.url)}:${callFrame.functionName}`;
+    tally.add(name, selfSize / SAMPLED_CALLS);
+    for (const child of children) visit(child, name);
+  };
+  visit(profile.head, '');
+  return tally;
+}
+
+/** The least of several rounds: code allocates more until it is optimised, which is late on a busy machine. */
+async function leastAllocatedBy(call: () => Promise<unknown>): Promise<Tally> {
+  await repeat(call, WARM_CALLS, CALLERS);
+  const rounds = [await allocatedBy(call), await allocatedBy(call), await allocatedBy(call)];
+  return rounds.reduce((least, round) => (round.total < least.total ? round : least));
+}
+
+async function bytes(): Promise<Count> {
+  const calls = await leastAllocatedBy(propose);
+  const settled = Promise.resolve();
+  const loop = await leastAllocatedBy(() => settled);
+  return { total: calls.total - loop.total, parts: [...calls.atLeast(3), `less the loop ${loop.total.toFixed(1)}`] };
+}
+
+/** V8 prints a line for each collection of each thread, and the test reads them. Counts the calls. */
+async function collections(): Promise<Count> {
+  const calls = 1_000_000;
+  await repeat(propose, WARM_CALLS, CALLERS);
+  setFlagsFromString('--trace-gc');
+  await repeat(propose, calls, CALLERS);
+  setFlagsFromString('--no-trace-gc');
+  return { total: calls, parts: [] };
+}
+
+/**
+ * Returns the system calls of all threads of all processes, one a line. A `getppid` stands between two writes. strace would
+ * make a write so slow that timers fire during each.
+ */
+async function traceWrites(): Promise<string> {
+  const file = join(cluster.directory as string, 'trace');
+  const flags = ['-e', 'raw_syscalls:sys_enter', '-m', '8M', '-o', file, '-p', cluster.pids.join()];
+  const perf = spawn('perf', ['record', '--no-buildid', '--delay=-1', '--control=fd:0,3', ...flags], {
+    stdio: ['pipe', 'ignore', 'ignore', 'pipe'],
+  });
+  const closed = once(perf, 'close');
+  perf.stdin!.write('enable\n');
+  await Promise.race([once(perf.stdio[3]!, 'data'), closed]);
+  if (perf.exitCode !== null) throw new Error('perf cannot record system calls');
+  await repeat(() => propose().then(() => process.ppid), SINGLE_WRITES, 1);
+  perf.kill('SIGINT');
+  await closed;
+  const script = ['script', '-i', file, '-F', 'trace:pid,tid,trace'];
+  return execFileSync('perf', script, { encoding: 'latin1', maxBuffer: 2 ** 28 });
+}
+
+/** The names of the system calls of this architecture, by number. */
+function namesOfCalls(): Map<string, string> {
+  const macros = execFileSync('c++', ['-E', '-dM', '-'], { input: '#include <sys/syscall.h>', encoding: 'latin1' });
+  return new Map([...macros.matchAll(/^#define __NR_(\w+) (\d+)$/gm)].map(([, name, number]) => [number!, name!]));
+}
+
+/**
+ * Timers, the compiler, the collector and contended locks add calls to some writes, and on a busy machine to most. So this
+ * counts the write that a tenth of them undercut. Writes during which a scribe did not answer would look too cheap.
+ */
+async function systemCalls(): Promise<Count> {
+  await repeat(propose, SINGLE_WRITES, 1);
+  const names = namesOfCalls();
+  const writes: { readonly calls: string[]; readonly senders: Set<string> }[] = [];
+  for (const [, pid, thread, number] of (await traceWrites()).matchAll(/^ *(\d+)\/(\d+) +NR (\d+)/gm)) {
+    const name = names.get(number!) ?? number!;
+    const who = `${Number(pid) === process.pid ? 'leader' : 'scribes'}${pid === thread ? '' : ' (other threads)'}`;
+    if (name === 'getppid') writes.push({ calls: [], senders: new Set() });
+    else writes.at(-1)?.calls.push(`${who} ${name}`);
+    if (pid === thread && /^(send|write)/.test(name)) writes.at(-1)?.senders.add(pid!);
+  }
+  const whole = writes.filter(({ senders }) => senders.size === cluster.pids.length).map(({ calls }) => calls);
+  if (whole.length < SINGLE_WRITES / 20) throw new Error(`all scribes answered during only ${whole.length} writes`);
+  whole.sort((left, right) => left.length - right.length);
+  const lengthAt = (share: number): number => whole[Math.floor(whole.length * share)]!.length;
+  const cheapest = whole.slice(0, whole.length / 5);
+  const tally = new Tally();
+  for (const call of cheapest.flat()) tally.add(call, 1 / cheapest.length);
+  return { total: lengthAt(0.1), parts: [...tally.atLeast(0.1), `the median write has ${lengthAt(0.5)}`] };
+}
+
+const COUNTS: Record<string, () => Promise<Count>> = { bytes, collections, 'system-calls': systemCalls };
+try {
+  writeSync(2, `${JSON.stringify(await COUNTS[process.argv[2]!]!())}\n`);
+} finally {
+  await cluster.close();
+}
