@@ -10,6 +10,7 @@ import type { HeapProfiler } from 'node:inspector';
 import { Session } from 'node:inspector/promises';
 import { basename, join } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
+import { allowHeapGrowth } from '../../../src/cli/heap-growth.ts';
 import { startEmbeddedCluster } from './embedded-cluster.ts';
 
 export interface Count {
@@ -90,6 +91,10 @@ async function bytes(): Promise<Count> {
 async function collections(): Promise<Count> {
   const calls = 1_000_000;
   await repeat(propose, WARM_CALLS, CALLERS);
+  // V8 sets the heap's limit at each full collection, by measured speeds unless it is told otherwise. So this ends the
+  // warm-up with one, and lets the heap grow as in `scriptorium worker`.
+  allowHeapGrowth();
+  gc!();
   setFlagsFromString('--trace-gc');
   await repeat(propose, calls, CALLERS);
   setFlagsFromString('--no-trace-gc');

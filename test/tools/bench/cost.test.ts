@@ -28,7 +28,8 @@ const SEAL_BYTES = 24;
 async function count(what: string): Promise<Count & { readonly stdout: string }> {
   const program = fileURLToPath(new URL('cost-main.js', import.meta.url));
   // The memory reducer starts full collections by the clock, whatever was allocated.
-  const { code, stdout, stderr } = await runCommand(process.execPath, '--no-memory-reducer', program, what);
+  const flags = ['--no-memory-reducer', '--expose-gc'];
+  const { code, stdout, stderr } = await runCommand(process.execPath, ...flags, program, what);
   assert.equal(code, 0, stderr);
   return { ...(JSON.parse(stderr) as Count), stdout };
 }
@@ -46,7 +47,7 @@ describe('the cost of a write', { timeout: 300_000 }, () => {
     assert.ok(total > 0 && total <= MAX_ALLOCATED_BYTES, `${total.toFixed(0)} bytes: ${parts.join(', ')}`);
   });
 
-  it('causes no full collection in any thread of the leader in a million calls', async () => {
+  it('causes no full collection in any thread of the leader in a million calls after the warm-up', async () => {
     const lines = (await count('collections')).stdout.split('\n');
     assert.ok(
       lines.some((line) => line.includes('Scavenge')),
