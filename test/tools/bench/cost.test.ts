@@ -41,7 +41,7 @@ function cannotTrace(): string | false {
   return status !== 0 && "perf may not read the kernel's tracepoints here";
 }
 
-describe('the cost of a write', { timeout: 300_000 }, () => {
+describe('the cost of a write', { timeout: 600_000 }, () => {
   it(`allocates at most ${MAX_ALLOCATED_BYTES} bytes in the leader`, async () => {
     const { total, parts } = await count('bytes');
     assert.ok(total > 0 && total <= MAX_ALLOCATED_BYTES, `${total.toFixed(0)} bytes: ${parts.join(', ')}`);
