@@ -80,6 +80,7 @@ async function runLog(inFlight: number): Promise<Run & { readonly flushes: numbe
 }
 
 try {
+  await runLog(16); // until the code is compiled
   for (const inFlight of [1, 16]) {
     const runs: { fio: Run; log: Awaited<ReturnType<typeof runLog>> }[] = [];
     while (runs.length < rounds) runs.push({ fio: runFio(inFlight), log: await runLog(inFlight) });

@@ -18,7 +18,7 @@ import { budget } from '../harness/tier.ts';
 import { command, FILE_SYSTEMS, type FileSystem, mountAll, notHere } from './mounts.ts';
 import { Recording, SMALL_BYTES } from './recorded-cuts.ts';
 
-const ENTRIES = 240;
+const ENTRIES = 720;
 const CUTS = budget(60, 200);
 /** Cuts under an overlay outside of a soak: the disk below is one of those that get all the cuts. */
 const CUTS_BELOW_AN_OVERLAY = budget(20, CUTS);
