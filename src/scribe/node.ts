@@ -133,6 +133,8 @@ export class ScribeNode {
     const holds = new Holds(systemClock);
     const diskTimer = new DiskTimer(options.directory);
     const journalOptions: JournalOptions = {
+      // Under full load, one snapshot frees about this many segments. A reused one needs no second flush and no zeros.
+      spareSegments: 16,
       directory: options.directory,
       ...(options.identity === undefined ? {} : { identity: options.identity }),
       ...(options.allowBuffered === undefined ? {} : { allowBuffered: options.allowBuffered }),
