@@ -76,21 +76,21 @@ test('M15: garbage does not fill the process, and a second copy gives up before 
 });
 
 test('M15: a process is looked at seldom while it is far from its limit, and often when it is nearly full', () => {
-  const looksInASecond = (gibibytes: number): number => {
+  const pollsInASecond = (gibibytes: number): number => {
     let millis = 0;
-    let looks = 0;
+    let polls = 0;
     const meter = new MemoryMeter(new MemoryGauge(), {
       residentBytes: () => {
-        looks += 1;
+        polls += 1;
         return gibibytes * GIBIBYTE;
       },
       now: () => millis,
       limitBytes: () => 100 * GIBIBYTE,
       collectGarbage: () => {},
     });
-    looks = 0;
+    polls = 0;
     for (millis = 1; millis <= 1000; millis++) meter.worked(1);
-    return looks;
+    return polls;
   };
-  assert.deepEqual([looksInASecond(1), looksInASecond(74.99)], [4, 200]);
+  assert.deepEqual([pollsInASecond(1), pollsInASecond(74.99)], [4, 200]);
 });

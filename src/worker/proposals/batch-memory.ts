@@ -6,9 +6,12 @@
 import { BufferPool } from '../../base/buffer-pool.ts';
 import type { Index } from '../../core/types.ts';
 
-const MAX_IDLE_BYTES = 8 * 1024 * 1024;
-/** Applied batches that wait for reuse. More pile up only while a follower lags or a link is never idle. */
-const MAX_WAITING = 64;
+/** The size of the log's window, which fills and empties again whenever a follower stalls. */
+const MAX_IDLE_BYTES = 32 * 1024 * 1024;
+/** A buffer may be twice as large as its batch. More than the window's buffers pile up only if a link is never idle. */
+const MAX_WAITING_BYTES = 2 * MAX_IDLE_BYTES;
+/** Smaller buffers are not pooled. */
+const MIN_WAITING_BYTES = 4096;
 
 /** The buffer of one batch. */
 export interface BatchBuffer {
@@ -21,8 +24,9 @@ export interface BatchBuffer {
 export class BatchMemory {
   readonly #pool = new BufferPool(MAX_IDLE_BYTES);
   readonly #isAllSent: () => boolean;
-  /** Replaced when its buffers must not be reused. */
+  /** Buffers of applied batches, oldest first. Replaced when none that exists may be reused. */
   #waiting: { readonly last: Index; readonly buffer: Buffer }[] = [];
+  #waitingBytes = 0;
 
   /** `isAllSent`: true if no open link has anything queued. */
   constructor(isAllSent: () => boolean) {
@@ -40,7 +44,10 @@ export class BatchMemory {
         return buffer;
       },
       applied: (last) => {
-        if (buffer !== null && waiting.push({ last, buffer }) > MAX_WAITING) waiting.shift();
+        if (buffer === null || buffer.length < MIN_WAITING_BYTES || waiting !== this.#waiting) return;
+        waiting.push({ last, buffer });
+        this.#waitingBytes += buffer.length;
+        while (this.#waitingBytes > MAX_WAITING_BYTES) this.#takeOldest();
       },
     };
   }
@@ -49,11 +56,18 @@ export class BatchMemory {
   reclaim(base: Index): void {
     const waiting = this.#waiting;
     if (waiting.length === 0 || waiting[0]!.last > base || !this.#isAllSent()) return;
-    while (waiting.length > 0 && waiting[0]!.last <= base) this.#pool.give(waiting.shift()!.buffer);
+    while (waiting.length > 0 && waiting[0]!.last <= base) this.#pool.give(this.#takeOldest());
   }
 
   /** A link has ended or was replaced. It may still send what it has queued, so no batch until now is reused. */
   linkEnded(): void {
     this.#waiting = [];
+    this.#waitingBytes = 0;
+  }
+
+  #takeOldest(): Buffer {
+    const { buffer } = this.#waiting.shift()!;
+    this.#waitingBytes -= buffer.length;
+    return buffer;
   }
 }
