@@ -16,6 +16,7 @@ const PROGRAMS = {
     ['redis', 'bench/redis.js', 'Redis behind the log, beside a plain Redis that fsyncs every write'],
     ['sick-scribe', 'bench/sick-scribe.js', 'what a stalled or full scribe costs, beside a dead one (as root)'],
     ['growing', 'bench/growing.js', 'what the disk gets of a growing log, and how fast, beside fio'],
+    ['restore', 'bench/restore.js', 'how fast a new worker restores a snapshot'],
     ['micro', 'bench/micro.js', 'the code that runs for each batch or entry'],
   ],
   e2e: [

@@ -18,6 +18,8 @@ import { electionTimeoutMillis, heartbeatMillis } from '../../options/timing-opt
 import { formatCount, formatTable, note, print, printJson } from '../../output.ts';
 
 const REPLAY_PROGRESS_MILLIS = 2000;
+/** As with the defaults of `worker`: snapshots come sooner here, but readers may be as far behind. */
+const RETAIN_LOG_MIB = 64;
 
 const options = {
   dir: directoryPath({ description: 'Directory of the cluster; made when it is not there.', defaultValue: './data' }),
@@ -38,6 +40,13 @@ const options = {
   }),
   machine: machineOption,
   ...engineOptions,
+  snapshotLogMib: integer({
+    description: 'Size of the log since the last snapshot at which the next is taken; a restart replays it; 0: never.',
+    defaultValue: 32,
+    minimum: 0,
+    maximum: 1024 * 1024,
+    unit: 'MiB',
+  }),
   electionTimeoutMillis,
   heartbeatMillis,
   transport,
@@ -111,6 +120,7 @@ export const dev = defineCommand({
     const stopped = toldToStop();
     const { dir, scribeCount: scribes, workerCount: workers, basePort, allowBuffered: buffered } = settings;
     const timeout = millis('--election-timeout-millis', settings.electionTimeoutMillis);
+    const snapshots = ['--snapshot-log-mib', `${settings.snapshotLogMib}`, '--retain-log-mib', `${RETAIN_LOG_MIB}`];
     const cluster = await openLocalCluster({
       directory: dir,
       basePort,
@@ -120,7 +130,7 @@ export const dev = defineCommand({
       engineFlags: engineFlags(settings),
       allowBuffered: buffered,
       flags: ['--transport', settings.transport, '--log-level', settings.logLevel, ...timeout],
-      workerFlags: millis('--heartbeat-millis', settings.heartbeatMillis),
+      workerFlags: [...millis('--heartbeat-millis', settings.heartbeatMillis), ...snapshots],
     });
     const giveUp = new AbortController();
     try {
