@@ -18,7 +18,7 @@ import { SNAPSHOT_BLOCK_BYTES, type Snapshot } from '../src/wire/snapshot.ts';
 const MEBIBYTE = 1024 * 1024;
 const ROUNDS = 3;
 const POLL_MILLIS = 40;
-const PATIENT = { responseTimeoutMillis: 60_000 };
+const LONG_WAIT = { responseTimeoutMillis: 60_000 };
 const VALUE = randomBytes(1024);
 /** Each command adds about so much to the state. */
 const COMMAND_BYTES = 64 * VALUE.length;
@@ -51,7 +51,7 @@ async function fill(address: string, bytes: number): Promise<Snapshot> {
     while (next * COMMAND_BYTES < bytes) await client.propose(commandOf(next++));
   };
   await Promise.all(Array.from({ length: 8 }, write)).finally(() => client.close());
-  const link = await connectTo(address, ANYBODY, PATIENT);
+  const link = await connectTo(address, ANYBODY, LONG_WAIT);
   return await requestSnapshot(link).finally(() => link.close());
 }
 
@@ -60,7 +60,7 @@ async function restoreMillis(cluster: Cluster, { id }: Snapshot): Promise<number
   await cluster.process(worker.id).stop();
   await cluster.startWorker(worker.id);
   const since = performance.now();
-  const link = await connectTo(worker.address, ANYBODY, PATIENT);
+  const link = await connectTo(worker.address, ANYBODY, LONG_WAIT);
   for (;;) {
     const status = await statusOver(link);
     if ('appliedIndex' in status && status.appliedIndex >= id.index) break;
