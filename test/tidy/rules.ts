@@ -54,7 +54,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   admin: ['core', 'web', 'base', 'net', 'status', 'scribe', 'operator', 'worker'],
   redis: ['core', 'resp', 'base', 'wire', 'machine', 'tls', 'net', 'rpc', 'worker'],
   'tools/cluster': ['status', 'operator'],
-  'tools/load': ['core', 'base', 'wire', 'status', 'rpc', 'client', 'kv', 'operator', 'worker'],
+  'tools/load': ['core', 'base', 'wire', 'machine', 'status', 'rpc', 'client', 'kv', 'operator', 'worker'],
   'tools/bench': [
     'resp',
     'web',

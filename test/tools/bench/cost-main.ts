@@ -46,8 +46,8 @@ class Tally {
     this.total += amount;
   }
 
-  atLeast(least: number): string[] {
-    const largest = [...this.#amounts].filter(([, amount]) => amount >= least).sort(([, a], [, b]) => b - a);
+  from(min: number): string[] {
+    const largest = [...this.#amounts].filter(([, amount]) => amount >= min).sort(([, a], [, b]) => b - a);
     return largest.map(([name, amount]) => `${name} ${amount.toFixed(1)}`);
   }
 }
@@ -74,17 +74,17 @@ async function allocatedBy(call: () => Promise<unknown>): Promise<Tally> {
 }
 
 /** The least of several rounds: code allocates more until it is optimised, which is late on a busy machine. */
-async function leastAllocatedBy(call: () => Promise<unknown>): Promise<Tally> {
+async function minAllocatedBy(call: () => Promise<unknown>): Promise<Tally> {
   await repeat(call, WARM_CALLS, CALLERS);
   const rounds = [await allocatedBy(call), await allocatedBy(call), await allocatedBy(call)];
-  return rounds.reduce((least, round) => (round.total < least.total ? round : least));
+  return rounds.reduce((min, round) => (round.total < min.total ? round : min));
 }
 
 async function bytes(): Promise<Count> {
-  const calls = await leastAllocatedBy(propose);
+  const calls = await minAllocatedBy(propose);
   const settled = Promise.resolve();
-  const loop = await leastAllocatedBy(() => settled);
-  return { total: calls.total - loop.total, parts: [...calls.atLeast(3), `less the loop ${loop.total.toFixed(1)}`] };
+  const loop = await minAllocatedBy(() => settled);
+  return { total: calls.total - loop.total, parts: [...calls.from(3), `less the loop ${loop.total.toFixed(1)}`] };
 }
 
 /** V8 prints a line for each collection of each thread, and the test reads them. Counts the calls. */
@@ -150,7 +150,7 @@ async function systemCalls(): Promise<Count> {
   const cheapest = whole.slice(0, whole.length / 5);
   const tally = new Tally();
   for (const call of cheapest.flat()) tally.add(call, 1 / cheapest.length);
-  return { total: lengthAt(0.1), parts: [...tally.atLeast(0.1), `the median write has ${lengthAt(0.5)}`] };
+  return { total: lengthAt(0.1), parts: [...tally.from(0.1), `the median write has ${lengthAt(0.5)}`] };
 }
 
 const COUNTS: Record<string, () => Promise<Count>> = { bytes, collections, 'system-calls': systemCalls };
