@@ -14,9 +14,8 @@ import { scratchDirectory } from '../src/tools/cluster/scratch.ts';
 const MIB = 1024 * 1024;
 const ENTRY = randomBytes(64 * 1024);
 const SMALL_ENTRY = randomBytes(100);
-const BYTES = 256 * MIB;
-/** The first segment has its zeros from the start, so it is not measured. */
-const FIRST_SEGMENT_BYTES = 64 * MIB;
+/** One segment, so that each round includes the making of the next one. */
+const BYTES = 64 * MIB;
 const SMALL_APPENDS = 500;
 const TARGET = { bandwidth: 0.85, written: 1.15, flushes: 1.15 };
 
@@ -61,33 +60,34 @@ async function append(log: DurableLog, entry: Buffer, count: number, inFlight: n
   await Promise.all(Array.from({ length: inFlight }, caller));
 }
 
-async function runLog(inFlight: number): Promise<Run & { readonly flushes: number }> {
-  const directory = join(place, 'log');
-  const log = await DurableLog.open({ directory, create: true });
-  await append(log, ENTRY, FIRST_SEGMENT_BYTES / ENTRY.length, inFlight);
+async function runLog(log: DurableLog, inFlight: number): Promise<Run> {
   const before = deviceCounts();
   const start = performance.now();
   await append(log, ENTRY, BYTES / ENTRY.length, inFlight);
   const bytesPerSecond = (BYTES * 1000) / (performance.now() - start);
-  const written = (deviceCounts().bytes - before.bytes) / BYTES;
+  return { bytesPerSecond, written: (deviceCounts().bytes - before.bytes) / BYTES };
+}
+
+async function flushesOfSmallAppend(log: DurableLog): Promise<number> {
   await append(log, SMALL_ENTRY, SMALL_APPENDS, 1);
-  const settled = deviceCounts();
+  const before = deviceCounts();
   await append(log, SMALL_ENTRY, SMALL_APPENDS, 1);
-  const flushes = (deviceCounts().flushes - settled.flushes) / SMALL_APPENDS;
-  await log.close();
-  remove(directory);
-  return { bytesPerSecond, written, flushes };
+  return (deviceCounts().flushes - before.flushes) / SMALL_APPENDS;
 }
 
 try {
-  await runLog(16); // until the code is compiled
-  for (const inFlight of [1, 16]) {
-    const runs: { fio: Run; log: Awaited<ReturnType<typeof runLog>> }[] = [];
-    while (runs.length < rounds) runs.push({ fio: runFio(inFlight), log: await runLog(inFlight) });
+  for (const inFlight of [16, 1]) {
+    const directory = join(place, 'log');
+    const growing = await DurableLog.open({ directory, create: true });
+    await runLog(growing, inFlight); // the first segment has its zeros from the start
+    const runs: { fio: Run; log: Run }[] = [];
+    while (runs.length < rounds) runs.push({ log: await runLog(growing, inFlight), fio: runFio(inFlight) });
+    const flushes = await flushesOfSmallAppend(growing);
+    await growing.close();
+    remove(directory);
     const of = (figure: (run: (typeof runs)[number]) => number): number => median(runs.map(figure))!;
     const bandwidth = of(({ fio, log }) => log.bytesPerSecond / fio.bytesPerSecond);
     const written = of(({ log }) => log.written);
-    const flushes = of(({ log }) => log.flushes);
     const fioSpeed = `${Math.round(of(({ fio }) => fio.bytesPerSecond) / MIB)} MiB/s`;
     const fioWritten = of(({ fio }) => fio.written).toFixed(2);
     console.log(`${inFlight} in flight:
