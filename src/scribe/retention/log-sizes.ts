@@ -58,7 +58,12 @@ export class LogSizes {
 
   #upTo(index: Index): number {
     if (index >= this.#tail) return this.#bytes;
-    const position = this.#marks.findLastIndex((mark) => mark.index <= index);
+    let position = -1;
+    for (let end = this.#marks.length; position + 1 < end; ) {
+      const middle = (position + end) >> 1;
+      if (this.#marks[middle]!.index <= index) position = middle;
+      else end = middle;
+    }
     const before = this.#marks[position];
     if (before === undefined) return this.#marks[0]!.bytes;
     const next = this.#marks[position + 1] ?? { index: this.#tail, bytes: this.#bytes };

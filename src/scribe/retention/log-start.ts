@@ -18,7 +18,7 @@ import { type KeptSnapshot, needless, nextStart, type RetentionFacts } from './p
 const PLAN_SEGMENTS = 1 / 256;
 const MEASURE_SEGMENTS = 1 / 8;
 /** A plan costs more than a large append. So a log that grows fast is planned for only this often. */
-const PLAN_MILLIS = 20;
+const PLAN_MILLIS = 100;
 
 export interface LogStartParts {
   readonly journal: Journal;
