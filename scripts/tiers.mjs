@@ -41,6 +41,7 @@ const FILES = {
     'tools/bench/cost',
     'tools/bench/run-report',
     'tools/stress/stress',
+    'worker/small-state',
   ],
   soak: [
     'cli/interrupted',

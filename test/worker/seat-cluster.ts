@@ -7,6 +7,7 @@ import { ScribeNode } from '../../src/scribe/node.ts';
 import { freePorts } from '../../src/tools/cluster/ports.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { WorkerNode } from '../../src/worker/node.ts';
+import type { WorkerNodeOptions } from '../../src/worker/options.ts';
 import type { SeatsOptions } from '../machine/machines/seats.ts';
 
 const SEATS = new URL('../machine/machines/seats.js', import.meta.url);
@@ -35,10 +36,21 @@ export async function seatCluster(context: TestContext) {
     scratch.remove();
   });
   const contacts = { clusterId: cluster.clusterId, scribes, workers: [] };
-  async function startWorker(options: SeatsOptions = {}, logger: Logger = silentLogger): Promise<WorkerNode> {
+  async function startWorker(
+    options: SeatsOptions = {},
+    logger: Logger = silentLogger,
+    more: Pick<WorkerNodeOptions, 'snapshotLogBytes'> = {},
+  ): Promise<WorkerNode> {
     const place = { workerId: `w${workers.length + 1}`, host: HOST, port: workerPorts[workers.length] as number };
     const machine = { module: SEATS, options };
-    const worker = await WorkerNode.start({ ...place, clusterId: cluster.clusterId, scribes, machine, logger });
+    const worker = await WorkerNode.start({
+      ...place,
+      ...more,
+      clusterId: cluster.clusterId,
+      scribes,
+      machine,
+      logger,
+    });
     workers.push(worker);
     await worker.ready(TIMEOUT);
     return worker;

@@ -12,6 +12,11 @@ import type { Shadow } from './shadow.ts';
 /** Between two answers to a query, so that an answer with the time of day shows itself. */
 const BETWEEN_ANSWERS_MILLIS = 2;
 
+/** About so much of the log after a snapshot is applied to prove it, if so much comes meanwhile. */
+export const FOLLOWING_BYTES = 4 * 1024 * 1024;
+/** Many state machines answer it with a summary of their state. */
+export const EMPTY_QUERY = new Uint8Array(0);
+
 export interface Answered {
   readonly query: Uint8Array;
   readonly checksum: number;
@@ -39,13 +44,18 @@ async function checksumOf(host: MachineHost, query: Uint8Array): Promise<number>
   throw answer;
 }
 
-/** Leaves out the queries that are answered in two ways: they tell of more than the state. */
-export async function answersOf(host: MachineHost, queries: readonly Uint8Array[]): Promise<Answered[]> {
+/** Leaves out the queries that are answered in two ways: they tell of more than the state. Asks none once `isLate`. */
+export async function answersOf(
+  host: MachineHost,
+  queries: readonly Uint8Array[],
+  isLate = (): boolean => false,
+): Promise<Answered[]> {
   const answers: Answered[] = [];
-  for (const query of queries) answers.push({ query, checksum: await checksumOf(host, query) });
+  for (const query of queries) if (!isLate()) answers.push({ query, checksum: await checksumOf(host, query) });
   await pause(BETWEEN_ANSWERS_MILLIS);
   const steady: Answered[] = [];
-  for (const answer of answers) if ((await checksumOf(host, answer.query)) === answer.checksum) steady.push(answer);
+  for (const answer of answers)
+    if (!isLate() && (await checksumOf(host, answer.query)) === answer.checksum) steady.push(answer);
   return steady;
 }
 

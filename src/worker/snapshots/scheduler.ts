@@ -9,6 +9,8 @@ import { storageOf } from '../../rpc/objects.ts';
 import type { ScribeStatus } from '../../status/status.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { RunningWorker } from '../running-worker.ts';
+import { FOLLOWING_BYTES } from './evidence.ts';
+import { SMALL_STATE_BYTES } from './small-state.ts';
 import type { Snapshots } from './snapshots.ts';
 
 const POLL_MILLIS = 1000;
@@ -39,6 +41,8 @@ export class SnapshotScheduler {
   /** Committed bytes when the scribes were last asked; null if they are to be asked at once. */
   #askedAt: number | null = null;
   #polls = 0;
+  /** Committed bytes at the last poll. */
+  #polledAt = 0;
   #tailBefore: Index = 0;
   /** The newest snapshot that is known. A scribe without it tells of a longer log than there needs to be. */
   #covered: Index = 0;
@@ -63,7 +67,9 @@ export class SnapshotScheduler {
   }
 
   async #poll(): Promise<void> {
-    const { core } = this.#worker.driver;
+    const { core, committedBytes } = this.#worker.driver;
+    const isBusy = committedBytes - this.#polledAt >= FOLLOWING_BYTES;
+    this.#polledAt = committedBytes;
     const { failures, logBytes: bound } = this.#snapshots.status;
     const leads = core.role === 'leader' && core.missingEntry === null && bound !== null;
     if (!leads) this.#askedAt = null;
@@ -74,7 +80,9 @@ export class SnapshotScheduler {
     const enough = Math.max(bound, snapshotBytes);
     const isLost = this.#lostSince !== null && systemClock.now() - this.#lostSince >= REPAIR_MILLIS;
     const isDue = logBytes >= enough || isLost || (isShortOfSpace && this.#worker.driver.applied > this.#covered);
-    if (isDue && systemClock.now() >= this.#retry.at) await this.#take(snapshotBytes + logBytes, enough);
+    const isSmall = this.#worker.thread !== null && snapshotBytes > 0 && snapshotBytes <= SMALL_STATE_BYTES;
+    if (isDue && systemClock.now() >= this.#retry.at)
+      await this.#take(snapshotBytes + logBytes, enough, isBusy && isSmall);
   }
 
   #isTime(bound: number): boolean {
@@ -105,15 +113,19 @@ export class SnapshotScheduler {
     };
   }
 
-  async #take(bytes: number, enough: number): Promise<void> {
+  async #take(bytes: number, enough: number, triesSmall: boolean): Promise<void> {
     const { options, signal } = this.#worker;
     const endThrottle = this.#throttleWrites(enough);
     try {
-      const snapshot = await this.#snapshots.order(bytes, () => this.#snapshots.takeApplied());
+      const small = triesSmall ? await this.#snapshots.takeSmall() : null;
+      const snapshot = small ?? (await this.#snapshots.order(bytes, () => this.#snapshots.takeApplied()));
       this.#covered = Math.max(this.#covered, snapshot.id.index);
       this.#lostSince = null;
       this.#retry = { at: 0, millis: RETRY_MILLIS.min };
-      options.log.info({ index: snapshot.id.index, bytes: snapshot.bytes }, 'a snapshot was stored');
+      options.log.info(
+        { index: snapshot.id.index, bytes: snapshot.bytes, isRebuilt: small === null },
+        'a snapshot was stored',
+      );
     } catch (error) {
       const { millis } = this.#retry;
       this.#retry = { at: systemClock.now() + millis, millis: Math.min(2 * millis, RETRY_MILLIS.max) };

@@ -11,6 +11,7 @@ import { Copies, NoCopy } from './copies.ts';
 import { Delegation } from './delegation.ts';
 import { takeEngineSnapshot } from './engine-snapshot.ts';
 import type { Shadow } from './shadow.ts';
+import { SmallState } from './small-state.ts';
 import { SnapshotStorage } from './storage.ts';
 import { SnapshotAttempt } from './take-snapshot.ts';
 
@@ -20,6 +21,7 @@ const URGENT_GROWTH = 1 / 4;
 export class Snapshots {
   readonly #worker: RunningWorker;
   readonly #delegation: Delegation;
+  readonly #small = new SmallState();
   #turn: Promise<unknown> = Promise.resolve();
   /** The attempt that waits for its turn. It serves all who ask until then; one that has begun may be too old. */
   #next: Promise<Snapshot> | null = null;
@@ -72,6 +74,18 @@ export class Snapshots {
     return this.#takeNext([]);
   }
 
+  /** For a leader under a heavy load: like `takeApplied`, without rebuilding the state. Null if `SmallState` declines. */
+  takeSmall(): Promise<Snapshot | null> {
+    return this.#inTurn(async () => {
+      this.#check();
+      const copies = this.#copies();
+      // The usual way meets the same trouble, and reports it.
+      const captured = await this.#small.capture(copies).catch(() => null);
+      if (captured === null || this.#worker.driver.core.role !== 'leader') return null;
+      return await this.#counted((storage) => new SnapshotAttempt(copies, storage, []).run(captured));
+    });
+  }
+
   /** Calls `use` with a second copy of the state that serves, which is thrown away afterwards. */
   withCopy<T>(use: (copy: Shadow) => Promise<T>): Promise<T> {
     return this.#inTurn(async () => {
@@ -110,30 +124,31 @@ export class Snapshots {
   }
 
   #takeNext(queries: readonly Uint8Array[]): Promise<Snapshot> {
-    this.#next ??= this.#inTurn(async () => {
+    const worker = this.#worker;
+    this.#next ??= this.#inTurn(() => {
       this.#next = null;
-      const index = this.#worker.driver.applied;
-      try {
-        const snapshot = await this.#attempt(queries);
-        this.#failed = null;
-        return snapshot;
-      } catch (error) {
-        const text = isScriptoriumError(error) ? `${error.code}: ${error.message}` : String(error);
-        this.#failed = { error: text, count: (this.#failed?.count ?? 0) + 1, index };
-        throw error;
-      }
+      return this.#counted((storage) =>
+        worker.engine === null
+          ? new SnapshotAttempt(this.#copies(), storage, queries).run()
+          : takeEngineSnapshot(worker, worker.engine, storage),
+      );
     });
     return this.#next;
   }
 
-  #attempt(queries: readonly Uint8Array[]): Promise<Snapshot> {
-    this.#check();
-    const worker = this.#worker;
-    return SnapshotStorage.marking(worker, (storage) =>
-      worker.engine === null
-        ? new SnapshotAttempt(this.#copies(), storage, queries).run()
-        : takeEngineSnapshot(worker, worker.engine, storage),
-    );
+  /** Makes one attempt, and counts it if it fails. */
+  async #counted(attempt: (storage: SnapshotStorage) => Promise<Snapshot>): Promise<Snapshot> {
+    const index = this.#worker.driver.applied;
+    try {
+      this.#check();
+      const snapshot = await SnapshotStorage.marking(this.#worker, attempt);
+      this.#failed = null;
+      return snapshot;
+    } catch (error) {
+      const text = isScriptoriumError(error) ? `${error.code}: ${error.message}` : String(error);
+      this.#failed = { error: text, count: (this.#failed?.count ?? 0) + 1, index };
+      throw error;
+    }
   }
 
   #copies(): Copies {

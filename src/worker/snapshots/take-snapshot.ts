@@ -7,15 +7,12 @@ import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
 import type { Checkpoint } from '../../machine/checkpoint.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { type Copies, CopyDiffers, emptyLog, NoCopy, notRestored, type Rebuilt } from './copies.ts';
-import { answersOf, type Evidence, findFault, unlessItDies } from './evidence.ts';
+import { answersOf, EMPTY_QUERY, type Evidence, FOLLOWING_BYTES, findFault, unlessItDies } from './evidence.ts';
 import { describe } from './shadow.ts';
+import type { Captured } from './small-state.ts';
 import type { SnapshotStorage } from './storage.ts';
 
-/** About so much of the log after a snapshot is applied to prove it, if so much comes meanwhile. */
-const FOLLOWING_BYTES = 4 * 1024 * 1024;
 const POLL_MILLIS = 50;
-/** Many state machines answer it with a summary of their state. */
-const EMPTY_QUERY = new Uint8Array(0);
 
 interface Stored {
   readonly snapshot: Snapshot;
@@ -37,9 +34,9 @@ export class SnapshotAttempt {
   }
 
   /** Resolves with a snapshot that has all that this worker has applied now. Rejects with SNAPSHOT_REFUSED if it is wrong. */
-  async run(): Promise<Snapshot> {
+  async run(captured?: Captured): Promise<Snapshot> {
     try {
-      const { snapshot, evidence } = await this.#store();
+      const { snapshot, evidence } = await (captured === undefined ? this.#store() : this.#storeCaptured(captured));
       if (evidence !== null) await this.#prove(snapshot, evidence);
       return snapshot;
     } finally {
@@ -93,6 +90,11 @@ export class SnapshotAttempt {
     return { snapshot, evidence: { ...seen, later: this.#later(), rehearsal: null } };
   }
 
+  async #storeCaptured({ described, blocks, later, ...seen }: Captured): Promise<Stored> {
+    const snapshot = await this.#storage.store(described, each(blocks));
+    return { snapshot, evidence: { ...seen, later: async () => later, rehearsal: null } };
+  }
+
   async #prove(snapshot: Snapshot, evidence: Evidence): Promise<void> {
     const fault = await this.#copies.withEmpty(async (restored) => {
       try {
@@ -122,4 +124,8 @@ export class SnapshotAttempt {
     poll();
     return later;
   }
+}
+
+async function* each(blocks: readonly Uint8Array[]): AsyncGenerator<Uint8Array, void> {
+  yield* blocks;
 }
