@@ -60,7 +60,7 @@ export interface LogService {
    * Like `proposeBatch`, for commands in one buffer: each as a u32 length (little-endian) and its bytes, 4 MiB in total.
    * This is the fastest way for small commands. `results` is decoded when it is first read.
    * @example const { firstIndex } = await client.proposePacked(Buffer.from('\x02\0\0\0hi\x03\0\0\0you'));
-   * @throws BAD_OPTION if the lengths do not add up to the buffer's, and like `proposeBatch`.
+   * @throws BAD_OPTION if a command is empty or the lengths do not add up to the buffer's, and like `proposeBatch`.
    */
   proposePacked(records: Uint8Array, options?: ProposeOptions): Promise<AppliedBatch>;
   /**

@@ -138,7 +138,7 @@ export class LogGroup {
    * Like `appendBatch`, for entries in one buffer: each as a u32 length (little-endian) and its bytes. This is the
    * fastest way for small entries.
    * @example const first = await log.appendPacked(Buffer.from('\x02\0\0\0hi\x03\0\0\0you'));
-   * @throws BAD_OPTION if the lengths do not add up to the buffer's, and like `appendBatch`.
+   * @throws BAD_OPTION if an entry is empty or the lengths do not add up to the buffer's, and like `appendBatch`.
    */
   async appendPacked(records: Uint8Array, options?: AppendOptions): Promise<number> {
     checkPackedSize(records, MAX_BATCH_BYTES - BATCH_HEADER_BYTES);

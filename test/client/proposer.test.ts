@@ -161,10 +161,10 @@ describe('commands that are proposed in one tick', () => {
 describe('packed commands', () => {
   it('are one call with a result for each', async () => {
     using test = await open();
-    const records = packed('one', '', 'three');
+    const records = packed('one', 'two', 'three');
     const answered = test.proposer.proposePacked(records);
     records.fill(0xff);
-    assert.deepEqual(test.sent[0]?.commands, ['one', '', 'three']);
+    assert.deepEqual(test.sent[0]?.commands, ['one', 'two', 'three']);
     test.sent[0]?.answer(4, ok('1'), { failed: true, bytes: encodeThrown('no', undefined) }, ok('3'));
     const { firstIndex, results } = await answered;
     assert.deepEqual(
@@ -173,11 +173,19 @@ describe('packed commands', () => {
     );
   });
 
-  it('are refused unless their lengths add up', async () => {
+  it('are refused unless they fill their buffer', async () => {
     using test = await open();
     const whole = packed('one', 'two');
     const withSessionBit = Buffer.from([24, 0, 0, 0x80, ...new Uint8Array(24).fill(1)]);
-    for (const bad of [whole.subarray(0, -1), whole.subarray(0, 9), withSessionBit, Buffer.alloc(0), [whole], 'one'])
+    for (const bad of [
+      whole.subarray(0, -1),
+      whole.subarray(0, 9),
+      withSessionBit,
+      packed('one', ''),
+      Buffer.alloc(0),
+      [whole],
+      'one',
+    ])
       await assert.rejects(test.proposer.proposePacked(bad as never), { code: 'BAD_OPTION', outcome: 'not-executed' });
     const oneTooLarge = Buffer.alloc(4 + 2 ** 20 + 1);
     oneTooLarge.writeUInt32LE(2 ** 20 + 1);

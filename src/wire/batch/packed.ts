@@ -15,7 +15,10 @@ export function checkPackedSize(records: Uint8Array, maxBytes: number): void {
     throw new ScriptoriumError('TOO_LARGE', `${records.length} bytes of records; the limit is ${maxBytes}: split them`);
 }
 
-/** Counts a caller's records. Throws BAD_OPTION if their lengths do not add up, and TOO_LARGE for one above 1 MiB. */
+/**
+ * Counts a caller's records. Throws BAD_OPTION if their lengths do not add up, and TOO_LARGE for one above 1 MiB. An empty
+ * record is refused too: the unused end of a buffer looks like many of them.
+ */
 export function countPacked(records: Uint8Array): number {
   let count = 0;
   for (let offset = 0; offset < records.length; count++) {
@@ -23,6 +26,11 @@ export function countPacked(records: Uint8Array): number {
     const length = left < 0 ? 0 : u32At(records, offset);
     if (length > left)
       throw new ScriptoriumError('BAD_OPTION', `packed records: the one at byte ${offset} is cut short; ${FORMAT}`);
+    if (length === 0)
+      throw new ScriptoriumError(
+        'BAD_OPTION',
+        `packed records: the one at byte ${offset} is empty; give only the filled part of the buffer`,
+      );
     if (length > MAX_ENTRY_BYTES)
       throw new ScriptoriumError('TOO_LARGE', `a record of ${length} bytes; the limit is ${MAX_ENTRY_BYTES}: split it`);
     offset += ENTRY_HEADER_BYTES + length;

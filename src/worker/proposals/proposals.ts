@@ -108,7 +108,7 @@ export class Proposals {
 
   /**
    * True if the oldest waiting batch is not worth a write to the disk yet, because the scribes have enough to do. It then
-   * waits for more proposals, or for the commit of the batches before it (decision 0018).
+   * waits for more proposals, or for the commit of the batches before it (decision 0058).
    */
   get isHeldBack(): boolean {
     if (this.waiting !== 'some') return false;
