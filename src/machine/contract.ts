@@ -30,6 +30,7 @@ export interface StateMachine {
   /**
    * Yields the whole state in pieces of up to 1 GiB, usually as a generator. Each piece is copied before the next is
    * asked for. No command is applied until the last one, but queries may be. With `snapshot`, there must be `restore`.
+   * A snapshot may be given up midway. Its iterator is then closed before the next command, so clean up in `finally`.
    */
   snapshot?(): Iterable<Uint8Array>;
   /**

@@ -31,7 +31,7 @@ let crashLocation = new CrashLocation();
 let meter: MemoryMeter | null = null;
 let gauge = new MemoryGauge();
 /** The last snapshot that was begun. Null if an entry was applied since then. */
-let snapshot: { readonly firstRun: number; readonly blocks: Iterator<Uint8Array<ArrayBuffer>, void> } | null = null;
+let snapshot: { readonly firstRun: number; readonly blocks: Generator<Uint8Array<ArrayBuffer>, void> } | null = null;
 
 /** The pool's only task. It ends before the thread begins to sleep at its mailbox. */
 export default function connect(mailbox: Mailbox): void {
@@ -60,7 +60,7 @@ const flushed = (stream: NodeJS.WriteStream): Promise<unknown> => new Promise((r
 
 /** Loads code. Queries that come meanwhile are answered by the old state machine. */
 function whileServing(port: MessagePort, task: LoadTask | SwapTask): Promise<LoadOutcome> {
-  snapshot = null;
+  endSnapshot();
   let answer: (message: unknown) => void;
   return new Promise<LoadOutcome>((resolve, reject) => {
     answer = (message) => {
@@ -93,7 +93,7 @@ function handle(task: Task): Reply {
   const { run } = task;
   switch (task.kind) {
     case 'apply': {
-      snapshot = null;
+      endSnapshot();
       const outcome = machine.apply(task);
       gauge.sessions = machine.sessions;
       return packResults(outcome);
@@ -123,8 +123,21 @@ function loaded(): Runner {
   return runner;
 }
 
+/** Lets a snapshot that was given up release what it holds, such as a cursor that would make later commands fail. */
+function endSnapshot(): void {
+  try {
+    snapshot?.blocks.return();
+  } catch {
+    // Like any error of `snapshot`, it leaves the state as it was, and nobody waits for these blocks.
+  }
+  snapshot = null;
+}
+
 function nextBlock(machine: Runner, { run, firstRun }: SnapshotTask): SnapshotOutcome {
-  if (run === firstRun) snapshot = { firstRun, blocks: machine.snapshot() };
+  if (run === firstRun) {
+    endSnapshot();
+    snapshot = { firstRun, blocks: machine.snapshot() };
+  }
   if (snapshot?.firstRun !== firstRun) return { failure: 'a later call of apply or snapshot ended it' };
   crashLocation.begin(run, 0);
   try {

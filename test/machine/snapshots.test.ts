@@ -86,6 +86,15 @@ test('an entry that is applied while a snapshot is taken ends the snapshot, and 
   assert.equal(count, 6);
 });
 
+test('a snapshot that is given up is closed before the next command or snapshot', async () => {
+  const host = await MachineHost.start({ module: machine('cursor') });
+  hosts.push(host);
+  await host.snapshot().next();
+  await host.snapshot().next();
+  await apply(host, 'a');
+  assert.equal(await read(host), '1');
+});
+
 test('a state machine that throws in `snapshot` goes on with its state; one that throws in `restore` ends', async () => {
   const [one, other] = [await start(), await start()];
   await apply(one, 'throw in snapshot');
