@@ -1,11 +1,17 @@
 /** `dev`: runs a whole cluster on this machine, with one process per server. When `dev` ends, all servers end. */
 
+import { existsSync } from 'node:fs';
 import { systemClock } from '../../../base/clock.ts';
 import { MAX_SCRIBES } from '../../../core/limits.ts';
 import { isScriptoriumError } from '../../../errors.ts';
 import { SERVICE_NAME } from '../../../redis/sentinel.ts';
 import { awaitLeader, type Replay } from '../../../rpc/status-queries.ts';
-import { type LocalCluster, MAX_LOCAL_WORKERS, openLocalCluster } from '../../../tools/cluster/local-cluster.ts';
+import {
+  clusterFileIn,
+  type LocalCluster,
+  MAX_LOCAL_WORKERS,
+  openLocalCluster,
+} from '../../../tools/cluster/local-cluster.ts';
 import { startFailure } from '../../../tools/cluster/server-process.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
@@ -121,6 +127,8 @@ export const dev = defineCommand({
     const { dir, scribeCount: scribes, workerCount: workers, basePort, allowBuffered: buffered } = settings;
     const timeout = millis('--election-timeout-millis', settings.electionTimeoutMillis);
     const snapshots = ['--snapshot-log-mib', `${settings.snapshotLogMib}`, '--retain-log-mib', `${RETAIN_LOG_MIB}`];
+    // One worker replays a log sooner than several that share the processors.
+    const atOnce = existsSync(clusterFileIn(dir)) ? 1 : workers;
     const cluster = await openLocalCluster({
       directory: dir,
       basePort,
@@ -134,10 +142,9 @@ export const dev = defineCommand({
     });
     const giveUp = new AbortController();
     try {
-      // One worker replays the log sooner than several that share the processors.
-      await cluster.startAll(cluster.workers.slice(0, 1));
+      await cluster.startAll(cluster.workers.slice(0, atOnce));
       if ((await Promise.race([serving(cluster, giveUp.signal), stopped])) !== undefined) {
-        await cluster.startWorkers(cluster.workers.slice(1));
+        await cluster.startWorkers(cluster.workers.slice(atOnce));
         const described = describe(cluster, settings.machine === undefined);
         if (settings.json) printJson({ ready: true, ...described });
         else printReady(described, cluster.clusterFile);
