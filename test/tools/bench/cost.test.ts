@@ -20,8 +20,11 @@ import { startEmbeddedCluster } from './embedded-cluster.ts';
  */
 const MAX_ALLOCATED_BYTES = 500;
 
-/** Of all threads of the leader and three scribes, for a write that follows another and that no timer disturbs. */
-const MAX_SYSTEM_CALLS = 28;
+/**
+ * Of all threads of the leader and three scribes, for a write that follows another and that no timer disturbs.
+ * Measured: 31 on a quiet machine, 33 on a busy one. Decision 0058 says why it is not fewer.
+ */
+const MAX_SYSTEM_CALLS = 34;
 
 const SEAL_BYTES = 24;
 
