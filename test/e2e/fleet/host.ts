@@ -1,0 +1,86 @@
+/** One host: network, mount, PID and host name namespaces, with Debian's sshd and a disk on /mnt/nvme. */
+import { type ChildProcess, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { Disk } from './disk.ts';
+import { SOURCES, sh, TIED } from './shell.ts';
+
+/** Jumbo frames, as in most clouds. */
+export const MTU = 9000;
+
+export interface HostOptions {
+  readonly number: number;
+  /** Holds the keys, and gets a folder for this host. */
+  readonly folder: string;
+  /** The bridge that its cable is plugged into. */
+  readonly bridge: string;
+  readonly hasNode: boolean;
+}
+
+export class Host {
+  readonly name: string;
+  readonly address: string;
+  readonly #options: HostOptions;
+  readonly #folder: string;
+  readonly #disk: Disk;
+  #running: { readonly process: ChildProcess; readonly ended: Promise<unknown> } | null = null;
+  #rebooted: Promise<void> = Promise.resolve();
+
+  constructor(options: HostOptions) {
+    this.name = `vm${options.number}`;
+    this.address = `10.0.0.${options.number}`;
+    this.#options = options;
+    this.#folder = join(options.folder, this.name);
+    sh(`mkdir ${this.#folder}; cd ${this.#folder}; mkdir root memory
+      mount -t tmpfs tmpfs memory; mkdir memory/changes memory/work memory/home`);
+    this.#disk = new Disk(join(this.#folder, 'disk'));
+  }
+
+  /** `reboot` on the host cuts its power, and boots it again. */
+  async boot(): Promise<void> {
+    const { name, address } = this;
+    const { number, folder, bridge, hasNode } = this.#options;
+    this.#disk.mount();
+    sh(`ip netns add ${name}
+      ip link add ${name} mtu ${MTU} type veth peer name eth0 mtu ${MTU} address 02:00:00:00:00:0${number} netns ${name}
+      ip link set ${name} master ${bridge} up
+      ip -n ${name} addr add ${address}/24 dev eth0; ip -n ${name} link set eth0 up; ip -n ${name} link set lo up`);
+    const within = ['nsenter', `--net=/run/netns/${name}`, 'unshare', '--mount', '--uts', '--pid', '--kill-child'];
+    const init = ['bash', join(SOURCES, 'boot.sh'), name, this.#folder, folder, hasNode ? 'with-node' : 'without-node'];
+    const child = spawn('setpriv', [...TIED, ...within, ...init], { stdio: ['ignore', 'ignore', 'pipe'] });
+    this.#running = { process: child, ended: once(child, 'exit') };
+    const said: string[] = [];
+    await new Promise<void>((resolve, reject) => {
+      createInterface(child.stderr)
+        .on('line', (line) => {
+          if (line.startsWith('Server listening')) resolve();
+          else if (line === 'Rebooting') this.#rebooted = this.#losePower().then(() => this.boot());
+          else said.push(line);
+        })
+        .on('close', () => reject(new Error(`${name} does not boot:\n${said.join('\n')}`)));
+    });
+  }
+
+  /** Every file that the host has made or changed outside its disk and its temporary folders. */
+  changedFiles(): string {
+    return sh(`cd ${this.#folder}/memory; find changes home | sort`);
+  }
+
+  async end(): Promise<void> {
+    await this.#rebooted;
+    await this.#losePower();
+    sh(`umount --lazy ${this.#folder}/memory`);
+  }
+
+  async #losePower(): Promise<void> {
+    if (this.#running === null) return;
+    const { process: outer, ended } = this.#running;
+    this.#running = null;
+    outer.kill('SIGKILL');
+    this.#disk.losePower();
+    sh(`ip link delete ${this.name}; ip netns delete ${this.name}`);
+    await ended;
+    await this.#disk.unmount();
+  }
+}
