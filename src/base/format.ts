@@ -2,6 +2,10 @@
 
 export const formatCount = (value: number): string => Math.round(value).toLocaleString('en-US');
 
+/** Such as `1 fault` and `1,200 faults`. */
+export const formatCounted = (count: number, noun: string): string =>
+  `${formatCount(count)} ${noun}${Math.round(count) === 1 ? '' : 's'}`;
+
 /** `share`: 1 is 100 %. */
 export const formatShare = (share: number): string => `${Math.round(100 * share)} %`;
 

@@ -1,37 +1,60 @@
 /** Renders a report as one HTML page that contains its data and the uPlot library, so it loads nothing and works offline. */
-import type { Chart } from './browser/data.ts';
+import { type Chart, isNumberColumn, unbroken } from './browser/data.ts';
 import { escaped, inlineScript, inlineStyle } from './html.ts';
 
+/** One answer at the top of a page. */
+export interface Tile {
+  readonly label: string;
+  readonly value: string;
+  readonly note: string;
+  /** Colours the tile. Only for a verdict. */
+  readonly health?: 'good' | 'warning' | 'bad';
+  /** For words rather than a number. Wide tiles make up the second row. */
+  readonly isWide?: boolean;
+}
+
+/** Columns of numbers are aligned to the right. A column without any text is left out, and so is a table without rows. */
 export interface Table {
   readonly title: string;
+  readonly note?: string;
   readonly head: readonly string[];
   readonly rows: readonly (readonly string[])[];
   /** How strongly to colour each cell, from 0 to 1, to make the table a heat map. */
   readonly shades?: readonly (readonly number[])[];
+  /** A value for each row, drawn as a bar at its end. */
+  readonly bars?: readonly number[];
+  /** Takes half of the width of the page. */
+  readonly isHalf?: boolean;
 }
 
 export interface Page {
   readonly title: string;
-  /** What was found, in sentences. They stand first. */
-  readonly summary: readonly string[];
+  /** What was measured, where and when. */
+  readonly subtitle: string;
+  readonly tiles: readonly Tile[];
+  /** What a reader must know before trusting the tiles. */
+  readonly warnings: readonly string[];
   readonly charts: readonly Chart[];
-  readonly tables: readonly Table[];
   /** Code to paste. */
   readonly code?: readonly { readonly title: string; readonly text: string }[];
+  readonly tables: readonly Table[];
+  /** What was found, in sentences. They stand last. */
+  readonly summary: readonly string[];
   /** The whole report. It is embedded as JSON, so that programs can read the page too. */
   readonly report: unknown;
 }
 
-/** An axis whose positions are no numbers. */
-export const namedTicks = (names: readonly string[]): Pick<Chart['x'], 'values' | 'ticks'> => ({
-  values: names.map((_, at) => at),
-  ticks: names.map((label, at) => ({ at, label })),
-});
+/** A wide tile from a phrase such as `the disk: a call waits for it`. What precedes its first colon or comma is the value. */
+export function phraseTile(label: string, phrase: string, more = ''): Tile {
+  const [, value = phrase, rest = ''] = /^(.*?)[:,] (.*)$/s.exec(phrase) ?? [];
+  const note = rest === '' ? more : `${rest}. ${more}`.trim();
+  return { label, value: value.charAt(0).toUpperCase() + value.slice(1), note, isWide: true };
+}
 
 /** The axis for figures of each second, which stand in the middle of it. `from`: the first second. */
 export const timeAxis = (seconds: number, from = 0): Chart['x'] => ({
   label: 'minutes and seconds since the beginning',
-  isTime: true,
+  scale: 'time',
   values: Array.from({ length: seconds }, (_, second) => from + second + 0.5),
 });
 
@@ -42,26 +65,61 @@ const embedded = (id: string, value: unknown): string =>
 const shaded = (shade = 0): string =>
   shade === 0 ? '' : ` style="background: rgb(59 111 212 / ${Math.round(shade * 70)}%)"`;
 
-const row = (cells: readonly string[], tag: 'td' | 'th', shades: readonly number[] = []): string =>
-  `<tr>${cells.map((cell, at) => `<${tag}${shaded(shades[at])}>${escaped(cell)}</${tag}>`).join('')}</tr>`;
+const textOf = (text: string): string => escaped(unbroken(text));
 
-const tableOf = ({ title, head, rows, shades }: Table): string =>
-  `<section class="wide"><h2>${escaped(title)}</h2><table>${row(head, 'th')}
-${rows.map((cells, at) => row(cells, 'td', shades?.[at])).join('\n')}</table></section>`;
+const tileOf = ({ label, value, note, health, isWide }: Tile): string =>
+  `<div class="figure ${health ?? ''}${isWide === true ? ' wide' : ''}"><div class="note">${textOf(label)}</div>` +
+  `<div class="value">${textOf(value)}</div><div class="note">${textOf(note)}</div></div>`;
+
+const tileRow = (tiles: readonly Tile[]): string => `<div class="tiles">${tiles.map(tileOf).join('\n')}</div>`;
+
+/** A column with a longer text than this may wrap. */
+const PROSE_LENGTH = 32;
+
+function tableOf({ title, note, head, rows, shades, bars, isHalf }: Table): string {
+  if (rows.length === 0) return '';
+  const columns = head.flatMap((name, at) => {
+    const longest = rows.reduce((max, cells) => Math.max(max, cells[at]?.length ?? 0), 0);
+    const kind = isNumberColumn(rows, at) ? 'number' : longest > PROSE_LENGTH ? 'prose' : 'name';
+    return longest === 0 ? [] : [{ name, at, kind }];
+  });
+  const longestBar = Math.max(...(bars ?? [])) || 1;
+  const barOf = (value: number | undefined): string =>
+    value === undefined
+      ? ''
+      : `<td class="bar"><div style="width: ${((100 * value) / longestBar).toFixed(1)}%"></div></td>`;
+  const body = rows.map((cells, row) => {
+    const texts = columns.map(
+      ({ at, kind }) => `<td class="${kind}"${shaded(shades?.[row]?.[at])}>${textOf(cells[at] ?? '')}</td>`,
+    );
+    return `<tr>${texts.join('')}${barOf(bars?.[row])}</tr>`;
+  });
+  const names = columns.map(({ name, kind }) => `<th class="${kind}">${textOf(name)}</th>`);
+  return `<section${isHalf === true ? '' : ' class="wide"'}><h2>${escaped(title)}</h2><div class="scrolls"><table>
+<tr>${names.join('')}${bars === undefined ? '' : '<th></th>'}</tr>
+${body.join('\n')}</table></div>${note === undefined ? '' : `<p class="note">${textOf(note)}</p>`}</section>`;
+}
 
 /** The axis names the unit of a time. */
 const figureOf = ({ title, unit, note, isWide }: Chart): string =>
-  `<figure${isWide === true ? ' class="wide"' : ''}><h2>${escaped(unit === 'µs' ? title : `${title}, ${unit}`)}</h2><div class="plot"></div><figcaption class="note">${escaped(note)}</figcaption></figure>`;
+  `<figure${isWide === true ? ' class="wide"' : ''}><h2>${escaped(unit === 'µs' ? title : `${title}, ${unit}`)}</h2><div class="plot"></div><figcaption class="note">${textOf(note)}</figcaption></figure>`;
 
-export const pageOf = ({ title, summary, charts, tables, code = [], report }: Page): string => `<!doctype html>
+export function pageOf(page: Page): string {
+  const { title, subtitle, tiles, warnings, charts, code = [], tables, summary, report } = page;
+  const isBad = tiles.some(({ health }) => health === 'bad');
+  return `<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width"><title>${escaped(title)}</title>
 <style>${inlineStyle()}</style></head><body class="report">
-<h1>${escaped(title)}</h1>
-<ul class="summary">${summary.map((sentence) => `<li>${escaped(sentence)}</li>`).join('\n')}</ul>
+<header><h1>${escaped(title)}</h1><span class="note">${textOf(subtitle)}</span></header>
+${tileRow(tiles.filter(({ isWide }) => isWide !== true))}
+${tileRow(tiles.filter(({ isWide }) => isWide === true))}
+${warnings.length === 0 ? '' : `<div class="figure caution ${isBad ? 'bad' : 'warning'}">${textOf(warnings.join('\n'))}</div>`}
 <div class="columns">${charts.map(figureOf).join('\n')}
 ${code.map((it) => `<section class="wide"><h2>${escaped(it.title)}</h2><pre>${escaped(it.text)}</pre></section>`).join('\n')}
-${tables.map(tableOf).join('\n')}</div>
+${tables.map(tableOf).join('\n')}
+<section class="wide"><h2>In words</h2><ul class="summary">${summary.map((sentence) => `<li>${escaped(sentence)}</li>`).join('\n')}</ul></section></div>
 ${embedded('report', report)}${embedded('charts', charts)}
 <script type="module">${inlineScript('report')}</script>
 </body></html>
 `;
+}

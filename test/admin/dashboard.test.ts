@@ -25,7 +25,12 @@ const FIGURES: OverviewText = {
     commits: [{ name: 'p50', values: [null, 800, 900] }],
     scribes: [{ name: 'b', values: [null, null, 40_000] }],
   },
-  events: [{ kind: 'leader', ageMillis: 60_000, ago: '1 min', text: 'w2 leads instead of w1' }],
+  events: [
+    { kind: 'leader', ageMillis: 1000, ago: '1 s', label: 'w2 leads', text: 'w2 leads instead of w1' },
+    { kind: 'lost', ageMillis: 1100, ago: '1 s', label: `${MARKUP} lost`, text: 'w1: links to a, b lost' },
+    { kind: 'outage', ageMillis: 2500, lastedMillis: 1500, ago: '2 s', label: 'no leader', text: 'outage' },
+    { kind: 'lost', ageMillis: 60_000, ago: '1 min', label: 'before the chart', text: 'b: links to w1, w2 lost' },
+  ],
 };
 
 test(
@@ -46,7 +51,10 @@ test(
       await page.locator('#delays canvas').waitFor();
       assert.match((await page.locator('.figure').first().textContent())!, /^Leaderw2since .*for 1 min$/);
       assert.equal(await page.locator('#scribes .state').textContent(), `slow: ${MARKUP}`);
-      assert.equal(await page.locator('#events span').textContent(), 'w2 leads instead of w1');
+      assert.equal(await page.locator('#events span').first().textContent(), 'w2 leads instead of w1');
+      const labels = await page.locator('#delays .event-label').allTextContents();
+      assert.deepEqual(labels, ['no leader', 'w2 leads', `${MARKUP} lost`]);
+      assert.equal(await page.locator('#delays .event').count(), labels.length, 'no line is without a label');
       assert.equal(await page.locator('canvas').count(), 3);
       assert.equal(await page.locator('img').count(), 0);
     });

@@ -59,6 +59,14 @@ function failoverFigure({ lastFailover, knownMillis }: Overview): Figure {
   };
 }
 
+/** Nothing if the servers remember none. */
+function outageFigure({ events }: Overview): readonly Figure[] {
+  const outage = events.find(({ kind }) => kind === 'outage');
+  if (outage === undefined) return [];
+  const { ageMillis, label } = outage;
+  return [{ label: 'Last outage', value: `${formatSpan(ageMillis)} ago`, note: label, health: 'good', ageMillis }];
+}
+
 function scribesFigure({ scribes }: Overview): Figure {
   const label = 'Scribes';
   const wrong = scribes.filter(({ state }) => state !== 'ok');
@@ -104,7 +112,13 @@ export function describeOverview(overview: Overview): OverviewText {
     clusterId,
     health,
     problems: [...new Set(findings.map(problemOf))],
-    figures: [leaderFigure(overview), failoverFigure(overview), scribesFigure(overview), ...writesFigure(overview)],
+    figures: [
+      leaderFigure(overview),
+      failoverFigure(overview),
+      ...outageFigure(overview),
+      scribesFigure(overview),
+      ...writesFigure(overview),
+    ],
     tables: [
       {
         title: 'Scribes',

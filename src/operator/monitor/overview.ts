@@ -13,6 +13,7 @@ import { findingsAbout, type Health, healthOf, judge, stateOf } from '../health/
 import { followerOf } from '../health/scribes.ts';
 import { type Charts, chartsOf } from './charts.ts';
 import { answered, type ClusterStatus, type ScribeReport } from './cluster-status.ts';
+import { outagesOf } from './outages.ts';
 import { type LeaderChange, leaderChanges, type TimelineEvent, timelineOf } from './timeline.ts';
 
 interface ScribeRow {
@@ -179,6 +180,12 @@ export function overviewOf(status: ClusterStatus): Overview {
     scribes,
     workers,
     charts: chartsOf(status.scribes, status.workers),
-    events: timelineOf(witnesses),
+    events: timelineOf(
+      witnesses,
+      outagesOf(
+        status.workers.map(({ history }) => history.activity),
+        changes,
+      ),
+    ),
   };
 }

@@ -27,8 +27,13 @@ export interface LeaderChange {
 }
 
 export interface TimelineEvent {
-  readonly kind: EventKind;
+  readonly kind: EventKind | 'outage';
+  /** Of an outage: since its beginning. */
   readonly ageMillis: number;
+  /** Only of an outage. */
+  readonly lastedMillis?: number;
+  /** A few words, for a chart. */
+  readonly label: string;
   readonly text: string;
 }
 
@@ -86,13 +91,17 @@ function joinReports(told: readonly Told[]): readonly TimelineEvent[] {
     return {
       kind,
       ageMillis,
+      label: kind === 'snapshot' ? kind : `${servers}: fault`,
       text: kind === 'snapshot' ? `snapshot ${detail} stored by ${servers}` : `${servers}: ${detail}`,
     };
   });
 }
 
 /** The newest first. */
-export function timelineOf(witnesses: readonly Witness[]): readonly TimelineEvent[] {
+export function timelineOf(
+  witnesses: readonly Witness[],
+  outages: readonly TimelineEvent[] = [],
+): readonly TimelineEvent[] {
   const all = witnesses.flatMap(({ by, events }) => events.map((event) => ({ by, event })));
   const of = (...kinds: readonly EventKind[]): readonly Told[] => all.filter(({ event }) => kinds.includes(event.kind));
   const changes = leaderChanges(witnesses);
@@ -103,15 +112,29 @@ export function timelineOf(witnesses: readonly Witness[]): readonly TimelineEven
   const links = [...joinLinkEvents('lost', of('lost')), ...joinLinkEvents('linked', of('linked'))];
   const events: readonly TimelineEvent[] = [
     ...changes.map(
-      (change) => ({ kind: 'leader', ageMillis: change.ageMillis, text: describeChange(change) }) as const,
+      (change) =>
+        ({
+          kind: 'leader',
+          ageMillis: change.ageMillis,
+          label: `${change.to} leads`,
+          text: describeChange(change),
+        }) as const,
     ),
     ...of('election')
       .filter((election) => !isSettled(election))
-      .map(({ by, event: { kind, ageMillis } }) => ({ kind, ageMillis, text: `${by} asked for votes in vain` })),
+      .map(({ by, event: { kind, ageMillis } }) => ({
+        kind,
+        ageMillis,
+        label: `${by} not elected`,
+        text: `${by} asked for votes in vain`,
+      })),
     ...links.map(({ kind, ageMillis, server, others }) => {
       const what = kind === 'lost' ? 'lost' : 'up again';
-      return { kind, ageMillis, text: `${server}: links to ${others.join(', ')} ${what}` };
+      // Of a single link, nobody knows which end is at fault.
+      const who = others.length === 1 ? `link ${server}–${others[0]}` : server;
+      return { kind, ageMillis, label: `${who} ${what}`, text: `${server}: links to ${others.join(', ')} ${what}` };
     }),
+    ...outages,
     ...joinReports(of('snapshot', 'fault')),
   ];
   return events.toSorted((one, other) => one.ageMillis - other.ageMillis).slice(0, MAX_EVENTS);

@@ -1,66 +1,107 @@
-/** Draws a run as one HTML page: the findings in sentences, the charts, and the figures. */
-import { formatFailures, formatMicros } from '../../base/format.ts';
-import { type Chart, formatClock } from '../../web/browser/data.ts';
-import { namedTicks, type Page, pageOf, type Table, timeAxis } from '../../web/report-page.ts';
+/** Draws a run as one HTML page: the answers, the charts, and the figures. */
+import { formatCount, formatCounted, formatFailures, formatMicros } from '../../base/format.ts';
+import { type Chart, type ChartEvent, formatClock, type Line } from '../../web/browser/data.ts';
+import { pageOf, type Table, timeAxis } from '../../web/report-page.ts';
 import type { Latencies } from '../load/latencies.ts';
-import { callersOf, findingsOf, nameOf } from './findings.ts';
+import { findingsOf, lateCallsOf, nameOf, unseenOf } from './findings.ts';
+import { loadCurves } from './load-curves.ts';
 import { outliersOf } from './outliers.ts';
 import type { BenchReport } from './report.ts';
 import type { BenchRun } from './run.ts';
-import { HEAD, isBeside, rowsOf } from './run-table.ts';
+import { environmentOf, HEAD, isBeside, legendOf, rowsOf } from './run-table.ts';
+import { bestOf, tilesOf } from './tiles.ts';
 
 type Percentile = keyof Omit<Latencies, 'max'>;
 
 const PERCENTILES: readonly (readonly [Percentile, string])[] = [
-  ['p50', '50 %'],
-  ['p90', '90 %'],
-  ['p99', '99 %'],
-  ['p999', '99.9 %'],
-  ['p9999', '99.99 %'],
+  ['p50', 'p50'],
+  ['p90', 'p90'],
+  ['p99', 'p99'],
+  ['p999', 'p99.9'],
+  ['p9999', 'p99.99'],
 ];
 
-/** Of the disk alone, the figures right before the last load are drawn. */
+/** More lines than this cannot be told apart in one chart. */
+const MAX_LINES = 4;
+
+/** The loads that get a line of their own: all of a few, else the first, the best and the last. */
+const featuredOf = (steps: readonly BenchReport[]): readonly BenchReport[] =>
+  steps.length <= MAX_LINES ? steps : [...new Set([steps[0]!, bestOf(steps), steps.at(-1)!])];
+
+function curvesOf(steps: readonly BenchReport[]): Chart[] {
+  const answered = steps.filter(({ result }) => result.acknowledged > 0);
+  if (answered.length < 2) return [];
+  const best = bestOf(steps);
+  const hasSizes = new Set(steps.map(({ load }) => load.valueBytes)).size > 1;
+  return (['p50', 'p99'] as const).map((percentile) => {
+    const points = answered.map((step) => ({
+      line: `${formatCount(step.load.batch)} per call${hasSizes ? `, ${formatCount(step.load.valueBytes)} B` : ''}`,
+      outstanding: step.load.outstanding,
+      throughput: step.result.throughput,
+      micros: step.result.latencyMicros[percentile],
+      isChosen: step === best,
+    }));
+    return loadCurves(points, percentile, 'writes');
+  });
+}
+
+/** Of the disk alone, the figures right before the best load are drawn. */
 function latencyByPercentile(steps: readonly BenchReport[]): Chart {
-  const percentiles = (latencies: Partial<Latencies>): (number | null)[] =>
-    PERCENTILES.map(([name]) => latencies[name] ?? null);
-  const alone = steps.at(-1)?.diskAlone;
+  const line = (name: string, latencies: Partial<Latencies> | undefined): Line[] =>
+    latencies === undefined ? [] : [{ name, values: PERCENTILES.map(([key]) => latencies[key] || null) }];
   return {
     title: 'Latency by percentile',
-    note: 'Read it like this: above “99 %” stands the time in which 99 % of the calls were answered. The scale is logarithmic.',
+    note: 'Above p99 stands the time in which 99 % of the calls were answered. The scale is logarithmic.',
     unit: 'µs',
     isLogarithmic: true,
-    x: { label: 'share of the calls that were faster', ...namedTicks(PERCENTILES.map(([, label]) => label)) },
+    x: {
+      label: 'percentile',
+      scale: 'names',
+      values: PERCENTILES.map((_, at) => at),
+      names: PERCENTILES.map(([, label]) => label),
+    },
     series: [
-      ...steps.map((step) => ({ name: nameOf(step, steps), values: percentiles(step.result.latencyMicros) })),
-      ...steps
-        .filter(({ load }) => load.rate !== null)
-        .map((step) => ({
-          name: `${nameOf(step, steps)}, from when the call was made`,
-          values: percentiles(step.result.serviceMicros),
-        })),
-      ...steps.flatMap((step) =>
-        step.reader === undefined
-          ? []
-          : [{ name: `${nameOf(step, steps)}, to a reader`, values: percentiles(step.reader.latencyMicros) }],
-      ),
-      ...(alone == null ? [] : [{ name: 'the disk alone', values: percentiles(alone.latencyMicros) }]),
+      ...featuredOf(steps).flatMap((step) => {
+        const name = nameOf(step, steps);
+        return [
+          ...line(name, step.result.latencyMicros),
+          ...line(
+            `${name}, from when the call was made`,
+            step.load.rate === null ? undefined : step.result.serviceMicros,
+          ),
+          ...line(`${name}, to a reader`, step.reader?.latencyMicros),
+        ];
+      }),
+      ...line('the disk alone', bestOf(steps).diskAlone?.latencyMicros),
     ],
   };
 }
 
+function eventsOf(step: BenchReport, name: string): ChartEvent[] {
+  return [
+    ...outliersOf(step).map(({ from, to, longestMicros }) => ({
+      from,
+      to,
+      label: `${name}calls up to ${formatMicros(longestMicros)}`,
+    })),
+    ...step.events.map(({ seconds, text }) => ({ from: seconds, label: name + text, kind: 'leader' })),
+  ];
+}
+
 function overTime(steps: readonly BenchReport[], figure: 'acknowledged' | 'p99Micros'): Chart {
-  const seconds = Math.max(...steps.map(({ result }) => result.perSecond.length));
+  const featured = featuredOf(steps);
+  const seconds = Math.max(...featured.map(({ result }) => result.perSecond.length));
   const isLatency = figure === 'p99Micros';
   return {
-    title: isLatency ? 'Latency over time, 99 %' : 'Throughput over time',
+    title: isLatency ? 'Latency (p99) over time' : 'Throughput over time',
     note: isLatency
-      ? '99 % of the calls in each second took at most this long. Shaded moments stand out: a table below says what was seen in them.'
-      : 'Writes that were acknowledged in each second. A line that falls or breaks off shows a stall. Each load begins at 00:00.',
+      ? '99 % of the calls in each second took at most this long. Seconds that stand out are shaded, and listed in a table below.'
+      : 'A line that falls or breaks off shows a stall. Each load begins at 00:00.',
     unit: isLatency ? 'µs' : 'writes per second',
-    isLogarithmic: true,
+    isLogarithmic: isLatency || featured.length > 1,
     x: timeAxis(seconds),
-    bands: steps.flatMap((step) => outliersOf(step).map(({ from, to }) => ({ from, to, label: nameOf(step, steps) }))),
-    series: steps.map((step) => ({
+    events: featured.flatMap((step) => eventsOf(step, steps.length === 1 ? '' : `${nameOf(step, steps)}: `)),
+    series: featured.map((step) => ({
       name: nameOf(step, steps),
       // A logarithmic scale has no place for 0.
       values: Array.from({ length: seconds }, (_, at) => step.result.perSecond[at]?.[figure] || null),
@@ -68,92 +109,34 @@ function overTime(steps: readonly BenchReport[], figure: 'acknowledged' | 'p99Mi
   };
 }
 
-const STAGES = { queue: 'queue', encode: 'encode', quorum: 'quorum', fsync: 'fsync', apply: 'apply', reply: 'reply' };
+const STAGES = ['queue', 'encode', 'quorum', 'fsync', 'apply', 'reply'];
 
-function stagesOf(step: BenchReport): Chart[] {
-  const { stages } = step;
-  if (stages === null) return [];
-  const names = Object.keys(STAGES);
-  return [
-    {
-      title: `Where a batch spends its time, ${callersOf(step)}`,
-      note: 'queue: waits for the batch before it. quorum: on its way until a majority of scribes has it on the disk; fsync is the part of that on a disk. apply: in the state machine.',
-      unit: 'µs',
-      isBars: true,
-      x: { label: 'stage', ...namedTicks(names) },
-      series: [
-        { name: 'median', values: names.map((name) => stages[name]?.p50Micros ?? null) },
-        { name: '99 %', values: names.map((name) => stages[name]?.p99Micros ?? null) },
-      ],
-    },
-  ];
+function stagesTable(step: BenchReport, steps: readonly BenchReport[]): Table {
+  const stages = STAGES.flatMap((name) => (step.stages?.[name] === undefined ? [] : [{ name, ...step.stages[name] }]));
+  return {
+    title: `Where a batch spends its time, ${nameOf(step, steps)}`,
+    note: 'The bars show p50. queue: waits for the batch before it. quorum: on its way until a majority of scribes has it on the disk; fsync is the part of that on a disk. apply: in the state machine.',
+    head: ['stage', 'p50', 'p99'],
+    rows: stages.map(({ name, p50Micros, p99Micros }) => [name, formatMicros(p50Micros), formatMicros(p99Micros)]),
+    bars: stages.map(({ p50Micros }) => p50Micros),
+    isHalf: true,
+  };
 }
 
-function syncsOf(steps: readonly BenchReport[]): Chart[] {
-  if (steps.every(({ disk }) => disk === null)) return [];
-  return [
-    {
-      title: 'Syncs of one disk',
-      note: 'Writes that wait together share a sync (group commit). So the more calls are in flight, the lower the bar.',
-      unit: 'for 1,000 acknowledged writes',
-      isBars: true,
-      x: { label: 'load', ...namedTicks(steps.map((step) => nameOf(step, steps))) },
-      series: [{ name: 'syncs', values: steps.map(({ disk }) => disk?.syncsPerThousandEntries ?? null) }],
-    },
-  ];
+function othersTable(step: BenchReport, { steps, others }: BenchRun): Table {
+  const beside = others.filter((other) => isBeside(step, other));
+  const stores = beside.length === 0 ? [] : [step, ...beside];
+  return {
+    title: `Beside other stores, ${nameOf(step, steps)}`,
+    note: 'All took the same load on the same disk, in turn. etcd has three copies of the data, each other store has one.',
+    head: ['store', 'writes/s'],
+    rows: stores.map(({ load, result }) => [load.mode, formatCount(result.throughput)]),
+    bars: stores.map(({ result }) => result.throughput),
+    isHalf: true,
+  };
 }
 
-/** With more than two steps, one look should show where more load no longer helps. */
-function sweepOf(steps: readonly BenchReport[]): Chart[] {
-  if (steps.length < 3) return [];
-  const x = { label: 'load', ...namedTicks(steps.map((step) => nameOf(step, steps))) };
-  const latency = (percentile: 'p50' | 'p99') => steps.map(({ result }) => result.latencyMicros[percentile]);
-  return [
-    {
-      title: 'Throughput by load',
-      note: 'Where the bars stop growing, more load only makes calls wait.',
-      unit: 'writes per second',
-      isBars: true,
-      x,
-      series: [{ name: 'writes per second', values: steps.map(({ result }) => result.throughput) }],
-    },
-    {
-      title: 'Latency by load',
-      note: 'The price of more load: every call waits for more others.',
-      unit: 'µs',
-      isLogarithmic: true,
-      x,
-      series: [
-        { name: 'median', values: latency('p50') },
-        { name: '99 %', values: latency('p99') },
-      ],
-    },
-  ];
-}
-
-/** Compares the stores under the last load. */
-function othersOf({ steps, others }: BenchRun): Chart[] {
-  const last = steps.at(-1);
-  if (last === undefined || others.length === 0) return [];
-  const stores = new Map(
-    [last, ...others.filter((other) => isBeside(last, other))].map((report) => [
-      report.load.mode,
-      report.result.throughput,
-    ]),
-  );
-  return [
-    {
-      title: `Beside other stores, ${nameOf(last, steps)}`,
-      note: 'All took the same load on the same disk, in turn. etcd has three copies of the data, each other store has one.',
-      unit: 'writes per second',
-      isBars: true,
-      x: { label: 'store', ...namedTicks([...stores.keys()]) },
-      series: [{ name: 'writes per second', values: [...stores.values()] }],
-    },
-  ];
-}
-
-function outliersTable(steps: readonly BenchReport[]): Table[] {
+function outliersTable(steps: readonly BenchReport[]): Table {
   const rows = steps.flatMap((step) =>
     outliersOf(step).map(({ from, to, effect, seen }) => [
       nameOf(step, steps),
@@ -164,7 +147,7 @@ function outliersTable(steps: readonly BenchReport[]): Table[] {
     ]),
   );
   const head = ['', 'from', 'to', 'what the callers saw', 'seen meanwhile'];
-  return rows.length === 0 ? [] : [{ title: 'What happened when', head, rows }];
+  return { title: 'What happened when', head, rows };
 }
 
 function percentileTable(steps: readonly BenchReport[]): Table {
@@ -197,34 +180,34 @@ function settingsTable(steps: readonly BenchReport[]): Table {
   };
 }
 
+/** The run must have a step. */
 export function runPageOf(run: BenchRun): string {
   const { steps } = run;
-  const [first] = steps;
-  const page: Page = {
-    title: `scriptorium bench, ${first?.environment.time.slice(0, 16).replace('T', ' ') ?? 'nothing measured'}`,
+  const best = bestOf(steps);
+  const { time } = steps[0]!.environment;
+  const legend = legendOf(best).map(([name, meaning]) => `${name}: ${meaning}.`);
+  return pageOf({
+    title: `Benchmark of ${formatCounted(steps.length, 'load')}`,
+    subtitle: `${environmentOf(best)[0]?.[1]}; ${time.slice(0, 16).replace('T', ' ')} UTC`,
+    tiles: tilesOf(run),
+    warnings: steps.flatMap((step) =>
+      [...lateCallsOf(step), ...unseenOf(step)].map((warning) => `${nameOf(step, steps)}: ${warning}.`),
+    ),
+    charts: [
+      ...curvesOf(steps),
+      overTime(steps, 'acknowledged'),
+      overTime(steps, 'p99Micros'),
+      latencyByPercentile(steps),
+    ],
+    tables: [
+      stagesTable(best, steps),
+      othersTable(best, run),
+      { title: 'Figures', note: legend.join(' '), head: HEAD, rows: rowsOf(run) },
+      outliersTable(steps),
+      percentileTable(steps),
+      settingsTable(steps),
+    ],
     summary: findingsOf(run),
-    charts:
-      first === undefined
-        ? []
-        : [
-            ...othersOf(run),
-            ...sweepOf(steps),
-            latencyByPercentile(steps),
-            overTime(steps, 'acknowledged'),
-            overTime(steps, 'p99Micros'),
-            ...stagesOf(steps.at(-1)!),
-            ...syncsOf(steps),
-          ],
-    tables:
-      first === undefined
-        ? []
-        : [
-            { title: 'Figures', head: HEAD, rows: rowsOf(run) },
-            ...outliersTable(steps),
-            percentileTable(steps),
-            settingsTable(steps),
-          ],
     report: run,
-  };
-  return pageOf(page);
+  });
 }

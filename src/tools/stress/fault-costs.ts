@@ -31,7 +31,7 @@ const NOTHING: Explanation = { waitsFor: 'processors and disks that are busier t
 const DISKS: Explanation = { waitsFor: 'the disks of a majority of scribes', remedy: 'no setting, only better disks' };
 const BETWEEN: Explanation = {
   waitsFor: 'something that this run does not measure',
-  remedy: 'scriptorium bench says what limits a cluster without faults',
+  remedy: 'running scriptorium bench, which says what limits a cluster without faults',
 };
 const PROCESSORS: Explanation = {
   waitsFor: 'a processor, which they share with everything else on this machine',
@@ -42,8 +42,8 @@ const CATCHING_UP: Explanation = {
   remedy: START.remedy,
 };
 const UNKNOWN: Explanation = {
-  waitsFor: 'something that this run has not done',
-  remedy: 'scriptorium check and the dashboard say what the servers saw',
+  waitsFor: 'the end of an outage that this run did not cause',
+  remedy: 'finding its cause: scriptorium check and the dashboard say what the servers saw',
 };
 
 const EXPLANATIONS: Readonly<Record<string, Explanation>> = {

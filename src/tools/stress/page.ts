@@ -1,29 +1,30 @@
-/** The report of a run as a page: throughput and latency over time, each fault as a shaded part of it. */
+/** The report of a run as a page: the verdict, throughput and latency over time, each fault as a shaded part of it. */
 
-import { formatCount, formatMicros, formatShare, formatSpan } from '../../base/format.ts';
+import { formatCount, formatCounted, formatMicros, formatShare, formatSpan } from '../../base/format.ts';
 import { median } from '../../base/median.ts';
-import { type Chart, formatClock } from '../../web/browser/data.ts';
-import { pageOf, timeAxis } from '../../web/report-page.ts';
+import { type Chart, type ChartEvent, formatClock } from '../../web/browser/data.ts';
+import { pageOf, type Table, timeAxis } from '../../web/report-page.ts';
 import { costsOf, explainSlowCalls, meaningOf } from './fault-costs.ts';
 import type { StressResult } from './run.ts';
-import { RECOVERY, type SlowShare, slowestCallsOf } from './slowest-calls.ts';
+import { type SlowShare, slowestCallsOf } from './slowest-calls.ts';
+import { tilesOf, verdictInWords, whenOf } from './tiles.ts';
 
-/** Stays on one line in a narrow column. */
-const span = (millis: number): string => formatMicros(millis * 1000).replace(' ', '\u00a0');
+const span = (millis: number): string => formatMicros(millis * 1000);
 const mebibytes = (bytes: number | null): number | null => (bytes === null ? null : Math.round(bytes / 2 ** 20));
-
-const VERDICTS: Readonly<Record<StressResult['verdict'], string>> = {
-  valid: 'Valid: nothing acknowledged was lost, no call took effect twice, and every answer was current.',
-  invalid: 'Invalid: a promise was broken. The first broken one is shown below.',
-  unknown: 'Unknown: the run could not be judged. The reason is shown below.',
-};
 
 /** A chart of latencies shows so long a part of the run, so that there is room for the name of each fault. */
 const PART_SECONDS = 120;
 const MAX_PARTS = 6;
 
-const bandsOf = (faults: StressResult['faults']): NonNullable<Chart['bands']> =>
+const faultEventsOf = ({ faults }: StressResult): ChartEvent[] =>
   faults.map(({ name, startSeconds, endSeconds }) => ({ from: startSeconds, to: endSeconds, label: name }));
+
+const eventsOf = (result: StressResult): ChartEvent[] => [
+  ...faultEventsOf(result),
+  ...result.events
+    .filter(({ kind }) => kind === 'leader' || kind === 'lost')
+    .map(({ seconds, label, kind }) => ({ from: seconds, label, kind })),
+];
 
 /** The first second of each part that is drawn. Of a long run, these are the parts with the slowest calls. */
 function partsOf({ recorded: { perSecond } }: StressResult): number[] {
@@ -35,40 +36,36 @@ function partsOf({ recorded: { perSecond } }: StressResult): number[] {
     .sort((left, right) => left - right);
 }
 
-function latencyChart({ recorded, faults }: StressResult, from: number): Chart {
+function latencyChart(result: StressResult, from: number): Chart {
+  const { recorded, faults } = result;
   const seconds = recorded.perSecond.slice(from, from + PART_SECONDS);
   const to = from + seconds.length;
   // A second without any answer has no latency.
   const micros = (pick: 'p50Micros' | 'p99Micros' | 'maxMicros') => seconds.map((second) => second[pick] || null);
-  const bands = bandsOf(faults).filter((band) => band.to > from && band.from < to);
-  const meanings = [...new Set(bands.map(({ label }) => meaningOf(label)))].sort().join('; ');
+  const names = faults.filter((it) => it.endSeconds > from && it.startSeconds < to).map(({ name }) => name);
+  const meanings = [...new Set(names.map(meaningOf))].sort().join('; ');
   return {
     title: `Latency and faults, ${formatClock(from)} to ${formatClock(to)}`,
-    note: `From the call until its answer. Each shaded part is a fault; the table “What happened when” has the details. ${meanings}`,
+    note: `From the call until its answer. Shaded parts are faults, lines what the servers saw; the table “What happened when” has the details. ${meanings}`,
     unit: 'µs',
     isLogarithmic: true,
     isWide: true,
     x: timeAxis(seconds.length, from),
-    bands,
+    events: eventsOf(result).filter((event) => (event.to ?? event.from) > from && event.from < to),
     series: [
-      { name: 'median', values: micros('p50Micros') },
-      { name: '99 of 100', values: micros('p99Micros') },
+      { name: 'p50', values: micros('p50Micros') },
+      { name: 'p99', values: micros('p99Micros') },
       { name: 'longest', values: micros('maxMicros') },
     ],
   };
 }
 
-const percent = (share: number): string => formatShare(share).replace(' ', '\u00a0');
-
-const whenOf = ({ fault }: SlowShare): string =>
-  fault === null ? 'between faults' : fault === RECOVERY ? 'in the recovery after a fault' : `during ${fault}`;
-
 function limitOf([largest]: readonly SlowShare[]): string[] {
   if (largest === undefined) return [];
   const { waitsFor, remedy } = explainSlowCalls(largest);
   return [
-    `What limits p99: calls wait for ${waitsFor}. Of the slowest 1 % of the calls, the largest group (${percent(largest.share)}) ended ` +
-      `${whenOf(largest)}, while the processors were ${percent(largest.busyShare)} busy. What would help: ${remedy}. ` +
+    `What limits p99: calls wait for ${waitsFor}. Of the slowest 1 % of the calls, the largest group (${formatShare(largest.share)}) ended ` +
+      `${whenOf(largest)}, while the processors were ${formatShare(largest.busyShare)} busy. What would help: ${remedy}. ` +
       'The table “The slowest 1 % of the calls” has the other groups.',
   ];
 }
@@ -98,6 +95,28 @@ function memoryChart({ memory }: StressResult, x: Chart['x']): Chart {
   };
 }
 
+/** An outage is what a run notes of faults that others make. */
+function conditionsOf({ faults }: StressResult): string {
+  if (faults.length === 0) return 'without faults';
+  return `with ${formatCounted(faults.length, faults.every(({ name }) => name === 'outage') ? 'outage' : 'fault')}`;
+}
+
+function historyTable({ faults, events }: StressResult): Table {
+  const made = faults.map(({ name, description, startSeconds, endSeconds, longestGapMillis }) => ({
+    seconds: startSeconds,
+    cells: [formatClock(endSeconds), name, description, span(longestGapMillis)],
+  }));
+  const seen = events.map(({ seconds, text }) => ({ seconds, cells: ['', '', `servers saw: ${text}`, ''] }));
+  return {
+    title: 'What happened when',
+    note: 'No writes for: the longest time without an acknowledged write. Servers remember only their last events, and none from before a restart.',
+    head: ['from', 'to', 'fault', 'what happened', 'no writes for'],
+    rows: [...made, ...seen]
+      .sort((left, right) => left.seconds - right.seconds)
+      .map(({ seconds, cells }) => [formatClock(seconds), ...cells]),
+  };
+}
+
 /** `seed` and `command` let a reader repeat the run. */
 export function stressPage(result: StressResult, seed: number, command: string): string {
   const { recorded, faults, verdict, report, calls } = result;
@@ -107,11 +126,15 @@ export function stressPage(result: StressResult, seed: number, command: string):
   const parts = partsOf(result);
   const slowest = slowestCallsOf(result);
   return pageOf({
-    title: `Scriptorium under ${faults.length} faults: ${verdict}`,
+    title: `Stress test ${conditionsOf(result)}: ${verdict}`,
+    subtitle: `${formatSpan(recorded.seconds * 1000)}, seed ${seed}`,
+    tiles: tilesOf(result),
+    warnings: report === '' ? [] : [report],
+    code: [{ title: 'To repeat it', text: command }],
     summary: [
-      VERDICTS[verdict],
-      `${formatCount(calls.acknowledgedWrites)} writes and ${formatCount(calls.answeredReads)} reads were answered in ${formatSpan(recorded.seconds * 1000)}; ` +
-        `of ${formatCount(calls.unknown)} calls the clients do not know whether they took effect.`,
+      verdictInWords(verdict),
+      `${formatCounted(calls.acknowledgedWrites, 'write')} and ${formatCounted(calls.answeredReads, 'read')} were answered in ${formatSpan(recorded.seconds * 1000)}; ` +
+        `the outcome of ${formatCounted(calls.unknown, 'call')} is unknown to the clients.`,
       `Half of the calls took at most ${formatMicros(p50)}, 99 % (p99) at most ${formatMicros(p99)}.`,
       ...limitOf(slowest),
       ...costs
@@ -121,7 +144,6 @@ export function stressPage(result: StressResult, seed: number, command: string):
             `The longest time without an acknowledged write was ${span(worst.longestGapMillis)}, after ${formatClock(worst.startSeconds)} ` +
             `(${worst.name}: ${worst.description}). Writes wait then for ${waitsFor}. What would help: ${remedy}.`,
         ),
-      `Repeat it with: ${command}`,
     ],
     charts: [
       ...parts.map((from) => latencyChart(result, from)),
@@ -130,7 +152,7 @@ export function stressPage(result: StressResult, seed: number, command: string):
         note: 'Clients wait for an answer before the next call, so a slow cluster is asked less.',
         unit: 'calls per second',
         x,
-        bands: parts.length === 1 ? bandsOf(faults) : [],
+        events: parts.length === 1 ? faultEventsOf(result) : [],
         series: [
           { name: 'answered', values: recorded.perSecond.map(({ acknowledged }) => acknowledged) },
           { name: 'failed', values: recorded.perSecond.map(({ failed }) => failed) },
@@ -139,13 +161,12 @@ export function stressPage(result: StressResult, seed: number, command: string):
       memoryChart(result, x),
     ],
     tables: [
-      ...(report === '' ? [] : [{ title: 'Why', head: [verdict], rows: report.split('\n').map((line) => [line]) }]),
       {
         title: 'The slowest 1 % of the calls',
         head: ['ended', 'share', 'processors busy', 'calls wait for', 'what would help'],
         rows: slowest.map((group) => {
           const { waitsFor, remedy } = explainSlowCalls(group);
-          return [whenOf(group), percent(group.share), percent(group.busyShare), waitsFor, remedy];
+          return [whenOf(group), formatShare(group.share), formatShare(group.busyShare), waitsFor, remedy];
         }),
       },
       {
@@ -160,21 +181,11 @@ export function stressPage(result: StressResult, seed: number, command: string):
           remedy,
         ]),
       },
-      {
-        title: 'What happened when',
-        head: ['from', 'to', 'fault', 'what was done', 'longest time without an acknowledged write'],
-        rows: faults.map(({ name, description, startSeconds, endSeconds, longestGapMillis }) => [
-          formatClock(startSeconds),
-          formatClock(endSeconds),
-          name,
-          description,
-          span(longestGapMillis),
-        ]),
-      },
+      historyTable(result),
       {
         title: 'Calls that failed',
         head: ['error', 'calls'],
-        rows: Object.entries(recorded.errors).map(([code, count]) => [code, `${count}`]),
+        rows: Object.entries(recorded.errors).map(([code, count]) => [code, formatCount(count)]),
       },
     ],
     report: { seed, ...result },

@@ -17,6 +17,7 @@ import type { Operation } from './linearizability/history.ts';
 import { Load } from './load.ts';
 import { type MemorySample, sampleMemory } from './memory.ts';
 import { Random } from './random.ts';
+import { askServerEvents, type ServerEvent } from './server-events.ts';
 import { ClientAccess } from './store-access.ts';
 import type { Target } from './target.ts';
 import { type CallCounts, type FaultRecord, Timeline } from './timeline.ts';
@@ -42,6 +43,7 @@ export interface StressResult {
   readonly calls: CallCounts;
   readonly phases: number;
   readonly faults: readonly FaultRecord[];
+  readonly events: readonly ServerEvent[];
   readonly recorded: Recorded;
   /** For each second, how busy the processors of the clients' machine were, from 0 to 1. */
   readonly busyShares: readonly number[];
@@ -102,6 +104,7 @@ class Stress {
       recorded: this.#timeline.finish(),
       busyShares: this.#timeline.busyShares,
       memory: this.#memory,
+      events: await askServerEvents(this.#target, this.#timeline),
     };
   }
 

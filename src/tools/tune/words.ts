@@ -67,18 +67,8 @@ function whyThisManyPerCall(report: TuneReport): string {
   return `${perCall}: ${without}.`;
 }
 
-/** Says why the table of settings and the verdict can differ: the best of many rough figures was also lucky. */
-function abRunInWords({ abRun }: TuneReport): readonly string[] {
-  if (abRun === null || !Number.isFinite(abRun.verdict.ratio.max)) return [];
-  const { median, min, max } = abRun.verdict.ratio;
-  return [
-    `The table of other settings is rough, from a few rounds. Its best, ${settingInWords(abRun.setting)}, was measured again in turns ` +
-      `with the defaults, and gave ${formatShare(median)} of their throughput (between ${formatShare(min)} and ${formatShare(max)}).`,
-  ];
-}
-
 /** Says whether the defaults are good enough here. */
-function defaultsInWords({ subject, abRun }: TuneReport): string {
+export function defaultsInWords({ subject, abRun }: TuneReport): string {
   const defaults = `the defaults of ${NAMES[subject].owner}`;
   if (abRun === null) return 'The measurement ended before the defaults were compared with other settings.';
   const { kind, ratio } = abRun.verdict;
@@ -90,10 +80,10 @@ function defaultsInWords({ subject, abRun }: TuneReport): string {
   return `It cannot be told if ${defaults} are the best: the figures with ${other} differ too much from round to round.`;
 }
 
-function warnings({ othersShare, spread, isComplete, choice, goal }: TuneReport): readonly string[] {
+export function warningsOf({ othersShare, spread, isComplete, choice, goal }: TuneReport): readonly string[] {
   const found: string[] = [];
   if (!isComplete) found.push('The measurement ended before everything was tried. Give it more time.');
-  if (!choice.isKept) found.push(`No load keeps ${goal?.text}. The one below has the lowest latency.`);
+  if (!choice.isKept) found.push(`No load keeps ${goal?.text}. The chosen one has the lowest latency.`);
   if (othersShare > BUSY_SHARE)
     found.push(
       `The machine was busy: other programs used ${formatShare(othersShare)} of its processors. Repeat this when it is quiet.`,
@@ -105,7 +95,7 @@ function warnings({ othersShare, spread, isComplete, choice, goal }: TuneReport)
   return found;
 }
 
-const loadInWords = (report: TuneReport, { outstanding, batch }: Load): string =>
+export const loadInWords = (report: TuneReport, { outstanding, batch }: Load): string =>
   `${calls(outstanding)} with ${formatCount(batch)} ${unitOf(report, batch)} each`;
 
 export function summaryOf(report: TuneReport): readonly string[] {
@@ -114,11 +104,10 @@ export function summaryOf(report: TuneReport): readonly string[] {
   const { p50, p99 } = point.latencyMicros;
   const gives = `${formatCount(point.throughput)} ${unitOf(report)}/s, p50 ${latency(p50)}, p99 ${latency(p99)}`;
   return [
-    ...warnings(report),
+    ...warningsOf(report),
     `Best here: ${loadInWords(report, point)}. That gives ${gives}.`,
     ...(isKept ? [whyThisManyCalls(report), whyThisManyPerCall(report)] : []),
     ...(limit === null ? [] : [`What limits this load: ${limit.what}. What would help: ${limit.remedy}.`]),
-    ...abRunInWords(report),
     defaultsInWords(report),
     ...(report.subject === 'cluster' ? [WITHOUT_SNAPSHOTS] : []),
     ...diskInWords(report),
@@ -126,7 +115,7 @@ export function summaryOf(report: TuneReport): readonly string[] {
 }
 
 /** The fixed setting that is clearly better than the defaults, or null. */
-const betterSetting = ({ abRun }: TuneReport): Setting | null =>
+export const betterSetting = ({ abRun }: TuneReport): Setting | null =>
   abRun?.verdict.kind === 'behind' ? abRun.setting : null;
 
 /** What to paste into a program. */

@@ -1,61 +1,65 @@
 /** Keeps the dashboard current. All text of servers becomes text nodes, never markup. */
-import type { DashboardData, Line } from './data.ts';
-import { byId, colourOf, css, onRestyle, plotData, themedAxis, valueAxis, valueScale } from './plots.ts';
+import { type ChartEvent, type DashboardData, isNumberColumn, type Line, unbroken } from './data.ts';
+import {
+  byId,
+  colourOf,
+  drawEvents,
+  element,
+  onRestyle,
+  plotData,
+  themedAxis,
+  valueAxis,
+  valueScale,
+} from './plots.ts';
 
 /** The last answer of the server. */
 let shown: DashboardData | null = null;
 /** By the id of their element. */
 const plots = new Map<string, { readonly plot: uPlot; readonly names: string }>();
 
-function element(tag: string, className: string, ...children: readonly (Node | string)[]): HTMLElement {
-  const created = Object.assign(document.createElement(tag), { className });
-  created.append(...children);
-  return created;
-}
+const CLOCK = new Intl.DateTimeFormat(undefined, { timeStyle: 'medium', hourCycle: 'h23' });
 
 function timeOf(ageMillis: number): string {
   const at = new Date(Date.now() - ageMillis);
   const day = at.toDateString() === new Date().toDateString() ? '' : `${at.toLocaleDateString()} `;
-  return day + at.toLocaleTimeString();
+  return day + CLOCK.format(at);
 }
 
 function figureOf({ label, value, note, health, ageMillis }: DashboardData['figures'][number]): HTMLElement {
   const time = ageMillis === null ? null : timeOf(ageMillis);
   const when = time === null ? '' : label === 'Leader' ? `since ${time}, ` : `at ${time}: `;
-  const parts = [element('div', 'note', label), element('div', 'value', value), element('div', 'note', when + note)];
+  const parts = [
+    element('div', 'note', label),
+    element('div', 'value', unbroken(value)),
+    element('div', 'note', unbroken(when + note)),
+  ];
   return element('div', `figure ${health}`, ...parts);
 }
 
 function rowsOf({ head, rows }: DashboardData['tables'][number]): HTMLElement[] {
+  const texts = rows.map(({ cells }) => cells);
+  const classes = head.map((_, at) => (isNumberColumn(texts, at) ? 'number' : ''));
   const cellOf = (cell: string, at: number, why: string): HTMLElement =>
-    head[at] === 'state' ? element('td', 'state', why ? `${cell}: ${why}` : cell) : element('td', '', cell);
+    head[at] === 'state'
+      ? element('td', 'state', why ? `${cell}: ${why}` : cell)
+      : element('td', classes[at] ?? '', cell);
   return [
-    element('tr', '', ...head.map((cell) => element('th', '', cell))),
+    element('tr', '', ...head.map((cell, at) => element('th', classes[at] ?? '', cell))),
     ...rows.map(({ health, cells, why }) => element('tr', health, ...cells.map((cell, at) => cellOf(cell, at, why)))),
   ];
 }
 
 const eventOf = ({ kind, ageMillis, ago, text }: DashboardData['events'][number]): HTMLElement =>
-  element('li', kind, element('time', '', `${timeOf(ageMillis)} (${ago})`), element('span', '', text));
+  element('li', kind, element('time', '', `${timeOf(ageMillis)} (${ago} ago)`), element('span', '', text));
 
-/** Vertical lines where a server was lost, and on top of those where another worker became leader. */
-function drawMarks(plot: uPlot): void {
-  const { ctx, bbox } = plot;
-  const marks = ['lost', 'leader'].flatMap((kind) => shown?.events.filter((event) => event.kind === kind) ?? []);
-  for (const { kind, ageMillis, text } of marks) {
-    const left = plot.valToPos((Date.now() - ageMillis) / 1000, 'x', true);
-    if (left < bbox.left || left > bbox.left + bbox.width) continue;
-    ctx.save();
-    ctx.strokeStyle = ctx.fillStyle = css(kind === 'leader' ? '--mark' : '--bad');
-    ctx.setLineDash([4, 4]);
-    ctx.stroke(new Path2D(`M ${left} ${bbox.top} v ${bbox.height}`));
-    const isLate = left > bbox.left + bbox.width * 0.8;
-    Object.assign(ctx, { font: `${11 * devicePixelRatio}px system-ui`, textAlign: isLate ? 'right' : 'left' });
-    const label = kind === 'leader' ? text.split(' ', 2).join(' ') : '';
-    ctx.fillText(label, left + (isLate ? -4 : 4) * devicePixelRatio, bbox.top + 10 * devicePixelRatio);
-    ctx.restore();
-  }
-}
+/** The events that explain a dip or a spike, the most telling kinds first. */
+const chartEvents = (): ChartEvent[] =>
+  ['outage', 'leader', 'lost']
+    .flatMap((kind) => shown?.events.filter((event) => event.kind === kind) ?? [])
+    .map(({ kind, label, ageMillis, lastedMillis }) => {
+      const from = (Date.now() - ageMillis) / 1000;
+      return { kind, label, from, ...(lastedMillis !== undefined && { to: from + lastedMillis / 1000 }) };
+    });
 
 function drawChart(id: string, unit: string, lines: readonly Line[], intervalMillis: number): void {
   const length = Math.max(0, ...lines.map(({ values }) => values.length));
@@ -71,13 +75,16 @@ function drawChart(id: string, unit: string, lines: readonly Line[], intervalMil
   const options: uPlot.Options = {
     width: byId(id).clientWidth,
     height: 190,
-    padding: [6, 8, 0, 0],
+    padding: [6, 28, 0, 0],
     scales: { x: { time: true }, y: valueScale(unit === 'µs') },
-    axes: [themedAxis(), valueAxis(unit)],
+    axes: [
+      { ...themedAxis(), space: 90, values: (_, splits) => splits.map((at) => CLOCK.format(at * 1000)) },
+      valueAxis(unit, unit === 'µs'),
+    ],
     series: [{}, ...lines.map(({ name }, at) => ({ ...style, label: name, stroke: colourOf(at) }))],
     legend: { live: false, show: lines.length > 1 },
     cursor: { show: false },
-    hooks: { draw: [drawMarks] },
+    hooks: { draw: [(plot) => drawEvents(plot, chartEvents())] },
   };
   known?.plot.destroy();
   plots.set(id, { names, plot: new uPlot(options, plotData(times, lines), byId(id)) });

@@ -3,8 +3,18 @@
 export interface Line {
   readonly name: string;
   readonly values: readonly (number | null)[];
-  /** Draw only dots, without a line between them. */
-  readonly isDots?: boolean;
+  /** The positions in `values` in the order in which the line joins them, if that is not from left to right. */
+  readonly order?: readonly number[];
+}
+
+/** Something that happened at a position of the axis: a line, or a shaded part if it has an end. */
+export interface ChartEvent {
+  readonly from: number;
+  readonly to?: number;
+  /** A few words. */
+  readonly label: string;
+  /** A CSS class that gives the colour. */
+  readonly kind?: string;
 }
 
 export interface Chart {
@@ -16,21 +26,28 @@ export interface Chart {
   readonly isLogarithmic?: boolean;
   /** Takes the whole width of the page. */
   readonly isWide?: boolean;
-  /** Draws bars, at most two beside each other, and not lines. For categories that are no numbers. */
-  readonly isBars?: boolean;
+  /** An ordered scale. Categories belong in a table with bars. */
   readonly x: {
     readonly label: string;
     readonly values: readonly number[];
-    /** The values are seconds since the beginning, and are shown as `01:42`. */
-    readonly isTime?: boolean;
-    /** Positions on the axis with their names, if the values themselves say little. */
-    readonly ticks?: readonly { readonly at: number; readonly label: string }[];
+    /** `time`: seconds since the beginning, shown as `01:42`. `names`: each value has a tick with its name. */
+    readonly scale: 'time' | 'logarithmic' | 'names';
+    /** What each value is called. */
+    readonly names?: readonly string[];
   };
-  /** Each series has one value, or null, for each value of `x`. Lines pass over nulls if `isConnected` is true. */
-  readonly isConnected?: boolean;
+  /** Each series has one value, or null, for each value of `x`. */
   readonly series: readonly Line[];
-  /** Parts of the axis to shade, such as the time of a fault. */
-  readonly bands?: readonly { readonly from: number; readonly to: number; readonly label: string }[];
+  /** If there is no space for all labels, the first ones get it. */
+  readonly events?: readonly ChartEvent[];
+  /** Texts at single points. One that would cover an earlier one is left out. The chosen point gets a ring. */
+  readonly labels?: readonly {
+    readonly x: number;
+    readonly y: number;
+    readonly text: string;
+    readonly isChosen: boolean;
+  }[];
+  /** A value to stay below, drawn as a level line. */
+  readonly goal?: { readonly value: number; readonly label: string };
 }
 
 /** What the dashboard reads of the answer to `/cluster`. Each `health` and `kind` is also a CSS class. */
@@ -44,9 +61,25 @@ export interface DashboardData {
     readonly rows: readonly { readonly health: string; readonly cells: readonly string[]; readonly why: string }[];
   }[];
   readonly charts: Record<'throughput' | 'commits' | 'scribes', readonly Line[]> & { intervalMillis: number };
-  readonly events: readonly (Record<'kind' | 'ago' | 'text', string> & { ageMillis: number })[];
+  readonly events: readonly (Record<'kind' | 'ago' | 'text' | 'label', string> & {
+    ageMillis: number;
+    lastedMillis?: number;
+  })[];
 }
 
 /** Seconds since the beginning, as `01:42`. */
 export const formatClock = (seconds: number): string =>
   [seconds / 60, seconds % 60].map((part) => String(Math.floor(part)).padStart(2, '0')).join(':');
+
+/** Keeps each number on one line with its unit, and the parts of `1 min 15 s` together. */
+export const unbroken = (text: string): string =>
+  text.replaceAll(/(?<=\d) (?=(?:[µm]?s|min|[hdB]|[KMG]iB)\b|[%×])|(?<=\d (?:min|[hd])) (?=\d)/g, '\u00a0');
+
+/** Such as `1,024`, `→ 2.5 ms` or `01:42`, but not `3 scribes` or an address. */
+const isNumber = (cell: string): boolean => /^[^a-z]*\d/i.test(cell) && !/[a-z]{4}|\.\d+\.\d/i.test(cell);
+
+/** Whether a column of a table holds numbers, and else only blanks. Such a column is aligned to the right. */
+export function isNumberColumn(rows: readonly (readonly string[])[], column: number): boolean {
+  const cells = rows.map((row) => row[column] ?? '').filter((cell) => !['', '–', 'none'].includes(cell));
+  return cells.length > 0 && cells.every(isNumber);
+}

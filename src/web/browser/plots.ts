@@ -1,13 +1,21 @@
-/** What the charts of the dashboard and of the reports share: colours, axes and numbers. */
-import type { Line } from './data.ts';
-
-const COLOURS = ['#3b6fd4', '#d9480f', '#2b8a3e', '#9c36b5', '#c29000', '#0b7285', '#c2255c', '#5c940d'];
-export const colourOf = (series: number): string => COLOURS[series % COLOURS.length]!;
+/** What the charts of the dashboard and of the reports share: colours, axes, numbers and events. */
+import type { ChartEvent, Line } from './data.ts';
 
 export const byId = (id: string): HTMLElement => document.getElementById(id)!;
 export const css = (name: string): string => getComputedStyle(document.documentElement).getPropertyValue(name);
 
-export const precise = (value: number): string => Number(value.toPrecision(3)).toString();
+export function colourOf(series: number): string {
+  const colours = css('--series').trim().split(/\s+/);
+  return colours[series % colours.length]!;
+}
+
+export function element(tag: string, className: string, ...children: readonly (Node | string)[]): HTMLElement {
+  const created = Object.assign(document.createElement(tag), { className });
+  created.append(...children);
+  return created;
+}
+
+const precise = (value: number): string => Number(value.toPrecision(3)).toString();
 const compact = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 });
 
 /** The unit `µs` is shown as µs, ms or s. The titles name all other units. */
@@ -18,16 +26,95 @@ export function formatValue(value: number | null | undefined, unit: string): str
   return value >= 1000 ? `${precise(value / 1000)} ms` : `${precise(value)} µs`;
 }
 
-export function themedAxis(): uPlot.Axis {
-  return { stroke: css('--ink'), grid: { stroke: css('--line'), width: 1 }, ticks: { stroke: css('--line') } };
+/** Without a grid: only an axis of values has one. */
+export const themedAxis = (): uPlot.Axis => ({
+  stroke: css('--faint'),
+  font: '12px system-ui, sans-serif',
+  labelFont: '12px system-ui, sans-serif',
+  size: 28,
+  grid: { show: false },
+  ticks: { stroke: css('--line'), width: 1, size: 5 },
+});
+
+/** The given digits times each power of ten, from a tenth of `min` to ten times `max`. */
+function roundValues(digits: readonly number[], min: number, max: number): number[] {
+  const first = Math.floor(Math.log10(min)) - 1;
+  const powers = Array.from({ length: Math.ceil(Math.log10(max)) - first + 2 }, (_, at) => first + at);
+  return powers.flatMap((power) => digits.map((digit) => Number(`${digit}e${power}`)));
 }
 
-export function valueAxis(unit: string): uPlot.Axis {
-  return { ...themedAxis(), size: 68, values: (_, splits) => splits.map((value) => formatValue(value, unit)) };
+/** Only the powers of ten, unless there are too few of them to read a value. */
+const logarithmicSplits: uPlot.Axis.Splits = (_plot, _axis, min, max) => {
+  const within = (digits: readonly number[]): number[] =>
+    roundValues(digits, min, max).filter((value) => value >= min * 0.999 && value <= max * 1.001);
+  return within([1]).length >= 3 ? within([1]) : within([1, 2, 5]);
+};
+
+export const valueAxis = (unit: string, isLogarithmic: boolean): uPlot.Axis => ({
+  ...themedAxis(),
+  size: 56,
+  grid: { stroke: css('--grid'), width: 1 },
+  ticks: { show: false },
+  values: (_, splits) => splits.map((value) => formatValue(value, unit)),
+  ...(isLogarithmic ? { splits: logarithmicSplits, filter: (_, splits) => splits } : { space: 45 }),
+});
+
+/** `included`: a value that the scale must reach, even if no series does. */
+export function valueScale(isLogarithmic: boolean, included?: number): uPlot.Scale {
+  if (!isLogarithmic) return { range: (_, _min, max) => [0, max * 1.08 || 1] };
+  const range: uPlot.Range.Function = (_, lowest, highest) => {
+    const min = Math.min(lowest > 0 ? lowest : 1, included ?? Number.POSITIVE_INFINITY) / 1.1;
+    const max = Math.max(highest > 0 ? highest : 1, included ?? 0) * 1.1;
+    const round = roundValues([1, 2, 5], min, max);
+    return [round.findLast((value) => value <= min) ?? min, round.find((value) => value >= max) ?? max];
+  };
+  return { distr: 3, range };
 }
 
-export const valueScale = (isLogarithmic = false): uPlot.Scale =>
-  isLogarithmic ? { distr: 3 } : { range: (_, _min, max) => [0, max * 1.08 || 1] };
+const LANE_PIXELS = 16;
+const MAX_LANES = 6;
+
+/**
+ * Marks the events in a plot, and names them in lanes above it, so that no label covers another or the data. A line
+ * whose label finds no lane is left out, and counted.
+ */
+export function drawEvents(plot: uPlot, events: readonly ChartEvent[]): void {
+  for (const old of plot.root.querySelectorAll('.event, .event-label')) old.remove();
+  const { min = 0, max = 0 } = plot.scales.x!;
+  const width = plot.bbox.width / uPlot.pxRatio;
+  const pixelOf = (at: number): number => Math.min(width, Math.max(0, plot.valToPos(at, 'x')));
+  const lanes: (readonly [number, number])[][] = [];
+  const placed: { readonly label: HTMLElement; readonly mark: HTMLElement; readonly lane: number }[] = [];
+  const visible = events.filter(({ from, to = from }) => to >= min && from <= max);
+  for (const { from, to, label: text, kind = 'warning' } of visible) {
+    const at = pixelOf(from);
+    const mark = element('div', `event ${kind}`);
+    Object.assign(mark.style, { left: `${at}px`, width: `${pixelOf(to ?? from) - at}px` });
+    const label = plot.over.appendChild(element('div', `event-label ${kind}`, text));
+    const length = label.offsetWidth;
+    const left = at + length <= width ? at + 1 : Math.max(0, at - length);
+    label.style.left = `${left}px`;
+    const free = [...lanes, []].findIndex((taken) =>
+      taken.every(([start, end]) => left > end || left + length < start),
+    );
+    if (free < MAX_LANES || to !== undefined) plot.under.append(mark);
+    if (free === MAX_LANES) {
+      label.remove();
+      continue;
+    }
+    lanes[free] = [...(lanes[free] ?? []), [left, left + length]];
+    placed.push({ label, mark, lane: free });
+  }
+  for (const { label, mark, lane } of placed)
+    for (const { style } of [label, mark]) style.setProperty('--lift', `${(lanes.length - lane) * LANE_PIXELS}px`);
+  const unnamed = visible.length - placed.length;
+  const height = (lanes.length + Math.min(1, unnamed)) * LANE_PIXELS;
+  if (unnamed > 0)
+    plot.over
+      .appendChild(element('div', 'event-label note', `and ${unnamed} more`))
+      .style.setProperty('--lift', `${height}px`);
+  plot.root.style.paddingTop = `${height}px`;
+}
 
 export const plotData = (x: readonly number[], lines: readonly Line[]): uPlot.AlignedData => [
   [...x],

@@ -69,11 +69,11 @@ test('a browser draws every series of every chart', NEEDS_BROWSER, () =>
     assert.deepEqual(
       charts.map((series) => series.map(({ name }) => name)),
       [
+        ['1 per call'],
+        ['1 per call'],
+        ['1 at a time', '512 at once'],
+        ['1 at a time', '512 at once'],
         ['1 at a time', '512 at once', 'the disk alone'],
-        ['1 at a time', '512 at once'],
-        ['1 at a time', '512 at once'],
-        ['median', '99 %'],
-        ['syncs'],
       ],
     );
     for (const { name, count } of charts.flat()) assert.ok(count > 100, `${name} has ${count} pixels`);

@@ -9,15 +9,16 @@ import { COUNTER, startOwnCluster } from '../../../tools/bench/target-cluster.ts
 import { type Goal, MAX_THROUGHPUT, parseGoal } from '../../../tools/tune/goal.ts';
 import { frontierOf, type Point } from '../../../tools/tune/load-choice.ts';
 import { pageOfTuning } from '../../../tools/tune/page.ts';
+import { settingsTableOf } from '../../../tools/tune/settings-table.ts';
 import { clusterSubject, journalSubject, type Subject } from '../../../tools/tune/subject.ts';
 import { tune as findBest, type TuneReport } from '../../../tools/tune/tune.ts';
-import { codeOf, settingInWords, summaryOf, unitOf, workerCommandOf } from '../../../tools/tune/words.ts';
+import { codeOf, latency, summaryOf, unitOf, workerCommandOf } from '../../../tools/tune/words.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
 import { directoryPath, filePath, integer, type Option, refuse, type Settings, toggle } from '../../options/options.ts';
 import { allowBuffered, transport } from '../../options/shared.ts';
-import { formatCount, formatMicros, formatTable, note, print, progressLine } from '../../output.ts';
+import { formatCount, formatTable, note, print, progressLine } from '../../output.ts';
 import { defaultDiskDirectory } from './bench.ts';
 
 const target: Option<Goal> = {
@@ -80,8 +81,8 @@ function printReport(report: TuneReport): void {
   const percentile = report.goal?.percentile ?? 'p50';
   const figures = ({ throughput, latencyMicros }: Point): readonly string[] => [
     `${formatCount(throughput)}/s`,
-    formatMicros(latencyMicros.p50),
-    formatMicros(latencyMicros.p99),
+    latency(latencyMicros.p50),
+    latency(latencyMicros.p99),
   ];
   const best = frontierOf(report.points, percentile);
   const shown = report.points.filter((point) => best.includes(point) || point === report.choice.point);
@@ -94,11 +95,8 @@ function printReport(report: TuneReport): void {
   ]);
   print('Loads that no other load beats in both throughput and latency:\n');
   print(formatTable([['', 'calls in flight', `${unitOf(report)} per call`, 'throughput', 'p50', 'p99'], ...loads]));
-  const settings = report.settings.map(({ setting, point }) => [settingInWords(setting), ...figures(point)]);
-  if (settings.length > 0) {
-    print('\nOther settings, at the load →:\n');
-    print(formatTable([['', 'throughput', 'p50', 'p99'], ...settings]));
-  }
+  const { title, head, rows } = settingsTableOf(report);
+  if (rows.length > 0) print(`\n${title}:\n\n${formatTable([head, ...rows])}`);
   print(`\n${summaryOf(report).join('\n')}\n\n${codeOf(report)}`);
   const command = workerCommandOf(report);
   if (command !== null) print(`\n${command}`);

@@ -1,0 +1,78 @@
+/** The answers at the top of the page of a run. All figures are those of one load, the best. */
+import { formatCount, formatCounted, formatMicros } from '../../base/format.ts';
+import { phraseTile, type Tile } from '../../web/report-page.ts';
+import { foundOf, isComplete, type Limit, limitOf, nameOf, timesAsMuch } from './findings.ts';
+import { type BenchReport, failedCalls } from './report.ts';
+import type { BenchRun } from './run.ts';
+
+/** Loads with this part of the highest throughput count as equally fast. */
+const AS_FAST = 0.95;
+
+/** Of the fastest loads the one with the lowest p99. A load with failed calls counts only if all have some. */
+export function bestOf(steps: readonly BenchReport[]): BenchReport {
+  const clean = steps.filter(({ result }) => failedCalls(result) === 0);
+  const candidates = clean.length > 0 ? clean : steps;
+  const max = Math.max(...candidates.map(({ result }) => result.throughput));
+  return candidates
+    .filter(({ result }) => result.throughput >= AS_FAST * max)
+    .reduce((best, step) => (step.result.latencyMicros.p99 < best.result.latencyMicros.p99 ? step : best));
+}
+
+function verdictTile({ steps, readBack }: BenchRun): Tile {
+  const label = 'Verdict';
+  const note = readBack === null ? 'nothing was read back' : foundOf(readBack);
+  const failed = steps.reduce((sum, { result }) => sum + failedCalls(result), 0);
+  if (readBack !== null && !isComplete(readBack)) return { label, value: '✗ Writes lost', note, health: 'bad' };
+  if (failed > 0) return { label, value: `! ${formatCounted(failed, 'call')} failed`, note, health: 'warning' };
+  if (steps.some(({ result }) => result.acknowledged === 0))
+    return { label, value: '! No answers', note: 'a load had no acknowledged write', health: 'warning' };
+  return { label, value: readBack === null ? '✓ No errors' : '✓ Verified', note, health: 'good' };
+}
+
+export const limitTile = (limit: Limit | null): Tile =>
+  limit === null
+    ? phraseTile('The limit', 'not known: nothing that was measured tells')
+    : phraseTile('The limit', limit.what, `What would help: ${limit.remedy}.`);
+
+function settingTile({ load }: BenchReport, steps: readonly BenchReport[]): Tile {
+  const value = `${formatCounted(load.outstanding, 'call')} in flight, ${formatCounted(load.batch, 'write')} per call`;
+  return steps.length === 1
+    ? {
+        label: 'The load',
+        value,
+        note: 'To compare loads, give --outstanding or --batch several numbers.',
+        isWide: true,
+      }
+    : {
+        label: 'The setting to use',
+        value,
+        note: `The best of ${steps.length} loads: of those within 5 % of the highest throughput, it has the lowest p99. The figures above are its own.`,
+        isWide: true,
+      };
+}
+
+export function tilesOf(run: BenchRun): Tile[] {
+  const { steps } = run;
+  const best = bestOf(steps);
+  const { result, diskAlone } = best;
+  const name = nameOf(best, steps);
+  const noteOf = (value: number, alone: number | undefined): string =>
+    alone ? `${name}; ${timesAsMuch(value, alone)} × the disk alone` : name;
+  const latencyTile = (percentile: 'p50' | 'p99'): Tile => ({
+    label: `Latency, ${percentile}`,
+    value: result.acknowledged === 0 ? '–' : formatMicros(result.latencyMicros[percentile]),
+    note: noteOf(result.latencyMicros[percentile], diskAlone?.latencyMicros[percentile]),
+  });
+  return [
+    verdictTile(run),
+    {
+      label: 'Writes per second',
+      value: formatCount(result.throughput),
+      note: noteOf(result.throughput, diskAlone?.writesPerSecond),
+    },
+    latencyTile('p50'),
+    latencyTile('p99'),
+    limitTile(limitOf({ ...run, steps: steps.slice(0, steps.indexOf(best) + 1) })),
+    settingTile(best, steps),
+  ];
+}

@@ -1,0 +1,37 @@
+/**
+ * Compares each setting with the defaults. The table has only ratios: the settings were measured later than the loads, so
+ * their own figures would be a second answer to what the chosen load gives.
+ */
+import type { Table } from '../../web/report-page.ts';
+import type { TuneReport } from './tune.ts';
+import { settingInWords } from './words.ts';
+
+function change(ratio: number): string {
+  const percent = Math.round(100 * (ratio - 1));
+  return Number.isFinite(percent) ? `${percent < 0 ? '−' : percent > 0 ? '+' : ''}${Math.abs(percent)} %` : '';
+}
+
+export function settingsTableOf({ settings, abRun }: Pick<TuneReport, 'settings' | 'abRun'>): Table {
+  const defaults = settings.find(({ setting }) => setting === null)?.point;
+  const rows = settings.flatMap(({ setting, point }) => {
+    if (setting === null || defaults === undefined) return [];
+    const name = settingInWords(setting);
+    // The best of many rough figures was also lucky, so its second measurement replaces the first.
+    const again = abRun !== null && settingInWords(abRun.setting) === name ? abRun.verdict.ratio : null;
+    const isSure = again !== null && Number.isFinite(again.max);
+    return [
+      [
+        name,
+        change(again !== null && Number.isFinite(again.median) ? again.median : point.throughput / defaults.throughput),
+        change(point.latencyMicros.p50 / defaults.latencyMicros.p50),
+        change(point.latencyMicros.p99 / defaults.latencyMicros.p99),
+        isSure ? `throughput between ${change(again.min)} and ${change(again.max)}` : 'rough',
+      ],
+    ];
+  });
+  return {
+    title: 'Other settings against the defaults, at the chosen load',
+    head: ['setting', 'throughput', 'p50', 'p99', 'how sure'],
+    rows,
+  };
+}
