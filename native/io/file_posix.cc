@@ -8,11 +8,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include <algorithm>
 #include <cerrno>
 #include <chrono>
 #include <cstdlib>
 #include <cstring>
 
+#include "base/aligned_buffer.h"
 #include "base/little_endian.h"
 #include "io/descriptor.h"
 #include "io/in_place.h"
@@ -55,11 +57,12 @@ class PosixFile final : public File {
 
   Status Allocate(uint64_t bytes) override {
     AskForWritesInPlace(descriptor_.number());
-    for (;;) {
-      const int error = posix_fallocate(descriptor_.number(), 0, static_cast<off_t>(bytes));
-      if (error == 0) return Status();
-      if (error != EINTR) return FromErrno(error, "allocate", path_);
+    // Not posix_fallocate: where the file system cannot allocate, glibc writes single bytes, which direct I/O refuses.
+    while (fallocate(descriptor_.number(), 0, 0, static_cast<off_t>(bytes)) != 0) {
+      if (errno == EOPNOTSUPP || errno == ENOSYS || errno == EINVAL) return GrowByZeros(bytes);
+      if (errno != EINTR) return FromErrno(errno, "allocate", path_);
     }
+    return Status();
   }
 
   Status Reuse(uint64_t bytes) override {
@@ -85,6 +88,19 @@ class PosixFile final : public File {
   int descriptor() const override { return descriptor_.number(); }
 
  private:
+  // Takes the space by writing it, so that a full disk shows now and not during an append.
+  Status GrowByZeros(uint64_t bytes) {
+    constexpr size_t kChunkBytes = 1 << 20;
+    Result<uint64_t> size = Size();
+    if (!size.ok()) return size.status();
+    const AlignedBuffer zeros(kChunkBytes, kMaxAlignment);
+    for (uint64_t offset = size.value(); offset < bytes; offset += kChunkBytes) {
+      const size_t chunk = std::min<uint64_t>(kChunkBytes, bytes - offset);
+      if (Status status = WriteFully(*this, zeros.data(), chunk, offset, 1); !status.ok()) return status;
+    }
+    return Status();
+  }
+
   Descriptor descriptor_;
   std::string path_;
 };

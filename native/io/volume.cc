@@ -71,6 +71,18 @@ std::optional<uint32_t> DirectAlignment(int descriptor) {
   return offset == 0 ? 0 : std::max(memory, offset);
 }
 
+// ext4 with `inline_data` keeps a tiny file in its inode, and denies direct I/O for that file alone. Then an empty file
+// is asked instead, which has no name and so needs no removal.
+std::optional<uint32_t> DirectAlignmentIn(const std::string& directory, int tiny_file) {
+  const std::optional<uint32_t> alignment = DirectAlignment(tiny_file);
+  int flags = 0;
+  if (alignment != 0 || ioctl(tiny_file, FS_IOC_GETFLAGS, &flags) != 0 || (flags & FS_INLINE_DATA_FL) == 0) {
+    return alignment;
+  }
+  const Descriptor empty = OpenDescriptor(AT_FDCWD, directory, O_TMPFILE | O_WRONLY, 0600);
+  return empty.number() < 0 ? std::nullopt : DirectAlignment(empty.number());
+}
+
 // True if the file is on disk: yes on ext4, XFS, btrfs and f2fs, no on tmpfs and FUSE. Overlays ask the layer below.
 bool LiesOnDevice(int descriptor) {
   fiemap extents{};
@@ -124,7 +136,7 @@ std::string DeviceOf(const Mount& mount) {
 
 // Returns a warning if a power cut may lose data. This is no error: the disk cache may have a battery, for example.
 std::string WarnAbout(const Mount& mount) {
-  if (mount.Has("nobarrier") || mount.Has("barrier=0")) {
+  if (mount.Has("nobarrier") || mount.Has("barrier=0") || mount.Has("fsync_mode=nobarrier")) {
     return mount.type + " is mounted without barriers: a power cut loses what the disk has in its cache";
   }
   const std::string device = "/sys/dev/block/" + DeviceOf(mount);
@@ -169,7 +181,7 @@ Result<Volume> DescribeVolume(const std::string& directory) {
     if (errno == EINVAL) return volume;
     return FromErrno(errno, "open", probe);
   }
-  const std::optional<uint32_t> alignment = DirectAlignment(direct.number());
+  const std::optional<uint32_t> alignment = DirectAlignmentIn(directory, direct.number());
   volume.direct = alignment != 0;
   volume.alignment = std::max<uint32_t>(volume.alignment, alignment.value_or(0));
   return volume;

@@ -2,6 +2,7 @@
 // so it is durable when it completes. The completion ring has twice as many places as writes in flight. If the kernel
 // still reports an overflow, all writes in flight fail, because their state is unknown.
 #include <linux/io_uring.h>
+#include <sys/eventfd.h>
 #include <sys/mman.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -26,6 +27,19 @@ struct WaitArgument {
   const int64_t* timeout;  // Seconds and nanoseconds.
 };
 static_assert(sizeof(WaitArgument) == 24);
+
+bool HasFreeDescriptor() {
+  const int descriptor = eventfd(0, EFD_CLOEXEC);
+  return descriptor >= 0 && close(descriptor) == 0;
+}
+
+// Only a lack of descriptors is a shortage that passes. A ring counts as locked memory on some kernels, and other
+// programs of the same user may hold all of that for as long as they run.
+Status Refusal(int error, const char* operation) {
+  const Status status =
+      FromErrno(error, operation, error == ENOMEM ? "io_uring (in locked memory, see `ulimit -l`)" : "io_uring");
+  return status.code() == Code::kExhausted && HasFreeDescriptor() ? status.As(Code::kIoError) : status;
+}
 
 class Mapping {
  public:
@@ -65,7 +79,7 @@ class Ring final : public WriteQueue {
   Status SetUp(uint32_t depth) {
     io_uring_params parameters{};
     ring_ = static_cast<int>(syscall(SYS_io_uring_setup, depth, &parameters));
-    if (ring_ < 0) return FromErrno(errno, "set up", "io_uring");
+    if (ring_ < 0) return Refusal(errno, "set up");
     const io_sqring_offsets& submission = parameters.sq_off;
     const io_cqring_offsets& completion = parameters.cq_off;
     if ((parameters.features & IORING_FEAT_SINGLE_MMAP) == 0) return FromErrno(ENOSYS, "set up", "io_uring");
@@ -73,7 +87,7 @@ class Ring final : public WriteQueue {
                                                completion.cqes + size_t{parameters.cq_entries} * sizeof(io_uring_cqe));
     if (!rings_.Map(ring_, ring_bytes, IORING_OFF_SQ_RING) ||
         !entries_.Map(ring_, parameters.sq_entries * sizeof(io_uring_sqe), IORING_OFF_SQES)) {
-      return FromErrno(errno, "map", "io_uring");
+      return Refusal(errno, "map");
     }
     submission_tail_ = rings_.At<uint32_t>(submission.tail);
     submission_mask_ = *rings_.At<uint32_t>(submission.ring_mask);

@@ -55,7 +55,9 @@ Result<ChosenQueue> ChooseQueue(FileSystem& files, const std::string& directory,
         chosen.ok() ? Try(*chosen.value().queue, *scratch.value(), volume.alignment) : chosen.status();
     // A full disk refuses the test write only after the system has accepted the write mode. So the mode works.
     if (status.ok() || (chosen.ok() && status.code() == Code::kNoSpace)) return chosen;
-    if (status.code() == Code::kExhausted) return status;
+    // A ring that gets no memory for its requests says nothing about the next mode.
+    const bool tries_next = !wanted && mode == WriteMode::kRing && chosen.ok();
+    if (status.code() == Code::kExhausted && !tries_next) return status;
     if (!wanted) continue;
     const Code code = chosen.ok() ? status.code() : Code::kBadOption;
     return Status(code, directory + ": " + WriteModeName(mode) + " does not work there: " + status.message());
