@@ -106,6 +106,11 @@ export const ERRORS = {
     'An option is unknown, malformed or out of bounds; the message names it and the rule.',
   ),
   PORT_IN_USE: row('not-executed', false, 'Another process listens on this address; choose another port or stop it.'),
+  ADDRESS_UNAVAILABLE: row(
+    'not-executed',
+    true,
+    'This machine has no such address, or the name does not resolve; wait for the network, or correct it.',
+  ),
   // Errors of the network protocol
   BAD_FRAME: row('not-executed', false, 'A peer sent bytes that do not decode; the link is closed.'),
   BAD_BATCH: row(

@@ -22,6 +22,7 @@ const BY_CODE: Partial<Record<ErrorCode, number>> = {
   UNCERTAIN_TAIL: EXIT.refusedData,
   NOT_BUILT: EXIT.environment,
   PORT_IN_USE: EXIT.environment,
+  ADDRESS_UNAVAILABLE: EXIT.environment,
   NO_DIRECT_IO: EXIT.environment,
   NO_SPACE: EXIT.environment,
   RESOURCE_EXHAUSTED: EXIT.environment,

@@ -1,6 +1,6 @@
 /** Says who may connect to a port, and starts to listen. */
 import type { AddressInfo, Server } from 'node:net';
-import { ScriptoriumError } from '../errors.ts';
+import { type ErrorCode, ScriptoriumError } from '../errors.ts';
 import { addressOf, isLoopback } from './address.ts';
 import type { Security } from './security.ts';
 
@@ -13,15 +13,20 @@ export function checkHost(host: string, what: string, { credentials, insecure }:
   throw new ScriptoriumError('BAD_OPTION', `${what} listens on ${host} only with certificates: ${remedy}`);
 }
 
-/** Starts to listen and returns the port; port 0 picks a free one. Rejects with PORT_IN_USE or BAD_OPTION. */
+function codeOf({ code, syscall }: NodeJS.ErrnoException): ErrorCode {
+  if (code === 'EADDRINUSE') return 'PORT_IN_USE';
+  return code === 'EADDRNOTAVAIL' || syscall === 'getaddrinfo' ? 'ADDRESS_UNAVAILABLE' : 'BAD_OPTION';
+}
+
+/** Returns the port; port 0 picks a free one. Rejects with PORT_IN_USE, ADDRESS_UNAVAILABLE or BAD_OPTION. */
 export function listen(server: Server, host: string, port: number): Promise<number> {
   return new Promise((resolve, reject) => {
     // Handle errors as long as the server runs: an unhandled one would end the process (S28).
     server.on('error', (cause: NodeJS.ErrnoException) => {
-      const inUse = cause.code === 'EADDRINUSE';
-      const why = inUse ? 'another process uses it' : cause.message;
+      const code = codeOf(cause);
+      const why = code === 'PORT_IN_USE' ? 'another process uses it' : cause.message;
       const message = `cannot listen on ${addressOf(host, port)}: ${why}`;
-      reject(new ScriptoriumError(inUse ? 'PORT_IN_USE' : 'BAD_OPTION', message, { cause }));
+      reject(new ScriptoriumError(code, message, { cause }));
     });
     server.listen({ host, port, exclusive: true }, () => {
       const bound = server.address() as AddressInfo;

@@ -88,7 +88,7 @@ export interface Transport {
   readonly name: 'uws' | 'ws' | 'tls' | 'memory';
   /** Why `auto` chose `ws`, although uWebSockets.js is faster, and what to do about it. */
   readonly uwsUnavailableReason?: string;
-  /** Starts to listen. Rejects with PORT_IN_USE if the port is taken, or BAD_OPTION if the host cannot be used. */
+  /** Starts to listen. Rejects with PORT_IN_USE, ADDRESS_UNAVAILABLE or BAD_OPTION. */
   listen(options: ListenOptions): Promise<Listener>;
   /** Starts to connect. The returned function cancels the attempt or closes the link. */
   dial(options: DialOptions): () => void;

@@ -8,6 +8,7 @@ import { isScriptoriumError } from '../../../errors.ts';
 import { describeTransport } from '../../../links/links.ts';
 import { isAnyHost, splitAddress } from '../../../net/address.ts';
 import { reserveDescriptors } from '../../../net/descriptor-budget.ts';
+import { waitForAddresses } from '../../../net/late-addresses.ts';
 import type { SharingSecurity } from '../../../net/security.ts';
 import { type ClusterFile, formatNonVoter, readClusterFile } from '../../../operator/files/cluster-file.ts';
 import { ScribeNode } from '../../../scribe/node.ts';
@@ -134,6 +135,7 @@ export const scribe = defineCommand({
       maxLeaseMillis: settings.maxLeaseMillis,
       logger: log,
     };
+    await waitForAddresses([listenAddress, admin], log);
     const node = await startNode(nodeOptions, nonVoter);
     const starting =
       admin === undefined

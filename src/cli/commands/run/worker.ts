@@ -1,4 +1,5 @@
 /** `worker`: a server that runs the state machine and can be elected leader. It stores nothing on disk. */
+
 import { dirname, join } from 'node:path';
 import { holdMemory } from '../../../addon/addon.ts';
 import { type AdminServer, startAdminServer } from '../../../admin/admin-server.ts';
@@ -8,6 +9,7 @@ import { KEY_VALUE_STORE } from '../../../kv/store/module.ts';
 import { describeTransport } from '../../../links/links.ts';
 import { splitAddress } from '../../../net/address.ts';
 import { reserveDescriptors } from '../../../net/descriptor-budget.ts';
+import { waitForAddresses } from '../../../net/late-addresses.ts';
 import { contactsOf, readClusterFile } from '../../../operator/files/cluster-file.ts';
 import { WorkerNode } from '../../../worker/node.ts';
 import { BATCH_BYTES, BATCHES_IN_FLIGHT } from '../../../worker/proposals/batch-limits.ts';
@@ -158,6 +160,7 @@ export const worker = defineCommand({
       log,
       command: `scriptorium certificate worker ${id}`,
     });
+    await waitForAddresses([listen, resp, admin, settings.sentinel], log);
     const engine =
       settings.engine === undefined || resp === undefined
         ? null

@@ -1,0 +1,42 @@
+/** Waits for addresses that are not there yet: at boot, a server may start before DHCP or DNS are ready. */
+import { createServer } from 'node:net';
+import { type Clock, systemClock } from '../base/clock.ts';
+import type { Logger } from '../base/log.ts';
+import { isScriptoriumError } from '../errors.ts';
+import { splitAddress } from './address.ts';
+import { listen } from './listen.ts';
+
+/** The wait ends, so that a misspelt address ends the process, and shows as restarts where that is supervised. */
+export const WAIT_MILLIS = 60_000;
+/** Node has no event for a new address or name. */
+const RETRY_MILLIS = 250;
+
+/** Returns the error if this machine has no such address now. All other faults are left to the real attempt to listen. */
+async function whyUnavailable(address: string): Promise<Error | null> {
+  const server = createServer();
+  try {
+    await listen(server, splitAddress(address).host, 0);
+    server.close();
+    return null;
+  } catch (error) {
+    return isScriptoriumError(error) && error.code === 'ADDRESS_UNAVAILABLE' ? (error.cause as Error) : null;
+  }
+}
+
+/** Resolves when a server can listen at all `addresses`, or after a minute: its attempt then says what is wrong. */
+export async function waitForAddresses(
+  addresses: readonly (string | undefined)[],
+  log: Logger,
+  clock: Pick<Clock, 'now' | 'setTimer'> = systemClock,
+): Promise<void> {
+  const deadline = clock.now() + WAIT_MILLIS;
+  for (const address of addresses) {
+    const why = address === undefined ? null : await whyUnavailable(address);
+    if (address === undefined || why === null) continue;
+    log.warn({ address, reason: why.message }, 'this machine has no such address yet; waiting up to a minute for it');
+    do {
+      if (clock.now() >= deadline) return;
+      await new Promise<void>((resolve) => clock.setTimer(RETRY_MILLIS, resolve));
+    } while ((await whyUnavailable(address)) !== null);
+  }
+}
