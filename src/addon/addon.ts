@@ -1,8 +1,10 @@
 /**
  * Loads the native binary and declares its functions. The binary checks all arguments and throws plain errors whose
- * `code` is listed in errors.ts. For journals, use src/storage/journal.ts instead of this file.
+ * `code` is listed in errors.ts. For journals, use src/storage/journal.ts instead of this file. Without a binary this
+ * file still loads, and what a client needs is done in JavaScript.
  */
 import { loadBinary } from './binary.ts';
+import { plainCrc32c } from './plain-crc32c.ts';
 import type {
   Cut,
   CutPlace,
@@ -106,22 +108,37 @@ interface Addon {
   tcpCounts(descriptor: number): TcpCounts | null;
 }
 
-export const addon = loadBinary() as Addon;
+let binary: Addon | undefined;
+let failure: unknown;
+try {
+  binary = loadBinary() as Addon;
+} catch (error) {
+  failure = error;
+}
+
+/** Returns the native binary. Throws NOT_BUILT, with what to do, if there is none. */
+export function addon(): Addon {
+  if (binary === undefined) throw failure;
+  return binary;
+}
 
 /** Returns the CRC32C checksum of `bytes[start, end)`, by default of all bytes, as an unsigned 32-bit number. */
-export const crc32c: (bytes: Uint8Array, start?: number, end?: number) => number = addon.crc32c;
+export const crc32c: (bytes: Uint8Array, start?: number, end?: number) => number = binary?.crc32c ?? plainCrc32c;
 
 /**
  * Starts a helper process that shares this process's memory. If this process is killed, Linux then need not free the
  * memory before it closes the sockets, so other servers notice sooner. Returns the helper's process id; 0: not allowed.
  */
-export const holdMemory: () => number = addon.holdMemory;
+export const holdMemory: () => number = () => addon().holdMemory();
 
 /** Gives memory that native code has freed back to the kernel, which counts it against the process until then. */
-export const releaseFreedMemory: () => void = addon.releaseFreedMemory;
+export const releaseFreedMemory: () => void = () => binary?.releaseFreedMemory();
 
-/** Milliseconds since the machine was booted, including suspended time, with fractions. Never decreases. */
-export const bootMillis: () => number = addon.bootMillis;
+/**
+ * Milliseconds since the machine was booted, including suspended time, with fractions. Never decreases. Without the binary
+ * it leaves out suspended time, which only servers need.
+ */
+export const bootMillis: () => number = binary?.bootMillis ?? (() => performance.now());
 
-/** Returns null if the file descriptor is no TCP connection. */
-export const tcpCounts: (descriptor: number) => TcpCounts | null = addon.tcpCounts;
+/** Returns null if the file descriptor is no TCP connection, and without the binary. */
+export const tcpCounts: (descriptor: number) => TcpCounts | null = binary?.tcpCounts ?? (() => null);

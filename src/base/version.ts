@@ -1,10 +1,14 @@
 /** The version of this package. */
 import { readFileSync } from 'node:fs';
 
-/** Reads package.json, which is three directories above the compiled file (dist/src/base). */
+/** Reads package.json, which is three directories above the compiled file (dist/src/base). A bundle has none. */
 function readVersion(): string {
-  const manifest: unknown = JSON.parse(readFileSync(new URL('../../../package.json', import.meta.url), 'utf8'));
-  return typeof manifest === 'object' && manifest !== null && 'version' in manifest ? String(manifest.version) : '0';
+  try {
+    const { name, version } = JSON.parse(readFileSync(new URL('../../../package.json', import.meta.url), 'utf8'));
+    return name === 'scriptorium' ? String(version) : '0';
+  } catch {
+    return '0';
+  }
 }
 
 export const VERSION = readVersion();

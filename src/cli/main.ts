@@ -6,7 +6,6 @@ function remedyFor(error: unknown): string | null {
   if (!(error instanceof Error)) return null;
   const reason = error.message.split('\n')[0]!;
   const code = 'code' in error ? error.code : null;
-  if (code === 'NOT_BUILT') return reason;
   // An interrupted build leaves out modules, or writes only the beginning of one.
   if (code !== 'ERR_MODULE_NOT_FOUND' && !(error instanceof SyntaxError)) return null;
   return `the build is not complete: run \`npm run setup\` in a checkout, or install the package again (${reason})`;

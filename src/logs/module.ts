@@ -2,5 +2,8 @@
 export const NAMED_LOGS = {
   name: 'named logs',
   version: 1,
-  module: new URL('machine.js', import.meta.url),
+  // Made when asked for, because a client that is bundled to CommonJS has no URL.
+  get module(): URL {
+    return new URL('machine.js', import.meta.url);
+  },
 } as const;

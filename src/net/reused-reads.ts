@@ -1,5 +1,6 @@
 /** Reads sockets into one buffer. A `data` event would allocate for each read, and with TLS for each 16 KiB. */
 import type { Socket } from 'node:net';
+import { RUNTIME } from '../base/runtime.ts';
 
 const READ_BYTES = 256 * 1024;
 
@@ -14,12 +15,13 @@ interface Internals {
  * Calls `read` with all that `socket` has received and receives from now on. The first `length` bytes are valid, and only
  * during the call.
  *
- * This is Node's option `onread`, which it offers neither for accepted sockets nor after an HTTP upgrade. So the fields
+ * This is Node's option `onread`, which it offers neither for accepted sockets nor once a socket is open. So the fields
  * behind that option are set here. If a version of Node lacks them, `data` events do the same work more slowly.
  */
 export function readReusing(socket: Socket, read: (bytes: Buffer, length: number) => void): void {
   socket.on('data', (bytes: Buffer) => read(bytes, bytes.length));
   while (socket.read() !== null); // emits what is buffered, which later reads would overtake
+  if (RUNTIME !== 'Node.js') return; // others have fields of the same names, which do something else
   const fields = Object.getOwnPropertySymbols(socket);
   const [buffer, callback] = ['kBuffer', 'kBufferCb'].map((name) => fields.find((it) => it.description === name));
   const { _handle: handle } = socket as Internals;

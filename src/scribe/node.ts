@@ -2,6 +2,7 @@
 
 import { systemClock } from '../base/clock.ts';
 import { silentLogger } from '../base/log.ts';
+import { checkServerRuntime } from '../base/runtime.ts';
 import { isNonVoter, membersOf } from '../core/quorum.ts';
 import { scribeTiming } from '../core/timing.ts';
 import { Links } from '../links/links.ts';
@@ -99,13 +100,14 @@ export class ScribeNode {
    * Locks the directory, recovers its log and listens.
    * @example await ScribeNode.start({ directory: './data/a', host: '127.0.0.1', port: 7101 });
    * @throws BAD_OPTION, BAD_CERTIFICATE, PORT_IN_USE, NOT_FORMATTED, WRONG_IDENTITY, LOCKED, CORRUPT, UNCERTAIN_TAIL,
-   * NEWER_FORMAT, NO_DIRECT_IO, NO_SPACE, READ_ONLY, IO_ERROR.
+   * NEWER_FORMAT, NO_DIRECT_IO, NO_SPACE, READ_ONLY, IO_ERROR, ADDRESS_UNAVAILABLE, NOT_BUILT.
    */
   static start(options: ScribeNodeOptions): Promise<ScribeNode>;
   /** @internal */
   static start(options: SharingSecurity<ScribeNodeOptions>): Promise<ScribeNode>;
   static async start(options: SharingSecurity<ScribeNodeOptions>): Promise<ScribeNode> {
     checkScribeOptions(options);
+    checkServerRuntime();
     const opened = await openServerSecurity(options);
     try {
       return await ScribeNode.#start(options, opened);

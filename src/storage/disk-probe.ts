@@ -11,7 +11,7 @@ export type DiskProbe = NativeDiskProbe;
 export async function probeDisk(parent: string, writes = 500): Promise<DiskProbe> {
   const directory = await makeScratchDirectory(parent, 'probe-disk');
   try {
-    return await promising(() => addon.probeDisk(directory, writes));
+    return await promising(() => addon().probeDisk(directory, writes));
   } finally {
     rmSync(directory, { recursive: true, force: true });
   }

@@ -37,7 +37,7 @@ export interface InspectReport {
  * @throws BAD_OPTION. Why the directory cannot be opened is not thrown: it is the report's `failure`.
  */
 export function inspectDirectory(directory: string, maxBlocks = 100): Promise<InspectReport> {
-  return promising(async () => toReport(await addon.inspect(directory, maxBlocks)));
+  return promising(async () => toReport(await addon().inspect(directory, maxBlocks)));
 }
 
 export function toReport({ failure, ...found }: NativeInspection): InspectReport {

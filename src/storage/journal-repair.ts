@@ -22,7 +22,7 @@ export interface RepairPlan extends InspectReport {
  */
 export function planRepair(directory: string): Promise<RepairPlan> {
   return promising(async () => {
-    const { headers, cut, ...found } = await addon.planRepair(directory);
+    const { headers, cut, ...found } = await addon().planRepair(directory);
     return { ...toReport(found), headers, cut };
   });
 }
@@ -35,5 +35,5 @@ export function planRepair(directory: string): Promise<RepairPlan> {
  * @throws BAD_OPTION, NOT_FORMATTED, LOCKED, READ_ONLY, IO_ERROR.
  */
 export function repairDirectory(directory: string, cut: CutPlace | null): Promise<Repaired> {
-  return promising(() => afterLateWrites(() => addon.repair(directory, cut)));
+  return promising(() => afterLateWrites(() => addon().repair(directory, cut)));
 }

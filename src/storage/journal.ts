@@ -44,7 +44,7 @@ export class Journal {
   static format(options: FormatOptions): Promise<void> {
     const { directory, identity, segmentBytes, allowBuffered, genesis, hardState } = options;
     const native = { directory, ...identity, segmentBytes, allowBuffered, genesis: genesis ?? [], hardState };
-    return promising(() => addon.format(native));
+    return promising(() => addon().format(native));
   }
 
   /**
@@ -69,7 +69,7 @@ export class Journal {
     const blockedOnSpace = (shortage: Error): void =>
       onBlockedOnSpace(toScriptoriumError(shortage) as ScriptoriumError);
     const open = async (): Promise<Journal> => {
-      const native = new addon.NativeJournal(
+      const native = new (addon().NativeJournal)(
         { ...rest, ...identity },
         onDurable,
         failed,

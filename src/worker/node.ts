@@ -3,6 +3,7 @@
 import { systemClock } from '../base/clock.ts';
 import { type Logger, silentLogger } from '../base/log.ts';
 import { LoggedClock } from '../base/logged-clock.ts';
+import { checkServerRuntime } from '../base/runtime.ts';
 import { Backoff, type Call, Calls } from '../client/calls.ts';
 import { checkQuery } from '../client/commands.ts';
 import type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from '../client/log-service.ts';
@@ -120,13 +121,15 @@ export class WorkerNode implements LogService {
    *   const machine = { module: new URL('./machine.js', import.meta.url) };
    *   const [clusterId, scribes] = [cluster.clusterId, cluster.scribes.map(({ address }) => address)];
    *   await WorkerNode.start({ workerId: 'w1', clusterId, scribes, host: '127.0.0.1', port: 7120, machine });
-   * @throws BAD_OPTION, BAD_CERTIFICATE, PORT_IN_USE; STATE_MACHINE_FAILED if the module cannot be loaded.
+   * @throws BAD_OPTION, BAD_CERTIFICATE, PORT_IN_USE, ADDRESS_UNAVAILABLE, NOT_BUILT; STATE_MACHINE_FAILED
+   * if the module cannot be loaded.
    */
   static start(options: WorkerNodeOptions): Promise<WorkerNode>;
   /** @internal */
   static start(options: WorkerSettings): Promise<WorkerNode>;
   static async start(options: WorkerSettings): Promise<WorkerNode> {
     checkWorkerOptions(options);
+    checkServerRuntime();
     const opened = await openServerSecurity(options);
     try {
       opened.security.credentials?.checkServes({ clusterId: options.clusterId, role: 'worker', id: options.workerId });

@@ -116,7 +116,8 @@ describe('the npm package', () => {
 describe('an installed package', () => {
   let folder = '';
   const program = (): string => join(folder, 'dist', 'src', 'cli', 'main.js');
-  const start = () => spawnSync(process.execPath, [program(), '--version'], { encoding: 'utf8' });
+  const run = (...args: string[]) => spawnSync(process.execPath, [program(), ...args], { encoding: 'utf8' });
+  const start = () => run('init', '--dir', join(folder, 'data'));
 
   before(() => {
     // Inside the checkout, so that the copy finds the packages that it depends on.
@@ -153,8 +154,9 @@ describe('an installed package', () => {
     assert.deepEqual(readdirSync(prebuilds), [`${system}.node`]);
 
     for (const name of checkoutOnly) rmSync(join(folder, name), { recursive: true });
-    const { status, stdout, stderr } = start();
-    assert.deepEqual([status, stdout.trim(), stderr], [0, manifest.version, '']);
+    assert.equal(run('--version').stdout.trim(), manifest.version);
+    const { status, stderr } = start();
+    assert.equal(status, 0, stderr);
   });
 
   test('whose files are cut off or missing says so in one line', () => {

@@ -53,7 +53,7 @@ test('what is loaded or compiled where the package is installed is a dependency 
   const declared = new Set(Object.keys({ ...manifest.dependencies, ...manifest.peerDependenciesMeta }));
   const required = readFileSync(join(ROOT, 'binding.gyp'), 'utf8').matchAll(/\brequire\('([^']+)'\)/g);
   const wanted = new Set([...packagesOf(join(ROOT, 'src')), ...[...required].map(([, name]) => name as string)]);
-  assert.ok(wanted.has('node-addon-api') && wanted.has('ws'), 'the search finds nothing');
+  assert.ok(wanted.has('node-addon-api') && wanted.has('piscina'), 'the search finds nothing');
   assert.deepEqual(
     [...wanted].filter((name) => !declared.has(name)),
     [],

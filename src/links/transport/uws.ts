@@ -1,4 +1,4 @@
-/** Accepts WebSocket connections with the library uWebSockets.js, which is faster than the library `ws`. */
+/** Accepts WebSocket connections with the library uWebSockets.js, which is faster than the transport `ws`. */
 
 import type { TemplatedApp, us_listen_socket, WebSocket } from 'uWebSockets.js';
 import { createServer } from 'node:net';
@@ -19,6 +19,8 @@ import { hasDescriptors, isHeardOut, UwsLimiter } from './uws-limiter.ts';
 
 type Library = typeof import('uWebSockets.js');
 
+/** In a variable, so that a bundler does not look for this optional, native package. */
+const PACKAGE = ['uWebSockets', 'js'].join('.');
 const IDLE_TIMEOUT_SECONDS = 16;
 const SEND_DROPPED = 2;
 const EXCLUSIVE_PORT = 1;
@@ -34,7 +36,7 @@ interface UserData {
 
 export async function loadUws(): Promise<((options: ListenOptions) => Promise<Listener>) | Error> {
   try {
-    const module: Library & { default?: Library } = await import('uWebSockets.js');
+    const module: Library & { default?: Library } = await import(/* webpackIgnore: true */ PACKAGE);
     const library = module.default ?? module;
     return (options) => listen(library, options);
   } catch (cause) {
@@ -148,10 +150,8 @@ async function listen(library: Library, options: ListenOptions): Promise<Listene
   let socket = await bind(app, options.host, wanted);
   if (socket === false) {
     app.close();
-    throw new ScriptoriumError(
-      'PORT_IN_USE',
-      `cannot listen on ${options.host}:${options.port}: the address is taken or not ours`,
-    );
+    await freePort(options.host, wanted); // the library gives no reason, but Node does
+    throw new ScriptoriumError('PORT_IN_USE', `cannot listen on ${options.host}:${wanted}: another process used it`);
   }
   const port = library.us_socket_local_port(socket as never);
   const deafen = (): void => {
@@ -194,9 +194,9 @@ function bind(app: TemplatedApp, host: string, port: number): Promise<us_listen_
 }
 
 /** Finds a free port. If uWebSockets.js chose it, the port would lack SO_REUSEADDR and could not be reopened later. */
-async function freePort(host: string): Promise<number> {
+async function freePort(host: string, wanted = 0): Promise<number> {
   const server = createServer();
-  const port = await listenTcp(server, host, 0);
+  const port = await listenTcp(server, host, wanted);
   await new Promise((resolve) => server.close(resolve));
   return port;
 }

@@ -1,0 +1,15 @@
+/** Which program runs this code. Bun and Deno imitate Node's documented interfaces, but not what lies behind them. */
+import { addon } from '../addon/addon.ts';
+import { ScriptoriumError } from '../errors.ts';
+
+export const RUNTIME = (['Bun', 'Deno'] as const).find((name) => name in globalThis) ?? 'Node.js';
+
+/**
+ * Throws unless a scribe or a worker can keep its promises here. Leases need the clock of the native binary, which counts
+ * suspended time, and the limits on a state machine's memory need Node's threads.
+ */
+export function checkServerRuntime(): void {
+  if (RUNTIME !== 'Node.js')
+    throw new ScriptoriumError('BAD_OPTION', `${RUNTIME} can be a client; run scribes and workers with Node.js`);
+  addon();
+}
