@@ -9,6 +9,17 @@ namespace {
 
 constexpr uint64_t kDefaultScrubBytesPerSecond = 4 << 20;
 
+// Leaves a number as it is if `given` does not name it.
+Status ReadBlockLimits(const Napi::Object& given, size_t* max_block_bytes, uint32_t* blocks_in_flight) {
+  uint64_t bytes = *max_block_bytes;
+  uint64_t blocks = *blocks_in_flight;
+  if (Status status = ReadInteger(given, "maxBlockBytes", 64 << 10, 4 << 20, &bytes); !status.ok()) return status;
+  if (Status status = ReadInteger(given, "blocksInFlight", 1, kMaxBlocksInFlight, &blocks); !status.ok()) return status;
+  *max_block_bytes = bytes;
+  *blocks_in_flight = static_cast<uint32_t>(blocks);
+  return Status();
+}
+
 }  // namespace
 
 Status NativeJournal::ReadOptions(const Napi::Object& given) {
@@ -30,7 +41,6 @@ Status NativeJournal::ReadOptions(const Napi::Object& given) {
     if (!value.ok()) return value.status();
     options_.expected.scribe_id = value.value();
   }
-  uint64_t block_bytes = options_.max_block_bytes;
   uint64_t pending_bytes = options_.max_pending_bytes;
   if (Status status =
           ReadInteger(given, "segmentBytes", kMinOfferedSegmentBytes, kMaxSegmentBytes, &options_.segment_bytes);
@@ -40,7 +50,9 @@ Status NativeJournal::ReadOptions(const Napi::Object& given) {
   if (options_.segment_bytes % kMaxAlignment != 0) {
     return BadArgument("segmentBytes must be a multiple of 65536");
   }
-  if (Status status = ReadInteger(given, "maxBlockBytes", 64 << 10, 4 << 20, &block_bytes); !status.ok()) return status;
+  if (Status status = ReadBlockLimits(given, &options_.max_block_bytes, &options_.blocks_in_flight); !status.ok()) {
+    return status;
+  }
   if (Status status = ReadInteger(given, "maxPendingBytes", 8 << 20, 1 << 30, &pending_bytes); !status.ok()) {
     return status;
   }
@@ -52,7 +64,6 @@ Status NativeJournal::ReadOptions(const Napi::Object& given) {
   uint64_t spares = options_.max_spares;
   if (Status status = ReadInteger(given, "spareSegments", 0, 64, &spares); !status.ok()) return status;
   options_.max_spares = static_cast<uint32_t>(spares);
-  options_.max_block_bytes = block_bytes;
   options_.max_pending_bytes = pending_bytes;
   options_.allow_buffered = given.Get("allowBuffered").ToBoolean();
   options_.driven_by = DrivenBy::kCaller;
@@ -69,15 +80,12 @@ Status NativeJournal::ReadWriteOptions(const Napi::Object& given) {
       return BadArgument("writeMode must be auto, io_uring, dsync or fdatasync");
     }
   }
-  uint64_t blocks_in_flight = options_.blocks_in_flight;
   uint64_t window_bytes = options_.window_bytes;
   uint64_t linger_micros = 0;
   uint64_t linger_bytes = options_.max_block_bytes;
-  if (Status status = ReadInteger(given, "blocksInFlight", 1, 64, &blocks_in_flight); !status.ok()) return status;
   if (Status status = ReadInteger(given, "windowBytes", 0, 1 << 30, &window_bytes); !status.ok()) return status;
   if (Status status = ReadInteger(given, "lingerMicros", 0, 1'000'000, &linger_micros); !status.ok()) return status;
   if (Status status = ReadInteger(given, "lingerBytes", 1, 4 << 20, &linger_bytes); !status.ok()) return status;
-  options_.blocks_in_flight = static_cast<uint32_t>(blocks_in_flight);
   options_.window_bytes = window_bytes;
   if (linger_micros > 0) {
     options_.batching = std::make_shared<LingerBatching>(BatchingPolicy::Micros(linger_micros), linger_bytes);
@@ -405,6 +413,23 @@ Napi::Value NativeJournal::Repair(const Napi::CallbackInfo& info) {
 Napi::Value NativeJournal::Damage(const Napi::CallbackInfo& info) {
   if (!CheckRecovered(info.Env())) return info.Env().Undefined();
   return ToArray(info.Env(), journal_->Damage());
+}
+
+// A limit that is left out becomes that with which the journal was opened. Returns the limits that hold now.
+Napi::Value NativeJournal::LimitBlocks(const Napi::CallbackInfo& info) {
+  const Napi::Env env = info.Env();
+  if (!CheckOpen(env)) return env.Undefined();
+  if (!info[0].IsObject()) return Throw(env, BadArgument("limits must be an object"));
+  size_t bytes = options_.max_block_bytes;
+  uint32_t blocks = options_.blocks_in_flight;
+  if (Status status = ReadBlockLimits(info[0].As<Napi::Object>(), &bytes, &blocks); !status.ok()) {
+    return Throw(env, status);
+  }
+  journal_->LimitBlocks(bytes, blocks);
+  Napi::Object limits = Napi::Object::New(env);
+  limits["maxBlockBytes"] = ToNumber(env, RoundUp(bytes, kMaxAlignment));
+  limits["blocksInFlight"] = ToNumber(env, journal_->stats().blocks_in_flight);
+  return limits;
 }
 
 Napi::Value NativeJournal::Stats(const Napi::CallbackInfo& info) {

@@ -41,7 +41,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
          InstanceMethod<&NativeJournal::SaveCommitHint>("saveCommitHint"), InstanceMethod<&NativeJournal::Read>("read"),
          InstanceMethod<&NativeJournal::Group>("group"), InstanceMethod<&NativeJournal::Groups>("groups"),
          InstanceMethod<&NativeJournal::Repair>("repair"), InstanceMethod<&NativeJournal::Damage>("damage"),
-         InstanceMethod<&NativeJournal::Stats>("stats")});
+         InstanceMethod<&NativeJournal::LimitBlocks>("limitBlocks"), InstanceMethod<&NativeJournal::Stats>("stats")});
   }
 
   explicit NativeJournal(const Napi::CallbackInfo& info) : ObjectWrap(info) {
@@ -135,6 +135,7 @@ class NativeJournal final : public Napi::ObjectWrap<NativeJournal>, private Jour
   Napi::Value Groups(const Napi::CallbackInfo& info);
   Napi::Value Repair(const Napi::CallbackInfo& info);
   Napi::Value Damage(const Napi::CallbackInfo& info);
+  Napi::Value LimitBlocks(const Napi::CallbackInfo& info);
   Napi::Value Stats(const Napi::CallbackInfo& info);
 
   Napi::Value Ticket(Napi::Env env, const Result<uint64_t>& ticket);

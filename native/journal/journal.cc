@@ -331,6 +331,11 @@ Status Journal::space() const {
   return free_space.ok() ? segments_->space() : free_space;
 }
 
+void Journal::LimitBlocks(size_t max_block_bytes, uint32_t blocks_in_flight) {
+  if (write_mode_ == WriteMode::kRing && driven_by_ != DrivenBy::kThread) blocks_in_flight_ = blocks_in_flight;
+  commit_->LimitBlocks(RoundUp(max_block_bytes, kMaxAlignment), blocks_in_flight_);
+}
+
 JournalStats Journal::stats() const {
   const Status shortage = space();
   return {counters_.blocks,

@@ -127,6 +127,8 @@ class Journal {
   }
   std::vector<uint64_t> Groups() const;
 
+  // Changes these two options for later blocks. `blocks_in_flight`: 1 to kMaxBlocksInFlight. Call it where stats() is.
+  void LimitBlocks(size_t max_block_bytes, uint32_t blocks_in_flight);
   // Starts block writes and handles completed ones, if the journal has no thread for this (see GroupCommit::Drive).
   bool Drive(bool wait, bool is_idle = false);
   // Returns a descriptor that is readable when the caller must call Drive(), or -1 if there is none.

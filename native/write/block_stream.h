@@ -46,6 +46,12 @@ class BlockStream {
   // Only a block with a single large record can exceed `max_block_bytes`.
   BlockStream(size_t max_block_bytes, const Start& start, SegmentStore& segments, BaseSource base);
 
+  // Holds for the blocks that are opened from now on.
+  void LimitBlocks(size_t max_block_bytes) {
+    if (max_block_bytes != max_block_bytes_) spare_.clear();
+    max_block_bytes_ = max_block_bytes;
+  }
+
   // Returns TOO_LARGE if no segment can hold the record, or NO_SPACE if the disk is full and no space was `promised`.
   Status Admit(RecordType type, size_t payload_bytes, bool promised);
   // Returns NO_SPACE if the disk may lack room for this number of batches. `record_bytes` is their total size.
@@ -99,7 +105,7 @@ class BlockStream {
   static constexpr size_t kMaxSpareBlocks = 8;
   static constexpr uint32_t kFewBlocks = 4;
 
-  const size_t max_block_bytes_;
+  size_t max_block_bytes_;
   SegmentStore& segments_;
   const BaseSource base_;
   Block open_;

@@ -23,6 +23,7 @@ GroupCommit::GroupCommit(const Options& options, const Start& start, SegmentStor
       stream_(options.max_block_bytes, start.stream, segments, std::move(base)),
       sealed_(start.sealed),
       queue_(std::move(queue)),
+      depth_(options.depth),
       durable_sequence_(start.stream.next_sequence - 1),
       previous_crc_(start.previous_crc),
       segment_previous_crc_(start.stream.segment.previous_crc),
@@ -103,6 +104,17 @@ Status GroupCommit::AdmitSmall() {
   return status.ok() ? stream_.AdmitSmall() : status;
 }
 
+void GroupCommit::LimitBlocks(size_t max_block_bytes, uint32_t depth) {
+  // The engine's own thread holds disk_mutex_ while it waits for the disk, and its depth is always 1.
+  if (options_.driven_by != DrivenBy::kThread) {
+    const std::lock_guard disk(disk_mutex_);
+    depth_ = depth;
+  }
+  const std::lock_guard lock(mutex_);
+  promised_bytes_ = 0;
+  stream_.LimitBlocks(max_block_bytes);
+}
+
 bool GroupCommit::NearEnd() const {
   const std::lock_guard lock(mutex_);
   return stream_.NearEnd();
@@ -136,7 +148,7 @@ bool GroupCommit::Drive(bool wait, bool is_idle) {
 bool GroupCommit::SubmitWaiting() {
   bool submitted = false;
   InFlight next;
-  while (!failed_ && !is_short_ && in_flight_.size() < options_.depth && TakeNext(&next)) {
+  while (!failed_ && !is_short_ && in_flight_.size() < depth_ && TakeNext(&next)) {
     Submit(std::move(next));
     submitted = true;
   }

@@ -100,6 +100,8 @@ class GroupCommit {
   // On success, Append() refuses none of these batches for lack of space or memory until the next AdmitAll() call.
   Status AdmitAll(size_t batches, size_t record_bytes);
   Status AdmitSmall();
+  // Changes two of the options for later blocks. Ends the promise of AdmitAll(), which counted on the old size.
+  void LimitBlocks(size_t max_block_bytes, uint32_t depth);
   bool NearEnd() const;
   uint64_t SpaceForMoves() {
     const std::lock_guard lock(mutex_);
@@ -202,6 +204,7 @@ class GroupCommit {
   std::mutex disk_mutex_;
   std::deque<InFlight> in_flight_;  // Blocks in flight, oldest first. Must outlive `queue_`, which reads the blocks.
   std::unique_ptr<WriteQueue> queue_;
+  uint32_t depth_;
   std::vector<Completion> completions_;
   SegmentStore::Writable segment_;
   std::unique_ptr<SectorSums> sums_;  // Checksums of all sectors in the segment; null if a restart has lost some.

@@ -10,7 +10,7 @@ Result<ChosenQueue> Make(FileSystem& files, WriteMode mode, uint32_t depth) {
   ChosenQueue chosen;
   chosen.mode = mode;
   chosen.depth = mode == WriteMode::kRing ? depth : 1;
-  Result<std::unique_ptr<WriteQueue>> queue = files.OpenQueue(mode, chosen.depth);
+  Result<std::unique_ptr<WriteQueue>> queue = files.OpenQueue(mode, mode == WriteMode::kRing ? kMaxBlocksInFlight : 1);
   if (!queue.ok()) return queue.status();
   chosen.queue = std::move(queue.value());
   return chosen;

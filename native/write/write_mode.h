@@ -10,6 +10,9 @@
 
 namespace scriptorium {
 
+// A ring always has room for so many writes, so that the limit can be raised later. That takes no further page.
+inline constexpr uint32_t kMaxBlocksInFlight = 64;
+
 struct ChosenQueue {
   WriteMode mode = WriteMode::kSync;
   std::unique_ptr<WriteQueue> queue;

@@ -70,6 +70,8 @@ export class Call<T> {
   deadlineAt = 0;
   /** True if the commands are to be appended even if the leader's memory is full. */
   evenIfFull = false;
+  /** True if no state machine is to see the entries. They need no session: it does no harm if they are logged twice. */
+  isFiller = false;
   /** True if the latest attempt was sent and may change something. */
   sent = false;
   /** Called when the call ends, however it does. */
@@ -170,7 +172,8 @@ export class Call<T> {
     const harmless = !this.sent || typed?.outcome === 'not-executed';
     const lostAnswer = typed?.code === 'CONNECTION_LOST' || typed?.code === 'LEADERSHIP_LOST';
     const passing = typed?.retriable === true || lostAnswer;
-    if (!(harmless || (lostAnswer && this.#session !== null)) || !passing || typed?.code === 'STATE_MACHINE_FAILED') {
+    const mayRepeat = this.#session !== null || this.isFiller;
+    if (!(harmless || (lostAnswer && mayRepeat)) || !passing || typed?.code === 'STATE_MACHINE_FAILED') {
       this.reject(error);
       return;
     }

@@ -95,6 +95,12 @@ export class Client implements LogService {
     () => MAX_FRAME_FILL_BYTES,
     (call, commands) => this.#propose(call, commands),
   );
+  readonly #filler = new Proposer(
+    this.#calls,
+    () => MAX_FRAME_FILL_BYTES,
+    (call, commands) => this.#propose(call, commands),
+    'filler',
+  );
   readonly #finder: LeaderFinder;
   readonly #releaseSecurity: () => void;
   readonly #backoff = new Backoff();
@@ -150,6 +156,31 @@ export class Client implements LogService {
 
   proposePacked(records: Uint8Array, options?: ProposeOptions): Promise<AppliedBatch> {
     return this.#proposer.proposePacked(records, options);
+  }
+
+  /**
+   * Like `propose`, for an entry that is replicated and fsynced, but that no state machine sees. It needs an operator's
+   * certificate. Without `evenIfFull`, a cluster that cannot compact its log refuses it with SNAPSHOT_REFUSED.
+   * @internal
+   */
+  fill(bytes: Uint8Array, options?: ProposeOptions): Promise<Applied> {
+    return this.#filler.propose(bytes, options);
+  }
+
+  /**
+   * Like `fill`, for entries as in `proposeBatch`.
+   * @internal
+   */
+  fillBatch(entries: readonly Uint8Array[], options?: ProposeOptions): Promise<AppliedBatch> {
+    return this.#filler.proposeBatch(entries, options);
+  }
+
+  /**
+   * Like `fill`, for entries in the format of `proposePacked`.
+   * @internal
+   */
+  fillPacked(records: Uint8Array, options?: ProposeOptions): Promise<AppliedBatch> {
+    return this.#filler.proposePacked(records, options);
   }
 
   /**
@@ -209,6 +240,7 @@ export class Client implements LogService {
   async close(): Promise<void> {
     this.#closed = true;
     this.#proposer.flush();
+    this.#filler.flush();
     this.#calls.rejectAll('the client was closed');
     await this.#finder.close();
     this.#releaseSecurity();
@@ -258,7 +290,7 @@ export class Client implements LogService {
       for (; end < waiting.length; end++) {
         const next = waiting[end] as Outgoing;
         bytes += next.commands.bytes;
-        if (bytes > MAX_FRAME_FILL_BYTES || next.call.evenIfFull !== first.evenIfFull) break;
+        if (bytes > MAX_FRAME_FILL_BYTES || !areAlike(next.call, first)) break;
       }
       void this.#send(waiting.slice(start, end));
       start = end;
@@ -330,13 +362,17 @@ export class Client implements LogService {
   }
 }
 
+/** Only such calls can share a frame. */
+const areAlike = (one: Call<Proposed>, other: Call<Proposed>): boolean =>
+  one.evenIfFull === other.evenIfFull && one.isFiller === other.isFiller;
+
 function proposalOf(frame: readonly Outgoing[], memory: Buffer): (request: number) => ClientRequest {
   const writer = EntryWriter.into(memory, PROPOSAL_HEAD_BYTES);
   for (const { call, commands } of frame) commands.writeTo(writer, call.sessionHeader(commands.count));
   const { count, section } = writer.take();
   const deadlineMillis = Math.max(...frame.map(({ call }) => call.remainingMillis));
-  const evenIfFull = frame[0]?.call.evenIfFull === true; // the same for all calls of a frame
-  return (request) => ({ kind: 'propose', request, deadlineMillis, evenIfFull, count, section });
+  const { evenIfFull, isFiller } = (frame[0] as Outgoing).call;
+  return (request) => ({ kind: isFiller ? 'fill' : 'propose', request, deadlineMillis, evenIfFull, count, section });
 }
 
 function settle(frame: readonly Outgoing[], answer: Answer): void {

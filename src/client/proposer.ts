@@ -40,6 +40,7 @@ const MIN_OPENING_MILLIS = 5_000;
 export class Proposer {
   readonly #calls: Calls;
   readonly #send: Send;
+  readonly #isFiller: boolean;
   readonly #maxGroupBytes: () => number;
   /** The commands that were proposed in this tick and are not sent yet. */
   #group: CommandGroup | null = null;
@@ -53,7 +54,8 @@ export class Proposer {
   #opening: Call<Proposed> | null = null;
 
   /** `maxGroupBytes`: the size at which a group of commands leaves before the end of its tick. */
-  constructor(calls: Calls, maxGroupBytes: () => number, send: Send) {
+  constructor(calls: Calls, maxGroupBytes: () => number, send: Send, kind: 'command' | 'filler' = 'command') {
+    this.#isFiller = kind === 'filler';
     this.#calls = calls;
     this.#maxGroupBytes = maxGroupBytes;
     this.#send = send;
@@ -103,7 +105,10 @@ export class Proposer {
   #start<T>(commands: EncodedCommands, options: ProposeOptions, convert: (proposed: Proposed) => T): Promise<T> {
     const begin = (call: Call<Proposed>): void => {
       call.ended = () => commands.release();
-      if (!this.#usable(call.beganAt)) this.#wait({ call, begin: (opened) => this.#number(opened, call, commands) });
+      call.isFiller = this.#isFiller;
+      if (call.isFiller) this.#send(call, commands);
+      else if (!this.#usable(call.beganAt))
+        this.#wait({ call, begin: (opened) => this.#number(opened, call, commands) });
       else this.#number(this.#session as Session, call, commands);
     };
     return this.#calls.start(options, begin, convert, checkProposeOptions);

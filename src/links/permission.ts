@@ -31,6 +31,7 @@ const REQUESTS: Readonly<Record<ClientRequest['kind'], Roles>> = {
   propose: USERS,
   query: USERS,
   watchWorkers: USERS,
+  fill: OPERATORS,
   changeMembers: OPERATORS,
   skip: OPERATORS,
   swap: OPERATORS,

@@ -6,7 +6,7 @@
  */
 import type { ScribeEvent } from '../core/effects.ts';
 import type { Message } from '../core/messages.ts';
-import type { Batch } from '../core/types.ts';
+import { type Batch, isLoad } from '../core/types.ts';
 
 /** What to do with a message if the disk may be full: pass it on, note only that the leader is alive, or drop it. */
 export type Verdict = 'whole' | 'unstored' | 'lost';
@@ -72,7 +72,7 @@ export class SpaceQueue<Item> {
   #takes(batches: readonly Batch[]): boolean {
     const { headroomBytes = 0 } = this.#journal;
     // A new leader must be able to begin, and members to be changed, when only the room for a snapshot is left.
-    const mayUseHeadroom = headroomBytes > 0 && batches.length > 0 && batches.every(({ kind }) => kind !== 'command');
+    const mayUseHeadroom = headroomBytes > 0 && batches.length > 0 && batches.every(({ kind }) => !isLoad(kind));
     if (this.#skipping && !mayUseHeadroom && this.#journal.stats().noSpace) return false;
     const bytes = batches.reduce((sum, batch) => sum + batch.bytes.length, 0);
     this.#skipping = !this.#admits(batches.length, mayUseHeadroom || bytes === 0 ? bytes : bytes + headroomBytes);

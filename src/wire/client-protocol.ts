@@ -37,6 +37,11 @@ export interface ProposeRequest {
   readonly section: Uint8Array;
 }
 
+/** Like a proposal, for entries that no state machine sees. With `evenIfFull`, also if the log cannot be compacted. */
+interface FillRequest extends Omit<ProposeRequest, 'kind'> {
+  readonly kind: 'fill';
+}
+
 /** Reply to a proposal after all its entries are committed and applied. `results` has the format of results.ts. */
 interface ProposeReply {
   readonly kind: 'proposed';
@@ -156,6 +161,7 @@ interface TakeSnapshotRequest {
 
 export type ClientRequest =
   | ProposeRequest
+  | FillRequest
   | QueryRequest
   | StatusRequest
   | MeasureDiskRequest
@@ -199,6 +205,7 @@ export function encodeRequest(message: ClientRequest, memory?: Buffer): Uint8Arr
   const writer = start(FRAME_TYPES[message.kind], message.request, payload.length, memory);
   switch (message.kind) {
     case 'propose':
+    case 'fill':
       writer.u32(message.deadlineMillis);
       writer.u8(message.evenIfFull ? 1 : 0);
       writer.u32(message.count);
@@ -232,6 +239,7 @@ export function encodeRequest(message: ClientRequest, memory?: Buffer): Uint8Arr
 function payloadOf(message: ClientRequest): Uint8Array {
   switch (message.kind) {
     case 'propose':
+    case 'fill':
       return message.section;
     case 'query':
       return message.query;
@@ -288,14 +296,22 @@ export function decodeRequest(frame: Uint8Array): ClientRequest {
   const { type, head } = openClientFrame(frame);
   const request = head.u64();
   switch (type) {
-    case FRAME_TYPES.propose: {
+    case FRAME_TYPES.propose:
+    case FRAME_TYPES.fill: {
       const deadlineMillis = head.u32();
       const evenIfFull = head.flag();
       const count = head.u32();
       const section = head.rest();
       if (count === 0 || section.length > MAX_BODY_BYTES) throw badFrame('a proposal of nothing, or of too much');
       if (countEntries(section) !== count) throw badFrame('entries that are not what the proposal counts');
-      return { kind: 'propose', request, deadlineMillis, evenIfFull, count, section };
+      return {
+        kind: type === FRAME_TYPES.fill ? 'fill' : 'propose',
+        request,
+        deadlineMillis,
+        evenIfFull,
+        count,
+        section,
+      };
     }
     case FRAME_TYPES.query:
       return { kind: 'query', request, deadlineMillis: head.u32(), query: head.rest() };

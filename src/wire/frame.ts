@@ -65,6 +65,7 @@ export const FRAME_TYPES = {
   swap: 69,
   swapped: 70,
   measureDisk: 71,
+  fill: 72,
   writeBlock: 79,
   completeObject: 80,
   proveObject: 81,

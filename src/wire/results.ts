@@ -36,6 +36,9 @@ export function encodeResults(results: readonly CommandResult[]): Uint8Array {
   return writer.written();
 }
 
+/** The encoding of `count` results without bytes. */
+export const emptyResults = (count: number): Uint8Array => Buffer.alloc(count * HEADER_BYTES);
+
 const sizeOf = ({ bytes, repeatedFrom }: CommandResult): number =>
   bytes.length + (repeatedFrom === undefined ? 0 : INDEX_BYTES);
 

@@ -110,7 +110,7 @@ export function openClientConnection(link: Link, backend: ClientBackend): LinkHa
       );
     } else if (message.kind === 'measureDisk') {
       refuse(request, new ScriptoriumError('NOT_LEADER', 'this is a worker; only scribes have a disk'));
-    } else if (message.kind !== 'propose') {
+    } else if (message.kind !== 'propose' && message.kind !== 'fill') {
       refuse(request, new ScriptoriumError('SNAPSHOT_REFUSED', 'this is a worker; scribes store the snapshots'));
     } else {
       const { count, section, deadlineMillis, evenIfFull } = message;
@@ -130,6 +130,7 @@ export function openClientConnection(link: Link, backend: ClientBackend): LinkHa
         count,
         bytes: section.length,
         evenIfFull,
+        isFiller: message.kind === 'fill',
         timeoutMillis: deadlineMillis / 2,
         write,
         settle,

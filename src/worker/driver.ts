@@ -23,6 +23,7 @@ import { WorkerCore } from '../core/worker/core.ts';
 import { type ErrorCode, ScriptoriumError } from '../errors.ts';
 import { encodeConfigurationBatch, encodeNoopBatch, encodeSkipBatch, encodeSwapBatch } from '../wire/batch/batch.ts';
 import { Applier, type LiveState, type Reader } from './apply/applier.ts';
+import { CommitTally } from './apply/commit-tally.ts';
 import { WaitingReads } from './apply/waiting-reads.ts';
 import type { WorkerDriverOptions } from './driver-options.ts';
 import { ALARMS } from './health/alarms.ts';
@@ -65,7 +66,7 @@ export class WorkerDriver {
     if ((event.kind === 'linkUp' || event.kind === 'linkDown') && event.from.startsWith('scribe:')) this.wantLinks();
   });
   readonly #reads: WaitingReads;
-  #committedBytes = 0;
+  readonly tally: CommitTally;
   /** The term of the last entry that this driver has applied. */
   appliedTerm = 0;
   readonly #changes = new PendingChanges();
@@ -101,6 +102,7 @@ export class WorkerDriver {
       applied: (batches, results) => this.#applied(batches, results),
       failed: (error) => this.#fail(error),
     });
+    this.tally = new CommitTally(this.#applier.applied);
     this.#proposals = new Proposals(options.proposals, options.metrics.proposals, options.memory);
     this.#reads = new WaitingReads(options.proposals.maxQueuedBytes, options.clock);
     this.#knownAddresses = new ScribeAddresses(options.routes);
@@ -137,7 +139,7 @@ export class WorkerDriver {
   }
   /** Bytes of log entries that were committed since this driver started. */
   get committedBytes(): number {
-    return this.#committedBytes;
+    return this.tally.bytes;
   }
   /** The state as it serves. */
   get live(): LiveState {
@@ -194,7 +196,7 @@ export class WorkerDriver {
 
   /** Appends the proposal at once and in `term`, or never. Returns false if this worker does not lead in it, or has no room. */
   appendIn(term: number, proposal: Proposal): boolean {
-    if (term !== this.#core.term || this.#proposals.waiting !== 'none' || !this.#hasSpace) return false;
+    if (term !== this.#core.term || !this.#proposals.hasRoomForCommand || !this.#mayAppend) return false;
     this.#proposals.add(proposal, this.#clock);
     this.#appendOldest();
     return true;
@@ -342,7 +344,7 @@ export class WorkerDriver {
 
   #committed(batches: readonly Batch[], now: number): void {
     for (const batch of batches) {
-      this.#committedBytes += batch.bytes.length;
+      this.tally.count(batch);
       if (batch.skipped !== undefined) this.#skip(batch.skipped);
       this.#adminCommands.done('skip', lastIndex(batch));
       const encodedAt = this.#proposals.committed(batch, now);
@@ -361,10 +363,9 @@ export class WorkerDriver {
     const now = this.#clock.now();
     for (let position = 0; position < batches.length; position++) {
       const batch = batches[position] as Batch;
-      const section = results[position] ?? null;
       if (batch.swap !== undefined && !this.#options.poison.skipped.has(batch.firstIndex))
         this.#options.log.info(batch.swap.to, 'the log names the state machine');
-      const committedAt = section === null ? null : this.#proposals.applied(batch, section);
+      const committedAt = this.#proposals.applied(batch, results[position] ?? null);
       if (committedAt !== null) this.#options.metrics.stages.record('apply', (now - committedAt) * 1000);
     }
     this.#options.metrics.stages.record('reply', (this.#clock.now() - now) * 1000);
@@ -411,8 +412,11 @@ export class WorkerDriver {
   }
 
   get #hasSpace(): boolean {
-    if (this.#stopped || !this.#core.canPropose || this.#options.isHeld?.() === true) return false;
-    return this.#proposals.uncommitted < this.#options.proposals.maxBatchesInFlight && this.throttle.mayAppend;
+    return this.#proposals.uncommitted < this.#options.proposals.maxBatchesInFlight && this.#mayAppend;
+  }
+
+  get #mayAppend(): boolean {
+    return !this.#stopped && this.#core.canPropose && this.#options.isHeld?.() !== true && this.throttle.mayAppend;
   }
 
   #appendOldest(): void {

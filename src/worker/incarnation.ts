@@ -24,6 +24,7 @@ import { engineLog } from './engine-log.ts';
 import { statusOf } from './health/worker-status.ts';
 import type { WorkerIncarnationOptions } from './options.ts';
 import { BatchMemory } from './proposals/batch-memory.ts';
+import { fillerRefusal } from './proposals/filler-refusal.ts';
 import type { Proposal } from './proposals/proposals.ts';
 import { onlyByEngine } from './running-worker.ts';
 import { Bootstrap, type InitialState } from './snapshots/bootstrap.ts';
@@ -137,15 +138,22 @@ export class WorkerIncarnation {
   }
 
   propose(proposal: Proposal): void {
-    const memory = proposal.evenIfFull ? null : (this.thread?.memory ?? null);
+    const refusal = proposal.evenIfFull ? null : this.#whyFull(proposal);
     const { proposals } = this.#options.metrics;
-    if (this.engine !== null) proposals.fail(proposal, onlyByEngine(this.host.machineName));
+    if (this.engine !== null && proposal.isFiller !== true)
+      proposals.fail(proposal, onlyByEngine(this.host.machineName));
     else if (this.#driver === null) proposals.fail(proposal, this.#notBegun());
-    else if (isFull(memory)) {
-      // A command must not wait here for the end of an election: if this worker wins it, its memory is full.
+    else if (refusal !== null) {
+      // A command must not wait here for the end of an election: if this worker wins it, it has no room.
       const isLeader = this.#driver.core.role === 'leader';
-      proposals.fail(proposal, isLeader ? memoryFull(memory) : this.#driver.notLeader());
+      proposals.fail(proposal, isLeader ? refusal : this.#driver.notLeader());
     } else this.#driver.propose(proposal);
+  }
+
+  #whyFull({ isFiller }: Proposal): ScriptoriumError | null {
+    const memory = this.thread?.memory ?? null;
+    if (isFull(memory)) return memoryFull(memory);
+    return isFiller === true && this.#jobs !== null ? fillerRefusal(this.#jobs.snapshots.status) : null;
   }
 
   read(query: Uint8Array, timeoutMillis: number): Promise<Uint8Array> {

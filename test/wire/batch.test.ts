@@ -75,7 +75,7 @@ describe('batch codec', () => {
   const forged: [string, (bytes: Buffer) => void][] = [
     ['another magic', (bytes) => bytes.writeUInt32LE(0x54414254, 0)],
     ['another version', (bytes) => bytes.writeUInt8(2, 4)],
-    ['an unknown kind', (bytes) => bytes.writeUInt8(4, 5)],
+    ['an unknown kind', (bytes) => bytes.writeUInt8(6, 5)],
     ['flags', (bytes) => bytes.writeUInt16LE(1, 6)],
     ['another group', (bytes) => bytes.writeUInt32LE(1, 8)],
     ['a group of 2^53', (bytes) => bytes.writeBigUInt64LE(2n ** 53n, 8)],

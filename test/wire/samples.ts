@@ -52,6 +52,7 @@ const SHOP = { file: 'shop-2.js', hash: '00112233445566778899aabbccddeeff' };
 /** One batch of each kind. */
 export const BATCHES = {
   noop: encodeNoopBatch(place(7, 41)),
+  filler: encodeBatch({ ...place(7, 42), kind: 'filler', count: commands.count, body: commands.section }),
   command: encodeBatch({ ...place(7, 42), kind: 'command', count: commands.count, body: commands.section }),
   configuration: encodeConfigurationBatch(place(8, 45), configuration),
   skip: encodeSkipBatch(place(8, 46), 42),
@@ -167,6 +168,7 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
   propose: { kind: 'propose', request: 1, deadlineMillis: 5000, evenIfFull: true, ...entries('SET a 1', 'SET b 2') },
   query: { kind: 'query', request: 2, deadlineMillis: 250, query: Buffer.from('GET a') },
   status: { kind: 'status', request: 3 },
+  fill: { kind: 'fill', request: 31, deadlineMillis: 5000, evenIfFull: false, ...entries('any', 'bytes') },
   measureDisk: { kind: 'measureDisk', request: 12 },
   changeMembers: {
     kind: 'changeMembers',

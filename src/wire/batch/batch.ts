@@ -9,7 +9,15 @@
  */
 import { crc32c } from '../../addon/addon.ts';
 import { MAX_BATCH_BYTES, MAX_INTEGER } from '../../core/limits.ts';
-import type { Batch, BatchKind, Configuration, Index, Swap, Term } from '../../core/types.ts';
+import {
+  type Batch,
+  type BatchKind,
+  type Configuration,
+  type Index,
+  isLoad,
+  type Swap,
+  type Term,
+} from '../../core/types.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
 import { ByteReader } from '../byte-reader.ts';
 import { ByteWriter, putU32, putU64 } from '../byte-writer.ts';
@@ -29,7 +37,7 @@ const BODY_CRC_OFFSET = 48;
 const HEADER_CRC_OFFSET = 52;
 const TWO_32 = 2 ** 32;
 /** Kinds of batches. A batch header stores a position in this list, so add new kinds only at the end. */
-const KINDS: readonly BatchKind[] = ['noop', 'command', 'configuration', 'skip', 'swap'];
+const KINDS: readonly BatchKind[] = ['noop', 'command', 'configuration', 'skip', 'swap', 'filler'];
 const SKIP_BYTES = 8;
 const EMPTY_ENTRY = encodeEntry(new Uint8Array(0));
 
@@ -189,7 +197,7 @@ function checkSense(batch: Batch): void {
   if (batch.count === 0 || batch.firstIndex > MAX_INTEGER - batch.count) throw badBatch('its count is absurd');
   const stored = batch.kind === 'noop' ? 1 : batch.count;
   if (countEntries(batchBody(batch.bytes)) !== stored) throw badBatch('its entries are not what it counts');
-  if (batch.kind !== 'command' && stored !== 1) throw badBatch('its kind holds exactly one entry');
+  if (!isLoad(batch.kind) && stored !== 1) throw badBatch('its kind holds exactly one entry');
   if (batch.kind === 'noop' && batch.bytes.length !== BATCH_HEADER_BYTES + ENTRY_HEADER_BYTES) {
     throw badBatch('a no-op that says something');
   }

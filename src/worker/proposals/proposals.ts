@@ -7,12 +7,15 @@ import { type Batch, type Index, lastIndex } from '../../core/types.ts';
 import { type ErrorCode, ScriptoriumError } from '../../errors.ts';
 import { BATCH_HEADROOM_BYTES, encodeBatchInPlace } from '../../wire/batch/batch.ts';
 import { EntryWriter } from '../../wire/batch/entries.ts';
-import { splitResults } from '../../wire/results.ts';
+import { emptyResults, splitResults } from '../../wire/results.ts';
 import type { BatchBuffer, BatchMemory } from './batch-memory.ts';
 import { BatchSize, type BatchSizes } from './batch-size.ts';
 
 /** With so many batches on their way, the next one leaves only when it has the usual size, or when one of them is committed. */
 const MAX_SMALL_BATCHES = 8;
+
+/** Filler may take this part of the queue. The rest is kept for commands. */
+const FILLER_SHARE = 1 / 2;
 
 export type Settlement =
   /** The proposal was applied. `results` are the results of its entries, encoded as in wire/results.ts. */
@@ -25,6 +28,8 @@ export interface Proposal {
   readonly bytes: number;
   /** True if a leader is to append the entries even if its memory is full. */
   readonly evenIfFull: boolean;
+  /** True if no state machine is to see the entries. */
+  readonly isFiller?: boolean;
   /** How long the proposal may wait for a leader, in milliseconds. */
   readonly timeoutMillis: number;
   /** Copies the proposal's entries to `writer`. Called only while `propose` runs: their memory may be reused later. */
@@ -55,6 +60,7 @@ export class Outcomes {
 }
 
 interface Forming {
+  readonly isFiller: boolean;
   readonly writer: EntryWriter;
   readonly buffer: BatchBuffer | undefined;
   readonly proposals: Proposal[];
@@ -74,6 +80,7 @@ export class Proposals {
   readonly #outcomes: Outcomes;
   readonly #size: BatchSize;
   readonly #memory: BatchMemory | undefined;
+  /** Commands come before all filler, so that a benchmark holds them up as little as it can. */
   #forming: Forming[] = [];
   #queuedBytes = 0;
   /** Size of the newest proposal. */
@@ -97,6 +104,13 @@ export class Proposals {
     return this.#uncommitted.length;
   }
 
+  /** True if a command could leave at once, were it not for filler. */
+  get hasRoomForCommand(): boolean {
+    if (this.#forming[0]?.isFiller === false) return false;
+    const { maxBatchesInFlight: max } = this.#limits;
+    return this.uncommitted < max || this.#uncommitted.filter(({ batch }) => batch.kind === 'command').length < max;
+  }
+
   /** How much the oldest waiting batch holds. It is full if another proposal like its last one would not fit. */
   get waiting(): 'none' | 'some' | 'full' {
     const first = this.#forming[0];
@@ -117,23 +131,27 @@ export class Proposals {
   }
 
   add(proposal: Proposal, clock: Pick<Clock, 'now'>): void {
-    const { bytes } = proposal;
-    if (this.#queuedBytes + bytes > this.#limits.maxQueuedBytes) {
-      const queued = `${this.#queuedBytes} bytes are queued, the bound is ${this.#limits.maxQueuedBytes}; slow down and retry`;
+    const { bytes, isFiller = false } = proposal;
+    const bound = this.#limits.maxQueuedBytes * (isFiller ? FILLER_SHARE : 1);
+    if (this.#queuedBytes + bytes > bound) {
+      const queued = `${this.#queuedBytes} bytes are queued, the bound is ${bound}; slow down and retry`;
       this.#outcomes.fail(proposal, new ScriptoriumError('OVERLOADED', queued));
       return;
     }
-    let forming = this.#forming.at(-1);
-    const fits = forming !== undefined && forming.writer.byteLength + bytes <= this.#size.limitBytes;
+    let end = this.#forming.length;
+    while (!isFiller && end > 0 && (this.#forming[end - 1] as Forming).isFiller) end--;
+    let forming = end === 0 ? undefined : this.#forming[end - 1];
+    const fits = forming?.isFiller === isFiller && forming.writer.byteLength + bytes <= this.#size.limitBytes;
     if (forming === undefined || !fits) {
       const buffer = this.#memory?.forBatch();
       forming = {
+        isFiller,
         writer: new EntryWriter(this.#typicalBytes, BATCH_HEADROOM_BYTES, buffer?.allocate),
         buffer,
         proposals: [],
         since: clock.now(),
       };
-      this.#forming.push(forming);
+      this.#forming.splice(end, 0, forming);
     }
     proposal.write(forming.writer);
     forming.proposals.push(proposal);
@@ -143,10 +161,15 @@ export class Proposals {
 
   /** Complete the oldest batch of queued proposals and give it its log index. The caller must then append the batch. */
   seal(term: number, firstIndex: Index, timestampMillis: number, now: number): { batch: Batch; queuedSince: number } {
-    const { writer, buffer, proposals, since } = this.#forming.shift() as Forming;
+    const { isFiller, writer, buffer, proposals, since } = this.#forming.shift() as Forming;
     this.#typicalBytes = Math.min(writer.byteLength, this.#size.limitBytes);
     this.#queuedBytes -= writer.byteLength;
-    const batch = encodeBatchInPlace(writer, { kind: 'command', term, firstIndex, timestampMillis });
+    const batch = encodeBatchInPlace(writer, {
+      kind: isFiller ? 'filler' : 'command',
+      term,
+      firstIndex,
+      timestampMillis,
+    });
     this.#uncommitted.push({ batch, buffer, proposals, encodedAt: now, committedAt: now });
     this.#size.loaded(this.#queuedBytes + bytesOf(this.#uncommitted) + bytesOf(this.#committed));
     return { batch, queuedSince: since };
@@ -191,9 +214,11 @@ export class Proposals {
   }
 
   /** Hands out the results. Returns the time at which the batch was committed, or null if another worker created it. */
-  applied(batch: Batch, results: Uint8Array): number | null {
+  applied(batch: Batch, answered: Uint8Array | null): number | null {
     const entry = this.#committed[0];
     if (entry === undefined || !isSame(entry.batch, batch)) return null;
+    const results = batch.kind === 'filler' ? emptyResults(batch.count) : answered;
+    if (results === null) return null;
     this.#committed.shift();
     entry.buffer?.applied(lastIndex(batch));
     this.#size.applied(batch.bytes.length, results.length);

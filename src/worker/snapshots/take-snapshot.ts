@@ -111,14 +111,14 @@ export class SnapshotAttempt {
   /** Returns `Evidence.later`. The checkpoint is made when it is first asked for, or when enough has followed. */
   #later(): () => Promise<Checkpoint> {
     const { driver } = this.#copies.worker;
-    const enough = driver.committedBytes + FOLLOWING_BYTES;
+    const enough = driver.tally.commandBytes + FOLLOWING_BYTES;
     let checkpoint: Promise<Checkpoint> | null = null;
     const later = (): Promise<Checkpoint> => {
       checkpoint ??= this.#copies.liveCheckpoint();
       return checkpoint;
     };
     const poll = (): void => {
-      if (driver.committedBytes < enough) this.#cancelPoll = systemClock.setTimer(POLL_MILLIS, poll);
+      if (driver.tally.commandBytes < enough) this.#cancelPoll = systemClock.setTimer(POLL_MILLIS, poll);
       else later().catch(() => {}); // reported when it is asked for
     };
     poll();
