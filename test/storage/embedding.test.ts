@@ -28,8 +28,7 @@ test('scriptorium/journal loads neither network, nor threads, nor logger', () =>
     ...new Set(urls.flatMap((url) => /\/node_modules\/((?:@[^/]+\/)?[^/]+)\//.exec(url)?.[1] ?? [])),
   ];
   const whole = packagesOf(scriptsLoadedBy('scriptorium'));
-  for (const name of ['ws', 'piscina'])
-    assert.ok(whole.includes(name), `${name} is not seen where it is loaded`);
+  for (const name of ['ws', 'piscina']) assert.ok(whole.includes(name), `${name} is not seen where it is loaded`);
   const scripts = scriptsLoadedBy('scriptorium/journal');
   assert.ok(scripts.some((url) => url.endsWith('/src/journal.js')));
   assert.deepEqual(packagesOf(scripts), []);

@@ -146,11 +146,16 @@ async function systemCalls(): Promise<Count> {
   const whole = writes.filter(({ senders }) => senders.size === cluster.pids.length).map(({ calls }) => calls);
   if (whole.length < SINGLE_WRITES / 20) throw new Error(`all scribes answered during only ${whole.length} writes`);
   whole.sort((left, right) => left.length - right.length);
+  const working = whole.map((calls) => calls.filter((call) => !/epoll_pwait|futex/.test(call)).length);
   const lengthAt = (share: number): number => whole[Math.floor(whole.length * share)]!.length;
   const cheapest = whole.slice(0, whole.length / 5);
   const tally = new Tally();
   for (const call of cheapest.flat()) tally.add(call, 1 / cheapest.length);
-  return { total: lengthAt(0.1), parts: [...tally.from(0.1), `the median write has ${lengthAt(0.5)}`] };
+  const total = working.sort((left, right) => left - right)[Math.floor(working.length / 10)]!;
+  return {
+    total,
+    parts: [...tally.from(0.1), `${lengthAt(0.1)} with waits, and ${lengthAt(0.5)} in the median write`],
+  };
 }
 
 const COUNTS: Record<string, () => Promise<Count>> = { bytes, collections, 'system-calls': systemCalls };

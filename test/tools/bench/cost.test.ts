@@ -21,10 +21,10 @@ import { startEmbeddedCluster } from './embedded-cluster.ts';
 const MAX_ALLOCATED_BYTES = 500;
 
 /**
- * Of all threads of the leader and three scribes, for a write that follows another and that no timer disturbs.
- * Measured: 31 on a quiet machine, 33 on a busy one. Decision 0058 says why it is not fewer.
+ * Of all threads of the leader and three scribes, for a write that follows another. Calls that only wait or wake are left
+ * out, since their number moves with the machine's load: 14 more on a quiet one (decision 0058). Measured: 17.
  */
-const MAX_SYSTEM_CALLS = 34;
+const MAX_SYSTEM_CALLS = 18;
 
 const SEAL_BYTES = 24;
 
@@ -62,7 +62,9 @@ describe('the cost of a write', { timeout: 600_000 }, () => {
     );
   });
 
-  it(`takes at most ${MAX_SYSTEM_CALLS} system calls when it comes alone`, { skip: cannotTrace() }, async () => {
+  it(`takes at most ${MAX_SYSTEM_CALLS} system calls, besides waits, when it comes alone`, {
+    skip: cannotTrace(),
+  }, async () => {
     const { total, parts } = await count('system-calls');
     assert.ok(total <= MAX_SYSTEM_CALLS, `${total} calls: ${parts.join(', ')}`);
   });
