@@ -4,6 +4,8 @@
  */
 
 export type { JournalIdentity, RecoveryReport } from './addon/values.ts';
+export type { AdminServer } from './admin/admin-server.ts';
+export { type ServeAdminOptions, serveAdmin } from './admin/serve-admin.ts';
 export type { Logger } from './base/log.ts';
 export { Client, type ClientOptions } from './client/client.ts';
 export type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from './client/log-service.ts';

@@ -29,9 +29,15 @@ export interface AdminOptions {
   cluster(): Promise<object>;
 }
 
+/** A running admin server. */
 export interface AdminServer {
-  /** Address of the admin server, `host:port`. */
+  /** `host:port` at which it listens. */
   readonly address: string;
+  /**
+   * Stops listening. The port is free when this resolves.
+   * @example await admin.close();
+   * @throws Never.
+   */
   close(): Promise<void>;
 }
 

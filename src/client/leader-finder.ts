@@ -10,6 +10,7 @@ import {
   DIAL_MILLIS,
   isRefusal,
 } from '../rpc/connection.ts';
+import { Detours } from './detours.ts';
 import { firstToAnswer } from './first-to-answer.ts';
 import { KnownWorkers } from './known-workers.ts';
 import { Spares } from './spares.ts';
@@ -31,6 +32,7 @@ export class LeaderFinder {
   /** For each address that the caller gave: how it turned this client away at the last attempt, or null. */
   readonly #refusals: Map<string, ScriptoriumError | null>;
   readonly #spares: Spares;
+  readonly #detours = new Detours();
   #current: Promise<Connection> | null = null;
   /** The open connection to the presumed leader; null while there is none. */
   #connected: Connection | null = null;
@@ -57,13 +59,14 @@ export class LeaderFinder {
     if (this.#closed) return Promise.reject(new ScriptoriumError('UNREACHABLE', 'the client asks nobody any more'));
     if (this.#current !== null) return this.#current;
     const first = this.#target;
+    const isNamed = this.#isNamed;
     const others = this.#known.addresses.filter((it) => it !== first && !this.#isSuspect(it));
     const dialled = firstToAnswer(
       [first, ...others],
       (address, signal) => this.#reach(address, signal),
       (late) => this.#putAside(late),
       {
-        ...(this.#isNamed ? { headStartMillis: this.#busyMillis } : {}),
+        ...(isNamed ? { headStartMillis: this.#busyMillis } : {}),
         ...(this.#options.discover
           ? {}
           : { dialMillis: Math.min(DIAL_MILLIS, this.#busyMillis * 2 ** this.#failures) }),
@@ -76,6 +79,8 @@ export class LeaderFinder {
         if (this.#current !== dialled) return this.#spares.put(connection);
         // The presumed leader did not answer in time. Avoid it for a while, even if workers still name it as leader.
         if (connection.address !== first) this.#suspectOf(first);
+        if (connection.address !== first && isNamed) this.#detours.missed(first);
+        this.#detours.reached(connection.address, connection);
         this.#connected = connection;
         this.#failures = 0;
         this.#target = connection.address;
@@ -126,14 +131,17 @@ export class LeaderFinder {
   moveOn(from: Connection, leader: string | null): boolean {
     if (leader !== null) this.#learn([leader]);
     if (from !== this.#connected) return false; // another call has already switched to another worker
+    if (leader !== null && this.#detours.staysWith(from, leader, this.#busyMillis)) return false;
     if (leader !== null && leader !== from.address && !this.#isSuspect(leader)) {
       this.#target = leader;
       this.#isNamed = true;
     } else this.#nextContact();
-    if (this.#target === from.address) return false;
+    const isDeadEnd = this.#detours.isDeadEnd(from);
+    if (this.#target === from.address && !isDeadEnd) return false;
     this.#current = null;
     this.#connected = null;
-    this.#spares.put(from);
+    if (isDeadEnd) from.closeWhenIdle();
+    else this.#spares.put(from);
     return this.#isNamed;
   }
 
@@ -184,6 +192,7 @@ export class LeaderFinder {
     this.#roundTripMillis = Math.max(connection.roundTripMillis, this.#roundTripMillis / 2);
     this.#learn([address]);
     this.#trust(address);
+    this.#detours.reached(address, this.#connected);
     connection.onClosed(() => {
       if (connection === this.#connected) {
         this.#lost(address);

@@ -32,6 +32,7 @@ const REQUESTS: Readonly<Record<ClientRequest['kind'], Roles>> = {
   query: USERS,
   watchWorkers: USERS,
   fill: OPERATORS,
+  relay: USERS,
   changeMembers: OPERATORS,
   skip: OPERATORS,
   swap: OPERATORS,

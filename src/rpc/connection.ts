@@ -52,6 +52,8 @@ interface Waiting {
 export class Connection {
   readonly address: string;
   readonly roundTripMillis: number;
+  /** True if the worker has another address than the one that was dialled, as behind a load balancer. */
+  readonly isIndirect: boolean;
   readonly #link: Link;
   readonly #waiting = new Map<number, Waiting>();
   /** Callers that wait for any frame from the worker, as proof that it is alive. */
@@ -66,10 +68,11 @@ export class Connection {
   #cancelSweep: (() => void) | null = null;
   readonly #toldOfWorkers: ConnectionOptions['toldOfWorkers'];
 
-  private constructor(options: ConnectionOptions, link: Link, roundTripMillis: number) {
+  private constructor(options: ConnectionOptions, link: Link, server: LinkIdentity, roundTripMillis: number) {
     const { address, responseTimeoutMillis = DEFAULT_RESPONSE_TIMEOUT_MILLIS, toldOfWorkers } = options;
     this.address = address;
     this.roundTripMillis = roundTripMillis;
+    this.isIndirect = server.address !== address;
     this.#link = link;
     this.#givesUpSweeps = Math.ceil((responseTimeoutMillis + SILENT_ROUND_TRIPS * roundTripMillis) / SWEEP_MILLIS);
     this.#toldOfWorkers = toldOfWorkers;
@@ -101,7 +104,7 @@ export class Connection {
                   const { identity, clusterId } = acceptAnswer(greeting, decodeHandshake(frame));
                   checkServer(link.certified, identity);
                   options.keepTo?.(clusterId);
-                  connection = new Connection(options, link, systemClock.now() - greetedAt);
+                  connection = new Connection(options, link, identity, systemClock.now() - greetedAt);
                   signal.removeEventListener('abort', giveUp);
                   resolve(connection);
                 }
@@ -145,6 +148,11 @@ export class Connection {
         reject(new ScriptoriumError('UNREACHABLE', `the link to ${this.address} is closing`));
       }
     });
+  }
+
+  /** Asks the worker to pass requests on to this leader, which the client cannot reach. Null ends that. */
+  askToRelay(leader: string | null): void {
+    if (this.#closed === null) this.#link.send(encodeRequest({ kind: 'relay', request: 0, leader }));
   }
 
   get isOpen(): boolean {

@@ -10,6 +10,7 @@ import { MAX_BODY_BYTES } from './batch/batch.ts';
 import { countEntries } from './batch/entries.ts';
 import { readCode, readSwapStep, SWAP_STEPS, type SwapStep, writeCode } from './batch/machine-code.ts';
 import { ByteReader, badFrame } from './byte-reader.ts';
+import type { ByteWriter } from './byte-writer.ts';
 import { readChange, writeChange } from './configuration.ts';
 import { ADDRESS_PATTERN, readChoice, writeChoice } from './fields.ts';
 import { FRAME_HEADER_BYTES, FRAME_TYPES, finishFrame, openFrame, startFrame } from './frame.ts';
@@ -137,6 +138,13 @@ interface WatchWorkersRequest {
   readonly request: number;
 }
 
+/** Client request without a reply: while this worker leads, pass on to it what only a leader can do. Null ends that. */
+interface RelayRequest {
+  readonly kind: 'relay';
+  readonly request: number;
+  readonly leader: string | null;
+}
+
 /** Reply to `watchWorkers`, sent again after each change: at most MAX_WORKERS_TOLD worker addresses, newest last. */
 interface WorkersReply {
   readonly kind: 'workers';
@@ -167,6 +175,7 @@ export type ClientRequest =
   | MeasureDiskRequest
   | ChangeMembersRequest
   | WatchWorkersRequest
+  | RelayRequest
   | SkipRequest
   | SwapRequest
   | TakeSnapshotRequest
@@ -215,6 +224,9 @@ export function encodeRequest(message: ClientRequest, memory?: Buffer): Uint8Arr
       break;
     case 'changeMembers':
       writeChange(writer, message.change);
+      break;
+    case 'relay':
+      writeLeader(writer, message.leader);
       break;
     case 'skip':
       writer.u64(message.index);
@@ -324,6 +336,11 @@ export function decodeRequest(frame: Uint8Array): ClientRequest {
     case FRAME_TYPES.watchWorkers:
       head.end();
       return { kind: 'watchWorkers', request };
+    case FRAME_TYPES.relay: {
+      const leader = readLeader(head);
+      head.end();
+      return { kind: 'relay', request, leader };
+    }
     case FRAME_TYPES.changeMembers: {
       const change = readChange(head);
       head.end();
@@ -401,12 +418,18 @@ function openClientFrame(frame: Uint8Array): { type: number; head: ByteReader } 
   return { type, head };
 }
 
+function writeLeader(writer: ByteWriter, address: string | null): void {
+  writer.u8(address === null ? 0 : 1);
+  if (address !== null) writer.ascii(address);
+}
+
+const readLeader = (head: ByteReader): string | null => (head.flag() ? head.ascii(ADDRESS_PATTERN) : null);
+
 function encodeFailure(message: Failure): Uint8Array {
   const writer = start(FRAME_TYPES.failure, message.request, MAX_MESSAGE_BYTES + MAX_CODE_BYTES);
   writer.ascii(message.code);
   writeChoice(writer, OUTCOMES, message.outcome);
-  writer.u8(message.leader === null ? 0 : 1);
-  if (message.leader !== null) writer.ascii(message.leader);
+  writeLeader(writer, message.leader);
   writer.prose(message.message, MAX_MESSAGE_BYTES);
   if (message.thrownCode !== undefined) writer.prose(JSON.stringify(message.thrownCode), MAX_CODE_BYTES);
   return finishFrame(writer);
@@ -415,7 +438,7 @@ function encodeFailure(message: Failure): Uint8Array {
 function decodeFailure(request: number, head: ByteReader): Failure {
   const code = readErrorCode(head);
   const outcome = readChoice(head, OUTCOMES);
-  const leader = head.flag() ? head.ascii(ADDRESS_PATTERN) : null;
+  const leader = readLeader(head);
   const message = head.prose(MAX_MESSAGE_BYTES);
   const failure = { kind: 'failure', request, code, outcome, message, leader } as const;
   if (head.isAtEnd) return failure;

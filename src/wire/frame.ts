@@ -66,6 +66,7 @@ export const FRAME_TYPES = {
   swapped: 70,
   measureDisk: 71,
   fill: 72,
+  relay: 78,
   writeBlock: 79,
   completeObject: 80,
   proveObject: 81,

@@ -8,10 +8,17 @@ import type { MembershipChange } from '../core/membership.ts';
 import type { Index, MachineCode } from '../core/types.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import type { Link, LinkHandlers } from '../links/transport/transport.ts';
+import type { Connection } from '../rpc/connection.ts';
 import { answerRequests } from '../rpc/serve.ts';
 import type { EntryWriter } from '../wire/batch/entries.ts';
 import type { SwapStep } from '../wire/batch/machine-code.ts';
-import { type ClientReply, type ClientRequest, encodeReply, MAX_RESULTS_BYTES } from '../wire/client-protocol.ts';
+import {
+  type ClientReply,
+  type ClientRequest,
+  encodeReply,
+  encodeRequest,
+  MAX_RESULTS_BYTES,
+} from '../wire/client-protocol.ts';
 import { fitResults } from '../wire/results.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
 import { codeOfThrown } from '../wire/thrown-error.ts';
@@ -23,8 +30,13 @@ const MAX_ANSWERS_BYTES = 4 * MAX_FRAME_BYTES;
 /** Results up to this size are sent even if more than MAX_ANSWERS_BYTES wait to be sent to the client. */
 const SMALL_RESULTS_BYTES = 64 * 1024;
 
+/** The requests of a `Client` that only the leader can serve. Every worker serves reads. */
+const RELAYED: ReadonlySet<ClientRequest['kind']> = new Set(['propose', 'fill', 'changeMembers']);
+
 export interface ClientBackend {
   leaderAddress(): string | null;
+  /** An open connection to the worker at this address, if it leads and is not this one. */
+  relayTo?(leader: string): Connection | null;
   propose(proposal: Proposal): void;
   read(query: Uint8Array, timeoutMillis: number): Promise<Uint8Array>;
   /** Resolves when the membership change is committed and complete. */
@@ -43,6 +55,8 @@ export interface ClientBackend {
 export function openClientConnection(link: Link, backend: ClientBackend): LinkHandlers {
   let outstanding = 0;
   let unwatch = (): void => {};
+  /** The leader that this client cannot reach. */
+  let unreached: string | null = null;
 
   const isCrowded = (): boolean => link.outboxBytes > MAX_ANSWERS_BYTES;
   const answer = (reply: ClientReply): void => {
@@ -68,10 +82,33 @@ export function openClientConnection(link: Link, backend: ClientBackend): LinkHa
     });
   };
 
+  // Drop results that do not fit into a frame: an oversized frame closes the link, and all calls on it fail.
+  const fitted = (results: Uint8Array, count: number): Uint8Array =>
+    fitResults(results, count, isCrowded() ? SMALL_RESULTS_BYTES : MAX_RESULTS_BYTES);
+
+  /** The leader sees this worker's certificate. `answerRequests` has checked the client's, by the leader's own table. */
+  const relay = (leader: Connection, message: ClientRequest): void => {
+    const { request } = message;
+    leader
+      .request((number) => encodeRequest({ ...message, request: number }))
+      .then((reply) => (reply.kind === 'proposed' ? { ...reply, results: fitted(reply.results, reply.count) } : reply))
+      .then(
+        (reply) => answer({ ...reply, request }),
+        (error: unknown) => refuse(request, error),
+      );
+  };
+
   const handle = (message: ClientRequest): void => {
     const { request } = message;
+    if (message.kind === 'relay') {
+      unreached = message.leader;
+      return;
+    }
+    const leader = unreached !== null && RELAYED.has(message.kind) ? (backend.relayTo?.(unreached) ?? null) : null;
     if (++outstanding > MAX_OUTSTANDING) {
       refuse(request, new ScriptoriumError('OVERLOADED', `${MAX_OUTSTANDING} requests are unanswered on this link`));
+    } else if (leader !== null) {
+      relay(leader, message);
     } else if (message.kind === 'status') {
       answer({ kind: 'statusReply', request, status: backend.status() });
     } else if (message.kind === 'watchWorkers') {
@@ -118,10 +155,7 @@ export function openClientConnection(link: Link, backend: ClientBackend): LinkHa
         if (settlement.kind === 'failed') refuse(request, settlement.error);
         else {
           const { firstIndex } = settlement;
-          // Drop results that do not fit into a frame: an oversized frame closes the link, and all calls on it fail.
-          const space = isCrowded() ? SMALL_RESULTS_BYTES : MAX_RESULTS_BYTES;
-          const results = fitResults(settlement.results, count, space);
-          answer({ kind: 'proposed', request, firstIndex, count, results });
+          answer({ kind: 'proposed', request, firstIndex, count, results: fitted(settlement.results, count) });
         }
       };
       const write = (writer: EntryWriter): void => writer.appendSection(section, count);

@@ -25,6 +25,7 @@ import { statusOf } from './health/worker-status.ts';
 import type { WorkerIncarnationOptions } from './options.ts';
 import { BatchMemory } from './proposals/batch-memory.ts';
 import { fillerRefusal } from './proposals/filler-refusal.ts';
+import { LeaderRelay } from './proposals/leader-relay.ts';
 import type { Proposal } from './proposals/proposals.ts';
 import { onlyByEngine } from './running-worker.ts';
 import { Bootstrap, type InitialState } from './snapshots/bootstrap.ts';
@@ -39,6 +40,7 @@ export class WorkerIncarnation {
   readonly engine: EngineHost | null;
   readonly #links: Links;
   readonly #memory = new BatchMemory(() => this.#links.isAllSent);
+  readonly #relay: LeaderRelay;
   readonly #peers = new Map<PeerKey, Peer>();
   /** Clients that subscribed to the list of workers. */
   readonly #watching = new Set<() => void>();
@@ -54,6 +56,7 @@ export class WorkerIncarnation {
   private constructor(options: WorkerIncarnationOptions, host: MachineHost | EngineHost) {
     this.#options = options;
     this.#contacts = options.scribes;
+    this.#relay = new LeaderRelay(options.access);
     this.host = host;
     this.thread = host instanceof MachineHost ? host : null;
     this.engine = host instanceof MachineHost ? null : host;
@@ -172,6 +175,7 @@ export class WorkerIncarnation {
     this.#ended = true;
     this.#ending.abort(new ScriptoriumError('CLOSED', 'the worker stopped or restarted'));
     this.#search.stop();
+    this.#relay.close();
     const jobsEnded = this.#jobs?.stop();
     this.#driver?.stop();
     await this.#links.close();
@@ -290,6 +294,7 @@ export class WorkerIncarnation {
   #backend(): ClientBackend {
     return {
       leaderAddress: () => this.#driver?.core.leader?.identity.address ?? null,
+      relayTo: (leader) => (this.#driver?.otherLeader?.identity.address === leader ? this.#relay.to(leader) : null),
       propose: (proposal) => this.propose(proposal),
       read: (query, timeoutMillis) => this.read(query, timeoutMillis),
       changeMembers: (change) => this.#driver?.changeMembers(change) ?? Promise.reject(this.#notBegun()),

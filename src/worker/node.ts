@@ -15,7 +15,7 @@ import type { Transport } from '../links/transport/transport.ts';
 import { CrashHistory } from '../machine/crash-history.ts';
 import { CodeLibrary } from '../machine/programs/library.ts';
 import { addressOf } from '../net/address.ts';
-import type { Access, OpenedSecurity } from '../net/security.ts';
+import type { Access, OpenedSecurity, Security } from '../net/security.ts';
 import { checkArgument } from '../options.ts';
 import { ADDRESSES } from '../rpc/option-rules.ts';
 import { openServerSecurity } from '../rpc/server-options.ts';
@@ -58,6 +58,8 @@ export class WorkerNode implements LogService {
   readonly failed: Promise<unknown>;
   readonly #options: WorkerSettings;
   readonly #access: Required<Omit<Access, 'keepTo'>>;
+  /** @internal */
+  readonly security: Security;
   readonly #releaseSecurity: () => void;
   readonly #transport: Transport;
   readonly #log: Logger;
@@ -98,6 +100,7 @@ export class WorkerNode implements LogService {
   private constructor(options: WorkerSettings, transport: Transport, { security, release }: OpenedSecurity) {
     this.#options = options;
     this.#access = { clusterId: options.clusterId, security };
+    this.security = security;
     this.#releaseSecurity = release;
     this.#contacts = options.scribes;
     this.#transport = transport;

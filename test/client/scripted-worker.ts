@@ -113,6 +113,7 @@ export class ScriptedWorker {
 
   #take(link: Link, frame: Uint8Array): void {
     const request = decodeRequest(Buffer.from(frame));
+    if (request.kind === 'relay') return;
     if (request.kind === 'watchWorkers') this.#tell(link, request.request);
     else if (request.kind === 'propose' && sessionHeaderAt(request.section, 0)?.session === 0)
       link.send(

@@ -41,7 +41,8 @@ test('N09: a scribe only looks, a client also writes, and only admins and worker
   const allowed = (kind: ClientRequest['kind']): string =>
     ROLES.filter((role) => whyForbidden(holder(role, 'x'), { kind, request: 1 } as ClientRequest) === null).join();
   assert.equal(allowed('status'), 'scribe,worker,client,admin');
-  for (const kind of ['propose', 'query', 'watchWorkers'] as const) assert.equal(allowed(kind), 'worker,client,admin');
+  for (const kind of ['propose', 'query', 'watchWorkers', 'relay'] as const)
+    assert.equal(allowed(kind), 'worker,client,admin');
   for (const kind of ['changeMembers', 'skip', 'swap', 'takeSnapshot'] as const)
     assert.equal(allowed(kind), 'worker,admin');
 });

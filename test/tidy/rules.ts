@@ -35,6 +35,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   logs: ['base', 'wire', 'machine', 'client'],
   operator: ['core', 'base', 'wire', 'machine', 'storage', 'tls', 'net', 'status', 'rpc', 'client'],
   worker: ['core', 'base', 'core/worker', 'wire', 'machine', 'tls', 'net', 'links', 'status', 'rpc', 'client'],
+  admin: ['core', 'web', 'base', 'net', 'status', 'scribe', 'operator', 'worker'],
   '': [
     'addon',
     'core',
@@ -50,8 +51,8 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     'logs',
     'operator',
     'worker',
+    'admin',
   ],
-  admin: ['core', 'web', 'base', 'net', 'status', 'scribe', 'operator', 'worker'],
   redis: ['core', 'resp', 'base', 'wire', 'machine', 'tls', 'net', 'rpc', 'worker'],
   'tools/cluster': ['status', 'operator'],
   'tools/load': ['core', 'base', 'wire', 'machine', 'status', 'rpc', 'client', 'kv', 'operator', 'worker'],

@@ -275,6 +275,7 @@ export const clientRequest: fc.Arbitrary<ClientRequest> = fc.oneof(
   record({ kind: fc.constant('measureDisk' as const), request: integer }),
   record({ kind: fc.constant('changeMembers' as const), request: integer, change }),
   record({ kind: fc.constant('watchWorkers' as const), request: integer }),
+  record({ kind: fc.constant('relay' as const), request: integer, leader: fc.option(address) }),
   record({ kind: fc.constant('writeBlock' as const), request: integer, block: u32, bytes }),
   record({ kind: fc.constant('completeObject' as const), request: integer, descriptor }),
   record({ kind: fc.constant('proveObject' as const), request: integer, id: objectId, proof }),

@@ -175,6 +175,7 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
     request: 4,
     change: { kind: 'replace', scribeId: 'scribe-3', member: nonVoter },
   },
+  relay: { kind: 'relay', request: 0, leader: '10.0.0.11:7120' },
   watchWorkers: { kind: 'watchWorkers', request: 5 },
   writeBlock: { kind: 'writeBlock', request: 6, block: 1, bytes: Buffer.from('state') },
   completeObject: { kind: 'completeObject', request: 7, descriptor: BUNDLE },
