@@ -10,7 +10,7 @@ import { ScriptoriumError } from '../errors.ts';
 export const cLibraryIn = (maps: string): 'glibc' | 'musl' =>
   /\/libc(\.so\.6|-2\.[\d.]+so)\b/.test(maps) ? 'glibc' : 'musl';
 
-function cLibrary(): 'glibc' | 'musl' {
+export function cLibrary(): 'glibc' | 'musl' {
   try {
     return cLibraryIn(readFileSync('/proc/self/maps', 'latin1'));
   } catch {

@@ -55,6 +55,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   ],
   redis: ['core', 'resp', 'base', 'wire', 'machine', 'tls', 'net', 'rpc', 'worker'],
   'tools/cluster': ['status', 'operator'],
+  'tools/fleet': ['addon', 'base', 'net', 'rpc', 'client', 'kv', 'operator'],
   'tools/load': ['core', 'base', 'wire', 'machine', 'status', 'rpc', 'client', 'kv', 'operator', 'worker'],
   'tools/bench': [
     'resp',
@@ -108,6 +109,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     'admin',
     'redis',
     'tools/cluster',
+    'tools/fleet',
     'tools/load',
     'tools/bench',
     'tools/stress',

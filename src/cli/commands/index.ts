@@ -10,6 +10,7 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, () => Promise<
     init: async () => [(await import('./run/init.ts')).init],
     scribe: async () => [(await import('./run/scribe.ts')).scribe],
     worker: async () => [(await import('./run/worker.ts')).worker],
+    fleet: async () => (await import('./run/fleet.ts')).FLEET_COMMANDS,
     demo: async () => [(await import('./run/demo.ts')).demo],
   },
   'Watch:': {

@@ -1,0 +1,178 @@
+/** `fleet`: makes, watches, upgrades and removes a cluster on hosts that `ssh` reaches. */
+import { posix, resolve } from 'node:path';
+import { MAX_SCRIBES } from '../../../core/limits.ts';
+import { isScriptoriumError } from '../../../errors.ts';
+import { fleetDown } from '../../../tools/fleet/down.ts';
+import { Fleet, filesOf } from '../../../tools/fleet/fleet.ts';
+import { statesOn, workersOf } from '../../../tools/fleet/health.ts';
+import { type Host, onEach, outputOf, type Progress } from '../../../tools/fleet/host.ts';
+import { DEFAULT_PORT, fleetUp } from '../../../tools/fleet/up.ts';
+import { fleetUpgrade } from '../../../tools/fleet/upgrade.ts';
+import { type Command, type CommandGroup, defineCommand } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { abortedWhenToldToStop } from '../../lifetime.ts';
+import { badOption, directoryPath, filePath, hosts, identifier, integer, list, toggle } from '../../options/options.ts';
+import { formatTable, note, print, printable } from '../../output.ts';
+
+const group: CommandGroup = { name: 'fleet', summary: 'run a cluster on hosts that ssh reaches' };
+
+const sshNames = list({
+  placeholder: 'host',
+  rule: 'a host as ssh takes it, like vm1 or admin@10.0.0.1',
+  test: (value) => /^\w[\w.@:/[\]-]*$/.test(value),
+});
+
+const cluster = filePath({ description: 'Cluster file that `fleet up` made.', defaultValue: './fleet/cluster.json' });
+
+const progress: Progress = (host, text) => note(printable(`${host.name}: ${text}`));
+
+async function open(clusterFile: string): Promise<Fleet> {
+  const fleet = await Fleet.beside(clusterFile);
+  if (fleet === null)
+    throw badOption(`--cluster: there is no fleet.json beside ${clusterFile}; \`fleet up\` makes one`);
+  return fleet;
+}
+
+async function openFormed(clusterFile: string): Promise<Fleet> {
+  const fleet = await open(clusterFile);
+  if (fleet.file.phase === 'formed') return fleet;
+  throw badOption(`\`fleet ${fleet.file.phase === 'preparing' ? 'up' : 'down'}\` has not finished: run it again`);
+}
+
+const up = defineCommand({
+  group,
+  name: 'up',
+  summary: 'install and start a scribe and a worker on each host; again: start what is stopped',
+  examples: ['--ssh vm1,vm2,vm3 --dir /mnt/nvme'],
+  options: {
+    ssh: sshNames({ description: 'The hosts, as ssh takes them.' }),
+    dir: directoryPath({ description: 'Directory on the hosts in which one folder is made.', defaultValue: undefined }),
+    outDir: directoryPath({
+      description: 'Directory here for cluster file and certificates.',
+      defaultValue: './fleet',
+    }),
+    addresses: hosts({ description: 'Where the hosts reach each other, in the order of --ssh; without it found out.' }),
+    port: integer({
+      description: `First port: that of the scribes, and workers have the next; without it ${DEFAULT_PORT}.`,
+      defaultValue: undefined,
+      minimum: 1024,
+      maximum: 65_534,
+    }),
+    sshConfig: filePath({ description: 'Configuration file for ssh, instead of your own.', defaultValue: undefined }),
+    replace: sshNames({ description: 'Hosts whose disk is lost: each gets a new scribe in place of its old one.' }),
+  },
+  async run({ ssh, dir, outDir, addresses, port, sshConfig, replace }) {
+    if (new Set(ssh).size < ssh.length) throw badOption('--ssh names a host twice');
+    if (ssh.length > MAX_SCRIBES) throw badOption(`--ssh names more than ${MAX_SCRIBES} hosts`);
+    if (dir !== undefined && !/^\/\P{Cc}*$/u.test(dir)) throw badOption('--dir needs an absolute path on the hosts');
+    const fleet = await fleetUp({
+      home: outDir,
+      hosts: ssh,
+      directory: dir === undefined ? undefined : posix.resolve(dir),
+      port,
+      addresses,
+      sshConfiguration: sshConfig === undefined ? undefined : resolve(sshConfig),
+      replace,
+      progress,
+    });
+    print(`the cluster is healthy; next: scriptorium bench --cluster ${fleet.clusterFile}`);
+    return EXIT.done;
+  },
+});
+
+/** Returns a row for each server of the host. The third column is `runs` if all is well. */
+async function rowsOf(fleet: Fleet, host: Host): Promise<(string | number)[][]> {
+  const supervisor = host.entry.usesSystemd ? 'systemd' : 'none';
+  try {
+    return (await statesOn(fleet, host)).map(({ server: { role, id }, pid, release }) => [
+      ...[host.name, `${role} ${id}`, pid === null ? 'stopped' : 'runs', pid ?? ''],
+      ...[printable(release) || 'not installed', supervisor],
+    ]);
+  } catch (error) {
+    if (!isScriptoriumError(error)) throw error;
+    progress(host, error.message);
+    return fleet.serversOn(host).map(({ role, id }) => [host.name, `${role} ${id}`, 'unknown']);
+  }
+}
+
+const status = defineCommand({
+  group,
+  name: 'status',
+  summary: 'show the processes on each host, and the status of the cluster as a host sees it',
+  examples: ['--cluster fleet/cluster.json'],
+  options: { cluster },
+  async run(settings) {
+    const fleet = await openFormed(settings.cluster);
+    const rows = (await onEach(fleet.hosts, (host) => rowsOf(fleet, host))).flat();
+    print(formatTable([['host', 'server', 'process', 'pid', 'release', 'supervisor'], ...rows]));
+    if (rows.some((row) => row[2] === 'stopped')) note('`fleet logs` says why a server stopped; `fleet up` starts it');
+    const host = fleet.hosts.find(({ name }) => rows.some((row) => row[0] === name && row[2] === 'runs'));
+    if (host === undefined) return EXIT.environment;
+    const { code } = await host.scriptorium(
+      ['status', '--cluster', 'cluster.json', '--workers', workersOf(fleet).join()],
+      {
+        onLine: (line, stream) => (stream === 'stdout' ? print : note)(printable(line)),
+      },
+    );
+    if (code !== EXIT.done) return code === EXIT.foundWrong ? code : EXIT.environment;
+    return rows.every((row) => row[2] === 'runs') ? EXIT.done : EXIT.foundWrong;
+  },
+});
+
+const logs = defineCommand({
+  group,
+  name: 'logs',
+  summary: 'print what the servers have logged',
+  examples: ['--id w1 --follow'],
+  options: {
+    cluster,
+    id: identifier({ description: 'The one server whose log is printed.', defaultValue: undefined }),
+    lines: integer({ description: 'Last lines of each log.', defaultValue: 20, minimum: 0, maximum: 1_000_000 }),
+    follow: toggle({ description: 'Go on printing new lines.' }),
+  },
+  async run({ cluster: clusterFile, id, lines, follow }) {
+    const fleet = await openFormed(clusterFile);
+    const servers = fleet.servers.filter((server) => id === undefined || server.id === id);
+    if (servers.length === 0) throw badOption(`--id: the servers are ${fleet.servers.map((it) => it.id).join(', ')}`);
+    const signal = follow ? abortedWhenToldToStop() : undefined;
+    await onEach(
+      servers.map(({ host }) => host),
+      async (host, at) => {
+        const server = servers[at]!;
+        const show = (line: string): void => print(printable(id === undefined ? `${server.id} ${line}` : line));
+        const words = ['tail', '-n', String(lines), ...(follow ? ['-F'] : []), filesOf(server).log];
+        const finished = await host.program(words, { signal, onLine: (line, from) => from === 'stdout' && show(line) });
+        if (signal?.aborted !== true) outputOf(`read the log of ${server.id}`, finished);
+      },
+    );
+    return EXIT.done;
+  },
+});
+
+const upgrade = defineCommand({
+  group,
+  name: 'upgrade',
+  summary: 'restart one server after the other with this package and settings.toml, while the cluster is healthy',
+  examples: ['--cluster fleet/cluster.json'],
+  options: { cluster },
+  async run(settings) {
+    const restarted = await fleetUpgrade(await openFormed(settings.cluster), progress);
+    print(restarted === 0 ? 'all servers run this release already' : `upgraded ${restarted} servers`);
+    return EXIT.done;
+  },
+});
+
+const down = defineCommand({
+  group,
+  name: 'down',
+  summary: 'stop the servers, and remove all that `fleet up` made',
+  examples: ['--cluster fleet/cluster.json'],
+  options: { cluster, yes: toggle({ description: 'Go on although this destroys data.' }) },
+  async run(settings) {
+    await fleetDown(await open(settings.cluster), settings.yes, progress);
+    print('the fleet is removed');
+    return EXIT.done;
+  },
+});
+
+export const FLEET_COMMANDS: readonly Command[] = [up, status, logs, upgrade, down];

@@ -1,0 +1,30 @@
+/** The program that answers the questions of agent.ts on a host. It runs in the fleet's folder, and changes nothing. */
+import { once } from 'node:events';
+import { createServer } from 'node:net';
+import type { Questions } from './agent.ts';
+import { whyNotReached } from './reach.ts';
+
+const answers: Questions = {
+  async listen({ ports, greeting }) {
+    const stopped = once(process, 'SIGTERM');
+    const listeners = ports.map((port) =>
+      createServer((socket) => socket.on('error', () => {}).end(greeting)).listen(port),
+    );
+    await Promise.all(listeners.map((listener) => once(listener, 'listening')));
+    process.stdout.write('listening\n');
+    await stopped;
+    return null;
+  },
+  reach: ({ targets }) => Promise.all(targets.map(({ host, port, greeting }) => whyNotReached(host, port, greeting))),
+  answers: async ({ address }) => (await import('./cluster-checks.ts')).untilAnswers(address),
+  health: async ({ workers, waitMillis }) => (await import('./cluster-checks.ts')).whyNotHealthy(workers, waitMillis),
+  contents: async ({ workers }) => (await import('./cluster-checks.ts')).contentsOf(workers),
+};
+
+const [name, question] = process.argv.slice(2) as [keyof Questions, string];
+try {
+  const answer = await answers[name](JSON.parse(question));
+  process.stdout.write(`answer ${JSON.stringify(answer)}\n`, () => process.exit(0));
+} catch (error) {
+  process.stderr.write(`${(error as Error).message}\n`, () => process.exit(1));
+}

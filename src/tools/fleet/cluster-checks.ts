@@ -1,0 +1,63 @@
+/** What the agent on a host finds out about the running cluster. The current directory is the fleet's folder there. */
+import { setTimeout as pause } from 'node:timers/promises';
+import { Client } from '../../client/client.ts';
+import { DATABASES } from '../../kv/store/databases.ts';
+import { decodeAnswer, encodeQuery } from '../../kv/store/entry-codec.ts';
+import { KEY_VALUE_STORE } from '../../kv/store/module.ts';
+import { openSecurity } from '../../net/security.ts';
+import { type Contacts, findLeader } from '../../operator/control/members.ts';
+import { contactsOf, readClusterFile } from '../../operator/files/cluster-file.ts';
+import { judge } from '../../operator/health/judge.ts';
+import { ClusterWatch } from '../../operator/monitor/cluster-status.ts';
+import { askStatus } from '../../rpc/status-queries.ts';
+
+const POLL_MILLIS = 400;
+const START_MILLIS = 30_000;
+
+async function contactsWith(workers: readonly string[]): Promise<Contacts> {
+  const file = await readClusterFile('cluster.json');
+  const { security } = await openSecurity('tls');
+  return { clusterId: file.clusterId, security, scribes: contactsOf(file), workers };
+}
+
+export async function untilAnswers(address: string): Promise<null> {
+  const access = await contactsWith([]);
+  const end = performance.now() + START_MILLIS;
+  for (;;) {
+    try {
+      await askStatus(address, access);
+      return null;
+    } catch (error) {
+      if (performance.now() >= end) throw error;
+    }
+    await pause(POLL_MILLIS);
+  }
+}
+
+export async function whyNotHealthy(workers: readonly string[], waitMillis: number): Promise<string | null> {
+  const access = await contactsWith(workers);
+  const watch = new ClusterWatch();
+  const end = performance.now() + waitMillis;
+  for (;;) {
+    const cluster = await watch.poll({ access, scribes: access.scribes, workers });
+    const wrong = judge({ cluster }).filter(({ severity }) => severity === 'bad');
+    const silent = cluster.unreachableWorkers.map((address) => `the worker at ${address} does not answer`);
+    const [why = null] = [...wrong.map(({ where, what }) => `${where}: ${what}`), ...silent];
+    if (why === null || performance.now() >= end) return why;
+    await pause(POLL_MILLIS);
+  }
+}
+
+/** Only of the key-value store can it be told that it is empty. */
+export async function contentsOf(workers: readonly string[]): Promise<string | null> {
+  const { address, status } = await findLeader(await contactsWith(workers));
+  if (status.machine !== KEY_VALUE_STORE.name) return `the state of ${status.machine}`;
+  const client = await Client.connect({ workers: [address], tls: 'tls' });
+  let keys = 0;
+  for (let database = 0; database < DATABASES; database += 1) {
+    const answer = await client.read(encodeQuery(0, [[Buffer.from('DBSIZE')]], database));
+    keys += Number(/^:(\d+)\r\n$/.exec(Buffer.from(decodeAnswer(answer).replies).toString())?.[1]);
+  }
+  await client.close();
+  return keys === 0 ? null : `${keys} key${keys === 1 ? '' : 's'}`;
+}

@@ -1,0 +1,95 @@
+/** Removes a fleet. It must never remove a folder without the fleet's marker, or end a process without its mark. */
+import { rm, rmdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
+import { ask } from './agent.ts';
+import type { Fleet } from './fleet.ts';
+import { fleetFileIn } from './fleet-file.ts';
+import { workersOf } from './health.ts';
+import { type Host, onEach, PROCESS_MARK, type Progress, withOutcome } from './host.ts';
+import { folderState, markerOf } from './probe.ts';
+import { sh } from './shell.ts';
+import { unitNameOf, unitPathOf } from './supervision.ts';
+
+/** A script that fails keeps the folder, because it is the only record of what is still to be undone. */
+const undoFaults = (host: Host): string => sh`for script in ${host.path('undo')}/*; do
+    [ ! -f "$script" ] || sh "$script" </dev/null || [ ! -f "$script" ] || { echo "$script fails" >&2; exit 1; }
+  done`;
+
+const removeUnits = (fleet: Fleet, host: Host): readonly string[] =>
+  fleet.serversOn(host).map((server) => {
+    const [name, path] = [unitNameOf(fleet, server), unitPathOf(fleet, server)];
+    return sh`if [ -f ${path} ]; then
+      systemctl disable --quiet --now ${name}; rm ${path}; systemctl daemon-reload
+      systemctl reset-failed ${name} 2>/dev/null || true
+    fi`;
+  });
+
+/** Nothing is kept, so nothing needs an orderly stop. */
+const endProcesses = ({ file }: Fleet): string => sh`unset ${PROCESS_MARK}; tenths=0
+  while marked=$(grep -ls ${`${PROCESS_MARK}=${file.fleetId}`} /proc/[0-9]*/environ | cut -d / -f 3); [ -n "$marked" ]; do
+    kill -KILL $marked 2>/dev/null || true
+    tenths=$((tenths + 1)); [ $tenths != 300 ] || { echo processes $marked do not end >&2; exit 1; }
+    sleep 0.1
+  done`;
+
+/** The marker goes last, so that this can be repeated. */
+const removeFolder = (fleet: Fleet, host: Host): string => sh`if [ -d ${host.root} ]; then
+    find ${host.root} -mindepth 1 -maxdepth 1 ! -name FLEET -exec rm -rf {} +
+    rm -f ${markerOf(fleet, host).path}; rmdir ${host.root}
+  fi`;
+
+/** Returns false if the fleet had no folder there. */
+export async function clearHost(fleet: Fleet, host: Host): Promise<boolean> {
+  const asRoot = (await host.must('reach it', 'sudo -n echo has sudo 2>/dev/null || true')).includes('has sudo');
+  const refusal = sh`{ echo ${`${host.root} lacks the marker of this host, and was left alone`} >&2; exit 1; }`;
+  const steps = [
+    `folder=$(${folderState(fleet, host)}); echo "folder $folder"`,
+    `[ "$folder" != foreign ] || ${refusal}`,
+    undoFaults(host),
+    ...removeUnits(fleet, host),
+    endProcesses(fleet),
+    removeFolder(fleet, host),
+  ];
+  return (await host.must('remove the fleet', steps.join('\n'), { asRoot })).includes('folder ours');
+}
+
+/** Removes the fleet from all hosts, and then its files here. Whatever else is in its folder here stays. */
+export async function removeFleet(fleet: Fleet, progress: Progress): Promise<void> {
+  await onEach(fleet.hosts, async (host) => {
+    progress(host, (await clearHost(fleet, host)) ? `removed ${host.root}` : `has no ${host.root}`);
+  });
+  for (const name of ['cluster.json', 'ca', 'tls', ...fleet.servers.map(({ id }) => join(id, 'tls'))])
+    await rm(join(fleet.home, name), { recursive: true, force: true });
+  await rm(fleetFileIn(fleet.home));
+  for (const folder of [...fleet.servers.map(({ id }) => join(fleet.home, id)), fleet.home])
+    await rmdir(folder).catch(() => {});
+}
+
+/** Returns why removing the cluster could destroy somebody's data, or null. */
+async function dataAtStake(fleet: Fleet): Promise<string | null> {
+  let failure = '';
+  for (const host of fleet.hosts)
+    try {
+      const contents = await ask(host, 'contents', { workers: workersOf(fleet) });
+      return contents === null ? null : `the cluster holds ${contents}`;
+    } catch (error) {
+      if (!isScriptoriumError(error)) throw error;
+      failure = `${host.name}: ${error.message}`;
+    }
+  return `the cluster does not tell whether it holds data (${failure})`;
+}
+
+export async function fleetDown(fleet: Fleet, destroysData: boolean, progress: Progress): Promise<void> {
+  const atStake = destroysData || fleet.file.phase !== 'formed' ? null : await dataAtStake(fleet);
+  if (atStake !== null)
+    throw new ScriptoriumError(
+      'NOT_EMPTY',
+      `${atStake}. Nothing was removed; \`snapshot export\` makes a backup, and --yes destroys the data`,
+    );
+  await fleet.save('removing');
+  await removeFleet(fleet, progress).catch((error: unknown) => {
+    const remedy = `run \`fleet down\` again, or delete ${fleet.home} if that host is gone for ever`;
+    throw withOutcome(error, `The other hosts are clean; ${remedy}`);
+  });
+}

@@ -1,0 +1,101 @@
+/** Puts the fleet's folder, a release and the files of the servers on a host. Each step can be interrupted and repeated. */
+import { readdir, readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { formatBytes } from '../../base/format.ts';
+import { type Fleet, filesOf } from './fleet.ts';
+import { type Host, outputOf, PROGRAM, type Progress } from './host.ts';
+import { type HostFacts, markerOf } from './probe.ts';
+import { packedNode, type Release } from './release.ts';
+import { putFile, putLink, sh } from './shell.ts';
+import { scriptOf, unitNameOf, unitOf, unitPathOf } from './supervision.ts';
+
+const LOAD_ADDON = `import('./dist/src/addon/addon.js').then((it) => it.addon()).catch((error) => {
+  console.error(error.message);
+  process.exitCode = 1;
+})`;
+
+/** What is installed must survive a power cut, as the journal does. */
+export const syncFolder = ({ root }: Host): string => sh`sync -f ${root} 2>/dev/null || sync`;
+
+export async function makeFolder(fleet: Fleet, host: Host): Promise<void> {
+  const { root } = host;
+  const { path, text } = markerOf(fleet, host);
+  await host.must(
+    `make ${root}`,
+    sh`if [ -w ${fleet.file.directory} ]; then mkdir -p ${root}
+      else sudo -n install -d -m 700 -o "$(id -u)" -g "$(id -g)" ${root}; fi
+      echo ${text} > ${path}`,
+  );
+}
+
+const isThere = async (host: Host, path: string): Promise<boolean> =>
+  (await host.must(`look for ${path}`, sh`[ ! -e ${path} ] || echo is there`)).includes('is there');
+
+/** Returns the path of a Node on the host: its own, or a copy of this one. */
+async function provideNode(host: Host, { node }: HostFacts, progress: Progress): Promise<string> {
+  if (node !== null) return node.path;
+  const path = host.path(`node-${process.versions.node}`);
+  if (await isThere(host, path)) return path;
+  const input = await packedNode();
+  progress(host, `bringing Node ${process.versions.node} (${formatBytes(input.length)})`);
+  const script = sh`new=${path}.$$.new; gzip -dc > "$new"; chmod 700 "$new"; mv -f "$new" ${path}`;
+  await host.must('store Node', script, { input, timeoutMillis: null });
+  return path;
+}
+
+/** Brings a release unless it is there, and tries it: Node, the native binary, and the settings. No server uses it yet. */
+export async function bringRelease(host: Host, facts: HostFacts, release: Release, progress: Progress): Promise<void> {
+  const path = host.path('releases', release.name);
+  if (!(await isThere(host, path))) {
+    const node = await provideNode(host, facts, progress);
+    const input = await release.packed();
+    progress(host, `bringing scriptorium ${release.name} (${formatBytes(input.length)})`);
+    const script = sh`new=${path}.$$.new; mkdir -p "$new"; tar -xzof - -C "$new"; ln -s ${node} "$new/node"`;
+    const publish = sh`mv "$new" ${path}`;
+    await host.must('store the package', [script, syncFolder(host), publish].join('\n'), {
+      input,
+      timeoutMillis: null,
+    });
+  }
+  const node = `${path}/node`;
+  const settings = ['worker', '--print-config', '--config', `${path}/settings.toml`];
+  const trial = sh`cd ${path} && ${node} -e ${LOAD_ADDON} && ${node} ${PROGRAM} ${settings}`;
+  const remedy = 'run this package there (a Node of its own, 20.19 or later, is preferred to a copy of this one)';
+  outputOf(facts.node === null ? remedy : 'run this package there', await host.run(trial), 'NOT_BUILT');
+}
+
+/** Makes the commands of a host run this release, and its servers too when they start. */
+export const useRelease = (fleet: Fleet, host: Host, name: string): string =>
+  [
+    sh`mkdir -p ${['run', 'logs', 'undo'].map((folder) => host.path(folder))}`,
+    putLink(host.path('package'), `releases/${name}`),
+    ...fleet.serversOn(host).map((server) => putLink(filesOf(server).release, `../releases/${name}`)),
+  ].join('\n');
+
+/** Copies the cluster file and the certificates, and writes the scripts of the servers. Leaves alone what is right. */
+export async function putFiles(fleet: Fleet, host: Host): Promise<void> {
+  const servers = fleet.serversOn(host);
+  const copied = ['cluster.json'];
+  for (const folder of ['tls', ...servers.map(({ id }) => `${id}/tls`)])
+    copied.push(...(await readdir(join(fleet.home, folder))).map((name) => `${folder}/${name}`));
+  const launcher = host.path('scriptorium');
+  const program = sh`exec ${host.path('package', 'node')} ${host.path('package', PROGRAM)} "$@"`;
+  const steps = [
+    ...servers.map((server) => putFile(filesOf(server).script, scriptOf(fleet, server))),
+    putFile(launcher, `#!/bin/sh\n${program}\n`),
+    sh`[ -x ${launcher} ] || chmod 700 ${launcher}`,
+  ];
+  for (const path of copied) steps.push(putFile(host.path(path), await readFile(join(fleet.home, path), 'utf8')));
+  await host.must('store the certificates', [...steps, syncFolder(host)].join('\n'));
+}
+
+export async function installUnits(fleet: Fleet, host: Host): Promise<void> {
+  if (!host.entry.usesSystemd) return;
+  const servers = fleet.serversOn(host);
+  const steps = [
+    'umask 022',
+    ...servers.map((server) => putFile(unitPathOf(fleet, server), unitOf(server))),
+    sh`systemctl enable --quiet ${servers.map((server) => unitNameOf(fleet, server))}`, // it reloads the units too
+  ];
+  await host.must('install the units of systemd', steps.join('\n'), { asRoot: true });
+}

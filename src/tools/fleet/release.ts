@@ -1,0 +1,100 @@
+/**
+ * A release is what a host runs: this package with its dependencies, the native binary for the host's system, and the
+ * settings of the servers. It is taken from the files here, and must never need a registry or a compiler.
+ */
+import { createHash } from 'node:crypto';
+import { existsSync, readdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { gzip } from 'node:zlib';
+import { cLibrary } from '../../addon/binary.ts';
+import { VERSION } from '../../base/version.ts';
+import { ScriptoriumError } from '../../errors.ts';
+import { type ArchivedFile, tarOf } from './tar.ts';
+
+const PACKAGE = fileURLToPath(new URL('../../../..', import.meta.url));
+const NOT_RUN = /\.(?:map|[cm]?ts)$/;
+
+export const OWN_SYSTEM = `${process.platform}-${process.arch}-${cLibrary()}`;
+
+/** Returns the path of the native binary for a system, or null. */
+export const addonFor = (system: string): string | null =>
+  [
+    ...(system === OWN_SYSTEM ? [join(PACKAGE, 'build', 'Release', 'scriptorium.node')] : []),
+    join(PACKAGE, 'prebuilds', `${system}.node`),
+  ].find((path) => existsSync(path)) ?? null;
+
+function filesBelow(source: string, path: string): ArchivedFile[] {
+  const about = statSync(source);
+  if (!about.isDirectory()) return [{ path, content: readFileSync(source), isExecutable: (about.mode & 0o100) !== 0 }];
+  return readdirSync(source)
+    .filter((name) => name !== 'node_modules' && !NOT_RUN.test(name))
+    .sort()
+    .flatMap((name) => filesBelow(join(source, name), `${path}/${name}`));
+}
+
+/** Returns the names and directories of the installed packages that the one in `directory` depends on. */
+function dependenciesOf(directory: string): readonly (readonly [string, string])[] {
+  const manifest = join(directory, 'package.json');
+  const { dependencies = {}, optionalDependencies = {} } = JSON.parse(readFileSync(manifest, 'utf8'));
+  return Object.keys({ ...dependencies, ...optionalDependencies }).flatMap((name) => {
+    const candidates = (createRequire(manifest).resolve.paths(`${name}/package.json`) ?? []).map((at) =>
+      join(at, name),
+    );
+    const found = candidates.find((path) => existsSync(join(path, 'package.json')));
+    if (found !== undefined) return [[name, realpathSync(found)] as const];
+    if (name in optionalDependencies) return [];
+    throw new ScriptoriumError('NOT_BUILT', `${directory} needs the package ${name}: install this package again`);
+  });
+}
+
+/** Returns the directory of each dependency by its path in a release. One lies below its user if versions conflict. */
+function layOutDependencies(): ReadonlyMap<string, string> {
+  const laidOut = new Map<string, string>();
+  // `scopes`: the folders in which Node searches on behalf of this package, the nearest first.
+  const queue = [{ directory: PACKAGE, scopes: ['node_modules'] }];
+  for (const { directory, scopes } of queue)
+    for (const [name, found] of dependenciesOf(directory)) {
+      const visible = scopes.map((scope) => laidOut.get(`${scope}/${name}`)).find((one) => one !== undefined);
+      if (visible === found) continue;
+      const outer = visible === undefined ? ['node_modules'] : scopes;
+      const path = `${outer[0]}/${name}`;
+      laidOut.set(path, found);
+      queue.push({ directory: found, scopes: [`${path}/node_modules`, ...outer] });
+    }
+  return laidOut;
+}
+
+/** Compresses at the first call. The fastest level: the higher ones take longer than they save on most links. */
+function packedOnce(bytes: () => Uint8Array): () => Promise<Buffer> {
+  let packed: Promise<Buffer> | null = null;
+  return () => (packed ??= promisify(gzip)(bytes(), { level: 1 }));
+}
+
+export const packedNode = packedOnce(() => readFileSync(process.execPath));
+
+export interface Release {
+  /** The version, and a hash of all files. */
+  readonly name: string;
+  /** As `.tar.gz`. */
+  packed(): Promise<Buffer>;
+}
+
+/** Returns a function that makes the release for a system, once. `home` may hold `settings.toml`. */
+export function releasesFor(home: string): (system: string) => Release {
+  const made = new Map<string, Release>();
+  const settings = join(home, 'settings.toml');
+  const make = (system: string): Release => {
+    const archive = tarOf([
+      ...['package.json', 'dist/src'].flatMap((path) => filesBelow(join(PACKAGE, path), path)),
+      ...[...layOutDependencies()].flatMap(([path, directory]) => filesBelow(directory, path)),
+      ...filesBelow(addonFor(system)!, `prebuilds/${system}.node`),
+      { path: 'settings.toml', content: existsSync(settings) ? readFileSync(settings) : new Uint8Array() },
+    ]);
+    const hash = createHash('sha256').update(archive).digest('hex').slice(0, 12);
+    return { name: `${VERSION}-${hash}`, packed: packedOnce(() => archive) };
+  };
+  return (system) => made.get(system) ?? made.set(system, make(system)).get(system)!;
+}

@@ -1,0 +1,123 @@
+/** Runs scripts on one host with the system's `ssh`. It must never override what the user has configured. */
+import { spawn, spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+
+/** The exit code with which `ssh` says that it has failed itself. Whether the script has run is then unknown. */
+export const SSH_FAILED = 255;
+
+/**
+ * The script is the first line of the input. So the login shell, whichever it is, gets no text to interpret, and `ps` shows
+ * no key.
+ */
+const READ_SCRIPT = `sh -c 'IFS= read -r script && eval "$(printf %b "$script")"'`;
+const asLine = (script: string): string => `${script.replaceAll('\\', '\\\\').replaceAll('\n', '\\n')}\n`;
+
+const MAX_OUTPUT_CHARACTERS = 64 * 1024 * 1024;
+/** The path of a socket has at most 107 bytes, and `ssh` adds 17 while it makes one. */
+const MAX_SOCKET_PATH_BYTES = 90;
+const STOP_MILLIS = 15_000;
+
+export interface Finished {
+  readonly code: number;
+  readonly stdout: string;
+  readonly stderr: string;
+}
+
+export interface SessionOptions {
+  readonly input?: string | Uint8Array | undefined;
+  /** Keeps the script's input open until `signal` is aborted, or until this process ends. */
+  readonly holdsInput?: boolean;
+  readonly signal?: AbortSignal | undefined;
+  readonly timeoutMillis?: number | undefined;
+  readonly onLine?: ((line: string, stream: 'stdout' | 'stderr') => void) | undefined;
+}
+
+const sockets: string[] = [];
+
+/** Returns a path for a shared connection, which is closed when this process ends; null if no path is short enough. */
+function newSocket(): string | null {
+  const prefix = join(tmpdir(), 'scriptorium-ssh-');
+  if (!/^[\w./-]+$/.test(prefix) || `${prefix}XXXXXX/s`.length > MAX_SOCKET_PATH_BYTES) return null;
+  if (sockets.length === 0)
+    process.once('exit', () => {
+      for (const directory of sockets) {
+        spawnSync('ssh', ['-F', '/dev/null', '-S', join(directory, 's'), '-O', 'exit', 'host'], { timeout: 2000 });
+        rmSync(directory, { recursive: true, force: true });
+      }
+    });
+  sockets.push(mkdtempSync(prefix));
+  return join(sockets.at(-1)!, 's');
+}
+
+function runSsh(args: readonly string[], firstLine: string, options: SessionOptions): Promise<Finished> {
+  const { input, holdsInput = false, signal, timeoutMillis, onLine } = options;
+  const child = spawn('ssh', args);
+  const printed = { stdout: '', stderr: '' };
+  for (const stream of ['stdout', 'stderr'] as const) {
+    child[stream].setEncoding('utf8').on('data', (text: string) => {
+      if (printed[stream].length < MAX_OUTPUT_CHARACTERS) printed[stream] += text;
+    });
+    if (onLine !== undefined) createInterface({ input: child[stream] }).on('line', (line) => onLine(line, stream));
+  }
+  child.stdin.on('error', () => {}); // the exit code tells why nobody reads
+  child.stdin.write(firstLine);
+  if (!holdsInput) child.stdin.end(input);
+  return new Promise((resolve) => {
+    const timers: NodeJS.Timeout[] = [];
+    const finish = (code: number, more = ''): void => {
+      for (const timer of timers) clearTimeout(timer);
+      signal?.removeEventListener('abort', stop);
+      // A shared connection holds these pipes, so they do not close with the child.
+      for (const pipe of [child.stdin, child.stdout, child.stderr]) pipe.destroy();
+      resolve({ code, stdout: printed.stdout, stderr: printed.stderr + more });
+    };
+    const giveUpAfter = (millis: number): void => {
+      const giveUp = (): void => {
+        child.kill();
+        finish(SSH_FAILED, `no answer within ${millis / 1000} s\n`);
+      };
+      timers.push(setTimeout(giveUp, millis));
+    };
+    const stop = (): void => {
+      child.stdin.end();
+      giveUpAfter(STOP_MILLIS);
+    };
+    if (timeoutMillis !== undefined) giveUpAfter(timeoutMillis);
+    if (signal?.aborted === true) stop();
+    else signal?.addEventListener('abort', stop);
+    child.on('error', (error) => finish(SSH_FAILED, `the program ssh cannot be started: ${error.message}\n`));
+    child.on('close', (code) => finish(code ?? SSH_FAILED));
+  });
+}
+
+export class Ssh {
+  readonly #name: string;
+  readonly #configuration: readonly string[];
+  #defaults: Promise<readonly string[]> | null = null;
+
+  /** `configurationFile`: read instead of the user's own. */
+  constructor(name: string, configurationFile: string | null) {
+    this.#name = name;
+    this.#configuration = configurationFile === null ? [] : ['-F', configurationFile];
+  }
+
+  async run(script: string, options: SessionOptions): Promise<Finished> {
+    this.#defaults ??= this.#findDefaults();
+    const args = [...this.#configuration, ...(await this.#defaults), '-T', '--', this.#name, READ_SCRIPT];
+    return await runSsh(args, asLine(script), options);
+  }
+
+  /** Returns options for what the user has left open: one connection for all scripts, and an end to waiting. */
+  async #findDefaults(): Promise<readonly string[]> {
+    const { stdout } = await runSsh([...this.#configuration, '-G', '--', this.#name], '', {});
+    const socket = /^controlpath /m.test(stdout) ? null : newSocket();
+    return [
+      ...(socket === null ? [] : ['ControlMaster=auto', `ControlPath=${socket}`, 'ControlPersist=30']),
+      ...(/^connecttimeout none$/m.test(stdout) ? ['ConnectTimeout=15'] : []),
+      ...(/^serveraliveinterval 0$/m.test(stdout) ? ['ServerAliveInterval=5'] : []),
+    ].flatMap((option) => ['-o', option]);
+  }
+}

@@ -1,0 +1,109 @@
+/** How servers are started and stopped on their host: by one script each, with or without systemd. */
+import { addressOf, splitAddress } from '../../net/address.ts';
+import { type Fleet, filesOf, type Server } from './fleet.ts';
+import { PROCESS_MARK, PROGRAM } from './host.ts';
+import { sh } from './shell.ts';
+
+const MAX_LOG_BYTES = 16 * 1024 * 1024;
+
+export const unitNameOf = (fleet: Fleet, { role, id }: Server): string =>
+  `scriptorium-${fleet.file.fleetId}-${role}-${id}.service`;
+
+export const unitPathOf = (fleet: Fleet, server: Server): string => `/etc/systemd/system/${unitNameOf(fleet, server)}`;
+
+/** In a unit, `%` begins a specifier. Within quotes, a backslash begins an escape. */
+const unitWord = (text: string): string => `"${text.replace(/["\\]/g, '\\$&').replaceAll('%', '%%')}"`;
+
+export const unitOf = (
+  server: Server,
+): string => `# Made by \`scriptorium fleet up\`; \`scriptorium fleet down\` removes it.
+[Unit]
+Description=Scriptorium ${server.role} ${server.id}
+Wants=network-online.target
+After=network-online.target nss-lookup.target
+RequiresMountsFor=${unitWord(server.host.root)}
+StartLimitIntervalSec=0
+
+[Service]
+User=${server.host.entry.user}
+ExecStart=/bin/sh ${unitWord(filesOf(server).script.replaceAll('$', () => '$$'))} run
+Restart=on-failure
+RestartSec=2
+RestartPreventExitStatus=2 3
+TimeoutStopSec=30
+KillMode=mixed
+LimitNOFILE=65536
+LimitMEMLOCK=8M
+NoNewPrivileges=yes
+
+[Install]
+WantedBy=multi-user.target
+`;
+
+function commandLineOf(server: Server): readonly string[] {
+  const { id, role, host, address, directory } = server;
+  const { release } = filesOf(server);
+  const cluster = host.path('cluster.json');
+  return [
+    ...[`${release}/node`, `${release}/${PROGRAM}`, role, '--id', id, '--config', `${release}/settings.toml`],
+    // With --join, a scribe that has lost its journal gets a new identity, and no vote (R26).
+    ...(role === 'scribe' ? ['--dir', directory, '--join', cluster] : ['--cluster', cluster]),
+    ...['--listen', addressOf(host.entry.listen, splitAddress(address).port), '--advertise', address],
+  ];
+}
+
+const underSystemd = (unit: string): string => sh`
+start|stop)
+  [ "$(id -u)" = 0 ] || exec sudo -n systemctl "$1" ${unit}
+  exec systemctl "$1" ${unit} ;;`;
+
+/** `$(…)` returns when the server has closed its output, and by then it has recorded its process. */
+const inBackground = (user: string): string => sh`
+start)
+  [ "$(id -un)" = ${user} ] || exec sudo -n -u ${user} sh "$0" start
+  exec 9<"$0"; flock 9
+  pid >/dev/null && exit
+  failure=$(setsid sh "$0" run </dev/null 2>&1 9<&- &)
+  [ -z "$failure" ] || { echo "$failure" >&2; exit 1; } ;;
+stop)
+  process=$(pid) || exit 0
+  kill -TERM "$process"; kill -CONT "$process" 2>/dev/null
+  tenths=0
+  while [ "$(pid)" = "$process" ]; do
+    tenths=$((tenths + 1))
+    [ $tenths != 300 ] || kill -KILL "$process"
+    [ $tenths != 600 ] || { echo "process $process does not end" >&2; exit 1; }
+    sleep 0.1
+  done ;;`;
+
+/**
+ * A process is known by its id, the time of its start and the boot, because ids are used again. They are kept in a symbolic
+ * link, which can be made on a full disk.
+ */
+export function scriptOf(fleet: Fleet, server: Server): string {
+  const { host } = server;
+  const { log } = filesOf(server);
+  const record = host.path('run', `${server.id}.process`);
+  return [
+    sh`# Made by "scriptorium fleet up". Usage: sh THIS-FILE start|stop|pid
+identity() {
+  fields=$(cat "/proc/$1/stat" 2>/dev/null) || return 1
+  set -- "$1" \${fields##*) }
+  [ "$2" != Z ] && echo "$1:\${21}:$(cat /proc/sys/kernel/random/boot_id)"
+}
+pid() {
+  known=$(readlink ${record}) && [ "$(identity "\${known%%:*}")" = "$known" ] && echo "\${known%%:*}"
+}
+case $1 in
+pid) pid ;;
+run)
+  umask 077
+  cd ${host.root} && ln -sfn "$(identity $$)" ${record} || exit
+  [ ! -f ${log} ] || [ "$(wc -c < ${log})" -lt ${MAX_LOG_BYTES} ] || mv -f ${log} ${`${log}.old`}
+  ulimit -n "$(ulimit -H -n)" 2>/dev/null
+  export ${`${PROCESS_MARK}=${fleet.file.fleetId}`}
+  exec ${commandLineOf(server)} >> ${log} 2>&1 ;;`,
+    host.entry.usesSystemd ? underSystemd(unitNameOf(fleet, server)) : inBackground(host.entry.user),
+    '\n*) exit 2 ;;\nesac\n',
+  ].join('');
+}

@@ -1,0 +1,241 @@
+/** Makes a fleet, or completes one. It must never format a scribe once any server has been started (R26). */
+import { existsSync } from 'node:fs';
+import { readdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { formatBytes } from '../../base/format.ts';
+import { randomHex } from '../../base/random.ts';
+import { ScriptoriumError } from '../../errors.ts';
+import { createCluster, readClusterFile, writeClusterFile } from '../../operator/files/cluster-file.ts';
+import { makeDirectory } from '../../operator/files/directories.ts';
+import { Authority, hasAuthority } from '../../operator/pki/authority.ts';
+import {
+  certificateAt,
+  certificatesBelow,
+  certify,
+  certifyCluster,
+  DEFAULT_DAYS,
+  isDue,
+  renew,
+} from '../../operator/pki/certificates.ts';
+import { findAddresses } from './addresses.ts';
+import { ask } from './agent.ts';
+import { clearHost, removeFleet } from './down.ts';
+import { Fleet } from './fleet.ts';
+import { createFleetFile, type FleetFile, fleetFileIn, readFleetFile } from './fleet-file.ts';
+import { statesOn, untilHealthy } from './health.ts';
+import { type Host, onEach, outputOf, type Progress, withOutcome } from './host.ts';
+import { bringRelease, installUnits, makeFolder, putFiles, useRelease } from './install.ts';
+import { type HostFacts, probe } from './probe.ts';
+import { type Release, releasesFor } from './release.ts';
+
+export const DEFAULT_PORT = 7101;
+
+/** For a fleet that exists, what is empty or undefined is as it was. */
+export interface UpOptions {
+  readonly home: string;
+  readonly hosts: readonly string[];
+  readonly directory: string | undefined;
+  readonly port: number | undefined;
+  readonly addresses: readonly string[];
+  readonly sshConfiguration: string | undefined;
+  /** Hosts whose scribes have lost their journals, and shall get new ones. */
+  readonly replace: readonly string[];
+  readonly progress: Progress;
+}
+
+/** What the steps of one run share. */
+interface Work {
+  readonly fleet: Fleet;
+  readonly facts: ReadonlyMap<Host, HostFacts>;
+  readonly releaseFor: (system: string) => Release;
+  readonly progress: Progress;
+}
+
+const badOption = (message: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', message);
+
+async function plan({ home, hosts, directory, port, addresses, sshConfiguration }: UpOptions): Promise<FleetFile> {
+  if (hosts.length === 0 || directory === undefined) throw badOption('a new fleet needs --ssh and --dir');
+  if (addresses.length > 0 && addresses.length !== hosts.length) throw badOption('--addresses needs one for each host');
+  const other = (existsSync(home) ? await readdir(home) : []).find((name) =>
+    /^(?:cluster\.json|ca|tls|[a-o]|w\d+)$/.test(name),
+  );
+  if (other !== undefined)
+    throw new ScriptoriumError('NOT_EMPTY', `${home} has ${other}, but no fleet: name another folder with --out-dir`);
+  return {
+    schema: 1,
+    fleetId: randomHex(6),
+    phase: 'preparing',
+    directory,
+    port: port ?? DEFAULT_PORT,
+    sshConfiguration: sshConfiguration ?? null,
+    hosts: hosts.map((name, at) => ({ name, address: addresses[at] ?? '', listen: '', user: '', usesSystemd: false })),
+  };
+}
+
+function assertSame(file: FleetFile, options: UpOptions): void {
+  if (file.phase === 'removing') throw badOption(`the fleet in ${options.home} is half removed: run \`fleet down\``);
+  for (const [flag, given, known] of [
+    ['--ssh', options.hosts, file.hosts.map(({ name }) => name)],
+    ['--dir', options.directory, file.directory],
+    ['--port', options.port, file.port],
+    ['--addresses', options.addresses, file.hosts.map(({ address }) => address)],
+    ['--ssh-config', options.sshConfiguration, file.sshConfiguration ?? 'unset'],
+  ] as const)
+    if (String(given ?? '') !== '' && String(given) !== String(known))
+      throw badOption(`${fleetFileIn(options.home)} is of a fleet with ${flag} ${known}: --out-dir makes another one`);
+}
+
+function describe({ system, node, fileSystem, freeBytes }: HostFacts, { entry }: Host): string {
+  const supervisor = entry.usesSystemd ? 'under systemd' : 'as background processes, which nothing restarts';
+  const disk = `${fileSystem} with ${formatBytes(freeBytes)} free`;
+  return `${system}, ${node === null ? 'no Node that fits' : `Node ${node.version}`}, ${disk}; servers run ${supervisor}`;
+}
+
+async function probeAll(fleet: Fleet, progress: Progress): Promise<ReadonlyMap<Host, HostFacts>> {
+  // One after the other, because `ssh` may ask for a password or about a host key.
+  if (process.stdin.isTTY) for (const host of fleet.hosts) await host.run('true');
+  const found = await onEach(fleet.hosts, async (host) => {
+    const facts = await probe(fleet, host);
+    if (fleet.file.phase === 'preparing')
+      host.entry = { ...host.entry, user: facts.user, usesSystemd: facts.hasSystemd && facts.mayBeRoot };
+    progress(host, describe(facts, host));
+    return [host, facts] as const;
+  });
+  return new Map(found);
+}
+
+async function install({ fleet, facts, releaseFor, progress }: Work, host: Host): Promise<void> {
+  const own = facts.get(host)!;
+  const release = releaseFor(own.system);
+  await makeFolder(fleet, host);
+  await bringRelease(host, own, release, progress);
+  await host.must('link the package', useRelease(fleet, host, release.name));
+}
+
+async function makeClusterFile({ fleet, facts, progress }: Work): Promise<void> {
+  const ownAddresses = (host: Host): readonly string[] => facts.get(host)!.addresses;
+  const candidates = fleet.hosts.map((host) => (host.address === '' ? ownAddresses(host) : [host.address]));
+  for (const [at, { address, isReachedFromHere }] of (await findAddresses(fleet, candidates)).entries()) {
+    const host = fleet.hosts[at]!;
+    const anyAddress = address.includes(':') ? '::' : '0.0.0.0';
+    host.entry = { ...host.entry, address, listen: ownAddresses(host).includes(address) ? address : anyAddress };
+    const hint = `, but this machine does not: run commands other than \`fleet\` there, with ${host.path('scriptorium')}`;
+    progress(host, `all hosts reach it at ${address}${isReachedFromHere ? '' : hint}`);
+  }
+  await fleet.save('preparing');
+  const scribes = fleet.servers.filter(({ role }) => role === 'scribe');
+  await writeClusterFile(
+    fleet.clusterFile,
+    createCluster(scribes.map(({ id, address }) => ({ scribeId: id, address }))),
+  );
+}
+
+/** Makes the certificates that are missing, and renews those that end soon. */
+async function certifyAll(fleet: Fleet): Promise<void> {
+  const { home } = fleet;
+  if (fleet.file.phase === 'formed' && !hasAuthority(join(home, 'ca'))) return; // its owner keeps it elsewhere
+  const cluster = await readClusterFile(fleet.clusterFile);
+  await certifyCluster(cluster, home, join(home, 'ca'));
+  const authority = await Authority.open(join(home, 'ca'));
+  for (const { id, role, host } of fleet.servers) {
+    const request = { name: { clusterId: cluster.clusterId, role, id }, hosts: [host.address], days: DEFAULT_DAYS };
+    if ((await certificateAt(join(home, id, 'tls'))) === null) await certify(authority, join(home, id, 'tls'), request);
+  }
+  for (const known of await certificatesBelow(home, authority)) if (await isDue(known)) await renew(authority, known);
+}
+
+/** All that comes before the first start. Nothing of value is on the hosts yet, so a failure removes everything. */
+async function prepare(work: Work): Promise<void> {
+  const { fleet, facts, progress } = work;
+  try {
+    await onEach(fleet.hosts, (host) => install(work, host));
+    if (!existsSync(fleet.clusterFile)) await makeClusterFile(work);
+    await certifyAll(fleet);
+    await onEach(fleet.hosts, async (host) => {
+      const [{ id, directory }] = fleet.serversOn(host);
+      await putFiles(fleet, host);
+      if (facts.get(host)!.hasJournal) return;
+      progress(host, `formatting scribe ${id}`);
+      const args = ['init', '--cluster', 'cluster.json', '--only', id, '--dir', directory];
+      outputOf(`format scribe ${id}`, await host.scriptorium(args));
+    });
+  } catch (error) {
+    const outcome = await removeFleet(fleet, progress).then(
+      () => 'No server was started, and nothing is left on the hosts',
+      () => 'No server was started; `fleet up` continues, and `fleet down` removes what is left',
+    );
+    throw withOutcome(error, outcome);
+  }
+  await fleet.save('formed');
+}
+
+/** Brings the files of a formed fleet up to date. A host without a journal may only have a disk that is not mounted. */
+async function refresh(work: Work, replace: readonly string[]): Promise<void> {
+  const { fleet, facts, releaseFor, progress } = work;
+  await onEach(fleet.hosts, async (host) => {
+    if (facts.get(host)!.hasJournal || replace.includes(host.name)) return;
+    const [{ id, directory }] = fleet.serversOn(host);
+    const remedy = `mount its disk, or if that is lost, run \`fleet up --replace ${host.name}\``;
+    throw new ScriptoriumError('NOT_FORMATTED', `scribe ${id} has no journal in ${directory}: ${remedy}`);
+  }).catch((error: unknown) => {
+    throw withOutcome(error, 'Nothing was changed');
+  });
+  await certifyAll(fleet);
+  await onEach(fleet.hosts, async (host) => {
+    const { hasJournal, hasFolder, release, system } = facts.get(host)!;
+    if (!hasJournal) {
+      if (hasFolder && release !== null)
+        for (const server of fleet.serversOn(host)) await fleet.stop(server).catch(() => {});
+      else await clearHost(fleet, host); // servers may still run on the disk that is gone
+      await install(work, host);
+    } else if (release !== releaseFor(system).name)
+      progress(host, `runs ${release}; \`fleet upgrade\` brings the package and settings that are here`);
+    await putFiles(fleet, host);
+  });
+}
+
+async function startServers({ fleet, progress }: Work, host: Host): Promise<void> {
+  await installUnits(fleet, host);
+  for (const { server, pid } of await statesOn(fleet, host)) {
+    if (pid === null) await fleet.start(server);
+    progress(host, `${server.role} ${server.id} ${pid === null ? 'started' : 'runs'} at ${server.address}`);
+  }
+}
+
+/** The scribe has started as a non-voter, or is about to. */
+async function replaceScribe({ fleet, progress }: Work, host: Host): Promise<void> {
+  const [{ id, address }] = fleet.serversOn(host);
+  await ask(host, 'answers', { address });
+  const args = ['members', 'replace', '--cluster', 'cluster.json', '--id', id, '--non-voter', address];
+  const finished = await host.scriptorium(args, { onLine: (line) => progress(host, line) });
+  outputOf(`replace scribe ${id}`, finished, 'CHANGE_REFUSED');
+}
+
+/** Resolves when the cluster is healthy. */
+export async function fleetUp(options: UpOptions): Promise<Fleet> {
+  const { home, replace, progress } = options;
+  const known = await readFleetFile(home);
+  if (known !== null) assertSame(known, options);
+  const fleet = new Fleet(home, known ?? (await plan(options)));
+  const isFormed = fleet.file.phase === 'formed';
+  const replaced = fleet.hosts.filter(({ name }) => replace.includes(name));
+  if (replaced.length < replace.length || (replace.length > 0 && !isFormed))
+    throw badOption('--replace needs a host of a fleet that has run');
+  const facts = await probeAll(fleet, progress).catch((error: unknown) => {
+    throw withOutcome(error, 'Nothing was changed');
+  });
+  const work = { fleet, facts, releaseFor: releasesFor(home), progress };
+  if (known === null) {
+    makeDirectory(home);
+    await createFleetFile(home, fleet.file);
+  }
+  await (isFormed ? refresh(work, replace) : prepare(work));
+  try {
+    await onEach(fleet.hosts, (host) => startServers(work, host));
+    for (const host of replaced) await onEach([host], () => replaceScribe(work, host));
+    await untilHealthy(fleet, fleet.hosts[0]!, progress);
+  } catch (error) {
+    throw withOutcome(error, 'The fleet is installed: `fleet logs` tells more, and `fleet up` tries again');
+  }
+  return fleet;
+}

@@ -1,0 +1,67 @@
+/** Restarts the servers of a fleet with the release that is here. It must never stop one unless the cluster is healthy. */
+import { ScriptoriumError } from '../../errors.ts';
+import { type Fleet, filesOf, type Server } from './fleet.ts';
+import { assertRunning, type ServerState, statesOn, untilHealthy, whyNotHealthy } from './health.ts';
+import { type Host, lastLines, onEach, type Progress, withOutcome } from './host.ts';
+import { bringRelease, syncFolder } from './install.ts';
+import { probe } from './probe.ts';
+import { releasesFor } from './release.ts';
+import { putLink, sh } from './shell.ts';
+
+/** One script, which goes on if the connection breaks: so the server does not stay stopped, and its link tells the truth. */
+async function restartWith(fleet: Fleet, server: Server, release: string): Promise<void> {
+  const { start, stop } = fleet.commands(server);
+  const steps = [stop, putLink(filesOf(server).release, `../releases/${release}`), start, syncFolder(server.host)];
+  await onEach([server.host], (host) => host.must(`restart ${server.role} ${server.id}`, steps.join('\n')));
+}
+
+async function upgradeOne(fleet: Fleet, before: ServerState, release: string, progress: Progress): Promise<void> {
+  const { server } = before;
+  const title = `${server.role} ${server.id}`;
+  progress(server.host, `restarting ${title} with ${release}`);
+  try {
+    await restartWith(fleet, server, release);
+    await untilHealthy(fleet, server.host, progress);
+  } catch (error) {
+    // If it runs, another server may be what is wrong, and a second restart could cost the quorum.
+    const states = await statesOn(fleet, server.host).catch(() => []);
+    const hasEnded = states.some((it) => it.server.id === server.id && it.pid === null);
+    if (!hasEnded) throw withOutcome(error, `The upgrade has stopped at ${title}; \`fleet upgrade\` continues it`);
+    await restartWith(fleet, server, before.release);
+    throw withOutcome(error, `The upgrade has stopped, and ${title} was started with ${before.release} again`);
+  }
+}
+
+/** Makes the commands of a host run this release, and removes all others, and each Node that they alone needed. */
+const keepOnly = (host: Host, release: string): string =>
+  [
+    putLink(host.path('package'), `releases/${release}`),
+    sh`for path in ${host.path('releases')}/* ${host.root}/node-*; do
+      case $path in ${host.path('releases', release)} | "$(readlink ${host.path('package', 'node')})") ;; *) rm -rf "$path" ;; esac
+    done`,
+  ].join('\n');
+
+/** Scribes first, then workers. Returns the number of servers that were restarted. */
+export async function fleetUpgrade(fleet: Fleet, progress: Progress): Promise<number> {
+  const releaseFor = releasesFor(fleet.home);
+  const wanted = new Map<Host, string>();
+  let outdated: readonly ServerState[];
+  try {
+    await assertRunning(fleet);
+    const states = await onEach(fleet.hosts, async (host) => {
+      const facts = await probe(fleet, host);
+      const release = releaseFor(facts.system);
+      await bringRelease(host, facts, release, progress);
+      wanted.set(host, release.name);
+      return (await statesOn(fleet, host)).filter((state) => state.release !== release.name);
+    });
+    outdated = states.flat().toSorted((one, other) => one.server.role.localeCompare(other.server.role));
+    const why = outdated.length === 0 ? null : await whyNotHealthy(fleet, fleet.hosts[0]!);
+    if (why !== null) throw new ScriptoriumError('CHANGE_REFUSED', `the cluster is not healthy: ${lastLines(why)}`);
+  } catch (error) {
+    throw withOutcome(error, 'No server was restarted');
+  }
+  for (const state of outdated) await upgradeOne(fleet, state, wanted.get(state.server.host)!, progress);
+  await onEach(fleet.hosts, (host) => host.must('remove the former release', keepOnly(host, wanted.get(host)!)));
+  return outdated.length;
+}
