@@ -21,6 +21,7 @@ const PROGRAMS = {
   ],
   e2e: [
     ['hosts', 'test/e2e/hosts/main.js', 'the guide for several hosts, in network namespaces (as root)'],
+    ['fleet', 'test/e2e/fleet/main.js', 'fleet, bench, tune and stress on three hosts in namespaces (as root)'],
     ['fleet-hosts', 'test/e2e/fleet/hosts-main.js', 'three fresh hosts with sshd, to try by hand (as root)'],
     ['upgrade', 'test/e2e/upgrade-main.js', 'a running cluster, from another version to this one and back'],
     ['install', 'test/e2e/install-main.js', 'the package, from an empty folder to the first durable append'],

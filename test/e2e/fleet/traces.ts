@@ -1,0 +1,24 @@
+/** What can be left behind on a host, as lines that are compared with those from before. */
+import type { Hosts } from './hosts.ts';
+
+/** Rules, queueing disciplines, links, routes, mounts, and all processes but those of sshd and this look. */
+const ACTIVITY = `nft list ruleset; tc qdisc show | sed 's/ refcnt.*//'; ip -br link | cut -d ' ' -f 1; ip route; ip rule
+  findmnt -rno TARGET; ps -eo pid=,ppid=,args= | awk -v own=$$ '$1 != own && $2 != own && $3 != "sshd:"'`;
+
+const FILES = 'find /mnt/nvme /tmp /var/tmp /run /dev/shm | sort';
+
+async function linesOf(hosts: Hosts, script: string): Promise<string[]> {
+  const each = hosts.all.map(async (host) => {
+    const lines = (await hosts.run(host, script)).trim().split('\n');
+    // A host that has rebooted has other process ids.
+    return lines.map((line) => `${host.name}: ${line.replace(/^ *\d+ +\d+ /, '')}`);
+  });
+  return (await Promise.all(each)).flat();
+}
+
+export const activityOn = (hosts: Hosts): Promise<string[]> => linesOf(hosts, ACTIVITY);
+
+export const everythingOn = async (hosts: Hosts): Promise<string[]> => [
+  ...(await linesOf(hosts, `${ACTIVITY}; ${FILES}`)),
+  ...hosts.all.map((host) => `${host.name}: ${host.changedFiles()}`),
+];
