@@ -71,10 +71,12 @@ export type {
   IndexedConfiguration,
   ObjectsStatus,
   ScribeStatus,
+  SettingsStatus,
   SnapshotsStatus,
   WorkerStatus,
 } from './status/status.ts';
 export type { WriteOptions } from './storage/journal-types.ts';
+export type { Settings } from './wire/batch/settings.ts';
 export type { Snapshot } from './wire/snapshot.ts';
 export { WorkerNode } from './worker/node.ts';
 export type { SnapshotOptions, WorkerNodeOptions } from './worker/options.ts';

@@ -25,6 +25,11 @@ export interface NativeError extends Error {
   readonly offset?: number;
 }
 
+export interface BlockLimits {
+  readonly maxBlockBytes: number;
+  readonly blocksInFlight: number;
+}
+
 export interface NativeJournal {
   open(): Promise<{ readonly identity: JournalIdentity; readonly report: RecoveryReport }>;
   append(batch: Uint8Array): number;
@@ -41,6 +46,7 @@ export interface NativeJournal {
   damage(): DamagedRange[];
   group(group: number): GroupState;
   groups(): number[];
+  limitBlocks(limits: Partial<BlockLimits>): BlockLimits;
   stats(): JournalStats;
   close(): Promise<void>;
 }

@@ -38,6 +38,8 @@ const REQUESTS: Readonly<Record<ClientRequest['kind'], Roles>> = {
   swap: OPERATORS,
   takeSnapshot: OPERATORS,
   measureDisk: OPERATORS,
+  probeDisk: OPERATORS,
+  override: OPERATORS,
   writeBlock: OPERATORS,
   completeObject: OPERATORS,
   proveObject: OPERATORS,

@@ -6,7 +6,7 @@ import { callerKey } from '../links/client-limits.ts';
 import { selectTransport } from '../links/transport/select.ts';
 import type { Access, Security } from '../net/security.ts';
 import { type DiskTimes, type ScribeStatus, type WorkerStatus, WRONG_MACHINE } from '../status/status.ts';
-import { encodeRequest } from '../wire/client-protocol.ts';
+import { type ClientRequest, encodeRequest } from '../wire/client-protocol.ts';
 import { ANY_CLUSTER } from '../wire/handshake.ts';
 import { Connection, type ConnectionOptions, isRefusal } from './connection.ts';
 
@@ -109,22 +109,32 @@ export async function statusOver(connection: Connection): Promise<ScribeStatus |
   return answer.status as ScribeStatus | WorkerStatus;
 }
 
+/** Opens a link for one request that is answered like one for the status. Rejects with the server's error, or the link's. */
+export async function askOnce(
+  address: string,
+  access: Access,
+  build: (request: number) => ClientRequest,
+  timeoutMillis = ANSWER_MILLIS,
+): Promise<object> {
+  const connection = await connectTo(address, access);
+  const cancel = setStallAwareTimeout(systemClock, timeoutMillis, () => connection.close());
+  try {
+    const answer = await connection.request((request) => encodeRequest(build(request)));
+    if (answer.kind === 'failure')
+      throw new ScriptoriumError(answer.code, `${address}: ${answer.message}`, { outcome: answer.outcome });
+    if (answer.kind === 'statusReply' && isObject(answer.status)) return answer.status as object;
+    throw new ScriptoriumError('BAD_FRAME', `${address} answers with ${answer.kind}`, { outcome: 'unknown' });
+  } finally {
+    cancel();
+    connection.close();
+  }
+}
+
 /** How fast the disk of a scribe is now. Returns null if the scribe does not tell. It takes 1 s at most, even if the disk hangs. */
 export async function measureDisk(address: string, access: Access): Promise<DiskTimes | null> {
-  try {
-    const connection = await connectTo(address, access);
-    const cancel = setStallAwareTimeout(systemClock, ANSWER_MILLIS, () => connection.close());
-    try {
-      const answer = await connection.request((request) => encodeRequest({ kind: 'measureDisk', request }));
-      const { p50Micros, maxMicros } = (answer.kind === 'statusReply' ? answer.status : {}) as Partial<DiskTimes>;
-      return typeof p50Micros === 'number' && typeof maxMicros === 'number' ? { p50Micros, maxMicros } : null;
-    } finally {
-      cancel();
-      connection.close();
-    }
-  } catch {
-    return null;
-  }
+  const told = await askOnce(address, access, (request) => ({ kind: 'measureDisk', request })).catch(() => ({}));
+  const { p50Micros, maxMicros } = told as Partial<DiskTimes>;
+  return typeof p50Micros === 'number' && typeof maxMicros === 'number' ? { p50Micros, maxMicros } : null;
 }
 
 export const isScribe = (status: ScribeStatus | WorkerStatus): status is ScribeStatus => 'scribeId' in status;

@@ -7,6 +7,8 @@ import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import type { Link, LinkHandlers } from '../links/transport/transport.ts';
 import { answerRequests } from '../rpc/serve.ts';
 import type { DiskTimes } from '../status/status.ts';
+import type { DiskProbe } from '../storage/disk-probe.ts';
+import type { Settings } from '../wire/batch/settings.ts';
 import { type ClientReply, type ClientRequest, encodeReply } from '../wire/client-protocol.ts';
 import { isAboutObjects } from '../wire/object-protocol.ts';
 import { MAX_BLOCK_REQUESTS, SNAPSHOT_BLOCK_BYTES } from '../wire/snapshot.ts';
@@ -20,9 +22,13 @@ export interface ScribeBackend {
   readonly objects: Pick<ObjectService, 'call' | 'close'>;
   status(): object;
   measureDisk(): Promise<DiskTimes>;
+  probeDisk(): Promise<DiskProbe>;
+  /** See `SettingsLease.override`. */
+  override(settings: Settings, leaseMillis: number): Settings;
 }
 
-export function openClientConnection(link: Link, { objects, status, measureDisk }: ScribeBackend): LinkHandlers {
+export function openClientConnection(link: Link, backend: ScribeBackend): LinkHandlers {
+  const { objects, status, measureDisk, probeDisk, override } = backend;
   /** Number of unanswered requests that wait for the disk. */
   let outstanding = 0;
 
@@ -53,6 +59,16 @@ export function openClientConnection(link: Link, { objects, status, measureDisk 
         break;
       case 'measureDisk':
         answerLater(request, async () => ({ kind: 'statusReply', request, status: await measureDisk() }));
+        break;
+      case 'probeDisk':
+        answerLater(request, async () => ({ kind: 'statusReply', request, status: await probeDisk() }));
+        break;
+      case 'override':
+        answerLater(request, async () => ({
+          kind: 'statusReply',
+          request,
+          status: override(message.settings, message.leaseMillis),
+        }));
         break;
       default:
         if (isAboutObjects(message)) answerLater(request, async () => ({ ...(await objects.call(message)), request }));

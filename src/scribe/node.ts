@@ -11,13 +11,16 @@ import type { Listener } from '../links/transport/transport.ts';
 import { addressOf } from '../net/address.ts';
 import type { OpenedSecurity, SharingSecurity } from '../net/security.ts';
 import { openServerSecurity } from '../rpc/server-options.ts';
+import { SettingsLease } from '../rpc/settings.ts';
 import { hostStatus } from '../status/process-status.ts';
 import type { ScribeStatus } from '../status/status.ts';
+import { deviceOf } from '../storage/device.ts';
 import { Journal, type RecoveryReport } from '../storage/journal.ts';
 import { CLUSTER_GROUP, type JournalOptions } from '../storage/journal-types.ts';
 import { ObjectStore } from '../storage/objects/object-store.ts';
 import { retry } from '../storage/retry.ts';
 import { openClientConnection } from './client-connection.ts';
+import { DiskProber } from './disk-prober.ts';
 import { DiskTimer } from './disk-timer.ts';
 import { ScribeDriver } from './driver.ts';
 import { KnownWorkers } from './known-workers.ts';
@@ -51,6 +54,8 @@ export class ScribeNode {
   readonly #logStart: LogStart;
   readonly #timing: Pick<ScribeStatus, 'electionTimeoutMillis' | 'maxLeaseMillis'>;
   readonly #search: WorkerSearch;
+  readonly #settings: SettingsLease;
+  readonly #device: string | null;
   readonly #opened: OpenedSecurity;
 
   private constructor(parts: {
@@ -62,6 +67,7 @@ export class ScribeNode {
     objects: ObjectStore;
     mender: Mender;
     logStart: LogStart;
+    settings: SettingsLease;
     metrics: ScribeMetrics;
     call(workers: readonly string[]): void;
     failed: Promise<unknown>;
@@ -76,6 +82,8 @@ export class ScribeNode {
     this.#objects = parts.objects;
     this.#mender = parts.mender;
     this.#logStart = parts.logStart;
+    this.#settings = parts.settings;
+    this.#device = deviceOf(parts.directory);
     this.metrics = parts.metrics;
     this.failed = parts.failed;
     this.#timing = parts.timing;
@@ -187,6 +195,14 @@ export class ScribeNode {
     try {
       const { clusterId, scribeId, storageUuid } = journal.identity;
       opened.security.credentials?.checkServes({ clusterId, role: 'scribe', id: scribeId });
+      const prober = new DiskProber(options.directory);
+      await prober.clean();
+      const settings = new SettingsLease({
+        names: ['maxBlockBytes', 'blocksInFlight'],
+        apply: (override) => journal.limitBlocks(override),
+        clock: systemClock,
+        log,
+      });
       const store = await ObjectStore.open(journal);
       objects = store;
       store.damaged(); // found while the labels were read
@@ -225,6 +241,8 @@ export class ScribeNode {
               objects: new ObjectService(intake, () => mender?.soon(), holds),
               status: () => node?.status() ?? {},
               measureDisk: () => diskTimer.measure(),
+              probeDisk: () => prober.probe(),
+              override: (...wanted) => settings.override(...wanted),
             }),
         },
       });
@@ -288,6 +306,7 @@ export class ScribeNode {
         objects,
         mender,
         logStart,
+        settings,
         metrics,
         call,
         failed,
@@ -325,7 +344,7 @@ export class ScribeNode {
     const { scribeId, storageUuid } = this.#journal.identity;
     const { newest } = this.#objects;
     const { logStart, bytes: logBytes } = this.#journal.group(CLUSTER_GROUP);
-    const { directIo, writeMode, blockBytes, syncs, noSpace, shortage, repaired, durabilityWarning } =
+    const { fileSystem, directIo, writeMode, blockBytes, syncs, noSpace, shortage, repaired, durabilityWarning } =
       this.#journal.stats();
     const state = this.#driver.stopped ? 'failed' : standing;
     return {
@@ -345,6 +364,8 @@ export class ScribeNode {
       state,
       notReady: this.metrics.readiness.whyNot({ state, noSpace }, this.#driver.core.following, systemClock.now()),
       configuration: { index: configuration.id.index, ...configuration.configuration },
+      disk: { fileSystem, device: this.#device },
+      ...this.#settings.status,
       directIo,
       writeMode,
       written: { bytes: blockBytes, syncs },
@@ -374,6 +395,7 @@ export class ScribeNode {
     this.#driver.stop();
     await this.#links.close();
     await this.#listener.close();
+    this.#settings.stop();
     await this.#journal.close();
     this.#opened.release();
   }

@@ -1,11 +1,19 @@
 /** What a server tells of its process and its machine. */
 import { readdirSync } from 'node:fs';
+import { availableParallelism, cpus, hostname, release, totalmem } from 'node:os';
 import { systemClock } from '../base/clock.ts';
 import { VERSION } from '../base/version.ts';
 import { descriptorLimit } from '../net/descriptor-budget.ts';
 import type { Security } from '../net/security.ts';
 
 export interface HostStatus {
+  /** The name of the machine, the model of its processor, and how many cores this process may use. */
+  readonly name: string;
+  readonly cpu: string;
+  readonly cores: number;
+  /** The memory of the machine, and the version of its kernel. */
+  readonly memoryBytes: number;
+  readonly kernel: string;
   /** The version of Scriptorium, and that of Node. */
   readonly version: string;
   readonly node: string;
@@ -27,9 +35,20 @@ function descriptors(): HostStatus['descriptors'] {
   }
 }
 
+/** Read once: asking for the processors reads files for each of them. */
+let machine: Pick<HostStatus, 'name' | 'cpu' | 'cores' | 'memoryBytes' | 'kernel'> | undefined;
+
 export function hostStatus(security: Security | undefined): HostStatus {
+  machine ??= {
+    name: hostname(),
+    cpu: cpus()[0]?.model.trim() ?? 'unknown',
+    cores: availableParallelism(),
+    memoryBytes: totalmem(),
+    kernel: release(),
+  };
   const credentials = security?.credentials ?? null;
   return {
+    ...machine,
     version: VERSION,
     node: process.versions.node,
     wallMillis: systemClock.wallMillis(),

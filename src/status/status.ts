@@ -3,6 +3,7 @@
 import type { MissingEntry, Role } from '../core/effects.ts';
 import type { Configuration, EntryId, MemoryUse, Standing, StateDigest } from '../core/types.ts';
 import type { LinksStatus } from '../links/links.ts';
+import type { Settings } from '../wire/batch/settings.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
 import type { HistoryStatus } from './event-history.ts';
 import type { HostStatus } from './process-status.ts';
@@ -37,7 +38,15 @@ export interface IndexedConfiguration extends Configuration {
   readonly index: number;
 }
 
-export interface ScribeStatus {
+/** The limits of batches or blocks with which a server runs. */
+export interface SettingsStatus {
+  /** Those in force. */
+  readonly settings: Settings;
+  /** Null unless `tune` has changed some. Unless it renews them, the `configured` ones hold again after `leftMillis`. */
+  readonly override: { readonly settings: Settings; readonly configured: Settings; readonly leftMillis: number } | null;
+}
+
+export interface ScribeStatus extends SettingsStatus {
   readonly scribeId: string;
   readonly storageUuid: string;
   readonly address: string;
@@ -65,6 +74,8 @@ export interface ScribeStatus {
   readonly notReady: string | null;
   /** The newest configuration (members and quorum sizes) in this scribe's log. */
   readonly configuration: IndexedConfiguration;
+  /** `device`: as in `nvme0n1 (Samsung SSD 990, write back)`; null if the system does not tell. */
+  readonly disk: { readonly fileSystem: string; readonly device: string | null };
   readonly directIo: boolean;
   readonly writeMode: 'io_uring' | 'dsync' | 'fdatasync';
   /** What this scribe has written to its disk since it started: the bytes, and how often it waited for the disk's cache. */
@@ -120,7 +131,7 @@ export interface SnapshotsStatus {
   readonly logBytes: number | null;
 }
 
-export interface WorkerStatus {
+export interface WorkerStatus extends SettingsStatus {
   readonly workerId: string;
   readonly incarnation: string;
   readonly clusterId: string;

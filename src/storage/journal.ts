@@ -2,7 +2,7 @@
  * Durable storage of all logs in one directory. An append returns a record number, the ticket. Acknowledge a record
  * only when `onDurable` reports its ticket or a higher one. After a write or fsync error, every append throws (R30).
  */
-import { addon, type NativeJournal } from '../addon/addon.ts';
+import { addon, type BlockLimits, type NativeJournal } from '../addon/addon.ts';
 import type { ScriptoriumError } from '../errors.ts';
 import { calling, promising, toScriptoriumError } from './journal-errors.ts';
 import type {
@@ -174,6 +174,11 @@ export class Journal {
    */
   repair(batch: Uint8Array): number {
     return this.#written(calling(() => this.#native.repair(batch)));
+  }
+
+  /** Holds for later blocks. A limit that is left out is as it was opened. Returns those in force. Throws BAD_OPTION. */
+  limitBlocks(limits: Partial<BlockLimits>): BlockLimits {
+    return calling(() => this.#native.limitBlocks(limits));
   }
 
   #written(ticket: number): number {

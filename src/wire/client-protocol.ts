@@ -9,6 +9,7 @@ import { ERRORS, type ErrorCode, type Outcome } from '../errors.ts';
 import { MAX_BODY_BYTES } from './batch/batch.ts';
 import { countEntries } from './batch/entries.ts';
 import { readCode, readSwapStep, SWAP_STEPS, type SwapStep, writeCode } from './batch/machine-code.ts';
+import { readSettings, type Settings, writeSettings } from './batch/settings.ts';
 import { ByteReader, badFrame } from './byte-reader.ts';
 import type { ByteWriter } from './byte-writer.ts';
 import { readChange, writeChange } from './configuration.ts';
@@ -85,6 +86,20 @@ interface StatusRequest {
 interface MeasureDiskRequest {
   readonly kind: 'measureDisk';
   readonly request: number;
+}
+
+/** Request to a scribe: try sizes and depths of writes on its disk. The reply is a `statusReply` with a `DiskProbe`. */
+interface ProbeDiskRequest {
+  readonly kind: 'probeDisk';
+  readonly request: number;
+}
+
+/** Request to any server: use these settings for a while. The reply is a `statusReply` with the `Settings` in force. */
+interface OverrideRequest {
+  readonly kind: 'override';
+  readonly request: number;
+  readonly leaseMillis: number;
+  readonly settings: Settings;
 }
 
 /** Reply with the status of a server, as JSON. status/status.ts describes the fields for each role. */
@@ -173,6 +188,8 @@ export type ClientRequest =
   | QueryRequest
   | StatusRequest
   | MeasureDiskRequest
+  | ProbeDiskRequest
+  | OverrideRequest
   | ChangeMembersRequest
   | WatchWorkersRequest
   | RelayRequest
@@ -221,6 +238,10 @@ export function encodeRequest(message: ClientRequest, memory?: Buffer): Uint8Arr
       break;
     case 'query':
       writer.u32(message.deadlineMillis);
+      break;
+    case 'override':
+      writer.u32(message.leaseMillis);
+      writeSettings(writer, message.settings);
       break;
     case 'changeMembers':
       writeChange(writer, message.change);
@@ -333,6 +354,14 @@ export function decodeRequest(frame: Uint8Array): ClientRequest {
     case FRAME_TYPES.measureDisk:
       head.end();
       return { kind: 'measureDisk', request };
+    case FRAME_TYPES.probeDisk:
+      head.end();
+      return { kind: 'probeDisk', request };
+    case FRAME_TYPES.override: {
+      const message = { kind: 'override', request, leaseMillis: head.u32(), settings: readSettings(head) } as const;
+      head.end();
+      return message;
+    }
     case FRAME_TYPES.watchWorkers:
       head.end();
       return { kind: 'watchWorkers', request };

@@ -66,6 +66,8 @@ export const FRAME_TYPES = {
   swapped: 70,
   measureDisk: 71,
   fill: 72,
+  override: 73,
+  probeDisk: 74,
   relay: 78,
   writeBlock: 79,
   completeObject: 80,

@@ -12,6 +12,7 @@ import type { Connection } from '../rpc/connection.ts';
 import { answerRequests } from '../rpc/serve.ts';
 import type { EntryWriter } from '../wire/batch/entries.ts';
 import type { SwapStep } from '../wire/batch/machine-code.ts';
+import type { Settings } from '../wire/batch/settings.ts';
 import {
   type ClientReply,
   type ClientRequest,
@@ -48,6 +49,8 @@ export interface ClientBackend {
   /** Resolves when a new snapshot is proven. `queries`: see `TakeSnapshotRequest`. */
   takeSnapshot(queries?: readonly Uint8Array[]): Promise<Snapshot>;
   status(): object;
+  /** See `SettingsLease.override`. */
+  override(settings: Settings, leaseMillis: number): Settings;
   /** Calls `tell` with the addresses of other workers, now and when one connects. Returns a function to unsubscribe. */
   watchWorkers(tell: (addresses: readonly string[]) => void): () => void;
 }
@@ -145,7 +148,13 @@ export function openClientConnection(link: Link, backend: ClientBackend): LinkHa
         () => answer({ kind: 'membersChanged', request }),
         (error: unknown) => refuse(request, error),
       );
-    } else if (message.kind === 'measureDisk') {
+    } else if (message.kind === 'override') {
+      try {
+        answer({ kind: 'statusReply', request, status: backend.override(message.settings, message.leaseMillis) });
+      } catch (error) {
+        refuse(request, error);
+      }
+    } else if (message.kind === 'measureDisk' || message.kind === 'probeDisk') {
       refuse(request, new ScriptoriumError('NOT_LEADER', 'this is a worker; only scribes have a disk'));
     } else if (message.kind !== 'propose' && message.kind !== 'fill') {
       refuse(request, new ScriptoriumError('SNAPSHOT_REFUSED', 'this is a worker; scribes store the snapshots'));

@@ -303,6 +303,7 @@ export class WorkerIncarnation {
       skip: (index) => this.#withJobs(({ poisonWatch }) => poisonWatch.skip(index)),
       swap: (to, step) => this.#withJobs(({ deploys }) => deploys.swap(to, step)),
       status: () => statusOf(this.#options, this),
+      override: (settings, leaseMillis) => this.#options.settings.override(settings, leaseMillis),
       watchWorkers: (tell) => {
         const watching = (): void => tell(this.#otherWorkers());
         this.#watching.add(watching);

@@ -19,8 +19,10 @@ import type { Access, OpenedSecurity, Security } from '../net/security.ts';
 import { checkArgument } from '../options.ts';
 import { ADDRESSES } from '../rpc/option-rules.ts';
 import { openServerSecurity } from '../rpc/server-options.ts';
+import { SettingsLease } from '../rpc/settings.ts';
 import { compactLog } from '../rpc/snapshots.ts';
 import type { WorkerStatus } from '../status/status.ts';
+import type { Settings } from '../wire/batch/settings.ts';
 import type { ObjectId } from '../wire/objects.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
 import { isEngine } from './apply/engine.ts';
@@ -65,6 +67,9 @@ export class WorkerNode implements LogService {
   readonly #log: Logger;
   /** All incarnations of this worker share this object, so a change takes effect at once. */
   readonly #proposals: ProposalLimits;
+  /** As the program has set them. An operator's override lies on top. */
+  #batchLimits: BatchLimits;
+  readonly #settings: SettingsLease;
   readonly #calls = new Calls();
   readonly #proposer = new Proposer(
     this.#calls,
@@ -106,6 +111,13 @@ export class WorkerNode implements LogService {
     this.#transport = transport;
     this.#proposals = proposalLimits(options);
     this.#log = options.logger ?? silentLogger;
+    this.#batchLimits = options;
+    this.#settings = new SettingsLease({
+      names: ['maxBatchBytes', 'maxBatchesInFlight'],
+      apply: (override) => this.#limit(override),
+      clock: systemClock,
+      log: this.#log,
+    });
     this.loggedClock = new LoggedClock(systemClock, this.#log);
     this.#forwarding = new ForwardingClients(this.#access);
     this.#readiness = new Readiness(() => {
@@ -219,7 +231,18 @@ export class WorkerNode implements LogService {
    */
   limitBatches(limits: BatchLimits): void {
     checkBatchLimits(limits);
-    Object.assign(this.#proposals, proposalLimits(limits));
+    proposalLimits(limits);
+    this.#batchLimits = { ...limits };
+    this.#settings.reconfigured();
+  }
+
+  #limit(override: Settings): Settings {
+    const { maxBatchBytes, maxBatchesInFlight } = { ...this.#batchLimits, ...override };
+    Object.assign(this.#proposals, proposalLimits({ maxBatchBytes, maxBatchesInFlight }));
+    return {
+      ...(maxBatchBytes !== undefined && { maxBatchBytes }),
+      maxBatchesInFlight: this.#proposals.maxBatchesInFlight,
+    };
   }
 
   #noContact(): ScriptoriumError {
@@ -256,6 +279,7 @@ export class WorkerNode implements LogService {
     await this.#restart;
     await this.#current?.transferLeadership();
     await this.#current?.stop();
+    this.#settings.stop();
     this.#calls.rejectAll('the worker was stopped');
     await this.#forwarding.close();
     this.#releaseSecurity();
@@ -340,6 +364,7 @@ export class WorkerNode implements LogService {
       log: this.#log,
       loggedClock: this.loggedClock,
       proposals: this.#proposals,
+      settings: this.#settings,
       crashes: this.#crashes,
       poison: this.#poison,
       unusable: this.#unusable,

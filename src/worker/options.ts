@@ -10,6 +10,7 @@ import type { Access, SharingSecurity } from '../net/security.ts';
 import { ANYTHING, BOOLEAN, integer, NUMBER, nested, OBJECT, optionsCheck, required, rule, TEXT } from '../options.ts';
 import { ADDRESSES, CLUSTER_ID, WORKER_ID } from '../rpc/option-rules.ts';
 import { SERVER_RULES, type ServerOptions } from '../rpc/server-options.ts';
+import type { SettingsLease } from '../rpc/settings.ts';
 import type { ObjectId } from '../wire/objects.ts';
 import { type Engine, isEngine } from './apply/engine.ts';
 import type { PoisonEntries } from './apply/poison-entries.ts';
@@ -78,6 +79,7 @@ export interface WorkerIncarnationOptions extends Omit<WorkerSettings, 'transpor
   readonly log: Logger;
   /** May change while the worker runs. */
   readonly proposals: ProposalLimits;
+  readonly settings: SettingsLease;
   readonly readiness: Pick<Readiness, 'whyNot' | 'settledIndex'>;
   /** The state machine must start from a snapshot that covers this index: scribes have dropped the log before it. */
   readonly needs: Index;

@@ -51,6 +51,8 @@ export const madeUpWorker = (given: Partial<WorkerStatus>): WorkerStatus => {
     links: null,
     batchesInFlight: 0,
     maxBatchesInFlight: 8,
+    settings: { maxBatchesInFlight: 8 },
+    override: null,
     scribes: [],
     history: QUIET,
     host: hostStatus(undefined),
@@ -100,6 +102,9 @@ export const madeUpScribe = (given: Partial<ScribeStatus>): ScribeStatus => {
     maxLeaseMillis: 0,
     history: QUIET,
     host: hostStatus(undefined),
+    disk: { fileSystem: 'ext4', device: null },
+    settings: { maxBlockBytes: 2 ** 20, blocksInFlight: 4 },
+    override: null,
     durabilityWarning: null,
     ...given,
   };

@@ -18,6 +18,11 @@ const DAY_MILLIS = 24 * 3_600_000;
 const NOW = Date.UTC(2026, 11, 1);
 
 const HOST: HostStatus = {
+  name: 'vm',
+  cpu: 'any',
+  cores: 4,
+  memoryBytes: 2 ** 33,
+  kernel: '6.1',
   version: '1.2.0',
   node: '20.19.0',
   wallMillis: NOW,

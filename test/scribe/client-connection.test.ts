@@ -29,7 +29,13 @@ function open(objects: ScribeBackend['objects'] = NO_OBJECTS) {
     remote: 'test',
   };
   return {
-    desk: openClientConnection(link, { objects, status: () => ({ is: 'well' }), measureDisk: async () => TIMES }),
+    desk: openClientConnection(link, {
+      objects,
+      status: () => ({ is: 'well' }),
+      measureDisk: async () => TIMES,
+      probeDisk: () => assert.fail('no probe is asked for'),
+      override: () => assert.fail('nothing is overridden'),
+    }),
     sent,
     closings,
     link,

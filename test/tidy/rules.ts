@@ -28,7 +28,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   net: ['base', 'tls'],
   links: ['core', 'base', 'wire', 'tls', 'net'],
   status: ['core', 'base', 'wire', 'net', 'links'],
-  rpc: ['core', 'base', 'wire', 'net', 'links', 'status'],
+  rpc: ['addon', 'core', 'base', 'wire', 'net', 'links', 'status'],
   client: ['core', 'base', 'wire', 'net', 'links', 'status', 'rpc'],
   scribe: ['core', 'base', 'core/scribe', 'wire', 'storage', 'net', 'links', 'status', 'rpc'],
   kv: ['resp', 'base', 'machine', 'net', 'status', 'client'],

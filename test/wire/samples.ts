@@ -169,6 +169,13 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
   query: { kind: 'query', request: 2, deadlineMillis: 250, query: Buffer.from('GET a') },
   status: { kind: 'status', request: 3 },
   fill: { kind: 'fill', request: 31, deadlineMillis: 5000, evenIfFull: false, ...entries('any', 'bytes') },
+  probeDisk: { kind: 'probeDisk', request: 32 },
+  override: {
+    kind: 'override',
+    request: 33,
+    leaseMillis: 10_000,
+    settings: { maxBatchesInFlight: 8, maxBlockBytes: 65_536 },
+  },
   measureDisk: { kind: 'measureDisk', request: 12 },
   changeMembers: {
     kind: 'changeMembers',

@@ -14,6 +14,7 @@ import { REQUESTS } from '../wire/samples.ts';
 /** What an operator may order; no test here does. */
 const NO_ADMIN_COMMANDS = {
   skip: () => assert.fail('nothing is skipped'),
+  override: () => assert.fail('nothing is overridden'),
   swap: () => assert.fail('nothing is swapped'),
   takeSnapshot: () => assert.fail('no snapshot is asked for'),
 };

@@ -137,3 +137,22 @@ test('what is proposed again while it is refused waits for the next leader, and 
   proposals.applied(batch, encodeResults([{ failed: false, bytes: new Uint8Array(0) }]));
   assert.deepEqual(codes(again), [10]);
 });
+
+test('commands pass filler that waits, and neither its place in the queue nor on the way is taken by filler', () => {
+  const proposals = new Proposals({ ...LIMITS, maxBatchesInFlight: 1, maxQueuedBytes: 4 * SMALL.bytes });
+  const settled: Settlement[] = [];
+  const fill = (): void => proposals.add({ ...SMALL, isFiller: true, settle: (one) => void settled.push(one) }, CLOCK);
+  fill();
+  assert.equal(seal(proposals, 3, 10).kind, 'filler');
+  for (let count = 0; count < 3; count++) fill();
+  assert.ok(proposals.hasRoomForCommand);
+  propose(proposals, settled);
+  propose(proposals, settled);
+  assert.deepEqual(codes(settled), ['OVERLOADED']);
+  const batches = [seal(proposals, 3, 11), seal(proposals, 3, 13)];
+  assert.deepEqual(
+    batches.map(({ kind, count }) => `${count} ${kind}`),
+    ['2 command', '2 filler'],
+  );
+  assert.ok(!proposals.hasRoomForCommand);
+});

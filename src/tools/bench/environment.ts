@@ -1,9 +1,8 @@
 /** Describes the machine and setup of a benchmark. Only figures from the same setup are comparable. */
-import { readFileSync, realpathSync } from 'node:fs';
-import { stat, statfs } from 'node:fs/promises';
+import { statfs } from 'node:fs/promises';
 import { availableParallelism, cpus, loadavg, release, totalmem } from 'node:os';
-import { basename, dirname, join } from 'node:path';
 import { VERSION } from '../../base/version.ts';
+import { deviceOf } from '../../storage/device.ts';
 
 export interface Environment {
   readonly time: string;
@@ -41,31 +40,6 @@ export async function fileSystemOf(directory: string): Promise<string> {
   return FILE_SYSTEMS[type] ?? `0x${type.toString(16)}`;
 }
 
-/** Reads a small file in /sys. Returns an empty string if the file does not exist. */
-function readLine(path: string): string {
-  try {
-    return readFileSync(path, 'utf8').trim();
-  } catch {
-    return '';
-  }
-}
-
-/** Describes the disk that holds `directory`, as in `nvme0n1 (Samsung SSD 990, write back)`. */
-async function deviceOf(directory: string): Promise<string | null> {
-  const { dev } = await stat(directory);
-  const major = Math.floor(dev / 256) % 4096;
-  const minor = (dev % 256) + Math.floor(dev / 2 ** 20) * 256;
-  let device: string;
-  try {
-    device = realpathSync(`/sys/dev/block/${major}:${minor}`);
-  } catch {
-    return null;
-  }
-  const disk = readLine(join(device, 'partition')) === '' ? device : dirname(device);
-  const details = [readLine(join(disk, 'device', 'model')), readLine(join(disk, 'queue', 'write_cache'))];
-  return `${basename(device)} (${details.filter((detail) => detail !== '').join(', ')})`;
-}
-
 /** The part of the environment that the caller must supply. `directory` is null if the scribes run elsewhere. */
 type Measured = Pick<Environment, 'transport' | 'directIo' | 'scribes' | 'writeMode'> & {
   readonly directory: string | null;
@@ -82,7 +56,7 @@ export async function describeEnvironment(measured: Measured): Promise<Environme
     loadAverage: loadavg()[0] ?? 0,
     scribes: measured.scribes,
     fileSystem: measured.directory === null ? null : await fileSystemOf(measured.directory),
-    device: measured.directory === null ? null : await deviceOf(measured.directory),
+    device: measured.directory === null ? null : deviceOf(measured.directory),
     writeMode: measured.writeMode,
     transport: measured.transport,
     directIo: measured.directIo,

@@ -64,6 +64,7 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     links: current?.links.status() ?? null,
     batchesInFlight: driver?.batchesInFlight ?? 0,
     maxBatchesInFlight: proposals.maxBatchesInFlight,
+    ...options.settings.status,
     scribes: core?.role === 'leader' ? metrics.followingScribes(core) : [],
     history: metrics.history.status(),
     host: hostStatus(access.security),

@@ -90,6 +90,16 @@ function describeCertificates(status: ClusterStatus): string[] {
     .map(([days, holders]) => `certificates of ${holders.join(', ')}: ${daysLeft(days)}`);
 }
 
+/** Names the servers whose settings `tune` has changed. */
+const describeOverrides = (status: ClusterStatus): string[] =>
+  [...status.scribes.filter(answered), ...status.workers].flatMap((server) => {
+    if (server.override == null) return [];
+    const { settings, leftMillis } = server.override;
+    const changed = Object.entries(settings).map(([name, value]) => `${name} ${value}`);
+    const end = `for ${Math.ceil(leftMillis / 1000)} s more unless that is renewed`;
+    return printable(`${titleOf(server)} is being tuned: ${changed.join(', ')}, ${end}`);
+  });
+
 const daysLeft = (days: number): string => (days < 0 ? 'ended' : `${days} day${days === 1 ? '' : 's'} left`);
 
 function printStatus(status: ClusterStatus, findings: readonly Finding[]): void {
@@ -141,6 +151,7 @@ function printStatus(status: ClusterStatus, findings: readonly Finding[]): void 
     );
   for (const line of brokenLines(status.brokenLinks)) print(printable(line));
   for (const line of describeLinks(status)) print(line);
+  for (const line of describeOverrides(status)) print(line);
   for (const line of describeCertificates(status)) print(line);
   for (const { workerId, deploy } of status.workers)
     if (deploy !== null) print(printable(`${workerId} waits to deploy the code ${deploy.wanted.slice(0, 6)}`));

@@ -215,6 +215,10 @@ class Journal implements NativeJournal {
     return [...this.#logs.keys()].toSorted((one, other) => one - other);
   }
 
+  limitBlocks(): ReturnType<NativeJournal['limitBlocks']> {
+    return { maxBlockBytes: 2 ** 20, blocksInFlight: 1 };
+  }
+
   stats(): JournalStats {
     const stats: Partial<JournalStats> = {
       blockBytes: 0,

@@ -49,6 +49,9 @@ export function modulesFor(owner: Process): (name: string) => unknown {
     'node:timers/promises': () => ({ setTimeout: (millis: number) => owner.later(millis, () => {}) }),
     'node:os': () => ({
       availableParallelism: () => 4,
+      hostname: () => 'simulated',
+      release: () => '6',
+      cpus: () => [],
       totalmem: () => 8 * GIBIBYTE,
       setPriority: () => {},
       constants: { priority: {} },

@@ -1,0 +1,28 @@
+/** Names the disk under a directory, for reports. */
+import { readFileSync, realpathSync, statSync } from 'node:fs';
+import { basename, dirname, join } from 'node:path';
+
+/** Reads a small file in /sys. Returns an empty string if the file does not exist. */
+function readLine(path: string): string {
+  try {
+    return readFileSync(path, 'utf8').trim();
+  } catch {
+    return '';
+  }
+}
+
+/** Describes the disk that holds `directory`, as in `nvme0n1 (Samsung SSD 990, write back)`; null if unknown. */
+export function deviceOf(directory: string): string | null {
+  let device: string;
+  try {
+    const { dev } = statSync(directory);
+    const major = Math.floor(dev / 256) % 4096;
+    const minor = (dev % 256) + Math.floor(dev / 2 ** 20) * 256;
+    device = realpathSync(`/sys/dev/block/${major}:${minor}`);
+  } catch {
+    return null;
+  }
+  const disk = readLine(join(device, 'partition')) === '' ? device : dirname(device);
+  const details = [readLine(join(disk, 'device', 'model')), readLine(join(disk, 'queue', 'write_cache'))];
+  return `${basename(device)} (${details.filter((detail) => detail !== '').join(', ')})`;
+}
