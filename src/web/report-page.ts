@@ -23,6 +23,8 @@ export interface Table {
   readonly shades?: readonly (readonly number[])[];
   /** A value for each row, drawn as a bar at its end. */
   readonly bars?: readonly number[];
+  /** For each row: whether it is the answer, or only there for comparison. */
+  readonly emphasis?: readonly ('chosen' | 'faint' | 'plain')[];
   /** Takes half of the width of the page. */
   readonly isHalf?: boolean;
 }
@@ -76,7 +78,7 @@ const tileRow = (tiles: readonly Tile[]): string => `<div class="tiles">${tiles.
 /** A column with a longer text than this may wrap. */
 const PROSE_LENGTH = 32;
 
-function tableOf({ title, note, head, rows, shades, bars, isHalf }: Table): string {
+function tableOf({ title, note, head, rows, shades, bars, emphasis, isHalf }: Table): string {
   if (rows.length === 0) return '';
   const columns = head.flatMap((name, at) => {
     const longest = rows.reduce((max, cells) => Math.max(max, cells[at]?.length ?? 0), 0);
@@ -92,7 +94,7 @@ function tableOf({ title, note, head, rows, shades, bars, isHalf }: Table): stri
     const texts = columns.map(
       ({ at, kind }) => `<td class="${kind}"${shaded(shades?.[row]?.[at])}>${textOf(cells[at] ?? '')}</td>`,
     );
-    return `<tr>${texts.join('')}${barOf(bars?.[row])}</tr>`;
+    return `<tr class="${emphasis?.[row] ?? 'plain'}">${texts.join('')}${barOf(bars?.[row])}</tr>`;
   });
   const names = columns.map(({ name, kind }) => `<th class="${kind}">${textOf(name)}</th>`);
   return `<section${isHalf === true ? '' : ' class="wide"'}><h2>${escaped(title)}</h2><div class="scrolls"><table>

@@ -16,6 +16,7 @@ export function loadCurves(all: readonly CurvePoint[], percentile: string, unit:
   // A logarithmic scale has no place for 0.
   const drawn = all.filter(({ throughput, micros }) => throughput > 0 && micros > 0);
   const points = drawn.toSorted((left, right) => left.throughput - right.throughput);
+  const lines = [...new Set(drawn.map(({ line }) => line))];
   const chosenFirst = points.toSorted((left, right) => Number(right.isChosen) - Number(left.isChosen));
   return {
     title: `Latency (${percentile}) against throughput`,
@@ -28,7 +29,7 @@ export function loadCurves(all: readonly CurvePoint[], percentile: string, unit:
       values: points.map(({ throughput }) => throughput),
       names: points.map((it) => `${formatCount(it.throughput)}/s, ${formatCount(it.outstanding)} in flight`),
     },
-    series: [...new Set(drawn.map(({ line }) => line))].map((name) => ({
+    series: lines.map((name) => ({
       name,
       values: points.map(({ line, micros }) => (line === name ? micros : null)),
       order: points
@@ -36,9 +37,10 @@ export function loadCurves(all: readonly CurvePoint[], percentile: string, unit:
         .sort((left, right) => left.outstanding - right.outstanding)
         .map((point) => points.indexOf(point)),
     })),
-    labels: chosenFirst.map(({ throughput, micros, outstanding, isChosen }) => ({
+    labels: chosenFirst.map(({ line, throughput, micros, outstanding, isChosen }) => ({
       x: throughput,
       y: micros,
+      series: lines.indexOf(line),
       text: `${isChosen ? 'best: ' : ''}${formatCount(outstanding)}`,
       isChosen,
     })),

@@ -36,7 +36,7 @@ function worstFaultTiles({ faults }: StressResult): Tile[] {
   const { name, description, startSeconds, longestGapMillis } = cost.worst;
   return [
     {
-      label: 'Longest time without a write',
+      label: 'Longest time without a write, in a fault',
       value: formatMicros(longestGapMillis * 1000),
       note: `${name} at ${formatClock(startSeconds)}: ${description}`,
       isWide: true,

@@ -88,6 +88,7 @@ function heatMap(report: TuneReport): Table {
     `${isSameLoad(point, choice.point) ? '→ ' : ''}${formatCount(point.throughput)}/s\n${latency(point.latencyMicros[percentile])}`;
   return {
     title: 'All loads',
+    isHalf: true,
     note: `Throughput, and below it the latency (${percentileOf(report)}). The stronger the colour, the more throughput. → is the choice.`,
     head: ['calls in flight', ...batches.map(perCall)],
     rows: rows.map(({ outstanding, cells }) => [

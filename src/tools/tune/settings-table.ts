@@ -25,13 +25,15 @@ export function settingsTableOf({ settings, abRun }: Pick<TuneReport, 'settings'
         change(again !== null && Number.isFinite(again.median) ? again.median : point.throughput / defaults.throughput),
         change(point.latencyMicros.p50 / defaults.latencyMicros.p50),
         change(point.latencyMicros.p99 / defaults.latencyMicros.p99),
-        isSure ? `throughput between ${change(again.min)} and ${change(again.max)}` : 'rough',
+        isSure ? `${change(again.min)} to ${change(again.max)}` : 'rough',
       ],
     ];
   });
   return {
     title: 'Other settings against the defaults, at the chosen load',
     head: ['setting', 'throughput', 'p50', 'p99', 'how sure'],
+    note: 'Rough: from a few rounds. The best setting is measured again, in turns with the defaults, which gives a range for its throughput.',
     rows,
+    isHalf: true,
   };
 }

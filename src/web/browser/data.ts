@@ -44,6 +44,8 @@ export interface Chart {
     readonly x: number;
     readonly y: number;
     readonly text: string;
+    /** The position of its series, whose colour it gets. */
+    readonly series: number;
     readonly isChosen: boolean;
   }[];
   /** A value to stay below, drawn as a level line. */

@@ -59,10 +59,11 @@ function drawLabels(plot: uPlot, { labels = [], goal }: Chart): void {
   };
   if (goal !== undefined) put('goal', goal.label, 0, plot.valToPos(goal.value, 'y'));
   const taken: DOMRect[] = [];
-  for (const { x, y, text, isChosen } of labels) {
+  for (const { x, y, text, series, isChosen } of labels) {
     const [left, top] = [plot.valToPos(x, 'x'), plot.valToPos(y, 'y')];
     if (isChosen) taken.push(put('ring', '', left, top).getBoundingClientRect());
     const label = put(isChosen ? 'point-label chosen' : 'point-label', text, left, top);
+    if (!isChosen) label.style.color = colourOf(series);
     const box = label.getBoundingClientRect();
     if (!isChosen && taken.some((other) => overlap(box, other))) label.remove();
     else taken.push(box);
