@@ -38,6 +38,8 @@ export interface Activity {
   /** On a worker, how long its batches took to commit. On a scribe, how long its disk took for a write. 0 without any. */
   readonly p50Micros: readonly number[];
   readonly p99Micros: readonly number[];
+  /** The longest of them. Under load, the few batches that waited through an outage are fewer than 1 %. */
+  readonly maxMicros: readonly number[];
 }
 
 export interface HistoryStatus {
@@ -64,6 +66,7 @@ export class History {
   #amounts: number[] = [];
   #p50: number[] = [];
   #p99: number[] = [];
+  #max: number[] = [];
   #sampledAt: number;
   #leader = '';
   #cancel: () => void = () => {};
@@ -120,6 +123,7 @@ export class History {
       this.#amounts = keep(this.#amounts, Math.max(0, now - before));
       this.#p50 = keep(this.#p50, recent.percentile(50));
       this.#p99 = keep(this.#p99, recent.percentile(99));
+      this.#max = keep(this.#max, recent.percentile(100));
       this.#sampledAt = this.#clock.now();
       before = now;
       known = durations.copy();
@@ -147,6 +151,7 @@ export class History {
         amounts: this.#amounts,
         p50Micros: this.#p50,
         p99Micros: this.#p99,
+        maxMicros: this.#max,
       },
     };
   }

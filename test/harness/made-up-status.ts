@@ -8,7 +8,7 @@ import type { ScribeStatus, WorkerStatus } from '../../src/status/status.ts';
 const QUIET: HistoryStatus = {
   runsMillis: 60_000,
   events: [],
-  activity: { intervalMillis: 2000, ageMillis: 0, amounts: [], p50Micros: [], p99Micros: [] },
+  activity: { intervalMillis: 2000, ageMillis: 0, amounts: [], p50Micros: [], p99Micros: [], maxMicros: [] },
 };
 
 export const uuidOf = (scribeId: string): string => Buffer.from(scribeId.padEnd(16)).toString('hex');

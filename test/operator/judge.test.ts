@@ -146,6 +146,7 @@ const FAULTS: readonly (readonly [string, Planted, keyof typeof FINDINGS, string
             amounts: [],
             p50Micros: [],
             p99Micros: [2e6, 900, 2e6, 2e6, 2e6, 2e6],
+            maxMicros: [],
           },
         },
       },

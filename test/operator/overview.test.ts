@@ -26,6 +26,7 @@ const remembers = (...events: readonly PastEvent[]): HistoryStatus => ({
     amounts: [2000, 2000, 2000],
     p50Micros: [800, 800, 800],
     p99Micros: [2000],
+    maxMicros: [3000],
   },
 });
 
@@ -106,6 +107,26 @@ describe('the overview', () => {
     const { scribes } = overview;
     assert.deepEqual([scribes[1]?.health, scribes[1]?.why], ['bad', `it does not answer at b:1: ${silent.why}`]);
     assert.deepEqual(describeOverview(overview).problems, [GONE, 'scribe b: unreachable']);
+  });
+
+  test('tells of each outage once, with its length', () => {
+    const outages = (events: readonly PastEvent[], maxMicros: readonly number[] = []): readonly string[] => {
+      const history = remembers(...events);
+      const leader = {
+        ...leaderSince('elected'),
+        history: { ...history, activity: { ...history.activity, maxMicros } },
+      };
+      return overviewOf(cluster(leader, SOUND)).events.flatMap(({ kind, label }) => (kind === 'outage' ? label : []));
+    };
+    const leads = event('leader', 60_000, { who: 'w2', term: 7, detail: 'elected' });
+    const [a, b] = [event('lost', 9000, { who: 'a' }), event('lost', 5000, { who: 'b' })];
+    const back = event('linked', 3000, { who: 'a' });
+    assert.deepEqual(outages([leads, a, b, back]), ['no quorum for 2.0 s']);
+    assert.deepEqual(outages([leads, a, back], [900_000]), [], 'a minority was lost');
+    assert.deepEqual(outages([LED_BY_W1, a, b, back]), [], 'only a learner was cut off');
+    assert.deepEqual(outages([leads, a, b, back], [0, 4_800_000, 3000]), ['writes waited 4.8 s']);
+    assert.deepEqual(outages([LED_BY_W1, { ...LOST_W1, ageMillis: 63_000 }, leads]), ['no leader for 3.0 s']);
+    assert.deepEqual(outages([LED_BY_W1, LOST_W1, leads]), [], 'a quick failover');
   });
 
   test('tells an event once that several servers have seen', () => {

@@ -42,6 +42,7 @@ test('each interval has what was done in it, for the last four minutes', () => {
     amounts: [7, 5],
     p50Micros: [12, 0],
     p99Micros: [12, 0],
+    maxMicros: [12, 0],
   });
   clock.advance(600_000);
   assert.equal(history.status().activity.amounts.length, 120);

@@ -1,40 +1,80 @@
 /** Finds the times in which writes had to wait for long: for a quorum, or for a leader. */
-import { formatMicros } from '../../base/format.ts';
-import type { Activity } from '../../status/event-history.ts';
+import type { WorkerStatus } from '../../status/status.ts';
 import type { LeaderChange, TimelineEvent } from './timeline.ts';
 
 /** A wait at least this long is an outage. */
 const OUTAGE_MILLIS = 1000;
 
-const outage = (endAgeMillis: number, lastedMillis: number, label: string, text: string): TimelineEvent => ({
-  kind: 'outage',
-  ageMillis: endAgeMillis + lastedMillis,
-  lastedMillis,
-  label,
-  text: `outage: ${text}`,
-});
+interface Wait {
+  /** Since its end. */
+  readonly ageMillis: number;
+  readonly lastedMillis: number;
+  readonly label: string;
+}
 
-/** A leader knows only in which interval its slow batches were committed. Adjacent intervals make one outage. */
-function slowCommitsOf({ p99Micros, intervalMillis, ageMillis }: Activity): TimelineEvent[] {
-  const isSlow = [...p99Micros.map((micros) => micros >= OUTAGE_MILLIS * 1000), false];
-  return p99Micros.flatMap((micros, first) => {
+const seconds = (millis: number): string => `${(millis / 1000).toFixed(1)} s`;
+
+/** Scribes that hang keep their links. The leader knows only in which interval its slow batches were committed. */
+function slowCommitsOf({ history }: WorkerStatus): Wait[] {
+  const { maxMicros, intervalMillis, ageMillis } = history.activity;
+  const isSlow = [...maxMicros.map((micros) => micros >= OUTAGE_MILLIS * 1000), false];
+  return maxMicros.flatMap((micros, first) => {
     if (!isSlow[first] || isSlow[first - 1] === true) return [];
     const end = isSlow.indexOf(false, first);
-    const endAgeMillis = ageMillis + (p99Micros.length - end + 0.5) * intervalMillis;
-    const lastedMillis = micros / 1000 + (end - first - 1) * intervalMillis;
-    const label = `writes waited ${formatMicros(Math.max(...p99Micros.slice(first, end)))}`;
-    return [outage(endAgeMillis, lastedMillis, label, `${label} for a quorum of scribes`)];
+    return {
+      ageMillis: ageMillis + (maxMicros.length - end + 0.5) * intervalMillis,
+      lastedMillis: micros / 1000 + (end - first - 1) * intervalMillis,
+      label: `writes waited ${seconds(Math.max(...maxMicros.slice(first, end)) / 1000)}`,
+    };
   });
 }
 
-function leaderlessOf({ gapMillis, ageMillis, how }: LeaderChange): TimelineEvent[] {
-  if (gapMillis === null || gapMillis < OUTAGE_MILLIS || how === 'handed over') return [];
-  const label = `no leader for ${formatMicros(gapMillis * 1000)}`;
-  return [outage(ageMillis, gapMillis, label, label)];
+/** From when a leader had lost its links to a majority of `scribeIds`, until they were back or another worker led. */
+function lostQuorumsOf({ workerId, history }: WorkerStatus, scribeIds: readonly string[]): Wait[] {
+  const waits: Wait[] = [];
+  const lost = new Set<string>();
+  let leads = false;
+  let since: number | null = null;
+  for (const { kind, who, ageMillis } of history.events) {
+    if (kind === 'leader') leads = who === workerId;
+    if (kind === 'lost' && scribeIds.includes(who)) lost.add(who);
+    if (kind === 'linked') lost.delete(who);
+    if (leads && lost.size > 0 && 2 * lost.size >= scribeIds.length) since ??= ageMillis;
+    else if (since !== null) {
+      waits.push({ ageMillis, lastedMillis: since - ageMillis, label: `no quorum for ${seconds(since - ageMillis)}` });
+      since = null;
+    }
+  }
+  return waits;
 }
 
-/** `activities`: of the workers. */
-export const outagesOf = (activities: readonly Activity[], changes: readonly LeaderChange[]): TimelineEvent[] => [
-  ...activities.flatMap(slowCommitsOf),
-  ...changes.flatMap(leaderlessOf),
-];
+const leaderlessOf = ({ gapMillis, ageMillis, how }: LeaderChange): Wait[] =>
+  gapMillis === null || how === 'handed over'
+    ? []
+    : [{ ageMillis, lastedMillis: gapMillis, label: `no leader for ${seconds(gapMillis)}` }];
+
+const overlap = (one: Wait, other: Wait): boolean =>
+  one.ageMillis < other.ageMillis + other.lastedMillis && other.ageMillis < one.ageMillis + one.lastedMillis;
+
+/** One outage can show in several ways. Only the longest of those is told. */
+export function outagesOf(
+  workers: readonly WorkerStatus[],
+  scribeIds: readonly string[],
+  changes: readonly LeaderChange[],
+): TimelineEvent[] {
+  const waits = [
+    ...workers.flatMap((worker) => [...slowCommitsOf(worker), ...lostQuorumsOf(worker, scribeIds)]),
+    ...changes.flatMap(leaderlessOf),
+  ]
+    .filter(({ lastedMillis }) => lastedMillis >= OUTAGE_MILLIS)
+    .sort((left, right) => right.lastedMillis - left.lastedMillis);
+  return waits
+    .filter((wait, at) => !waits.slice(0, at).some((longer) => overlap(wait, longer)))
+    .map(({ ageMillis, lastedMillis, label }) => ({
+      kind: 'outage',
+      ageMillis: ageMillis + lastedMillis,
+      lastedMillis,
+      label,
+      text: `outage: ${label}`,
+    }));
+}

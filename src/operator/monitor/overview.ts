@@ -153,6 +153,7 @@ export function overviewOf(status: ClusterStatus): Overview {
     ...status.workers.map(({ workerId, history }) => ({ by: workerId, events: history.events })),
   ];
   const changes = leaderChanges(witnesses);
+  const scribeIds = scribes.map(({ id }) => id);
   const activity = leader?.history.activity ?? null;
   return {
     clusterId: status.clusterId ?? 'unknown',
@@ -180,12 +181,6 @@ export function overviewOf(status: ClusterStatus): Overview {
     scribes,
     workers,
     charts: chartsOf(status.scribes, status.workers),
-    events: timelineOf(
-      witnesses,
-      outagesOf(
-        status.workers.map(({ history }) => history.activity),
-        changes,
-      ),
-    ),
+    events: timelineOf(witnesses, outagesOf(status.workers, scribeIds, changes)),
   };
 }

@@ -100,8 +100,8 @@ const MEANINGS: Readonly<Record<string, string>> = {
   'power-loss': 'disks lose what was not synced',
 } satisfies Record<FaultName, string>;
 
-/** Such as `swap: the state machine gets new code`; only the name if it is not that of a planned fault. */
-export const meaningOf = (fault: string): string => (fault in MEANINGS ? `${fault}: ${MEANINGS[fault]}` : fault);
+/** Such as `swap: the state machine gets new code`. What is no planned fault is an outage that was only seen. */
+export const meaningOf = (fault: string): string => `${fault}: ${MEANINGS[fault] ?? 'no write is acknowledged'}`;
 
 const explanationOf = (fault: string): Explanation => EXPLANATIONS[fault] ?? UNKNOWN;
 

@@ -122,7 +122,9 @@ export function stressPage(result: StressResult, seed: number, command: string):
   const { recorded, faults, verdict, report, calls } = result;
   const { p50, p99 } = recorded.latencyMicros;
   const costs = costsOf(faults);
-  const x = timeAxis(recorded.perSecond.length);
+  // The last second is cut short, and would be drawn as a fall.
+  const whole = recorded.perSecond.slice(0, Math.max(1, Math.floor(recorded.seconds)));
+  const x = timeAxis(whole.length);
   const parts = partsOf(result);
   const slowest = slowestCallsOf(result);
   return pageOf({
@@ -154,8 +156,8 @@ export function stressPage(result: StressResult, seed: number, command: string):
         x,
         events: parts.length === 1 ? faultEventsOf(result) : [],
         series: [
-          { name: 'answered', values: recorded.perSecond.map(({ acknowledged }) => acknowledged) },
-          { name: 'failed', values: recorded.perSecond.map(({ failed }) => failed) },
+          { name: 'answered', values: whole.map(({ acknowledged }) => acknowledged) },
+          { name: 'failed', values: whole.map(({ failed }) => failed) },
         ],
       },
       memoryChart(result, x),

@@ -30,15 +30,20 @@ function limitTiles(result: StressResult): Tile[] {
   return [phraseTile('The limit: the slowest calls wait for', explainSlowCalls(largest).waitsFor, when)];
 }
 
-function worstFaultTiles({ faults }: StressResult): Tile[] {
+function worstFaultTiles({ faults, events }: StressResult): Tile[] {
   const [cost] = costsOf(faults);
   if (cost === undefined) return [];
-  const { name, description, startSeconds, longestGapMillis } = cost.worst;
+  const { name, description, startSeconds, endSeconds, longestGapMillis } = cost.worst;
+  // The servers' clocks and the clients' last write do not agree to the millisecond.
+  const lost = events.filter(
+    ({ kind, seconds }) => kind === 'lost' && seconds > startSeconds - 1 && seconds < endSeconds,
+  );
+  const seen = name === 'outage' ? lost.map(({ label }) => `; ${label}`).join('') : '';
   return [
     {
       label: 'Longest time without a write, in a fault',
       value: formatMicros(longestGapMillis * 1000),
-      note: `${name} at ${formatClock(startSeconds)}: ${description}`,
+      note: `${name} at ${formatClock(startSeconds)}: ${description}${seen}`,
       isWide: true,
     },
     phraseTile('What would shorten it', cost.remedy),

@@ -82,6 +82,6 @@ const isNumber = (cell: string): boolean => /^[^a-z]*\d/i.test(cell) && !/[a-z]{
 
 /** Whether a column of a table holds numbers, and else only blanks. Such a column is aligned to the right. */
 export function isNumberColumn(rows: readonly (readonly string[])[], column: number): boolean {
-  const cells = rows.map((row) => row[column] ?? '').filter((cell) => !['', '–', 'none'].includes(cell));
-  return cells.length > 0 && cells.every(isNumber);
+  const cells = rows.map((row) => row[column] ?? '').filter((cell) => cell !== '');
+  return cells.length > 0 && cells.every((cell) => cell === '–' || isNumber(cell));
 }

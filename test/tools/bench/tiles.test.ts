@@ -1,0 +1,59 @@
+/** The answers at the top of the pages of `bench`, and how tables are set. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { loadCurves } from '../../../src/tools/bench/load-curves.ts';
+import type { BenchRun } from '../../../src/tools/bench/run.ts';
+import { tilesOf } from '../../../src/tools/bench/tiles.ts';
+import { isNumberColumn, unbroken } from '../../../src/web/browser/data.ts';
+import { madeUpRun } from './made-up-run.ts';
+
+const run = madeUpRun(
+  { outstanding: 1, callsPerSecond: 100, millis: [0.4] },
+  { outstanding: 64, callsPerSecond: 290, millis: [2] },
+  { outstanding: 512, callsPerSecond: 300, millis: [16] },
+);
+const shown = (given: BenchRun, label: string): string | undefined =>
+  tilesOf(given).find((tile) => tile.label === label)?.value;
+
+test('the tiles show the load with the lowest p99 of those that are about as fast as the fastest', () => {
+  assert.equal(shown(run, 'The setting to use'), '64 calls in flight, 1 write per call');
+  assert.equal(shown(run, 'Writes per second'), '290');
+  assert.equal(shown(run, 'Latency, p99'), '2.00 ms');
+});
+
+test('a load with failed calls is not recommended, and the verdict tells of failed calls and lost writes', () => {
+  const steps = run.steps.map((step, at) =>
+    at === 1 ? { ...step, result: { ...step.result, errors: { BUSY: 1 } } } : step,
+  );
+  assert.equal(shown({ ...run, steps }, 'Writes per second'), '300');
+  const lost = { ...run.readBack!, found: 1199 };
+  assert.deepEqual(
+    [run, { ...run, readBack: null }, { ...run, steps }, { ...run, steps, readBack: lost }].map((it) =>
+      shown(it, 'Verdict'),
+    ),
+    ['✓ Verified', '✓ No errors', '! 1 call failed', '✗ Writes lost'],
+  );
+});
+
+test('a line joins its loads by their calls in flight, also where more calls give less throughput', () => {
+  const point = (line: string, outstanding: number, throughput: number) => ({
+    line,
+    outstanding,
+    throughput,
+    micros: 100,
+    isChosen: false,
+  });
+  const points = [point('a', 1, 10), point('a', 2, 40), point('a', 4, 30), point('b', 1, 30), point('b', 2, 0)];
+  const { x, series } = loadCurves(points, 'p50', 'writes');
+  assert.deepEqual(
+    series.map(({ order }) => order?.map((at) => x.values[at])),
+    [[10, 40, 30], [30]],
+  );
+});
+
+test('numbers are told from words, and keep their units', () => {
+  const isNumbers = (cell: string): boolean => isNumberColumn([['–'], [cell]], 0);
+  for (const cell of ['1,024', '→ 5/s\n2.5 ms', '−3 %', '01:42', '1.6 MiB']) assert.ok(isNumbers(cell), cell);
+  for (const cell of ['none', 'w1', '3 scribes', '127.0.0.1:7101', '1 at a time']) assert.ok(!isNumbers(cell), cell);
+  assert.equal(unbroken('1 min 15 s ago, 3 scribes').replaceAll('\u00a0', '_'), '1_min_15_s ago, 3 scribes');
+});
