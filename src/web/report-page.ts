@@ -109,13 +109,17 @@ const figureOf = ({ title, unit, note, isWide }: Chart): string =>
 export function pageOf(page: Page): string {
   const { title, subtitle, tiles, warnings, charts, code = [], tables, summary, report } = page;
   const isBad = tiles.some(({ health }) => health === 'bad');
+  const words = tileRow(tiles.filter(({ isWide }) => isWide === true));
+  const caution =
+    warnings.length === 0
+      ? ''
+      : `<div class="figure caution ${isBad ? 'bad' : 'warning'}">${textOf(warnings.join('\n'))}</div>`;
   return `<!doctype html>
 <html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width"><title>${escaped(title)}</title>
 <style>${inlineStyle()}</style></head><body class="report">
 <header><h1>${escaped(title)}</h1><span class="note">${textOf(subtitle)}</span></header>
 ${tileRow(tiles.filter(({ isWide }) => isWide !== true))}
-${tileRow(tiles.filter(({ isWide }) => isWide === true))}
-${warnings.length === 0 ? '' : `<div class="figure caution ${isBad ? 'bad' : 'warning'}">${textOf(warnings.join('\n'))}</div>`}
+${isBad ? caution + words : words + caution}
 <div class="columns">${charts.map(figureOf).join('\n')}
 ${code.map((it) => `<section class="wide"><h2>${escaped(it.title)}</h2><pre>${escaped(it.text)}</pre></section>`).join('\n')}
 ${tables.map(tableOf).join('\n')}

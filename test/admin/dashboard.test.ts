@@ -49,7 +49,7 @@ test(
     await withPage(async (page) => {
       await page.goto(`http://${server.address}/`);
       await page.locator('#delays canvas').waitFor();
-      assert.match((await page.locator('.figure').first().textContent())!, /^Leaderw2since .*for 1 min$/);
+      assert.match((await page.locator('.figure').first().textContent())!, /^Leaderw2since .*for 1\smin$/);
       assert.equal(await page.locator('#scribes .state').textContent(), `slow: ${MARKUP}`);
       assert.equal(await page.locator('#events span').first().textContent(), 'w2 leads instead of w1');
       const labels = await page.locator('#delays .event-label').allTextContents();

@@ -15,16 +15,22 @@ const mebibytes = (bytes: number | null): number | null => (bytes === null ? nul
 /** A chart of latencies shows so long a part of the run, so that there is room for the name of each fault. */
 const PART_SECONDS = 120;
 const MAX_PARTS = 6;
+/** More would crowd a chart of half the width. */
+const MAX_NARROW_EVENTS = 10;
 
 const faultEventsOf = ({ faults }: StressResult): ChartEvent[] =>
   faults.map(({ name, startSeconds, endSeconds }) => ({ from: startSeconds, to: endSeconds, label: name }));
 
-const eventsOf = (result: StressResult): ChartEvent[] => [
-  ...faultEventsOf(result),
-  ...result.events
-    .filter(({ kind }) => kind === 'leader' || kind === 'lost')
-    .map(({ seconds, label, kind }) => ({ from: seconds, label, kind })),
-];
+/** Of what the servers saw, only that is drawn which no fault of this run explains. */
+function eventsOf(result: StressResult): ChartEvent[] {
+  const made = result.faults.filter(({ name }) => name !== 'outage');
+  const isExplained = (seconds: number): boolean =>
+    made.some(({ startSeconds, recoveredSeconds }) => seconds > startSeconds - 1 && seconds < recoveredSeconds + 1);
+  const seen = result.events
+    .filter(({ kind, seconds }) => (kind === 'leader' || kind === 'lost') && !isExplained(seconds))
+    .map(({ seconds, label, kind }) => ({ from: seconds, label, kind }));
+  return [...faultEventsOf(result), ...seen];
+}
 
 /** The first second of each part that is drawn. Of a long run, these are the parts with the slowest calls. */
 function partsOf({ recorded: { perSecond } }: StressResult): number[] {
@@ -46,7 +52,7 @@ function latencyChart(result: StressResult, from: number): Chart {
   const meanings = [...new Set(names.map(meaningOf))].sort().join('; ');
   return {
     title: `Latency and faults, ${formatClock(from)} to ${formatClock(to)}`,
-    note: `From the call until its answer. Shaded parts are faults, lines what the servers saw; the table “What happened when” has the details. ${meanings}`,
+    note: `From the call until its answer. Shaded parts are faults, dashed lines what else the servers saw; the table “What happened when” has the details. ${meanings}`,
     unit: 'µs',
     isLogarithmic: true,
     isWide: true,
@@ -154,7 +160,7 @@ export function stressPage(result: StressResult, seed: number, command: string):
         note: 'Clients wait for an answer before the next call, so a slow cluster is asked less.',
         unit: 'calls per second',
         x,
-        events: parts.length === 1 ? faultEventsOf(result) : [],
+        events: faults.length <= MAX_NARROW_EVENTS ? faultEventsOf(result) : [],
         series: [
           { name: 'answered', values: whole.map(({ acknowledged }) => acknowledged) },
           { name: 'failed', values: whole.map(({ failed }) => failed) },

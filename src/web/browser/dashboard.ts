@@ -63,7 +63,8 @@ const chartEvents = (): ChartEvent[] =>
 
 function drawChart(id: string, unit: string, lines: readonly Line[], intervalMillis: number): void {
   const length = Math.max(0, ...lines.map(({ values }) => values.length));
-  const end = Date.now();
+  // A value stands in the middle of its interval, and the newest interval ended half of one ago, on average.
+  const end = Date.now() - intervalMillis;
   const times = Array.from({ length }, (_, at) => (end - (length - 1 - at) * intervalMillis) / 1000);
   const names = lines.map(({ name }) => name).join();
   const known = plots.get(id);

@@ -88,7 +88,7 @@ export function drawEvents(plot: uPlot, events: readonly ChartEvent[]): void {
   const visible = events.filter(({ from, to = from }) => to >= min && from <= max);
   for (const { from, to, label: text, kind = 'warning' } of visible) {
     const at = pixelOf(from);
-    const mark = element('div', `event ${kind}`);
+    const mark = element('div', `event ${kind}${to === undefined ? '' : ' lasting'}`);
     Object.assign(mark.style, { left: `${at}px`, width: `${pixelOf(to ?? from) - at}px` });
     const label = plot.over.appendChild(element('div', `event-label ${kind}`, text));
     const length = label.offsetWidth;
