@@ -19,6 +19,8 @@ function startOf(place: number): number {
   return (STEPS + (place % STEPS)) * 2 ** power;
 }
 
+const middleOf = (place: number): number => Math.floor((startOf(place) + startOf(place + 1)) / 2);
+
 export class Durations {
   #counts = new Float64Array(LENGTH);
   #count = 0;
@@ -58,7 +60,7 @@ export class Durations {
     let left = Math.max(1, (this.#count * percent) / 100);
     for (let place = 0; place < LENGTH; place += 1) {
       left -= this.#counts[place]!;
-      if (left <= 0) return Math.min(this.#maxMicros, Math.floor((startOf(place) + startOf(place + 1)) / 2));
+      if (left <= 0) return Math.min(this.#maxMicros, middleOf(place));
     }
     return 0;
   }
@@ -74,6 +76,14 @@ export class Durations {
     recent.#count = this.#count - earlier.#count;
     recent.#sumMicros = this.#sumMicros - earlier.#sumMicros;
     return recent;
+  }
+
+  /** How many durations there are of about each length in microseconds, for a reader in another process. */
+  histogram(): Record<number, number> {
+    const counts: Record<number, number> = {};
+    for (let place = 0; place < LENGTH; place += 1)
+      if (this.#counts[place]! > 0) counts[middleOf(place)] = this.#counts[place]!;
+    return counts;
   }
 
   copy(): Durations {

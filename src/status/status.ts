@@ -182,6 +182,8 @@ export interface WorkerStatus extends SettingsStatus {
   readonly maxBatchesInFlight: number;
   /** What this leader knows of each scribe; empty unless this worker leads. */
   readonly scribes: readonly FollowingScribe[];
+  /** For each stage of a write: microseconds → how many batches have spent about that long in it since the start. */
+  readonly stages: Readonly<Record<string, Readonly<Record<number, number>>>>;
   readonly history: HistoryStatus;
   readonly host: HostStatus;
 }

@@ -212,6 +212,8 @@ describe('dev', { timeout: 120_000 }, () => {
       'bench',
       '--workers',
       workers,
+      '--workload',
+      'set',
       '--seconds',
       '1',
       '--warmup-seconds',

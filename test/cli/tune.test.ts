@@ -5,7 +5,11 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe, test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
+import { ANYBODY, askStatus } from '../../src/rpc/status-queries.ts';
+import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
+import { until } from '../../src/tools/cluster/until.ts';
+import { Overrides } from '../../src/tools/tune/overrides.ts';
 import { interrupted, run, temporary } from './program.ts';
 
 describe('tune', () => {
@@ -26,7 +30,7 @@ describe('tune', () => {
     assert.match(stdout, /^What limits this load: .*What would help: /m);
     assert.match(stdout, /for a durable write to this disk/);
     assert.match(stdout, /await client\.propose/);
-    assert.match(stdout, /^scriptorium worker …/m);
+    assert.match(stdout, /^\[worker\]\n(?:# nothing to change|max-batch[a-z-]+ = \d+)$/m);
     const report = JSON.parse(readFileSync(files[1]!, 'utf8'));
     assert.equal(report.schema, 1);
     assert.ok(report.points.some((point: object) => isDeepStrictEqual(point, report.choice.point)));
@@ -45,3 +49,28 @@ describe('tune', () => {
     assert.deepEqual(readdirSync(folder.path), ['tune.html', 'tune.json']);
   });
 });
+
+test('on a running cluster, tune renews its changes and takes them back, and prints a settings file', () =>
+  Cluster.with({ workers: 1 }, async (cluster) => {
+    const [worker, scribe] = [cluster.workers[0]!.address, cluster.scribes[0]!.address];
+    const overrideOf = async (address: string) => (await askStatus(address, ANYBODY)).override;
+    const overrides = new Overrides({ worker: [worker], scribe: [scribe] }, ANYBODY);
+    await overrides.set({ option: 'maxBlockBytes', value: 65_536 });
+    let lowest = Number.POSITIVE_INFINITY;
+    await until('a renewal', async () => {
+      const { leftMillis } = (await overrideOf(scribe))!;
+      lowest = Math.min(lowest, leftMillis);
+      return leftMillis > lowest ? true : undefined;
+    });
+    await overrides.set({ option: 'maxBatchesInFlight', value: 2 });
+    assert.equal(await overrideOf(scribe), null);
+    assert.deepEqual((await overrideOf(worker))?.settings, { maxBatchesInFlight: 2 });
+    await overrides.close();
+    assert.equal(await overrideOf(worker), null);
+
+    const { code, stdout, stderr } = await run('tune', '--cluster', cluster.clusterFile, '--seconds', '3');
+    assert.equal(code, 0, stderr);
+    assert.match(stdout, /\(leads\) .* same host$/m);
+    assert.match(stdout, /^\[worker\]\n.+\n\[scribe\]\n.+$/m);
+    assert.deepEqual([await overrideOf(worker), await overrideOf(scribe)], [null, null]);
+  }));

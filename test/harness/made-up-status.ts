@@ -54,6 +54,7 @@ export const madeUpWorker = (given: Partial<WorkerStatus>): WorkerStatus => {
     settings: { maxBatchesInFlight: 8 },
     override: null,
     scribes: [],
+    stages: {},
     history: QUIET,
     host: hostStatus(undefined),
     ...given,

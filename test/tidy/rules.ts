@@ -58,6 +58,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   'tools/fleet': ['addon', 'base', 'net', 'rpc', 'client', 'kv', 'operator'],
   'tools/load': ['core', 'base', 'wire', 'machine', 'status', 'rpc', 'client', 'kv', 'operator', 'worker'],
   'tools/bench': [
+    'core',
     'resp',
     'web',
     'base',
@@ -88,7 +89,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     'tools/load',
     'tools/bench',
   ],
-  'tools/tune': ['web', 'base', 'wire', 'rpc', 'worker', '', 'tools/load', 'tools/bench'],
+  'tools/tune': ['core', 'web', 'base', 'wire', 'net', 'rpc', 'operator', 'worker', '', 'tools/load', 'tools/bench'],
   cli: [
     'addon',
     'core',

@@ -26,6 +26,7 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, () => Promise<
       (await import('./measure/bench-compare.ts')).benchCompare,
     ],
     tune: async () => [(await import('./measure/tune.ts')).tune],
+    'measure-job': async () => [(await import('./measure/measure-job.ts')).measureJob],
     stress: async () => [(await import('./measure/stress.ts')).stress],
     'probe-disk': async () => [(await import('./measure/probe-disk.ts')).probeDiskCommand],
   },

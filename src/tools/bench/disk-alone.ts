@@ -1,6 +1,6 @@
 /** Measures how fast the disk is on its own, in the same minute as the load that is compared with it. */
 import { rm } from 'node:fs/promises';
-import { probeDisk } from '../../storage/disk-probe.ts';
+import { type DiskProbe, probeDisk } from '../../storage/disk-probe.ts';
 import { makeScratchDirectory } from '../../storage/scratch-directory.ts';
 import type { Latencies } from '../load/latencies.ts';
 import { measureDisk } from './fio.ts';
@@ -20,15 +20,14 @@ export async function measureDiskAlone(parent: string, seconds: number): Promise
   const directory = await makeScratchDirectory(parent, 'disk-alone');
   try {
     const measured = await measureDisk(directory, seconds);
-    return measured === null ? await probeAlone(directory) : { measuredWith: 'fio', ...measured };
+    return measured === null ? aloneIn(await probeDisk(directory, PROBE_WRITES)) : { measuredWith: 'fio', ...measured };
   } finally {
     await rm(directory, { recursive: true, force: true });
   }
 }
 
 /** Returns the result of the best write mode; null if no mode works on this file system. */
-async function probeAlone(directory: string): Promise<DiskAlone | null> {
-  const { rows } = await probeDisk(directory, PROBE_WRITES);
+export function aloneIn({ rows }: Pick<DiskProbe, 'rows'>): DiskAlone | null {
   const single = rows.filter(({ inFlight, failure }) => inFlight === 1 && failure === null);
   const bytes = Math.min(...single.map((row) => row.bytes));
   const [best] = single.filter((row) => row.bytes === bytes).sort((left, right) => left.p50Micros - right.p50Micros);

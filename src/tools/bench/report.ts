@@ -6,10 +6,12 @@ import type { Recorded } from '../load/recorder.ts';
 import type { MeasuredSystem } from '../load/subject.ts';
 import type { DiskAlone } from './disk-alone.ts';
 import { describeEnvironment, type Environment } from './environment.ts';
+import type { Limit } from './findings.ts';
 import type { ReaderFigures } from './reader.ts';
+import type { ClusterFigures, Survey } from './survey.ts';
 import { type SystemSample, SystemSampler } from './system-samples.ts';
 
-export type WorkloadName = 'append' | 'set' | 'kv' | 'journal';
+export type WorkloadName = 'append' | 'filler' | 'set' | 'kv' | 'journal';
 
 export interface BenchReport {
   readonly load: {
@@ -38,6 +40,10 @@ export interface BenchReport {
   /** The same disk without the load, measured right before it; null if the disk is not known. */
   readonly diskAlone: DiskAlone | null;
   readonly stages: ReturnType<MeasuredSystem['stages']>;
+  /** Only for a running cluster: its hosts, right before the load. */
+  readonly cluster?: ClusterFigures;
+  /** What a call waited for most; null if nothing tells. Absent for other stores. */
+  readonly limit?: Limit | null;
   readonly environment: Environment;
 }
 
@@ -52,6 +58,7 @@ export interface MeasureOptions extends LoadOptions {
   readonly valueBytes: number;
   readonly entropy?: number;
   readonly diskAlone?: DiskAlone | null;
+  readonly survey?: Survey | undefined;
 }
 
 /** Measures calls of `target` while it watches the system that answers them. */
@@ -65,6 +72,7 @@ export async function measureTarget<Answer>(
   let cpuBefore = 0;
   let writtenBefore = system.written();
   let startMillis = 0;
+  let endWatch = undefined as ReturnType<Survey['watch']> | undefined;
   using watch = new SystemSampler(system);
   const result = await runLoad(target, {
     ...options,
@@ -74,6 +82,7 @@ export async function measureTarget<Answer>(
       writtenBefore = system.written();
       startMillis = performance.now();
       watch.start();
+      endWatch = options.survey?.watch();
       options.onStart?.();
     },
     onProgress: (recorder, second) => {
@@ -83,6 +92,7 @@ export async function measureTarget<Answer>(
   });
   const { acknowledged } = result;
   const cpu = totalCpuSeconds(system.pids) - cpuBefore;
+  const watched = await endWatch?.();
   const [before, after] = [await writtenBefore, await system.written()];
   const events = ((await system.events?.()) ?? [])
     .map(({ ageMillis, text }) => ({ seconds: (performance.now() - ageMillis - startMillis) / 1000, text }))
@@ -102,6 +112,7 @@ export async function measureTarget<Answer>(
           },
     diskAlone,
     stages: system.stages(),
+    ...watched,
     environment,
   };
 }

@@ -4,11 +4,12 @@ import { type Chart, type ChartEvent, formatClock, type Line } from '../../web/b
 import { pageOf, type Table, timeAxis } from '../../web/report-page.ts';
 import type { Latencies } from '../load/latencies.ts';
 import { findingsOf, lateCallsOf, nameOf, unseenOf } from './findings.ts';
+import { hostsTable } from './hosts-table.ts';
 import { loadCurves } from './load-curves.ts';
 import { outliersOf } from './outliers.ts';
 import type { BenchReport } from './report.ts';
 import type { BenchRun } from './run.ts';
-import { environmentOf, HEAD, isBeside, legendOf, rowsOf } from './run-table.ts';
+import { figuresTable, headingOf, isBeside, legendOf } from './run-table.ts';
 import { bestOf, tilesOf } from './tiles.ts';
 
 type Percentile = keyof Omit<Latencies, 'max'>;
@@ -188,7 +189,7 @@ export function runPageOf(run: BenchRun): string {
   const legend = legendOf(best).map(([name, meaning]) => `${name}: ${meaning}.`);
   return pageOf({
     title: `Benchmark of ${formatCounted(steps.length, 'load')}`,
-    subtitle: `${environmentOf(best)[0]?.[1]}; ${time.slice(0, 16).replace('T', ' ')} UTC`,
+    subtitle: `${headingOf(steps)}; ${time.slice(0, 16).replace('T', ' ')} UTC`,
     tiles: tilesOf(run),
     warnings: steps.flatMap((step) =>
       [...lateCallsOf(step), ...unseenOf(step)].map((warning) => `${nameOf(step, steps)}: ${warning}.`),
@@ -200,9 +201,10 @@ export function runPageOf(run: BenchRun): string {
       latencyByPercentile(steps),
     ],
     tables: [
+      ...(best.cluster === undefined ? [] : [hostsTable(best.cluster)]),
       stagesTable(best, steps),
       othersTable(best, run),
-      { title: 'Figures', note: legend.join(' '), head: HEAD, rows: rowsOf(run) },
+      { ...figuresTable(run), note: legend.join(' ') },
       outliersTable(steps),
       percentileTable(steps),
       settingsTable(steps),

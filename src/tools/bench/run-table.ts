@@ -1,10 +1,12 @@
 /** Puts the figures of a run into a table: each load below the disk alone, which was measured right before it. */
 import { formatCount, formatMicros } from '../../base/format.ts';
+import type { Table } from '../../web/report-page.ts';
+import { STAGES } from '../../worker/health/stages.ts';
 import { nameOf, timesAsMuch } from './findings.ts';
 import type { BenchReport, WorkloadName } from './report.ts';
 import type { BenchRun } from './run.ts';
 
-export const HEAD = ['', 'writes/s', '× disk', 'p50', '× disk', 'p99', '× disk', 'p99.9', 'max', 'syncs', 'bytes'];
+const HEAD = ['', 'writes/s', '× disk', 'p50', '× disk', 'p99', '× disk', 'p99.9', 'max', 'syncs', 'bytes'];
 
 /** Whether another store took the same load as this step. */
 export const isBeside = (step: BenchReport, { load }: BenchReport): boolean =>
@@ -91,37 +93,73 @@ function diskRow({ diskAlone }: BenchReport): string[][] {
 const listOf = (details: readonly (string | null)[]): string => details.filter((detail) => detail !== null).join(', ');
 
 const LOADS: Readonly<Record<WorkloadName, string>> = {
-  append: 'appends',
-  set: 'SET commands',
-  kv: 'SET by the Redis protocol',
-  journal: 'appends',
+  append: 'that the state machine only counts',
+  filler: 'of filler, which no state machine sees',
+  set: 'as SET commands to the key-value store',
+  kv: 'as SET by the Redis protocol',
+  journal: 'appended to a log',
 };
 
-/** Describes in two lines what was measured and where. */
-export function environmentOf({ load, environment }: BenchReport): string[][] {
+const MODES: Readonly<Record<string, string>> = {
+  embedded: 'through a worker in this process',
+  client: 'through a worker in another process',
+  'running cluster': 'to a running cluster',
+};
+
+/** Says in one line what was written. */
+export function headingOf(steps: readonly BenchReport[]): string {
+  const all = (figure: (load: BenchReport['load']) => number): string =>
+    [...new Set(steps.map(({ load }) => formatCount(figure(load))))].join(' and ');
+  const { workload, mode } = steps[0]!.load;
+  const batches = all((load) => load.batch);
+  const perCall = batches === '1' ? null : `${batches} per call`;
+  return listOf([
+    `Records of ${all((load) => load.valueBytes)} bytes ${LOADS[workload]}`,
+    perCall,
+    MODES[mode] ?? mode,
+  ]);
+}
+
+/** Describes in two lines where it was measured. */
+export function environmentOf({ environment }: BenchReport): string[][] {
   const { scribes, writeMode, transport, directIo, fileSystem, device, loadAverage, cores } = environment;
-  const writes = directIo === false ? `${writeMode}, buffered` : writeMode;
+  const writes = writeMode && `disk writes by ${writeMode}${directIo === false ? ', buffered' : ''}`;
   return [
-    [
-      'system',
-      listOf([
-        LOADS[load.workload],
-        load.mode,
-        scribes === null ? null : `${scribes} scribes`,
-        writes,
-        `links by ${transport}`,
-      ]),
-    ],
-    ['machine', listOf([`load ${loadAverage.toFixed(1)} on ${cores} cores`, fileSystem, device])],
+    ['system', listOf([scribes === null ? null : `${scribes} scribes`, writes, `links by ${transport}`])],
+    ['machine', listOf([`load average ${loadAverage.toFixed(1)} on ${cores} cores`, fileSystem, device])],
   ];
 }
 
 /** Says what the columns mean whose names are short. */
-export function legendOf({ diskAlone, disk }: BenchReport): string[][] {
-  const alone = `one durable write of 4 KiB at a time, by ${diskAlone?.measuredWith}, right before each load`;
+export function legendOf({ diskAlone, disk, cluster }: BenchReport): string[][] {
+  const which = cluster === undefined ? 'right before each load' : 'on the slowest disk that a quorum needs';
+  const alone = `one durable write of 4 KiB at a time, by ${diskAlone?.measuredWith}, ${which}`;
   const written = 'what one scribe wrote to its disk for each acknowledged write';
   return [
-    ...(diskAlone === null ? [] : [['disk alone', alone]]),
+    ['p50, p99', 'the time within which 50 % and 99 % of the calls were answered'],
+    ...(diskAlone === null
+      ? []
+      : [
+          ['disk alone', alone],
+          ['× disk', 'the figure to its left, divided by that of the disk alone'],
+        ]),
     ...(disk === null ? [] : [['syncs, bytes', written]]),
   ];
+}
+
+/** The table of all loads, without the columns that are empty. */
+export function figuresTable(run: BenchRun): Table {
+  const rows = rowsOf(run);
+  const filled = (cells: readonly string[]): string[] => cells.filter((_, at) => rows.some((row) => row[at] !== ''));
+  return { title: 'Figures', head: filled(HEAD), rows: rows.map(filled) };
+}
+
+/** The median time of a batch in each stage; null if no load has stages. */
+export function stagesTable(steps: readonly BenchReport[]): Table | null {
+  const rows = steps.flatMap((step) => {
+    const { stages } = step;
+    if (stages === null) return [];
+    return [[nameOf(step, steps), ...STAGES.map((stage) => formatMicros(stages[stage]?.p50Micros ?? 0))]];
+  });
+  return rows.length === 0 ? null : { title: 'Stages of a batch', head: ['stages, p50', ...STAGES], rows };
 }

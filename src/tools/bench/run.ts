@@ -4,8 +4,10 @@ import type { ReadBack } from '../load/readback.ts';
 import type { Recorder } from '../load/recorder.ts';
 import type { Subject } from '../load/subject.ts';
 import { type DiskAlone, measureDiskAlone } from './disk-alone.ts';
+import { limitOfStep } from './findings.ts';
 import { Reader } from './reader.ts';
 import { type BenchReport, measureTarget, type WorkloadName } from './report.ts';
+import type { Survey } from './survey.ts';
 
 export const RUN_SCHEMA = 4;
 
@@ -36,6 +38,8 @@ export interface RunOptions {
   readonly warmupSeconds: number;
   /** Directory on the disk that is measured alone; null if the disk is not known. */
   readonly diskDirectory: string | null;
+  /** Looks at the hosts of a running cluster. */
+  readonly surveyHosts?: (() => Promise<Survey>) | undefined;
   /** Other stores to measure in turn with the first. */
   readonly others: readonly Subject[];
   /** Whether a reader follows the log of the first store. */
@@ -57,17 +61,22 @@ export async function runSteps(subject: Subject, options: RunOptions): Promise<B
     for (const [number, step] of steps.entries()) {
       if (signal.aborted && reports.length > 0) break;
       onStep(step, number + 1, subject.mode);
+      const survey = await options.surveyHosts?.();
       const diskAlone: DiskAlone | null =
-        diskDirectory === null || signal.aborted ? null : await measureDiskAlone(diskDirectory, DISK_SECONDS);
+        diskDirectory === null || signal.aborted
+          ? (survey?.diskAlone ?? null)
+          : await measureDiskAlone(diskDirectory, DISK_SECONDS);
       const calls = { ...step, entropy };
       const measured = { ...options, ...step, mode: subject.mode, diskAlone };
       const target = subject.target(calls);
       const onStart = (): void => reader?.start(performance.now());
       const report = await measureTarget(subject.system, reader?.watch(target, step) ?? target, {
         ...measured,
+        survey,
         onStart,
       });
-      reports.push({ ...report, ...(reader !== null && { reader: await reader.finish(signal) }) });
+      const limit = limitOfStep(report);
+      reports.push({ ...report, limit, ...(reader !== null && { reader: await reader.finish(signal) }) });
       for (const other of options.others) {
         onStep(step, number + 1, other.mode);
         others.push(await measureTarget(other.system, other.target(calls), { ...measured, mode: other.mode }));

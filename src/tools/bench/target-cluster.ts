@@ -128,17 +128,25 @@ const startWorkerHere = (
     transport,
   });
 
+export interface JoinedCluster extends TargetCluster {
+  readonly service: Client;
+}
+
 /**
- * Connects to a running cluster. Rejects with BAD_OPTION if its workers do not run the key-value store:
- * another state machine would misread the benchmark's commands, and these would stay in its log. `tls`: the directory with the
- * certificates, if the cluster needs any. They are used until this process ends.
+ * Connects to a running cluster. For `set`, rejects with BAD_OPTION if its workers do not run the key-value store: another
+ * state machine would misread the commands, and these would stay in its log. `tls`: the directory with the certificates, if
+ * the cluster needs any. They are used until this process ends.
  */
-export async function joinCluster(contacts: Contacts, tls: string | undefined): Promise<TargetCluster> {
+export async function joinCluster(
+  contacts: Contacts,
+  tls: string | undefined,
+  workload: 'set' | 'filler',
+): Promise<JoinedCluster> {
   const { address: leading, status: leader } = await findLeader(contacts);
-  if (leader.machine !== KEY_VALUE_STORE.name)
+  if (workload === 'set' && leader.machine !== KEY_VALUE_STORE.name)
     throw new ScriptoriumError(
       'BAD_OPTION',
-      `these workers run ${leader.machine}, and the load is made of commands of the key-value store: nothing was written`,
+      `these workers run ${leader.machine}, and the load is made of commands of the key-value store: nothing was written; --workload filler suits every cluster`,
     );
   const { scribes } = leader.configuration;
   const address = scribes[0]?.address ?? '';

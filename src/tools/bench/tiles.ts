@@ -29,10 +29,22 @@ function verdictTile({ steps, readBack }: BenchRun): Tile {
   return { label, value: readBack === null ? '✓ No errors' : '✓ Verified', note, health: 'good' };
 }
 
-export const limitTile = (limit: Limit | null): Tile =>
+export const limitTile = (limit: Limit | null, label = 'The limit'): Tile =>
   limit === null
-    ? phraseTile('The limit', 'not known: nothing that was measured tells')
-    : phraseTile('The limit', limit.what, `What would help: ${limit.remedy}.`);
+    ? phraseTile(label, 'not known: nothing that was measured tells')
+    : phraseTile(label, limit.what, `What would help: ${limit.remedy}.`);
+
+/** Between hosts, a light load often waits for something else than the best one. Then both are shown. */
+function limitTiles(run: BenchRun, best: BenchReport): Tile[] {
+  const { steps } = run;
+  const first = steps[0]!;
+  const limit = limitOf({ ...run, steps: steps.slice(0, steps.indexOf(best) + 1) });
+  if (first.cluster === undefined || first.limit == null || first.limit.kind === limit?.kind) return [limitTile(limit)];
+  return [
+    limitTile(first.limit, `The limit, ${nameOf(first, steps)}`),
+    limitTile(limit, `The limit, ${nameOf(best, steps)}`),
+  ];
+}
 
 function settingTile({ load }: BenchReport, steps: readonly BenchReport[]): Tile {
   const value = `${formatCounted(load.outstanding, 'call')} in flight, ${formatCounted(load.batch, 'write')} per call`;
@@ -72,7 +84,7 @@ export function tilesOf(run: BenchRun): Tile[] {
     },
     latencyTile('p50'),
     latencyTile('p99'),
-    limitTile(limitOf({ ...run, steps: steps.slice(0, steps.indexOf(best) + 1) })),
+    ...limitTiles(run, best),
     settingTile(best, steps),
   ];
 }

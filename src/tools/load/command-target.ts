@@ -4,7 +4,7 @@ import type { Target } from './load.ts';
 import type { Workload } from './workload.ts';
 
 export interface CommandTargetOptions {
-  readonly service: LogService;
+  readonly service: Pick<LogService, 'propose' | 'proposeBatch'>;
   /** Makes the commands. */
   readonly command: Workload;
   /** Number of commands in each call. */

@@ -2,6 +2,7 @@
 import { formatCount } from '../../base/format.ts';
 import type { Chart } from '../../web/browser/data.ts';
 import { pageOf, type Table, type Tile } from '../../web/report-page.ts';
+import { hostsTable } from '../bench/hosts-table.ts';
 import { loadCurves } from '../bench/load-curves.ts';
 import { limitTile } from '../bench/tiles.ts';
 import { isSameLoad, type Point } from './load-choice.ts';
@@ -14,10 +15,10 @@ import {
   latency,
   loadInWords,
   settingInWords,
+  settingsFileOf,
   summaryOf,
   unitOf,
   warningsOf,
-  workerCommandOf,
 } from './words.ts';
 
 const distinct = (values: readonly number[]): readonly number[] =>
@@ -100,7 +101,7 @@ function heatMap(report: TuneReport): Table {
 }
 
 export function pageOfTuning(report: TuneReport): string {
-  const command = workerCommandOf(report);
+  const file = settingsFileOf(report);
   return pageOf({
     title: 'Tuning of batch sizes and calls in flight',
     subtitle: `${report.subject}, values of ${formatCount(report.valueBytes)} B; ${report.environment.time.slice(0, 16).replace('T', ' ')} UTC`,
@@ -109,9 +110,13 @@ export function pageOfTuning(report: TuneReport): string {
     charts: [curvesOf(report)],
     code: [
       { title: 'To paste into a program', text: codeOf(report) },
-      ...(command === null ? [] : [{ title: 'To start the workers', text: command }]),
+      ...(file === null ? [] : [{ title: 'To keep', text: file }]),
     ],
-    tables: [heatMap(report), settingsTableOf(report)],
+    tables: [
+      ...(report.cluster === undefined ? [] : [hostsTable(report.cluster)]),
+      heatMap(report),
+      settingsTableOf(report),
+    ],
     summary: summaryOf(report),
     report,
   });

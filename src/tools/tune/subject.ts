@@ -5,6 +5,7 @@ import { DurableLog } from '../../journal.ts';
 import { WorkerNode } from '../../worker/node.ts';
 import { startTrimming } from '../bench/subjects/journal.ts';
 import { UNOBSERVED } from '../bench/subjects/kv.ts';
+import type { Survey } from '../bench/survey.ts';
 import type { TargetCluster } from '../bench/target-cluster.ts';
 import { commandTarget } from '../load/command-target.ts';
 import type { Target } from '../load/load.ts';
@@ -19,7 +20,7 @@ export interface Load {
   readonly batch: number;
 }
 
-/** A value for one option of a worker or of a DurableLog. */
+/** A value for one option of a worker, or of the journal of a scribe or a DurableLog. */
 export interface Setting {
   readonly option: 'maxBatchBytes' | 'maxBatchesInFlight' | 'maxBlockBytes' | 'blocksInFlight';
   readonly value: number;
@@ -32,12 +33,27 @@ export interface Subject {
   readonly settings: readonly Setting[];
   /** Returns what to measure, after applying a setting; null: the defaults. All other options have their defaults. */
   prepare(load: Load, setting: Setting | null): Promise<Target<unknown>>;
+  /** Looks at the hosts. Only for a running cluster, whose defaults are the settings that it was started with. */
+  survey?(): Promise<Survey>;
   close(): Promise<void>;
 }
 
 const valuesOf = (option: Setting['option'], values: readonly number[]): readonly Setting[] =>
   values.map((value) => ({ option, value }));
 const kibibytes = (...sizes: readonly number[]): readonly number[] => sizes.map((size) => size * 1024);
+
+export const WORKER_SETTINGS = [
+  ...valuesOf('maxBatchBytes', kibibytes(16, 128, 256, 1024)),
+  ...valuesOf('maxBatchesInFlight', [1, 2, 4, 8, 64]),
+];
+export const JOURNAL_SETTINGS = [
+  ...valuesOf('maxBlockBytes', kibibytes(64, 256, 4096)),
+  ...valuesOf('blocksInFlight', [1, 2, 8, 16]),
+];
+
+/** The servers of a cluster that have this option. */
+export const ownerOf = ({ option }: Setting): 'worker' | 'scribe' =>
+  option === 'maxBatchBytes' || option === 'maxBatchesInFlight' ? 'worker' : 'scribe';
 
 /**
  * When a scribe has written so much, the log is dropped. The window after that is faster than later ones. So this is
@@ -58,10 +74,7 @@ export function clusterSubject(cluster: TargetCluster, valueBytes: number): Subj
   return {
     kind: 'cluster',
     system: cluster,
-    settings: [
-      ...valuesOf('maxBatchBytes', kibibytes(16, 128, 256, 1024)),
-      ...valuesOf('maxBatchesInFlight', [1, 2, 4, 8, 64]),
-    ],
+    settings: WORKER_SETTINGS,
     async prepare({ batch }, setting) {
       const written = (await cluster.written())?.bytes ?? 0;
       if (written - writtenAtDrop > LOG_BYTES) {
@@ -89,7 +102,7 @@ export async function journalSubject(directory: string, entryBytes: number, allo
   return {
     kind: 'journal',
     system: { ...UNOBSERVED, transport: 'none', directIo, writeMode, directory },
-    settings: [...valuesOf('maxBlockBytes', kibibytes(64, 256, 4096)), ...valuesOf('blocksInFlight', [1, 2, 8, 16])],
+    settings: JOURNAL_SETTINGS,
     async prepare({ batch }, setting) {
       if (current.setting !== setting) {
         await current.close();

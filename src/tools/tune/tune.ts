@@ -8,6 +8,7 @@ import { type DiskAlone, measureDiskAlone } from '../bench/disk-alone.ts';
 import { describeEnvironment, type Environment } from '../bench/environment.ts';
 import { type Limit, limitOfStep } from '../bench/findings.ts';
 import { measureTarget } from '../bench/report.ts';
+import type { ClusterFigures, Survey } from '../bench/survey.ts';
 import { runLoad } from '../load/load.ts';
 import { OtherPrograms } from '../load/other-programs.ts';
 import type { Goal } from './goal.ts';
@@ -57,6 +58,8 @@ export interface TuneReport {
   readonly limit: Limit | null;
   /** The disk alone, before and after the measurement; null where it was not measured. */
   readonly diskAlone: { readonly before: DiskAlone | null; readonly after: DiskAlone | null };
+  /** Only for a running cluster: its hosts, before the measurement. */
+  readonly cluster?: ClusterFigures;
   /** Part of the processors' time that other programs used meanwhile, from 0 to 1. */
   readonly othersShare: number;
   /** How far the throughput at the chosen load differed from round to round, as a part of it. */
@@ -100,6 +103,7 @@ class Tuning {
     const { subject, goal, valueBytes, seconds } = this.#options;
     const environment = await describeEnvironment(subject.system); // before the load raises the load average
     const before = await this.#diskAlone();
+    const survey = await subject.survey?.();
     this.#start = performance.now();
     const others = new OtherPrograms(subject.system.pids);
     this.#tell('warming up');
@@ -135,7 +139,8 @@ class Tuning {
       valueBytes,
       points,
       choice,
-      limit: await this.#limitOf({ outstanding, batch }),
+      limit: await this.#limitOf({ outstanding, batch }, survey),
+      ...(survey !== undefined && { cluster: survey.figures }),
       ...(await this.#compareSettings({ outstanding, batch })),
       othersShare: others.share,
       diskAlone: { before, after: await this.#diskAlone() },
@@ -150,12 +155,14 @@ class Tuning {
     return directory === null ? null : await this.#attempt(() => measureDiskAlone(directory, DISK_SECONDS));
   }
 
-  #limitOf(load: Load): Promise<Limit | null> {
+  #limitOf(load: Load, survey: Survey | undefined): Promise<Limit | null> {
     const { subject, seconds, valueBytes } = this.#options;
     const options = { ...load, mode: subject.kind, valueBytes, rate: null, warmupSeconds: 0, signal: this.#signal };
     return this.#attempt(async () => {
       const target = await subject.prepare(load, null);
-      return limitOfStep(await measureTarget(subject.system, target, { ...options, seconds: seconds * LIMIT_PART }));
+      return limitOfStep(
+        await measureTarget(subject.system, target, { ...options, survey, seconds: seconds * LIMIT_PART }),
+      );
     });
   }
 

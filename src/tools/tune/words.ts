@@ -3,7 +3,7 @@ import { formatCount, formatShare } from '../../base/format.ts';
 import { diskInWords } from './disk-words.ts';
 import { keeps } from './goal.ts';
 import { chooseLoad, type Point, WORTH } from './load-choice.ts';
-import type { Load, Setting } from './subject.ts';
+import { type Load, ownerOf, type Setting } from './subject.ts';
 import type { TuneReport } from './tune.ts';
 
 /** Above this part of the processors' time, other programs distort the figures. */
@@ -13,6 +13,9 @@ const NOISY_SPREAD = 0.1;
 
 const WITHOUT_SNAPSHOTS =
   'The load was appends: its state machine only counted, and no snapshots were taken. A lasting load shares the processors with both: bench shows what snapshots cost.';
+
+const WITH_FILLER =
+  'The load was filler entries, which no state machine sees: yours adds its own time. The defaults here are the settings that the servers were started with, and they have them again.';
 
 const NAMES = {
   cluster: { unit: 'command', owner: 'a worker' },
@@ -68,8 +71,8 @@ function whyThisManyPerCall(report: TuneReport): string {
 }
 
 /** Says whether the defaults are good enough here. */
-export function defaultsInWords({ subject, abRun }: TuneReport): string {
-  const defaults = `the defaults of ${NAMES[subject].owner}`;
+export function defaultsInWords({ subject, abRun, cluster }: TuneReport): string {
+  const defaults = cluster === undefined ? `the defaults of ${NAMES[subject].owner}` : 'the settings of the servers';
   if (abRun === null) return 'The measurement ended before the defaults were compared with other settings.';
   const { kind, ratio } = abRun.verdict;
   const other = settingInWords(abRun.setting);
@@ -80,11 +83,12 @@ export function defaultsInWords({ subject, abRun }: TuneReport): string {
   return `It cannot be told if ${defaults} are the best: the figures with ${other} differ too much from round to round.`;
 }
 
-export function warningsOf({ othersShare, spread, isComplete, choice, goal }: TuneReport): readonly string[] {
+export function warningsOf({ othersShare, spread, isComplete, choice, goal, cluster }: TuneReport): readonly string[] {
   const found: string[] = [];
   if (!isComplete) found.push('The measurement ended before everything was tried. Give it more time.');
   if (!choice.isKept) found.push(`No load keeps ${goal?.text}. The chosen one has the lowest latency.`);
-  if (othersShare > BUSY_SHARE)
+  // The servers of a running cluster count as other programs.
+  if (cluster === undefined && othersShare > BUSY_SHARE)
     found.push(
       `The machine was busy: other programs used ${formatShare(othersShare)} of its processors. Repeat this when it is quiet.`,
     );
@@ -109,7 +113,7 @@ export function summaryOf(report: TuneReport): readonly string[] {
     ...(isKept ? [whyThisManyCalls(report), whyThisManyPerCall(report)] : []),
     ...(limit === null ? [] : [`What limits this load: ${limit.what}. What would help: ${limit.remedy}.`]),
     defaultsInWords(report),
-    ...(report.subject === 'cluster' ? [WITHOUT_SNAPSHOTS] : []),
+    ...(report.subject === 'cluster' ? [report.cluster === undefined ? WITHOUT_SNAPSHOTS : WITH_FILLER] : []),
     ...diskInWords(report),
   ];
 }
@@ -134,11 +138,20 @@ export function codeOf(report: TuneReport): string {
 await Promise.all(Array.from({ length: ${outstanding} }, caller)); // ${calls(outstanding)}`;
 }
 
-/** How to start the workers; null if there are none. */
-export function workerCommandOf(report: TuneReport): string | null {
+/** What to put into the settings file of the servers; null if there are none. */
+export function settingsFileOf(report: TuneReport): string | null {
   if (report.subject === 'journal') return null;
   const better = betterSetting(report);
-  if (better === null) return 'scriptorium worker …  # without flags for its batches';
-  const flag = better.option.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
-  return `scriptorium worker … --${flag} ${better.value}`;
+  const table = (owner: ReturnType<typeof ownerOf>): string => {
+    if (better === null || ownerOf(better) !== owner) return `[${owner}]\n# nothing to change`;
+    return `[${owner}]\n${better.option.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`)} = ${better.value}`;
+  };
+  const where = [
+    '# For the settings file of the servers (--config), which they read when they start.',
+    ...(report.cluster === undefined
+      ? []
+      : ['# For a fleet: settings.toml beside its cluster file, then fleet upgrade.']),
+  ];
+  const tables = report.cluster === undefined ? [table('worker')] : [table('worker'), table('scribe')];
+  return [...where, ...tables].join('\n');
 }

@@ -66,6 +66,7 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     maxBatchesInFlight: proposals.maxBatchesInFlight,
     ...options.settings.status,
     scribes: core?.role === 'leader' ? metrics.followingScribes(core) : [],
+    stages: metrics.stages.histograms(),
     history: metrics.history.status(),
     host: hostStatus(access.security),
   };

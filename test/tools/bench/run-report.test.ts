@@ -12,11 +12,13 @@ import { madeUpRun, stagesWith } from './made-up-run.ts';
 const one = { outstanding: 1, callsPerSecond: 100, millis: [0.4, 0.4, 0.4] };
 const many = { outstanding: 512, callsPerSecond: 300, millis: [4, 8, 4], stages: stagesWith('fsync') };
 
-test('the two loads of a run without arguments fit 12 lines of 100 columns, with ratios to the disk', () => {
+test('the two loads of a run without arguments fit 16 lines of 100 columns, with ratios to the disk', () => {
   const lines = describeRun(madeUpRun(one, many)).split('\n');
-  assert.ok(lines.length <= 12, lines.join('\n'));
+  assert.ok(lines.length <= 16, lines.join('\n'));
   assert.ok(Math.max(...lines.map((line) => line.length)) <= 100, lines.join('\n'));
   assert.match(lines.join('\n'), /^1 at a time +100 +0\.02 +400 µs +2\.00 +400 µs +1\.00 /m);
+  assert.equal(lines[0], 'Records of 256 bytes that the state machine only counts, through a worker in this process');
+  assert.match(lines.join('\n'), /^× disk +the figure to its left/m);
   assert.match(lines.join('\n'), /^writes +none failed; 1,200 of 1,200 /m);
 });
 

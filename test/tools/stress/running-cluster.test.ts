@@ -31,6 +31,10 @@ test('a cluster with certificates that loses its leader is valid, can be measure
     const measured = await scriptorium('bench', '--cluster', cluster.clusterFile, ...load);
     assert.equal(measured.code, 0, measured.stderr);
     assert.match(measured.stdout, /^syncs, bytes /m, 'the scribes were asked too');
+    assert.match(measured.stdout, /^Records of 256 bytes of filler/);
+    assert.match(measured.stdout, /\(leads\) .* MB\/s +same host$/m, 'the disk was measured');
+    assert.match(measured.stdout, /^stages, p50 .*\n4 at once /m);
+    assert.match(measured.stdout, /^limit +4 at once: (?!the network)/m);
     const plain = await scriptorium('bench', '--workers', workers.join(), ...load);
     assert.match(plain.stderr, /BAD_CERTIFICATE: .*wants a certificate.*; --tls names/);
     assert.deepEqual([await read('DBSIZE'), await read('GET', 'bank:0:0')], [':1\r\n', '$4\r\nmine\r\n']);

@@ -15,10 +15,12 @@ import { failedCalls, type WorkloadName } from '../../../tools/bench/report.ts';
 import { type BenchRun, runSteps, type Step } from '../../../tools/bench/run.ts';
 import { runPageOf } from '../../../tools/bench/run-page.ts';
 import { appendSubject } from '../../../tools/bench/subjects/append.ts';
+import { fillerSubject } from '../../../tools/bench/subjects/filler.ts';
 import { journalSubject } from '../../../tools/bench/subjects/journal.ts';
 import { keyValueSubject, UNOBSERVED } from '../../../tools/bench/subjects/kv.ts';
 import { OTHERS, type Other, openOther } from '../../../tools/bench/subjects/others.ts';
 import { Unavailable } from '../../../tools/bench/subjects/store.ts';
+import { type Survey, surveyor } from '../../../tools/bench/survey.ts';
 import { COUNTER, joinCluster, startOwnCluster } from '../../../tools/bench/target-cluster.ts';
 import type { Subject } from '../../../tools/load/subject.ts';
 import { KEYS, keyValueWorkload } from '../../../tools/load/workload.ts';
@@ -42,14 +44,15 @@ import {
   toggle,
 } from '../../options/options.ts';
 import { allowBuffered, tls, transport } from '../../options/shared.ts';
-import { formatCount, formatMicros, note, print, progressLine } from '../../output.ts';
+import { formatCount, formatMicros, print } from '../../output.ts';
+import { loadOn, measureWhereAsked, type Surroundings } from './load-host.ts';
 
 const options = {
   workload: choice({
     description:
-      'append: commands that are only counted; set: commands to the key-value store; kv: SET through the Redis protocol; journal: the log alone; auto: append, but set for a running cluster and with --against.',
+      'append: commands that are only counted; filler: entries that no state machine sees; set: commands to the key-value store; kv: SET through the Redis protocol; journal: the log alone; auto: append, but filler for a running cluster, and set with --against.',
     defaultValue: 'auto',
-    choices: ['auto', 'append', 'set', 'kv', 'journal'],
+    choices: ['auto', 'append', 'filler', 'set', 'kv', 'journal'],
   }),
   cluster: filePath({
     description: 'Cluster file: measure this running cluster; without it a cluster is made and removed.',
@@ -57,6 +60,7 @@ const options = {
   }),
   workers: addresses({ description: 'Workers of a running cluster, where there is no cluster file.' }),
   tls,
+  loadOn,
   redis: address({ description: 'For kv: a running worker or Redis to measure.', defaultValue: undefined }),
   against: list({
     placeholder: 'store',
@@ -154,10 +158,11 @@ const stepsOf = ({ outstanding, batch, valueBytes }: BenchSettings): Step[] =>
 
 const namesCluster = ({ cluster, workers }: BenchSettings): boolean => cluster !== undefined || workers.length > 0;
 
-/** A running cluster has the key-value store, and a comparison is fair only if all stores keep what they are sent. */
+/** A running cluster may have any state machine, and a comparison is fair only if all stores keep what they are sent. */
 function workloadOf(settings: BenchSettings): WorkloadName {
   if (settings.workload !== 'auto') return settings.workload;
-  return namesCluster(settings) || settings.against.length > 0 ? 'set' : 'append';
+  if (settings.against.length > 0) return 'set';
+  return namesCluster(settings) ? 'filler' : 'append';
 }
 
 /** Whether the load runs on a system of somebody else. */
@@ -170,7 +175,14 @@ function isVerified(settings: BenchSettings): boolean {
   return workload === 'kv' || (!isJoined(settings) && stepsOf(settings).length * (seconds + warmupSeconds) <= 60);
 }
 
-async function openSubject(settings: BenchSettings, parentDirectory: string): Promise<Subject> {
+type Surveyed = Subject & { readonly surveyHosts?: () => Promise<Survey> };
+
+async function openSubject(
+  settings: BenchSettings,
+  parentDirectory: string,
+  surroundings: Surroundings,
+): Promise<Surveyed> {
+  const { note } = surroundings;
   const { redis, scribeCount: scribes, basePort, transport: wanted } = settings;
   const workload = workloadOf(settings);
   const joined = isJoined(settings);
@@ -184,9 +196,14 @@ async function openSubject(settings: BenchSettings, parentDirectory: string): Pr
   }
   if (joined) {
     const { contacts, tls: certificates } = await reachCluster(settings);
-    const cluster = await joinCluster(contacts, certificates);
+    const cluster = await joinCluster(contacts, certificates, workload === 'filler' ? workload : 'set');
+    const surveyHosts = surveyor(contacts, surroundings);
+    if (workload === 'filler') {
+      note('writing filler entries: no state machine sees them, and they stay in the log until its next snapshot');
+      return { ...fillerSubject(cluster), surveyHosts };
+    }
     note(`writing keys that begin with ${prefix}; they are removed afterwards, but stay in the log`);
-    return appendSubject({ cluster, mode: 'running cluster', prefix, verify });
+    return { ...appendSubject({ cluster, mode: 'running cluster', prefix, verify }), surveyHosts };
   }
   const mode = workload === 'kv' ? 'client' : settings.mode;
   const cluster = await startOwnCluster({
@@ -209,7 +226,11 @@ async function openSubject(settings: BenchSettings, parentDirectory: string): Pr
 }
 
 /** Opens the other stores. One that is not installed is named and left out. */
-async function openOthers(names: readonly string[], parentDirectory: string): Promise<Subject[]> {
+async function openOthers(
+  names: readonly string[],
+  parentDirectory: string,
+  { note }: Surroundings,
+): Promise<Subject[]> {
   const others: Subject[] = [];
   for (const name of new Set(names)) {
     try {
@@ -232,8 +253,9 @@ async function check(settings: BenchSettings): Promise<void> {
   const isRunning = namesCluster(settings);
   const flag = settings.cluster === undefined ? '--workers' : '--cluster';
   if (redis !== undefined && workload !== 'kv') throw badOption('--redis goes with --workload kv');
-  if (isRunning && workload !== 'set')
-    throw badOption(`${flag} goes with --workload set${workload === 'kv' ? '; for kv give --redis' : ''}`);
+  if (isRunning && workload !== 'set' && workload !== 'filler')
+    throw badOption(`${flag} goes with --workload filler or set${workload === 'kv' ? '; for kv give --redis' : ''}`);
+  if (workload === 'filler' && !isRunning) throw badOption('--workload filler goes with --cluster');
   if (settings.reader && (workload === 'kv' || isRunning))
     throw badOption('--reader needs a log of its own: it goes neither with --workload kv nor with a running cluster');
   if (verify === 'always' && isRunning)
@@ -266,36 +288,35 @@ async function closeAll(subjects: readonly Subject[]): Promise<void> {
   if (failed !== undefined) throw failed.reason;
 }
 
-async function measureAll(settings: BenchSettings, signal: AbortSignal): Promise<BenchRun> {
+export async function measureAll(settings: BenchSettings, surroundings: Surroundings): Promise<BenchRun> {
+  const { signal, note, progress } = surroundings;
   const parentDirectory = settings.dir ?? (await defaultDiskDirectory());
   const steps = stepsOf(settings);
-  const subject = await openSubject(settings, parentDirectory);
-  const progress = progressLine();
+  const subject = await openSubject(settings, parentDirectory, surroundings);
   let others: Subject[] = [];
   try {
-    others = await openOthers(settings.against, parentDirectory);
+    others = await openOthers(settings.against, parentDirectory, surroundings);
     return await runSteps(subject, {
       ...settings,
       workload: workloadOf(settings),
       others,
+      surveyHosts: subject.surveyHosts,
       steps,
       rate: settings.rate ?? null,
       // The disk of a system that somebody else runs is known only if it is named.
       diskDirectory: isJoined(settings) ? (settings.dir ?? null) : parentDirectory,
       signal,
       onStep({ outstanding, batch, valueBytes }, number, mode) {
-        if (number > 1 || mode !== subject.mode) progress.end();
         note(
           `bench ${number}/${steps.length}: ${mode}, ${outstanding} outstanding, ${batch} per call, ${valueBytes} bytes each`,
         );
       },
       onProgress: ({ lastSecond, failed }, second) =>
-        progress.update(
+        progress(
           `${second}/${settings.seconds} s  ${formatCount(lastSecond?.acknowledged ?? 0)}/s  p50 ${formatMicros(lastSecond?.p50Micros ?? 0)}  p99 ${formatMicros(lastSecond?.p99Micros ?? 0)}  errors ${failed}`,
         ),
     });
   } finally {
-    progress.end();
     await closeAll([subject, ...others]);
   }
 }
@@ -310,12 +331,12 @@ export const BENCH = { name: 'bench', summary: 'measure writes, compared with th
 
 export const bench = defineCommand({
   ...BENCH,
-  examples: ['--outstanding 1,64,512 --html bench.html', '--cluster data/cluster.json --out before.json'],
+  examples: ['--outstanding 1,64,512 --html bench.html', '--cluster fleet/cluster.json --out before.json'],
   options,
   async run(settings) {
     await check(settings);
     const signal = abortedWhenToldToStop();
-    const run = await measureAll(settings, signal);
+    const run = await measureWhereAsked('bench', settings, signal, measureAll);
     print(describeRun(run));
     await writeReports(run, settings);
     if (signal.aborted) return EXIT.failed;

@@ -1,25 +1,39 @@
-/** `tune`: finds how many calls in flight and commands per call suit this machine, on a temporary cluster. */
+/** `tune`: finds how many calls in flight and commands per call suit a temporary cluster, or a running one. */
 import { rmSync } from 'node:fs';
 import { access, constants, statfs, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { ScriptoriumError } from '../../../errors.ts';
+import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../../errors.ts';
 import { cannotMake } from '../../../storage/file-errors.ts';
 import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
+import { hostsLegend, hostsTable } from '../../../tools/bench/hosts-table.ts';
 import { COUNTER, startOwnCluster } from '../../../tools/bench/target-cluster.ts';
 import { type Goal, MAX_THROUGHPUT, parseGoal } from '../../../tools/tune/goal.ts';
 import { frontierOf, type Point } from '../../../tools/tune/load-choice.ts';
 import { pageOfTuning } from '../../../tools/tune/page.ts';
+import { runningSubject } from '../../../tools/tune/running-subject.ts';
 import { settingsTableOf } from '../../../tools/tune/settings-table.ts';
 import { clusterSubject, journalSubject, type Subject } from '../../../tools/tune/subject.ts';
 import { tune as findBest, type TuneReport } from '../../../tools/tune/tune.ts';
-import { codeOf, latency, summaryOf, unitOf, workerCommandOf } from '../../../tools/tune/words.ts';
+import { codeOf, latency, settingsFileOf, summaryOf, unitOf } from '../../../tools/tune/words.ts';
+import { describeTable } from '../../bench-table.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
-import { directoryPath, filePath, integer, type Option, refuse, type Settings, toggle } from '../../options/options.ts';
-import { allowBuffered, transport } from '../../options/shared.ts';
-import { formatCount, formatTable, note, print, progressLine } from '../../output.ts';
+import { reachCluster } from '../../options/cluster-contacts.ts';
+import {
+  badOption,
+  directoryPath,
+  filePath,
+  integer,
+  type Option,
+  refuse,
+  type Settings,
+  toggle,
+} from '../../options/options.ts';
+import { allowBuffered, tls, transport } from '../../options/shared.ts';
+import { formatCount, formatTable, print } from '../../output.ts';
 import { defaultDiskDirectory } from './bench.ts';
+import { loadOn, measureWhereAsked, type Surroundings } from './load-host.ts';
 
 const target: Option<Goal> = {
   kind: 'single',
@@ -35,6 +49,13 @@ const target: Option<Goal> = {
 };
 
 const options = {
+  cluster: filePath({
+    description:
+      'Cluster file: tune this running cluster, whose settings come back afterwards; without it a cluster is made and removed.',
+    defaultValue: undefined,
+  }),
+  tls,
+  loadOn,
   dir: directoryPath({
     description: 'The disk that is measured; without it the temporary directory, if that is a disk.',
     defaultValue: undefined,
@@ -93,13 +114,15 @@ function printReport(report: TuneReport): void {
     formatCount(point.batch),
     ...figures(point),
   ]);
+  const { cluster } = report;
+  if (cluster !== undefined) print(`${describeTable(hostsTable(cluster))}\n\n${formatTable(hostsLegend(cluster))}\n`);
   print('Loads that no other load beats in both throughput and latency:\n');
   print(formatTable([['', 'calls in flight', `${unitOf(report)} per call`, 'throughput', 'p50', 'p99'], ...loads]));
   const { title, head, rows } = settingsTableOf(report);
   if (rows.length > 0) print(`\n${title}:\n\n${formatTable([head, ...rows])}`);
   print(`\n${summaryOf(report).join('\n')}\n\n${codeOf(report)}`);
-  const command = workerCommandOf(report);
-  if (command !== null) print(`\n${command}`);
+  const file = settingsFileOf(report);
+  if (file !== null) print(`\n${file}`);
 }
 
 /** The logs and snapshots of three scribes take two thirds of this. Other programs may need the last of a disk. */
@@ -111,7 +134,15 @@ async function checkSpace(directory: string): Promise<void> {
   throw new ScriptoriumError('NO_SPACE', `${directory} has less than ${NEEDED_GIB} GiB free: nothing was measured`);
 }
 
-async function openSubject(settings: Settings<typeof options>): Promise<Subject> {
+type TuneSettings = Settings<typeof options>;
+
+async function openSubject(settings: TuneSettings, surroundings: Surroundings): Promise<Subject> {
+  if (settings.cluster !== undefined)
+    return runningSubject({
+      ...(await reachCluster({ ...settings, workers: [] })),
+      ...surroundings,
+      valueBytes: settings.valueBytes,
+    });
   const parentDirectory = settings.dir ?? (await defaultDiskDirectory());
   await checkSpace(parentDirectory);
   if (settings.journal) {
@@ -136,37 +167,50 @@ async function openSubject(settings: Settings<typeof options>): Promise<Subject>
   return clusterSubject(cluster, settings.valueBytes);
 }
 
+interface Tuned {
+  readonly report: TuneReport;
+  /** What has ended the measurement early. */
+  readonly failure: { readonly code: ErrorCode; readonly message: string } | null;
+}
+
+export async function measureTuning(settings: TuneSettings, surroundings: Surroundings): Promise<Tuned> {
+  const { target: goal, valueBytes, seconds } = settings;
+  const { signal, note, progress: onProgress } = surroundings;
+  const subject = await openSubject(settings, surroundings);
+  const failures: unknown[] = [];
+  try {
+    note(
+      settings.cluster === undefined
+        ? `tune: keeps the disk and the processors busy for about ${seconds} s; Ctrl-C shows what is known by then`
+        : `tune: keeps the cluster busy with filler entries for about ${seconds} s; its settings come back however this ends`,
+    );
+    const onFailure = (error: unknown): number => failures.push(error);
+    const report = await findBest({ subject, goal, valueBytes, seconds, signal, onProgress, onFailure });
+    const [failure] = failures;
+    if (failure === undefined) return { report, failure: null };
+    if (!isScriptoriumError(failure)) throw failure;
+    return { report, failure: { code: failure.code, message: failure.message } };
+  } finally {
+    await subject.close();
+  }
+}
+
 export const tune = defineCommand({
   name: 'tune',
   summary: 'find the calls in flight and batch sizes that suit this machine and disk',
-  examples: ["--target 'p99<2ms' --seconds 120 --html tune.html"],
+  examples: ["--target 'p99<2ms' --seconds 120 --html tune.html", '--cluster fleet/cluster.json --seconds 60'],
   options,
   async run(settings) {
-    const { out, html, target: goal, valueBytes, seconds } = settings;
+    const { out, html, cluster, journal, dir } = settings;
+    if (cluster !== undefined && (journal || dir !== undefined))
+      throw badOption('--journal and --dir do not go with --cluster, which has its own disks');
     for (const file of [out, html]) await writing(file, (path) => access(dirname(path), constants.W_OK));
     const signal = abortedWhenToldToStop();
-    const subject = await openSubject(settings);
-    const progress = progressLine();
-    const failures: unknown[] = [];
-    try {
-      note(`tune: keeps the disk and the processors busy for about ${seconds} s; Ctrl-C shows what is known by then`);
-      const report = await findBest({
-        subject,
-        goal,
-        valueBytes,
-        seconds,
-        signal,
-        onProgress: progress.update,
-        onFailure: (error) => failures.push(error),
-      });
-      progress.end();
-      printReport(report);
-      await writing(out, (file) => writeFile(file, `${JSON.stringify(report, null, 2)}\n`));
-      await writing(html, (file) => writeFile(file, pageOfTuning(report)));
-      if (failures.length > 0) throw failures[0];
-      return signal.aborted ? EXIT.failed : EXIT.done;
-    } finally {
-      await subject.close();
-    }
+    const { report, failure } = await measureWhereAsked('tune', settings, signal, measureTuning);
+    printReport(report);
+    await writing(out, (file) => writeFile(file, `${JSON.stringify(report, null, 2)}\n`));
+    await writing(html, (file) => writeFile(file, pageOfTuning(report)));
+    if (failure !== null) throw new ScriptoriumError(failure.code, failure.message);
+    return signal.aborted ? EXIT.failed : EXIT.done;
   },
 });

@@ -1,0 +1,60 @@
+/** The part of `bench` and `tune` that runs on a host of a fleet. They start it through ssh, and read its lines of JSON. */
+import { VERSION } from '../../../base/version.ts';
+import { isScriptoriumError } from '../../../errors.ts';
+import { defineCommand } from '../../command.ts';
+import { EXIT, exitCodeOf } from '../../exit-codes.ts';
+import { abortedWhenToldToStop } from '../../lifetime.ts';
+import { badOption, type Option, refuse } from '../../options/options.ts';
+import { printJson } from '../../output.ts';
+import { measureAll } from './bench.ts';
+import { JOB_COMMAND, type Job, type JobLine } from './load-host.ts';
+import { measureTuning } from './tune.ts';
+
+const job: Option<Partial<Job>> = {
+  kind: 'single',
+  placeholder: 'json',
+  description: 'What to measure.',
+  defaultValue: {},
+  parse(given) {
+    try {
+      return { ...JSON.parse(String(given)) };
+    } catch {
+      return refuse(given, 'JSON');
+    }
+  },
+};
+
+const tell = (line: JobLine): void => printJson(line);
+
+function measure({ version, command, settings, names = {} }: Partial<Job>): Promise<unknown> {
+  if (version !== VERSION)
+    throw badOption(`it has version ${VERSION}, not ${version}: nothing was measured; run fleet upgrade`);
+  // If nobody reads the progress, whoever asked for the load is gone.
+  const unread = new AbortController();
+  process.stdout.once('error', () => unread.abort());
+  return (command === 'tune' ? measureTuning : measureAll)(settings as never, {
+    signal: AbortSignal.any([abortedWhenToldToStop(), unread.signal]),
+    names,
+    note: (note) => tell({ note }),
+    progress: (progress) => tell({ progress }),
+  });
+}
+
+export const measureJob = defineCommand({
+  name: JOB_COMMAND,
+  summary: 'make the load of bench or tune on this host',
+  examples: ['{}'],
+  hidden: true,
+  options: { job },
+  operands: ['job'],
+  async run(settings) {
+    try {
+      tell({ result: await measure(settings.job) });
+      return EXIT.done;
+    } catch (error) {
+      if (!isScriptoriumError(error)) throw error;
+      tell({ error: { code: error.code, message: error.message } });
+      return exitCodeOf(error.code);
+    }
+  },
+});

@@ -1,0 +1,208 @@
+/** Looks at the hosts of a running cluster right before a load: their disks alone, the round trips, and what both allow. */
+import { hostname } from 'node:os';
+import { scribeKey } from '../../core/messages.ts';
+import { commitValue, membersOf } from '../../core/quorum.ts';
+import type { ScribeMember } from '../../core/types.ts';
+import { splitAddress } from '../../net/address.ts';
+import { type Contacts, findLeader, type Leader } from '../../operator/control/members.ts';
+import { probeDiskOf } from '../../rpc/measurements.ts';
+import { scribeStatus, workerStatus } from '../../rpc/status-queries.ts';
+import type { HostStatus } from '../../status/process-status.ts';
+import { stagesBetween } from '../../worker/health/stages.ts';
+import { OtherPrograms } from '../load/other-programs.ts';
+import type { MeasuredSystem } from '../load/subject.ts';
+import { aloneIn, type DiskAlone } from './disk-alone.ts';
+import { measureRoundTrip } from './round-trip.ts';
+
+/** By the address of a host, the name by which the user knows it. */
+export type HostNames = Readonly<Record<string, string>>;
+
+interface HostFacts {
+  readonly name: string;
+  readonly address: string;
+  /** Null if none of its servers answers. */
+  readonly cpu: string | null;
+  readonly cores: number | null;
+}
+
+interface DiskFigures extends DiskAlone {
+  /** The most that was written durably, in large blocks. */
+  readonly bytesPerSecond: number;
+  readonly fileSystem: string;
+  readonly device: string | null;
+}
+
+export interface HostFigures extends HostFacts {
+  /** The ids of its scribes, and that of the leader. */
+  readonly servers: readonly string[];
+  /** That of its slowest scribe. Null without a scribe that tells. */
+  readonly disk: DiskFigures | null;
+  /** From the leader; 0 on its own host, null if unknown. */
+  readonly roundTripMicros: number | null;
+}
+
+export interface ClusterFigures {
+  readonly loadHost: string;
+  readonly leader: string;
+  /** Between the load and the leader; 0 on one host. */
+  readonly loadRoundTripMicros: number;
+  /** `leader`: the smoothed estimate of its kernel, which includes the time that scribes take to answer. */
+  readonly roundTripsBy: 'handshakes' | 'leader';
+  readonly hosts: readonly HostFigures[];
+  /** Each figure is that of the best commit quorum, and null if it is not known of so many scribes. */
+  readonly allows: {
+    /** The round trips of a call: to the leader, and from there to a quorum. */
+    readonly networkMicros: number | null;
+    /** These and a write to each disk: what a call would take if the servers took no time. */
+    readonly latencyMicros: number | null;
+    readonly diskBytesPerSecond: number | null;
+  };
+  /** How busy the processors of `loadHost` were during the load, from 0 to 1. Absent before a load. */
+  readonly busyShare?: number;
+}
+
+interface Watched {
+  readonly cluster: ClusterFigures;
+  /** Null if the leader has not led to the end. */
+  readonly stages: ReturnType<MeasuredSystem['stages']>;
+}
+
+export interface Survey {
+  readonly figures: ClusterFigures;
+  /** The slowest disk of the fastest commit quorum. */
+  readonly diskAlone: DiskAlone | null;
+  /** Call it when a load begins, and its result when the load has ended. */
+  watch(): () => Promise<Watched>;
+}
+
+interface ScribeFigures extends ScribeMember {
+  readonly host: HostFacts;
+  readonly disk: DiskFigures | null;
+  readonly roundTripMicros: number | null;
+}
+
+/** A disk that was measured so lately is not measured again for the next load. */
+const DISK_FRESH_MILLIS = 40_000;
+
+/** Null if the scribe does not tell, as for a caller who is no operator. */
+async function diskOf(address: string, contacts: Contacts, device: string | null): Promise<DiskFigures | null> {
+  const probe = await probeDiskOf(address, contacts).catch(() => null);
+  const alone = probe && aloneIn(probe);
+  if (probe === null || alone === null) return null;
+  const speeds = probe.rows.flatMap((row) => (row.failure === null ? row.writesPerSecond * row.bytes : []));
+  return { ...alone, bytesPerSecond: Math.round(Math.max(...speeds)), fileSystem: probe.fileSystem, device };
+}
+
+function hostAt(server: string, told: HostStatus | undefined, names: HostNames): HostFacts {
+  const { host: address } = splitAddress(server);
+  return { name: names[address] ?? told?.name ?? address, address, cpu: told?.cpu ?? null, cores: told?.cores ?? null };
+}
+
+function estimatedRoundTrip({ address, status }: Leader, scribe: ScribeMember): number | null {
+  if (splitAddress(address).host === splitAddress(scribe.address).host) return 0;
+  return status.links?.peers.find(({ key }) => key === scribeKey(scribe.storageUuid))?.line?.roundTripMicros ?? null;
+}
+
+/** The highest figure that all scribes of a commit quorum reach; null if too few have one. */
+function reachedBy(
+  { status }: Leader,
+  scribes: readonly ScribeFigures[],
+  figure: (scribe: ScribeFigures) => number | undefined,
+): number | null {
+  const figures = new Map(scribes.map((scribe) => [scribe.storageUuid, figure(scribe)]));
+  const value = commitValue(status.configuration, (uuid) => figures.get(uuid) ?? Number.NEGATIVE_INFINITY);
+  return Number.isFinite(value) ? value : null;
+}
+
+function allowedBy(leader: Leader, scribes: readonly ScribeFigures[], toLeader: number): ClusterFigures['allows'] {
+  const shortest = (work: (scribe: ScribeFigures) => number | undefined): number | null => {
+    const negated = reachedBy(leader, scribes, (scribe) => {
+      const micros = work(scribe);
+      return micros === undefined || scribe.roundTripMicros === null ? undefined : -(scribe.roundTripMicros + micros);
+    });
+    return negated === null ? null : toLeader - negated;
+  };
+  return {
+    networkMicros: shortest(() => 0),
+    latencyMicros: shortest(({ disk }) => disk?.latencyMicros.p50),
+    diskBytesPerSecond: reachedBy(leader, scribes, ({ disk }) => disk?.bytesPerSecond),
+  };
+}
+
+function byHost(scribes: readonly ScribeFigures[], leaderHost: HostFacts, leaderId: string): HostFigures[] {
+  const hosts = new Map([...scribes.map(({ host }) => host), leaderHost].map((host) => [host.address, host]));
+  return [...hosts.values()].map((host) => {
+    const own = scribes.filter((scribe) => scribe.host.address === host.address);
+    const disks = own
+      .flatMap(({ disk }) => disk ?? [])
+      .toSorted((one, other) => one.writesPerSecond - other.writesPerSecond);
+    const leads = host.address === leaderHost.address;
+    return {
+      ...host,
+      servers: [...own.map(({ scribeId }) => scribeId), ...(leads ? [leaderId] : [])],
+      disk: disks[0] ?? null,
+      roundTripMicros: leads ? 0 : (own[0]?.roundTripMicros ?? null),
+    };
+  });
+}
+
+function watchLoad(leader: Leader, contacts: Contacts, figures: ClusterFigures): () => Promise<Watched> {
+  const programs = new OtherPrograms([]);
+  const asked = workerStatus(leader.address, contacts);
+  return async () => {
+    const cluster = { ...figures, busyShare: programs.share };
+    const [before, after] = [await asked, await workerStatus(leader.address, contacts)];
+    const hasLed = before?.role === 'leader' && after?.term === before.term;
+    return { cluster, stages: hasLed ? stagesBetween(before.stages, after.stages) : null };
+  };
+}
+
+export interface SurveyOptions {
+  readonly names: HostNames;
+  progress(text: string): void;
+}
+
+/** Returns a function that makes a survey, and rejects like `findLeader`. */
+export function surveyor(contacts: Contacts, { names, progress }: SurveyOptions): () => Promise<Survey> {
+  const disks = new Map<string, { readonly disk: DiskFigures | null; readonly at: number }>();
+
+  async function freshDisk(address: string, host: HostFacts, device: string | null): Promise<DiskFigures | null> {
+    const known = disks.get(address);
+    if (known !== undefined && performance.now() - known.at < DISK_FRESH_MILLIS) return known.disk;
+    progress(`measuring the disk at ${address} (${host.name}) alone`);
+    const disk = await diskOf(address, contacts, device);
+    disks.set(address, { disk, at: performance.now() });
+    return disk;
+  }
+
+  return async () => {
+    const leader = await findLeader(contacts);
+    const toLeader = await measureRoundTrip(leader.address);
+    const isAtLeader = toLeader?.isHere === true;
+    const leaderHost = hostAt(leader.address, leader.status.host, names);
+    const scribes: ScribeFigures[] = [];
+    let loadHost = isAtLeader ? leaderHost.name : hostname();
+    // One after the other, since scribes may share a disk.
+    for (const scribe of membersOf(leader.status.configuration)) {
+      const trip = await measureRoundTrip(scribe.address);
+      const status = trip && (await scribeStatus(scribe.address, contacts));
+      const host = hostAt(scribe.address, status?.host, names);
+      if (trip?.isHere === true) loadHost = host.name;
+      const roundTripMicros = isAtLeader ? (trip?.micros ?? null) : estimatedRoundTrip(leader, scribe);
+      const disk = status && (await freshDisk(scribe.address, host, status.disk.device));
+      scribes.push({ ...scribe, host, disk, roundTripMicros });
+    }
+    const loadRoundTripMicros = toLeader?.micros ?? 0;
+    const figures: ClusterFigures = {
+      loadHost,
+      leader: leader.status.workerId,
+      loadRoundTripMicros,
+      roundTripsBy: isAtLeader ? 'handshakes' : 'leader',
+      hosts: byHost(scribes, leaderHost, leader.status.workerId),
+      allows: allowedBy(leader, scribes, loadRoundTripMicros),
+    };
+    const speed = reachedBy(leader, scribes, ({ disk }) => disk?.writesPerSecond);
+    const diskAlone = scribes.find(({ disk }) => disk?.writesPerSecond === speed)?.disk ?? null;
+    return { figures, diskAlone, watch: () => watchLoad(leader, contacts, figures) };
+  };
+}
