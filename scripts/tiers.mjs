@@ -9,6 +9,7 @@
 const FILES = {
   fast: [
     'base',
+    'bootstrap',
     'core',
     'kv',
     'logs',

@@ -46,6 +46,14 @@ const LONGEST_WAIT_MILLIS = 10_000;
 const REQUIRED = ['tls.key', 'tls.crt', 'ca.crt'] as const;
 const REVOKED = 'revoked';
 const OPTIONAL = 'optional';
+const MEMORY = 'memory';
+
+/** The texts of `tls.key`, `tls.crt` and `ca.crt`. */
+export interface CertificateFiles {
+  readonly key: string;
+  readonly certificates: string;
+  readonly bundle: string;
+}
 
 /** One consistent state of the files. */
 interface Material {
@@ -76,11 +84,11 @@ export class Credentials {
   readonly #listeners = new Set<() => void>();
   #expiryTimer: { readonly atMillis: number; cancel(): void } | null = null;
 
-  private constructor(directory: string, log: Logger, material: Material, seen: string) {
+  private constructor(directory: string, log: Logger, material: Material, seen: string | null) {
     this.directory = directory;
     this.#log = log;
     this.#material = material;
-    this.#stop = followFiles(filesIn(directory), seen, () => this.#readAgain());
+    this.#stop = seen === null ? () => {} : followFiles(filesIn(directory), seen, () => this.#readAgain());
   }
 
   /** Rejects with BAD_CERTIFICATE if a file is missing or malformed, or if key, dates or purposes rule out its use. */
@@ -92,6 +100,16 @@ export class Credentials {
     });
     checkUsable(directory, material);
     return new Credentials(directory, log, material, seen);
+  }
+
+  /** For a holder that makes its own certificates, and renews them with `replace`. */
+  static inMemory(files: CertificateFiles, log: Logger): Credentials {
+    return new Credentials(MEMORY, log, materialOf(MEMORY, files), null);
+  }
+
+  replace(files: CertificateFiles): void {
+    this.#material = materialOf(MEMORY, files);
+    this.#changed();
   }
 
   /** Whom the certificate names. */
@@ -308,6 +326,11 @@ async function read(directory: string): Promise<Material> {
     if (cause.code === 'ENOENT') return '';
     throw bad(`cannot read ${join(directory, REVOKED)}: ${cause.message}`, cause);
   });
+  const isOptional = existsSync(join(directory, OPTIONAL));
+  return { ...materialOf(directory, { key, certificates, bundle }), isOptional, revoked: serialsIn(revoked) };
+}
+
+function materialOf(directory: string, { key, certificates, bundle }: CertificateFiles): Material {
   try {
     const chain = certificatesIn(certificates);
     const [own] = chain;
@@ -322,9 +345,9 @@ async function read(directory: string): Promise<Material> {
     return {
       name,
       chain: chainOf(chain, authorities, systemClock.wallMillis()),
-      isOptional: existsSync(join(directory, OPTIONAL)),
+      isOptional: false,
       authorities,
-      revoked: serialsIn(revoked),
+      revoked: new Set(),
       settings,
       context: createSecureContext(settings),
     };

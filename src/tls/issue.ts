@@ -3,7 +3,7 @@
  * and keep it.
  */
 import 'reflect-metadata';
-import { webcrypto } from 'node:crypto';
+import { createECDH, hkdfSync, webcrypto } from 'node:crypto';
 import { isIP } from 'node:net';
 import {
   AuthorityKeyIdentifierExtension,
@@ -28,6 +28,15 @@ const DAY_MILLIS = 24 * 3600 * 1000;
 /** Certificates are valid from an hour ago, because clocks differ. */
 const CLOCK_MILLIS = 3600 * 1000;
 
+const P256_ORDER = 0xffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551n;
+
+interface Validity {
+  readonly notBefore: Date;
+  readonly notAfter: Date;
+}
+
+const ALWAYS: Validity = { notBefore: new Date('2000-01-01'), notAfter: new Date('2200-01-01') };
+
 /** A certificate and its private key, both as PEM text. */
 export interface CertificateWithKey {
   readonly certificate: string;
@@ -44,11 +53,40 @@ export interface CertificateRequest {
 /** Makes a certificate authority that signs its own certificate. */
 export async function createAuthority(clusterId: string, days: number): Promise<CertificateWithKey> {
   const keys = await webcrypto.subtle.generateKey(KEY, true, ['sign', 'verify']);
+  return await selfSigned(`CN=Scriptorium cluster ${clusterId.slice(0, 8)}`, keys, validFor(days));
+}
+
+/**
+ * Makes the authority that a secret stands for. All holders come to the same key and name, so each accepts what the others
+ * sign. This derivation must never change: servers of two versions would refuse each other.
+ */
+export async function deriveAuthority(secret: Uint8Array): Promise<CertificateWithKey> {
+  // 128 bits more than the order has, so that the remainder is uniform (FIPS 186-5, A.2.1).
+  const bits = Buffer.from(hkdfSync('sha256', secret, '', 'scriptorium: certificate authority 1', 48)).toString('hex');
+  const scalar = Buffer.from(((BigInt(`0x${bits}`) % (P256_ORDER - 1n)) + 1n).toString(16).padStart(64, '0'), 'hex');
+  const curve = createECDH('prime256v1');
+  curve.setPrivateKey(scalar);
+  const point = curve.getPublicKey();
+  const open = { kty: 'EC', crv: 'P-256', x: point.toString('base64url', 1, 33), y: point.toString('base64url', 33) };
+  const keys = {
+    publicKey: await webcrypto.subtle.importKey('jwk', open, KEY, true, ['verify']),
+    privateKey: await webcrypto.subtle.importKey('jwk', { ...open, d: scalar.toString('base64url') }, KEY, true, [
+      'sign',
+    ]),
+  };
+  return await selfSigned('CN=Scriptorium shared secret', keys, ALWAYS);
+}
+
+async function selfSigned(
+  name: string,
+  keys: webcrypto.CryptoKeyPair,
+  validity: Validity,
+): Promise<CertificateWithKey> {
   const certificate = await X509CertificateGenerator.createSelfSigned({
-    name: `CN=Scriptorium cluster ${clusterId.slice(0, 8)}`,
+    name,
     keys,
     signingAlgorithm: KEY,
-    ...validFor(days),
+    ...validity,
     extensions: [
       new BasicConstraintsExtension(true, 0, true),
       new KeyUsagesExtension(KeyUsageFlags.keyCertSign | KeyUsageFlags.cRLSign, true),
@@ -97,7 +135,7 @@ async function extensionsOf(
   ];
 }
 
-function validFor(days: number): { readonly notBefore: Date; readonly notAfter: Date } {
+function validFor(days: number): Validity {
   const now = systemClock.wallMillis();
   return { notBefore: new Date(now - CLOCK_MILLIS), notAfter: new Date(now + days * DAY_MILLIS) };
 }

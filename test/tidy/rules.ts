@@ -34,6 +34,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   kv: ['resp', 'base', 'machine', 'net', 'status', 'client'],
   logs: ['base', 'wire', 'machine', 'client'],
   operator: ['core', 'base', 'wire', 'machine', 'storage', 'tls', 'net', 'status', 'rpc', 'client'],
+  bootstrap: ['core', 'base', 'wire', 'storage', 'tls', 'net', 'status', 'rpc', 'client', 'operator'],
   worker: ['core', 'base', 'core/worker', 'wire', 'machine', 'tls', 'net', 'links', 'status', 'rpc', 'client'],
   admin: ['core', 'web', 'base', 'net', 'status', 'scribe', 'operator', 'worker'],
   '': [
@@ -106,6 +107,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     'kv',
     'logs',
     'operator',
+    'bootstrap',
     'worker',
     'admin',
     'redis',

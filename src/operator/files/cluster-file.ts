@@ -144,7 +144,7 @@ export async function writeContacts(path: string, contacts: readonly string[]): 
 
 /** Formats a blank `directory` for a scribe that has no vote until a membership change adds it (R26). */
 export async function formatNonVoter(
-  { clusterId }: ClusterFile,
+  { clusterId }: Pick<ClusterFile, 'clusterId'>,
   scribeId: ScribeId,
   directory: string,
   options: FormatOptions = {},

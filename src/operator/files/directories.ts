@@ -92,6 +92,12 @@ export async function replaceFile(path: string, text: string, mode?: number): Pr
   );
 }
 
+/** Removes a file if it is there, so that no crash brings it back. */
+export async function removeFile(path: string): Promise<void> {
+  await rm(path, { force: true });
+  await syncDirectory(path);
+}
+
 async function writeWhole(
   path: string,
   content: Content,
@@ -119,7 +125,7 @@ async function writeSynced(path: string, content: Content, mode?: number): Promi
 }
 
 /** Syncs the parent directory of `path`, so that the new file name survives a crash. */
-async function syncDirectory(path: string): Promise<void> {
+export async function syncDirectory(path: string): Promise<void> {
   const directory = await open(dirname(path));
   await directory.sync().finally(() => directory.close());
 }

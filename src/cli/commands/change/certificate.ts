@@ -32,6 +32,7 @@ import {
 } from '../../options/options.ts';
 import { cluster, json, readContacts } from '../../options/shared.ts';
 import { formatTable, note, print, printJson } from '../../output.ts';
+import { fromSecret } from './from-secret.ts';
 
 const group: CommandGroup = { name: 'certificate', summary: 'make and look after the certificates of a cluster' };
 
@@ -300,6 +301,7 @@ export const CERTIFICATE_COMMANDS: readonly Command[] = [
   initCertificates,
   requireCertificates,
   ...(['scribe', 'worker', 'client', 'admin'] as const).map(makeCertificate),
+  fromSecret(group),
   listCertificates,
   renewCertificates,
   revokeCertificates,

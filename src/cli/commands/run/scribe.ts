@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { startAdminServer } from '../../../admin/admin-server.ts';
 import { adminOfScribe } from '../../../admin/nodes.ts';
+import type { Logger } from '../../../base/log.ts';
 import { isScriptoriumError } from '../../../errors.ts';
 import { describeTransport } from '../../../links/links.ts';
 import { isAnyHost, splitAddress } from '../../../net/address.ts';
@@ -18,14 +19,18 @@ import { EXIT } from '../../exit-codes.ts';
 import { announce, orStop, serve } from '../../lifetime.ts';
 import { createLogger } from '../../logger.ts';
 import { lease } from '../../options/lease-option.ts';
-import { address, badOption, directoryPath, filePath, identifier } from '../../options/options.ts';
+import { address, badOption, directoryPath, filePath, identifier, type Settings } from '../../options/options.ts';
+import { peerOptions, peersIn } from '../../options/peer-options.ts';
 import { securityOf, securityOptions } from '../../options/security-options.ts';
 import { allowBuffered, json, logLevel, reservedDescriptors, transport } from '../../options/shared.ts';
 import { electionTimeoutMillis } from '../../options/timing-options.ts';
 import { writeOptions, writing } from '../../options/write-options.ts';
 
 const options = {
-  dir: directoryPath({ description: 'Directory made by `scriptorium init`, or by --join.', defaultValue: undefined }),
+  dir: directoryPath({
+    description: 'Directory made by `scriptorium init`, or by --join or --peers.',
+    defaultValue: undefined,
+  }),
   join: filePath({
     description:
       'Cluster file: a blank --dir becomes the home of the non-voter --id, which waits for `members add` or `members replace`.',
@@ -45,6 +50,7 @@ const options = {
     description: 'Address for the dashboard, /metrics, /status, /livez and /readyz; none without it.',
     defaultValue: undefined,
   }),
+  ...peerOptions,
   ...securityOptions,
   reservedDescriptors,
   transport,
@@ -91,44 +97,64 @@ async function startNode(
   }
 }
 
+async function byFiles(settings: Settings<typeof options>, dir: string, log: Logger) {
+  const { listen, join: clusterFile, id } = settings;
+  if ((clusterFile === undefined) !== (id === undefined)) throw badOption('--join and --id go together');
+  const cluster = clusterFile === undefined ? null : await readClusterFile(clusterFile);
+  if (cluster === null && existsSync(join(dir, 'cluster.json')))
+    throw badOption(
+      `--dir: ${dir} is the directory of a whole cluster; name that of one scribe, such as ${join(dir, 'a')}`,
+    );
+  if (cluster === null && !existsSync(dir)) throw badOption(`--dir: there is no directory ${dir}`);
+  const expected = cluster === null || id === undefined ? await listed(dir) : named(cluster, id);
+  const nonVoter =
+    cluster === null || id === undefined
+      ? null
+      : () => formatNonVoter(cluster, id, dir, { allowBuffered: settings.allowBuffered });
+  const listenAddress = listen ?? expected?.address;
+  if (listenAddress === undefined)
+    throw badOption(`--listen is needed: no cluster.json beside ${dir} names a scribe ${basename(resolve(dir))}`);
+  const security = await securityOf(settings, resolve(dir), {
+    log,
+    command: `scriptorium certificate scribe ${basename(resolve(dir))}`,
+  });
+  const node = {
+    // Refuse to start if the directory belongs to another scribe, for example after a wrong copy (R26).
+    ...(expected === undefined ? {} : { identity: { clusterId: expected.clusterId, scribeId: expected.scribeId } }),
+    ...splitAddress(listenAddress),
+    advertise: settings.advertise ?? (isAnyHost(splitAddress(listenAddress).host) ? expected?.address : undefined),
+    tls: security,
+  };
+  return { node, nonVoter };
+}
+
 export const scribe = defineCommand({
   name: 'scribe',
   summary: 'keep a copy of the log',
-  examples: ['--dir data/a', '--dir data/d --join data/cluster.json --id d --listen 127.0.0.1:7104'],
+  examples: [
+    '--dir data/a',
+    '--dir data/d --join data/cluster.json --id d --listen 127.0.0.1:7104',
+    '--dir /data --peers s-0.s:7101,s-1.s:7101,s-2.s:7101 --secret-file /secret/token',
+  ],
   options,
   isServer: true,
   async run(settings) {
     reserveDescriptors(settings.reservedDescriptors ?? null);
-    const { dir, admin, listen, join: clusterFile, id } = settings;
+    const { dir, admin } = settings;
     if (dir === undefined) throw badOption('--dir is needed');
-    if ((clusterFile === undefined) !== (id === undefined)) throw badOption('--join and --id go together');
-    const cluster = clusterFile === undefined ? null : await readClusterFile(clusterFile);
-    if (cluster === null && existsSync(join(dir, 'cluster.json')))
-      throw badOption(
-        `--dir: ${dir} is the directory of a whole cluster; name that of one scribe, such as ${join(dir, 'a')}`,
-      );
-    if (cluster === null && !existsSync(dir)) throw badOption(`--dir: there is no directory ${dir}`);
-    const expected = cluster === null || id === undefined ? await listed(dir) : named(cluster, id);
-    const nonVoter =
-      cluster === null || id === undefined
-        ? null
-        : () => formatNonVoter(cluster, id, dir, { allowBuffered: settings.allowBuffered });
-    const listenAddress = listen ?? expected?.address;
-    if (listenAddress === undefined)
-      throw badOption(`--listen is needed: no cluster.json beside ${dir} names a scribe ${basename(resolve(dir))}`);
     const log = createLogger('scribe', settings.logLevel);
-    const security = await securityOf(settings, resolve(dir), {
-      log,
-      command: `scriptorium certificate scribe ${basename(resolve(dir))}`,
-    });
+    const peers = peersIn(settings, ['join', 'id', 'tls', 'insecure']);
+    if (peers !== null && !existsSync(dir))
+      throw badOption(`--dir: there is no directory ${dir}; mount a volume there`);
+    const pod =
+      peers && (await (await import('../../by-peers.ts')).prepareScribe(peers, { ...settings, directory: dir }, log));
+    if (peers !== null && pod === null) return EXIT.done;
+    const { node: own, nonVoter } = pod === null ? await byFiles(settings, dir, log) : { ...pod, nonVoter: null };
+    const security = own.tls;
     const nodeOptions = {
       directory: dir,
-      // Refuse to start if the directory belongs to another scribe, for example after a wrong copy (R26).
-      ...(expected === undefined ? {} : { identity: { clusterId: expected.clusterId, scribeId: expected.scribeId } }),
-      ...splitAddress(listenAddress),
-      advertise: settings.advertise ?? (isAnyHost(splitAddress(listenAddress).host) ? expected?.address : undefined),
+      ...own,
       transport: settings.transport,
-      tls: security,
       allowBuffered: settings.allowBuffered,
       writing: writing(settings),
       electionTimeoutMillis: settings.electionTimeoutMillis,
@@ -137,11 +163,16 @@ export const scribe = defineCommand({
     };
     await waitForAddresses([listenAddress, admin], log);
     const node = await startNode(nodeOptions, nonVoter);
+    const companion = pod?.accompany(node);
+    const stop = async (): Promise<void> => {
+      companion?.stop();
+      await node.stop();
+    };
+    const answers = adminOfScribe(node, security);
+    const whyNotReady = () => companion?.whyNotReady() ?? answers.whyNotReady();
     const starting =
-      admin === undefined
-        ? null
-        : startAdminServer({ ...splitAddress(admin), security, ...adminOfScribe(node, security) });
-    const side = starting === null ? null : await orStop(starting, () => node.stop());
+      admin === undefined ? null : startAdminServer({ ...splitAddress(admin), security, ...answers, whyNotReady });
+    const side = starting === null ? null : await orStop(starting, stop);
     const { scribeId, state, links } = node.status();
     const waits = state === 'not-member' ? ', no member yet' : '';
     announce(
@@ -151,9 +182,9 @@ export const scribe = defineCommand({
     );
     const transport = describeTransport(links);
     log.info({ scribeId, address: node.address, transport, recovery: node.report }, 'scribe ready');
-    await serve(node.failed, async () => {
+    await serve(Promise.race([node.failed, companion?.ended ?? node.failed]), async () => {
       await side?.close();
-      await node.stop();
+      await stop();
     });
     return EXIT.done;
   },

@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path';
 import { holdMemory } from '../../../addon/addon.ts';
 import { type AdminServer, startAdminServer } from '../../../admin/admin-server.ts';
 import { adminOfWorker } from '../../../admin/nodes.ts';
+import type { Logger } from '../../../base/log.ts';
 import { type RespServer, startRespServer } from '../../../kv/server/resp-server.ts';
 import { KEY_VALUE_STORE } from '../../../kv/store/module.ts';
 import { describeTransport } from '../../../links/links.ts';
@@ -31,12 +32,16 @@ import {
   integer,
   type Settings,
 } from '../../options/options.ts';
+import { peerOptions, peersIn } from '../../options/peer-options.ts';
 import { securityOf, securityOptions } from '../../options/security-options.ts';
 import { json, logLevel, reservedDescriptors, transport } from '../../options/shared.ts';
 import { electionTimeoutMillis, heartbeatMillis } from '../../options/timing-options.ts';
 
 const options = {
-  id: identifier({ description: 'Name of this worker, for people.', defaultValue: undefined }),
+  id: identifier({
+    description: 'Name of this worker, for people; with --peers it makes one up.',
+    defaultValue: undefined,
+  }),
   cluster: filePath({ description: 'Cluster file: the cluster id and first contacts.', defaultValue: undefined }),
   clusterId: clusterIdentifier({ description: 'Cluster id, where there is no cluster file.', defaultValue: undefined }),
   scribes: addresses({ description: 'Scribes as first contacts, where there is no cluster file.' }),
@@ -109,6 +114,7 @@ const options = {
   electionTimeoutMillis,
   heartbeatMillis,
   leaseMillis: lease('Lease asked of the scribes when it leads'),
+  ...peerOptions,
   ...securityOptions,
   reservedDescriptors,
   transport,
@@ -131,18 +137,35 @@ async function contacts(
   return { clusterId, scribes };
 }
 
+async function byFiles(settings: Settings<typeof options>, id: string, log: Logger) {
+  const { cluster, listen, advertise } = settings;
+  if (listen === undefined) throw badOption('--listen is needed');
+  const known = await contacts(settings);
+  const security = await securityOf(settings, cluster && join(dirname(cluster), id), {
+    log,
+    command: `scriptorium certificate worker ${id}`,
+  });
+  return { known, listen, advertise, security, accompany: () => null };
+}
+
 export const worker = defineCommand({
   name: 'worker',
   summary: 'run the state machine, lead or follow',
-  examples: ['--cluster data/cluster.json --id w1 --listen 127.0.0.1:7120 --resp 127.0.0.1:7121'],
+  examples: [
+    '--cluster data/cluster.json --id w1 --listen 127.0.0.1:7120 --resp 127.0.0.1:7121',
+    '--peers s-0.s:7101,s-1.s:7101,s-2.s:7101 --secret-file /secret/token',
+  ],
   options,
   isServer: true,
   async run(settings) {
     reserveDescriptors(settings.reservedDescriptors ?? null);
-    const { id, listen, resp, admin, machine } = settings;
+    const { resp, admin, machine } = settings;
+    const peers = peersIn(settings, ['cluster', 'clusterId', 'scribes', 'tls', 'insecure']);
+    const byPeers = peers && (await import('../../by-peers.ts'));
+    const id = settings.id ?? byPeers?.newWorkerId();
     if (id === undefined) throw badOption('--id is needed');
-    if (listen === undefined) throw badOption('--listen is needed');
-    if (splitAddress(listen).port === 0) throw badOption('--listen needs a fixed port: others find this worker by it');
+    if (settings.listen !== undefined && splitAddress(settings.listen).port === 0)
+      throw badOption('--listen needs a fixed port: others find this worker by it');
     if (resp !== undefined && machine !== undefined)
       throw badOption('--resp serves the key-value store; it does not go with --machine');
     checkEngineOptions(settings);
@@ -153,20 +176,20 @@ export const worker = defineCommand({
       throw badOption('--max-memory is for the key-value store; set `maxmemory` in the file of --engine-config');
     const stateMachine = machine === undefined ? KEY_VALUE_STORE : machineAt('--machine', machine);
     const log = createLogger(`worker ${id}`, settings.logLevel);
-    const known = await contacts(settings);
+    const start =
+      peers && byPeers
+        ? await byPeers.prepareWorker(peers, { ...settings, id }, log)
+        : await byFiles(settings, id, log);
+    if (start === null) return EXIT.done;
+    const { known, listen, advertise, security } = start;
     holdMemory(); // makes connections close at once if this worker is killed, so that other servers notice (R9)
-    const { cluster } = settings;
-    const security = await securityOf(settings, cluster && join(dirname(cluster), id), {
-      log,
-      command: `scriptorium certificate worker ${id}`,
-    });
     await waitForAddresses([listen, resp, admin, settings.sentinel], log);
     const engine =
       settings.engine === undefined || resp === undefined
         ? null
         : await (await import('../../../redis/engine.ts')).RedisEngine.open({
             clusterId: known.clusterId,
-            workerAddress: settings.advertise ?? listen,
+            workerAddress: advertise ?? listen,
             server: settings.engine,
             config: settings.engineConfig,
             users: settings.redisUsers,
@@ -180,7 +203,7 @@ export const worker = defineCommand({
       workerId: id,
       ...known,
       ...splitAddress(listen),
-      advertise: settings.advertise,
+      advertise,
       machine: engine ?? stateMachine,
       snapshotLogBytes: settings.snapshotLogMib * 1024 * 1024,
       retainLogBytes: settings.retainLogMib === undefined ? undefined : settings.retainLogMib * 1024 * 1024,
@@ -197,10 +220,12 @@ export const worker = defineCommand({
     const node = await orStop(starting, async () => await engine?.close());
     const describe = () => node.status();
     const unfollow = settings.cluster === undefined ? () => {} : followFile(settings.cluster, node, known);
+    const companion = start.accompany(node);
     let redis: RespServer | null = null;
     let side: AdminServer | null = null;
     const stop = async (): Promise<void> => {
       unfollow();
+      companion?.stop();
       await side?.close();
       await (engine ?? redis)?.close();
       await node.stop();
@@ -236,7 +261,7 @@ export const worker = defineCommand({
       `worker ${id} listens on ${node.address}`,
     );
     log.info({ address: node.address, transport: describeTransport(node.status().links) }, 'worker ready');
-    await serve(node.failed, stop);
+    await serve(Promise.race([node.failed, companion?.ended ?? node.failed]), stop);
     return EXIT.done;
   },
 });

@@ -1,0 +1,179 @@
+/** What commands do with `--peers`. It is loaded only then, because making certificates needs a large library. */
+import { hostname } from 'node:os';
+import { startAdminServer } from '../admin/admin-server.ts';
+import { systemClock } from '../base/clock.ts';
+import { type Logger, silentLogger } from '../base/log.ts';
+import { PeriodicTask, warnIn } from '../base/periodic-task.ts';
+import { randomHex } from '../base/random.ts';
+import { NO_CLUSTER } from '../bootstrap/asking.ts';
+import { askAll, findCluster } from '../bootstrap/finding.ts';
+import { clusterAmong } from '../bootstrap/forming.ts';
+import { join, wantsToJoin } from '../bootstrap/joining.ts';
+import { ownPeer, peersAt } from '../bootstrap/peers.ts';
+import { Secret } from '../bootstrap/secret.ts';
+import { form, identityOf } from '../bootstrap/volume.ts';
+import { Waiting } from '../bootstrap/waiting.ts';
+import { scribeKey } from '../core/messages.ts';
+import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
+import { addressOf, isAnyHost, splitAddress } from '../net/address.ts';
+import type { Security } from '../net/security.ts';
+import { newestConfiguration } from '../operator/control/members.ts';
+import type { ClusterFile } from '../operator/files/cluster-file.ts';
+import type { ScribeNode } from '../scribe/node.ts';
+import type { WorkerNode } from '../worker/node.ts';
+import { toldToStop } from './lifetime.ts';
+import { badOption } from './options/options.ts';
+import type { ByPeers } from './options/peer-options.ts';
+
+const WORKER_PORT = 7120;
+const CHECK_MILLIS = 5000;
+
+interface Addresses {
+  readonly listen: string | undefined;
+  readonly advertise: string | undefined;
+  readonly admin: string | undefined;
+}
+
+/** What goes on beside a running server. When `ended` resolves, the server must stop: with an error, as a failure. */
+interface Companion {
+  readonly ended: Promise<unknown>;
+  whyNotReady(): string | null;
+  stop(): void;
+}
+
+/** The first process of a container ignores a signal that it does not handle, so this listens from the start. */
+function beginWaiting(log: Logger) {
+  const controller = new AbortController();
+  const stop = (): void => controller.abort();
+  const { signal } = controller;
+  return { waiting: new Waiting(log, signal), signal, stopped: toldToStop().then(stop), stop };
+}
+
+const isAborted = (error: unknown): boolean => isScriptoriumError(error) && error.code === 'ABORTED';
+
+/** Answers probes during `work`, so that a waiting pod is not killed, and says why it waits. Null: told to stop. */
+async function withProbes<T>(admin: string | undefined, security: Security, waiting: Waiting, work: () => Promise<T>) {
+  const whyNotReady = (): string => waiting.why ?? 'it asks its peers';
+  const answers = {
+    whyNotReady,
+    status: () => ({ notReady: whyNotReady() }),
+    metrics: () => '',
+    cluster: () => Promise.reject(new Error(whyNotReady())),
+  };
+  const side = admin === undefined ? null : await startAdminServer({ ...splitAddress(admin), security, ...answers });
+  try {
+    return await work();
+  } catch (error) {
+    if (isAborted(error)) return null;
+    throw error;
+  } finally {
+    await side?.close();
+  }
+}
+
+/** Resolves when the directory is formatted, or with null if this process is told to stop before. */
+export async function prepareScribe(
+  given: ByPeers,
+  settings: Addresses & { readonly directory: string; readonly allowBuffered: boolean },
+  log: Logger,
+) {
+  const peers = peersAt(given.peers);
+  const own = ownPeer(peers, settings.advertise ?? settings.listen, hostname());
+  if ((settings.advertise ?? own.address) !== own.address) throw badOption('--advertise must be one of --peers');
+  const { scribeId: id, address } = own;
+  const { host, port } = splitAddress(address);
+  const listen = splitAddress(settings.listen ?? addressOf(host.includes(':') ? '::' : '0.0.0.0', port));
+  const secret = await Secret.read(given.secretFile);
+  const { waiting, signal, stopped, stop } = beginWaiting(log);
+  const security = await secret.securityOf({ clusterId: NO_CLUSTER, role: 'scribe', id }, [host], silentLogger);
+  const identity = await withProbes(settings.admin, security, waiting, async () => {
+    const known = await identityOf(settings);
+    if (known !== null) return known;
+    await form({ ...settings, own, peers, listen, security, waiting, log });
+    return await identityOf(settings);
+  });
+  if (identity === null) return null;
+  const { clusterId } = identity;
+  const accompany = (node: ScribeNode): Companion => {
+    const joiner = new Waiting(log, signal);
+    const joining = async (): Promise<void> => {
+      if (!wantsToJoin(node.status())) return;
+      const operator = await secret.securityOf({ clusterId, role: 'admin', id }, [], silentLogger);
+      await join(() => node.status(), { clusterId, security: operator, scribes: given.peers, workers: [] }, joiner);
+      log.info({ state: node.status().state }, 'this scribe has joined');
+    };
+    const failure = (error: unknown): unknown => (isAborted(error) ? undefined : error);
+    return {
+      ended: Promise.race([stopped, joining().then(() => stopped, failure)]),
+      whyNotReady: () => (wantsToJoin(node.status()) ? joiner.why : null),
+      stop,
+    };
+  };
+  const tls = await secret.securityOf({ clusterId, role: 'scribe', id }, [host], log);
+  // With the id from --peers, the volume of another pod is refused.
+  return { node: { identity: { clusterId, scribeId: id }, ...listen, advertise: address, tls }, accompany };
+}
+
+/** Two pods may have the same name, one after the other or in different namespaces. */
+export const newWorkerId = (): string =>
+  `${hostname()
+    .replace(/\..*|[^\w-]/g, '')
+    .slice(-40)}-${randomHex(2)}`;
+
+/** Resolves when there is a cluster, or with null if this process is told to stop before. */
+export async function prepareWorker(given: ByPeers, settings: Addresses & { readonly id: string }, log: Logger) {
+  const { id } = settings;
+  const peers = peersAt(given.peers);
+  const secret = await Secret.read(given.secretFile);
+  const { waiting, stopped } = beginWaiting(log);
+  const asking = await secret.securityOf({ clusterId: NO_CLUSTER, role: 'worker', id }, [], silentLogger);
+  const found = await withProbes(settings.admin, asking, waiting, () =>
+    findCluster({ peers, secret, security: asking, waiting }),
+  );
+  if (found === null) return null;
+  const { clusterId, localHost } = found;
+  const listen = settings.listen ?? addressOf(localHost.includes(':') ? '::' : '0.0.0.0', WORKER_PORT);
+  const { host, port } = splitAddress(listen);
+  const advertise = settings.advertise ?? (isAnyHost(host) ? addressOf(localHost, port) : listen);
+  const security = await secret.securityOf({ clusterId, role: 'worker', id }, [splitAddress(advertise).host], log);
+  const accompany = (node: WorkerNode): Companion => {
+    let fail: (error: unknown) => void = () => {};
+    const failed = new Promise((resolve) => {
+      fail = resolve;
+    });
+    const check = async (): Promise<void> => {
+      if (node.whyNotReady() === null || node.status().links?.peers.some(({ key }) => key.startsWith(scribeKey(''))))
+        return;
+      const answers = await askAll(peers, asking);
+      if (answers.every((answer) => answer.kind === 'formatted' && answer.clusterId !== clusterId))
+        fail(
+          new ScriptoriumError(
+            'WRONG_CLUSTER',
+            `no volume of cluster ${clusterId} is left, and the scribes have formed a new one; start this worker again`,
+          ),
+        );
+    };
+    const task = new PeriodicTask(CHECK_MILLIS, check, warnIn(log));
+    return { ended: Promise.race([stopped, failed]), whyNotReady: () => null, stop: () => task.stop() };
+  };
+  return { known: { clusterId, scribes: given.peers }, listen, advertise, security, accompany };
+}
+
+/** Asks the peers once for their cluster. Rejects with UNREACHABLE, and says why, if they have none. */
+export async function reachCluster({ peers, secretFile }: ByPeers, id: string) {
+  const secret = await Secret.read(secretFile);
+  const securityIn = (clusterId: string) => secret.securityOf({ clusterId, role: 'client', id }, [], silentLogger);
+  const clusterId = clusterAmong(await askAll(peersAt(peers), await securityIn(NO_CLUSTER)));
+  if (typeof clusterId !== 'string') throw new ScriptoriumError('UNREACHABLE', clusterId.why);
+  const { scribes = [] } =
+    (await newestConfiguration(peers, { clusterId, security: await securityIn(clusterId) })) ?? {};
+  if (scribes.length === 0) throw new ScriptoriumError('UNREACHABLE', 'no scribe that answers knows the members');
+  const cluster: ClusterFile = {
+    schema: 1,
+    clusterId,
+    createdMillis: systemClock.wallMillis(),
+    scribes,
+    contacts: peers,
+  };
+  return { secret, cluster };
+}
