@@ -16,6 +16,7 @@ import { Waiting } from '../bootstrap/waiting.ts';
 import { scribeKey } from '../core/messages.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import { addressOf, isAnyHost, splitAddress } from '../net/address.ts';
+import { waitForAddresses } from '../net/late-addresses.ts';
 import type { Security } from '../net/security.ts';
 import { newestConfiguration } from '../operator/control/members.ts';
 import type { ClusterFile } from '../operator/files/cluster-file.ts';
@@ -84,6 +85,7 @@ export async function prepareScribe(
   const { host, port } = splitAddress(address);
   const listen = splitAddress(settings.listen ?? addressOf(host.includes(':') ? '::' : '0.0.0.0', port));
   const secret = await Secret.read(given.secretFile);
+  await waitForAddresses([settings.listen, settings.admin], log);
   const { waiting, signal, stopped, stop } = beginWaiting(log);
   const security = await secret.securityOf({ clusterId: NO_CLUSTER, role: 'scribe', id }, [host], silentLogger);
   const identity = await withProbes(settings.admin, security, waiting, async () => {
@@ -125,6 +127,7 @@ export async function prepareWorker(given: ByPeers, settings: Addresses & { read
   const { id } = settings;
   const peers = peersAt(given.peers);
   const secret = await Secret.read(given.secretFile);
+  await waitForAddresses([settings.admin], log);
   const { waiting, stopped } = beginWaiting(log);
   const asking = await secret.securityOf({ clusterId: NO_CLUSTER, role: 'worker', id }, [], silentLogger);
   const found = await withProbes(settings.admin, asking, waiting, () =>

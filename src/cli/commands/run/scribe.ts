@@ -118,6 +118,7 @@ async function byFiles(settings: Settings<typeof options>, dir: string, log: Log
     log,
     command: `scriptorium certificate scribe ${basename(resolve(dir))}`,
   });
+  await waitForAddresses([listenAddress, settings.admin], log);
   const node = {
     // Refuse to start if the directory belongs to another scribe, for example after a wrong copy (R26).
     ...(expected === undefined ? {} : { identity: { clusterId: expected.clusterId, scribeId: expected.scribeId } }),
@@ -161,7 +162,6 @@ export const scribe = defineCommand({
       maxLeaseMillis: settings.maxLeaseMillis,
       logger: log,
     };
-    await waitForAddresses([listenAddress, admin], log);
     const node = await startNode(nodeOptions, nonVoter);
     const companion = pod?.accompany(node);
     const stop = async (): Promise<void> => {

@@ -1,0 +1,20 @@
+# From the root of a checkout: docker build -f packaging/docker/Dockerfile -t scriptorium .
+FROM node:24-bookworm AS build
+WORKDIR /build
+COPY . .
+RUN node scripts/setup.mjs --to-run && npm prune --omit=dev --ignore-scripts
+
+FROM node:24-bookworm-slim
+WORKDIR /opt/scriptorium
+COPY --from=build /build/package.json ./
+COPY --from=build /build/node_modules node_modules
+COPY --from=build /build/build/Release/scriptorium.node build/Release/
+COPY --from=build /build/dist/src dist/src
+# A new Docker volume takes the owner of the directory on which it is mounted.
+RUN chmod +x dist/src/cli/main.js \
+  && ln -s /opt/scriptorium/dist/src/cli/main.js /usr/local/bin/scriptorium \
+  && install -d -o 1000 -g 1000 /var/lib/scriptorium
+USER 1000:1000
+WORKDIR /home/node
+EXPOSE 7101 7120 7190
+ENTRYPOINT ["scriptorium"]

@@ -1,0 +1,210 @@
+/**
+ * `npm run e2e -- pods [ROUNDS] [SEED]`, as root and with `helm`: the command lines of the Helm chart, in namespaces. In each
+ * round all pods are killed while a client writes, some volumes are wiped, and the pods start in random order.
+ */
+import assert from 'node:assert/strict';
+import { execFile, spawnSync } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { readAccess } from '../../../src/cli/options/shared.ts';
+import { Client } from '../../../src/client/client.ts';
+import { NamedLogs } from '../../../src/logs.ts';
+import type { Access } from '../../../src/net/security.ts';
+import { askEach, scribesAmong } from '../../../src/rpc/status-queries.ts';
+import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
+import { MAIN, Pod, PodNetwork, render } from './pods.ts';
+
+const MAX_DELAY_MILLIS = 600;
+const GIVE_UP_MILLIS = 90_000;
+
+const [rounds = '50', seed = String(Date.now() % 1e6), root] = process.argv.slice(2);
+if (root === undefined) {
+  assert.equal(spawnSync('helm', ['version']).status, 0, 'helm is needed to render the chart');
+  const scratch = scratchDirectory();
+  const namespaces = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
+  const program = [process.execPath, fileURLToPath(import.meta.url), rounds, seed, scratch.path];
+  const { status } = spawnSync('unshare', [...namespaces, ...program], { stdio: 'inherit' });
+  scratch.remove();
+  process.exit(status ?? 1);
+}
+assert.equal(process.pid, 1, 'mounts and addresses are changed only inside namespaces');
+
+let state = Number(seed);
+function below(bound: number): number {
+  state = (Math.imul(state, 1664525) + 1013904223) >>> 0;
+  return Math.floor((state / 2 ** 32) * bound);
+}
+
+const network = new PodNetwork(root);
+const secretFile = join(root, 'secret', 'token');
+writeFileSync(secretFile, `${randomBytes(32).toString('hex')}\n`);
+const [scribeTemplate, workerTemplate] = [render('scribes.yaml'), render('workers.yaml')];
+const peers = scribeTemplate.args[scribeTemplate.args.indexOf('--peers') + 1]!.split(',');
+const scribes = peers.map((peer) => new Pod(network, scribeTemplate, peer.split(':')[0]!));
+const workers = Array.from(
+  { length: workerTemplate.count },
+  (_, n) => new Pod(network, workerTemplate, `shop-worker-${n}`),
+);
+const pods = [...scribes, ...workers];
+const app = join(root, 'app');
+
+/** Of the cluster since all volumes were last wiped. */
+let access: Access | null = null;
+const acknowledged = new Map<number, string>();
+/** The storage uuid of each scribe after the last round, and those of wiped volumes. */
+const uuids = new Map<string, string>();
+const wiped = new Set<string>();
+let writes = 0;
+
+async function until(what: string, isSo: () => boolean | Promise<boolean>, millis = 100): Promise<void> {
+  for (const end = Date.now() + GIVE_UP_MILLIS; !(await isSo()); await sleep(millis))
+    assert.ok(Date.now() < end, `in vain: ${what}`);
+}
+
+const untilSays = (pod: Pod, answer: RegExp) =>
+  until(`${pod.name} says ${answer}`, async () => answer.test(await pod.probe()));
+
+function wipe({ name, volume }: Pod): void {
+  rmSync(volume, { recursive: true });
+  mkdirSync(volume);
+  wiped.add(uuids.get(name) ?? '');
+}
+
+const startAll = () => Promise.all(pods.map((pod) => sleep(below(MAX_DELAY_MILLIS)).then(() => pod.start())));
+const anyScribe = (): Pod => scribes[below(scribes.length)]!;
+
+/** Wipes a scribe soon after it has picked its uuid: while it forms, joins or copies the log. */
+async function startAndWipeAgain(victim: Pod): Promise<void> {
+  await startAll();
+  await until('a blank scribe picks its uuid', () => existsSync(join(victim.volume, 'tls')), 5);
+  await sleep(below(MAX_DELAY_MILLIS));
+  await victim.stop();
+  wipe(victim);
+  victim.start();
+}
+
+async function certify(): Promise<Access> {
+  const args = ['app', '--peers', peers.join(), '--secret-file', secretFile, '--out-dir', app];
+  await promisify(execFile)(process.execPath, [MAIN, 'certificate', 'from-secret', ...args]);
+  return await readAccess({ cluster: join(app, 'cluster.json'), tls: undefined });
+}
+
+/** Fails if a scribe belongs to another cluster. */
+async function statuses() {
+  access ??= await certify();
+  const asked = await askEach(peers, access);
+  for (const { refusal } of asked) assert.ifError(refusal);
+  return scribesAmong(asked).map(({ status }) => status);
+}
+
+async function checkMembers(): Promise<void> {
+  for (const pod of pods) await untilSays(pod, /^ok$/);
+  await until('the members are the present volumes', async () => {
+    const all = await statuses();
+    for (const { scribeId, storageUuid } of all) {
+      assert.ok(!wiped.has(storageUuid), `${scribeId} is back under the uuid of a wiped volume`);
+      uuids.set(scribeId, storageUuid);
+    }
+    const present = [...uuids.values()].sort().join();
+    const agree = all.filter(({ configuration: { scribes: members, outgoing, target } }) => {
+      return (
+        (outgoing ?? target) === undefined &&
+        members
+          .map((one) => one.storageUuid)
+          .sort()
+          .join() === present
+      );
+    });
+    return agree.length === scribes.length;
+  });
+}
+
+/** Checks all that was acknowledged, and writes until the pods are killed. */
+async function checkAndKill(): Promise<void> {
+  await checkMembers();
+  const client = await Client.connect({ workers: workers.map(({ host }) => `${host}:7120`), tls: access?.security });
+  const log = new NamedLogs(client, { deadlineMillis: GIVE_UP_MILLIS }).log('orders');
+  const found = new Map<number, string>();
+  for await (const { index, bytes } of log.read()) found.set(index, Buffer.from(bytes).toString());
+  for (const [index, text] of acknowledged) assert.equal(found.get(index), text, `the write at ${index} is lost`);
+  const write = async (): Promise<void> => {
+    const text = `write ${writes++}`;
+    acknowledged.set(await log.append(Buffer.from(text)), text);
+  };
+  await write();
+  const writers = Promise.allSettled(
+    Array.from({ length: 4 }, async () => {
+      for (;;) await write();
+    }),
+  );
+  await sleep(20 + below(80));
+  await Promise.all(pods.map((pod) => pod.stop()));
+  await client.close();
+  await writers;
+}
+
+const ROUNDS: Readonly<Record<string, () => Promise<void>>> = {
+  async 'a new cluster, one volume wiped while it forms'() {
+    for (const scribe of scribes) wipe(scribe);
+    access?.security?.credentials?.close();
+    access = null;
+    acknowledged.clear();
+    rmSync(app, { recursive: true, force: true });
+    await startAndWipeAgain(anyScribe());
+    await checkAndKill();
+  },
+  async 'one volume wiped'() {
+    wipe(anyScribe());
+    await startAll();
+    await checkAndKill();
+  },
+  async 'a majority of the volumes missing: nothing is formed'() {
+    const survivor = anyScribe();
+    const lost = scribes.filter((scribe) => scribe !== survivor);
+    for (const { volume } of lost) {
+      renameSync(volume, `${volume}.kept`);
+      mkdirSync(volume);
+    }
+    await startAll();
+    for (const scribe of lost) await untilSays(scribe, /are lost, and the others are no quorum/);
+    assert.deepEqual((await statuses()).map(({ state }) => state).sort(), ['not-member', 'not-member', 'ok']);
+    assert.deepEqual(await Promise.all(lost.map((scribe) => scribe.stop('SIGTERM'))), [0, 0]);
+    await Promise.all(pods.map((pod) => pod.stop()));
+    for (const { volume } of lost) {
+      rmSync(volume, { recursive: true });
+      renameSync(`${volume}.kept`, volume);
+    }
+  },
+  async 'all volumes there'() {
+    await startAll();
+    await checkAndKill();
+  },
+  async 'one volume wiped, and again while it joins'() {
+    const victim = anyScribe();
+    wipe(victim);
+    await startAndWipeAgain(victim);
+    await checkAndKill();
+  },
+};
+
+console.log(`${rounds} rounds, seed ${seed}`);
+try {
+  const kinds = Object.entries(ROUNDS);
+  for (let round = 0; round < Number(rounds); round++) {
+    const [name, run] = kinds[round % kinds.length]!;
+    const since = Date.now();
+    for (const pod of pods) pod.output = '';
+    await run();
+    console.log(`${round + 1}: ${name}; ${acknowledged.size} writes acknowledged; ${Date.now() - since} ms`);
+  }
+  console.log('never two clusters, and no write was lost');
+  process.exit(0);
+} catch (error) {
+  for (const { name, output } of pods) console.log(`=== ${name}\n${output}`);
+  console.error(error);
+  process.exit(1);
+}
