@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { execFile, spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
@@ -103,6 +103,8 @@ async function statuses() {
 
 async function checkMembers(): Promise<void> {
   for (const pod of pods) await untilSays(pod, /^ok$/);
+  for (const { volume } of scribes)
+    assert.deepEqual(readdirSync(join(volume, 'tls')), [], 'the picked uuid is forgotten');
   await until('the members are the present volumes', async () => {
     const all = await statuses();
     for (const { scribeId, storageUuid } of all) {
