@@ -56,7 +56,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   ],
   redis: ['core', 'resp', 'base', 'wire', 'machine', 'tls', 'net', 'rpc', 'worker'],
   'tools/cluster': ['status', 'operator'],
-  'tools/fleet': ['addon', 'base', 'net', 'rpc', 'client', 'kv', 'operator'],
+  'tools/fleet': ['addon', 'resp', 'base', 'net', 'rpc', 'client', 'kv', 'operator'],
   'tools/load': ['core', 'base', 'wire', 'machine', 'status', 'rpc', 'client', 'kv', 'operator', 'worker'],
   'tools/bench': [
     'core',
@@ -87,6 +87,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     'kv',
     'operator',
     'tools/cluster',
+    'tools/fleet',
     'tools/load',
     'tools/bench',
   ],

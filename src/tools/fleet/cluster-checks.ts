@@ -1,8 +1,5 @@
 /** What the agent on a host finds out about the running cluster. The current directory is the fleet's folder there. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { Client } from '../../client/client.ts';
-import { DATABASES } from '../../kv/store/databases.ts';
-import { decodeAnswer, encodeQuery } from '../../kv/store/entry-codec.ts';
 import { KEY_VALUE_STORE } from '../../kv/store/module.ts';
 import { openSecurity } from '../../net/security.ts';
 import { type Contacts, findLeader } from '../../operator/control/members.ts';
@@ -10,6 +7,7 @@ import { contactsOf, readClusterFile } from '../../operator/files/cluster-file.t
 import { judge } from '../../operator/health/judge.ts';
 import { ClusterWatch } from '../../operator/monitor/cluster-status.ts';
 import { askStatus } from '../../rpc/status-queries.ts';
+import { foreignData } from './foreign-data.ts';
 
 const POLL_MILLIS = 400;
 const START_MILLIS = 30_000;
@@ -52,12 +50,5 @@ export async function whyNotHealthy(workers: readonly string[], waitMillis: numb
 export async function contentsOf(workers: readonly string[]): Promise<string | null> {
   const { address, status } = await findLeader(await contactsWith(workers));
   if (status.machine !== KEY_VALUE_STORE.name) return `the state of ${status.machine}`;
-  const client = await Client.connect({ workers: [address], tls: 'tls' });
-  let keys = 0;
-  for (let database = 0; database < DATABASES; database += 1) {
-    const answer = await client.read(encodeQuery(0, [[Buffer.from('DBSIZE')]], database));
-    keys += Number(/^:(\d+)\r\n$/.exec(Buffer.from(decodeAnswer(answer).replies).toString())?.[1]);
-  }
-  await client.close();
-  return keys === 0 ? null : `${keys} key${keys === 1 ? '' : 's'}`;
+  return await foreignData([address], 'tls');
 }

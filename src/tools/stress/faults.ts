@@ -5,7 +5,7 @@ import { scriptorium } from '../cluster/command.ts';
 import type { DiskCondition } from '../cluster/lazy-disk.ts';
 import { until } from '../cluster/until.ts';
 import { flipBit, flipMarked, replaceDisk, restartOrReplace } from './damage.ts';
-import type { Random } from './random.ts';
+import { Random } from './random.ts';
 import { rollOut, SNAPSHOT_MARK, writeMachine } from './releases.ts';
 
 export type Fault = (cluster: Cluster, random: Random) => Promise<string>;
@@ -26,7 +26,7 @@ const start = (cluster: Cluster, id: string): Promise<void> =>
   idsOf(cluster.scribes).includes(id) ? cluster.startScribe(id) : cluster.startWorker(id);
 
 /** Waits a moment, and says how long it was. */
-async function hold(random: Random, from: number, to: number): Promise<string> {
+export async function hold(random: Random, from: number, to: number): Promise<string> {
   const millis = random.integer(from, to);
   await pause(millis);
   return `${(millis / 1000).toFixed(1)} s`;
@@ -226,6 +226,16 @@ export const MOUNTING_FAULTS: readonly FaultName[] = [
   'power-loss',
 ];
 export const DEFAULT_FAULTS = FAULT_NAMES.filter((name) => !MOUNTING_FAULTS.includes(name));
+
+/** Gives one fault after the other. All come once before any comes again. */
+export function orderOf(seed: number, faults: readonly FaultName[]): () => FaultName {
+  const random = new Random(seed);
+  let left: FaultName[] = [];
+  return () => {
+    if (left.length === 0) left = [...faults];
+    return left.splice(random.integer(0, left.length), 1)[0]!;
+  };
+}
 
 /** The first scribes are a, b and c; no name is used again. */
 const nextName = (cluster: Cluster): string => `s${cluster.nonVoters + 1}`;

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { ScriptoriumError } from '../../errors.ts';
 import { ANYBODY } from '../../rpc/status-queries.ts';
 import { Cluster } from '../cluster/cluster.ts';
-import { FAULTS, type FaultName, MOUNTING_FAULTS, whole } from './faults.ts';
+import { FAULTS, type FaultName, MOUNTING_FAULTS, orderOf, whole } from './faults.ts';
 import { Random } from './random.ts';
 import { writeMachine, writeRelease } from './releases.ts';
 import type { Target } from './target.ts';
@@ -37,22 +37,12 @@ async function startCluster({ directory, program, faults }: OwnClusterOptions): 
   });
 }
 
-/** Gives one fault after the other. All come once before any comes again. */
-function orderOf({ seed, faults }: OwnClusterOptions): () => FaultName {
-  const random = new Random(seed);
-  let left: FaultName[] = [];
-  return () => {
-    if (left.length === 0) left = [...faults];
-    return left.splice(random.integer(0, left.length), 1)[0]!;
-  };
-}
-
 /** Rejects with IO_ERROR if the cluster cannot be started. */
 export async function startOwnCluster(options: OwnClusterOptions): Promise<Target> {
   const cluster = await startCluster(options).catch((cause: Error) => {
     throw new ScriptoriumError('IO_ERROR', `the cluster did not start: ${cause.message}`, { cause });
   });
-  const next = orderOf(options);
+  const next = orderOf(options.seed, options.faults);
   const pidsOf = (servers: readonly { readonly id: string }[]): number[] =>
     servers.map(({ id }) => cluster.process(id).pid);
   return {

@@ -137,7 +137,7 @@ class Stress {
     await served();
     let judged = Promise.resolve();
     while (!isOver() && signal?.aborted !== true && this.#verdict === 'valid') {
-      const fault = await this.#target.phase(this.#timeline, served);
+      const fault = await this.#target.phase(this.#timeline, served, judged);
       if (fault !== null) onFault?.(fault);
       this.#memory.push(sampleMemory(this.#timeline.seconds, this.#target.pids()));
       // At most two chapters are in memory: the one that is judged and the one that goes on.

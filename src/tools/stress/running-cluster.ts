@@ -1,4 +1,4 @@
-/** A cluster that somebody else runs, on any machines. A run must never harm it, or touch keys that are not its own. */
+/** A cluster that somebody else runs, on any machines. A run must never touch keys that are not its own. */
 import { setTimeout as pause } from 'node:timers/promises';
 import { randomHex } from '../../base/random.ts';
 import { ScriptoriumError } from '../../errors.ts';
@@ -21,6 +21,7 @@ export async function joinCluster(clusterFile: string, contacts: Contacts, tls: 
     workers: [address, ...status.workers.map((worker) => worker.address)],
     access: contacts,
     tls,
+    // `foreignData` knows the keys of a run by this form.
     prefix: `stress-${randomHex(8)}:`,
     minFaults: 0,
     pids: () => ({ workers: [], scribes: [] }),

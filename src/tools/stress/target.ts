@@ -16,7 +16,10 @@ export interface Target {
   readonly minFaults: number;
   /** Of the servers that run on this machine. */
   pids(): ServerPids;
-  /** Lets a chapter pass, and resolves to its fault. `served` resolves when some more writes are acknowledged. */
-  phase(timeline: Timeline, served: () => Promise<void>): Promise<FaultRecord | null>;
+  /**
+   * Lets a chapter pass, and resolves to its fault. `served` resolves when some more writes are acknowledged, and `judged`
+   * when the chapter before has been read again and judged.
+   */
+  phase(timeline: Timeline, served: () => Promise<void>, judged: Promise<void>): Promise<FaultRecord | null>;
   end(): Promise<void>;
 }

@@ -5,8 +5,10 @@ import { random } from '../../../base/random.ts';
 import { ScriptoriumError } from '../../../errors.ts';
 import { cannotMake } from '../../../storage/file-errors.ts';
 import { noLazyDisk } from '../../../tools/cluster/lazy-disk.ts';
+import { Fleet } from '../../../tools/fleet/fleet.ts';
 import { EXPERIMENTS, type Experiment, type ExperimentName, runExperiment } from '../../../tools/stress/experiments.ts';
-import { DEFAULT_FAULTS, FAULT_NAMES, MOUNTING_FAULTS } from '../../../tools/stress/faults.ts';
+import { DEFAULT_FAULTS, FAULT_NAMES, type FaultName, MOUNTING_FAULTS } from '../../../tools/stress/faults.ts';
+import { harmFleet, healFleet } from '../../../tools/stress/fleet/fleet-target.ts';
 import { startOwnCluster } from '../../../tools/stress/own-cluster.ts';
 import { stressPage } from '../../../tools/stress/page.ts';
 import { runStress, type StressResult } from '../../../tools/stress/run.ts';
@@ -18,7 +20,16 @@ import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
 import { reachCluster } from '../../options/cluster-contacts.ts';
-import { badOption, choice, choices, directoryPath, filePath, integer, type Settings } from '../../options/options.ts';
+import {
+  badOption,
+  choice,
+  choices,
+  directoryPath,
+  filePath,
+  integer,
+  type Settings,
+  toggle,
+} from '../../options/options.ts';
 import { tls } from '../../options/shared.ts';
 import { formatCount, formatTable, note, print, progressLine } from '../../output.ts';
 
@@ -37,11 +48,15 @@ const options = {
     maximum: 2 ** 32,
   }),
   faults: choices({
-    description: 'Which faults; without it all that do not mount a file system',
-    choices: FAULT_NAMES,
+    description:
+      'Which faults; without it all that do not mount a file system, or all that the hosts of a fleet can do',
+    choices: [...FAULT_NAMES, 'none'],
+  }),
+  allowReboot: toggle({
+    description: 'Let power-loss force all hosts of a fleet to reboot, with all else that runs there.',
   }),
   cluster: filePath({
-    description: 'Cluster file: write to this running cluster and judge it instead; its faults are yours to make.',
+    description: 'Cluster file: write to this running cluster and judge it instead; only a fleet gets faults.',
     defaultValue: undefined,
   }),
   tls,
@@ -123,12 +138,49 @@ async function experiment(
   return result.faultCount < faultCount || result.acknowledged < writes ? EXIT_CODES.unknown : EXIT_CODES.valid;
 }
 
-async function openTarget(settings: Settings<typeof options>, seed: number, directory: string): Promise<Target> {
-  const { cluster, faults } = settings;
+/** The faults that are named; null for `none`. */
+function namedFaults({ faults, cluster, allowReboot }: Settings<typeof options>): FaultName[] | null {
+  const named = faults.filter((name) => name !== 'none');
+  if (named.length === faults.length) return named;
+  if (cluster === undefined || named.length > 0 || allowReboot)
+    throw badOption('--faults none needs --cluster, and goes with no other fault, nor with --allow-reboot');
+  return null;
+}
+
+/** The fleet that is to get faults, if there is one. Refuses the faults that cannot be made without one. */
+async function fleetToHarm(settings: Settings<typeof options>): Promise<Fleet | null> {
+  const { cluster, allowReboot } = settings;
+  const faults = namedFaults(settings);
+  if (faults === null) return null;
+  const fleet = cluster === undefined ? null : await Fleet.beside(cluster);
+  if (fleet !== null) return fleet;
+  if (allowReboot) throw badOption('--allow-reboot needs the --cluster of a fleet, made by `scriptorium fleet up`');
+  if (cluster !== undefined && faults.length > 0)
+    throw badOption(
+      `--faults: ${cluster} is not of a fleet, made by \`scriptorium fleet up\`, so its hosts are unknown; ` +
+        'leave out --faults, and make them yourself',
+    );
+  const mounting = faults.find((name) => MOUNTING_FAULTS.includes(name));
+  const obstacle = mounting === undefined ? null : noLazyDisk();
+  if (obstacle !== null) throw badOption(`--faults ${mounting}: ${obstacle}`);
+  return null;
+}
+
+async function openTarget(
+  settings: Settings<typeof options>,
+  { fleet, seed, directory }: { readonly fleet: Fleet | null; readonly seed: number; readonly directory: string },
+): Promise<Target> {
+  const { cluster, allowReboot } = settings;
+  const faults = namedFaults(settings) ?? [];
   if (cluster === undefined)
     return await startOwnCluster({ seed, faults: faults.length === 0 ? DEFAULT_FAULTS : faults, directory });
+  if (fleet !== null) await healFleet(fleet);
   const { contacts, tls: certificates } = await reachCluster({ cluster, workers: [], tls: settings.tls });
-  const target = await joinCluster(cluster, contacts, certificates);
+  const judged = await joinCluster(cluster, contacts, certificates);
+  const onLeftOut = (fault: FaultName, reason: string): void => note(`left out: ${fault}: ${reason}`);
+  const target =
+    fleet === null ? judged : await harmFleet(fleet, contacts, judged, { seed, faults, allowReboot, onLeftOut });
+  if (fleet === null) note('this run makes no faults: they are yours to make');
   note(`writing keys that contain ${target.prefix}; a valid run removes them, but they stay in the log`);
   return target;
 }
@@ -136,22 +188,20 @@ async function openTarget(settings: Settings<typeof options>, seed: number, dire
 export const stress = defineCommand({
   name: 'stress',
   summary: 'try a cluster under faults, and judge whether it kept its promises',
-  examples: ['--seconds 300 --faults kill-all,partition', '--cluster data/cluster.json'],
+  examples: ['--seconds 300 --faults kill-all,partition', '--cluster fleet/cluster.json --allow-reboot'],
   options,
   async run(settings) {
     const { seconds, seed: chosen, faults, cluster, outDir, experiment: repeated, writes, faultCount } = settings;
-    if (cluster !== undefined && (faults.length > 0 || repeated !== 'none'))
-      throw badOption('--faults and --experiment do not go with --cluster: this command harms only its own clusters');
+    if (cluster !== undefined && repeated !== 'none')
+      throw badOption('--experiment does not go with --cluster: it starts a cluster of its own');
     const seed = chosen ?? Math.floor(random() * 2 ** 32);
     if (repeated !== 'none') return await experiment(repeated, { writes, faultCount, seed });
-    const mounting = faults.find((name) => MOUNTING_FAULTS.includes(name));
-    const obstacle = mounting === undefined ? null : noLazyDisk();
-    if (obstacle !== null) throw badOption(`--faults ${mounting}: ${obstacle}`);
+    const fleet = await fleetToHarm(settings);
     const directory = resolve(outDir ?? `stress-${seed}`);
     await makeEmpty(directory);
     note(`seed ${seed}; results in ${directory}`);
     const signal = abortedWhenToldToStop();
-    const result = await runStress(await openTarget(settings, seed, directory), {
+    const result = await runStress(await openTarget(settings, { fleet, seed, directory }), {
       seconds,
       seed,
       directory,
@@ -162,6 +212,7 @@ export const stress = defineCommand({
       `scriptorium stress --seed ${seed} --seconds ${seconds}`,
       ...(faults.length === 0 ? [] : [`--faults ${faults.join()}`]),
       ...(cluster === undefined ? [] : [`--cluster ${cluster}`]),
+      ...(settings.allowReboot ? ['--allow-reboot'] : []),
     ].join(' ');
     await writeFile(join(directory, 'timeline.json'), `${JSON.stringify({ seed, ...result }, null, 2)}\n`);
     await writeFile(join(directory, 'report.html'), stressPage(result, seed, again));

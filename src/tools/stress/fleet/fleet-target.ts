@@ -1,0 +1,119 @@
+/** A fleet that is harmed once in each phase. Nothing is done to it before it is known to be whole, and to hold nobody's data. */
+import { ScriptoriumError } from '../../../errors.ts';
+import { type Contacts, findLeader } from '../../../operator/control/members.ts';
+import { scribeStatus, workerStatus } from '../../../rpc/status-queries.ts';
+import { until } from '../../cluster/until.ts';
+import type { Fleet } from '../../fleet/fleet.ts';
+import { foreignData } from '../../fleet/foreign-data.ts';
+import { quote } from '../../fleet/shell.ts';
+import { FAULT_NAMES, type FaultName, orderOf } from '../faults.ts';
+import { Random } from '../random.ts';
+import type { Target } from '../target.ts';
+import { allEnded, runOn, undoLeftovers } from './arming.ts';
+import { ELECTION_MILLIS, FLEET_FAULTS } from './faults.ts';
+import { obstacleOf, type Survey, survey, tool } from './survey.ts';
+
+export interface FleetOptions {
+  /** Decides which faults come, and in which order. */
+  readonly seed: number;
+  /** If none is named, all come that the hosts can do. */
+  readonly faults: readonly FaultName[];
+  readonly allowReboot: boolean;
+  readonly onLeftOut: (fault: FaultName, reason: string) => void;
+}
+
+const ARMING = [tool('flock'), tool('setsid')];
+
+const refusal = (code: 'BAD_OPTION' | 'NOT_EMPTY' | 'UNREACHABLE', reason: string, remedy: string): ScriptoriumError =>
+  new ScriptoriumError(code, `${reason}; no fault was made: ${remedy}`, { outcome: 'not-executed' });
+
+function whyNot(name: FaultName, surveys: readonly Survey[], allowReboot: boolean): string | null {
+  const fault = FLEET_FAULTS[name];
+  if (fault === undefined) return 'only a cluster that this command starts itself can have it';
+  if (name === 'power-loss' && !allowReboot) return 'it forces all hosts to reboot, which needs --allow-reboot';
+  if (surveys.length < fault.minHosts) return `it needs ${fault.minHosts} hosts`;
+  for (const one of surveys) {
+    const obstacle = obstacleOf(one, [...ARMING, ...fault.needs]);
+    if (obstacle !== null) return `${one.host.name} cannot do it, because ${obstacle}`;
+  }
+  return null;
+}
+
+/** Throws BAD_OPTION if a fault is named that cannot be made, or if none is left. */
+export function chooseFaults(surveys: readonly Survey[], options: Omit<FleetOptions, 'seed'>): FaultName[] {
+  const { faults, allowReboot, onLeftOut } = options;
+  const wanted = faults.length > 0 ? faults : FAULT_NAMES.filter((name) => name in FLEET_FAULTS);
+  const chosen = wanted.filter((name) => {
+    const reason = whyNot(name, surveys, allowReboot);
+    if (reason === null) return true;
+    if (faults.length > 0) throw refusal('BAD_OPTION', `--faults ${name}: ${reason}`, 'change that, or leave it out');
+    onLeftOut(name, reason);
+    return false;
+  });
+  if (chosen.length === 0) throw refusal('BAD_OPTION', 'these hosts can do no fault', '--faults none only judges');
+  return chosen;
+}
+
+/** Resolves when a worker leads, and every server counts and has what was committed: one more fault loses nothing. */
+async function whole({ servers }: Fleet, contacts: Contacts): Promise<void> {
+  const { commitIndex } = (await findLeader(contacts, ELECTION_MILLIS)).status;
+  const reached = async (role: string, address: string): Promise<number> => {
+    if (role === 'worker') return (await workerStatus(address, contacts))?.appliedIndex ?? -1;
+    const status = await scribeStatus(address, contacts);
+    return status?.notReady === null ? status.durableIndex : -1;
+  };
+  for (const { id, role, host, address } of servers)
+    await until(`${role} ${id} on ${host.name} to catch up`, async () =>
+      (await reached(role, address)) >= commitIndex ? true : undefined,
+    );
+}
+
+async function prepare(fleet: Fleet, contacts: Contacts, surveys: readonly Survey[], reboots: boolean): Promise<void> {
+  await whole(fleet, contacts).catch(({ message }: Error) => {
+    throw refusal('UNREACHABLE', `the fleet is not whole (${message})`, 'see `scriptorium fleet status`');
+  });
+  // What `fleet up` has installed may be only in the page cache yet.
+  if (reboots) await allEnded(surveys.map(({ host }) => runOn(host, 'sync', `sync -f ${quote(host.root)} /etc`)));
+}
+
+const unreachable = ({ message }: Error): never => {
+  throw refusal('UNREACHABLE', message, 'see `scriptorium fleet status`');
+};
+
+/** A fault that an earlier run has left may keep the cluster from answering at all. */
+export const healFleet = (fleet: Fleet): Promise<unknown> =>
+  allEnded(fleet.hosts.map(undoLeftovers)).catch(unreachable);
+
+/** Adds faults to `judged`, which is the same cluster as `joinCluster` gives it. */
+export async function harmFleet(
+  fleet: Fleet,
+  contacts: Contacts,
+  judged: Target,
+  options: FleetOptions,
+): Promise<Target> {
+  const data = await foreignData(judged.workers, judged.tls);
+  if (data !== null)
+    throw refusal('NOT_EMPTY', `this cluster holds ${data}`, 'use another fleet, or --faults none, which only judges');
+  const surveys = await allEnded(fleet.hosts.map((host) => survey(host, fleet))).catch(unreachable);
+  const faults = chooseFaults(surveys, options);
+  await prepare(fleet, contacts, surveys, faults.includes('power-loss'));
+  const next = orderOf(options.seed, faults);
+  return {
+    ...judged,
+    workers: fleet.servers.filter(({ role }) => role === 'worker').map(({ address }) => address),
+    // Power losses come in two kinds, by turns.
+    minFaults: faults.length * (faults.includes('power-loss') ? 2 : 1),
+    async phase(timeline, served, earlierJudged) {
+      const name = next();
+      // The last reads of a chapter give up sooner than a host may boot.
+      if (name === 'power-loss') await earlierJudged;
+      const random = new Random(options.seed + timeline.faults.length + 1);
+      const round = timeline.faults.filter((fault) => fault.name === name).length;
+      return await timeline.during(
+        name,
+        () => FLEET_FAULTS[name]!.strike({ fleet, contacts, surveys, random, round }),
+        () => whole(fleet, contacts).then(served),
+      );
+    },
+  };
+}

@@ -1,0 +1,111 @@
+/** Looks at a host, and changes nothing: which faults it can do, and why not the others. */
+import { readFileSync, readlinkSync } from 'node:fs';
+import { isIP } from 'node:net';
+import { splitAddress } from '../../../net/address.ts';
+import type { Fleet } from '../../fleet/fleet.ts';
+import type { Host } from '../../fleet/host.ts';
+import { quote } from '../../fleet/shell.ts';
+import { runOn, WITH_SYSTEM_TOOLS } from './arming.ts';
+
+export interface Survey {
+  readonly host: Host;
+  /** What stands before a command that needs root; null if there is no way to be root. */
+  readonly sudo: string | null;
+  readonly tools: readonly string[];
+  /** Where the file system of the fleet's folder is mounted. */
+  readonly mountPoint: string;
+  /** Why this file system must be neither filled nor frozen, or null. */
+  readonly diskObstacle: string | null;
+  /** The IP addresses that the name of a server has on this host. */
+  readonly resolved: ReadonlyMap<string, readonly string[]>;
+  /** The devices that lead to the other hosts, each with its root qdisc unless that is the kernel's default. */
+  readonly devices: ReadonlyMap<string, string>;
+  /** True if a reboot of the host would end this process. */
+  readonly isOwnMachine: boolean;
+}
+
+const TOOLS = ['flock', 'setsid', 'nft', 'tc', 'ip', 'fsfreeze', 'fallocate', 'reboot'];
+/** The host needs to write there. */
+const SYSTEM_FOLDERS = ['/', '/etc', '/home', '/tmp', '/usr', '/var', '/var/lib', '/var/log', '/var/tmp'];
+/** As `stat -f` calls them. Others share their space with further file systems or with memory, or cannot be frozen. */
+const PLAIN_FILE_SYSTEMS = ['ext2/ext3', 'xfs', 'f2fs'];
+/** Linux gives its first PID namespace this number. */
+const FIRST_PID_NAMESPACE = 'pid:[4026531836]';
+
+/** Prints lines of a word and its values. The root of a container has the size of the file system that it lies on. */
+const script = (root: string, names: readonly string[]): string => `${WITH_SYSTEM_TOOLS}
+root=${quote(root)}
+if [ "$(id -u)" = 0 ]; then echo root self; elif sudo -n true 2>/dev/null; then echo root sudo; fi
+for tool in ${TOOLS.join(' ')}; do command -v $tool >/dev/null && echo tool $tool; done
+echo mount "$(stat -c %m "$root")"
+echo type "$(stat -f -c %T "$root")"
+for folder in ${SYSTEM_FOLDERS.join(' ')}; do
+  [ -d $folder ] || continue
+  [ "$(stat -L -c %d $folder)" = "$(stat -L -c %d "$root")" ] && echo shares $folder
+  [ "$(stat -f -c '%T %b' $folder)" = "$(stat -f -c 'overlayfs %b' "$root")" ] && echo shares $folder
+done
+for name in ${names.map(quote).join(' ')}; do
+  for address in $({ getent ahosts "$name" 2>/dev/null || echo "$name"; } | cut -d' ' -f1 | sort -u); do
+    echo address "$name" "$address"
+    device=$(ip route get "$address" 2>/dev/null | sed -n 's/.* dev \\([^ ]*\\).*/\\1/p')
+    [ "\${device:-lo}" = lo ] ||
+      echo device "$device" $(tc qdisc show dev "$device" root 2>/dev/null | awk '$3 != "0:" && / root / { print $2 }')
+  done
+done
+echo kernel "$(cat /proc/sys/kernel/random/boot_id)" "$(readlink /proc/self/ns/pid)"`;
+
+function isOwnMachine([bootId, namespace]: readonly string[]): boolean {
+  if (process.platform !== 'linux') return false;
+  if (bootId !== readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim()) return false;
+  return [FIRST_PID_NAMESPACE, readlinkSync('/proc/self/ns/pid'), '', undefined].includes(namespace);
+}
+
+/** Reads what the script has printed. */
+export function surveyIn(host: Host, printed: string): Survey {
+  const lines = printed.split('\n').map((line) => line.split(' '));
+  const all = (word: string): string[][] => lines.filter(([first]) => first === word).map((line) => line.slice(1));
+  const one = (word: string): string => all(word)[0]?.join(' ') ?? '';
+  const resolved = new Map<string, string[]>();
+  for (const [name = '', address = ''] of all('address'))
+    if (isIP(address) !== 0) resolved.set(name, [...(resolved.get(name) ?? []), address]);
+  const foreign = PLAIN_FILE_SYSTEMS.includes(one('type'))
+    ? null
+    : `${host.root} is on ${one('type')}, not on ext4, XFS or F2FS`;
+  return {
+    host,
+    sudo: { self: '', sudo: 'sudo -n ' }[one('root')] ?? null,
+    tools: all('tool').flat(),
+    mountPoint: one('mount'),
+    diskObstacle: one('shares') === '' ? foreign : `${host.root} is on the file system that holds ${one('shares')}`,
+    resolved,
+    devices: new Map(all('device').map(([device = '', qdisc = '']) => [device, qdisc])),
+    isOwnMachine: isOwnMachine(all('kernel')[0] ?? []),
+  };
+}
+
+export async function survey(host: Host, { servers }: Fleet): Promise<Survey> {
+  const names = [...new Set(servers.map(({ address }) => splitAddress(address).host))];
+  return surveyIn(host, await runOn(host, 'find out what is possible', script(host.root, names)));
+}
+
+/** Says why a host cannot do something, or gives null. */
+export type Need = (survey: Survey) => string | null;
+
+export const ROOT: Need = ({ sudo }) => (sudo === null ? 'its user is not root, and `sudo -n` fails' : null);
+export const OWN_DISK: Need = ({ diskObstacle }) => diskObstacle;
+export const OTHER_MACHINE: Need = (host) => (host.isOwnMachine ? 'this command runs on it' : null);
+
+export const tool =
+  (name: string): Need =>
+  ({ tools }) =>
+    tools.includes(name) ? null : `it has no \`${name}\``;
+
+export const DEFAULT_QDISCS: Need = ({ devices }) => {
+  if (devices.size === 0) return 'no network device leads to the other hosts';
+  const [device, qdisc] = [...devices].find(([, kind]) => kind !== '') ?? [];
+  return device === undefined ? null : `${device} has a qdisc of yours (${qdisc}), which would have to be replaced`;
+};
+
+export function obstacleOf(surveyed: Survey, needs: readonly Need[]): string | null {
+  return needs.map((need) => need(surveyed)).find((reason) => reason !== null) ?? null;
+}

@@ -1,0 +1,98 @@
+/** What keeps the faults of a fleet from doing lasting harm. The faults themselves are tried by `npm run e2e -- fleet`. */
+import assert from 'node:assert/strict';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { runCommand } from '../../../src/tools/cluster/command.ts';
+import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
+import type { Fleet } from '../../../src/tools/fleet/fleet.ts';
+import type { Host } from '../../../src/tools/fleet/host.ts';
+import type { FaultName } from '../../../src/tools/stress/faults.ts';
+import { whileHarmed } from '../../../src/tools/stress/fleet/arming.ts';
+import { chooseFaults } from '../../../src/tools/stress/fleet/fleet-target.ts';
+import { type Survey, survey } from '../../../src/tools/stress/fleet/survey.ts';
+
+/** This machine, with a shell in place of ssh. */
+const hostAt = (root: string): Host =>
+  ({ name: 'here', root, run: (script: string) => runCommand('sh', '-c', script) }) as unknown as Host;
+
+function scratchHost(context: TestContext): Host {
+  const scratch = scratchDirectory();
+  context.after(scratch.remove);
+  return hostAt(scratch.path);
+}
+
+test('a fault that fails half way is undone, and names its host', async (context) => {
+  const host = scratchHost(context);
+  const mark = join(host.root, 'mark');
+  const harm = { host, apply: `touch ${mark}\necho "it's broken" >&2\nfalse\ntrue`, undo: `rm '${mark}'` };
+  await assert.rejects(
+    whileHarmed('kill', [harm], async () => {}),
+    /cannot make kill on here: it's broken$/,
+  );
+  assert.deepEqual(readdirSync(host.root, { recursive: true }), ['undo']);
+});
+
+test('the watchdog undoes a fault without the controller, which then does not undo it again', async (context) => {
+  const host = scratchHost(context);
+  const log = join(host.root, 'log');
+  const harm = { host, apply: `echo applied >>${log}; echo "$undo"`, undo: `echo undone >>${log}` };
+  await whileHarmed('pause', [harm], async ([printed = '']) => {
+    const script = printed.trim();
+    const commandOf = (pid: string): Promise<string> =>
+      runCommand('cat', `/proc/${pid}/cmdline`).then((it) => it.stdout);
+    const { stdout } = await runCommand('pgrep', '--oldest', '--full', script);
+    assert.match(await commandOf(stdout.trim()), /left=20/);
+    await until(
+      'the watchdog to wait',
+      async () => (await runCommand('pgrep', '-P', stdout.trim())).stdout || undefined,
+    );
+    process.kill(Number(stdout), 'SIGTERM');
+    await until('the undo', () => (existsSync(script) ? undefined : true));
+  });
+  assert.equal(readFileSync(log, 'utf8'), 'applied\nundone\n');
+});
+
+test('the root file system is neither filled nor frozen, and the own machine is not rebooted', async () => {
+  const real = await survey(hostAt('/etc'), { servers: [] } as unknown as Fleet);
+  const here = { ...real, sudo: '', tools: ['flock', 'setsid', 'fallocate', 'fsfreeze', 'reboot'] };
+  const choose = (fault: FaultName) => () =>
+    chooseFaults([here], { faults: [fault], allowReboot: true, onLeftOut() {} });
+  assert.throws(choose('full-disk'), /here cannot do it, because \/etc is on the file system that holds \//);
+  assert.throws(choose('slow-disk'), /is on the file system that holds/);
+  assert.throws(choose('power-loss'), /because this command runs on it; no fault was made/);
+  assert.throws(choose('clock'), /only a cluster that this command starts itself/);
+});
+
+test('by default, what a host cannot do is left out with its reason', () => {
+  const able: Survey = {
+    host: hostAt('/mnt/nvme'),
+    sudo: '',
+    tools: ['flock', 'setsid', 'nft', 'tc', 'ip', 'fsfreeze', 'fallocate', 'reboot'],
+    mountPoint: '/mnt/nvme',
+    diskObstacle: null,
+    resolved: new Map(),
+    devices: new Map([['eth0', '']]),
+    isOwnMachine: false,
+  };
+  const leftOut = (last: Survey, allowReboot: boolean): string => {
+    const said: string[] = [];
+    chooseFaults([able, able, last], {
+      faults: [],
+      allowReboot,
+      onLeftOut: (fault, why) => said.push(`${fault}: ${why}`),
+    });
+    return said.join('\n');
+  };
+  assert.equal(leftOut(able, true), '');
+  assert.match(leftOut(able, false), /^power-loss: .*--allow-reboot$/);
+  assert.match(
+    leftOut({ ...able, devices: new Map([['eth0', 'fq']]) }, true),
+    /^slow-link: .*a qdisc of yours \(fq\).*$/,
+  );
+  assert.equal(
+    leftOut({ ...able, sudo: null }, true).replace(/:.*/g, ''),
+    'partition\none-way\nslow-link\nslow-disk\npower-loss',
+  );
+});
