@@ -24,7 +24,14 @@ const FILES = {
     'wire',
     'worker',
   ],
-  default: ['scribe/objects', 'worker/deploys', 'worker/node', 'worker/snapshots', 'worker/state-comparison'],
+  default: [
+    'scribe/objects',
+    'worker/deploys',
+    'worker/filler',
+    'worker/node',
+    'worker/snapshots',
+    'worker/state-comparison',
+  ],
   system: [
     'addon/memory-holder',
     'cli/tune',

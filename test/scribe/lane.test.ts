@@ -12,7 +12,7 @@ import type { Journal } from '../../src/storage/journal.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { encodeBatch, encodeConfigurationBatch, encodeNoopBatch } from '../../src/wire/batch/batch.ts';
 import { encodeEntry } from '../../src/wire/batch/entries.ts';
-import { APPEND_HEAD_BYTES } from '../../src/wire/lane-frames.ts';
+import { APPEND_HEAD_BYTES, LaneFrames } from '../../src/wire/lane-frames.ts';
 import { decodeMessage, encodeMessage } from '../../src/wire/message.ts';
 import { ManualClock } from '../manual-clock.ts';
 import { freshJournal, IDENTITY, temporaryDirectory } from '../storage/temporary.ts';
@@ -108,7 +108,7 @@ function batchesAfter(prev: EntryId, term: number, random: Random): Batch[] {
     const isNoop = random.integer(0, 40) === 0;
     const batch = isNoop
       ? encodeNoopBatch(place)
-      : encodeBatch({ ...place, kind: 'command', count: body.length, body });
+      : encodeBatch({ ...place, kind: body.length % 2 === 0 ? 'filler' : 'command', count: body.length, body });
     firstIndex = lastIndex(batch) + 1;
     return batch;
   });
@@ -182,4 +182,13 @@ test('R3, R4, R14, R22: a scribe with a lane says, stores and promises what its 
   assert.equal(plain.taken, 0);
   assert.ok(laned.taken > ROUNDS / 10, `the lane took only ${laned.taken} appends`);
   assert.ok(term > 10, `only ${term} terms`);
+});
+
+test('the lane takes filler, so that a benchmark measures the way of commands', () => {
+  const { incarnation } = WORKERS[0]!.peer.identity;
+  const body = [encodeEntry(new Uint8Array(3)), encodeEntry(new Uint8Array(5))];
+  const batches = [encodeBatch({ kind: 'filler', term: 2, firstIndex: 8, timestampMillis: 5, count: 2, body })];
+  const rest = { commit: 7, round: 0, echo: false, leaseMillis: 0, leaderTimeoutMillis: 0 };
+  const frame = encodeMessage({ kind: 'append', term: 2, incarnation, prev: { index: 7, term: 2 }, batches, ...rest });
+  assert.ok(new LaneFrames(2, incarnation).read(frame, 7));
 });

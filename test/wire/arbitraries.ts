@@ -273,6 +273,10 @@ export const clientRequest: fc.Arbitrary<ClientRequest> = fc.oneof(
   record({ kind: fc.constant('query' as const), request: integer, deadlineMillis: u32, query: bytes }),
   record({ kind: fc.constant('status' as const), request: integer }),
   record({ kind: fc.constant('measureDisk' as const), request: integer }),
+  record({ kind: fc.constant('probeDisk' as const), request: integer }),
+  fc.tuple(integer, u32, fc.integer({ min: 1 })).map(([request, leaseMillis, maxBlockBytes]): ClientRequest => {
+    return { kind: 'override', request, leaseMillis, settings: { maxBlockBytes } };
+  }),
   record({ kind: fc.constant('changeMembers' as const), request: integer, change }),
   record({ kind: fc.constant('watchWorkers' as const), request: integer }),
   record({ kind: fc.constant('relay' as const), request: integer, leader: fc.option(address) }),

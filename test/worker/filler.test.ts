@@ -1,13 +1,12 @@
-/** Filler is logged like commands, is seen by nothing that reads commands, and does not stay on the disks. */
+/** Filler is logged like commands, is seen by nothing that reads commands, and is not left on the disks unasked. */
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
 import { silentLogger } from '../../src/base/log.ts';
 import { Client } from '../../src/client/client.ts';
 import { committedCommands } from '../../src/operator/control/committed-commands.ts';
 import type { WorkerNode } from '../../src/worker/node.ts';
-import { ask, seatCluster, sell } from './seat-cluster.ts';
+import { ask, seatCluster } from './seat-cluster.ts';
 
-const MIB = 1024 * 1024;
 const TIMEOUT = { deadlineMillis: 600_000 };
 const bytes = (text: string): Buffer => Buffer.from(text);
 
@@ -46,20 +45,5 @@ describe('filler', () => {
     const client = await clientOf(context, await startWorker({}, silentLogger, { snapshotLogBytes: 0 }));
     await assert.rejects(client.fill(bytes('x'), TIMEOUT), { code: 'SNAPSHOT_REFUSED', outcome: 'not-executed' });
     await client.fill(bytes('x'), { ...TIMEOUT, evenIfFull: true });
-  });
-
-  it('is compacted without being read again, and the state is kept', async (context) => {
-    const rebuilt: boolean[] = [];
-    const info = (fields: object): void => void ('isRebuilt' in fields && rebuilt.push(fields.isRebuilt === true));
-    const { scribe, startWorker } = await seatCluster(context);
-    const worker = await startWorker({}, { ...silentLogger, info }, { snapshotLogBytes: MIB });
-    await sell(worker, '1A');
-    const { id } = await worker.takeSnapshot();
-    const client = await clientOf(context, worker);
-    const large = Buffer.alloc(MIB / 2);
-    while (!rebuilt.includes(false)) await client.fill(large, TIMEOUT);
-    assert.ok((scribe.status().snapshot?.index ?? 0) > id.index);
-    await worker.stop();
-    assert.equal(await ask(await startWorker(), '1A'), 'true');
   });
 });

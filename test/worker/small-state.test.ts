@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
 import { silentLogger } from '../../src/base/log.ts';
+import { Client } from '../../src/client/client.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import type { SeatsOptions } from '../machine/machines/seats.ts';
 import { ask, seatCluster, sell } from './seat-cluster.ts';
@@ -27,6 +28,17 @@ describe('the snapshot of a small state under a heavy load', () => {
   it('is taken without rebuilding, and restores the state', async (context) => {
     const { worker, stored, startWorker, loadUntil } = await leaderWithOneSeat(context, {});
     await loadUntil(() => stored.includes(false));
+    await worker.stop();
+    assert.equal(await ask(await startWorker(), '1A'), 'true');
+  });
+
+  it('is taken under filler without rebuilding, but only once the last command is in a proven one', async (context) => {
+    const { worker, stored, startWorker } = await leaderWithOneSeat(context, {});
+    const client = await Client.connect({ workers: [worker.address], responseTimeoutMillis: 60_000 });
+    context.after(() => client.close());
+    const filler = Buffer.alloc(MIB / 2);
+    while (!stored.includes(false)) await client.fill(filler, { deadlineMillis: 600_000 });
+    assert.equal(stored[0], true);
     await worker.stop();
     assert.equal(await ask(await startWorker(), '1A'), 'true');
   });

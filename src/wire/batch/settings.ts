@@ -12,7 +12,7 @@ export interface Settings {
   readonly blocksInFlight?: number;
 }
 
-export const SETTING_NAMES = ['maxBatchBytes', 'maxBatchesInFlight', 'maxBlockBytes', 'blocksInFlight'] as const;
+const SETTING_NAMES = ['maxBatchBytes', 'maxBatchesInFlight', 'maxBlockBytes', 'blocksInFlight'] as const;
 
 export function writeSettings(writer: ByteWriter, settings: Settings): void {
   for (const name of SETTING_NAMES) writer.u32(settings[name] ?? 0);
