@@ -196,7 +196,7 @@ export class WorkerDriver {
 
   /** Appends the proposal at once and in `term`, or never. Returns false if this worker does not lead in it, or has no room. */
   appendIn(term: number, proposal: Proposal): boolean {
-    if (term !== this.#core.term || !this.#proposals.hasRoomForCommand || !this.#mayAppend) return false;
+    if (term !== this.#core.term || !this.#proposals.hasSpaceForCommand || !this.#mayAppend) return false;
     this.#proposals.add(proposal, this.#clock);
     this.#appendOldest();
     return true;

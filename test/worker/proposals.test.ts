@@ -145,7 +145,7 @@ test('commands pass filler that waits, and neither its place in the queue nor on
   fill();
   assert.equal(seal(proposals, 3, 10).kind, 'filler');
   for (let count = 0; count < 3; count++) fill();
-  assert.ok(proposals.hasRoomForCommand);
+  assert.ok(proposals.hasSpaceForCommand);
   propose(proposals, settled);
   propose(proposals, settled);
   assert.deepEqual(codes(settled), ['OVERLOADED']);
@@ -154,5 +154,5 @@ test('commands pass filler that waits, and neither its place in the queue nor on
     batches.map(({ kind, count }) => `${count} ${kind}`),
     ['2 command', '2 filler'],
   );
-  assert.ok(!proposals.hasRoomForCommand);
+  assert.ok(!proposals.hasSpaceForCommand);
 });

@@ -105,7 +105,7 @@ export class Proposals {
   }
 
   /** True if a command could leave at once, were it not for filler. */
-  get hasRoomForCommand(): boolean {
+  get hasSpaceForCommand(): boolean {
     if (this.#forming[0]?.isFiller === false) return false;
     const { maxBatchesInFlight: max } = this.#limits;
     return this.uncommitted < max || this.#uncommitted.filter(({ batch }) => batch.kind === 'command').length < max;
