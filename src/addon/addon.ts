@@ -114,6 +114,9 @@ interface Addon {
   tcpCounts(descriptor: number): TcpCounts | null;
 }
 
+/** Bun and Deno imitate Node's documented interfaces, but not what lies behind them. */
+export const RUNTIME = (['Bun', 'Deno'] as const).find((name) => name in globalThis) ?? 'Node.js';
+
 let binary: Addon | undefined;
 let failure: unknown;
 try {

@@ -1,8 +1,8 @@
-/** Which program runs this code. Bun and Deno imitate Node's documented interfaces, but not what lies behind them. */
-import { addon } from '../addon/addon.ts';
+/** What this code may do in the program that runs it. */
+import { addon, RUNTIME } from '../addon/addon.ts';
 import { ScriptoriumError } from '../errors.ts';
 
-export const RUNTIME = (['Bun', 'Deno'] as const).find((name) => name in globalThis) ?? 'Node.js';
+export { RUNTIME };
 
 /**
  * Throws unless a scribe or a worker can keep its promises here. Leases need the clock of the native binary, which counts

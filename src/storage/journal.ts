@@ -2,8 +2,8 @@
  * Durable storage of all logs in one directory. An append returns a record number, the ticket. Acknowledge a record
  * only when `onDurable` reports its ticket or a higher one. After a write or fsync error, every append throws (R30).
  */
-import { addon, type BlockLimits, type NativeJournal } from '../addon/addon.ts';
-import type { ScriptoriumError } from '../errors.ts';
+import { addon, type BlockLimits, type NativeJournal, RUNTIME } from '../addon/addon.ts';
+import { ScriptoriumError } from '../errors.ts';
 import { calling, promising, toScriptoriumError } from './journal-errors.ts';
 import type {
   DamagedRange,
@@ -70,7 +70,7 @@ export class Journal {
       onBlockedOnSpace(toScriptoriumError(shortage) as ScriptoriumError);
     const open = async (): Promise<Journal> => {
       const native = new (addon().NativeJournal)(
-        { ...rest, ...identity },
+        { ...rest, ...identity, writeMode: writeModeHere(rest.writeMode) },
         onDurable,
         failed,
         onDamage,
@@ -202,4 +202,12 @@ export class Journal {
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
   }
+}
+
+/** A ring's completions are awaited with libuv's handles. Bun aborts at those, and Deno never calls an idle handle. */
+function writeModeHere(wanted: JournalOptions['writeMode']): JournalOptions['writeMode'] {
+  if (RUNTIME === 'Node.js') return wanted;
+  if (wanted === 'io_uring')
+    throw new ScriptoriumError('BAD_OPTION', `writeMode io_uring does not work in ${RUNTIME}; choose another, or none`);
+  return wanted === undefined || wanted === 'auto' ? 'fdatasync' : wanted;
 }

@@ -62,7 +62,8 @@ export function missingPurpose(chain: Chain, { role }: CertifiedName): string | 
   const needed: (keyof typeof PURPOSES)[] =
     role === 'scribe' || role === 'worker' ? ['clientAuth', 'serverAuth'] : ['clientAuth'];
   // Node calls the extended key usage `keyUsage`. A certificate without it serves any purpose.
+  // Deno gives the names of the plain key usage there, which tell nothing. The server's handshake checks the purpose anyway.
   const isMissing = (purpose: keyof typeof PURPOSES): boolean =>
-    chain.some(({ keyUsage }) => keyUsage?.includes(PURPOSES[purpose]) === false);
+    chain.some(({ keyUsage }) => keyUsage?.some((usage) => /^\d/.test(usage)) && !keyUsage.includes(PURPOSES[purpose]));
   return needed.find(isMissing) ?? null;
 }

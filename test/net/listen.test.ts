@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import { createServer } from 'node:net';
 import { test } from 'node:test';
+import { silentLogger } from '../../src/base/log.ts';
+import { WAIT_MILLIS, waitForAddresses } from '../../src/net/late-addresses.ts';
 import { listen } from '../../src/net/listen.ts';
 
 test('S28: a server that cannot accept a connection for want of descriptors goes on', async () => {
@@ -17,4 +19,21 @@ test('S28: a server that cannot accept a connection for want of descriptors goes
 test('a host name that leads to this machine only is refused, since nobody else would reach the server', async () => {
   const other = '127.1'; // not a loopback address as it is written, but resolved to one
   await assert.rejects(listen(createServer(), other, 0), { code: 'BAD_OPTION', message: /127\.0\.0\.1.*0\.0\.0\.0/ });
+});
+
+test('an address that this machine lacks is no wrong option, and is waited for, but not for ever', async () => {
+  await assert.rejects(listen(createServer(), '203.0.113.77', 0), { code: 'ADDRESS_UNAVAILABLE' });
+  let now = 0;
+  const clock = {
+    now: () => now,
+    setTimer(millis: number, callback: () => void) {
+      now += millis;
+      callback();
+      return () => {};
+    },
+  };
+  await waitForAddresses(['127.0.0.1:1', undefined], silentLogger, clock);
+  assert.equal(now, 0);
+  await waitForAddresses(['203.0.113.77:1'], silentLogger, clock);
+  assert.equal(now, WAIT_MILLIS);
 });

@@ -1,0 +1,32 @@
+/** A bundle has neither node_modules nor the native binary. */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { build } from 'esbuild';
+import { withCluster } from '../harness/cluster.ts';
+import { temporaryDirectory } from '../storage/temporary.ts';
+import { outputOf, program, SMALL_CLUSTER } from './programs.ts';
+
+async function bundled(entry: string, format: 'cjs' | 'esm'): Promise<string> {
+  const outfile = join(temporaryDirectory(), format === 'cjs' ? 'bundle.cjs' : 'bundle.mjs');
+  const settings = { bundle: true, platform: 'node', metafile: true, logLevel: 'silent' } as const;
+  const { metafile } = await build({ ...settings, entryPoints: [entry], format, outfile });
+  const packed = Object.values(metafile.outputs).flatMap(({ inputs }) => Object.keys(inputs));
+  assert.doesNotMatch(packed.join('\n'), /node_modules/);
+  return outfile;
+}
+
+test('a client works as CommonJS and as a module, with no settings for the bundler', () =>
+  withCluster(SMALL_CLUSTER, async (cluster) => {
+    const { address } = await cluster.leader();
+    for (const format of ['cjs', 'esm'] as const)
+      assert.equal(
+        await outputOf(process.execPath, await bundled(program('client.mjs'), format), address, format),
+        'ok',
+      );
+  }));
+
+test('a journal in a bundle says what to tell the bundler', async () => {
+  const said = await outputOf(process.execPath, await bundled(program('journal.mjs'), 'cjs'), temporaryDirectory());
+  assert.match(said, /^NOT_BUILT .* `scriptorium` is external$/);
+});

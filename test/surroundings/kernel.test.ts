@@ -1,0 +1,76 @@
+/** File systems and kernels that lack something, and a network that comes late. Needs root. */
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync, readdirSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { type TestContext, test } from 'node:test';
+import { missing, scriptorium } from '../../src/tools/cluster/command.ts';
+import { PROGRAM } from '../../src/tools/cluster/server-process.ts';
+import { noLoopDisks } from '../harness/loop-disk.ts';
+import { mount } from '../harness/mount.ts';
+import { SEGMENT_BYTES, temporaryDirectory } from '../storage/temporary.ts';
+import { outputOf, program } from './programs.ts';
+
+const AS_ROOT = { skip: noLoopDisks() };
+const journalIn = (directory: string): string[] => [process.execPath, program('journal.mjs'), directory];
+
+/** Returns a directory for a log on a new file system; null if mounting is not allowed. */
+async function onNewDisk(context: TestContext, ...make: readonly string[]): Promise<string | null> {
+  const path = join(temporaryDirectory(), 'disk');
+  mkdirSync(path);
+  await outputOf(...make, '-q', `${path}.image`, '96M');
+  return mount(context, path, '-o', 'loop', `${path}.image`) ? join(path, 'log') : null;
+}
+
+test('ext3 has no fallocate, and its segments get their space all the same', AS_ROOT, async (context) => {
+  const directory = await onNewDisk(context, 'mkfs.ext3');
+  if (directory === null) return;
+  assert.match(await outputOf(...journalIn(directory)), /^ok \w+ direct/);
+  for (const name of readdirSync(directory).filter((it) => /^(segment|spare)/.test(it)))
+    assert.ok(statSync(join(directory, name)).blocks * 512 >= SEGMENT_BYTES, name);
+});
+
+test('ext4 with inline_data has direct I/O, although it denies that for tiny files', AS_ROOT, async (context) => {
+  const directory = await onNewDisk(context, 'mkfs.ext4', '-O', 'inline_data');
+  if (directory !== null) assert.match(await outputOf(...journalIn(directory)), /^ok \w+ direct/);
+});
+
+// Few kernels of test machines have f2fs. So the process is shown a table of mounts in which all have its option.
+test('a mount with fsync_mode=nobarrier gets the warning', AS_ROOT, async () => {
+  const script = `sed 's/$/,fsync_mode=nobarrier/' /proc/$$/mountinfo >"$0"
+    mount --no-canonicalize --bind "$0" /proc/$$/mountinfo && exec "$@"`;
+  const shown = ['unshare', '--mount', 'sh', '-c', script, join(temporaryDirectory(), 'mountinfo')];
+  assert.match(await outputOf(...shown, ...journalIn(temporaryDirectory())), /^ok .*without barriers/);
+});
+
+for (const [call, error] of [
+  ['io_uring_setup', 'ENOMEM'],
+  ['io_uring_setup', 'EMFILE'],
+  ['io_uring_setup', 'EPERM'],
+  ['io_uring_enter', 'ENOMEM'],
+  ['io_uring_enter', 'EPERM'],
+])
+  test(`the next write mode is used if ${call} fails with ${error}`, { skip: missing('strace') }, async () => {
+    const faults = ['-e', `trace=${call}`, '-e', `inject=${call}:error=${error}`];
+    // Some versions of Node have rings of their own, and abort if those fail.
+    const traced = ['strace', '-E', 'UV_USE_IO_URING=0', '-f', '--seccomp-bpf', '-o', '/dev/null', ...faults];
+    assert.match(await outputOf(...traced, ...journalIn(temporaryDirectory())), /^ok (dsync|fdatasync) /);
+  });
+
+test('a scribe waits for its address, and serves once that is there', AS_ROOT, async (context) => {
+  const data = temporaryDirectory();
+  assert.equal((await scriptorium('init', '--dir', data, '--scribes', '1')).code, 0);
+  const flags = ['--dir', join(data, 'a'), '--listen', '192.0.2.1:7101', '--insecure'];
+  const scribe = spawn('unshare', ['--net', process.execPath, PROGRAM, 'scribe', ...flags]);
+  const ended = once(scribe, 'close');
+  context.after(() => scribe.kill('SIGKILL') && ended);
+  for await (const line of createInterface(scribe.stderr)) {
+    if (line.includes('scribe ready')) return assert.fail('it did not have to wait');
+    if (line.includes('no such address yet')) break;
+  }
+  const inside = ['nsenter', `--net=/proc/${scribe.pid}/ns/net`];
+  await outputOf(...inside, 'sh', '-c', 'ip link set lo up && ip address add 192.0.2.1/32 dev lo');
+  assert.match(String(await Promise.race([once(scribe.stdout, 'data'), ended])), /listens on 192\.0\.2\.1:7101/);
+});

@@ -1,0 +1,68 @@
+/** Programs as a user writes them, in a project that depends on this package. */
+import assert from 'node:assert/strict';
+import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { runCommand } from '../../src/tools/cluster/command.ts';
+import { ROOT } from '../harness/root.ts';
+import { SEGMENT_BYTES, temporaryDirectory } from '../storage/temporary.ts';
+
+/** Sizes on both sides of the limits at which frames are copied, cut and pooled. */
+const RECORDS = `
+  import assert from 'node:assert';
+  const records = [1, 3000, 70_000, 600_000].map((length) => Buffer.alloc(length, String(length)));
+  async function roundTrip(log) {
+    await Promise.all(records.map((bytes) => log.append(bytes)));
+    const found = [];
+    for await (const { bytes } of log.read()) found.push(Buffer.from(bytes));
+    assert.deepStrictEqual(found.sort((left, right) => left.length - right.length), records);
+  }
+  const report = (work) => work().then(console.log, (error) => console.log(error.code, error.message));
+`;
+
+const PROGRAMS = {
+  /** Arguments: a worker, the name of a new log, and perhaps a directory with certificates. */
+  'client.mjs': `${RECORDS}
+    import { Client } from 'scriptorium';
+    import { NamedLogs } from 'scriptorium/logs';
+    const [worker, name, tls] = process.argv.slice(2);
+    report(async () => {
+      const client = await Client.connect({ workers: [worker], tls });
+      await roundTrip(new NamedLogs(client).log(name)).finally(() => client.close());
+      return 'ok';
+    });`,
+  /** Argument: a new directory. Prints the statistics of the log after opening it again. */
+  'journal.mjs': `${RECORDS}
+    import { DurableLog } from 'scriptorium/journal';
+    const options = { directory: process.argv[2], create: true, segmentBytes: ${SEGMENT_BYTES} };
+    report(async () => {
+      const log = await DurableLog.open(options);
+      await roundTrip(log).finally(() => log.close());
+      const again = await DurableLog.open(options);
+      const { writeMode, directIo, durabilityWarning } = again.stats();
+      assert.strictEqual(await again.append(records[0]), records.length + 1);
+      await again.close();
+      return \`ok \${writeMode} \${directIo ? 'direct' : 'buffered'}; \${durabilityWarning}\`;
+    });`,
+  'scribe.mjs': `${RECORDS}
+    import { ScribeNode } from 'scriptorium';
+    report(() => ScribeNode.start({ directory: 'none', host: '127.0.0.1', port: 0 }));`,
+};
+
+/** Returns the path of the program. */
+export function program(name: keyof typeof PROGRAMS): string {
+  const folder = temporaryDirectory();
+  mkdirSync(join(folder, 'node_modules'));
+  symlinkSync(ROOT, join(folder, 'node_modules', 'scriptorium'));
+  writeFileSync(join(folder, 'package.json'), '{"dependencies":{"scriptorium":"*"}}');
+  writeFileSync(join(folder, name), PROGRAMS[name]);
+  return join(folder, name);
+}
+
+/** What a command prints. It must end by itself, and with success. */
+export async function outputOf(...[command, ...args]: readonly string[]): Promise<string> {
+  const { code, stdout, stderr } = await runCommand(command!, ...args);
+  assert.equal(code, 0, stderr);
+  return stdout.trim();
+}
+
+export const SMALL_CLUSTER = { scribes: 1, workers: 1, machine: 'scriptorium/logs' } as const;
