@@ -61,7 +61,7 @@ for (const [call, error] of [
 
 test('a scribe waits for its address, and serves once that is there', AS_ROOT, async (context) => {
   const data = temporaryDirectory();
-  assert.equal((await scriptorium('init', '--dir', data, '--scribes', '1')).code, 0);
+  assert.equal((await scriptorium('init', '--dir', data, '--scribe', 'a=127.0.0.1:7101')).code, 0);
   const flags = ['--dir', join(data, 'a'), '--listen', '192.0.2.1:7101', '--insecure'];
   const scribe = spawn('unshare', ['--net', process.execPath, PROGRAM, 'scribe', ...flags]);
   const ended = once(scribe, 'close');

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
-import { withCluster } from '../harness/cluster.ts';
+import { createCluster, withCluster } from '../harness/cluster.ts';
 import { temporaryDirectory } from '../storage/temporary.ts';
 import { outputOf, program, SMALL_CLUSTER } from './programs.ts';
 
@@ -11,28 +11,28 @@ const RUNTIMES = { Bun: ['bun'], Deno: [...DENO, '--allow-ffi', '--allow-write']
 const needs = (command: string) => ({ skip: spawnSync('which', [command]).status !== 0 && `${command} is absent` });
 
 for (const [name, run] of Object.entries(RUNTIMES)) {
+  const client = (...args: string[]) => outputOf(...(name === 'Deno' ? DENO : run), program('client.mjs'), ...args);
+
   test(`${name} is a client`, needs(run[0]!), () =>
     withCluster(SMALL_CLUSTER, async (cluster) => {
-      const { address } = await cluster.leader();
-      assert.equal(await outputOf(...(name === 'Deno' ? DENO : run), program('client.mjs'), address, 'log'), 'ok');
+      assert.equal(await client((await cluster.leader()).address, 'log'), 'ok');
     }),
   );
 
-  test(`${name} is a client with certificates, and trusts no other cluster`, needs(run[0]!), () =>
+  test(`${name} is a client with certificates, and trusts no other cluster`, needs(run[0]!), (context) =>
     withCluster({ ...SMALL_CLUSTER, tls: true }, async (cluster) => {
       const { address } = await cluster.leader();
-      const client = [...run, program('client.mjs'), address, 'log'];
-      assert.equal(await outputOf(...client, await cluster.certify('client', 'own')), 'ok');
-      await withCluster({ ...SMALL_CLUSTER, tls: true }, async (other) => {
-        const said = await outputOf(...client, await other.certify('client', 'foreign'));
-        assert.match(said, /unknown authority/);
-        assert.doesNotMatch(said, /refused: /, 'it has listened to the server');
-      });
+      assert.equal(await client(address, 'log', await cluster.certify('client', 'own')), 'ok');
+      const other = await createCluster({ scribes: 1, workers: 0, tls: true });
+      context.after(() => other.end());
+      const said = await client(address, 'log', await other.certify('client', 'foreign'));
+      assert.match(said, /unknown authority/);
+      assert.doesNotMatch(said, /refused: /, 'it has listened to the server');
     }),
   );
 
   test(`${name} keeps a journal, and refuses to be a server`, needs(run[0]!), async () => {
-    assert.match(await outputOf(...run, program('journal.mjs'), temporaryDirectory()), /^ok /);
+    assert.match(await outputOf(...run, program('journal.mjs'), temporaryDirectory()), /^ok fdatasync /);
     assert.match(await outputOf(...run, program('scribe.mjs')), new RegExp(`^BAD_OPTION ${name} can be a client`));
   });
 }
