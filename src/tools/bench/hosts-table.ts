@@ -52,13 +52,14 @@ export function hostsLegend({ loadHost, loadRoundTripMicros, roundTripsBy }: Clu
 
 /** What the load could reach if the servers took no time. Null if a quorum of the disks or round trips is not known. */
 export function allowedOf({ cluster, load }: BenchReport): string | null {
-  const { latencyMicros = null, diskBytesPerSecond = null } = cluster?.allows ?? {};
+  const { networkMicros = null, latencyMicros = null, diskBytesPerSecond = null } = cluster?.allows ?? {};
   if (latencyMicros === null || latencyMicros === 0) return null;
   const byLatency = (load.outstanding * load.batch * 1e6) / latencyMicros;
   const byBytes = (diskBytesPerSecond ?? Number.POSITIVE_INFINITY) / load.valueBytes;
   const writes = `${formatCount(Math.min(byLatency, byBytes))} writes/s`;
   const bound = byBytes < byLatency ? `, by the ${megabytes(byBytes * load.valueBytes)} of the disks` : '';
-  return `disks and round trips allow about ${formatMicros(latencyMicros)} a call and ${writes}${bound}`;
+  const network = networkMicros ? ` (${formatMicros(networkMicros)} of round trips)` : '';
+  return `disks and links allow about ${formatMicros(latencyMicros)} a call${network} and ${writes}${bound}`;
 }
 
 /** Nothing here fills a link, which would harm whoever shares it. So the highest load only gives a lower bound. */

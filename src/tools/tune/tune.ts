@@ -79,6 +79,8 @@ const SETTINGS_UNTIL = 0.68;
 const LONGEST_WINDOW_SECONDS = 0.6;
 const SHORTEST_WINDOW_SECONDS = 0.02;
 const MIN_ROUNDS = 3;
+/** Between hosts, a call can outlast the shortest window, which would then have no answer. So it lasts this many calls. */
+const CALLS_IN_WINDOW = 4;
 /** Length of the load before each window, which does not count, as a part of the window. */
 const SETTLING_PART = 0.4;
 /** Length of the load that shows what limits the choice, as a part of the time. */
@@ -91,6 +93,7 @@ class Tuning {
   readonly #signal: AbortSignal;
   #start = 0;
   #toldAt = -1;
+  #shortestWindow = SHORTEST_WINDOW_SECONDS;
   /** False if a step did not get through its first round. */
   #isComplete = true;
 
@@ -104,6 +107,7 @@ class Tuning {
     const environment = await describeEnvironment(subject.system); // before the load raises the load average
     const before = await this.#diskAlone();
     const survey = await subject.survey?.();
+    this.#fitWindowTo(survey?.figures.allows.latencyMicros ?? 0);
     this.#start = performance.now();
     const others = new OtherPrograms(subject.system.pids);
     this.#tell('warming up');
@@ -131,7 +135,8 @@ class Tuning {
     if (choice === null && this.#failed.signal.aborted) throw this.#failed.signal.reason;
     if (choice === null)
       throw new ScriptoriumError('ABORTED', 'ended before anything was measured: there is no report');
-    const { outstanding, batch } = choice.point;
+    const { outstanding, batch, latencyMicros } = choice.point;
+    this.#fitWindowTo(latencyMicros.p50);
     return {
       schema: TUNE_SCHEMA,
       subject: subject.kind,
@@ -150,6 +155,10 @@ class Tuning {
     };
   }
 
+  #fitWindowTo(callMicros: number): void {
+    this.#shortestWindow = Math.max(SHORTEST_WINDOW_SECONDS, (CALLS_IN_WINDOW * callMicros) / 1e6);
+  }
+
   async #diskAlone(): Promise<DiskAlone | null> {
     const { directory } = this.#options.subject.system;
     return directory === null ? null : await this.#attempt(() => measureDiskAlone(directory, DISK_SECONDS));
@@ -160,9 +169,8 @@ class Tuning {
     const options = { ...load, mode: subject.kind, valueBytes, rate: null, warmupSeconds: 0, signal: this.#signal };
     return this.#attempt(async () => {
       const target = await subject.prepare(load, null);
-      return limitOfStep(
-        await measureTarget(subject.system, target, { ...options, survey, seconds: seconds * LIMIT_PART }),
-      );
+      const window = Math.max(this.#shortestWindow, seconds * LIMIT_PART);
+      return limitOfStep(await measureTarget(subject.system, target, { ...options, survey, seconds: window }));
     });
   }
 
@@ -205,7 +213,7 @@ class Tuning {
   ): Promise<void> {
     const end = this.#start + untilPart * this.#options.seconds * 1000;
     const each = (end - performance.now()) / 1000 / all.filter(worthwhile).length / MIN_ROUNDS;
-    const window = Math.min(LONGEST_WINDOW_SECONDS, Math.max(SHORTEST_WINDOW_SECONDS, each * (1 - SETTLING_PART)));
+    const window = Math.max(this.#shortestWindow, Math.min(LONGEST_WINDOW_SECONDS, each * (1 - SETTLING_PART)));
     for (let round = 1; all.some(worthwhile); round += 1) {
       for (const series of round % 2 === 1 ? all : all.toReversed()) {
         const isOver = performance.now() >= end && all.some(({ point }) => point !== null);

@@ -56,6 +56,7 @@ function whyThisManyPerCall(report: TuneReport): string {
   const { goal, points } = report;
   const { batch } = report.choice.point;
   const perCall = `${formatCount(batch)} ${unitOf(report, batch)} per call`;
+  if (points.every((point) => point.batch === 1)) return `${perCall}: larger calls were not measured.`;
   if (batch === 1) {
     const condition = goal === null ? '' : ` that keep ${goal.text}`;
     return `${perCall}: larger calls${condition} give less than ${formatShare(WORTH)} more throughput.`;

@@ -8,7 +8,7 @@ import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
 import { hostsLegend, hostsTable } from '../../../tools/bench/hosts-table.ts';
 import { COUNTER, startOwnCluster } from '../../../tools/bench/target-cluster.ts';
 import { type Goal, MAX_THROUGHPUT, parseGoal } from '../../../tools/tune/goal.ts';
-import { frontierOf, type Point } from '../../../tools/tune/load-choice.ts';
+import { frontierOf, isSameLoad, type Point } from '../../../tools/tune/load-choice.ts';
 import { pageOfTuning } from '../../../tools/tune/page.ts';
 import { runningSubject } from '../../../tools/tune/running-subject.ts';
 import { settingsTableOf } from '../../../tools/tune/settings-table.ts';
@@ -106,10 +106,10 @@ function printReport(report: TuneReport): void {
     latency(latencyMicros.p99),
   ];
   const best = frontierOf(report.points, percentile);
-  const shown = report.points.filter((point) => best.includes(point) || point === report.choice.point);
+  const shown = report.points.filter((point) => best.includes(point) || isSameLoad(point, report.choice.point));
   const byThroughput = shown.toSorted((left, right) => left.throughput - right.throughput);
   const loads = byThroughput.map((point) => [
-    point === report.choice.point ? '→' : '',
+    isSameLoad(point, report.choice.point) ? '→' : '',
     formatCount(point.outstanding),
     formatCount(point.batch),
     ...figures(point),
