@@ -136,8 +136,9 @@ class Stress {
     const served = (): Promise<void> => this.#load.moreWrites(WRITES_BETWEEN);
     await served();
     let judged = Promise.resolve();
+    const isValid = (): Promise<boolean> => judged.then(() => this.#verdict === 'valid');
     while (!isOver() && signal?.aborted !== true && this.#verdict === 'valid') {
-      const fault = await this.#target.phase(this.#timeline, served, judged);
+      const fault = await this.#target.phase(this.#timeline, served, isValid);
       if (fault !== null) onFault?.(fault);
       this.#memory.push(sampleMemory(this.#timeline.seconds, this.#target.pids()));
       // At most two chapters are in memory: the one that is judged and the one that goes on.

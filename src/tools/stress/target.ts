@@ -17,9 +17,9 @@ export interface Target {
   /** Of the servers that run on this machine. */
   pids(): ServerPids;
   /**
-   * Lets a chapter pass, and resolves to its fault. `served` resolves when some more writes are acknowledged, and `judged`
-   * when the chapter before has been read again and judged.
+   * Lets a chapter pass, and resolves to its fault. `served` resolves when some more writes are acknowledged, and
+   * `isValid` when the chapters before have been read again and judged.
    */
-  phase(timeline: Timeline, served: () => Promise<void>, judged: Promise<void>): Promise<FaultRecord | null>;
+  phase(timeline: Timeline, served: () => Promise<void>, isValid: () => Promise<boolean>): Promise<FaultRecord | null>;
   end(): Promise<void>;
 }

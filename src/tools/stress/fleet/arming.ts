@@ -71,9 +71,13 @@ export async function allEnded<T>(promises: readonly Promise<T>[]): Promise<T[]>
 const undoAll = (pattern: string): string =>
   `cd /; for script in ${pattern}; do [ ! -e "$script" ] || sh "$script" || [ ! -e "$script" ] || exit 1; done`;
 
-/** Ends what an earlier run has left on a host: its watchdog may have died in a reboot. */
-export const undoLeftovers = (host: Host): Promise<string> =>
-  runOn(host, 'undo the faults of an earlier run', undoAll(`${quote(host.root)}/undo/stress-*.sh`));
+/** Ends what an earlier run has left on a host: its watchdog may have died in a reboot. Resolves to whether there was any. */
+export async function undoLeftovers(host: Host): Promise<boolean> {
+  const scripts = `${quote(host.root)}/undo/stress-*.sh`;
+  return (
+    (await runOn(host, 'undo the faults of an earlier run', `ls ${scripts} 2>/dev/null; ${undoAll(scripts)}`)) !== ''
+  );
+}
 
 /** Applies each harm, awaits `meanwhile`, and undoes them all, whatever has failed. `meanwhile` gets what they printed. */
 export async function whileHarmed<T>(

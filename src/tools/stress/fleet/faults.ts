@@ -27,7 +27,8 @@ export interface FleetFault {
   strike(scene: Scene): Promise<string>;
 }
 
-export const ELECTION_MILLIS = 30_000;
+/** Servers that start on a host that has just booted read their logs from a cold disk. */
+export const RECOVERY_MILLIS = 90_000;
 const REPLACE_ATTEMPTS = 20;
 const FREEZING: readonly Need[] = [ROOT, tool('fsfreeze'), OWN_DISK];
 const CUTTING: readonly Need[] = [ROOT, tool('nft')];
@@ -38,7 +39,7 @@ const labelOf = ({ role, id, host }: Server): string => `${role} ${id} on ${host
 const surveyOf = ({ surveys }: Scene, host: Host): Survey => surveys.find((one) => one.host === host)!;
 
 async function leaderOf({ fleet, contacts }: Scene): Promise<Server> {
-  const { workerId } = (await findLeader(contacts, ELECTION_MILLIS)).status;
+  const { workerId } = (await findLeader(contacts, RECOVERY_MILLIS)).status;
   const leader = fleet.servers.find(({ role, id }) => role === 'worker' && id === workerId);
   if (leader === undefined) throw new Error(`worker ${workerId} leads, which is not of the fleet: stop it`);
   return leader;

@@ -1,16 +1,17 @@
 /** A fleet that is harmed once in each phase. Nothing is done to it before it is known to be whole, and to hold nobody's data. */
+import { setTimeout as pause } from 'node:timers/promises';
 import { ScriptoriumError } from '../../../errors.ts';
 import { type Contacts, findLeader } from '../../../operator/control/members.ts';
 import { scribeStatus, workerStatus } from '../../../rpc/status-queries.ts';
-import { until } from '../../cluster/until.ts';
 import type { Fleet } from '../../fleet/fleet.ts';
 import { foreignData } from '../../fleet/foreign-data.ts';
+import { untilHealthy } from '../../fleet/health.ts';
 import { quote } from '../../fleet/shell.ts';
 import { FAULT_NAMES, type FaultName, orderOf } from '../faults.ts';
 import { Random } from '../random.ts';
 import type { Target } from '../target.ts';
 import { allEnded, runOn, undoLeftovers } from './arming.ts';
-import { ELECTION_MILLIS, FLEET_FAULTS } from './faults.ts';
+import { FLEET_FAULTS, RECOVERY_MILLIS } from './faults.ts';
 import { obstacleOf, type Survey, survey, tool } from './survey.ts';
 
 export interface FleetOptions {
@@ -22,6 +23,7 @@ export interface FleetOptions {
   readonly onLeftOut: (fault: FaultName, reason: string) => void;
 }
 
+const POLL_MILLIS = 100;
 const ARMING = [tool('flock'), tool('setsid')];
 
 const refusal = (code: 'BAD_OPTION' | 'NOT_EMPTY' | 'UNREACHABLE', reason: string, remedy: string): ScriptoriumError =>
@@ -56,16 +58,19 @@ export function chooseFaults(surveys: readonly Survey[], options: Omit<FleetOpti
 
 /** Resolves when a worker leads, and every server counts and has what was committed: one more fault loses nothing. */
 async function whole({ servers }: Fleet, contacts: Contacts): Promise<void> {
-  const { commitIndex } = (await findLeader(contacts, ELECTION_MILLIS)).status;
+  const { commitIndex } = (await findLeader(contacts, RECOVERY_MILLIS)).status;
   const reached = async (role: string, address: string): Promise<number> => {
     if (role === 'worker') return (await workerStatus(address, contacts))?.appliedIndex ?? -1;
     const status = await scribeStatus(address, contacts);
     return status?.notReady === null ? status.durableIndex : -1;
   };
+  const end = performance.now() + RECOVERY_MILLIS;
   for (const { id, role, host, address } of servers)
-    await until(`${role} ${id} on ${host.name} to catch up`, async () =>
-      (await reached(role, address)) >= commitIndex ? true : undefined,
-    );
+    while ((await reached(role, address)) < commitIndex) {
+      if (performance.now() > end)
+        throw new Error(`${role} ${id} on ${host.name} has not caught up in ${RECOVERY_MILLIS / 1000} s`);
+      await pause(POLL_MILLIS);
+    }
 }
 
 async function prepare(fleet: Fleet, contacts: Contacts, surveys: readonly Survey[], reboots: boolean): Promise<void> {
@@ -81,8 +86,10 @@ const unreachable = ({ message }: Error): never => {
 };
 
 /** A fault that an earlier run has left may keep the cluster from answering at all. */
-export const healFleet = (fleet: Fleet): Promise<unknown> =>
-  allEnded(fleet.hosts.map(undoLeftovers)).catch(unreachable);
+export async function healFleet(fleet: Fleet): Promise<void> {
+  const undone = await allEnded(fleet.hosts.map(undoLeftovers)).catch(unreachable);
+  if (undone.includes(true)) await untilHealthy(fleet, fleet.hosts[0]!, () => {}).catch(unreachable);
+}
 
 /** Adds faults to `judged`, which is the same cluster as `joinCluster` gives it. */
 export async function harmFleet(
@@ -103,10 +110,10 @@ export async function harmFleet(
     workers: fleet.servers.filter(({ role }) => role === 'worker').map(({ address }) => address),
     // Power losses come in two kinds, by turns.
     minFaults: faults.length * (faults.includes('power-loss') ? 2 : 1),
-    async phase(timeline, served, earlierJudged) {
+    async phase(timeline, served, isValid) {
       const name = next();
       // The last reads of a chapter give up sooner than a host may boot.
-      if (name === 'power-loss') await earlierJudged;
+      if (name === 'power-loss' && !(await isValid())) return null;
       const random = new Random(options.seed + timeline.faults.length + 1);
       const round = timeline.faults.filter((fault) => fault.name === name).length;
       return await timeline.during(
