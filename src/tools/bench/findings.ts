@@ -1,5 +1,5 @@
 /** Says in sentences what a run has found: how fast, compared with the disk, what limits it, and what would help. */
-import { formatCount, formatFailures, formatMicros, formatShare } from '../../base/format.ts';
+import { formatCount, formatCounted, formatFailures, formatMicros, formatShare } from '../../base/format.ts';
 import { median } from '../../base/median.ts';
 import { formatClock } from '../../web/browser/data.ts';
 import type { ReadBack } from '../load/readback.ts';
@@ -67,7 +67,7 @@ export function limitOfStep(step: BenchReport): Limit | null {
   if (busy > BUSY * environment.cores)
     return {
       kind: 'processors',
-      what: `the processors: ${busy.toFixed(1)} of ${environment.cores} cores were busy, the load generator included`,
+      what: `the processors: ${busy.toFixed(1)} of ${formatCounted(environment.cores, 'core')} were busy, the load generator included`,
       remedy: 'fewer and larger calls (--batch of bench), or servers on machines of their own',
     };
   if (stages === null) {
@@ -171,7 +171,9 @@ export function lateCallsOf({ result, load }: BenchReport): string[] {
 /** Says if the reader did not get everything. */
 export function unseenOf({ reader }: BenchReport): string[] {
   if (reader === undefined || reader.unseen === 0) return [];
-  return [`${formatCount(reader.unseen)} calls did not reach the reader: ${reader.error ?? 'it was too far behind'}`];
+  return [
+    `${formatCounted(reader.unseen, 'call')} did not reach the reader: ${reader.error ?? 'it was too far behind'}`,
+  ];
 }
 
 /** Tells of the moment with the longest call. */

@@ -1,5 +1,5 @@
 /** Finds the seconds of a load that stand out, and says what was seen in them. It must never name a cause that was not seen. */
-import { formatCount, formatMicros, formatShare } from '../../base/format.ts';
+import { formatCount, formatCounted, formatMicros, formatShare } from '../../base/format.ts';
 import { median } from '../../base/median.ts';
 import type { BenchReport } from './report.ts';
 import type { SystemSample } from './system-samples.ts';
@@ -64,7 +64,7 @@ export function outliersOf(step: BenchReport): Outlier[] {
       longestMicros > SLOWER * typicalMicros &&
         `a call took ${formatMicros(longestMicros)} (the longest of a usual second: ${formatMicros(typicalMicros)})`,
       fewest < typicalWrites / 2 &&
-        `a second had ${formatCount(fewest)} writes instead of ${formatCount(typicalWrites)}`,
+        `a second had ${formatCounted(fewest, 'write')} instead of ${formatCount(typicalWrites)}`,
     ].filter((text) => text !== false);
     return [{ from, to, longestMicros, effect: effect.join(', and '), seen: seenIn(step, from, to, longestMicros) }];
   });

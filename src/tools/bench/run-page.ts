@@ -2,6 +2,7 @@
 import { formatCount, formatCounted, formatFailures, formatMicros } from '../../base/format.ts';
 import { type Chart, type ChartEvent, formatClock, type Line } from '../../web/browser/data.ts';
 import { pageOf, type Table, timeAxis } from '../../web/report-page.ts';
+import { STAGES } from '../../worker/health/stages.ts';
 import type { Latencies } from '../load/latencies.ts';
 import { findingsOf, lateCallsOf, nameOf, unseenOf } from './findings.ts';
 import { hostsTable } from './hosts-table.ts';
@@ -110,8 +111,6 @@ function overTime(steps: readonly BenchReport[], figure: 'acknowledged' | 'p99Mi
   };
 }
 
-const STAGES = ['queue', 'encode', 'quorum', 'fsync', 'apply', 'reply'];
-
 function stagesTable(step: BenchReport, steps: readonly BenchReport[]): Table {
   const stages = STAGES.flatMap((name) => (step.stages?.[name] === undefined ? [] : [{ name, ...step.stages[name] }]));
   return {
@@ -134,6 +133,19 @@ function othersTable(step: BenchReport, { steps, others }: BenchRun): Table {
     rows: stores.map(({ load, result }) => [load.mode, formatCount(result.throughput)]),
     bars: stores.map(({ result }) => result.throughput),
     isHalf: true,
+  };
+}
+
+function emphasizedFigures(run: BenchRun, best: BenchReport): Table {
+  const table = figuresTable(run);
+  const loads = run.steps.map((step) => nameOf(step, run.steps));
+  const chosen = loads.length > 1 ? nameOf(best, run.steps) : null;
+  return {
+    ...table,
+    note: legendOf(best)
+      .map(([name, meaning]) => `${name}: ${meaning}.`)
+      .join(' '),
+    emphasis: table.rows.map(([name = '']) => (name === chosen ? 'chosen' : loads.includes(name) ? 'plain' : 'faint')),
   };
 }
 
@@ -186,7 +198,6 @@ export function runPageOf(run: BenchRun): string {
   const { steps } = run;
   const best = bestOf(steps);
   const { time } = steps[0]!.environment;
-  const legend = legendOf(best).map(([name, meaning]) => `${name}: ${meaning}.`);
   return pageOf({
     title: `Benchmark of ${formatCounted(steps.length, 'load')}`,
     subtitle: `${headingOf(steps)}; ${time.slice(0, 16).replace('T', ' ')} UTC`,
@@ -204,7 +215,7 @@ export function runPageOf(run: BenchRun): string {
       ...(best.cluster === undefined ? [] : [hostsTable(best.cluster)]),
       stagesTable(best, steps),
       othersTable(best, run),
-      { ...figuresTable(run), note: legend.join(' ') },
+      emphasizedFigures(run, best),
       outliersTable(steps),
       percentileTable(steps),
       settingsTable(steps),

@@ -1,5 +1,5 @@
 /** Puts the figures of a run into a table: each load below the disk alone, which was measured right before it. */
-import { formatCount, formatMicros } from '../../base/format.ts';
+import { formatCount, formatCounted, formatMicros } from '../../base/format.ts';
 import type { Table } from '../../web/report-page.ts';
 import { STAGES } from '../../worker/health/stages.ts';
 import { nameOf, timesAsMuch } from './findings.ts';
@@ -125,8 +125,11 @@ export function environmentOf({ environment }: BenchReport): string[][] {
   const { scribes, writeMode, transport, directIo, fileSystem, device, loadAverage, cores } = environment;
   const writes = writeMode && `disk writes by ${writeMode}${directIo === false ? ', buffered' : ''}`;
   return [
-    ['system', listOf([scribes === null ? null : `${scribes} scribes`, writes, `links by ${transport}`])],
-    ['machine', listOf([`load average ${loadAverage.toFixed(1)} on ${cores} cores`, fileSystem, device])],
+    ['system', listOf([scribes === null ? null : formatCounted(scribes, 'scribe'), writes, `links by ${transport}`])],
+    [
+      'machine',
+      listOf([`load average ${loadAverage.toFixed(1)} on ${formatCounted(cores, 'core')}`, fileSystem, device]),
+    ],
   ];
 }
 

@@ -1,7 +1,8 @@
-/** The answers at the top of the page of a run. All figures are those of one load, the best. */
+/** The answers at the top of the page of a run. The large figures are all those of one load, the best. */
 import { formatCount, formatCounted, formatMicros } from '../../base/format.ts';
 import { phraseTile, type Tile } from '../../web/report-page.ts';
 import { foundOf, isComplete, type Limit, limitOf, nameOf, timesAsMuch } from './findings.ts';
+import { allowedOf } from './hosts-table.ts';
 import { type BenchReport, failedCalls } from './report.ts';
 import type { BenchRun } from './run.ts';
 
@@ -29,20 +30,26 @@ function verdictTile({ steps, readBack }: BenchRun): Tile {
   return { label, value: readBack === null ? '✓ No errors' : '✓ Verified', note, health: 'good' };
 }
 
-export const limitTile = (limit: Limit | null, label = 'The limit'): Tile =>
-  limit === null
-    ? phraseTile(label, 'not known: nothing that was measured tells')
-    : phraseTile(label, limit.what, `What would help: ${limit.remedy}.`);
+/** `allowed`: what the disks and round trips would allow, if that is known. */
+export function limitTile(limit: Limit | null, label = 'The limit', allowed: string | null = null): Tile {
+  if (limit === null) return phraseTile(label, 'not known: nothing that was measured tells');
+  return phraseTile(
+    label,
+    limit.what,
+    `${allowed === null ? '' : `The ${allowed}. `}What would help: ${limit.remedy}.`,
+  );
+}
 
 /** Between hosts, a light load often waits for something else than the best one. Then both are shown. */
 function limitTiles(run: BenchRun, best: BenchReport): Tile[] {
   const { steps } = run;
   const first = steps[0]!;
   const limit = limitOf({ ...run, steps: steps.slice(0, steps.indexOf(best) + 1) });
-  if (first.cluster === undefined || first.limit == null || first.limit.kind === limit?.kind) return [limitTile(limit)];
+  if (first.cluster === undefined || first.limit == null || first.limit.kind === limit?.kind)
+    return [limitTile(limit, 'The limit', allowedOf(best))];
   return [
-    limitTile(first.limit, `The limit, ${nameOf(first, steps)}`),
-    limitTile(limit, `The limit, ${nameOf(best, steps)}`),
+    limitTile(first.limit, `The limit, ${nameOf(first, steps)}`, allowedOf(first)),
+    limitTile(limit, `The limit, ${nameOf(best, steps)}`, allowedOf(best)),
   ];
 }
 
@@ -58,7 +65,7 @@ function settingTile({ load }: BenchReport, steps: readonly BenchReport[]): Tile
     : {
         label: 'The setting to use',
         value,
-        note: `The best of ${steps.length} loads: of those within 5 % of the highest throughput, it has the lowest p99. The figures above are its own.`,
+        note: `The best of ${steps.length} loads: of those within 5 % of the highest throughput, it has the lowest p99.`,
         isWide: true,
       };
 }
@@ -67,20 +74,25 @@ export function tilesOf(run: BenchRun): Tile[] {
   const { steps } = run;
   const best = bestOf(steps);
   const { result, diskAlone } = best;
-  const name = nameOf(best, steps);
-  const noteOf = (value: number, alone: number | undefined): string =>
-    alone ? `${name}; ${timesAsMuch(value, alone)} × the disk alone` : name;
-  const latencyTile = (percentile: 'p50' | 'p99'): Tile => ({
-    label: `Latency, ${percentile}`,
-    value: result.acknowledged === 0 ? '–' : formatMicros(result.latencyMicros[percentile]),
-    note: noteOf(result.latencyMicros[percentile], diskAlone?.latencyMicros[percentile]),
-  });
+  const first = steps[0]!;
+  const ratio = (value: number, alone: number | undefined): string[] =>
+    alone ? [`${timesAsMuch(value, alone)} × the disk alone`] : [];
+  const latencyTile = (percentile: 'p50' | 'p99'): Tile => {
+    const micros = result.latencyMicros[percentile];
+    const light = `${nameOf(first, steps)}: ${formatMicros(first.result.latencyMicros[percentile])}`;
+    const notes = first === best ? ratio(micros, diskAlone?.latencyMicros[percentile]) : [light];
+    return {
+      label: `Latency, ${percentile}`,
+      value: result.acknowledged === 0 ? '–' : formatMicros(micros),
+      note: [nameOf(best, steps), ...notes].join('\n'),
+    };
+  };
   return [
     verdictTile(run),
     {
       label: 'Writes per second',
       value: formatCount(result.throughput),
-      note: noteOf(result.throughput, diskAlone?.writesPerSecond),
+      note: [nameOf(best, steps), ...ratio(result.throughput, diskAlone?.writesPerSecond)].join('\n'),
     },
     latencyTile('p50'),
     latencyTile('p99'),

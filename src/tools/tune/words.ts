@@ -1,5 +1,5 @@
 /** Says in sentences what was found, and what to do with it. */
-import { formatCount, formatShare } from '../../base/format.ts';
+import { formatCount, formatCounted, formatShare } from '../../base/format.ts';
 import { diskInWords } from './disk-words.ts';
 import { keeps } from './goal.ts';
 import { chooseLoad, type Point, WORTH } from './load-choice.ts';
@@ -22,7 +22,7 @@ const NAMES = {
   journal: { unit: 'entry', owner: 'DurableLog' },
 };
 
-const calls = (number: number): string => `${formatCount(number)} call${number === 1 ? '' : 's'} in flight`;
+const calls = (number: number): string => `${formatCounted(number, 'call')} in flight`;
 
 /** `command` or `entry`, or its plural. */
 export const unitOf = ({ subject }: Pick<TuneReport, 'subject'>, number = 2): string =>
@@ -66,7 +66,7 @@ function whyThisManyPerCall(report: TuneReport): string {
     goal,
   );
   const without = single?.isKept
-    ? `with one per call, ${calls(single.point.outstanding)} are best and give ${formatCount(single.point.throughput)}/s`
+    ? `with one per call, the best is ${formatCount(single.point.throughput)}/s, at ${calls(single.point.outstanding)}`
     : `with one per call, no number of calls keeps ${goal?.text}`;
   return `${perCall}: ${without}.`;
 }

@@ -1,6 +1,7 @@
 /** `stress`: tries a cluster under faults, and judges whether it kept its promises. */
 import { mkdir, readdir, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
+import { formatCounted } from '../../../base/format.ts';
 import { random } from '../../../base/random.ts';
 import { ScriptoriumError } from '../../../errors.ts';
 import { cannotMake } from '../../../storage/file-errors.ts';
@@ -109,7 +110,7 @@ async function experiment(
   const obstacle = cluster.lazyDisk === true ? noLazyDisk() : null;
   if (obstacle !== null) throw badOption(`--experiment ${name}: ${obstacle}`);
   const progress = progressLine();
-  note(`${name}: ${formatCount(writes)} writes, ${formatCount(faultCount)} faults, seed ${seed}`);
+  note(`${name}: ${formatCounted(writes, 'write')}, ${formatCounted(faultCount, 'fault')}, seed ${seed}`);
   const result = await runExperiment(name, {
     writes,
     faultCount,
@@ -131,7 +132,7 @@ async function experiment(
         elsewhere.result,
         `${formatCount(lost)} of ${formatCount(result.acknowledged)} acknowledged writes lost`,
       ],
-      ['', elsewhere.source, `${result.faultCount} faults in ${Math.round(result.seconds)} s`],
+      ['', elsewhere.source, `${formatCounted(result.faultCount, 'fault')} in ${Math.round(result.seconds)} s`],
     ]),
   );
   if (lost > 0) return EXIT_CODES.invalid;
