@@ -25,7 +25,7 @@ export interface Table {
   readonly bars?: readonly number[];
   /** For each row: whether it is the answer, or only there for comparison. */
   readonly emphasis?: readonly ('chosen' | 'faint' | 'plain')[];
-  /** Takes half of the width of the page. */
+  /** May share its row with another. */
   readonly isHalf?: boolean;
 }
 
@@ -120,7 +120,7 @@ export function pageOf(page: Page): string {
 <header><h1>${escaped(title)}</h1><span class="note">${textOf(subtitle)}</span></header>
 ${tileRow(tiles.filter(({ isWide }) => isWide !== true))}
 ${isBad ? caution + words : words + caution}
-<div class="columns">${charts.map(figureOf).join('\n')}
+<div class="cards">${charts.map(figureOf).join('\n')}
 ${code.map((it) => `<section class="wide"><h2>${escaped(it.title)}</h2><pre>${escaped(it.text)}</pre></section>`).join('\n')}
 ${tables.map(tableOf).join('\n')}
 <section class="wide"><h2>In words</h2><ul class="summary">${summary.map((sentence) => `<li>${escaped(sentence)}</li>`).join('\n')}</ul></section></div>

@@ -11,6 +11,10 @@ const megabytes = (bytesPerSecond: number): string => {
 
 const UNKNOWN = '?';
 
+/** The end of a title, such as ` on vm1, vm2, vm3`; empty without a running cluster. */
+export const onHosts = (cluster: ClusterFigures | undefined): string =>
+  cluster === undefined ? '' : ` on ${cluster.hosts.map(({ name }) => name).join(', ')}`;
+
 export function hostsTable(cluster: ClusterFigures): Table {
   const { hosts, leader } = cluster;
   return {

@@ -1,11 +1,11 @@
 /** Draws a run as one HTML page: the answers, the charts, and the figures. */
-import { formatCount, formatCounted, formatFailures, formatMicros } from '../../base/format.ts';
+import { formatBytes, formatCount, formatCounted, formatFailures, formatMicros } from '../../base/format.ts';
 import { type Chart, type ChartEvent, formatClock, type Line } from '../../web/browser/data.ts';
 import { pageOf, type Table, timeAxis } from '../../web/report-page.ts';
 import { STAGES } from '../../worker/health/stages.ts';
 import type { Latencies } from '../load/latencies.ts';
 import { findingsOf, lateCallsOf, nameOf, unseenOf } from './findings.ts';
-import { hostsTable } from './hosts-table.ts';
+import { hostsTable, onHosts } from './hosts-table.ts';
 import { loadCurves } from './load-curves.ts';
 import { outliersOf } from './outliers.ts';
 import type { BenchReport } from './report.ts';
@@ -49,8 +49,12 @@ function curvesOf(steps: readonly BenchReport[]): Chart[] {
 
 /** Of the disk alone, the figures right before the best load are drawn. */
 function latencyByPercentile(steps: readonly BenchReport[]): Chart {
-  const line = (name: string, latencies: Partial<Latencies> | undefined): Line[] =>
-    latencies === undefined ? [] : [{ name, values: PERCENTILES.map(([key]) => latencies[key] || null) }];
+  const line = (name: string, latencies: Partial<Latencies> | undefined): Line[] => {
+    if (latencies === undefined) return [];
+    const values = PERCENTILES.map(([key]) => latencies[key] || null);
+    // Passes over the percentiles that were not measured.
+    return [{ name, values, order: [...values.keys()].filter((at) => values[at] !== null) }];
+  };
   return {
     title: 'Latency by percentile',
     note: 'Above p99 stands the time in which 99 % of the calls were answered. The scale is logarithmic.',
@@ -182,8 +186,12 @@ function settingsTable(steps: readonly BenchReport[]): Table {
   for (const { load, environment } of steps) {
     for (const [name, value] of Object.entries({ ...load, ...environment })) {
       if (value === null || (environment !== steps[0]?.environment && name in environment)) continue;
-      const words = name.replaceAll(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
-      settings.set(words, (settings.get(words) ?? new Set()).add(String(value)));
+      const isMemory = name === 'memoryBytes';
+      const words = isMemory ? 'memory' : name.replaceAll(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
+      settings.set(
+        words,
+        (settings.get(words) ?? new Set()).add(isMemory ? formatBytes(Number(value)) : String(value)),
+      );
     }
   }
   return {
@@ -199,7 +207,7 @@ export function runPageOf(run: BenchRun): string {
   const best = bestOf(steps);
   const { time } = steps[0]!.environment;
   return pageOf({
-    title: `Benchmark of ${formatCounted(steps.length, 'load')}`,
+    title: `Benchmark of ${formatCounted(steps.length, 'load')}${onHosts(best.cluster)}`,
     subtitle: `${headingOf(steps)}; ${time.slice(0, 16).replace('T', ' ')} UTC`,
     tiles: tilesOf(run),
     warnings: steps.flatMap((step) =>
@@ -212,9 +220,9 @@ export function runPageOf(run: BenchRun): string {
       latencyByPercentile(steps),
     ],
     tables: [
-      ...(best.cluster === undefined ? [] : [hostsTable(best.cluster)]),
       stagesTable(best, steps),
       othersTable(best, run),
+      ...(best.cluster === undefined ? [] : [hostsTable(best.cluster)]),
       emphasizedFigures(run, best),
       outliersTable(steps),
       percentileTable(steps),

@@ -2,7 +2,7 @@
 import { formatCount } from '../../base/format.ts';
 import type { Chart } from '../../web/browser/data.ts';
 import { pageOf, type Table, type Tile } from '../../web/report-page.ts';
-import { hostsTable } from '../bench/hosts-table.ts';
+import { hostsTable, onHosts } from '../bench/hosts-table.ts';
 import { loadCurves } from '../bench/load-curves.ts';
 import { limitTile } from '../bench/tiles.ts';
 import { isSameLoad, type Point } from './load-choice.ts';
@@ -103,7 +103,7 @@ function heatMap(report: TuneReport): Table {
 export function pageOfTuning(report: TuneReport): string {
   const file = settingsFileOf(report);
   return pageOf({
-    title: 'Tuning of batch sizes and calls in flight',
+    title: `Tuning of batch sizes and calls in flight${onHosts(report.cluster)}`,
     subtitle: `${report.subject}, values of ${formatCount(report.valueBytes)} B; ${report.environment.time.slice(0, 16).replace('T', ' ')} UTC`,
     tiles: tilesOf(report),
     warnings: warningsOf(report),

@@ -3,7 +3,7 @@
 export interface Line {
   readonly name: string;
   readonly values: readonly (number | null)[];
-  /** The positions in `values` in the order in which the line joins them, if that is not from left to right. */
+  /** The positions in `values` that the line joins, in turn. Without it: from left to right, with a gap at each null. */
   readonly order?: readonly number[];
 }
 
@@ -80,8 +80,12 @@ export const unbroken = (text: string): string =>
 /** Such as `1,024`, `→ 2.5 ms` or `01:42`, but not `3 scribes` or an address. */
 const isNumber = (cell: string): boolean => /^[^a-z]*\d/i.test(cell) && !/[a-z]{4}|\.\d+\.\d/i.test(cell);
 
-/** Whether a column of a table holds numbers, and else only blanks. Such a column is aligned to the right. */
+/** Words up to this length, such as `same host`, may stand among numbers. */
+const SHORT_WORDS = 10;
+
+/** Whether a column of a table holds mostly numbers. Such a column is aligned to the right. */
 export function isNumberColumn(rows: readonly (readonly string[])[], column: number): boolean {
-  const cells = rows.map((row) => row[column] ?? '').filter((cell) => cell !== '');
-  return cells.length > 0 && cells.every((cell) => cell === '–' || isNumber(cell));
+  const cells = rows.map((row) => row[column] ?? '').filter((cell) => cell !== '' && cell !== '–');
+  const words = cells.filter((cell) => !isNumber(cell));
+  return 2 * words.length <= cells.length && words.every(({ length }) => length <= SHORT_WORDS);
 }

@@ -55,5 +55,6 @@ test('numbers are told from words, and keep their units', () => {
   const isNumbers = (cell: string): boolean => isNumberColumn([['–'], [cell]], 0);
   for (const cell of ['1,024', '→ 5/s\n2.5 ms', '−3 %', '01:42', '1.6 MiB']) assert.ok(isNumbers(cell), cell);
   for (const cell of ['none', 'w1', '3 scribes', '127.0.0.1:7101', '1 at a time']) assert.ok(!isNumbers(cell), cell);
+  assert.ok(isNumberColumn([['2 ms'], ['same host']], 0));
   assert.equal(unbroken('1 min 15 s ago, 3 scribes').replaceAll('\u00a0', '_'), '1_min_15_s ago, 3 scribes');
 });
