@@ -25,9 +25,12 @@ const removeUnits = (fleet: Fleet, host: Host): readonly string[] =>
     fi`;
   });
 
-/** Nothing is kept, so nothing needs an orderly stop. */
+/**
+ * Nothing is kept, so nothing needs an orderly stop. Name and value are quoted apart: `sudo` puts this text into the
+ * environment, and the script would find itself.
+ */
 const endProcesses = ({ file }: Fleet): string => sh`unset ${PROCESS_MARK}; tenths=0
-  while marked=$(grep -ls ${`${PROCESS_MARK}=${file.fleetId}`} /proc/[0-9]*/environ | cut -d / -f 3); [ -n "$marked" ]; do
+  while marked=$(grep -ls ${PROCESS_MARK}=${file.fleetId} /proc/[0-9]*/environ | cut -d / -f 3); [ -n "$marked" ]; do
     kill -KILL $marked 2>/dev/null || true
     tenths=$((tenths + 1)); [ $tenths != 300 ] || { echo processes $marked do not end >&2; exit 1; }
     sleep 0.1
@@ -39,13 +42,20 @@ const removeFolder = (fleet: Fleet, host: Host): string => sh`if [ -d ${host.roo
     rm -f ${markerOf(fleet, host).path}; rmdir ${host.root}
   fi`;
 
+/** A `fleet.json` that says `preparing` may be an old copy, or another `fleet up` may have got further. */
+const refuseIfUsed = (host: Host): string => sh`for record in ${host.path('run')}/*.process; do
+    [ ! -L "$record" ] || { echo 'servers have run there, so "fleet down" needs --yes' >&2; exit 1; }
+  done`;
+
 /** Returns false if the fleet had no folder there. */
 export async function clearHost(fleet: Fleet, host: Host): Promise<boolean> {
-  const asRoot = (await host.must('reach it', 'sudo -n echo has sudo 2>/dev/null || true')).includes('has sudo');
+  const trySudo = '[ "$(id -u)" = 0 ] || sudo -n echo has sudo 2>/dev/null || true';
+  const asRoot = (await host.must('reach it', trySudo)).includes('has sudo');
   const refusal = sh`{ echo ${`${host.root} lacks the marker of this host, and was left alone`} >&2; exit 1; }`;
   const steps = [
     `folder=$(${folderState(fleet, host)}); echo "folder $folder"`,
     `[ "$folder" != foreign ] || ${refusal}`,
+    ...(fleet.file.phase === 'preparing' ? [refuseIfUsed(host)] : []),
     undoFaults(host),
     ...removeUnits(fleet, host),
     endProcesses(fleet),
@@ -87,7 +97,7 @@ export async function fleetDown(fleet: Fleet, destroysData: boolean, progress: P
       'NOT_EMPTY',
       `${atStake}. Nothing was removed; \`snapshot export\` makes a backup, and --yes destroys the data`,
     );
-  await fleet.save('removing');
+  if (destroysData || fleet.file.phase === 'formed') await fleet.save('removing');
   await removeFleet(fleet, progress).catch((error: unknown) => {
     const remedy = `run \`fleet down\` again, or delete ${fleet.home} if that host is gone for ever`;
     throw withOutcome(error, `The other hosts are clean; ${remedy}`);

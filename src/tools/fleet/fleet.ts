@@ -24,10 +24,11 @@ export interface ServerCommands {
   readonly pid: string;
 }
 
-/** The script that starts and stops a server, the link to the release that it runs, and its log. */
+/** The script that starts and stops a server, the links to its release and to its last process, and its log. */
 export const filesOf = ({ host, id }: Server) => ({
   script: host.path('run', `${id}.sh`),
   release: host.path('run', `${id}.release`),
+  process: host.path('run', `${id}.process`),
   log: host.path('logs', `${id}.log`),
 });
 

@@ -58,8 +58,9 @@ export async function bringRelease(host: Host, facts: HostFacts, release: Releas
     });
   }
   const node = `${path}/node`;
-  const settings = ['worker', '--print-config', '--config', `${path}/settings.toml`];
-  const trial = sh`cd ${path} && ${node} -e ${LOAD_ADDON} && ${node} ${PROGRAM} ${settings}`;
+  const trial = sh`cd ${path} && ${node} -e ${LOAD_ADDON} && for role in scribe worker; do
+    ${node} ${PROGRAM} $role --print-config --config settings.toml || exit
+  done`;
   const remedy = 'run this package there (a Node of its own, 20.19 or later, is preferred to a copy of this one)';
   outputOf(facts.node === null ? remedy : 'run this package there', await host.run(trial), 'NOT_BUILT');
 }

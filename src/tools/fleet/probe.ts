@@ -38,6 +38,8 @@ export interface HostFacts {
   readonly node: { readonly path: string; readonly version: string } | null;
   readonly hasFolder: boolean;
   readonly hasJournal: boolean;
+  /** A server of this fleet has been started there. */
+  readonly hasRun: boolean;
   /** The release that its commands run; null until `fleet up` has got that far. */
   readonly release: string | null;
   /** Its IP addresses, first the one at which `ssh` has reached it. */
@@ -63,6 +65,7 @@ function scriptOf(fleet: Fleet, host: Host): string {
       ip -o addr show scope global | awk '{ sub("/.*", "", $4); print $4 }'))"
     say ports "$(cat /proc/net/tcp /proc/net/tcp6 2>/dev/null | awk '$4 == "0A" { sub(".*:", "", $2); printf "%s ", $2 }')"
     [ -f ${`${scribe.directory}/IDENTITY`} ] && say journal yes
+    [ -L ${filesOf(scribe).process} ] && say run yes
     [ -L ${filesOf(worker).release} ] && say release "$(basename "$(readlink ${host.path('package')})")"
     [ -d ${directory} ] || exit 0
     say fileSystem "$(df -PT ${directory} | awk 'NR == 2 { print $2 }')"
@@ -90,6 +93,7 @@ const factsOf = (said: Said): HostFacts => ({
   hasSystemd: said.systemd === 'yes',
   node: fittingNode(said.node ?? ''),
   hasFolder: said.folder === 'ours',
+  hasRun: said.run === 'yes',
   hasJournal: said.journal === 'yes',
   release: said.release || null,
   addresses: [...new Set(said.addresses?.split(' '))].filter((address) => /^[\da-f.:]+$/i.test(address)),
@@ -112,6 +116,8 @@ function* defectsOfDirectory({ file }: Fleet, host: Host, said: Said, facts: Hos
   const { directory, port, phase } = file;
   if (said.free === undefined) return yield ['BAD_OPTION', `it has no directory ${directory}: mount the disk there`];
   if (said.folder === 'foreign') yield ['NOT_EMPTY', `${host.root} lacks the marker of this host: move it away`];
+  if (facts.hasRun && phase === 'preparing')
+    yield ['WRONG_IDENTITY', 'its scribe has run, which fleet.json does not know: use the newest copy of that file'];
   if (said.folder !== 'none') return;
   if (said.writable !== 'yes')
     yield ['READ_ONLY', `${facts.user} may not write to ${directory}, and has no sudo without a password`];

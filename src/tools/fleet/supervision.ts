@@ -82,8 +82,7 @@ stop)
  */
 export function scriptOf(fleet: Fleet, server: Server): string {
   const { host } = server;
-  const { log } = filesOf(server);
-  const record = host.path('run', `${server.id}.process`);
+  const { log, process: record } = filesOf(server);
   return [
     sh`# Made by "scriptorium fleet up". Usage: sh THIS-FILE start|stop|pid
 identity() {

@@ -96,7 +96,7 @@ async function probeAll(fleet: Fleet, progress: Progress): Promise<ReadonlyMap<H
   if (process.stdin.isTTY) for (const host of fleet.hosts) await host.run('true');
   const found = await onEach(fleet.hosts, async (host) => {
     const facts = await probe(fleet, host);
-    if (fleet.file.phase === 'preparing')
+    if (fleet.file.phase === 'preparing' || !facts.hasFolder)
       host.entry = { ...host.entry, user: facts.user, usesSystemd: facts.hasSystemd && facts.mayBeRoot };
     progress(host, describe(facts, host));
     return [host, facts] as const;
@@ -180,6 +180,7 @@ async function refresh(work: Work, replace: readonly string[]): Promise<void> {
   }).catch((error: unknown) => {
     throw withOutcome(error, 'Nothing was changed');
   });
+  if (replace.length > 0) await fleet.save('formed'); // a new machine may have another user, or no systemd
   await certifyAll(fleet);
   await onEach(fleet.hosts, async (host) => {
     const { hasJournal, hasFolder, release, system } = facts.get(host)!;

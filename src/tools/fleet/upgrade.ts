@@ -28,6 +28,7 @@ async function upgradeOne(fleet: Fleet, before: ServerState, release: string, pr
     const hasEnded = states.some((it) => it.server.id === server.id && it.pid === null);
     if (!hasEnded) throw withOutcome(error, `The upgrade has stopped at ${title}; \`fleet upgrade\` continues it`);
     await restartWith(fleet, server, before.release);
+    await untilHealthy(fleet, server.host, progress).catch(() => {}); // the first error is the one to tell
     throw withOutcome(error, `The upgrade has stopped, and ${title} was started with ${before.release} again`);
   }
 }

@@ -4,6 +4,7 @@ import { fiveCommands } from './five-commands.ts';
 import { Hosts, type HostsOptions } from './hosts.ts';
 import { killedController } from './killed.ts';
 import { liarIsFound } from './liar.ts';
+import { lifecycle } from './lifecycle.ts';
 import { secondsSince } from './operator.ts';
 import { isolate } from './shell.ts';
 
@@ -13,6 +14,7 @@ const PARTS: Readonly<Record<string, HostsOptions & { run(hosts: Hosts): Promise
     delayMillis: 2,
     run: async (hosts) => assert.equal(await fiveCommands(hosts, '--faults kill,partition'), 'network'),
   },
+  lifecycle: { run: lifecycle },
   killed: { run: killedController },
   liar: { run: liarIsFound },
 };

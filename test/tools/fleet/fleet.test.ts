@@ -1,0 +1,69 @@
+/** The texts and archives that `fleet` sends, given to the real `sh`, `tar` and `systemd-analyze`. */
+import assert from 'node:assert/strict';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { missing, runCommand } from '../../../src/tools/cluster/command.ts';
+import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
+import { Fleet } from '../../../src/tools/fleet/fleet.ts';
+import { folderState, markerOf } from '../../../src/tools/fleet/probe.ts';
+import { putFile, sh } from '../../../src/tools/fleet/shell.ts';
+import { unitNameOf, unitOf } from '../../../src/tools/fleet/supervision.ts';
+import { tarOf } from '../../../src/tools/fleet/tar.ts';
+
+const AWFUL = `it's "a" $(b) \`c\` %i \\n; * é`;
+const scratch = scratchDirectory();
+after(() => scratch.remove());
+
+const fleet = new Fleet(scratch.path, {
+  schema: 1,
+  fleetId: '0123456789ab',
+  phase: 'formed',
+  directory: join(scratch.path, AWFUL),
+  port: 7101,
+  sshConfiguration: null,
+  hosts: ['vm1', 'vm2'].map((name) => ({ name, address: name, listen: name, user: 'root', usesSystemd: true })),
+});
+
+const printedBy = async (script: string): Promise<string> => (await runCommand('sh', '-ec', script)).stdout;
+
+test('any text stays one word, and gets into a file as it is', async () => {
+  assert.equal(await printedBy(sh`printf '[%s]' ${AWFUL} ${['', '-n', 'a\nb']}`), `[${AWFUL}][][-n][a\nb]`);
+  const path = join(scratch.path, 'put', AWFUL);
+  await printedBy(putFile(path, `${AWFUL}\n`));
+  assert.equal(readFileSync(path, 'utf8'), `${AWFUL}\n`);
+});
+
+test("a folder is the fleet's only with the marker of this very host", async () => {
+  const [host, other] = [fleet.hosts[0]!, fleet.hosts[1]!];
+  const state = async (): Promise<string> => (await printedBy(folderState(fleet, host))).trim();
+  assert.equal(await state(), 'none');
+  mkdirSync(host.root, { recursive: true });
+  assert.equal(await state(), 'none');
+  writeFileSync(host.path('file'), '');
+  assert.equal(await state(), 'foreign');
+  writeFileSync(markerOf(fleet, host).path, markerOf(fleet, other).text);
+  assert.equal(await state(), 'foreign');
+  writeFileSync(markerOf(fleet, host).path, markerOf(fleet, host).text);
+  assert.equal(await state(), 'ours');
+});
+
+test('tar reads the archive, also with long paths and with files that fill their last block', async () => {
+  const files = [0, 1, 512, 513].map((bytes, at) => ({
+    path: `${'node_modules/'.repeat(4 * at)}file`,
+    content: Buffer.alloc(bytes, 'x'),
+  }));
+  const archive = join(scratch.path, 'release.tar');
+  writeFileSync(archive, tarOf(files));
+  assert.deepEqual(await runCommand('tar', '-xf', archive, '-C', scratch.path), { code: 0, stdout: '', stderr: '' });
+  for (const { path, content } of files) assert.deepEqual(readFileSync(join(scratch.path, path)), content);
+});
+
+test('systemd accepts the units', { skip: missing('systemd-analyze') }, async () => {
+  const paths = fleet.serversOn(fleet.hosts[0]!).map((server) => {
+    const path = join(scratch.path, unitNameOf(fleet, server));
+    writeFileSync(path, unitOf(server));
+    return path;
+  });
+  assert.deepEqual(await runCommand('systemd-analyze', 'verify', ...paths), { code: 0, stdout: '', stderr: '' });
+});
