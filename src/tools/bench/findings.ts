@@ -17,7 +17,7 @@ const CROWDED = 0.25;
 export const timesAsMuch = (value: number, other: number | undefined): string =>
   other === undefined || other === 0 ? '' : (value / other).toFixed(value < 10 * other ? 2 : 1);
 
-export const callersOf = ({ load }: BenchReport): string =>
+const callersOf = ({ load }: BenchReport): string =>
   load.rate === null
     ? load.outstanding === 1
       ? '1 at a time'

@@ -2,7 +2,7 @@
 import type { ChartEvent, Line } from './data.ts';
 
 export const byId = (id: string): HTMLElement => document.getElementById(id)!;
-export const css = (name: string): string => getComputedStyle(document.documentElement).getPropertyValue(name);
+const css = (name: string): string => getComputedStyle(document.documentElement).getPropertyValue(name);
 
 export function colourOf(series: number): string {
   const colours = css('--series').trim().split(/\s+/);
