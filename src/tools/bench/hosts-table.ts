@@ -46,7 +46,7 @@ export function hostsLegend({ loadHost, loadRoundTripMicros, roundTripsBy }: Clu
   const how =
     roundTripsBy === 'handshakes'
       ? 'the shortest of several TCP handshakes'
-      : "as its kernel estimates it, with the scribes' time to answer";
+      : 'as its kernel estimates it: too high if a scribe is busy';
   return [
     ['load', `made on ${loadHost}, ${loadRoundTripMicros === 0 ? 'beside the leader' : away}`],
     ['alone', 'each disk before the load: durable writes of 4 KiB, one at a time; at most: in large blocks'],

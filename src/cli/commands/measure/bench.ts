@@ -45,7 +45,7 @@ import {
 } from '../../options/options.ts';
 import { allowBuffered, tls, transport } from '../../options/shared.ts';
 import { formatCount, formatMicros, print } from '../../output.ts';
-import { loadOn, measureWhereAsked, type Surroundings } from './load-host.ts';
+import { loadOn, measureWhereAsked, type RunContext } from './load-host.ts';
 
 const options = {
   workload: choice({
@@ -177,12 +177,8 @@ function isVerified(settings: BenchSettings): boolean {
 
 type Surveyed = Subject & { readonly surveyHosts?: () => Promise<Survey> };
 
-async function openSubject(
-  settings: BenchSettings,
-  parentDirectory: string,
-  surroundings: Surroundings,
-): Promise<Surveyed> {
-  const { note } = surroundings;
+async function openSubject(settings: BenchSettings, parentDirectory: string, context: RunContext): Promise<Surveyed> {
+  const { note } = context;
   const { redis, scribeCount: scribes, basePort, transport: wanted } = settings;
   const workload = workloadOf(settings);
   const joined = isJoined(settings);
@@ -197,7 +193,7 @@ async function openSubject(
   if (joined) {
     const { contacts, tls: certificates } = await reachCluster(settings);
     const cluster = await joinCluster(contacts, certificates, workload === 'filler' ? workload : 'set');
-    const surveyHosts = surveyor(contacts, surroundings);
+    const surveyHosts = surveyor(contacts, context);
     if (workload === 'filler') {
       note('writing filler entries: no state machine sees them, and they stay in the log until its next snapshot');
       return { ...fillerSubject(cluster), surveyHosts };
@@ -226,11 +222,7 @@ async function openSubject(
 }
 
 /** Opens the other stores. One that is not installed is named and left out. */
-async function openOthers(
-  names: readonly string[],
-  parentDirectory: string,
-  { note }: Surroundings,
-): Promise<Subject[]> {
+async function openOthers(names: readonly string[], parentDirectory: string, { note }: RunContext): Promise<Subject[]> {
   const others: Subject[] = [];
   for (const name of new Set(names)) {
     try {
@@ -288,14 +280,14 @@ async function closeAll(subjects: readonly Subject[]): Promise<void> {
   if (failed !== undefined) throw failed.reason;
 }
 
-export async function measureAll(settings: BenchSettings, surroundings: Surroundings): Promise<BenchRun> {
-  const { signal, note, progress } = surroundings;
+export async function measureAll(settings: BenchSettings, context: RunContext): Promise<BenchRun> {
+  const { signal, note, progress } = context;
   const parentDirectory = settings.dir ?? (await defaultDiskDirectory());
   const steps = stepsOf(settings);
-  const subject = await openSubject(settings, parentDirectory, surroundings);
+  const subject = await openSubject(settings, parentDirectory, context);
   let others: Subject[] = [];
   try {
-    others = await openOthers(settings.against, parentDirectory, surroundings);
+    others = await openOthers(settings.against, parentDirectory, context);
     return await runSteps(subject, {
       ...settings,
       workload: workloadOf(settings),

@@ -21,7 +21,7 @@ export const loadOn: Option<string | undefined> = {
 };
 
 /** What a measurement needs from the place where it runs. */
-export interface Surroundings {
+export interface RunContext {
   readonly signal: AbortSignal;
   /** Empty unless the cluster is a fleet. */
   readonly names: HostNames;
@@ -86,13 +86,13 @@ const leaderHostOf = (settings: Placed): Promise<string | null> =>
       () => null,
     );
 
-async function runJob(host: Host, job: Job, surroundings: Surroundings): Promise<unknown> {
-  const { signal } = surroundings;
+async function runJob(host: Host, job: Job, context: RunContext): Promise<unknown> {
+  const { signal } = context;
   let last: JobLine = {};
   const onLine = (line: string): void => {
     const told = parsed(line) ?? {};
-    if (typeof told.note === 'string') surroundings.note(printable(told.note));
-    if (typeof told.progress === 'string') surroundings.progress(printable(told.progress));
+    if (typeof told.note === 'string') context.note(printable(told.note));
+    if (typeof told.progress === 'string') context.progress(printable(told.progress));
     if (told.result !== undefined || told.error !== undefined) last = told;
   };
   const { stderr } = await host.scriptorium([JOB_COMMAND, JSON.stringify(job)], { onLine, signal });
@@ -112,7 +112,7 @@ export async function measureWhereAsked<Settings extends Placed, Result>(
   command: Job['command'],
   settings: Settings,
   signal: AbortSignal,
-  measure: (settings: Settings, surroundings: Surroundings) => Promise<Result>,
+  measure: (settings: Settings, context: RunContext) => Promise<Result>,
 ): Promise<Result> {
   const fleet = settings.cluster === undefined ? null : await Fleet.beside(settings.cluster);
   if (fleet === null && (settings.loadOn ?? HERE) !== HERE)
@@ -124,7 +124,7 @@ export async function measureWhereAsked<Settings extends Placed, Result>(
     isOpen = false;
   };
   const names = Object.fromEntries((fleet?.hosts ?? []).map(({ address, name }) => [address, name]));
-  const surroundings: Surroundings = {
+  const context: RunContext = {
     signal,
     names,
     note(text) {
@@ -138,10 +138,10 @@ export async function measureWhereAsked<Settings extends Placed, Result>(
   };
   try {
     const host = fleet === null ? null : await chooseHost(fleet, settings);
-    if (host === null) return await measure(settings, surroundings);
-    surroundings.note(`${command}: the load is made on ${host.name}`);
+    if (host === null) return await measure(settings, context);
+    context.note(`${command}: the load is made on ${host.name}`);
     const there = { ...settings, cluster: host.path('cluster.json'), tls: undefined };
-    return (await runJob(host, { version: VERSION, command, settings: there, names }, surroundings)) as Result;
+    return (await runJob(host, { version: VERSION, command, settings: there, names }, context)) as Result;
   } finally {
     endLine();
   }

@@ -33,7 +33,7 @@ import {
 import { allowBuffered, tls, transport } from '../../options/shared.ts';
 import { formatCount, formatTable, print } from '../../output.ts';
 import { defaultDiskDirectory } from './bench.ts';
-import { loadOn, measureWhereAsked, type Surroundings } from './load-host.ts';
+import { loadOn, measureWhereAsked, type RunContext } from './load-host.ts';
 
 const target: Option<Goal> = {
   kind: 'single',
@@ -136,11 +136,11 @@ async function checkSpace(directory: string): Promise<void> {
 
 type TuneSettings = Settings<typeof options>;
 
-async function openSubject(settings: TuneSettings, surroundings: Surroundings): Promise<Subject> {
+async function openSubject(settings: TuneSettings, context: RunContext): Promise<Subject> {
   if (settings.cluster !== undefined)
     return runningSubject({
       ...(await reachCluster({ ...settings, workers: [] })),
-      ...surroundings,
+      ...context,
       valueBytes: settings.valueBytes,
     });
   const parentDirectory = settings.dir ?? (await defaultDiskDirectory());
@@ -173,10 +173,10 @@ interface Tuned {
   readonly failure: { readonly code: ErrorCode; readonly message: string } | null;
 }
 
-export async function measureTuning(settings: TuneSettings, surroundings: Surroundings): Promise<Tuned> {
+export async function measureTuning(settings: TuneSettings, context: RunContext): Promise<Tuned> {
   const { target: goal, valueBytes, seconds } = settings;
-  const { signal, note, progress: onProgress } = surroundings;
-  const subject = await openSubject(settings, surroundings);
+  const { signal, note, progress: onProgress } = context;
+  const subject = await openSubject(settings, context);
   const failures: unknown[] = [];
   try {
     note(
