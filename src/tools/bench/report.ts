@@ -6,7 +6,6 @@ import type { Recorded } from '../load/recorder.ts';
 import type { MeasuredSystem } from '../load/subject.ts';
 import type { DiskAlone } from './disk-alone.ts';
 import { describeEnvironment, type Environment } from './environment.ts';
-import type { Limit } from './findings.ts';
 import type { ReaderFigures } from './reader.ts';
 import type { ClusterFigures, Survey } from './survey.ts';
 import { type SystemSample, SystemSampler } from './system-samples.ts';
@@ -45,6 +44,13 @@ export interface BenchReport {
   /** What a call waited for most; null if nothing tells. Absent for other stores. */
   readonly limit?: Limit | null;
   readonly environment: Environment;
+}
+
+export interface Limit {
+  /** `servers`: the time between the leader and the disks, for which neither round trips nor processors here account. */
+  readonly kind: 'network' | 'disk' | 'processors' | 'queue' | 'machine' | 'servers';
+  readonly what: string;
+  readonly remedy: string;
 }
 
 interface DiskUse {

@@ -1,9 +1,9 @@
 /** The answers at the top of the page of a run. The large figures are all those of one load, the best. */
 import { formatCount, formatCounted, formatMicros } from '../../base/format.ts';
 import { phraseTile, type Tile } from '../../web/report-page.ts';
-import { foundOf, isComplete, type Limit, limitOf, nameOf, timesAsMuch } from './findings.ts';
+import { foundOf, isComplete, limitOf, nameOf, timesAsMuch } from './findings.ts';
 import { allowedOf } from './hosts-table.ts';
-import { type BenchReport, failedCalls } from './report.ts';
+import { type BenchReport, failedCalls, type Limit } from './report.ts';
 import type { BenchRun } from './run.ts';
 
 /** Loads with this part of the highest throughput count as equally fast. */

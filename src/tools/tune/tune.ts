@@ -6,8 +6,8 @@
 import { ScriptoriumError } from '../../errors.ts';
 import { type DiskAlone, measureDiskAlone } from '../bench/disk-alone.ts';
 import { describeEnvironment, type Environment } from '../bench/environment.ts';
-import { type Limit, limitOfStep } from '../bench/findings.ts';
-import { measureTarget } from '../bench/report.ts';
+import { limitOfStep } from '../bench/limit.ts';
+import { type Limit, measureTarget } from '../bench/report.ts';
 import type { ClusterFigures, Survey } from '../bench/survey.ts';
 import { runLoad } from '../load/load.ts';
 import { OtherPrograms } from '../load/other-programs.ts';
