@@ -1,5 +1,5 @@
 /** Finds what limits one load. */
-import { formatMicros, formatShare } from '../../base/format.ts';
+import { formatCounted, formatMicros, formatShare } from '../../base/format.ts';
 import type { BenchReport, Limit } from './report.ts';
 import type { ClusterFigures } from './survey.ts';
 
