@@ -1,6 +1,6 @@
 /** Prints the result of a benchmark in a few lines that fit a terminal. */
 import { foundOf, lateCallsOf, limitOf, nameOf, unseenOf } from '../tools/bench/findings.ts';
-import { allowedOf, bandwidthOf, hostsLegend, hostsTable } from '../tools/bench/hosts-table.ts';
+import { allowedOf, bandwidthOf, hostsLegend, hostsTable } from '../tools/bench/hosts/hosts-table.ts';
 import type { BenchRun } from '../tools/bench/run.ts';
 import { environmentOf, figuresTable, headingOf, legendOf, ratiosOf, stagesTable } from '../tools/bench/run-table.ts';
 import type { Table } from '../web/report-page.ts';

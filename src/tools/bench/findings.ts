@@ -3,7 +3,7 @@ import { formatCount, formatCounted, formatFailures, formatMicros, formatShare }
 import { median } from '../../base/median.ts';
 import { formatClock } from '../../web/browser/data.ts';
 import type { ReadBack } from '../load/readback.ts';
-import { allowedOf, bandwidthOf } from './hosts-table.ts';
+import { allowedOf, bandwidthOf } from './hosts/hosts-table.ts';
 import { limitOfStep } from './limit.ts';
 import { outliersOf } from './outliers.ts';
 import { type BenchReport, failedCalls, type Limit } from './report.ts';

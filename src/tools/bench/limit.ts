@@ -1,7 +1,7 @@
 /** Finds what limits one load. */
 import { formatCounted, formatMicros, formatShare } from '../../base/format.ts';
+import type { ClusterFigures } from './hosts/survey.ts';
 import type { BenchReport, Limit } from './report.ts';
-import type { ClusterFigures } from './survey.ts';
 
 /** Processors that are busy for this share of the time are the limit. */
 export const BUSY = 0.85;
@@ -35,7 +35,7 @@ export function limitOfStep(step: BenchReport): Limit | null {
 const LARGE_PART = 0.25;
 
 /** The round trips were measured without load. So time that is lost in busy servers is never blamed on the network. */
-function limitOnCluster({ stages, result }: BenchReport, cluster: ClusterFigures): Limit | null {
+function limitOnCluster({ stages, result, load }: BenchReport, cluster: ClusterFigures): Limit | null {
   if (stages === null || result.acknowledged === 0) return null;
   const typical = (stage: string): number => stages[stage]?.p50Micros ?? 0;
   const call = result.serviceMicros.p50;
@@ -43,7 +43,8 @@ function limitOnCluster({ stages, result }: BenchReport, cluster: ClusterFigures
     [cluster.allows.networkMicros ?? 0, NETWORK],
     [typical('fsync'), { ...DISK, what: 'the disks' }],
     [typical('queue'), { ...QUEUE, what: 'the queue before the batches' }],
-    [typical('apply'), { ...STATE_MACHINE, what: "the state machine's thread" }],
+    // No state machine sees filler: its time in this stage is a wait for a processor.
+    [load.workload === 'filler' ? 0 : typical('apply'), { ...STATE_MACHINE, what: "the state machine's thread" }],
   ];
   const [micros, limit] = parts.toSorted(([left], [right]) => right - left)[0]!;
   if (micros >= LARGE_PART * call)

@@ -6,8 +6,8 @@ import type { Recorded } from '../load/recorder.ts';
 import type { MeasuredSystem } from '../load/subject.ts';
 import type { DiskAlone } from './disk-alone.ts';
 import { describeEnvironment, type Environment } from './environment.ts';
+import type { ClusterFigures, Survey } from './hosts/survey.ts';
 import type { ReaderFigures } from './reader.ts';
-import type { ClusterFigures, Survey } from './survey.ts';
 import { type SystemSample, SystemSampler } from './system-samples.ts';
 
 export type WorkloadName = 'append' | 'filler' | 'set' | 'kv' | 'journal';

@@ -5,7 +5,7 @@ import { pageOf, type Table, timeAxis } from '../../web/report-page.ts';
 import { STAGES } from '../../worker/health/stages.ts';
 import type { Latencies } from '../load/latencies.ts';
 import { findingsOf, lateCallsOf, nameOf, unseenOf } from './findings.ts';
-import { hostsTable, onHosts } from './hosts-table.ts';
+import { hostsTable, onHosts } from './hosts/hosts-table.ts';
 import { loadCurves } from './load-curves.ts';
 import { outliersOf } from './outliers.ts';
 import type { BenchReport } from './report.ts';

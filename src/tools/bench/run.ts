@@ -4,10 +4,10 @@ import type { ReadBack } from '../load/readback.ts';
 import type { Recorder } from '../load/recorder.ts';
 import type { Subject } from '../load/subject.ts';
 import { type DiskAlone, measureDiskAlone } from './disk-alone.ts';
+import type { Survey } from './hosts/survey.ts';
 import { limitOfStep } from './limit.ts';
 import { Reader } from './reader.ts';
 import { type BenchReport, measureTarget, type WorkloadName } from './report.ts';
-import type { Survey } from './survey.ts';
 
 export const RUN_SCHEMA = 4;
 

@@ -2,7 +2,7 @@
 import { formatCount, formatCounted, formatMicros } from '../../base/format.ts';
 import { phraseTile, type Tile } from '../../web/report-page.ts';
 import { foundOf, isComplete, limitOf, nameOf, timesAsMuch } from './findings.ts';
-import { allowedOf } from './hosts-table.ts';
+import { allowedOf } from './hosts/hosts-table.ts';
 import { type BenchReport, failedCalls, type Limit } from './report.ts';
 import type { BenchRun } from './run.ts';
 

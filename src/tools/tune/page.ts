@@ -2,7 +2,7 @@
 import { formatCount } from '../../base/format.ts';
 import type { Chart } from '../../web/browser/data.ts';
 import { pageOf, type Table, type Tile } from '../../web/report-page.ts';
-import { hostsTable, onHosts } from '../bench/hosts-table.ts';
+import { hostsTable, onHosts } from '../bench/hosts/hosts-table.ts';
 import { loadCurves } from '../bench/load-curves.ts';
 import { limitTile } from '../bench/tiles.ts';
 import { isSameLoad, type Point } from './load-choice.ts';

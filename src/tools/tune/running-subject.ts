@@ -2,8 +2,8 @@
 import { membersOf } from '../../core/quorum.ts';
 import { type Contacts, findLeader } from '../../operator/control/members.ts';
 import { askEach, scribesAmong, workerIn } from '../../rpc/status-queries.ts';
+import { type SurveyOptions, surveyor } from '../bench/hosts/survey.ts';
 import { fillerTarget } from '../bench/subjects/filler.ts';
-import { type SurveyOptions, surveyor } from '../bench/survey.ts';
 import { joinCluster } from '../bench/target-cluster.ts';
 import { Overrides } from './overrides.ts';
 import { JOURNAL_SETTINGS, type Subject, WORKER_SETTINGS } from './subject.ts';

@@ -3,9 +3,9 @@
 import { join } from 'node:path';
 import { DurableLog } from '../../journal.ts';
 import { WorkerNode } from '../../worker/node.ts';
+import type { Survey } from '../bench/hosts/survey.ts';
 import { startTrimming } from '../bench/subjects/journal.ts';
 import { UNOBSERVED } from '../bench/subjects/kv.ts';
-import type { Survey } from '../bench/survey.ts';
 import type { TargetCluster } from '../bench/target-cluster.ts';
 import { commandTarget } from '../load/command-target.ts';
 import type { Target } from '../load/load.ts';

@@ -6,9 +6,9 @@
 import { ScriptoriumError } from '../../errors.ts';
 import { type DiskAlone, measureDiskAlone } from '../bench/disk-alone.ts';
 import { describeEnvironment, type Environment } from '../bench/environment.ts';
+import type { ClusterFigures, Survey } from '../bench/hosts/survey.ts';
 import { limitOfStep } from '../bench/limit.ts';
 import { type Limit, measureTarget } from '../bench/report.ts';
-import type { ClusterFigures, Survey } from '../bench/survey.ts';
 import { runLoad } from '../load/load.ts';
 import { OtherPrograms } from '../load/other-programs.ts';
 import type { Goal } from './goal.ts';
@@ -170,7 +170,13 @@ class Tuning {
     return this.#attempt(async () => {
       const target = await subject.prepare(load, null);
       const window = Math.max(this.#shortestWindow, seconds * LIMIT_PART);
-      return limitOfStep(await measureTarget(subject.system, target, { ...options, survey, seconds: window }));
+      return limitOfStep(
+        await measureTarget(subject.system, target, {
+          ...options,
+          ...(survey && { survey, workload: 'filler' }),
+          seconds: window,
+        }),
+      );
     });
   }
 

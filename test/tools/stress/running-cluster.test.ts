@@ -32,7 +32,7 @@ test('a cluster with certificates that loses its leader is valid, can be measure
     assert.equal(measured.code, 0, measured.stderr);
     assert.match(measured.stdout, /^syncs, bytes /m, 'the scribes were asked too');
     assert.match(measured.stdout, /^Records of 256 bytes of filler/);
-    assert.match(measured.stdout, /\(leads\) .* MB\/s +same host$/m, 'the disk was measured');
+    assert.match(measured.stdout, /\(leads\).* MB\/s +same host$/m, 'the disk was measured');
     assert.match(measured.stdout, /^stages, p50 .*\n4 at once /m);
     assert.match(measured.stdout, /^limit +4 at once: (?!the network)/m);
     const plain = await scriptorium('bench', '--workers', workers.join(), ...load);

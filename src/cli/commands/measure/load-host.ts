@@ -3,7 +3,7 @@ import { VERSION } from '../../../base/version.ts';
 import { type ErrorCode, ScriptoriumError } from '../../../errors.ts';
 import { splitAddress } from '../../../net/address.ts';
 import { findLeader } from '../../../operator/control/members.ts';
-import type { HostNames } from '../../../tools/bench/survey.ts';
+import type { HostNames } from '../../../tools/bench/hosts/survey.ts';
 import { Fleet } from '../../../tools/fleet/fleet.ts';
 import { type Host, lastLines } from '../../../tools/fleet/host.ts';
 import { reachCluster } from '../../options/cluster-contacts.ts';

@@ -5,7 +5,7 @@ import { dirname } from 'node:path';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../../errors.ts';
 import { cannotMake } from '../../../storage/file-errors.ts';
 import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
-import { hostsLegend, hostsTable } from '../../../tools/bench/hosts-table.ts';
+import { hostsLegend, hostsTable } from '../../../tools/bench/hosts/hosts-table.ts';
 import { COUNTER, startOwnCluster } from '../../../tools/bench/target-cluster.ts';
 import { type Goal, MAX_THROUGHPUT, parseGoal } from '../../../tools/tune/goal.ts';
 import { frontierOf, isSameLoad, type Point } from '../../../tools/tune/load-choice.ts';

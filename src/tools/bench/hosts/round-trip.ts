@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { isLoopback, splitAddress } from '../../net/address.ts';
+import { isLoopback, splitAddress } from '../../../net/address.ts';
 
 export interface RoundTrip {
   /** The shortest of several; 0 if the server runs on this host. */

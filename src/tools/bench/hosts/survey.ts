@@ -1,17 +1,17 @@
 /** Looks at the hosts of a running cluster right before a load: their disks alone, the round trips, and what both allow. */
 import { hostname } from 'node:os';
-import { scribeKey } from '../../core/messages.ts';
-import { commitValue, membersOf } from '../../core/quorum.ts';
-import type { ScribeMember } from '../../core/types.ts';
-import { splitAddress } from '../../net/address.ts';
-import { type Contacts, findLeader, type Leader } from '../../operator/control/members.ts';
-import { probeDiskOf } from '../../rpc/measurements.ts';
-import { scribeStatus, workerStatus } from '../../rpc/status-queries.ts';
-import type { HostStatus } from '../../status/process-status.ts';
-import { stagesBetween } from '../../worker/health/stages.ts';
-import { OtherPrograms } from '../load/other-programs.ts';
-import type { MeasuredSystem } from '../load/subject.ts';
-import { aloneIn, type DiskAlone } from './disk-alone.ts';
+import { scribeKey } from '../../../core/messages.ts';
+import { commitValue, membersOf } from '../../../core/quorum.ts';
+import type { ScribeMember } from '../../../core/types.ts';
+import { splitAddress } from '../../../net/address.ts';
+import { type Contacts, findLeader, type Leader } from '../../../operator/control/members.ts';
+import { probeDiskOf } from '../../../rpc/measurements.ts';
+import { scribeStatus, workerStatus } from '../../../rpc/status-queries.ts';
+import type { HostStatus } from '../../../status/process-status.ts';
+import { stagesBetween } from '../../../worker/health/stages.ts';
+import { OtherPrograms } from '../../load/other-programs.ts';
+import type { MeasuredSystem } from '../../load/subject.ts';
+import { aloneIn, type DiskAlone } from '../disk-alone.ts';
 import { measureRoundTrip } from './round-trip.ts';
 
 /** By the address of a host, the name by which the user knows it. */
@@ -33,7 +33,7 @@ interface DiskFigures extends DiskAlone {
 }
 
 export interface HostFigures extends HostFacts {
-  /** The ids of its scribes, and that of the leader. */
+  /** The ids of its scribes and workers. */
   readonly servers: readonly string[];
   /** That of its slowest scribe. Null without a scribe that tells. */
   readonly disk: DiskFigures | null;
@@ -131,7 +131,8 @@ function allowedBy(leader: Leader, scribes: readonly ScribeFigures[], toLeader: 
   };
 }
 
-function byHost(scribes: readonly ScribeFigures[], leaderHost: HostFacts, leaderId: string): HostFigures[] {
+function byHost(scribes: readonly ScribeFigures[], leaderHost: HostFacts, { address, status }: Leader): HostFigures[] {
+  const workers = [{ workerId: status.workerId, address }, ...status.workers];
   const hosts = new Map([...scribes.map(({ host }) => host), leaderHost].map((host) => [host.address, host]));
   return [...hosts.values()].map((host) => {
     const own = scribes.filter((scribe) => scribe.host.address === host.address);
@@ -141,7 +142,10 @@ function byHost(scribes: readonly ScribeFigures[], leaderHost: HostFacts, leader
     const leads = host.address === leaderHost.address;
     return {
       ...host,
-      servers: [...own.map(({ scribeId }) => scribeId), ...(leads ? [leaderId] : [])],
+      servers: [
+        ...own.map(({ scribeId }) => scribeId),
+        ...workers.flatMap((it) => (splitAddress(it.address).host === host.address ? it.workerId : [])),
+      ],
       disk: disks[0] ?? null,
       roundTripMicros: leads ? 0 : (own[0]?.roundTripMicros ?? null),
     };
@@ -202,7 +206,7 @@ export function surveyor(contacts: Contacts, { names, progress }: SurveyOptions)
       leader: leader.status.workerId,
       loadRoundTripMicros,
       roundTripsBy: isAtLeader ? 'handshakes' : 'leader',
-      hosts: byHost(scribes, leaderHost, leader.status.workerId),
+      hosts: byHost(scribes, leaderHost, leader),
       allows: allowedBy(leader, scribes, loadRoundTripMicros),
     };
     const speed = reachedBy(leader, scribes, ({ disk }) => disk?.writesPerSecond);
