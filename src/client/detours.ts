@@ -26,14 +26,14 @@ export class Detours {
     used.askToRelay(null);
   }
 
-  /** Whether the client stays with a worker that names this leader. The worker gets `patienceMillis` to begin relaying. */
-  staysWith(worker: Connection, leader: string, patienceMillis: number): boolean {
+  /** Whether the client stays with a worker that names this leader. The worker gets `timeoutMillis` to begin relaying. */
+  staysWith(worker: Connection, leader: string, timeoutMillis: number): boolean {
     if (leader !== this.#unreached) {
       this.#unreached = null;
       return false;
     }
     const relay = this.#relays.get(worker);
-    if (relay?.leader === leader) return systemClock.now() - relay.since < patienceMillis;
+    if (relay?.leader === leader) return systemClock.now() - relay.since < timeoutMillis;
     this.#relays.set(worker, { leader, since: systemClock.now() });
     worker.askToRelay(leader);
     return true;

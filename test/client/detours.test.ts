@@ -37,7 +37,7 @@ async function balance(context: TestContext, ...addresses: readonly string[]): P
 test('a follower serves a client that cannot reach the leader: once, and within its role', async (context) => {
   const scratch = scratchDirectory();
   context.after(() => scratch.remove());
-  const [scribePort, leaderPort, gatePort, followerPort] = (await freePorts(4)) as [number, number, number, number];
+  const [scribePort, leaderPort, relayPort, followerPort] = (await freePorts(4)) as [number, number, number, number];
   const scribes = [`${HOST}:${scribePort}`];
   const cluster = createCluster([{ scribeId: 'a', address: scribes[0]! }]);
   const { clusterId } = cluster;
@@ -61,9 +61,9 @@ test('a follower serves a client that cannot reach the leader: once, and within 
   await formatScribe(cluster, 'a', directory, { allowBuffered: true });
   const tls = await serverTls('scribe', 'a');
   await using _scribe = await ScribeNode.start({ directory, host: HOST, port: scribePort, allowBuffered: true, tls });
-  const gate = await Relay.start(`${HOST}:${gatePort}`, `${HOST}:${leaderPort}`);
-  context.after(() => gate.close());
-  await using leader = await startWorker('leader', leaderPort, `${HOST}:${gatePort}`);
+  const relay = await Relay.start(`${HOST}:${relayPort}`, `${HOST}:${leaderPort}`);
+  context.after(() => relay.close());
+  await using leader = await startWorker('leader', leaderPort, `${HOST}:${relayPort}`);
   await leader.ready(LONG);
   await using follower = await startWorker('follower', followerPort);
   const workers = [await balance(context, follower.address)];
@@ -73,12 +73,12 @@ test('a follower serves a client that cannot reach the leader: once, and within 
   await using client = await connectAs('client');
   await client.propose(Buffer.from('first'), LONG);
   // The leader takes the next command, and its answer to the follower is lost.
-  gate.cutOff([process.pid], 'from-server');
+  relay.cutOff([process.pid], 'from-server');
   const { appliedIndex } = leader.status();
   const second = client.propose(Buffer.from('second'), LONG);
   await until('the command to be applied', () => leader.status().appliedIndex > appliedIndex || undefined);
-  gate.interrupt(process.pid);
-  gate.heal();
+  relay.interrupt(process.pid);
+  relay.heal();
   await second;
   const remembered = Buffer.from(await client.read(Buffer.from('all'), LONG)).toString();
   assert.deepEqual(remembered.match(/first|second/g), ['first', 'second']);

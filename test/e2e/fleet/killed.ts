@@ -7,8 +7,8 @@ import { CLUSTER, Operator, secondsSince } from './operator.ts';
 import { activityOn } from './traces.ts';
 
 const RECOVERY_SECONDS = 60;
-/** Each look starts several processes, which would else take the processors from the servers. */
-const LOOK_MILLIS = 1000;
+/** Each poll starts several processes, which would else take the processors from the servers. */
+const POLL_MILLIS = 1000;
 
 interface Settings {
   readonly isHealthy: boolean;
@@ -32,8 +32,8 @@ async function settingsOf(operator: Operator): Promise<Settings> {
 export async function killedController(hosts: Hosts): Promise<void> {
   const operator = new Operator(hosts);
   await operator.fleetUp();
-  const look = async () => ({ ...(await settingsOf(operator)), activity: (await activityOn(hosts)).sort() });
-  const before = await look();
+  const poll = async () => ({ ...(await settingsOf(operator)), activity: (await activityOn(hosts)).sort() });
+  const before = await poll();
   assert.ok(before.isHealthy && before.inForce.length === 2 * hosts.all.length, 'status shows all settings');
 
   async function killDuring(command: string, isUnderWay: () => Promise<boolean>): Promise<void> {
@@ -41,9 +41,9 @@ export async function killedController(hosts: Hosts): Promise<void> {
     while (!(await isUnderWay())) assert.ok(!running.isOver, `\`${command}\` ended before it could be killed`);
     await running.kill();
     const killedAt = performance.now();
-    let now = await look();
-    for (; !isDeepStrictEqual(now, before) && secondsSince(killedAt) < RECOVERY_SECONDS; now = await look())
-      await pause(LOOK_MILLIS);
+    let now = await poll();
+    for (; !isDeepStrictEqual(now, before) && secondsSince(killedAt) < RECOVERY_SECONDS; now = await poll())
+      await pause(POLL_MILLIS);
     assert.deepEqual(now, before);
     console.log(`  killed; all was as before after ${secondsSince(killedAt)} s; the bar is ${RECOVERY_SECONDS} s`);
   }

@@ -1,7 +1,7 @@
 /** What can be left behind on a host, as lines that are compared with those from before. */
 import type { Hosts } from './hosts.ts';
 
-/** Rules, queueing disciplines, links, routes, mounts, and all processes but those of sshd and this look. */
+/** Rules, queueing disciplines, links, routes, mounts, and all processes but those of sshd and this script. */
 const ACTIVITY = `nft list ruleset; tc qdisc show | sed 's/ refcnt.*//'; ip -br link | cut -d ' ' -f 1; ip route; ip rule
   findmnt -rno TARGET; ps -eo pid=,ppid=,args= | awk -v own=$$ '$1 != own && $2 != own && $3 != "sshd:"'`;
 
