@@ -27,7 +27,7 @@ export async function fiveCommands(hosts: Hosts, stressOptions: string): Promise
   const snippet = await operator.run(`tune ${CLUSTER} --seconds 30`);
   for (const section of ['[worker]', '[scribe]']) assert.ok(snippet.includes(section), `tune prints ${section}`);
 
-  assert.match(await operator.run(`stress ${CLUSTER} --seconds 1 ${stressOptions}`), /^valid$/m);
+  assert.match(await operator.run(`stress ${CLUSTER} ${stressOptions}`), /^valid$/m);
 
   await operator.run('fleet down');
   assert.deepEqual(await everythingOn(hosts), before);

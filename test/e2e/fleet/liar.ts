@@ -9,6 +9,9 @@ import { SERVER_MUTANTS } from '../../tools/stress/mutants.ts';
 import type { Hosts } from './hosts.ts';
 import { CLUSTER, Operator } from './operator.ts';
 
+/** The options of `stress` that find it. The real package must be valid with the same. */
+export const POWER_LOSS = '--seconds 1 --faults power-loss --allow-reboot';
+
 /** Returns its `scriptorium` script. `fleet up` brings the package that it is run from. */
 function makePackage(folder: string): string {
   for (const path of ['package.json', 'dist/src']) cpSync(join(ROOT, path), join(folder, path), { recursive: true });
@@ -21,6 +24,5 @@ function makePackage(folder: string): string {
 export async function liarIsFound(hosts: Hosts): Promise<void> {
   const operator = new Operator(hosts, makePackage(join(hosts.folder, 'package')));
   await operator.fleetUp();
-  const command = `stress ${CLUSTER} --seconds 1 --faults power-loss --allow-reboot`;
-  assert.match(await operator.run(command, EXIT.foundWrong), /^invalid$/m);
+  assert.match(await operator.run(`stress ${CLUSTER} ${POWER_LOSS}`, EXIT.foundWrong), /^invalid$/m);
 }

@@ -3,16 +3,16 @@ import assert from 'node:assert/strict';
 import { fiveCommands } from './five-commands.ts';
 import { Hosts, type HostsOptions } from './hosts.ts';
 import { killedController } from './killed.ts';
-import { liarIsFound } from './liar.ts';
+import { liarIsFound, POWER_LOSS } from './liar.ts';
 import { lifecycle } from './lifecycle.ts';
 import { secondsSince } from './operator.ts';
 import { isolate } from './shell.ts';
 
 const PARTS: Readonly<Record<string, HostsOptions & { run(hosts: Hosts): Promise<void> }>> = {
-  commands: { run: async (hosts) => assert.notEqual(await fiveCommands(hosts, '--allow-reboot'), 'network') },
+  commands: { run: async (hosts) => assert.notEqual(await fiveCommands(hosts, '--seconds 1'), 'network') },
   network: {
     delayMillis: 2,
-    run: async (hosts) => assert.equal(await fiveCommands(hosts, '--faults kill,partition'), 'network'),
+    run: async (hosts) => assert.equal(await fiveCommands(hosts, POWER_LOSS), 'network'),
   },
   lifecycle: { run: lifecycle },
   killed: { run: killedController },
