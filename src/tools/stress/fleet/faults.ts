@@ -11,7 +11,7 @@ import { cut, DELAYED, droppedPackets, type Flow, flowsOf, slowDown } from './ne
 import { bootOf, reboot } from './reboot.ts';
 import { DEFAULT_QDISCS, type Need, OTHER_MACHINE, OWN_DISK, obstacleOf, ROOT, type Survey, tool } from './survey.ts';
 
-export interface Scene {
+interface Scene {
   readonly fleet: Fleet;
   readonly contacts: Contacts;
   readonly surveys: readonly Survey[];

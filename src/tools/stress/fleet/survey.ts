@@ -61,7 +61,7 @@ function isOwnMachine([bootId, namespace]: readonly string[]): boolean {
 }
 
 /** Reads what the script has printed. */
-export function surveyIn(host: Host, printed: string): Survey {
+function surveyIn(host: Host, printed: string): Survey {
   const lines = printed.split('\n').map((line) => line.split(' '));
   const all = (word: string): string[][] => lines.filter(([first]) => first === word).map((line) => line.slice(1));
   const one = (word: string): string => all(word)[0]?.join(' ') ?? '';
