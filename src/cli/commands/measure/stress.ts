@@ -11,7 +11,7 @@ import { EXPERIMENTS, type Experiment, type ExperimentName, runExperiment } from
 import { DEFAULT_FAULTS, FAULT_NAMES, type FaultName, MOUNTING_FAULTS } from '../../../tools/stress/faults.ts';
 import { harmFleet, healFleet } from '../../../tools/stress/fleet/fleet-target.ts';
 import { startOwnCluster } from '../../../tools/stress/own-cluster.ts';
-import { stressPage } from '../../../tools/stress/page.ts';
+import { stressPage } from '../../../tools/stress/report/page.ts';
 import { runStress, type StressResult } from '../../../tools/stress/run.ts';
 import { joinCluster } from '../../../tools/stress/running-cluster.ts';
 import type { Target } from '../../../tools/stress/target.ts';

@@ -1,9 +1,9 @@
 /** The answers at the top of the page of a run. */
-import { formatCount, formatCounted, formatMicros, formatShare } from '../../base/format.ts';
-import { formatClock } from '../../web/browser/data.ts';
-import { phraseTile, type Tile } from '../../web/report-page.ts';
+import { formatCount, formatCounted, formatMicros, formatShare } from '../../../base/format.ts';
+import { formatClock } from '../../../web/browser/data.ts';
+import { phraseTile, type Tile } from '../../../web/report-page.ts';
+import type { StressResult } from '../run.ts';
 import { costsOf, explainSlowCalls } from './fault-costs.ts';
-import type { StressResult } from './run.ts';
 import { RECOVERY, type SlowShare, slowestCallsOf } from './slowest-calls.ts';
 
 const VERDICTS = {

@@ -1,11 +1,11 @@
 /** The report of a run as a page: the verdict, throughput and latency over time, each fault as a shaded part of it. */
 
-import { formatCount, formatCounted, formatMicros, formatShare, formatSpan } from '../../base/format.ts';
-import { median } from '../../base/median.ts';
-import { type Chart, type ChartEvent, formatClock } from '../../web/browser/data.ts';
-import { pageOf, type Table, timeAxis } from '../../web/report-page.ts';
+import { formatCount, formatCounted, formatMicros, formatShare, formatSpan } from '../../../base/format.ts';
+import { median } from '../../../base/median.ts';
+import { type Chart, type ChartEvent, formatClock } from '../../../web/browser/data.ts';
+import { pageOf, type Table, timeAxis } from '../../../web/report-page.ts';
+import type { StressResult } from '../run.ts';
 import { costsOf, explainSlowCalls, meaningOf } from './fault-costs.ts';
-import type { StressResult } from './run.ts';
 import { type SlowShare, slowestCallsOf } from './slowest-calls.ts';
 import { tilesOf, verdictInWords, whenOf } from './tiles.ts';
 
