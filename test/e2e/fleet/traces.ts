@@ -2,7 +2,7 @@
 import type { Hosts } from './hosts.ts';
 
 /** Rules, queueing disciplines, links, routes, mounts, and all processes but those of sshd and this script. */
-const ACTIVITY = `nft list ruleset; tc qdisc show | sed 's/ refcnt.*//'; ip -br link | cut -d ' ' -f 1; ip route; ip rule
+const ACTIVITY = `nft list ruleset; tc qdisc show | sed 's/ refcnt.*//'; ip -br link | sed 's|[@ ].*||'; ip route; ip rule
   findmnt -rno TARGET; ps -eo pid=,ppid=,args= | awk -v own=$$ '$1 != own && $2 != own && $3 != "sshd:"'`;
 
 const FILES = 'find /mnt/nvme /tmp /var/tmp /run /dev/shm | sort';
