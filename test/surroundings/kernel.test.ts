@@ -63,7 +63,9 @@ test('a scribe waits for its address, and serves once that is there', AS_ROOT, a
   const data = temporaryDirectory();
   assert.equal((await scriptorium('init', '--dir', data, '--scribe', 'a=127.0.0.1:7101')).code, 0);
   const flags = ['--dir', join(data, 'a'), '--listen', '192.0.2.1:7101', '--insecure'];
-  const scribe = spawn('unshare', ['--net', process.execPath, PROGRAM, 'scribe', ...flags]);
+  // While no interface at all is up, Linux lets a program listen at any address.
+  const alone = ['--net', 'sh', '-c', 'ip link set lo up && exec "$0" "$@"'];
+  const scribe = spawn('unshare', [...alone, process.execPath, PROGRAM, 'scribe', ...flags]);
   const ended = once(scribe, 'close');
   context.after(() => scribe.kill('SIGKILL') && ended);
   for await (const line of createInterface(scribe.stderr)) {
@@ -71,6 +73,6 @@ test('a scribe waits for its address, and serves once that is there', AS_ROOT, a
     if (line.includes('no such address yet')) break;
   }
   const inside = ['nsenter', `--net=/proc/${scribe.pid}/ns/net`];
-  await outputOf(...inside, 'sh', '-c', 'ip link set lo up && ip address add 192.0.2.1/32 dev lo');
+  await outputOf(...inside, 'ip', 'address', 'add', '192.0.2.1/32', 'dev', 'lo');
   assert.match(String(await Promise.race([once(scribe.stdout, 'data'), ended])), /listens on 192\.0\.2\.1:7101/);
 });
