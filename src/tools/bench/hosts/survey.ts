@@ -32,7 +32,7 @@ interface DiskFigures extends DiskAlone {
   readonly device: string | null;
 }
 
-export interface HostFigures extends HostFacts {
+interface HostFigures extends HostFacts {
   /** The ids of its scribes and workers. */
   readonly servers: readonly string[];
   /** That of its slowest scribe. Null without a scribe that tells. */
