@@ -102,7 +102,7 @@ export async function prepareScribe(
       if (!wantsToJoin(node.status())) return;
       const operator = await secret.securityOf({ clusterId, role: 'admin', id }, [], silentLogger);
       await join(() => node.status(), { clusterId, security: operator, scribes: given.peers, workers: [] }, joiner);
-      log.info({ state: node.status().state }, 'this scribe has joined');
+      if (node.status().state === 'ok') log.info({}, 'this scribe votes now');
     };
     const failure = (error: unknown): unknown => (isAborted(error) ? undefined : error);
     return {

@@ -58,7 +58,11 @@ export function checkScribes(facts: Facts): readonly Found[] {
   const leader = leaderIn(facts);
   return scribesIn(facts).flatMap((it): readonly Found[] => {
     const { state, damaged } = it;
-    if (state !== 'ok') return [{ code: 'idle-scribe', ...about(it), state, what: `its state is ${state}` }];
+    if (state !== 'ok') {
+      const isBlank = state === 'not-member' && it.tail.index === 0;
+      const why = isBlank ? ': its directory is new, and only a quorum of the members can let it in' : '';
+      return [{ code: 'idle-scribe', ...about(it), state, what: `its state is ${state}${why}` }];
+    }
     if (isFenced(it, leader)) {
       const what = 'its disk has lost entries that it acknowledged';
       return [{ code: 'fenced-scribe', ...about(it), state: 'fenced', what }];

@@ -18,7 +18,7 @@ import { askEach, scribesAmong } from '../../../src/rpc/status-queries.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { MAIN, Pod, PodNetwork, render } from './pods.ts';
 
-const MAX_DELAY_MILLIS = 600;
+const MAX_DELAY_MILLIS = 500;
 const GIVE_UP_MILLIS = 90_000;
 
 const [rounds = '50', seed = String(Date.now() % 1e6), root] = process.argv.slice(2);
@@ -74,7 +74,9 @@ function wipe({ name, volume }: Pod): void {
   wiped.add(uuids.get(name) ?? '');
 }
 
-const startAll = () => Promise.all(pods.map((pod) => sleep(below(MAX_DELAY_MILLIS)).then(() => pod.start())));
+/** Starting processes is most of a round's time, so all workers run only where they may race: in a new cluster. */
+const running = (): readonly Pod[] => (acknowledged.size === 0 ? pods : pods.slice(0, scribes.length + 1));
+const startAll = () => Promise.all(running().map((pod) => sleep(below(MAX_DELAY_MILLIS)).then(() => pod.start())));
 const anyScribe = (): Pod => scribes[below(scribes.length)]!;
 
 /** Wipes a scribe soon after it has picked its uuid: while it forms, joins or copies the log. */
@@ -102,7 +104,7 @@ async function statuses() {
 }
 
 async function checkMembers(): Promise<void> {
-  for (const pod of pods) await untilSays(pod, /^ok$/);
+  for (const pod of running()) await untilSays(pod, /^ok$/);
   for (const { volume } of scribes)
     assert.deepEqual(readdirSync(join(volume, 'tls')), [], 'the picked uuid is forgotten');
   await until('the members are the present volumes', async () => {
