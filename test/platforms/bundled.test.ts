@@ -4,11 +4,10 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { build } from 'esbuild';
 import { withCluster } from '../harness/cluster.ts';
-import { temporaryDirectory } from '../storage/temporary.ts';
-import { outputOf, program, SMALL_CLUSTER } from './programs.ts';
+import { newFolder, outputOf, program, SMALL_CLUSTER } from './programs.ts';
 
 async function bundled(entry: string, format: 'cjs' | 'esm'): Promise<string> {
-  const outfile = join(temporaryDirectory(), format === 'cjs' ? 'bundle.cjs' : 'bundle.mjs');
+  const outfile = join(newFolder(), format === 'cjs' ? 'bundle.cjs' : 'bundle.mjs');
   const settings = { bundle: true, platform: 'node', metafile: true, logLevel: 'silent' } as const;
   const { metafile } = await build({ ...settings, entryPoints: [entry], format, outfile });
   const packed = Object.values(metafile.outputs).flatMap(({ inputs }) => Object.keys(inputs));
@@ -27,6 +26,6 @@ test('a client works as CommonJS and as a module, with no settings for the bundl
   }));
 
 test('a journal in a bundle says what to tell the bundler', async () => {
-  const said = await outputOf(process.execPath, await bundled(program('journal.mjs'), 'cjs'), temporaryDirectory());
+  const said = await outputOf(process.execPath, await bundled(program('journal.mjs'), 'cjs'), newFolder());
   assert.match(said, /^NOT_BUILT .* `scriptorium` is external$/);
 });
