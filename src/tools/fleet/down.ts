@@ -13,7 +13,8 @@ import { unitNameOf, unitPathOf } from './supervision.ts';
 
 /** A script that fails keeps the folder, because it is the only record of what is still to be undone. */
 const undoFaults = (host: Host): string => sh`for script in ${host.path('undo')}/*; do
-    [ ! -f "$script" ] || sh "$script" </dev/null || [ ! -f "$script" ] || { echo "$script fails" >&2; exit 1; }
+    [ ! -f "$script" ] || sh "$script" </dev/null || [ ! -f "$script" ] ||
+      { echo "$script fails: undo that fault by hand, and delete the script" >&2; exit 1; }
   done`;
 
 const removeUnits = (fleet: Fleet, host: Host): readonly string[] =>

@@ -53,7 +53,9 @@ export class Host {
   /** Never rejects: the code is 255 if `ssh` fails or the time is over. A script goes on if the connection breaks. */
   run(script: string, { input, asRoot = false, timeoutMillis = TIMEOUT_MILLIS }: RunOptions = {}): Promise<Finished> {
     const marked = this.#marked(script);
-    const raised = sh`script=${marked}; [ "$(id -u)" = 0 ] || exec sudo -n sh -c "$script"; eval "$script"`;
+    // Not every `sudo` gives root its own PATH.
+    const raised = sh`script=${`PATH=$PATH:/usr/sbin:/sbin\n${marked}`}
+      [ "$(id -u)" = 0 ] || exec sudo -n sh -c "$script"; eval "$script"`;
     return this.#ssh.run(asRoot ? raised : marked, { input, timeoutMillis: timeoutMillis ?? undefined });
   }
 

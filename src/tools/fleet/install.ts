@@ -58,11 +58,12 @@ export async function bringRelease(host: Host, facts: HostFacts, release: Releas
     });
   }
   const node = `${path}/node`;
-  const trial = sh`cd ${path} && ${node} -e ${LOAD_ADDON} && for role in scribe worker; do
+  const what = `run this package with ${facts.node === null ? 'a copy of this Node; install one there' : 'its Node'}`;
+  outputOf(what, await host.run(sh`cd ${path} && ${node} -e ${LOAD_ADDON}`), 'NOT_BUILT');
+  const trial = sh`cd ${path} && for role in scribe worker; do
     ${node} ${PROGRAM} $role --print-config --config settings.toml || exit
   done`;
-  const remedy = 'run this package there (a Node of its own, 20.19 or later, is preferred to a copy of this one)';
-  outputOf(facts.node === null ? remedy : 'run this package there', await host.run(trial), 'NOT_BUILT');
+  outputOf('use the settings', await host.run(trial), 'BAD_OPTION');
 }
 
 /** Makes the commands of a host run this release, and its servers too when they start. */

@@ -78,7 +78,7 @@ export async function lifecycle(hosts: Hosts): Promise<void> {
 
   console.log('an upgrade stops at a server that does not start, and goes back there');
   writeFileSync(local('fleet/settings.toml'), '[scribe]\nheartbeat = 1\n');
-  await refused('fleet upgrade', 4, /heartbeat/, /No server was restarted/);
+  await refused('fleet upgrade', 2, /heartbeat/, /No server was restarted/);
   writeFileSync(local('fleet/settings.toml'), '[scribe]\nadmin = "0.0.0.0:7101"\n');
   await refused('fleet upgrade', 4, /vm1: scribe a does not run.*PORT_IN_USE.*again/);
   writeFileSync(local('fleet/settings.toml'), '[worker]\nmax-batch-bytes = 65536\n');
