@@ -48,7 +48,7 @@ export async function killedController(hosts: Hosts): Promise<void> {
     console.log(`  killed; all was as before after ${secondsSince(killedAt)} s; the bar is ${RECOVERY_SECONDS} s`);
   }
 
-  await killDuring(`tune ${CLUSTER}`, async () => (await settingsOf(operator)).overrides > 0);
+  await killDuring(`tune ${CLUSTER} --seconds 30`, async () => (await settingsOf(operator)).overrides > 0);
   await killDuring(`stress ${CLUSTER} --faults partition`, async () =>
     (await activityOn(hosts)).some((line) => line.includes(' drop')),
   );
