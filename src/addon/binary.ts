@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 // Renamed, because bundles are often given a first line that imports the plain name.
 import { createRequire as requireFrom } from 'node:module';
-import { dirname, join } from 'node:path';
+import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { ScriptoriumError } from '../errors.ts';
 
@@ -40,12 +40,19 @@ export function loadBinary(): unknown {
   const why = obstacle();
   if (why !== null) throw new ScriptoriumError('NOT_BUILT', `no native journal: ${why}`);
   const system = `${process.platform}-${process.arch}-${cLibrary()}`;
-  // Tools that trace files (Next.js, Vercel) evaluate these expressions to find the binaries. So they must stay plain.
   const here = dirname(fileURLToPath(import.meta.url));
-  const built = join(here, '../../../build/Release/scriptorium.node');
-  const prebuilt = join(here, `../../../prebuilds/${system}.node`);
   try {
-    return requireFrom(import.meta.url)(existsSync(built) ? built : prebuilt);
+    // Each is spelt out, because Next.js traces no computed path. In a `try`, a bundler forgives those that are absent.
+    const built = new URL('../../../build/Release/scriptorium.node', import.meta.url);
+    const prebuilt = [
+      new URL('../../../prebuilds/linux-x64-glibc.node', import.meta.url),
+      new URL('../../../prebuilds/linux-x64-musl.node', import.meta.url),
+      new URL('../../../prebuilds/linux-arm64-glibc.node', import.meta.url),
+      new URL('../../../prebuilds/linux-arm64-musl.node', import.meta.url),
+    ].find(({ href }) => href.endsWith(`/${system}.node`));
+    const own = prebuilt ?? `${here}/../../../prebuilds/${system}.node`;
+    const found = existsSync(built) ? built : own;
+    return requireFrom(import.meta.url)(typeof found === 'string' ? found : fileURLToPath(found));
   } catch (cause) {
     const reason = cause instanceof Error ? cause.message.split('\n')[0] : cause;
     throw new ScriptoriumError('NOT_BUILT', `no native journal for ${system}: ${remedy(here)} (${reason})`, { cause });

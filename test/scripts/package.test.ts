@@ -117,7 +117,7 @@ describe('an installed package', () => {
   let folder = '';
   const program = (): string => join(folder, 'dist', 'src', 'cli', 'main.js');
   const run = (...args: string[]) => spawnSync(process.execPath, [program(), ...args], { encoding: 'utf8' });
-  const start = () => run('init', '--dir', join(folder, 'data'));
+  const start = () => run('init', '--dir', join(folder, 'data'), '--scribe', 'a=127.0.0.1:7101');
 
   before(() => {
     // Inside the checkout, so that the copy finds the packages that it depends on.
