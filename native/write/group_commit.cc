@@ -104,17 +104,6 @@ Status GroupCommit::AdmitSmall() {
   return status.ok() ? stream_.AdmitSmall() : status;
 }
 
-void GroupCommit::LimitBlocks(size_t max_block_bytes, uint32_t depth) {
-  // The engine's own thread holds disk_mutex_ while it waits for the disk, and its depth is always 1.
-  if (options_.driven_by != DrivenBy::kThread) {
-    const std::lock_guard disk(disk_mutex_);
-    depth_ = depth;
-  }
-  const std::lock_guard lock(mutex_);
-  promised_bytes_ = 0;
-  stream_.LimitBlocks(max_block_bytes);
-}
-
 bool GroupCommit::NearEnd() const {
   const std::lock_guard lock(mutex_);
   return stream_.NearEnd();
