@@ -1,5 +1,6 @@
 /** Options of the commands that look at a running cluster: where its servers are. */
 
+import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { ScriptoriumError } from '../../errors.ts';
 import { openSecurity } from '../../net/security.ts';
@@ -16,6 +17,7 @@ import { addresses, filePath, type Settings } from './options.ts';
 import { findCertificates, readAccess, tls } from './shared.ts';
 
 const DEFAULT_CLUSTER_FILE = './data/cluster.json';
+export const FLEET_CLUSTER_FILE = './fleet/cluster.json';
 
 export const clusterContacts = {
   cluster: filePath({
@@ -39,6 +41,8 @@ export async function contactsIn({ cluster, scribes, workers, tls }: Settings<ty
     const security = tls === undefined ? undefined : (await openSecurity(tls)).security;
     return { contacts: { access: firstCluster(security), scribes, workers }, file: null };
   }
+  if (cluster === undefined && !existsSync(path) && existsSync(FLEET_CLUSTER_FILE))
+    throw new ScriptoriumError('BAD_OPTION', `there is no ${path}; for the fleet, add --cluster ${FLEET_CLUSTER_FILE}`);
   const file = await readClusterFile(path);
   return {
     contacts: { access: await readAccess({ cluster: path, tls }), scribes: [...contactsOf(file), ...scribes], workers },

@@ -3,6 +3,7 @@
  * with the same first log entry. Later, only the log defines the members. The file then serves to find the scribes.
  */
 import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
 import { systemClock } from '../../base/clock.ts';
 import { randomHex } from '../../base/random.ts';
 import { MAX_SCRIBES } from '../../core/limits.ts';
@@ -109,9 +110,9 @@ export async function readClusterFile(path: string): Promise<ClusterFile> {
   try {
     text = await readFile(path, 'utf8');
   } catch (cause) {
-    throw new ScriptoriumError('BAD_OPTION', `cannot read the cluster file ${path}: ${(cause as Error).message}`, {
-      cause,
-    });
+    const { code, message } = cause as NodeJS.ErrnoException;
+    const why = code === 'EISDIR' ? `it is a directory; name the file, such as ${join(path, 'cluster.json')}` : message;
+    throw new ScriptoriumError('BAD_OPTION', `cannot read the cluster file ${path}: ${why}`, { cause });
   }
   let value: unknown;
   try {

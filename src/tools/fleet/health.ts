@@ -37,7 +37,8 @@ export async function assertRunning(fleet: Fleet): Promise<void> {
   await onEach(fleet.hosts, async (host) => {
     const ended = (await statesOn(fleet, host)).find(({ pid }) => pid === null)?.server;
     if (ended === undefined) return;
-    const { stdout } = await host.run(sh`tail -n 1 ${filesOf(ended).log}`);
+    // After a crash, the cause stands above its stack.
+    const { stdout } = await host.run(sh`tail -n 50 ${filesOf(ended).log} | grep -Ev '^( |}|Node.js v|$)' | tail -n 1`);
     const why = `${ended.role} ${ended.id} does not run, and its log ends with: ${lastLines(stdout)}`;
     throw new ScriptoriumError('UNREACHABLE', why);
   });

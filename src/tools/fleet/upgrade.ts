@@ -33,6 +33,31 @@ async function upgradeOne(fleet: Fleet, before: ServerState, release: string, pr
   }
 }
 
+/** Starts servers that do not run with their new release, which may be what they lack. This stops nothing. */
+async function revive(
+  fleet: Fleet,
+  ended: readonly ServerState[],
+  wanted: ReadonlyMap<Host, string>,
+  progress: Progress,
+): Promise<void> {
+  try {
+    for (const { server } of ended) {
+      progress(
+        server.host,
+        `starting ${server.role} ${server.id}, which does not run, with ${wanted.get(server.host)}`,
+      );
+      await restartWith(fleet, server, wanted.get(server.host)!);
+    }
+    await untilHealthy(fleet, fleet.hosts[0]!, progress);
+  } catch (error) {
+    for (const { server, release } of ended) {
+      const states = await statesOn(fleet, server.host).catch(() => []);
+      if (states.some((it) => it.server.id === server.id && it.pid === null)) await restartWith(fleet, server, release);
+    }
+    throw withOutcome(error, 'No server that ran was restarted; those that did not start have their former release');
+  }
+}
+
 /** Makes the commands of a host run this release, and removes all others, and each Node that they alone needed. */
 const keepOnly = (host: Host, release: string): string =>
   [
@@ -48,7 +73,6 @@ export async function fleetUpgrade(fleet: Fleet, progress: Progress): Promise<nu
   const wanted = new Map<Host, string>();
   let outdated: readonly ServerState[];
   try {
-    await assertRunning(fleet);
     const states = await onEach(fleet.hosts, async (host) => {
       const facts = await probe(fleet, host);
       const release = releaseFor(facts.system);
@@ -57,12 +81,17 @@ export async function fleetUpgrade(fleet: Fleet, progress: Progress): Promise<nu
       return (await statesOn(fleet, host)).filter((state) => state.release !== release.name);
     });
     outdated = states.flat().toSorted((one, other) => one.server.role.localeCompare(other.server.role));
-    const why = outdated.length === 0 ? null : await whyNotHealthy(fleet, fleet.hosts[0]!);
+    const hasEnded = outdated.some(({ pid }) => pid === null);
+    if (!hasEnded) await assertRunning(fleet);
+    const why = outdated.length === 0 || hasEnded ? null : await whyNotHealthy(fleet, fleet.hosts[0]!);
     if (why !== null) throw new ScriptoriumError('CHANGE_REFUSED', `the cluster is not healthy: ${lastLines(why)}`);
   } catch (error) {
     throw withOutcome(error, 'No server was restarted');
   }
-  for (const state of outdated) await upgradeOne(fleet, state, wanted.get(state.server.host)!, progress);
+  const ended = outdated.filter(({ pid }) => pid === null);
+  if (ended.length > 0) await revive(fleet, ended, wanted, progress);
+  for (const state of outdated)
+    if (state.pid !== null) await upgradeOne(fleet, state, wanted.get(state.server.host)!, progress);
   await onEach(fleet.hosts, (host) => host.must('remove the former release', keepOnly(host, wanted.get(host)!)));
   return outdated.length;
 }

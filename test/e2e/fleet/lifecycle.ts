@@ -82,6 +82,7 @@ export async function lifecycle(hosts: Hosts): Promise<void> {
   writeFileSync(local('fleet/settings.toml'), '[scribe]\nadmin = "0.0.0.0:7101"\n');
   await refused('fleet upgrade', 4, /vm1: scribe a does not run.*PORT_IN_USE.*again/);
   writeFileSync(local('fleet/settings.toml'), '[worker]\nmax-batch-bytes = 65536\n');
+  await hosts.run(vm2, `pkill -9 -f '[ ]scribe .*--dir'`); // one that does not run is upgraded too
   assert.match(await operator.run('fleet upgrade'), /upgraded 6 servers/);
   assert.equal((await hosts.run(vm2, sh`ls ${DIRECTORY}/scriptorium-*/releases`)).trim().split('\n').length, 1);
   assert.match(await operator.run('fleet logs --id b --lines 100'), /scribe ready/);

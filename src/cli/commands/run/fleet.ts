@@ -11,6 +11,7 @@ import { fleetUpgrade } from '../../../tools/fleet/upgrade.ts';
 import { type Command, type CommandGroup, defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
+import { FLEET_CLUSTER_FILE } from '../../options/cluster-contacts.ts';
 import { badOption, directoryPath, filePath, hosts, identifier, integer, list, toggle } from '../../options/options.ts';
 import { formatTable, note, print, printable } from '../../output.ts';
 
@@ -22,7 +23,7 @@ const sshNames = list({
   test: (value) => /^\w[\w.@:/[\]-]*$/.test(value),
 });
 
-const cluster = filePath({ description: 'Cluster file that `fleet up` made.', defaultValue: './fleet/cluster.json' });
+const cluster = filePath({ description: 'Cluster file that `fleet up` made.', defaultValue: FLEET_CLUSTER_FILE });
 
 const progress: Progress = (host, text) => note(printable(`${host.name}: ${text}`));
 
