@@ -6,14 +6,14 @@ import { ask } from './agent.ts';
 import type { Fleet } from './fleet.ts';
 import { fleetFileIn } from './fleet-file.ts';
 import { workersOf } from './health.ts';
-import { type Host, onEach, PROCESS_MARK, type Progress, withOutcome } from './host.ts';
+import { FOR_REMOVAL, type Host, onEach, PROCESS_MARK, type Progress, withOutcome } from './host.ts';
 import { folderState, markerOf } from './probe.ts';
 import { sh } from './shell.ts';
 import { unitNameOf, unitPathOf } from './supervision.ts';
 
 /** A script that fails keeps the folder, because it is the only record of what is still to be undone. */
 const undoFaults = (host: Host): string => sh`for script in ${host.path('undo')}/*; do
-    [ ! -f "$script" ] || sh "$script" </dev/null || [ ! -f "$script" ] ||
+    [ ! -f "$script" ] || sh "$script" ${FOR_REMOVAL} </dev/null || [ ! -f "$script" ] ||
       { echo "$script fails: undo that fault by hand, and delete the script" >&2; exit 1; }
   done`;
 
@@ -52,7 +52,7 @@ const refuseIfUsed = (host: Host): string => sh`for record in ${host.path('run')
 export async function clearHost(fleet: Fleet, host: Host): Promise<boolean> {
   const trySudo = '[ "$(id -u)" = 0 ] || sudo -n echo has sudo 2>/dev/null || true';
   const asRoot = (await host.must('reach it', trySudo)).includes('has sudo');
-  const refusal = sh`{ echo ${`${host.root} lacks the marker of this host, and was left alone`} >&2; exit 1; }`;
+  const refusal = sh`{ echo ${`${host.root} is another user's or lacks the marker of this host, and was left alone`} >&2; exit 1; }`;
   const steps = [
     `folder=$(${folderState(fleet, host)}); echo "folder $folder"`,
     `[ "$folder" != foreign ] || ${refusal}`,

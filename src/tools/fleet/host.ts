@@ -8,6 +8,9 @@ import { type Finished, type SessionOptions, SSH_FAILED, Ssh } from './ssh.ts';
 /** Every program that a fleet starts on a host has this variable, with the fleet's id. `fleet down` finds them by it. */
 export const PROCESS_MARK = 'FLEET_OF_SCRIPTORIUM';
 
+/** `fleet down` gives this argument to the scripts in `undo`: they need not bring servers back, which may be impossible. */
+export const FOR_REMOVAL = 'for-removal';
+
 /** The command `scriptorium`, in a release. */
 export const PROGRAM = 'dist/src/cli/main.js';
 

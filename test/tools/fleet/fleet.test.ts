@@ -1,6 +1,6 @@
 /** The texts and archives that `fleet` sends, given to the real `sh`, `tar` and `systemd-analyze`. */
 import assert from 'node:assert/strict';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { chownSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { missing, runCommand } from '../../../src/tools/cluster/command.ts';
@@ -46,6 +46,9 @@ test("a folder is the fleet's only with the marker of this very host", async () 
   assert.equal(await state(), 'foreign');
   writeFileSync(markerOf(fleet, host).path, markerOf(fleet, host).text);
   assert.equal(await state(), 'ours');
+  if (process.getuid?.() !== 0) return;
+  chownSync(host.root, 12_345, 12_345);
+  assert.equal(await state(), 'foreign', 'anybody can write a marker');
 });
 
 test('tar reads the archive, also with long paths and with files that fill their last block', async () => {

@@ -1,15 +1,16 @@
 /** What keeps the faults of a fleet from doing lasting harm. The faults themselves are tried by `npm run e2e -- fleet`. */
 import assert from 'node:assert/strict';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { runCommand } from '../../../src/tools/cluster/command.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import type { Fleet } from '../../../src/tools/fleet/fleet.ts';
-import type { Host } from '../../../src/tools/fleet/host.ts';
+import { FOR_REMOVAL, type Host } from '../../../src/tools/fleet/host.ts';
 import type { FaultName } from '../../../src/tools/stress/faults.ts';
-import { whileHarmed } from '../../../src/tools/stress/fleet/arming.ts';
+import { UNLESS_REMOVED, whileHarmed } from '../../../src/tools/stress/fleet/arming.ts';
 import { chooseFaults } from '../../../src/tools/stress/fleet/fleet-target.ts';
 import { type Survey, survey } from '../../../src/tools/stress/fleet/survey.ts';
 
@@ -52,6 +53,32 @@ test('the watchdog undoes a fault without the controller, which then does not un
     await until('the undo', () => (existsSync(script) ? undefined : true));
   });
   assert.equal(readFileSync(log, 'utf8'), 'applied\nundone\n');
+});
+
+test('a server that cannot be brought back does not keep its fleet from being removed', async (context) => {
+  const host = scratchHost(context);
+  const harm = { host, apply: 'echo "$undo"', undo: `${UNLESS_REMOVED}\nfalse` };
+  await whileHarmed('wipe', [harm], async ([printed = '']) => {
+    assert.equal((await runCommand('sh', printed.trim())).code, 1);
+    assert.equal((await runCommand('sh', printed.trim(), FOR_REMOVAL)).code, 0);
+  });
+});
+
+test('a disk to which another program writes is left alone, and an nft that is refused does not count', async (context) => {
+  const { root: disk } = scratchHost(context);
+  const root = join(disk, 'fleet');
+  mkdirSync(root);
+  // The scratch directory poses as a disk of its own.
+  const stat = `case $* in *%m*) echo ${disk};; *%b*) echo "$4";; *%T*) echo xfs;; *${disk}*) echo 1;; *) echo 2;; esac`;
+  const posing = { stat, nft: 'exit 1', sudo: 'exit 1' };
+  for (const [name, text] of Object.entries(posing)) writeFileSync(join(root, name), text, { mode: 0o755 });
+  const run = (script: string) => runCommand('sh', '-c', `PATH=${root}:$PATH\n${script}`);
+  const surveyed = () => survey({ root, run } as unknown as Host, { servers: [] } as unknown as Fleet);
+  await using _own = await open(join(root, 'journal'), 'w');
+  const alone = await surveyed();
+  assert.deepEqual([alone.diskObstacle, alone.tools.includes('nft')], [null, false]);
+  await using _others = await open(join(disk, 'a database'), 'w');
+  assert.match((await surveyed()).diskObstacle ?? '', /another program writes to the same disk .*a database/);
 });
 
 test('the root file system is neither filled nor frozen, and the own machine is not rebooted', async () => {

@@ -3,7 +3,8 @@
  * this script is started, before anything is harmed. A lock on the script keeps the undo from overtaking the fault.
  */
 import { randomHex } from '../../../base/random.ts';
-import { type Host, outputOf } from '../../fleet/host.ts';
+import { FOR_REMOVAL, type Host, outputOf } from '../../fleet/host.ts';
+import { isOthers } from '../../fleet/probe.ts';
 import { quote } from '../../fleet/shell.ts';
 
 /** The watchdog undoes a fault after so long. No fault is held for more than 4 s. */
@@ -11,6 +12,9 @@ const DEADLINE_SECONDS = 20;
 
 /** The tools for networks and disks are not on the PATH of every user. */
 export const WITH_SYSTEM_TOOLS = 'PATH="$PATH:/usr/sbin:/sbin"';
+
+/** In an undo: what follows is left out when the fleet is being removed. */
+export const UNLESS_REMOVED = `[ "$1" != ${FOR_REMOVAL} ] || exit 0`;
 
 /** Both are sh text, and end at the first command that fails. */
 export interface Harm {
@@ -74,9 +78,9 @@ const undoAll = (pattern: string): string =>
 /** Ends what an earlier run has left on a host: its watchdog may have died in a reboot. Resolves to whether there was any. */
 export async function undoLeftovers(host: Host): Promise<boolean> {
   const scripts = `${quote(host.root)}/undo/stress-*.sh`;
-  return (
-    (await runOn(host, 'undo the faults of an earlier run', `ls ${scripts} 2>/dev/null; ${undoAll(scripts)}`)) !== ''
-  );
+  const script = `if ${isOthers(host)}; then echo ${quote(`${host.root} is another user's`)} >&2; exit 1; fi
+ls ${scripts} 2>/dev/null; ${undoAll(scripts)}`;
+  return (await runOn(host, 'undo the faults of an earlier run', script)) !== '';
 }
 
 /** Applies each harm, awaits `meanwhile`, and undoes them all, whatever has failed. `meanwhile` gets what they printed. */

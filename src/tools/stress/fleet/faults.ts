@@ -5,7 +5,7 @@ import type { Host } from '../../fleet/host.ts';
 import { quote, sh } from '../../fleet/shell.ts';
 import { type FaultName, hold } from '../faults.ts';
 import type { Random } from '../random.ts';
-import { allEnded, type Harm, runOn, whileHarmed } from './arming.ts';
+import { allEnded, type Harm, runOn, UNLESS_REMOVED, whileHarmed } from './arming.ts';
 import { fill, freeze, stall } from './disks.ts';
 import { cut, DELAYED, droppedPackets, type Flow, flowsOf, slowDown } from './network.ts';
 import { bootOf, reboot } from './reboot.ts';
@@ -71,7 +71,7 @@ for pid in $killed; do
 done`;
 
 const starting = ({ fleet }: Scene, servers: readonly Server[]): string =>
-  servers.map((server) => fleet.commands(server).start).join('\n');
+  [UNLESS_REMOVED, ...servers.map((server) => fleet.commands(server).start)].join('\n');
 
 function killed(scene: Scene, servers: readonly Server[]): Harm[] {
   return [...new Set(servers.map(({ host }) => host))].map((host) => {

@@ -10,7 +10,8 @@ import { quote } from '../../fleet/shell.ts';
 import type { Harm } from './arming.ts';
 import type { Survey } from './survey.ts';
 
-const TABLE = 'inet scriptorium_stress';
+/** Each fleet has its own, so that two on one host do not end each other's cuts. */
+const tableOf = ({ root }: Host): string => `inet scriptorium_stress_${root.slice(root.lastIndexOf('-') + 1)}`;
 const QDISC = '5c71:';
 
 /** The packets of one direction of the connections to a server's port. */
@@ -48,14 +49,14 @@ export function cut({ host, sudo }: Survey, flows: readonly Flow[]): Harm {
   );
   return {
     host,
-    apply: `echo ${quote(`table ${TABLE} {\n${chains.join('\n')}\n}`)} | ${sudo}nft -f -`,
-    undo: `printf '%s table ${TABLE}\\n' add delete | ${sudo}nft -f -`,
+    apply: `echo ${quote(`table ${tableOf(host)} {\n${chains.join('\n')}\n}`)} | ${sudo}nft -f -`,
+    undo: `printf '%s table ${tableOf(host)}\\n' add delete | ${sudo}nft -f -`,
   };
 }
 
 /** Sh text that prints how many packets `cut` has dropped. Rules for addresses that the hosts do not use drop none. */
-export const droppedPackets = ({ sudo }: Survey): string =>
-  `${sudo}nft list table ${TABLE} | awk '{ for (i = 1; i < NF; i++) if ($i == "packets") n += $(i + 1) } END { print n + 0 }'`;
+export const droppedPackets = ({ host, sudo }: Survey): string =>
+  `${sudo}nft list table ${tableOf(host)} | awk '{ for (i = 1; i < NF; i++) if ($i == "packets") n += $(i + 1) } END { print n + 0 }'`;
 
 /** What `slowDown` prints if the kernel has netem, without which links are only narrow. */
 export const DELAYED = 'delayed';

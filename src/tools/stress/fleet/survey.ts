@@ -3,7 +3,7 @@ import { readFileSync, readlinkSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { splitAddress } from '../../../net/address.ts';
 import type { Fleet } from '../../fleet/fleet.ts';
-import type { Host } from '../../fleet/host.ts';
+import { type Host, lastLines } from '../../fleet/host.ts';
 import { quote } from '../../fleet/shell.ts';
 import { runOn, WITH_SYSTEM_TOOLS } from './arming.ts';
 
@@ -24,7 +24,7 @@ export interface Survey {
   readonly isOwnMachine: boolean;
 }
 
-const TOOLS = ['flock', 'setsid', 'nft', 'tc', 'ip', 'fsfreeze', 'fallocate', 'reboot'];
+const TOOLS = ['flock', 'setsid', 'tc', 'ip', 'fsfreeze', 'fallocate', 'reboot'];
 /** The host needs to write there. */
 const SYSTEM_FOLDERS = ['/', '/etc', '/home', '/tmp', '/usr', '/var', '/var/lib', '/var/log', '/var/tmp'];
 /** As `stat -f` calls them. Others share their space with further file systems or with memory, or cannot be frozen. */
@@ -32,12 +32,27 @@ const PLAIN_FILE_SYSTEMS = ['ext2/ext3', 'xfs', 'f2fs'];
 /** Linux gives its first PID namespace this number. */
 const FIRST_PID_NAMESPACE = 'pid:[4026531836]';
 
-/** Prints lines of a word and its values. The root of a container has the size of the file system that it lies on. */
+/** Prints the files that any process has open for writing, as far as the user may see them. */
+const WRITTEN_FILES = `ls -l /proc/[0-9]*/fd 2>/dev/null | sed -n 's|^l.w[^>]*> /|/|p' | sort -u`;
+
+/**
+ * Prints lines of a word and its values. The root of a container has the size of the file system that it lies on, and may
+ * have an `nft` that the kernel refuses: the undo of a cut would then fail for ever.
+ */
 const script = (root: string, names: readonly string[]): string => `${WITH_SYSTEM_TOOLS}
 root=${quote(root)}
-if [ "$(id -u)" = 0 ]; then echo root self; elif sudo -n true 2>/dev/null; then echo root sudo; fi
+sudo=
+if [ "$(id -u)" = 0 ]; then echo root self; elif sudo -n true 2>/dev/null; then echo root sudo; sudo='sudo -n'; fi
 for tool in ${TOOLS.join(' ')}; do command -v $tool >/dev/null && echo tool $tool; done
-echo mount "$(stat -c %m "$root")"
+$sudo nft list tables >/dev/null 2>&1 && echo tool nft
+mount=$(stat -c %m "$root"); real=$(readlink -f "$root"); disk=$(stat -L -c %d "$root")
+printf 'mount %s\\n' "$mount"
+$sudo sh -c ${quote(WRITTEN_FILES)} | while IFS= read -r file; do
+  case $file in
+    "$real"/*) ;;
+    "\${mount%/}"/*) [ "$($sudo stat -c %d "$file" 2>/dev/null)" = "$disk" ] && printf 'written %s\\n' "$file" ;;
+  esac
+done
 echo type "$(stat -f -c %T "$root")"
 for folder in ${SYSTEM_FOLDERS.join(' ')}; do
   [ -d $folder ] || continue
@@ -68,8 +83,9 @@ function surveyIn(host: Host, printed: string): Survey {
   const resolved = new Map<string, string[]>();
   for (const [name = '', address = ''] of all('address'))
     if (isIP(address) !== 0) resolved.set(name, [...(resolved.get(name) ?? []), address]);
+  const inUse = one('written') === '' ? null : `another program writes to the same disk (${lastLines(one('written'))})`;
   const foreign = PLAIN_FILE_SYSTEMS.includes(one('type'))
-    ? null
+    ? inUse
     : `${host.root} is on ${one('type')}, not on ext4, XFS or F2FS`;
   return {
     host,
@@ -98,7 +114,7 @@ export const OTHER_MACHINE: Need = (host) => (host.isOwnMachine ? 'this command 
 export const tool =
   (name: string): Need =>
   ({ tools }) =>
-    tools.includes(name) ? null : `it has no \`${name}\``;
+    tools.includes(name) ? null : `it has no \`${name}\` that works`;
 
 export const DEFAULT_QDISCS: Need = ({ devices }) => {
   if (devices.size === 0) return 'no network device leads to the other hosts';
