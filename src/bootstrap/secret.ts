@@ -10,7 +10,8 @@ import { type CertificateRequest, type CertificateWithKey, deriveAuthority, issu
 
 /** Whoever has seen a certificate can try out secrets at leisure, so a password will not do. */
 const MIN_BYTES = 32;
-const DAYS = 7;
+/** A link is closed when the certificate that opened it ends. A short life protects nothing: the holder has the secret. */
+const DAYS = 365;
 const RENEW_MILLIS = 24 * 3600 * 1000;
 /** Timers do not follow the wall clock, which may jump. */
 const CHECK_MILLIS = 60_000;
