@@ -16,10 +16,10 @@ const PAGES = ['machine', 'journal', 'scriptorium', 'logs'];
 /** What the examples in docstrings take for granted. */
 const GIVEN = `
 import { Client, type ClusterFile, committedCommands, createCluster, formatScribe, isScriptoriumError } from 'scriptorium';
-import { readClusterFile, ScribeNode, ScriptoriumError, WorkerNode, writeClusterFile } from 'scriptorium';
+import { type AdminServer, readClusterFile, ScribeNode, ScriptoriumError, serveAdmin, WorkerNode, writeClusterFile } from 'scriptorium';
 import { DurableLog, inspectDirectory, planRepair, repairDirectory } from 'scriptorium/journal';
 import { type NamedLog, NamedLogs } from 'scriptorium/logs';
-declare const client: Client, worker: WorkerNode, scribe: ScribeNode, cluster: ClusterFile;
+declare const client: Client, worker: WorkerNode, scribe: ScribeNode, cluster: ClusterFile, admin: AdminServer;
 declare const log: DurableLog, logs: NamedLogs, orders: NamedLog, signal: AbortSignal, error: unknown;
 `;
 

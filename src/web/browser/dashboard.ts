@@ -53,12 +53,13 @@ const eventOf = ({ kind, ageMillis, ago, text }: DashboardData['events'][number]
   element('li', kind, element('time', '', `${timeOf(ageMillis)} (${ago} ago)`), element('span', '', text));
 
 /** The events that explain a dip or a spike, the most telling kinds first. */
-const chartEvents = (): ChartEvent[] =>
+/** `newest`: the time of the last value, in seconds. Later events stand there until the chart has reached them. */
+const chartEvents = (newest: number): ChartEvent[] =>
   ['outage', 'leader', 'lost']
     .flatMap((kind) => shown?.events.filter((event) => event.kind === kind) ?? [])
     .map(({ kind, label, ageMillis, lastedMillis }) => {
       const from = (Date.now() - ageMillis) / 1000;
-      return { kind, label, from, ...(lastedMillis !== undefined && { to: from + lastedMillis / 1000 }) };
+      return { kind, label, from: Math.min(from, newest), ...(lastedMillis !== undefined && { to: from + lastedMillis / 1000 }) };
     });
 
 function drawChart(id: string, unit: string, lines: readonly Line[], intervalMillis: number): void {
@@ -85,7 +86,7 @@ function drawChart(id: string, unit: string, lines: readonly Line[], intervalMil
     series: [{}, ...lines.map(({ name }, at) => ({ ...style, label: name, stroke: colourOf(at) }))],
     legend: { live: false, show: lines.length > 1 },
     cursor: { show: false },
-    hooks: { draw: [(plot) => drawEvents(plot, chartEvents())] },
+    hooks: { draw: [(plot) => drawEvents(plot, chartEvents(plot.scales.x?.max ?? 0))] },
   };
   known?.plot.destroy();
   plots.set(id, { names, plot: new uPlot(options, plotData(times, lines), byId(id)) });
