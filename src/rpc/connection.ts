@@ -115,9 +115,11 @@ export class Connection {
             },
             closed: (code, reason) => {
               const isFull = code === CLOSE_TRY_LATER && reason !== '';
+              // A server also ends the links of outsiders from time to time, even before it has heard their greeting.
+              const otherwise = code === CLOSE_POLICY && reason.startsWith('FORBIDDEN') ? 'FORBIDDEN' : 'UNREACHABLE';
               reject(
                 failure(
-                  isFull ? 'OVERLOADED' : 'UNREACHABLE',
+                  isFull ? 'OVERLOADED' : otherwise,
                   `the link closed (${code} ${reason}) before the handshake was over`,
                 ),
               );

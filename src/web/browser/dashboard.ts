@@ -59,7 +59,12 @@ const chartEvents = (newest: number): ChartEvent[] =>
     .flatMap((kind) => shown?.events.filter((event) => event.kind === kind) ?? [])
     .map(({ kind, label, ageMillis, lastedMillis }) => {
       const from = (Date.now() - ageMillis) / 1000;
-      return { kind, label, from: Math.min(from, newest), ...(lastedMillis !== undefined && { to: from + lastedMillis / 1000 }) };
+      return {
+        kind,
+        label,
+        from: Math.min(from, newest),
+        ...(lastedMillis !== undefined && { to: from + lastedMillis / 1000 }),
+      };
     });
 
 function drawChart(id: string, unit: string, lines: readonly Line[], intervalMillis: number): void {
