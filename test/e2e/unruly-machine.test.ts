@@ -40,9 +40,11 @@ describe('a state machine', () => {
       assert.match(error.message, /told to throw/);
       assert.equal((await failureOf(read(client, 'throw'))).code, 'COMMAND_FAILED');
       assert.equal(await propose(client, 'two'), '2');
-      // To this machine the load of a benchmark would be two thousand more texts, for ever.
+      // It has no snapshots, so the load of a benchmark stays in the log. It never sees that load.
       const load = ['bench', '--workers', cluster.workers[0]!.address, '--seconds', '1'];
-      await assertRefused(load, { exit: 2, code: 'BAD_OPTION', reason: /these workers run unruly-machine\.js, / });
+      await assertRefused(load, { exit: 2, code: 'BAD_OPTION', reason: /takes no snapshots.*--allow-log-growth/ });
+      const allowed = await scriptorium(...load, '--allow-log-growth', '--outstanding', '1', '--warmup-seconds', '0');
+      assert.equal(allowed.code, 0, allowed.stderr);
 
       const { id } = await cluster.leader();
       await cluster.process(id).killHard();

@@ -12,6 +12,7 @@ interface RunningOptions extends SurveyOptions {
   readonly contacts: Contacts;
   readonly tls: string | undefined;
   readonly valueBytes: number;
+  readonly allowLogGrowth: boolean;
 }
 
 /** Rejects before any load if a server does not let this caller change its settings. */
@@ -28,13 +29,13 @@ export async function runningSubject(options: RunningOptions): Promise<Subject> 
     },
     contacts,
   );
+  const cluster = await joinCluster(contacts, tls, 'filler', options.allowLogGrowth);
   try {
     for (const setting of [WORKER_SETTINGS.at(-1)!, JOURNAL_SETTINGS.at(-1)!, null]) await overrides.set(setting);
   } catch (error) {
-    await overrides.close();
+    await overrides.close().finally(() => cluster.close());
     throw error;
   }
-  const cluster = await joinCluster(contacts, tls, 'filler');
   return {
     kind: 'cluster',
     system: cluster,
@@ -42,7 +43,7 @@ export async function runningSubject(options: RunningOptions): Promise<Subject> 
     survey: surveyor(contacts, options),
     async prepare({ batch }, setting) {
       await overrides.set(setting);
-      return fillerTarget(cluster.service, { batch, valueBytes, entropy: 1 });
+      return fillerTarget(cluster, { batch, valueBytes, entropy: 1 });
     },
     close: () => overrides.close().finally(() => cluster.close()),
   };

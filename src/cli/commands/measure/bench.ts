@@ -45,7 +45,7 @@ import {
 } from '../../options/options.ts';
 import { allowBuffered, tls, transport } from '../../options/shared.ts';
 import { formatCount, formatMicros, print } from '../../output.ts';
-import { loadOn, measureWhereAsked, type RunContext } from './load-host.ts';
+import { allowLogGrowth, loadOn, measureWhereAsked, type RunContext } from './load-host.ts';
 
 const options = {
   workload: choice({
@@ -61,6 +61,7 @@ const options = {
   workers: addresses({ description: 'Workers of a running cluster, where there is no cluster file.' }),
   tls,
   loadOn,
+  allowLogGrowth,
   redis: address({ description: 'For kv: a running worker or Redis to measure.', defaultValue: undefined }),
   against: list({
     placeholder: 'store',
@@ -192,7 +193,12 @@ async function openSubject(settings: BenchSettings, parentDirectory: string, con
   }
   if (joined) {
     const { contacts, tls: certificates } = await reachCluster(settings);
-    const cluster = await joinCluster(contacts, certificates, workload === 'filler' ? workload : 'set');
+    const cluster = await joinCluster(
+      contacts,
+      certificates,
+      workload === 'filler' ? workload : 'set',
+      settings.allowLogGrowth,
+    );
     const surveyHosts = surveyor(contacts, context);
     if (workload === 'filler') {
       note('writing filler entries: no state machine sees them, and they stay in the log until its next snapshot');

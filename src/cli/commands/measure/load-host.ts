@@ -7,7 +7,7 @@ import type { HostNames } from '../../../tools/bench/hosts/survey.ts';
 import { Fleet } from '../../../tools/fleet/fleet.ts';
 import { type Host, lastLines } from '../../../tools/fleet/host.ts';
 import { reachCluster } from '../../options/cluster-contacts.ts';
-import { badOption, type Option, refuse } from '../../options/options.ts';
+import { badOption, type Option, refuse, toggle } from '../../options/options.ts';
 import { note, printable, progressLine } from '../../output.ts';
 
 const HERE = 'here';
@@ -19,6 +19,10 @@ export const loadOn: Option<string | undefined> = {
   defaultValue: undefined,
   parse: (given) => (typeof given === 'string' && given !== '' ? given : refuse(given, `a host, or ${HERE}`)),
 };
+
+export const allowLogGrowth = toggle({
+  description: 'Load a running cluster even if it takes no snapshots, so that the load stays in its log for ever.',
+});
 
 /** What a measurement needs from the place where it runs. */
 export interface RunContext {

@@ -33,7 +33,7 @@ import {
 import { allowBuffered, tls, transport } from '../../options/shared.ts';
 import { formatCount, formatTable, print } from '../../output.ts';
 import { defaultDiskDirectory } from './bench.ts';
-import { loadOn, measureWhereAsked, type RunContext } from './load-host.ts';
+import { allowLogGrowth, loadOn, measureWhereAsked, type RunContext } from './load-host.ts';
 
 const target: Option<Goal> = {
   kind: 'single',
@@ -56,6 +56,7 @@ const options = {
   }),
   tls,
   loadOn,
+  allowLogGrowth,
   dir: directoryPath({
     description: 'The disk that is measured; without it the temporary directory, if that is a disk.',
     defaultValue: undefined,
@@ -141,6 +142,7 @@ async function openSubject(settings: TuneSettings, context: RunContext): Promise
     return runningSubject({
       ...(await reachCluster({ ...settings, workers: [] })),
       ...context,
+      allowLogGrowth: settings.allowLogGrowth,
       valueBytes: settings.valueBytes,
     });
   const parentDirectory = settings.dir ?? (await defaultDiskDirectory());
