@@ -163,7 +163,7 @@ export async function prepareWorker(given: ByPeers, settings: Addresses & { read
 }
 
 /** Asks the peers once for their cluster. Rejects with UNREACHABLE, and says why, if they have none. */
-export async function reachCluster({ peers, secretFile }: ByPeers, id: string) {
+export async function askForCluster({ peers, secretFile }: ByPeers, id: string) {
   const secret = await Secret.read(secretFile);
   const securityIn = (clusterId: string) => secret.securityOf({ clusterId, role: 'client', id }, [], silentLogger);
   const clusterId = clusterAmong(await askAll(peersAt(peers), await securityIn(NO_CLUSTER)));

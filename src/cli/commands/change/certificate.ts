@@ -10,7 +10,6 @@ import {
   certificatesBelow,
   certify,
   certifyCluster,
-  DEFAULT_DAYS,
   distribute,
   endsSoon,
   endsWithin,
@@ -21,15 +20,8 @@ import {
 import { type CertifiedRole, hostsIn } from '../../../tls/certified-name.ts';
 import { type Command, type CommandGroup, defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import {
-  badOption,
-  certificateHolder,
-  directoryPath,
-  hosts,
-  identifier,
-  integer,
-  toggle,
-} from '../../options/options.ts';
+import { certificateDays } from '../../options/certificate-days.ts';
+import { badOption, certificateHolder, directoryPath, hosts, identifier, toggle } from '../../options/options.ts';
 import { cluster, json, readContacts } from '../../options/shared.ts';
 import { formatTable, note, print, printJson } from '../../output.ts';
 import { fromSecret } from './from-secret.ts';
@@ -154,13 +146,7 @@ const makeCertificate = (role: CertifiedRole): Command =>
       host: hosts({
         description: 'Host name or IP address at which Redis and HTTP clients reach the server; repeat for each.',
       }),
-      days: integer({
-        description: 'How long it is valid.',
-        defaultValue: DEFAULT_DAYS,
-        minimum: 1,
-        maximum: 3650,
-        unit: 'days',
-      }),
+      days: certificateDays,
     },
     async run(settings) {
       const { name: id, days, host } = settings;

@@ -4,11 +4,12 @@ import { join } from 'node:path';
 import { ScriptoriumError } from '../../../errors.ts';
 import { writeClusterFile } from '../../../operator/files/cluster-file.ts';
 import { makeDirectory, OWNER_ONLY, replaceFile } from '../../../operator/files/directories.ts';
-import { certificateAt, DEFAULT_DAYS } from '../../../operator/pki/certificates.ts';
+import { certificateAt } from '../../../operator/pki/certificates.ts';
 import { uriOf } from '../../../tls/certified-name.ts';
 import { type Command, type CommandGroup, defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { badOption, choice, directoryPath, identifier, integer } from '../../options/options.ts';
+import { certificateDays } from '../../options/certificate-days.ts';
+import { badOption, choice, directoryPath, identifier } from '../../options/options.ts';
 import { peerOptions, peersIn } from '../../options/peer-options.ts';
 import { json } from '../../options/shared.ts';
 import { print, printJson } from '../../output.ts';
@@ -33,20 +34,14 @@ export const fromSecret = (group: CommandGroup): Command =>
         description: 'Directory for cluster.json and tls; without it NAME.',
         defaultValue: undefined,
       }),
-      days: integer({
-        description: 'How long it is valid.',
-        defaultValue: DEFAULT_DAYS,
-        minimum: 1,
-        maximum: 3650,
-        unit: 'days',
-      }),
+      days: certificateDays,
       json,
     },
     async run(settings) {
       const { name: id, role, days } = settings;
       const given = peersIn(settings, []);
       if (id === undefined || given === null) throw badOption('the name, --peers and --secret-file are needed');
-      const { secret, cluster } = await (await import('../../by-peers.ts')).reachCluster(given, id);
+      const { secret, cluster } = await (await import('../../by-peers.ts')).askForCluster(given, id);
       const name = { clusterId: cluster.clusterId, role, id };
       const root = settings.outDir ?? id;
       const [tls, file] = [join(root, 'tls'), join(root, 'cluster.json')];
