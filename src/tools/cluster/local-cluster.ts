@@ -4,6 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
+import { allEnded } from '../../base/all-ended.ts';
 import { MAX_SCRIBES } from '../../core/limits.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import { type ClusterFile, createCluster, readClusterFile } from '../../operator/files/cluster-file.ts';
@@ -87,12 +88,12 @@ export class LocalCluster {
 
   /** Starts the scribes, and then these workers. */
   async startAll(workers = this.workers): Promise<void> {
-    await allStarted(this.scribes.map(({ id }) => this.startScribe(id)));
+    await allEnded(this.scribes.map(({ id }) => this.startScribe(id)));
     await this.startWorkers(workers);
   }
 
   async startWorkers(workers: readonly LocalWorker[]): Promise<void> {
-    await allStarted(workers.map(({ id }) => this.startWorker(id)));
+    await allEnded(workers.map(({ id }) => this.startWorker(id)));
   }
 
   async startScribe(id: string, moreFlags: readonly string[] = []): Promise<void> {
@@ -142,12 +143,6 @@ const addressFlags = ({ address, behind, admin }: LocalServer): readonly string[
   behind === undefined
     ? ['--listen', address, '--admin', admin]
     : ['--listen', behind, '--advertise', address, '--admin', admin];
-
-/** Waits until every start has succeeded or failed. Otherwise, a process that starts late would never be stopped. */
-async function allStarted(starts: readonly Promise<void>[]): Promise<void> {
-  const failed = (await Promise.allSettled(starts)).find((outcome) => outcome.status === 'rejected');
-  if (failed !== undefined) throw failed.reason;
-}
 
 export interface LocalClusterOptions extends Pick<ServerOptions, 'machine' | 'flags' | 'workerFlags'> {
   readonly directory: string;

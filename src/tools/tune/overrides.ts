@@ -2,6 +2,7 @@
  * Changes a setting on the servers of a running cluster, under a lease. Each server takes the change back by itself if the
  * lease is not renewed, so nothing depends on how this process ends.
  */
+import { allEnded } from '../../base/all-ended.ts';
 import type { Access } from '../../net/security.ts';
 import { overrideSettings } from '../../rpc/settings.ts';
 import { ownerOf, type Setting } from './subject.ts';
@@ -53,10 +54,8 @@ export class Overrides {
 
   async #tell(setting: Setting, isOn: boolean): Promise<void> {
     const settings = isOn ? { [setting.option]: setting.value } : {};
-    const told = await Promise.allSettled(
+    await allEnded(
       this.#servers[ownerOf(setting)].map((address) => overrideSettings(address, this.#access, settings, LEASE_MILLIS)),
     );
-    const failed = told.find((outcome) => outcome.status === 'rejected');
-    if (failed !== undefined) throw failed.reason;
   }
 }

@@ -2,6 +2,7 @@
  * Applies a fault on a host so that it ends without the controller. Its undo is stored in a script, and a watchdog that runs
  * this script is started, before anything is harmed. A lock on the script keeps the undo from overtaking the fault.
  */
+import { allEnded } from '../../../base/all-ended.ts';
 import { randomHex } from '../../../base/random.ts';
 import { FOR_REMOVAL, type Host, outputOf } from '../../fleet/host.ts';
 import { isOthers } from '../../fleet/probe.ts';
@@ -65,12 +66,6 @@ ${apply}
 /** Resolves to what the script prints. Rejects, naming the host and `what`, unless it succeeds. */
 export const runOn = async (host: Host, what: string, script: string): Promise<string> =>
   outputOf(`${what} on ${host.name}`, await host.run(script));
-
-/** Like `Promise.all`, but nothing is under way any more when it rejects. */
-export async function allEnded<T>(promises: readonly Promise<T>[]): Promise<T[]> {
-  await Promise.allSettled(promises);
-  return await Promise.all(promises);
-}
 
 const undoAll = (pattern: string): string =>
   `cd /; for script in ${pattern}; do [ ! -e "$script" ] || sh "$script" || [ ! -e "$script" ] || exit 1; done`;

@@ -1,11 +1,12 @@
 /** The faults of a fleet. They have the names of those of an own cluster, and each needs something of every host. */
+import { allEnded } from '../../../base/all-ended.ts';
 import { type Contacts, findLeader } from '../../../operator/control/members.ts';
 import type { Fleet, Server } from '../../fleet/fleet.ts';
 import type { Host } from '../../fleet/host.ts';
 import { quote, sh } from '../../fleet/shell.ts';
 import { type FaultName, hold } from '../faults.ts';
 import type { Random } from '../random.ts';
-import { allEnded, type Harm, runOn, UNLESS_REMOVED, whileHarmed } from './arming.ts';
+import { type Harm, runOn, UNLESS_REMOVED, whileHarmed } from './arming.ts';
 import { fill, freeze, stall } from './disks.ts';
 import { cut, DELAYED, droppedPackets, type Flow, flowsOf, slowDown } from './network.ts';
 import { bootOf, reboot } from './reboot.ts';

@@ -1,5 +1,6 @@
 /** A fleet that is harmed once in each phase. Nothing is done to it before it is known to be whole, and to hold nobody's data. */
 import { setTimeout as pause } from 'node:timers/promises';
+import { allEnded } from '../../../base/all-ended.ts';
 import { ScriptoriumError } from '../../../errors.ts';
 import { type Contacts, findLeader } from '../../../operator/control/members.ts';
 import { scribeStatus, workerStatus } from '../../../rpc/status-queries.ts';
@@ -10,7 +11,7 @@ import { quote } from '../../fleet/shell.ts';
 import { FAULT_NAMES, type FaultName, orderOf } from '../faults.ts';
 import { Random } from '../random.ts';
 import type { Target } from '../target.ts';
-import { allEnded, runOn, undoLeftovers } from './arming.ts';
+import { runOn, undoLeftovers } from './arming.ts';
 import { FLEET_FAULTS, RECOVERY_MILLIS } from './faults.ts';
 import { obstacleOf, type Survey, survey, tool } from './survey.ts';
 

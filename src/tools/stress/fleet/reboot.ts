@@ -1,8 +1,9 @@
 /** Forces hosts to reboot without writing back their caches, and waits until they are there again. */
 import { setTimeout as pause } from 'node:timers/promises';
+import { allEnded } from '../../../base/all-ended.ts';
 import type { Host } from '../../fleet/host.ts';
 import { quote } from '../../fleet/shell.ts';
-import { allEnded, runOn, WITH_SYSTEM_TOOLS } from './arming.ts';
+import { runOn, WITH_SYSTEM_TOOLS } from './arming.ts';
 import type { Survey } from './survey.ts';
 
 /** A host that goes down does not close its connections, so a question may never be answered. */
