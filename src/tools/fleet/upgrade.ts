@@ -15,6 +15,12 @@ async function restartWith(fleet: Fleet, server: Server, release: string): Promi
   await onEach([server.host], (host) => host.must(`restart ${server.role} ${server.id}`, steps.join('\n')));
 }
 
+/** False also if its host does not answer. */
+async function hasEnded(fleet: Fleet, server: Server): Promise<boolean> {
+  const states = await statesOn(fleet, server.host).catch(() => []);
+  return states.some((it) => it.server.id === server.id && it.pid === null);
+}
+
 async function upgradeOne(fleet: Fleet, before: ServerState, release: string, progress: Progress): Promise<void> {
   const { server } = before;
   const title = `${server.role} ${server.id}`;
@@ -24,9 +30,8 @@ async function upgradeOne(fleet: Fleet, before: ServerState, release: string, pr
     await untilHealthy(fleet, server.host, progress);
   } catch (error) {
     // If it runs, another server may be what is wrong, and a second restart could cost the quorum.
-    const states = await statesOn(fleet, server.host).catch(() => []);
-    const hasEnded = states.some((it) => it.server.id === server.id && it.pid === null);
-    if (!hasEnded) throw withOutcome(error, `The upgrade has stopped at ${title}; \`fleet upgrade\` continues it`);
+    if (!(await hasEnded(fleet, server)))
+      throw withOutcome(error, `The upgrade has stopped at ${title}; \`fleet upgrade\` continues it`);
     await restartWith(fleet, server, before.release);
     await untilHealthy(fleet, server.host, progress).catch(() => {}); // the first error is the one to tell
     throw withOutcome(error, `The upgrade has stopped, and ${title} was started with ${before.release} again`);
@@ -50,10 +55,8 @@ async function revive(
     }
     await untilHealthy(fleet, fleet.hosts[0]!, progress);
   } catch (error) {
-    for (const { server, release } of ended) {
-      const states = await statesOn(fleet, server.host).catch(() => []);
-      if (states.some((it) => it.server.id === server.id && it.pid === null)) await restartWith(fleet, server, release);
-    }
+    for (const { server, release } of ended)
+      if (await hasEnded(fleet, server)) await restartWith(fleet, server, release);
     throw withOutcome(error, 'No server that ran was restarted; those that did not start have their former release');
   }
 }
@@ -81,9 +84,9 @@ export async function fleetUpgrade(fleet: Fleet, progress: Progress): Promise<nu
       return (await statesOn(fleet, host)).filter((state) => state.release !== release.name);
     });
     outdated = states.flat().toSorted((one, other) => one.server.role.localeCompare(other.server.role));
-    const hasEnded = outdated.some(({ pid }) => pid === null);
-    if (!hasEnded) await assertRunning(fleet);
-    const why = outdated.length === 0 || hasEnded ? null : await whyNotHealthy(fleet, fleet.hosts[0]!);
+    const allRun = outdated.every(({ pid }) => pid !== null);
+    if (allRun) await assertRunning(fleet);
+    const why = outdated.length > 0 && allRun ? await whyNotHealthy(fleet, fleet.hosts[0]!) : null;
     if (why !== null) throw new ScriptoriumError('CHANGE_REFUSED', `the cluster is not healthy: ${lastLines(why)}`);
   } catch (error) {
     throw withOutcome(error, 'No server was restarted');
