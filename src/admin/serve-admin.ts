@@ -1,5 +1,5 @@
 /** The admin server for a worker in the user's own program. */
-import { optionsCheck, required, rule, TEXT } from '../options.ts';
+import { integer, optionsCheck, required, TEXT } from '../options.ts';
 import type { WorkerNode } from '../worker/node.ts';
 import type { AdminServer } from './admin-server.ts';
 
@@ -13,9 +13,7 @@ export interface ServeAdminOptions {
 
 const checkOptions = optionsCheck<ServeAdminOptions>({
   host: required(TEXT),
-  port: required(
-    rule('a port, 0 to 65535', (value) => Number.isInteger(value) && Number(value) >= 0 && Number(value) <= 65_535),
-  ),
+  port: required({ ...integer(0, 65_535), expected: 'a port, 0 to 65535' }),
 });
 
 /**

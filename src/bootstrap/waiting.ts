@@ -1,5 +1,5 @@
 /** Waits for peers, which cannot call this process before they know of it, and says what it waits for. */
-import { systemClock } from '../base/clock.ts';
+import { pause, systemClock } from '../base/clock.ts';
 import type { Logger } from '../base/log.ts';
 import { ScriptoriumError } from '../errors.ts';
 
@@ -33,7 +33,7 @@ export class Waiting {
       this.#loggedAt = systemClock.now();
       this.#log[isNew ? 'info' : 'warn']({ why }, 'waiting');
     }
-    await new Promise<void>((resolve) => systemClock.setTimer(this.#pauseMillis, resolve));
+    await pause(this.#pauseMillis);
     if (this.#signal.aborted) throw new ScriptoriumError('ABORTED', `stopped while waiting: ${why}`);
   }
 }

@@ -5,6 +5,7 @@ import { MAX_BODY_BYTES } from '../wire/batch/batch.ts';
 import { ENTRY_HEADER_BYTES, type EntryWriter } from '../wire/batch/entries.ts';
 import { checkPackedSize, countPacked } from '../wire/batch/packed.ts';
 import { SESSION_HEADER_BYTES, type SessionHeader } from '../wire/batch/session-header.ts';
+import { putU32 } from '../wire/byte-writer.ts';
 import { checkCommands } from './commands.ts';
 
 const pool = new BufferPool(8 * 1024 * 1024);
@@ -49,10 +50,7 @@ export class EncodedCommands {
     const end = start + ENTRY_HEADER_BYTES + length;
     if (end > this.#buffer.length) this.#grow(end);
     const buffer = this.#buffer;
-    buffer[start] = length;
-    buffer[start + 1] = length >> 8;
-    buffer[start + 2] = length >> 16;
-    buffer[start + 3] = 0; // a command has at most 1 MiB
+    putU32(buffer, start, length);
     if (length > 0) buffer.set(command, start + ENTRY_HEADER_BYTES);
     this.#end = end;
     this.count++;

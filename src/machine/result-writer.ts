@@ -5,6 +5,7 @@
 import { types } from 'node:util';
 import { MAX_RESULT_BYTES } from '../core/limits.ts';
 import { u32At } from '../wire/byte-reader.ts';
+import { putU32 } from '../wire/byte-writer.ts';
 import { RESULT_STATUS } from '../wire/results.ts';
 import { codeOfThrown, encodeThrown, type ThrownCode } from '../wire/thrown-error.ts';
 import type { KeptAnswer } from './sessions.ts';
@@ -105,10 +106,7 @@ export class ResultWriter {
     if (start + length > this.#bytes.length) this.#grow(start + length);
     const target = this.#bytes;
     target[at] = status;
-    target[at + 1] = length;
-    target[at + 2] = length >>> 8;
-    target[at + 3] = length >>> 16;
-    target[at + 4] = length >>> 24;
+    putU32(target, at + 1, length);
     if (length > SHORT_BYTES) target.set(bytes, start);
     else for (let offset = 0; offset < length; offset++) target[start + offset] = bytes[offset]!;
     this.#length = start + length;
