@@ -7,7 +7,7 @@ namespace scriptorium::addon {
 LoopWatch* LoopWatch::Start(Napi::Env env, int descriptor, std::function<void(Napi::Env)> ready) {
   uv_loop_t* loop = nullptr;
   if (napi_get_uv_event_loop(env, &loop) != napi_ok) return nullptr;
-  std::unique_ptr<LoopWatch> watch(new LoopWatch(env, descriptor, std::move(ready)));
+  std::unique_ptr<LoopWatch> watch(new LoopWatch(env, std::move(ready)));
   watch->poll_.data = watch.get();
   if (uv_poll_init(loop, &watch->poll_, descriptor) != 0) return nullptr;
   LoopWatch* started = watch.release();

@@ -23,15 +23,14 @@ class LoopWatch {
   void Stop();
 
  private:
-  LoopWatch(Napi::Env env, int descriptor, std::function<void(Napi::Env)> ready)
-      : env_(env), context_(env, "scriptorium journal"), descriptor_(descriptor), ready_(std::move(ready)) {}
+  LoopWatch(Napi::Env env, std::function<void(Napi::Env)> ready)
+      : env_(env), context_(env, "scriptorium journal"), ready_(std::move(ready)) {}
   static void OnReadable(uv_poll_t* poll, int status, int events);
   void Call();
   static void OnEnvironmentEnd(napi_async_cleanup_hook_handle hook, void* watch);
 
   Napi::Env env_;
   Napi::AsyncContext context_;
-  int descriptor_;
   std::function<void(Napi::Env)> ready_;
   uv_poll_t poll_{};
   uv_idle_t soon_{};

@@ -176,14 +176,6 @@ export class Client implements LogService {
   }
 
   /**
-   * Like `fill`, for entries in the format of `proposePacked`.
-   * @internal
-   */
-  fillPacked(records: Uint8Array, options?: ProposeOptions): Promise<AppliedBatch> {
-    return this.#filler.proposePacked(records, options);
-  }
-
-  /**
    * Resolves when a quorum has answered and opened this caller's session. Once there is one, it resolves at once.
    * @example await client.ready({ deadlineMillis: 30_000 });
    * @throws NO_QUORUM or DEADLINE_BEFORE_SEND at the deadline; BAD_OPTION, CLOSED.

@@ -1,6 +1,6 @@
 /** The scribes, as one attempt at a snapshot uses them. What was stored and not proven is discarded. */
 import { ScriptoriumError } from '../../errors.ts';
-import { storageOf } from '../../rpc/objects.ts';
+import { type Blocks, storageOf } from '../../rpc/objects.ts';
 import { type Described, discardSnapshot, markProven, storeSnapshot } from '../../rpc/snapshots.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { retentionOf } from '../options.ts';
@@ -36,7 +36,7 @@ export class SnapshotStorage {
   }
 
   /** Resolves when a quorum has the snapshot. */
-  async store(described: Described, blocks: AsyncIterable<Uint8Array>): Promise<Snapshot> {
+  async store(described: Described, blocks: Blocks): Promise<Snapshot> {
     const { options, signal } = this.#worker;
     const { scribes, quorum } = this.#members;
     this.#stored = await storeSnapshot(options.access, scribes, quorum, described, blocks, undefined, signal);

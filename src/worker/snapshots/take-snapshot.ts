@@ -91,7 +91,7 @@ export class SnapshotAttempt {
   }
 
   async #storeCaptured({ described, blocks, later, ...seen }: Captured): Promise<Stored> {
-    const snapshot = await this.#storage.store(described, each(blocks));
+    const snapshot = await this.#storage.store(described, blocks);
     return { snapshot, evidence: { ...seen, later: async () => later, rehearsal: null } };
   }
 
@@ -124,8 +124,4 @@ export class SnapshotAttempt {
     poll();
     return later;
   }
-}
-
-async function* each(blocks: readonly Uint8Array[]): AsyncGenerator<Uint8Array, void> {
-  yield* blocks;
 }
