@@ -9,8 +9,8 @@ import { type Batch, type EntryId, type Index, lastIndex } from '../types.ts';
 /** Dropped batches leave empty slots at the front of the array. The slots are removed once there are this many. */
 const COMPACT_AFTER = 1024;
 /**
- * What a leader keeps although all its followers have it, for a learner that reconnects. It is little, so that batches
- * are freed by the young generation's collector: buffers that outlive it cause full collections.
+ * What a leader keeps although all its followers have it, for a learner that reconnects. It is little, so that the memory
+ * of batches is soon reused or freed: buffers that outlive the young generation cause full collections.
  */
 const SHARED_BYTES = 64 * 1024;
 

@@ -52,8 +52,10 @@ function rowsOf({ head, rows }: DashboardData['tables'][number]): HTMLElement[] 
 const eventOf = ({ kind, ageMillis, ago, text }: DashboardData['events'][number]): HTMLElement =>
   element('li', kind, element('time', '', `${timeOf(ageMillis)} (${ago} ago)`), element('span', '', text));
 
-/** The events that explain a dip or a spike, the most telling kinds first. */
-/** `newest`: the time of the last value, in seconds. Later events stand there until the chart has reached them. */
+/**
+ * The events that explain a dip or a spike, the most telling kinds first. `newest`: the time of the last value, in
+ * seconds. Later events stand there until the chart has reached them.
+ */
 const chartEvents = (newest: number): ChartEvent[] =>
   ['outage', 'leader', 'lost']
     .flatMap((kind) => shown?.events.filter((event) => event.kind === kind) ?? [])
