@@ -55,7 +55,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     'admin',
   ],
   redis: ['core', 'resp', 'base', 'wire', 'machine', 'tls', 'net', 'rpc', 'worker'],
-  'tools/cluster': ['status', 'operator'],
+  'tools/cluster': ['base', 'status', 'operator'],
   'tools/fleet': ['addon', 'resp', 'base', 'net', 'rpc', 'client', 'kv', 'operator'],
   'tools/load': ['core', 'base', 'wire', 'machine', 'status', 'rpc', 'client', 'kv', 'operator', 'worker'],
   'tools/bench': [
