@@ -21,7 +21,7 @@ export class Dump {
 
   /** Resolves when the server has forked. Rejects if it does not do so at once, or hands out a copy from before `minOffset`. */
   static async begin(control: Control, minOffset: number): Promise<Dump> {
-    const socket = await openSyncLink(control.login, 'capa', 'eof', 'rdb-only', '1');
+    const socket = await openSyncLink(control.login, 'rdb-only', '1');
     socket.write(command('PSYNC', '?', '-1'));
     const begun = expectLine(socket, /^\+FULLRESYNC \w+ (\d+)$/);
     begun.catch(() => {}); // reported below

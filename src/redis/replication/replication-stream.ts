@@ -82,7 +82,7 @@ export class ReplicationStream {
   }
 
   async #connect(...how: readonly string[]): Promise<void> {
-    const socket = await openSyncLink(this.#login, 'capa', 'psync2');
+    const socket = await openSyncLink(this.#login);
     socket.write(command('PSYNC', this.#id, `${this.#received + 1}`, ...how));
     this.#id = (await expectLine(socket, /^\+CONTINUE (\w+)$/))[1] as string;
     if (this.#isClosed || socket.destroyed) {

@@ -5,15 +5,34 @@ import { dial, type Login } from '../process/login.ts';
 
 const MAX_LINE_BYTES = 1024;
 const LINE_FEED = 10;
+/** What every replica announces. The others that it may announce ask for a second connection, or for an RDB without a checksum. */
+const CAPABILITIES = ['capa', 'eof', 'capa', 'psync2'];
 
-/** Logs in and sets options with `REPLCONF`. The socket is paused. Rejects if the server refuses. */
+/**
+ * Logs in as a replica of the server's own version, with these further options of `REPLCONF`. The socket is paused. Rejects if
+ * the server refuses.
+ */
 export async function openSyncLink(login: Login, ...options: readonly string[]): Promise<Socket> {
   const socket = dial(login);
   socket.on('error', () => {}); // readers notice that the socket is closed
-  socket.write(command('REPLCONF', ...options));
   await expectLine(socket, /^\+/);
+  socket.write(command('REPLCONF', ...CAPABILITIES, ...(await versionOption(socket)), ...options));
   await expectLine(socket, /^\+/);
   return socket;
+}
+
+/** To a replica that names no version, Valkey writes an old RDB format that cannot hold all values. Redis has no such option. */
+async function versionOption(socket: Socket): Promise<readonly string[]> {
+  socket.write(command('INFO', 'server'));
+  const length = Number((await expectLine(socket, /^\$(\d{1,4})$/))[1]) + '\r\n'.length;
+  let info = '';
+  while (info.length < length) {
+    const bytes: Buffer | null = socket.read();
+    if (bytes === null) await readable(socket);
+    else info += bytes.toString('latin1');
+  }
+  const version = /^valkey_version:([\d.]+)/m.exec(info)?.[1];
+  return version === undefined ? [] : ['version', version];
 }
 
 /** Reads the next line that is not empty. If it does not match, closes the socket and rejects. */
