@@ -5,6 +5,7 @@
 import type { Socket } from 'node:net';
 
 const MAX_MILLIS = 10_000;
+const SILENCE_MILLIS = 500;
 const MAX_BYTES = 1024 * 1024 * 1024;
 
 /** Send all pending data, then close the socket. The socket must allow half-open connections. */
@@ -20,4 +21,23 @@ export function endGently(socket: Socket): void {
     socket.on('close', () => clearTimeout(late));
   });
   socket.resume();
+}
+
+/**
+ * For a server that stops: resolves when all `sockets` are closed. Whoever serves one ends it after its last reply. It is closed
+ * when that is sent and its client is silent, because a pool may keep an ended connection for ever; at the latest after 10 s.
+ */
+export async function allClosed(sockets: Iterable<Socket>): Promise<void> {
+  const open = [...sockets].filter((socket) => !socket.destroyed);
+  const late = setTimeout(() => {
+    for (const socket of open) socket.destroy();
+  }, MAX_MILLIS);
+  const closed = open.map((socket) => {
+    const linger = (): void => void socket.setTimeout(SILENCE_MILLIS, () => socket.destroy());
+    if (socket.writableFinished) linger();
+    else socket.once('finish', linger);
+    return new Promise((resolve) => socket.once('close', resolve));
+  });
+  await Promise.all(closed);
+  clearTimeout(late);
 }

@@ -7,9 +7,10 @@ import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import type { CrashHistory } from '../machine/crash-history.ts';
 import { addressOf, isAnyHost, isLoopback, splitAddress } from '../net/address.ts';
 import { descriptorBudget } from '../net/descriptor-budget.ts';
-import { endGently } from '../net/lingering-close.ts';
+import { allClosed, endGently } from '../net/lingering-close.ts';
 import { checkHost } from '../net/listen.ts';
 import { openPort, type Port } from '../net/port.ts';
+import { watchForStalls } from '../net/request-reader.ts';
 import type { Security } from '../net/security.ts';
 import * as resp from '../resp/encode.ts';
 import type { Engine } from '../worker/apply/engine.ts';
@@ -58,6 +59,8 @@ export class RedisEngine implements Engine {
   readonly #isolation: CrashIsolation;
   readonly #users: Users;
   readonly #sockets = new Set<Socket>();
+  /** The sockets that the router has taken. They are ended after their last reply. */
+  readonly #routed = new WeakSet<Socket>();
   #port: Port | null = null;
   #sentinel: Port | null = null;
   #host: RedisHost | null = null;
@@ -79,6 +82,7 @@ export class RedisEngine implements Engine {
         `other workers pass their Redis clients on to this one, and cannot reach ${listen}`,
       );
     const engine = new RedisEngine(options);
+    watchForStalls();
     const isGuarded = users !== undefined || options.security.credentials !== null;
     try {
       engine.#port = await engine.#listen(listen, isGuarded, (socket, caller) => engine.#accept(socket, caller));
@@ -142,15 +146,22 @@ export class RedisEngine implements Engine {
     }
   }
 
-  /** Answers what the server has executed, and closes all connections within a second. */
+  /** Takes no more requests. Resolves when the worker may stop: what its server has executed is committed, and answered. */
+  async finish(): Promise<void> {
+    // A port that closes cuts the connections that have had no reply yet, such as one that began with `BRPOP`.
+    for (const socket of this.#sockets) if (this.#routed.has(socket)) this.#port?.admit(socket);
+    void this.#port?.close();
+    this.#router.close();
+    await this.#host?.serving?.finish();
+  }
+
+  /** Closes all connections, when their clients have got the last replies. */
   async close(): Promise<void> {
     this.#unfollow();
-    const closed = Promise.all([this.#port?.close(), this.#sentinel?.close()]);
-    await soon(this.#host?.serving?.finish());
-    this.#router.close();
-    for (const socket of this.#sockets) socket.destroySoon();
-    await soon(closed);
-    for (const socket of this.#sockets) socket.destroy();
+    await this.finish();
+    void this.#sentinel?.close();
+    for (const socket of this.#sockets) if (!this.#routed.has(socket)) endGently(socket);
+    await allClosed(this.#sockets);
   }
 
   async #listen(
@@ -190,8 +201,8 @@ export class RedisEngine implements Engine {
     client.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MILLIS);
     client.once('end', leave);
     client.once('data', (first: Buffer) => {
-      client.off('end', leave).pause().unshift(first);
-      this.#router.route(client, caller);
+      this.#routed.add(client.off('end', leave));
+      this.#router.route(client, first, caller);
     });
   }
 

@@ -88,6 +88,8 @@ export class RedisHost implements EngineHost {
         this.#isSilent = true;
         this.#die(cause);
       },
+      isUnused: () => this.serving?.hasClients === false,
+      unreachable: (cause) => void Promise.resolve(this.serving?.finish()).then(() => this.#die(cause)),
       failed: (cause) => this.#die(cause),
     });
     void options.server.ended.then((reason) => this.#die(new Error(reason)));
@@ -95,6 +97,10 @@ export class RedisHost implements EngineHost {
 
   get isNamed(): boolean {
     return this.#naming.isNamed;
+  }
+
+  get whyNotReady(): string | null {
+    return this.#healthCheck.whyNotReady;
   }
 
   /** The server, while clients may use it. */

@@ -5,6 +5,7 @@ import type { Term } from '../core/types.ts';
 import { command } from '../resp/encode-command.ts';
 import type { EngineLog } from '../worker/apply/engine.ts';
 import { CommitBarrier } from './commit-barrier.ts';
+import { Drainer } from './connections/drainer.ts';
 import { HeldConnection } from './held-connection.ts';
 import type { Control } from './process/control.ts';
 import { Dump } from './replication/dump.ts';
@@ -12,6 +13,8 @@ import { capabilitiesEntry } from './replication/entries.ts';
 import { type Position, ReplicationStream } from './replication/replication-stream.ts';
 
 const ROLE = command('ROLE');
+/** How long a leader that stops waits for its last commands to be executed and committed. */
+const FINISH_MILLIS = 5000;
 
 export interface PrimaryOptions {
   readonly control: Control;
@@ -29,12 +32,15 @@ export class Primary {
   readonly #stream: ReplicationStream;
   readonly #control: Control;
   readonly #connections = new Set<HeldConnection>();
+  readonly #drainer: Drainer;
+  #isFinishing = false;
   #state: 'new' | 'open' | 'closed' = 'new';
   #cancelDump: () => void = () => {};
 
   constructor({ control, log, term, position, capabilities, failed }: PrimaryOptions) {
     this.term = term;
     this.#control = control;
+    this.#drainer = new Drainer(control, failed);
     this.#stream = new ReplicationStream(control.login, position, {
       received: (bytes) => this.barrier.receive(bytes),
       failed,
@@ -57,6 +63,14 @@ export class Primary {
   /** Whether the server executes commands. */
   get isOpen(): boolean {
     return this.#state === 'open';
+  }
+
+  get takesClients(): boolean {
+    return this.isOpen && !this.#isFinishing;
+  }
+
+  get hasClients(): boolean {
+    return this.#connections.size > 0;
   }
 
   async takeOver(): Promise<void> {
@@ -94,18 +108,27 @@ export class Primary {
     });
   }
 
-  /** `watch` sees all replies that the client gets. */
-  serve(client: Socket, watch: (replies: Buffer) => void): void {
-    const connection = new HeldConnection(client, this.#control.login.socket, this.barrier, watch);
+  /** `early`: the requests that were read already. `watch` sees all replies that the client gets. */
+  serve(client: Socket, early: readonly Buffer[], watch: (replies: Buffer) => void): void {
+    const { socket } = this.#control.login;
+    const connection = new HeldConnection(client, {
+      socket,
+      barrier: this.barrier,
+      drainer: this.#drainer,
+      early,
+      watch,
+    });
     this.#connections.add(connection);
-    client.once('close', () => this.#connections.delete(connection));
+    void connection.ended.then(() => this.#connections.delete(connection));
   }
 
-  /** Takes no more requests. Resolves when those that the server has executed are answered, if that happens. */
+  /** Takes no more clients or requests. Resolves when the replies to all that was executed are released, or given up. */
   async finish(): Promise<void> {
-    for (const connection of this.#connections) connection.stopReading();
-    // The server answers the last requests during the first round, and the second releases these replies.
-    for (let round = 0; round < 2; round++) await new Promise<void>((resolve) => this.barrier.after(resolve));
+    this.#isFinishing = true;
+    const cancel = systemClock.setTimer(FINISH_MILLIS, () => this.dropClients());
+    for (const connection of this.#connections) connection.stop();
+    await Promise.all([...this.#connections].map(({ ended }) => ended));
+    cancel();
   }
 
   dropClients(): void {

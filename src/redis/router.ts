@@ -4,18 +4,15 @@
  */
 import type { Socket } from 'node:net';
 import { systemClock } from '../base/clock.ts';
-import { endGently } from '../net/lingering-close.ts';
 import type { Access } from '../net/security.ts';
-import * as resp from '../resp/encode.ts';
+import { ForwardedConnection } from './connections/forwarded-connection.ts';
+import { WaitingClient } from './connections/waiting-client.ts';
 import type { RedisHost } from './host.ts';
 import { connectToLeader, findLeaderPort, type LeaderPort } from './leader-port.ts';
 
-/** How long the first request of a client waits for a leader. */
-const WAIT_MILLIS = 5000;
 const RETRY_MILLIS = 20;
 /** Silence after which the kernel asks whether the other side of a connection is still there. */
 export const KEEP_ALIVE_MILLIS = 60_000;
-const NO_LEADER = resp.error('CLUSTERDOWN no leader can be reached; the command was not executed, connect again later');
 
 type Source = Pick<RedisHost, 'serving' | 'leads' | 'otherLeader'>;
 
@@ -27,7 +24,7 @@ export interface Caller {
 }
 
 interface Waiting extends Caller {
-  readonly until: number;
+  readonly client: WaitingClient;
   /** The way on which the leader is being dialled for this client; null if it is not. */
   dialling: Way | null;
 }
@@ -37,14 +34,16 @@ interface Way {
   readonly address: string;
   readonly term: number;
   port: Promise<LeaderPort | null> | null;
-  readonly sockets: Set<Socket>;
 }
 
 export class Router {
   readonly #access: Access;
   readonly #source: () => Source | null;
   readonly #waiting = new Map<Socket, Waiting>();
+  /** The connections along `#way`. */
+  readonly #forwarded = new Set<ForwardedConnection>();
   #way: Way | null = null;
+  #isClosed = false;
   #cancelRetry: (() => void) | null = null;
 
   /** `source` gives the worker's present server; null while it has none. */
@@ -53,10 +52,10 @@ export class Router {
     this.#source = source;
   }
 
-  /** Takes a client that has sent something, on a paused socket. */
-  route(client: Socket, caller: Caller): void {
-    client.once('close', () => this.#waiting.delete(client));
-    this.#route(client, { ...caller, until: systemClock.now() + WAIT_MILLIS, dialling: null });
+  /** Takes a client that has sent its `first` bytes. */
+  route(socket: Socket, first: Buffer, caller: Caller): void {
+    socket.once('close', () => this.#waiting.delete(socket));
+    this.#route(socket, { ...caller, client: new WaitingClient(socket, first), dialling: null });
   }
 
   /** Must be called when another server may execute commands. */
@@ -65,8 +64,9 @@ export class Router {
     const leader = source?.otherLeader ?? null;
     // While no leader is known, the last one may well be alive. If it is not, it closes its connections itself.
     if (source?.leads || (leader !== null && leader.term !== this.#way?.term)) {
-      for (const socket of this.#way?.sockets ?? []) socket.destroy();
-      this.#way = source?.leads || leader === null ? null : { ...leader, port: null, sockets: new Set() };
+      for (const connection of this.#forwarded) connection.abandon();
+      this.#forwarded.clear();
+      this.#way = source?.leads || leader === null ? null : { ...leader, port: null };
     }
     const waiting = [...this.#waiting];
     this.#waiting.clear();
@@ -83,27 +83,29 @@ export class Router {
     return port;
   }
 
+  /** Refuses the clients that wait, and all later ones. Those that were passed on still get their replies. */
   close(): void {
+    this.#isClosed = true;
     this.#cancelRetry?.();
-    for (const client of this.#waiting.keys()) client.destroy();
+    this.changed();
+    for (const connection of this.#forwarded) connection.finish();
   }
 
-  #route(client: Socket, wait: Waiting): void {
+  #route(socket: Socket, wait: Waiting): void {
     const primary = this.#source()?.serving;
-    if (client.destroyed) return;
-    if (primary) primary.serve(client, wait.watch);
-    else if (systemClock.now() >= wait.until) {
-      client.write(NO_LEADER);
-      endGently(client);
-    } else {
-      this.#waiting.set(client, wait);
+    if (socket.destroyed) return;
+    if (this.#isClosed || wait.client.isOverdue) wait.client.refuse();
+    else if (primary?.takesClients) primary.serve(socket, wait.client.take(), wait.watch);
+    else {
+      this.#waiting.set(socket, wait);
       this.#retryLater();
-      if (this.#way !== null && wait.dialling !== this.#way) void this.#forward(client, wait, this.#way);
+      if (this.#way === null || (wait.dialling ?? this.#way) !== this.#way) wait.client.delayed();
+      if (this.#way !== null && wait.dialling !== this.#way) void this.#forward(socket, wait, this.#way);
     }
   }
 
   /** The client goes on waiting meanwhile: a leader that hangs must not keep it from the next one. */
-  async #forward(client: Socket, wait: Waiting, way: Way): Promise<void> {
+  async #forward(socket: Socket, wait: Waiting, way: Way): Promise<void> {
     wait.dialling = way;
     const port = await this.leaderPort();
     const leader =
@@ -111,18 +113,12 @@ export class Router {
         ? null
         : await connectToLeader(port, this.#access.security?.credentials ?? null);
     if (wait.dialling === way) wait.dialling = null;
-    if (leader === null) return;
-    if (way !== this.#way || !this.#waiting.delete(client)) return void leader.destroy();
-    way.sockets.add(client);
-    client.once('close', () => {
-      way.sockets.delete(client);
-      leader.destroy();
-    });
+    if (leader === null) return wait.client.delayed();
+    if (way !== this.#way || wait.client.isOverdue || !this.#waiting.delete(socket)) return void leader.destroy();
     leader.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MILLIS);
-    leader.once('close', () => endGently(client.unpipe()));
-    leader.once('end', () => leader.destroy());
-    leader.on('data', wait.watch);
-    client.pipe(leader).pipe(client, { end: false });
+    const connection = new ForwardedConnection(socket, wait.client.take(), leader, wait.watch);
+    this.#forwarded.add(connection);
+    leader.once('close', () => this.#forwarded.delete(connection));
   }
 
   #retryLater(): void {

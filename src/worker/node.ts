@@ -122,7 +122,8 @@ export class WorkerNode implements LogService {
     this.#forwarding = new ForwardingClients(this.#access);
     this.#readiness = new Readiness(() => {
       const driver = this.#current?.driver ?? null;
-      return { ...(driver?.clusterView ?? unavailableView(this.#noContact())), applied: driver?.applied ?? 0 };
+      const view = driver?.clusterView ?? unavailableView(this.#noContact());
+      return { ...view, applied: driver?.applied ?? 0, engineFault: this.#current?.engine?.whyNotReady };
     }, this.#log);
     this.address = options.advertise ?? addressOf(options.host, options.port);
     this.failed = new Promise((resolve) => {

@@ -1,31 +1,33 @@
-/** Looks after a Redis server once a second: notices if it hangs, and if it has refused effects that it was fed. */
+/** Looks after a Redis server once a second: notices if it hangs, if it takes no connections, and if it has refused effects that it was fed. */
 import { setStallAwareTimeout, systemClock } from '../../base/clock.ts';
-import type { Logger } from '../../base/log.ts';
 import { PeriodicTask } from '../../base/periodic-task.ts';
-import type { Control } from './control.ts';
+import { AdmissionCheck, type AdmissionCheckOptions } from './admission-check.ts';
 
 const POLL_MILLIS = 1000;
 
-export interface HealthCheckOptions {
-  readonly control: Control;
+export interface HealthCheckOptions extends AdmissionCheckOptions {
   /** How long the server may take to answer, in its present role. */
   timeoutMillis(): number;
-  readonly log: Logger;
   /** Called once a second, unless the last call has not ended. */
   beat(): Promise<void>;
   /** Called when the server has not answered in time. */
   silent(cause: Error): void;
+  /** Called when the server serves the connections that it has, but will take no more. */
+  unreachable(cause: unknown): void;
   failed(cause: unknown): void;
 }
 
 export class HealthCheck {
   readonly #options: HealthCheckOptions;
   readonly #polls: readonly PeriodicTask[];
+  readonly #admission: AdmissionCheck;
   #refused = 0;
 
   constructor(options: HealthCheckOptions) {
     this.#options = options;
+    this.#admission = new AdmissionCheck(options);
     this.#polls = [
+      new PeriodicTask(POLL_MILLIS, () => this.#admission.check(), options.unreachable),
       new PeriodicTask(POLL_MILLIS, () => this.#poll(), options.failed),
       new PeriodicTask(POLL_MILLIS, () => options.beat(), options.failed),
     ];
@@ -34,6 +36,10 @@ export class HealthCheck {
   /** Whether the server has answered any effect with an error. */
   get hasRefused(): boolean {
     return this.#refused > 0;
+  }
+
+  get whyNotReady(): string | null {
+    return this.#admission.whyNot;
   }
 
   stop(): void {

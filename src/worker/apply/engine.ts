@@ -30,6 +30,8 @@ export interface Engine {
 }
 
 export interface EngineHost extends StateHost {
+  /** Why the server could not take a client now; null if it could. */
+  readonly whyNotReady: string | null;
   /** Called once, after `restore` and before `apply`. */
   begin(log: EngineLog): void;
   /** Called when `leadingTerm` or `otherLeader` of the log may have changed. */

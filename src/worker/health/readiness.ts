@@ -8,7 +8,11 @@ const POLL_MILLIS = 500;
 /** A worker is not ready if a log entry stays uncommitted or unapplied for this many checks, one every half second. */
 const POLLS_ALLOWED = 4;
 
-export type Standing = ClusterView & { readonly applied: number };
+export type Standing = ClusterView & {
+  readonly applied: number;
+  /** Why the worker's engine could not take a client. */
+  readonly engineFault?: string | null | undefined;
+};
 
 export class Readiness {
   readonly #standing: () => Standing;
@@ -38,8 +42,9 @@ export class Readiness {
   }
 
   whyNot(): string | null {
-    const { unavailableReason, commit, tail, applied } = this.#standing();
+    const { unavailableReason, commit, tail, applied, engineFault } = this.#standing();
     if (unavailableReason !== null) return `${unavailableReason.code}: ${unavailableReason.message}`;
+    if (engineFault) return engineFault;
     const before = this.#seen[0];
     if (before === undefined || this.#seen.length < POLLS_ALLOWED)
       return applied < commit ? behind(applied, commit) : null;

@@ -227,8 +227,10 @@ export const worker = defineCommand({
       unfollow();
       companion?.stop();
       await side?.close();
-      await (engine ?? redis)?.close();
+      await engine?.finish();
+      await redis?.close();
       await node.stop();
+      await engine?.close(); // only now, so that slow readers do not keep the next leader waiting
     };
     if (resp !== undefined && engine === null)
       redis = await orStop(
