@@ -63,6 +63,7 @@ const FILES = {
     'e2e/cut-off',
     'e2e/damaged-directories',
     'e2e/deploys',
+    'e2e/engine/admission',
     'e2e/full-memory',
     'e2e/idle-sockets',
     'e2e/leases',

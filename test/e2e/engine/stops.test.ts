@@ -1,0 +1,101 @@
+/** An orderly end of a connection delivers the reply to every command that was executed. */
+
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { test } from 'node:test';
+import { splitAddress } from '../../../src/net/address.ts';
+import type { Cluster } from '../../../src/tools/cluster/cluster.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
+import { withCluster } from '../../harness/cluster.ts';
+import { RedisClient } from '../../harness/redis-client.ts';
+import { budget } from '../../harness/tier.ts';
+import { askOwnServer, NEEDS_REDIS, roles, withEngine } from './servers.ts';
+
+const BIG_BYTES = 24 * 1024 * 1024;
+const CONSUMERS = 20;
+
+const open = (address: string) => connect({ ...splitAddress(address), allowHalfOpen: true }).on('error', () => {});
+
+async function ask(address: string, ...words: readonly string[]): Promise<unknown> {
+  const client = await RedisClient.connect(address);
+  return await client.call(...words).finally(() => client.close());
+}
+
+/** Consumers that are blocked most of the time, and a producer at the leader, while `stopped` is restarted. */
+async function restartUnderJobs(cluster: Cluster, through: string, stopped: string): Promise<void> {
+  const producer = await RedisClient.connect((await cluster.leader()).redis);
+  await producer.call('DEL', 'jobs', 'made');
+  let delivered = 0;
+  const consumers = Array.from({ length: CONSUMERS }, async () => {
+    const consumer = await RedisClient.connect(through);
+    while (Array.isArray(await consumer.call('BRPOP', 'jobs', '0').catch(() => null))) delivered++;
+  });
+  const make = "redis.call('LPUSH', 'jobs', redis.call('INCR', 'made'))";
+  const producers = Array.from({ length: 4 }, async () => {
+    while (producer.open) await producer.call('EVAL', make, '0').catch(() => {});
+  });
+  await until('some jobs', () => (delivered > 50 ? true : undefined));
+  await Promise.all([cluster.process(stopped).stop(), ...consumers]);
+  producer.close();
+  await Promise.all([cluster.startWorker(stopped), ...producers]);
+  const taken = "return redis.call('GET', 'made') - redis.call('LLEN', 'jobs')";
+  assert.equal(delivered, await ask((await cluster.leader()).redis, 'EVAL', taken, '0'));
+}
+
+/** A client pops a big element, and reads it only when `stopped` no longer listens. */
+async function restartUnderSlowReader(cluster: Cluster, through: string, stopped: string): Promise<void> {
+  const leader = await cluster.leader();
+  await ask(leader.redis, 'SETRANGE', 'big', `${BIG_BYTES - 1}`, 'x');
+  const reader = open(through);
+  reader.write('GETDEL big\r\n');
+  await once(reader, 'readable');
+  const exited = cluster.process(stopped).stop();
+  await until('the worker to leave', async () => ((await cluster.workerStatus(stopped)) ? undefined : true));
+  let bytes = 0;
+  for await (const chunk of reader) bytes += chunk.length;
+  assert.equal(bytes, `$${BIG_BYTES}\r\n\r\n`.length + BIG_BYTES);
+  await exited;
+  await cluster.startWorker(stopped);
+}
+
+test('orderly stops of workers with Redis servers', NEEDS_REDIS, (context) =>
+  withCluster(withEngine(), async (cluster) => {
+    const cases = [
+      ['follower', 'follower'],
+      ['follower', 'leader'],
+      ['leader', 'leader'],
+    ] as const;
+    for (const [through, stopped] of cases) {
+      await context.test(`no job is lost through the ${through} when the ${stopped} stops`, async () => {
+        for (let round = 0; round < budget(1, 10); round++) {
+          const workers = await roles(cluster);
+          await restartUnderJobs(cluster, workers[through].redis, workers[stopped].id);
+        }
+      });
+    }
+    for (const [through, stopped] of cases.slice(0, budget(2, 3))) {
+      await context.test(`a slow reader at the ${through} gets a big reply when the ${stopped} stops`, async () => {
+        const workers = await roles(cluster);
+        await restartUnderSlowReader(cluster, workers[through].redis, workers[stopped].id);
+      });
+    }
+
+    await context.test('a client that ends its side gets all replies, and is blocked no longer', async () => {
+      const { leader, follower } = await roles(cluster);
+      await ask(follower.redis, 'SETRANGE', 'long', '999999', 'x');
+      for (const { redis } of [leader, follower]) {
+        const replies = Buffer.concat(await open(redis).end('PING\r\nGET long\r\n').toArray());
+        assert.equal(replies.length, '+PONG\r\n$1000000\r\n\r\n'.length + 1_000_000);
+        const blocked = open(redis);
+        blocked.write('BRPOP nothing 0\r\n');
+        await until('a blocked client', async () =>
+          /blocked_clients:1/.test(await askOwnServer(cluster, leader.id, 'info', 'clients')) ? true : undefined,
+        );
+        assert.deepEqual(await blocked.end().toArray(), []);
+        assert.equal(await ask(redis, 'LPUSH', 'nothing', 'one'), 1);
+        assert.equal(await ask(redis, 'RPOP', 'nothing'), 'one');
+      }
+    });
+  }),
+);
