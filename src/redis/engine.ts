@@ -1,6 +1,5 @@
 /** An unmodified Redis or Valkey server as the state of a worker, and the ports for its clients. See docs/guides/redis-engine.md. */
 import type { Socket } from 'node:net';
-import { idleClock } from '../base/clock.ts';
 import { followFiles, timesOf } from '../base/follow-files.ts';
 import type { Logger } from '../base/log.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
@@ -13,6 +12,7 @@ import { openPort, type Port } from '../net/port.ts';
 import { watchForStalls } from '../net/request-reader.ts';
 import type { Security } from '../net/security.ts';
 import * as resp from '../resp/encode.ts';
+import { workerStatus } from '../rpc/status-queries.ts';
 import type { Engine } from '../worker/apply/engine.ts';
 import { ENGINE_NAME, RedisHost } from './host.ts';
 import { watchForLogin } from './login-watch.ts';
@@ -24,13 +24,13 @@ import { Users } from './process/users.ts';
 import { CrashIsolation } from './replication/crash-isolation.ts';
 import { EMPTY_STATE, Feed } from './replication/feed.ts';
 import { type Caller, KEEP_ALIVE_MILLIS, Router } from './router.ts';
-import { SentinelConnection } from './sentinel.ts';
+import { SentinelConnection } from './sentinel/connection.ts';
+import { Sentinel } from './sentinel/sentinel.ts';
 
 /** As in Redis itself. */
 const MAX_CLIENTS = 10_000;
 /** A client needs two file descriptors, and may hold a third at the Sentinel port. */
 const DESCRIPTORS_PER_CLIENT = 3;
-const TIMEOUT_MILLIS = 500;
 
 export interface RedisEngineOptions {
   readonly clusterId: string;
@@ -46,8 +46,8 @@ export interface RedisEngineOptions {
   readonly timeoutMillis: number;
   /** `host:port` for Redis clients. */
   readonly listen: string;
-  /** `host:port` for clients that ask a Sentinel where Redis is. */
-  readonly sentinel?: string | undefined;
+  /** `host:port` for clients that ask a Sentinel where Redis is, and the name that they ask for. */
+  readonly sentinel?: { readonly listen: string; readonly name: string } | undefined;
   readonly security: Security;
   readonly log: Logger;
 }
@@ -62,7 +62,7 @@ export class RedisEngine implements Engine {
   /** The sockets that the router has taken. They are ended after their last reply. */
   readonly #routed = new WeakSet<Socket>();
   #port: Port | null = null;
-  #sentinel: Port | null = null;
+  #sentinel: { readonly port: Port; readonly state: Sentinel } | null = null;
   #host: RedisHost | null = null;
   #unfollow: () => void = () => {};
 
@@ -86,13 +86,7 @@ export class RedisEngine implements Engine {
     const isGuarded = users !== undefined || options.security.credentials !== null;
     try {
       engine.#port = await engine.#listen(listen, isGuarded, (socket, caller) => engine.#accept(socket, caller));
-      // Its clients never log in, so a full port may close any connection that has no certificate.
-      if (sentinel !== undefined)
-        engine.#sentinel = await engine.#listen(
-          sentinel,
-          false,
-          (socket) => new SentinelConnection(socket, () => engine.#where()),
-        );
+      if (sentinel !== undefined) await engine.#openSentinel(sentinel.listen, sentinel.name);
     } catch (error) {
       await engine.close();
       throw error;
@@ -109,6 +103,10 @@ export class RedisEngine implements Engine {
     return this.#options.users !== undefined;
   }
 
+  get sentinel(): Engine['sentinel'] {
+    return this.#sentinel && { address: this.#reachable(this.#sentinel.port), name: this.#sentinel.state.name };
+  }
+
   async start(crashes: CrashHistory): Promise<RedisHost> {
     const { config, timeoutMillis, log } = this.#options;
     const server = await startServer(this.#options.server, config, log);
@@ -123,7 +121,10 @@ export class RedisEngine implements Engine {
       await this.#users.giveTo(control);
       const feed = await Feed.load(control, [EMPTY_STATE]);
       log.info({ capabilities, socket: server.login.socket }, 'a Redis server is ready for the log');
-      const changed = (): void => this.#router.changed();
+      const changed = (): void => {
+        this.#router.changed();
+        this.#sentinel?.state.changed();
+      };
       this.#host = new RedisHost({
         server,
         control,
@@ -159,7 +160,8 @@ export class RedisEngine implements Engine {
   async close(): Promise<void> {
     this.#unfollow();
     await this.finish();
-    void this.#sentinel?.close();
+    this.#sentinel?.state.close();
+    void this.#sentinel?.port.close();
     for (const socket of this.#sockets) if (!this.#routed.has(socket)) endGently(socket);
     await allClosed(this.#sockets);
   }
@@ -206,13 +208,19 @@ export class RedisEngine implements Engine {
     });
   }
 
-  /**
-   * The address of the last known leader. Without one, clients may as well wait at this worker, unless it is still loading a
-   * snapshot and hears of no leader: then null.
-   */
-  async #where(): Promise<string | null> {
-    const leader = await soon(this.#router.leaderPort());
-    return leader?.address ?? (this.#host?.hasBegun === true ? this.address : null);
+  async #openSentinel(listen: string, name: string): Promise<void> {
+    const state = new Sentinel({
+      name,
+      workerAddress: this.#options.workerAddress,
+      redisAddress: () => this.address,
+      source: () => (this.#host?.hasBegun === true ? this.#host : null),
+      ask: (address) => workerStatus(address, this.#options),
+    });
+    // Its clients never log in, so a full port may close any connection that has no certificate.
+    const port = await this.#listen(listen, false, (socket) => {
+      new SentinelConnection(socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MILLIS), state);
+    });
+    this.#sentinel = { port, state };
   }
 
   #reachable({ host, port }: Port): string {
@@ -230,10 +238,3 @@ export class RedisEngine implements Engine {
     }
   }
 }
-
-/** Resolves like `work`, or with undefined after TIMEOUT_MILLIS. */
-const soon = <T>(work: Promise<T> | undefined): Promise<T | undefined> =>
-  Promise.race([
-    work,
-    new Promise<undefined>((resolve) => idleClock.setTimer(TIMEOUT_MILLIS, () => resolve(undefined))),
-  ]);

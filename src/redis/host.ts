@@ -116,7 +116,15 @@ export class RedisHost implements EngineHost {
 
   /** True also while the server is still being fed the rest of the log. */
   get leads(): boolean {
-    return (this.#log?.leadingTerm() ?? null) !== null;
+    return this.leadingTerm !== null;
+  }
+
+  get leadingTerm(): ReturnType<EngineLog['leadingTerm']> {
+    return this.#log?.leadingTerm() ?? null;
+  }
+
+  get hearsLeader(): boolean {
+    return this.#log?.hearsLeader() ?? false;
   }
 
   get otherLeader(): ReturnType<EngineLog['otherLeader']> {

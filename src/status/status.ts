@@ -143,7 +143,12 @@ export interface WorkerStatus extends SettingsStatus {
   /** Null unless that code waits to be deployed. A leader that has tried in vain says why, with the remedy. */
   readonly deploy: { readonly wanted: string; readonly refusal: string | null } | null;
   /** The port for the clients of the worker's engine, and whether it asks for passwords. Absent with a state machine. */
-  readonly engine?: { readonly address: string; readonly hasUsers: boolean };
+  readonly engine?: {
+    readonly address: string;
+    readonly hasUsers: boolean;
+    /** Its Sentinel port, and the name that clients ask for there; null without `--sentinel`. */
+    readonly sentinel: { readonly address: string; readonly name: string } | null;
+  };
   /** How much memory the state needs, as last measured; null until garbage was collected for the first time. */
   readonly memory: MemoryUse | null;
   /** The newest checksums of all results, the oldest first, each followed by the state machine's `digest` if it has one. */

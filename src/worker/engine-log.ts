@@ -20,6 +20,7 @@ export function engineLog(driver: WorkerDriver, start: SnapshotBase | null): Eng
       const leader = driver.otherLeader;
       return leader === null ? null : { address: leader.identity.address, term: leader.term };
     },
+    hearsLeader: () => driver.clusterView.leader !== null,
     append: (term, entry) =>
       driver.appendIn(term, {
         count: 1,

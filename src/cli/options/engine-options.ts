@@ -1,5 +1,7 @@
 /** The options that put a Redis server in the place of the state machine. */
-import { badOption, filePath, integer, type Settings } from './options.ts';
+import { badOption, filePath, identifier, integer, type Settings } from './options.ts';
+
+export const SENTINEL_NAME = 'scriptorium';
 
 export const engineOptions = {
   engine: filePath({
@@ -16,6 +18,10 @@ export const engineOptions = {
     minimum: 100,
     maximum: 600_000,
     unit: 'ms',
+  }),
+  sentinelName: identifier({
+    description: 'Name that clients ask a Sentinel port for, such as mymaster; the same on all workers.',
+    defaultValue: SENTINEL_NAME,
   }),
 };
 
@@ -36,8 +42,17 @@ export function engineFlags({
   engine,
   engineConfig,
   engineTimeoutMillis,
+  sentinelName,
 }: EngineSettings): readonly string[] | undefined {
   if (engine === undefined) return undefined;
   const config = engineConfig === undefined ? [] : ['--engine-config', engineConfig];
-  return ['--engine', engine, ...config, '--engine-timeout-millis', `${engineTimeoutMillis}`];
+  return [
+    '--engine',
+    engine,
+    ...config,
+    '--engine-timeout-millis',
+    `${engineTimeoutMillis}`,
+    '--sentinel-name',
+    sentinelName,
+  ];
 }

@@ -1,9 +1,9 @@
 /** Redis commands that need no stored data, such as PING, SELECT and CLIENT. They are answered without the log. */
 
 import * as resp from '../../resp/encode.ts';
+import { matchesGlob } from '../../resp/glob.ts';
 import { COMMANDS } from '../store/commands.ts';
 import { DATABASES, databaseIn } from '../store/databases.ts';
-import { matchesGlob } from '../store/glob.ts';
 import { parseInteger } from '../store/integers.ts';
 import { client, setName } from './client-command.ts';
 import { information, REDIS_VERSION } from './information.ts';

@@ -1,10 +1,10 @@
 /** Redis commands on keys and whole databases: DEL, EXISTS, KEYS, SCAN, DBSIZE, FLUSHALL and others. */
 
 import * as resp from '../../resp/encode.ts';
+import { matchesGlob } from '../../resp/glob.ts';
 import { MAX_PATTERN_BYTES, MAX_REPLY_BYTES } from '../../resp/limits.ts';
 import { ALL_KEYS, type Command, type CommandContext, NO_KEYS, ONE_KEY } from './command.ts';
 import { databaseIn } from './databases.ts';
-import { matchesGlob } from './glob.ts';
 import { parseInteger } from './integers.ts';
 
 /** Limits of one SCAN call: number of keys examined, and approximate size of the reply in bytes. */

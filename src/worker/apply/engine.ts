@@ -25,6 +25,8 @@ export interface Engine {
   readonly address: string;
   /** Whether that port asks for passwords. */
   readonly hasUsers: boolean;
+  /** `host:port` of the port that tells clients where the leader is, and the name they ask for; null without one. */
+  readonly sentinel: { readonly address: string; readonly name: string } | null;
   /** Starts a server with an empty state. Called again after the last one has stopped. */
   start(crashes: CrashHistory): Promise<EngineHost>;
 }
@@ -55,6 +57,8 @@ export interface EngineLog {
   leadingTerm(): Term | null;
   /** The other worker that is known to lead; null if there is none. */
   otherLeader(): { readonly address: string; readonly term: Term } | null;
+  /** False if no leader has been heard for several election timeouts. `otherLeader` may still name the last one. */
+  hearsLeader(): boolean;
   /**
    * Appends an entry at once and in `term`, or never: returns false if this worker does not lead in it, or has no room now.
    * Entries of one term are committed in order and without a gap, and then come to `apply`.

@@ -4,7 +4,6 @@ import { existsSync } from 'node:fs';
 import { systemClock } from '../../../base/clock.ts';
 import { MAX_SCRIBES } from '../../../core/limits.ts';
 import { isScriptoriumError } from '../../../errors.ts';
-import { SERVICE_NAME } from '../../../redis/sentinel.ts';
 import { awaitLeader, type Replay } from '../../../rpc/status-queries.ts';
 import {
   clusterFileIn,
@@ -75,7 +74,11 @@ function describe(cluster: LocalCluster, hasRedisPorts: boolean) {
 const millis = (flag: string, value: number | undefined): readonly string[] =>
   value === undefined ? [] : [flag, `${value}`];
 
-function printReady({ clusterId, scribes, workers }: ReturnType<typeof describe>, clusterFile: string): void {
+function printReady(
+  { clusterId, scribes, workers }: ReturnType<typeof describe>,
+  clusterFile: string,
+  sentinelName: string,
+): void {
   print(`cluster ${clusterId} is ready`);
   print(
     formatTable([
@@ -92,7 +95,7 @@ function printReady({ clusterId, scribes, workers }: ReturnType<typeof describe>
   const redisPort = workers[0]?.resp?.split(':').at(-1);
   if (redisPort !== undefined) print(`\n  redis-cli -p ${redisPort} set greeting hello`);
   const sentinels = workers.flatMap(({ sentinel }) => sentinel ?? []);
-  if (sentinels.length > 0) print(`  Sentinels for the name ${SERVICE_NAME}: ${sentinels.join(' ')}`);
+  if (sentinels.length > 0) print(`  Sentinels for the name ${sentinelName}: ${sentinels.join(' ')}`);
   print(`  npx scriptorium top --cluster ${clusterFile}`);
   print(`  dashboard: http://${workers[0]?.admin}/`);
 }
@@ -147,7 +150,7 @@ export const dev = defineCommand({
         await cluster.startWorkers(cluster.workers.slice(atOnce));
         const described = describe(cluster, settings.machine === undefined);
         if (settings.json) printJson({ ready: true, ...described });
-        else printReady(described, cluster.clusterFile);
+        else printReady(described, cluster.clusterFile, settings.sentinelName);
         for (const [id, { pid, exited }] of cluster.processes)
           void exited.then(({ code, signal }) => note(`${id} (pid ${pid}) ended: ${signal ?? code}`));
         await stopped;

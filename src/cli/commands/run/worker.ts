@@ -19,7 +19,7 @@ import { EXIT } from '../../exit-codes.ts';
 import { followFile } from '../../follow-file.ts';
 import { announce, orStop, serve } from '../../lifetime.ts';
 import { createLogger } from '../../logger.ts';
-import { checkEngineOptions, engineOptions } from '../../options/engine-options.ts';
+import { checkEngineOptions, engineOptions, SENTINEL_NAME } from '../../options/engine-options.ts';
 import { lease } from '../../options/lease-option.ts';
 import { machineAt, machineOption } from '../../options/machine-option.ts';
 import {
@@ -170,6 +170,8 @@ export const worker = defineCommand({
       throw badOption('--resp serves the key-value store; it does not go with --machine');
     checkEngineOptions(settings);
     if (settings.engine === undefined && settings.sentinel !== undefined) throw badOption('--sentinel needs --engine');
+    if (settings.sentinel === undefined && settings.sentinelName !== SENTINEL_NAME)
+      throw badOption('--sentinel-name needs --sentinel');
     if (settings.engine !== undefined && resp === undefined)
       throw badOption('--engine needs --resp, the address for its clients');
     if (settings.engine !== undefined && settings.maxMemory !== undefined)
@@ -195,7 +197,8 @@ export const worker = defineCommand({
             users: settings.redisUsers,
             timeoutMillis: settings.engineTimeoutMillis,
             listen: resp,
-            sentinel: settings.sentinel,
+            sentinel:
+              settings.sentinel === undefined ? undefined : { listen: settings.sentinel, name: settings.sentinelName },
             security,
             log,
           });

@@ -1,10 +1,8 @@
-import type { SearchBudget } from './search-budget.ts';
-
 /**
  * Matches a Redis glob pattern. Backtracking only returns to the last `*`, so the time is at most the length of the text
  * times the square of that of the pattern. `steps` can end the search earlier.
  */
-export function matchesGlob(pattern: string, text: string, steps?: SearchBudget): boolean {
+export function matchesGlob(pattern: string, text: string, steps?: { take(count: number): void }): boolean {
   let at = 0;
   let position = 0;
   let starAt = -1;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { matchesGlob } from '../../src/kv/store/glob.ts';
+import { matchesGlob } from '../../src/resp/glob.ts';
 
 const ROWS: readonly (readonly [pattern: string, matching: readonly string[], others: readonly string[]])[] = [
   ['', [''], ['a']],

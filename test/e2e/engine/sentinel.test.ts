@@ -1,0 +1,134 @@
+/** What the Sentinel ports tell, and when. `npm run e2e -- sentinel-clients` has real clients beside real Sentinels. */
+
+import assert from 'node:assert/strict';
+import { connect } from 'node:net';
+import { test } from 'node:test';
+import { command } from '../../../src/resp/encode-command.ts';
+import { freePorts } from '../../../src/tools/cluster/ports.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
+import { withCluster } from '../../harness/cluster.ts';
+import { NEEDS_REDIS, portOf, roles, withEngine } from './servers.ts';
+
+/** A connection that keeps all it gets as words, without the lengths of strings. */
+function talkTo(port: number) {
+  const socket = connect(port, '127.0.0.1').on('error', () => {});
+  let got = '';
+  socket.on('data', (bytes) => (got += bytes));
+  const words = (): string => got.replaceAll(/\$\d+\r\n/g, '').replaceAll('\r\n', ' ');
+  return {
+    words,
+    send: (...lines: readonly string[]) => void lines.map((line) => socket.write(command(...line.split(' ')))),
+    hears: (text: string) => until(text, () => words().includes(text) || undefined),
+    close: () => socket.destroy(),
+  };
+}
+
+async function ask(port: number, ...lines: readonly string[]): Promise<string> {
+  const client = talkTo(port);
+  client.send(...lines, 'QUIT');
+  await until('the answers', () => client.words().endsWith('+OK ') || undefined);
+  client.close();
+  return client.words().slice(0, -' +OK '.length);
+}
+
+test('the Sentinel ports', NEEDS_REDIS, async (context) => {
+  const ports = await freePorts(3);
+  const at = ({ id }: { readonly id: string }): number => ports[Number(id.slice(1)) - 1]!;
+  const flagsOf = (id: string) => ['--sentinel', `127.0.0.1:${at({ id })}`, '--sentinel-name', 'shop'];
+  const workerFlags = ['--election-timeout-millis', '500'];
+  const spaced = ({ redis }: { readonly redis: string }): string => `127.0.0.1 ${portOf(redis)}`;
+  const answers = (port: number, question: string, expected: RegExp) =>
+    until(`${expected} for ${question}`, async () => expected.test(await ask(port, question)) || undefined);
+  const WHERE = 'SENTINEL get-master-addr-by-name shop';
+
+  await withCluster(withEngine({ workers: 3, relayed: true, flagsOf, workerFlags }), async (cluster) => {
+    await context.test('each names the leader and the other Sentinels, under its name only', async () => {
+      const { leader, follower } = await roles(cluster);
+      for (const worker of cluster.workers) {
+        await answers(at(worker), WHERE, new RegExp(`^\\*2 ${spaced(leader)}$`));
+        await answers(at(worker), 'SENTINEL masters', /name shop .* flags master .* num-other-sentinels 2/);
+        const listed = (await ask(at(worker), 'SENTINEL sentinels shop')).match(/(?<= port )\d+/g)?.map(Number);
+        assert.deepEqual(listed?.toSorted(), ports.filter((port) => port !== at(worker)).toSorted());
+      }
+      assert.equal(
+        await ask(at(follower), 'SENTINEL get-master-addr-by-name other', 'SENTINEL master other', 'ROLE'),
+        '*-1 -ERR No such master with that name *2 sentinel *1 shop',
+      );
+    });
+
+    await context.test('a subscriber may ping and leave, and cannot fill the memory', async () => {
+      const port = ports[0]!;
+      assert.equal(
+        await ask(port, 'SUBSCRIBE a', 'PSUBSCRIBE b', 'PING', 'UNSUBSCRIBE', 'PUNSUBSCRIBE b', 'UNSUBSCRIBE', 'PING'),
+        '*3 subscribe a :1 *3 psubscribe b :2 *2 pong  *3 unsubscribe a :1 *3 punsubscribe b :0 *3 unsubscribe $-1 :0 +PONG',
+      );
+      assert.match(await ask(port, 'SUBSCRIBE a', 'ROLE'), /-ERR Can't execute 'role'/);
+      assert.match(await ask(port, 'HELLO 3', 'SUBSCRIBE a', 'PING'), /proto :3 .* >3 subscribe a :1 \+PONG$/);
+      assert.match(await ask(port, `SUBSCRIBE ${'x'.repeat(200)}`), /^-ERR nothing was subscribed/);
+    });
+
+    await context.test('all publish that a frozen leader is replaced, and it does so when it wakes up', async () => {
+      const { leader, follower } = await roles(cluster);
+      const listeners = cluster.workers.map((worker) => ({
+        worker,
+        plain: talkTo(at(worker)),
+        matching: talkTo(at(worker)),
+      }));
+      const late = talkTo(at(follower));
+      late.send(WHERE);
+      await late.hears(spaced(leader));
+      for (const { plain, matching } of listeners) {
+        plain.send('SUBSCRIBE +switch-master');
+        matching.send('HELLO 3', 'PSUBSCRIBE [-+]sl*');
+        await Promise.all([plain.hears('subscribe'), matching.hears('psubscribe')]);
+      }
+      cluster.process(leader.id).kill('SIGSTOP');
+      const next = await cluster.leader([leader.id]);
+      const switched = `*3 message +switch-master shop ${spaced(leader)} ${spaced(next)}`;
+      for (const { worker, plain } of listeners) if (worker !== leader) await plain.hears(switched);
+      cluster.process(leader.id).kill('SIGCONT');
+      for (const { plain, matching } of listeners) {
+        await plain.hears(switched);
+        await matching.hears(
+          `>4 pmessage [-+]sl* +slave slave ${leader.redis} ${spaced(leader)} @ shop ${spaced(next)}`,
+        );
+        assert.doesNotMatch(plain.words(), /\+slave/);
+      }
+      late.send('SUBSCRIBE +switch-master');
+      await late.hears(`+switch-master shop ${spaced(leader)}`);
+    });
+
+    await context.test('one that is cut off sends its clients to the next', async () => {
+      const { leader, follower } = await roles(cluster);
+      for (const worker of [follower, leader]) cluster.cutOff(worker.id);
+      const next = await cluster.leader([leader.id, follower.id]);
+      for (const worker of [follower, leader]) await answers(at(worker), WHERE, new RegExp(`^\\*-1$|${spaced(next)}`));
+      cluster.heal();
+    });
+
+    await context.test('one that has ended is listed as down, and announced when it is back', async () => {
+      const { leader, follower } = await roles(cluster);
+      const listener = talkTo(at(leader));
+      listener.send('SUBSCRIBE +sentinel');
+      await cluster.process(follower.id).killHard();
+      await answers(at(leader), 'SENTINEL sentinels shop', new RegExp(`port ${at(follower)} runid \\w+ flags s_down`));
+      await cluster.startWorker(follower.id);
+      await answers(
+        at(leader),
+        'SENTINEL sentinels shop',
+        new RegExp(`port ${at(follower)} runid \\w+ flags sentinel`),
+      );
+      await listener.hears(`127.0.0.1 ${at(follower)} @ shop`);
+    });
+
+    await context.test('without a leader, one answers as if it did not watch the name', async () => {
+      const [last, ...others] = cluster.workers;
+      await Promise.all([...others, ...cluster.scribes].map(({ id }) => cluster.process(id).killHard()));
+      await answers(at(last!), WHERE, /^\*-1$/);
+      assert.equal(
+        await ask(at(last!), 'SENTINEL masters', 'SENTINEL master shop'),
+        '*0 -ERR No such master with that name',
+      );
+    });
+  });
+});
