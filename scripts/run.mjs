@@ -26,6 +26,7 @@ const PROGRAMS = {
     ['pods', 'test/e2e/pods/main.js', 'the Helm chart in namespaces, started 50 times with wiped volumes (as root)'],
     ['upgrade', 'test/e2e/upgrade-main.js', 'a running cluster, from another version to this one and back'],
     ['install', 'test/e2e/install-main.js', 'the package, from an empty folder to the first durable append'],
+    ['sentinel-clients', 'test/e2e/engine/sentinel-clients/main.js', 'Redis clients at real Sentinels, and at ours'],
     ['redis-suite', 'test/e2e/engine/suite-main.js', "Redis' own tests against a cluster"],
   ],
 };
@@ -33,7 +34,7 @@ const PROGRAMS = {
 const [script, wanted] = process.argv.splice(2, 2);
 const [, file] = PROGRAMS[script].find(([name]) => name === wanted) ?? [];
 if (file === undefined) {
-  const lines = PROGRAMS[script].map(([name, , summary]) => `  ${name.padEnd(12)} ${summary}`);
+  const lines = PROGRAMS[script].map(([name, , summary]) => `  ${name.padEnd(16)} ${summary}`);
   console.error(`usage: npm run ${script} -- NAME [ARGUMENT …]\n${lines.join('\n')}`);
   process.exit(2);
 }
