@@ -27,6 +27,7 @@ const PROGRAMS = {
     ['upgrade', 'test/e2e/upgrade-main.js', 'a running cluster, from another version to this one and back'],
     ['install', 'test/e2e/install-main.js', 'the package, from an empty folder to the first durable append'],
     ['sentinel-clients', 'test/e2e/engine/sentinel-clients/main.js', 'Redis clients at real Sentinels, and at ours'],
+    ['sidekiq', 'test/e2e/engine/sidekiq-main.js', 'jobs of Sidekiq through rolling restarts of all workers'],
     ['redis-suite', 'test/e2e/engine/suite-main.js', "Redis' own tests against a cluster"],
   ],
 };

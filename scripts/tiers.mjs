@@ -62,6 +62,7 @@ const FILES = {
     'e2e/crowds',
     'e2e/cut-off',
     'e2e/damaged-directories',
+    'e2e/departed',
     'e2e/deploys',
     'e2e/engine/admission',
     'e2e/full-memory',

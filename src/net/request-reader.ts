@@ -6,28 +6,50 @@ import type { Socket } from 'node:net';
 import { idleClock, systemClock } from '../base/clock.ts';
 
 const TICK_MILLIS = 100;
-/** A process that has not run for so long has stalled. For as long afterwards, what it reads may be old. */
+/** A process that has not run for so long has stalled. */
 const STALL_MILLIS = 500;
+/** It has caught up after so many turns of the event loop without a request. One turn accepts only one connection. */
+const QUIET_TURNS = 64;
+/** Under load there are no such turns. */
+const MAX_CATCH_UP_MILLIS = 500;
 const MAX_WITHHELD_BYTES = 16 * 1024 * 1024;
 
-let tickedAt: number | null = null;
-let stallEndedAt = Number.NEGATIVE_INFINITY;
+let ranAt: number | null = null;
+let turnsLeft = 0;
+let caughtUpBy = 0;
+
+function noteRunning(): void {
+  const now = idleClock.now();
+  if (now - (ranAt ?? now) > STALL_MILLIS) {
+    if (turnsLeft === 0) systemClock.soon(countTurn);
+    turnsLeft = QUIET_TURNS;
+    caughtUpBy = now + MAX_CATCH_UP_MILLIS;
+  }
+  if (ranAt !== null) ranAt = now;
+}
+
+function countTurn(): void {
+  turnsLeft = idleClock.now() < caughtUpBy ? turnsLeft - 1 : 0;
+  if (turnsLeft > 0) systemClock.soon(countTurn);
+}
 
 function tick(): void {
-  const now = idleClock.now();
-  if (now - (tickedAt ?? now) > STALL_MILLIS) stallEndedAt = now;
-  tickedAt = now;
+  noteRunning();
   idleClock.setTimer(TICK_MILLIS, tick);
 }
 
 /** Must be called before a port for such clients opens, since the first of them may come during a stall. */
 export function watchForStalls(): void {
-  if (tickedAt === null) tick();
+  if (ranAt !== null) return;
+  ranAt = idleClock.now();
+  tick();
 }
 
-function hasStalled(): boolean {
-  const now = idleClock.now();
-  return now - (tickedAt ?? now) > STALL_MILLIS || now - stallEndedAt < STALL_MILLIS;
+/** Whether a request that was just read may have come during a stall. */
+export function mayBeOld(): boolean {
+  noteRunning();
+  if (turnsLeft > 0) turnsLeft = QUIET_TURNS;
+  return turnsLeft > 0;
 }
 
 export interface RequestHandlers {
@@ -53,7 +75,7 @@ export function readRequests(socket: Socket, early: readonly Buffer[], { receive
     systemClock.soon(() => systemClock.soon(check)); // the first turn may be the one that is reading now
   };
   const take = (bytes: Buffer): void => {
-    if (withheld.length === 0 && !hasStalled()) received(bytes);
+    if (withheld.length === 0 && !mayBeOld()) received(bytes);
     else {
       withheldBytes += bytes.length;
       if (withheld.push(bytes) === 1) releaseWhenAllIsRead();

@@ -33,6 +33,11 @@ export class RedisClient {
     });
   }
 
+  /** Speaks over a socket that the caller has opened, such as one with TLS. */
+  static over(socket: Socket): RedisClient {
+    return new RedisClient(socket);
+  }
+
   /** Resolves to the reply, also when it is an error reply; rejects when the connection ended first. */
   call(...words: readonly string[]): Promise<Reply> {
     if (this.#ended !== undefined) return Promise.reject(this.#ended);

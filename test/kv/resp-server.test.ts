@@ -466,6 +466,20 @@ test('close answers what is being answered and closes', async () => {
   assert.deepEqual(await ended, ['+OK\r\n', '']);
 });
 
+test('close waits for a reply that takes long', async (context) => {
+  const { server, log } = await start();
+  const socket = await open(server);
+  const proposeBatch = log.proposeBatch.bind(log);
+  let closed: Promise<void> | undefined;
+  context.mock.method(log, 'proposeBatch', async (commands: readonly Uint8Array[]) => {
+    closed = server.close();
+    await new Promise((resolve) => setTimeout(resolve, 700)); // a commit that has to wait for an election
+    return await proposeBatch(commands);
+  });
+  assert.equal(await untilEnd(socket, 'INCR a\r\n'), ':1\r\n');
+  await closed;
+});
+
 test('a port in use and a host that is not loopback are refused', async () => {
   const { server } = await start();
   const code = (expected: string) => (error: unknown) => isScriptoriumError(error) && error.code === expected;

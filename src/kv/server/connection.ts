@@ -3,7 +3,9 @@
  * server stops reading while too many requests wait, and stops executing while the client does not read its replies.
  */
 import type { Socket } from 'node:net';
+import { systemClock } from '../../base/clock.ts';
 import { endGently } from '../../net/lingering-close.ts';
+import { readRequests } from '../../net/request-reader.ts';
 import type { Piece } from '../../resp/encode.ts';
 import * as resp from '../../resp/encode.ts';
 import { MAX_REQUEST_BYTES } from '../../resp/limits.ts';
@@ -17,6 +19,16 @@ import type { Session, Step } from './session.ts';
 const WORD_OVERHEAD_BYTES = 100;
 const MAX_WAITING = 1024;
 const MAX_WAITING_BYTES = 2 * MAX_REQUEST_BYTES;
+/** After the end of its input, a client is taken for gone if a group of its requests is not answered in this time. */
+const LEFT_MILLIS = 1000;
+
+export interface ConnectionOptions {
+  readonly session: Session;
+  readonly log: LogAccess;
+  knowsLeader(): boolean;
+  /** Called after each request was understood. */
+  onRequest(): void;
+}
 
 export class Connection {
   readonly #socket: Socket;
@@ -24,6 +36,7 @@ export class Connection {
   readonly #log: LogAccess;
   readonly #parser: RequestParser;
   readonly #onRequest: () => void;
+  readonly #knowsLeader: () => boolean;
   readonly #waiting: Request[] = [];
   #waitingBytes = 0;
   /** A request that did not fit into the previous group of requests. The next group starts with this request. */
@@ -31,21 +44,28 @@ export class Connection {
   #ended = false;
   #failure: ProtocolError | null = null;
   #serving = false;
+  #awaitsLog = false;
+  #cancelWithdrawal: (() => void) | null = null;
   #closing = false;
 
-  /** Serves the client on `socket`, which must allow half-open connections. Calls `onRequest` after each request was understood. */
-  constructor(socket: Socket, session: Session, log: LogAccess, onRequest: () => void) {
+  /** Serves the client on `socket`, which must allow half-open connections. */
+  constructor(socket: Socket, { session, log, knowsLeader, onRequest }: ConnectionOptions) {
+    this.#knowsLeader = knowsLeader;
     this.#socket = socket;
     this.#session = session;
     this.#log = log;
     this.#parser = new RequestParser(() => session.user === null);
     this.#onRequest = onRequest;
     socket.setNoDelay(true);
-    socket.on('data', (chunk: Buffer) => this.#receive(chunk));
-    socket.on('end', () => {
-      this.#ended = true;
-      this.#wake();
+    readRequests(socket, [], {
+      received: (chunk) => this.#receive(chunk),
+      ended: () => {
+        this.#ended = true;
+        this.#expectAnswer(this.#awaitsLog);
+        this.#wake();
+      },
     });
+    socket.on('close', () => log.withdraw());
     socket.on('drain', () => this.#wake());
     socket.on('error', () => {}); // ignored: the 'close' event that follows ends the connection
   }
@@ -53,6 +73,7 @@ export class Connection {
   /** Finish the current replies, then close the connection. */
   close(): void {
     this.#closing = true;
+    this.#socket.resume(); // a client may read only when it has written everything
     this.#wake();
   }
 
@@ -105,12 +126,26 @@ export class Connection {
       step = quits || mayMove ? null : this.#next();
     }
     this.#heldBack = step;
+    this.#expectAnswer(true);
     for await (const pieces of run.carryOut(this.#log)) {
+      this.#expectAnswer(false);
       this.#write(pieces);
       if (this.#socket.writableNeedDrain) await this.#drained();
       if (this.#socket.destroyed) return;
+      this.#expectAnswer(true);
     }
+    this.#expectAnswer(false);
     if (quits) this.#closing = true;
+  }
+
+  /** A client that has ended its side may still read, as `nc` does, or may have left. So its requests wait for no leader. */
+  #expectAnswer(awaitsLog: boolean): void {
+    this.#awaitsLog = awaitsLog;
+    this.#cancelWithdrawal?.();
+    this.#cancelWithdrawal = null;
+    if (!(awaitsLog && this.#socket.readableEnded)) return;
+    if (this.#knowsLeader()) this.#cancelWithdrawal = systemClock.setTimer(LEFT_MILLIS, () => this.#log.withdraw());
+    else this.#log.withdraw();
   }
 
   #next(): Step | null {

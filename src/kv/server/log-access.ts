@@ -27,9 +27,6 @@ const NO_CLUSTER: ReadonlySet<ErrorCode> = new Set([
   'CLOSED',
 ]);
 
-/** For commands that need no further memory. They are the way out when the leader's memory is full. */
-const ALWAYS: ProposeOptions = { evenIfFull: true };
-
 const REFUSAL = [REPLY, Buffer.from(resp.error("OOM command not allowed when the leading worker's memory is full."))];
 
 /** A Redis command that may share a log entry with others. */
@@ -55,10 +52,22 @@ export type Part = string | Logged;
 export class LogAccess {
   readonly #service: LogService;
   readonly #now: () => number;
+  readonly #ifSpace: ProposeOptions;
+  /** For commands that need no further memory. They are the way out when the leader's memory is full. */
+  readonly #always: ProposeOptions;
+  readonly #withdrawal = new AbortController();
 
+  /** Each connection has its own. */
   constructor(service: LogService, now: () => number) {
+    this.#ifSpace = { signal: this.#withdrawal.signal };
+    this.#always = { ...this.#ifSpace, evenIfFull: true };
     this.#service = service;
     this.#now = now;
+  }
+
+  /** Gives up the writes that wait, and all later ones. Those that have not reached a leader are never executed. */
+  withdraw(): void {
+    this.#withdrawal.abort();
   }
 
   /**
@@ -95,7 +104,7 @@ export class LogAccess {
     const mayGrow = parts.some((part) => ('entry' in part ? part.grows : part.some(({ words }) => grows(words))));
     const entries = parts.map((part) => ('entry' in part ? part.entry : encode(part, setting)));
     try {
-      return (await this.#service.proposeBatch(entries, mayGrow ? undefined : ALWAYS)).results;
+      return (await this.#service.proposeBatch(entries, mayGrow ? this.#ifSpace : this.#always)).results;
     } catch (error) {
       const isFull = isScriptoriumError(error) && error.code === 'MEMORY_FULL' && error.outcome === 'not-executed';
       if (!(isFull && mayGrow)) return entries.map(() => error);
@@ -115,7 +124,7 @@ export class LogAccess {
         answered += answer.answered;
         yield [answer.replies];
         if (!answer.clockBehind) continue;
-        await this.#service.propose(TICK, ALWAYS); // append a log entry with the current time, which deletes expired keys
+        await this.#service.propose(TICK, this.#always); // append a log entry with the current time, which deletes expired keys
         clock = 0; // 0 means: keys expire by the time in the log, not by the local clock, which may be ahead of it
       }
     } catch (error) {
@@ -130,7 +139,7 @@ export class LogAccess {
     try {
       const index = await ask(this.#now());
       if (index !== null) return index;
-      await this.#service.propose(TICK, ALWAYS);
+      await this.#service.propose(TICK, this.#always);
       return (await ask(0)) ?? 0;
     } catch (error) {
       return readFailure(error);

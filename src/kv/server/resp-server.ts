@@ -7,9 +7,10 @@ import type { LogService } from '../../client/log-service.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import { addressOf } from '../../net/address.ts';
 import { descriptorBudget } from '../../net/descriptor-budget.ts';
-import { endGently } from '../../net/lingering-close.ts';
+import { allClosed, endGently } from '../../net/lingering-close.ts';
 import { checkHost } from '../../net/listen.ts';
 import { openPort, type Port } from '../../net/port.ts';
+import { watchForStalls } from '../../net/request-reader.ts';
 import { LOOPBACK_ONLY, type Security } from '../../net/security.ts';
 import * as resp from '../../resp/encode.ts';
 import type { WorkerStatus } from '../../status/status.ts';
@@ -20,7 +21,6 @@ import { Session } from './session.ts';
 import { Users } from './users.ts';
 
 const MEBIBYTE = 1024 * 1024;
-const CLOSE_MILLIS = 500;
 
 /** Maximum number of refused connections that stay open until the client has read the error. */
 const MAX_REFUSED = 64;
@@ -48,7 +48,7 @@ export interface RespServerOptions {
 
 export class RespServer {
   #port: Port | null = null;
-  readonly #log: LogAccess;
+  readonly #options: RespServerOptions;
   readonly #maxConnections: number;
   readonly #maxRefused: number;
   readonly #serverInfo: ServerInfo;
@@ -60,7 +60,7 @@ export class RespServer {
   constructor(options: RespServerOptions, wanted: number, users: Users | null) {
     const maxConnections = descriptorBudget('redis', wanted);
     const { clock } = options;
-    this.#log = new LogAccess(options.service, () => clock.now());
+    this.#options = options;
     this.#maxConnections = maxConnections;
     this.#maxRefused = Math.min(MAX_REFUSED, Math.ceil(maxConnections / 8));
     const port = (): number => this.port;
@@ -83,6 +83,7 @@ export class RespServer {
   }
 
   async listen(host: string, port: number, security: Security): Promise<void> {
+    watchForStalls();
     this.#port = await openPort({
       host,
       port,
@@ -103,16 +104,13 @@ export class RespServer {
     return this.#port?.port ?? 0;
   }
 
-  /** Stop listening, finish the current replies, and close all connections within 500 ms. */
+  /** Stop listening, finish the current replies, and close all connections: those of slow readers within 10 s. */
   async close(): Promise<void> {
     const closed = this.#port?.close();
     for (const { connection } of this.#connections.values()) connection.close();
-    const late = setTimeout(() => {
-      for (const socket of [...this.#connections.keys(), ...this.#refused]) socket.destroy();
-    }, CLOSE_MILLIS);
+    await allClosed([...this.#connections.keys(), ...this.#refused]);
     await closed;
     this.#serverInfo.users?.close();
-    clearTimeout(late);
   }
 
   #refuse(socket: Socket): void {
@@ -131,9 +129,18 @@ export class RespServer {
   #accept(socket: Socket, holder: string | null): void {
     this.#connectionsEver++;
     const session = new Session(this.#connectionsEver, peerOf(socket), this.#serverInfo, holder);
-    const connection = new Connection(socket, session, this.#log, () => {
-      this.#requests++;
-      if (session.user !== null) this.#port?.admit(socket);
+    const { service, clock, describe } = this.#options;
+    const connection = new Connection(socket, {
+      session,
+      log: new LogAccess(service, () => clock.now()),
+      knowsLeader: () => {
+        const { role, leader } = describe();
+        return role === 'leader' || leader !== null;
+      },
+      onRequest: () => {
+        this.#requests++;
+        if (session.user !== null) this.#port?.admit(socket);
+      },
     });
     if (holder !== null) this.#port?.admit(socket);
     this.#connections.set(socket, { session, connection });

@@ -2,6 +2,7 @@
 import type { Socket } from 'node:net';
 import { systemClock } from '../../base/clock.ts';
 import { endGently } from '../../net/lingering-close.ts';
+import { mayBeOld } from '../../net/request-reader.ts';
 import * as resp from '../../resp/encode.ts';
 
 /** How long the first request of a client waits for a leader. */
@@ -18,7 +19,7 @@ export class WaitingClient {
   readonly #socket: Socket;
   readonly #since = systemClock.now();
   #requests: Buffer[] = [];
-  #isDelayed = false;
+  #isDelayed = mayBeOld();
 
   constructor(socket: Socket, first: Buffer) {
     this.#socket = socket;

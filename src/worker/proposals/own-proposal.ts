@@ -33,6 +33,10 @@ export class OwnProposal implements Proposal {
     return this.call.evenIfFull;
   }
 
+  get isWithdrawn(): boolean {
+    return this.call.settled;
+  }
+
   get timeoutMillis(): number {
     return this.call.remainingMillis / 2;
   }

@@ -30,6 +30,8 @@ export interface Proposal {
   readonly evenIfFull: boolean;
   /** True if no state machine is to see the entries. */
   readonly isFiller?: boolean;
+  /** True once its caller has given up. */
+  readonly isWithdrawn?: boolean;
   /** How long the proposal may wait for a leader, in milliseconds. */
   readonly timeoutMillis: number;
   /** Copies the proposal's entries to `writer`. Called only while `propose` runs: their memory may be reused later. */
@@ -109,6 +111,11 @@ export class Proposals {
     if (this.#forming[0]?.isFiller === false) return false;
     const { maxBatchesInFlight: max } = this.#limits;
     return this.uncommitted < max || this.#uncommitted.filter(({ batch }) => batch.kind === 'command').length < max;
+  }
+
+  /** True if a proposal waits whose caller has given up. */
+  get hasWithdrawn(): boolean {
+    return this.#forming.some(({ proposals }) => proposals.some(({ isWithdrawn }) => isWithdrawn));
   }
 
   /** How much the oldest waiting batch holds. It is full if another proposal like its last one would not fit. */

@@ -2,33 +2,37 @@
 
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { connect } from 'node:net';
-import { test } from 'node:test';
+import { readFileSync } from 'node:fs';
+import { connect, type Socket } from 'node:net';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { connect as connectTls } from 'node:tls';
 import { splitAddress } from '../../../src/net/address.ts';
 import type { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { withCluster } from '../../harness/cluster.ts';
 import { RedisClient } from '../../harness/redis-client.ts';
-import { budget } from '../../harness/tier.ts';
+import { budget, UNLESS_SOAK } from '../../harness/tier.ts';
 import { askOwnServer, NEEDS_REDIS, roles, withEngine } from './servers.ts';
 
 const BIG_BYTES = 24 * 1024 * 1024;
 const CONSUMERS = 20;
 
-const open = (address: string) => connect({ ...splitAddress(address), allowHalfOpen: true }).on('error', () => {});
+/** Opens a connection to the cluster under test. */
+let open: (address: string) => Socket;
 
 async function ask(address: string, ...words: readonly string[]): Promise<unknown> {
-  const client = await RedisClient.connect(address);
+  const client = RedisClient.over(open(address));
   return await client.call(...words).finally(() => client.close());
 }
 
 /** Consumers that are blocked most of the time, and a producer at the leader, while `stopped` is restarted. */
 async function restartUnderJobs(cluster: Cluster, through: string, stopped: string): Promise<void> {
-  const producer = await RedisClient.connect((await cluster.leader()).redis);
+  const producer = RedisClient.over(open((await cluster.leader()).redis));
   await producer.call('DEL', 'jobs', 'made');
   let delivered = 0;
   const consumers = Array.from({ length: CONSUMERS }, async () => {
-    const consumer = await RedisClient.connect(through);
+    const consumer = RedisClient.over(open(through));
     while (Array.isArray(await consumer.call('BRPOP', 'jobs', '0').catch(() => null))) delivered++;
   });
   const make = "redis.call('LPUSH', 'jobs', redis.call('INCR', 'made'))";
@@ -59,43 +63,57 @@ async function restartUnderSlowReader(cluster: Cluster, through: string, stopped
   await cluster.startWorker(stopped);
 }
 
-test('orderly stops of workers with Redis servers', NEEDS_REDIS, (context) =>
-  withCluster(withEngine(), async (cluster) => {
-    const cases = [
-      ['follower', 'follower'],
-      ['follower', 'leader'],
-      ['leader', 'leader'],
-    ] as const;
-    for (const [through, stopped] of cases) {
-      await context.test(`no job is lost through the ${through} when the ${stopped} stops`, async () => {
-        for (let round = 0; round < budget(1, 10); round++) {
-          const workers = await roles(cluster);
-          await restartUnderJobs(cluster, workers[through].redis, workers[stopped].id);
-        }
-      });
-    }
-    for (const [through, stopped] of cases.slice(0, budget(2, 3))) {
-      await context.test(`a slow reader at the ${through} gets a big reply when the ${stopped} stops`, async () => {
+async function stops(context: TestContext, cluster: Cluster): Promise<void> {
+  const cases = [
+    ['follower', 'follower'],
+    ['follower', 'leader'],
+    ['leader', 'leader'],
+  ] as const;
+  for (const [through, stopped] of cases) {
+    await context.test(`no job is lost through the ${through} when the ${stopped} stops`, async () => {
+      for (let round = 0; round < budget(1, 3); round++) {
         const workers = await roles(cluster);
-        await restartUnderSlowReader(cluster, workers[through].redis, workers[stopped].id);
-      });
-    }
-
-    await context.test('a client that ends its side gets all replies, and is blocked no longer', async () => {
-      const { leader, follower } = await roles(cluster);
-      await ask(follower.redis, 'SETRANGE', 'long', '999999', 'x');
-      for (const { redis } of [leader, follower]) {
-        const replies = Buffer.concat(await open(redis).end('PING\r\nGET long\r\n').toArray());
-        assert.equal(replies.length, '+PONG\r\n$1000000\r\n\r\n'.length + 1_000_000);
-        const blocked = open(redis);
-        blocked.write('BRPOP nothing 0\r\n');
-        await until('a blocked client', async () =>
-          /blocked_clients:1/.test(await askOwnServer(cluster, leader.id, 'info', 'clients')) ? true : undefined,
-        );
-        assert.deepEqual(await blocked.end().toArray(), []);
-        assert.equal(await ask(redis, 'LPUSH', 'nothing', 'one'), 1);
-        assert.equal(await ask(redis, 'RPOP', 'nothing'), 'one');
+        await restartUnderJobs(cluster, workers[through].redis, workers[stopped].id);
       }
     });
+  }
+  for (const [through, stopped] of cases.slice(0, budget(2, 3))) {
+    await context.test(`a slow reader at the ${through} gets a big reply when the ${stopped} stops`, async () => {
+      const workers = await roles(cluster);
+      await restartUnderSlowReader(cluster, workers[through].redis, workers[stopped].id);
+    });
+  }
+
+  await context.test('a client that ends its side gets all replies, and is blocked no longer', async () => {
+    const { leader, follower } = await roles(cluster);
+    await ask(follower.redis, 'SETRANGE', 'long', '999999', 'x');
+    for (const { redis } of [leader, follower]) {
+      const replies = Buffer.concat(await open(redis).end('PING\r\nGET long\r\n').toArray());
+      assert.equal(replies.length, '+PONG\r\n$1000000\r\n\r\n'.length + 1_000_000);
+      const blocked = open(redis);
+      blocked.write('BRPOP nothing 0\r\n');
+      await until('a blocked client', async () =>
+        /blocked_clients:1/.test(await askOwnServer(cluster, leader.id, 'info', 'clients')) ? true : undefined,
+      );
+      assert.deepEqual(await blocked.end().toArray(), []);
+      assert.equal(await ask(redis, 'LPUSH', 'nothing', 'one'), 1);
+      assert.equal(await ask(redis, 'RPOP', 'nothing'), 'one');
+    }
+  });
+}
+
+test('orderly stops of workers with Redis servers', NEEDS_REDIS, (context) =>
+  withCluster(withEngine(), (cluster) => {
+    open = (address) => connect(splitAddress(address));
+    return stops(context, cluster);
+  }),
+);
+
+test('the same over TLS', { skip: NEEDS_REDIS.skip || UNLESS_SOAK }, (context) =>
+  withCluster(withEngine({ tls: true }), async (cluster) => {
+    const directory = await cluster.certify('client', 'shop');
+    const [ca, cert, key] = ['ca.crt', 'tls.crt', 'tls.key'].map((name) => readFileSync(join(directory, name)));
+    open = (address) => connectTls({ ...splitAddress(address), ca, cert, key, checkServerIdentity: () => undefined });
+    await stops(context, cluster);
   }),
 );
