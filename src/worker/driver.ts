@@ -389,8 +389,7 @@ export class WorkerDriver {
     );
     const { workerId } = this.#options.identity;
     this.#options.metrics.changed({ workerId, role, term, tookOver, leader });
-    // What was given up during the election is not appended. Its bytes are among those of others, who propose again.
-    if (role === 'leader' && this.#proposals.hasWithdrawn) this.#proposals.refuseForming(() => this.notLeader());
+    if (role === 'leader') this.#proposals.dropWithdrawn(() => this.notLeader());
     if (role === 'leader') this.#letOthersTry();
     else this.#adminCommands.fail(unsettled);
     if (this.#core.missingEntry !== null) {

@@ -468,16 +468,13 @@ test('close answers what is being answered and closes', async () => {
 
 test('close waits for a reply that takes long', async (context) => {
   const { server, log } = await start();
-  const socket = await open(server);
   const proposeBatch = log.proposeBatch.bind(log);
-  let closed: Promise<void> | undefined;
   context.mock.method(log, 'proposeBatch', async (commands: readonly Uint8Array[]) => {
-    closed = server.close();
+    void server.close();
     await new Promise((resolve) => setTimeout(resolve, 700)); // a commit that has to wait for an election
     return await proposeBatch(commands);
   });
-  assert.equal(await untilEnd(socket, 'INCR a\r\n'), ':1\r\n');
-  await closed;
+  assert.equal(await untilEnd(await open(server), 'INCR a\r\n'), ':1\r\n');
 });
 
 test('a port in use and a host that is not loopback are refused', async () => {

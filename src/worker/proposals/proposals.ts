@@ -113,11 +113,6 @@ export class Proposals {
     return this.uncommitted < max || this.#uncommitted.filter(({ batch }) => batch.kind === 'command').length < max;
   }
 
-  /** True if a proposal waits whose caller has given up. */
-  get hasWithdrawn(): boolean {
-    return this.#forming.some(({ proposals }) => proposals.some(({ isWithdrawn }) => isWithdrawn));
-  }
-
   /** How much the oldest waiting batch holds. It is full if another proposal like its last one would not fit. */
   get waiting(): 'none' | 'some' | 'full' {
     const first = this.#forming[0];
@@ -246,6 +241,11 @@ export class Proposals {
     this.#forming = []; // clear the list first: a refused caller may propose again at once
     this.#queuedBytes = 0;
     for (const { proposals } of forming) this.#outcomes.failAll(proposals, error());
+  }
+
+  /** Keeps what was given up during an election out of the log. Its bytes lie among those of others, who propose again. */
+  dropWithdrawn(error: () => ScriptoriumError): void {
+    if (this.#forming.some(({ proposals }) => proposals.some((one) => one.isWithdrawn))) this.refuseForming(error);
   }
 
   /** Fails all proposals, because this worker can commit nothing more. Those in the log may still take effect. */
