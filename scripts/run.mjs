@@ -29,6 +29,7 @@ const PROGRAMS = {
     ['sentinel-clients', 'test/e2e/engine/sentinel-clients/main.js', 'Redis clients at real Sentinels, and at ours'],
     ['sidekiq', 'test/e2e/engine/sidekiq-main.js', 'jobs of Sidekiq through rolling restarts of all workers'],
     ['redis-suite', 'test/e2e/engine/suite-main.js', "Redis' own tests against a cluster"],
+    ['redis-import', 'test/e2e/engine/migration/main.js', 'a Redis with 100,000 keys is moved in under writes'],
   ],
 };
 

@@ -65,6 +65,7 @@ const FILES = {
     'e2e/departed',
     'e2e/deploys',
     'e2e/engine/admission',
+    'e2e/engine/migration',
     'e2e/full-memory',
     'e2e/idle-sockets',
     'e2e/leases',

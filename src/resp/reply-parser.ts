@@ -11,6 +11,22 @@ export function replyParser(take: (reply: Reply) => void, failed: (error: Error)
   return (bytes) => parser.execute(bytes);
 }
 
+/** The same, but text is a Buffer and a number is a string, so both stay exact. `failed` also gets what `take` throws. */
+export function binaryReplyParser(
+  take: (reply: unknown) => void,
+  failed: (error: Error) => void,
+): (bytes: Buffer) => void {
+  const handlers = { returnReply: take, returnError: take, returnFatalError: failed };
+  const parser = new RedisParser({ ...handlers, returnBuffers: true, stringNumbers: true });
+  return (bytes) => {
+    try {
+      parser.execute(bytes);
+    } catch (error) {
+      failed(error as Error);
+    }
+  };
+}
+
 /** The `SELECT` commands among these effects. They must not be skipped, because they say which database later effects are for. */
 export function selectionsIn(effects: readonly Uint8Array[]): readonly Uint8Array[] {
   const selections: Uint8Array[] = [];

@@ -33,6 +33,7 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, () => Promise<
   'Change:': {
     members: async () => (await import('./change/members.ts')).MEMBERS_COMMANDS,
     snapshot: async () => (await import('./change/snapshot.ts')).SNAPSHOT_COMMANDS,
+    redis: async () => (await import('./change/redis.ts')).REDIS_COMMANDS,
     certificate: async () => (await import('./change/certificate.ts')).CERTIFICATE_COMMANDS,
     replay: async () => [(await import('./change/replay.ts')).replay],
     swap: async () => [(await import('./change/swap.ts')).swap],

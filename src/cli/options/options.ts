@@ -208,6 +208,7 @@ export const list =
 
 export const address = text(ADDRESS);
 export const identifier = text(IDENTIFIER);
+export const url = text({ placeholder: 'url', rule: 'a URL', test: (value) => value !== '' });
 export const filePath = text(pathOf('file'));
 export const directoryPath = text(pathOf('directory'));
 export const clusterIdentifier = text(CLUSTER_ID);

@@ -1,0 +1,135 @@
+/** `redis import | export`: moves data into a cluster with the Redis engine, and out of its backups. */
+import { createInterface } from 'node:readline';
+import { systemClock } from '../../../base/clock.ts';
+import { ScriptoriumError } from '../../../errors.ts';
+import { createFile } from '../../../operator/files/directories.ts';
+import { readSnapshotFile } from '../../../operator/files/snapshot-file.ts';
+import { endpointOf } from '../../../redis/migration/endpoint.ts';
+import { rdbIn } from '../../../redis/migration/export-backup.ts';
+import { importFile } from '../../../redis/migration/import-file.ts';
+import { importServer } from '../../../redis/migration/import-server.ts';
+import { type CommandGroup, defineCommand } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { toldToStop } from '../../lifetime.ts';
+import { engineOptions } from '../../options/engine-options.ts';
+import { badOption, filePath, integer, toggle, url } from '../../options/options.ts';
+import { json } from '../../options/shared.ts';
+import { note, print, printable, printJson, progressLine } from '../../output.ts';
+
+const group: CommandGroup = { name: 'redis', summary: 'move data into a cluster with the Redis engine, or out of it' };
+
+const PROGRESS_MILLIS = 1000;
+
+const importCommand = defineCommand({
+  group,
+  name: 'import',
+  summary: 'fill an empty cluster from an RDB file, or from a running Redis until a cut-over',
+  examples: ['dump.rdb --into redis://127.0.0.1:7121', 'redis://127.0.0.1:6379 --into redis://127.0.0.1:7121'],
+  operands: ['source'],
+  options: {
+    source: filePath({
+      description: 'An RDB file, or the URL of a running Redis; its password may be in REDIS_SOURCE_PASSWORD.',
+      defaultValue: '',
+    }),
+    into: url({
+      description: "URL of any worker's Redis port; its password may be in REDIS_TARGET_PASSWORD.",
+      defaultValue: undefined,
+    }),
+    cutOver: toggle({ description: 'Cut over as soon as the cluster has caught up, without asking.' }),
+    maxPauseMillis: integer({
+      description: 'Longest time for which a cut-over pauses the writes of the source.',
+      defaultValue: 1000,
+      minimum: 10,
+      maximum: 600_000,
+      unit: 'ms',
+    }),
+    engine: filePath({
+      description: 'Server that reads an RDB file here; take the one that the workers run.',
+      defaultValue: 'redis-server',
+    }),
+    engineConfig: engineOptions.engineConfig,
+    json,
+  },
+  async run({ source, into, cutOver, maxPauseMillis, engine, engineConfig, json: asJson }) {
+    if (into === undefined) throw badOption("--into is needed: the URL of a worker's Redis port");
+    const cluster = endpointOf('the cluster', into, process.env.REDIS_TARGET_PASSWORD);
+    const line = throttledProgress();
+    const common = { cluster, progress: line.update, signal: stopSignal() };
+    if (!source.includes('://')) {
+      const done = await importFile({ ...common, path: source, server: engine, config: engineConfig }).finally(
+        line.end,
+      );
+      if (asJson) printJson(done);
+      else print(`imported ${done.keys} keys from ${source}`);
+      return EXIT.done;
+    }
+    const from = endpointOf('the source', source, process.env.REDIS_SOURCE_PASSWORD);
+    const cutOverWanted = async (): Promise<void> => {
+      line.end();
+      if (!cutOver) await confirmed();
+    };
+    const done = await importServer({ ...common, source: from, maxPauseMillis, cutOverWanted }).finally(() => {
+      line.end();
+      if (!cutOver) process.stdin.destroy();
+    });
+    if (asJson) printJson(done);
+    else {
+      print(`moved ${done.keys} keys, with a pause of ${done.pauseMillis} ms; send the clients to the cluster now`);
+      print(`${from.name} refuses writes until it restarts; to undo that, run there: ${printable(done.undo)}`);
+    }
+    return EXIT.done;
+  },
+});
+
+function stopSignal(): AbortSignal {
+  const controller = new AbortController();
+  void toldToStop().then(() => controller.abort(new ScriptoriumError('ABORTED', 'the import was stopped')));
+  return controller.signal;
+}
+
+/** It takes a word, so that a stray key does not cut over. */
+async function confirmed(): Promise<void> {
+  note('All keys are copied, and changes follow. To cut over, answer yes.');
+  for await (const answer of createInterface({ input: process.stdin })) if (answer.trim() === 'yes') return;
+  throw badOption('the input has ended without a yes; give --cut-over if nobody is there to ask');
+}
+
+function throttledProgress(): { update(text: string): void; end(): void } {
+  const line = progressLine();
+  let shownAt: number | null = null;
+  return {
+    update(text) {
+      if (shownAt !== null && systemClock.now() - shownAt < PROGRESS_MILLIS) return;
+      shownAt = systemClock.now();
+      line.update(text);
+    },
+    end() {
+      if (shownAt !== null) line.end();
+      shownAt = null;
+    },
+  };
+}
+
+const exportCommand = defineCommand({
+  group,
+  name: 'export',
+  summary: 'check a backup, and write the RDB file that is in it',
+  examples: ['backup.snapshot --out dump.rdb'],
+  operands: ['backup'],
+  options: {
+    backup: filePath({ description: 'A file that `snapshot export` has written.', defaultValue: '' }),
+    out: filePath({ description: 'File to write; it must not exist.', defaultValue: undefined }),
+    json,
+  },
+  async run({ backup, out, json: asJson }) {
+    if (out === undefined) throw badOption('--out is needed: the file to write');
+    note(`checking ${backup}`);
+    const { capabilities, blocks } = await rdbIn(await readSnapshotFile(backup));
+    await createFile(out, blocks);
+    if (asJson) printJson({ out, capabilities });
+    else print(`wrote ${out}, for a server with ${printable(capabilities)} or a newer one`);
+    return EXIT.done;
+  },
+});
+
+export const REDIS_COMMANDS = [importCommand, exportCommand];
