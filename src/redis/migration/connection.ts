@@ -35,7 +35,7 @@ export class Connection {
     );
     socket.on('error', lost).on('close', () => lost(new Error('it closed the connection')));
     socket.on('timeout', () => lost(new Error('it does not answer')));
-    if (credentials.length > 0) this.call('AUTH', ...credentials).catch((error: Error) => this.close(error));
+    if (credentials.length > 0) this.call('AUTH', ...credentials).catch(() => {});
   }
 
   /** Text comes as a Buffer, a number as a string. Rejects with UNREACHABLE, and as `refusal` says after an error reply. */
@@ -53,9 +53,10 @@ export class Connection {
     return new Promise((resolve, reject) => this.#batches.push({ commands, replies: [], resolve, reject }));
   }
 
+  /** Names are in lower case, also those of the commands of modules. */
   async info(...sections: readonly string[]): Promise<ReadonlyMap<string, string>> {
     const lines = String(await this.call('INFO', ...sections)).matchAll(/^([^:\s]+):(.*)\r$/gm);
-    return new Map([...lines].map(([, name = '', value = '']) => [name, value]));
+    return new Map([...lines].map(([, name = '', value = '']) => [name.toLowerCase(), value]));
   }
 
   /** For each database that has keys, how many. */
@@ -80,7 +81,11 @@ export class Connection {
     if (this.#batches.length === 0) this.#socket.setTimeout(0);
     const failed = replies.findIndex((each) => each instanceof Error);
     if (failed < 0) batch.resolve(replies);
-    else batch.reject(refusal(this.name, commands[failed] as Words, replies[failed] as Error));
+    else {
+      const error = refusal(this.name, commands[failed] as Words, replies[failed] as Error);
+      batch.reject(error);
+      if (commands[failed]?.[0] === 'AUTH') this.close(error);
+    }
   }
 }
 
@@ -96,7 +101,10 @@ const CODES: readonly (readonly [RegExp, ErrorCode])[] = [
 function refusal(name: string, [verb, subject]: Words, { message }: Error): ScriptoriumError {
   const code = CODES.find(([pattern]) => pattern.test(message))?.[1] ?? 'BAD_OPTION';
   const what = verb === 'AUTH' ? 'the login' : `${verb} ${JSON.stringify(String(subject ?? '').slice(0, 100))}`;
-  const why = code === 'UNSUPPORTED_FORMAT' ? '; the data needs a newer engine, one of another kind, or a module' : '';
+  const why =
+    code === 'UNSUPPORTED_FORMAT'
+      ? '; the data is from a server that is newer than the engine, of another kind, or has a module'
+      : '';
   // The reply to a command that the server does not have quotes its arguments.
   const reply = message.replace(/, with args beginning.*/s, '');
   return new ScriptoriumError(code, `${name} refuses ${what} (${reply})${why}`);

@@ -23,16 +23,17 @@ export async function copyAll(source: Connection, target: Target, progress: Prog
   const total = totalOf(counts.values());
   let copied = 0;
   for (const database of counts.keys()) {
-    await source.call('SELECT', `${database}`);
-    let cursor = '0';
-    do {
-      const [next, keys] = (await source.call('SCAN', cursor, 'COUNT', `${BATCH_KEYS}`)) as [Buffer, Buffer[]];
+    for await (const keys of scan(source, database)) {
       await copyKeys(source, target, database, keys);
-      cursor = String(next);
       copied += keys.length;
       progress(`copied ${copied} of ${Math.max(copied, total)} keys`);
-    } while (cursor !== '0');
+    }
   }
+}
+
+export async function copyType(source: Connection, target: Target, type: string): Promise<void> {
+  for (const database of (await source.keyCounts()).keys())
+    for await (const keys of scan(source, database, 'TYPE', type)) await copyKeys(source, target, database, keys);
 }
 
 export async function copyChanged(source: Connection, target: Target, changed: Changed): Promise<void> {
@@ -43,6 +44,17 @@ export async function copyChanged(source: Connection, target: Target, changed: C
     for (let start = 0; start < keys.length; start += BATCH_KEYS)
       await copyKeys(source, target, database, keys.slice(start, start + BATCH_KEYS));
   }
+}
+
+/** Selects the database, and yields at least those of its keys that exist all the while. */
+async function* scan(source: Connection, database: number, ...filter: Words): AsyncGenerator<Buffer[], void> {
+  await source.call('SELECT', `${database}`);
+  let cursor = '0';
+  do {
+    const [next, keys] = (await source.call('SCAN', cursor, 'COUNT', `${BATCH_KEYS}`, ...filter)) as [Buffer, Buffer[]];
+    yield keys;
+    cursor = String(next);
+  } while (cursor !== '0');
 }
 
 async function copyFunctions(source: Connection, target: Target): Promise<void> {

@@ -6,7 +6,7 @@ import { pause, systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import { Changes, commandTableOf } from './changes.ts';
 import { Connection } from './connection.ts';
-import { copyAll, copyChanged, type Progress, totalOf } from './copy.ts';
+import { copyAll, copyChanged, copyType, type Progress, totalOf } from './copy.ts';
 import type { Endpoint } from './endpoint.ts';
 import { ReplicaLink } from './replica-link.ts';
 import { Target } from './target.ts';
@@ -56,6 +56,8 @@ class Migration {
   readonly #options: ServerImport;
   readonly #link: ReplicaLink;
   #isFencing = false;
+  /** How often the source had executed `VADD` before the last round. */
+  #vectorWrites: string | undefined;
 
   constructor(source: Connection, options: ServerImport) {
     this.#source = source;
@@ -99,11 +101,17 @@ class Migration {
     const source = this.#source;
     const began = systemClock.now();
     await this.#link.reach(await offsetOf(source));
+    const vectorWrites = (await source.info('commandstats')).get('cmdstat_vadd')?.split(',')[0];
     const changed = await changes.take();
     if (changed.everything) {
       await target.startOver();
       await copyAll(source, target, this.#options.progress);
-    } else await copyChanged(source, target, changed);
+    } else {
+      await copyChanged(source, target, changed);
+      // Redis 8.8 leaves a `VADD` out of its stream if the element exists, so any vector set may have changed.
+      if (vectorWrites !== this.#vectorWrites) await copyType(source, target, 'vectorset');
+    }
+    this.#vectorWrites = vectorWrites;
     return Math.ceil(systemClock.now() - began);
   }
 

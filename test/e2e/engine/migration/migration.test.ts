@@ -112,6 +112,7 @@ test('moving in and out', NEEDS_REDIS, (context) =>
 
     await context.test('a cut-over keeps each acknowledged write, and can be undone', async () => {
       await run(source.client, 'ACL SETUSER mover on >secret ~* &* +@all');
+      assertEnded(await importOf(`redis://mover:wrong@${source.address}`), 2, /refuses the login/);
       const writer = writeUntilRefused(source.address, KEYS);
       const { child, ended } = await following(`redis://mover@${source.address}`, into, {
         REDIS_SOURCE_PASSWORD: 'secret',
@@ -119,6 +120,8 @@ test('moving in and out', NEEDS_REDIS, (context) =>
       await run(source.client, 'SWAPDB 9 10');
       await until('the swap', async () => /db10:/.test(String(await moved.call('INFO', 'keyspace'))) || undefined);
       await run(source.client, 'FUNCTION DELETE shop', 'RENAME key:1999 renamed');
+      await until('the new name', async () => (await moved.call('EXISTS', 'renamed')) === 1 || undefined);
+      await source.client.call('VADD', 'vectors', 'VALUES', '2', '0', '1', 'one'); // which is not replicated
       child.stdin.write('yes\n');
       const { code, stdout, stderr } = await ended;
       assert.equal(code, 0, stderr);

@@ -44,13 +44,15 @@ export async function populate(client: RedisClient, keys: number): Promise<void>
   await run(client, 'XADD events 1-1 a 1', 'XADD events 2-1 b 2', 'XGROUP CREATE events readers 0');
   await run(client, 'XREADGROUP GROUP readers ada COUNT 1 STREAMS events >');
   await client.call('HEXPIRE', 'user', '9000', 'FIELDS', '1', 'code'); // Redis 7.0 does not have it
+  await client.call('VADD', 'vectors', 'VALUES', '2', '1', '0', 'one'); // only Redis 8 has it
 }
 
 /** The digest has all keys and values of all databases. The other questions ask for what it leaves out. */
 export async function contentsOf(client: RedisClient): Promise<unknown> {
   const questions = ['DEBUG DIGEST', 'PEXPIRETIME session', 'XINFO GROUPS events', 'XPENDING events readers'];
   const fieldExpiry = await client.call('HPEXPIRETIME', 'user', 'FIELDS', '2', 'name', 'code');
-  return [await run(client, ...questions, 'FUNCTION LIST WITHCODE'), String(fieldExpiry)];
+  const vector = await client.call('VEMB', 'vectors', 'one');
+  return [await run(client, ...questions, 'FUNCTION LIST WITHCODE'), String(fieldExpiry), String(vector)];
 }
 
 /** The writers delete up to so many of the strings. */
