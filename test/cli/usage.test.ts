@@ -28,7 +28,7 @@ describe('usage', () => {
     assert.equal(
       listed.map((word) => word.trim()).join(' '),
       'Run: dev init scribe worker fleet Watch: status top check inspect verify Measure: bench tune stress probe-disk ' +
-        'Change: members snapshot certificate replay swap Rescue: repair skip unsafe-recover',
+        'Change: members snapshot redis certificate replay swap Rescue: repair skip unsafe-recover',
     );
     assert.match(stdout, /Exit codes: 0 done/);
   });

@@ -141,6 +141,8 @@ class Migration {
       await round();
       await target.check();
       if (systemClock.now() - pausedAt < maxPauseMillis * DRAIN_SHARE) return pausedAt;
+      await this.#source.call('CLIENT', 'UNPAUSE');
+      await pause(maxPauseMillis); // or the pauses would add up to one
     }
     const why = `the changes of ${this.#source.name} take ${fastest} ms or more to copy`;
     throw new ScriptoriumError('OVERLOADED', `${why}; allow a longer pause, or import when it has fewer writes`);

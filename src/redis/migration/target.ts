@@ -30,12 +30,14 @@ export class Target {
     await target.#claim();
     return await work(target).catch(async (cause: unknown) => {
       if (isScriptoriumError(cause) && cause.code === 'CONNECTION_LOST') throw cause;
-      const state = await target.#empty([]).then(
-        () => 'The cluster is empty again',
-        () => `The cluster keeps a part of the data; ${HOW_TO_EMPTY}`,
+      const isEmpty = await target.#empty([]).then(
+        () => true,
+        () => false,
       );
       if (!isScriptoriumError(cause)) throw cause;
-      throw new ScriptoriumError(cause.code, `${cause.message}. ${state}`, { cause, outcome: cause.outcome });
+      const state = isEmpty ? 'is empty again' : `keeps a part of the data; ${HOW_TO_EMPTY}`;
+      const outcome = isEmpty ? 'not-executed' : 'unknown';
+      throw new ScriptoriumError(cause.code, `${cause.message}. The cluster ${state}`, { cause, outcome });
     });
   }
 
