@@ -28,6 +28,7 @@ const PROGRAMS = {
     ['install', 'test/e2e/install-main.js', 'the package, from an empty folder to the first durable append'],
     ['sentinel-clients', 'test/e2e/engine/sentinel-clients/main.js', 'Redis clients at real Sentinels, and at ours'],
     ['sidekiq', 'test/e2e/engine/sidekiq-main.js', 'jobs of Sidekiq through rolling restarts of all workers'],
+    ['redis-differential', 'test/e2e/engine/differential/main.js', 'random Redis commands, replayed late and compared'],
     ['redis-suite', 'test/e2e/engine/suite-main.js', "Redis' own tests against a cluster"],
     ['redis-import', 'test/e2e/engine/migration/main.js', 'a Redis with 100,000 keys is moved in under writes'],
   ],

@@ -4,6 +4,7 @@
  * released when the effects up to there are committed, and the worker is known to have led after they came.
  */
 import type { Clock } from '../base/clock.ts';
+import type { Mender } from './exactness/mender.ts';
 import { replicationEntries } from './replication/entries.ts';
 
 /** Rounds that wait for their commit at a time. Further replies are collected for the next round. */
@@ -25,6 +26,8 @@ export interface CommitBarrierOptions {
   readonly firstEntry: Uint8Array;
   /** Asks the server for the offset at which its stream ends now. That is never inside a command or a transaction. */
   askOffset(): Promise<number>;
+  /** Completes effects that are inexact. What it adds is committed with them. */
+  readonly mender?: Pick<Mender, 'see' | 'isDue' | 'mend'>;
   /** Returns false if the log has no room now. */
   append(entry: Uint8Array): boolean;
   /** Resolves if no other worker had begun to lead before the call. */
@@ -149,15 +152,15 @@ export class CommitBarrier {
     this.#askSoon();
   }
 
-  async #begin(offset: number, releases: Round['releases'], mark: Mark | null): Promise<void> {
-    if (!(offset >= this.#cut)) throw new Error(`the stream of effects ends at ${offset}, before ${this.#cut}`);
-    while (this.#received < offset) {
-      await new Promise<void>((resolve) => {
-        this.#moreReceived = resolve;
-      });
+  async #begin(end: number, releases: Round['releases'], mark: Mark | null): Promise<void> {
+    const { mender, askOffset } = this.#options;
+    let effects = await this.#effectsUpTo(end);
+    if (mark === null && mender?.isDue === true && !this.#isOver) {
+      await mender.mend();
+      effects = effects.concat(await this.#effectsUpTo(await askOffset()));
     }
     if (this.#isOver) return;
-    const effects = this.#take(offset - this.#cut);
+    const offset = this.#cut;
     const entries = effects.length === 1 && HEARTBEAT.equals(effects[0] as Buffer) ? [] : replicationEntries(effects);
     const isConfirmed = entries.length > 0 || releases.length === 0;
     const round = { offset, releases, mark, uncommittedEntries: entries.length, isConfirmed };
@@ -166,6 +169,18 @@ export class CommitBarrier {
     if (!isConfirmed) this.#confirm(round);
     this.#send();
     this.#settle();
+  }
+
+  async #effectsUpTo(offset: number): Promise<Buffer[]> {
+    if (!(offset >= this.#cut)) throw new Error(`the stream of effects ends at ${offset}, before ${this.#cut}`);
+    while (this.#received < offset) {
+      await new Promise<void>((resolve) => {
+        this.#moreReceived = resolve;
+      });
+    }
+    const effects = this.#take(offset - this.#cut);
+    this.#options.mender?.see(effects);
+    return effects;
   }
 
   #take(bytes: number): Buffer[] {

@@ -14,6 +14,7 @@ import type { Security } from '../net/security.ts';
 import * as resp from '../resp/encode.ts';
 import { workerStatus } from '../rpc/status-queries.ts';
 import type { Engine } from '../worker/apply/engine.ts';
+import { policyOf } from './exactness/policy.ts';
 import { ENGINE_NAME, RedisHost } from './host.ts';
 import { watchForLogin } from './login-watch.ts';
 import { capabilitiesOf, covers, MIN_CAPABILITIES } from './process/capabilities.ts';
@@ -42,6 +43,8 @@ export interface RedisEngineOptions {
   readonly config?: string | undefined;
   /** File with the users and their passwords, like Redis' `aclfile`. Default: those of the server. */
   readonly users?: string | undefined;
+  /** Write commands that clients may run although they are not known to be replicated exactly. */
+  readonly allowed?: readonly string[];
   /** The server is replaced if it does not answer for so long. */
   readonly timeoutMillis: number;
   /** `host:port` for Redis clients. */
@@ -64,6 +67,7 @@ export class RedisEngine implements Engine {
   #port: Port | null = null;
   #sentinel: { readonly port: Port; readonly state: Sentinel } | null = null;
   #host: RedisHost | null = null;
+  #refused: readonly string[] = [];
   #unfollow: () => void = () => {};
 
   private constructor(options: RedisEngineOptions) {
@@ -107,6 +111,10 @@ export class RedisEngine implements Engine {
     return this.#sentinel && { address: this.#reachable(this.#sentinel.port), name: this.#sentinel.state.name };
   }
 
+  get refusedCommands(): readonly string[] {
+    return this.#refused;
+  }
+
   async start(crashes: CrashHistory): Promise<RedisHost> {
     const { config, timeoutMillis, log } = this.#options;
     const server = await startServer(this.#options.server, config, log);
@@ -118,7 +126,14 @@ export class RedisEngine implements Engine {
         throw new Error(`it has ${capabilities}; Redis 7 or later is needed, or Valkey`);
       await checkNoPorts(control);
       await applySettings(control);
-      await this.#users.giveTo(control);
+      const policy = await policyOf(control, capabilities, this.#options.allowed ?? []);
+      this.#refused = [...policy.refused.keys()];
+      await this.#users.giveTo(control, this.#refused);
+      if (policy.refused.size > 0)
+        log.info(
+          { refused: Object.fromEntries(policy.refused) },
+          'these commands are refused, unless --engine-allow names them',
+        );
       const feed = await Feed.load(control, [EMPTY_STATE]);
       log.info({ capabilities, socket: server.login.socket }, 'a Redis server is ready for the log');
       const changed = (): void => {
@@ -130,6 +145,7 @@ export class RedisEngine implements Engine {
         control,
         feed,
         capabilities,
+        policy,
         timeoutMillis,
         isolation: this.#isolation,
         crashes,

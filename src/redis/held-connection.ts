@@ -33,6 +33,10 @@ export interface HeldConnectionOptions {
   readonly early: readonly Buffer[];
   /** Sees all replies when they are released. */
   watch(replies: Buffer): void;
+  /** Sees all requests. */
+  inspect?(requests: Buffer): void;
+  /** Gets all replies when they come, and returns what is held in their place. */
+  edit?(replies: Buffer): Buffer;
 }
 
 export class HeldConnection implements Draining {
@@ -54,7 +58,7 @@ export class HeldConnection implements Draining {
   readonly #pauses = new Set<'server' | 'log'>();
   readonly #watch: (replies: Buffer) => void;
 
-  constructor(client: Socket, { socket, barrier, drainer, early, watch }: HeldConnectionOptions) {
+  constructor(client: Socket, { socket, barrier, drainer, early, watch, inspect, edit = (replies) => replies }: HeldConnectionOptions) {
     this.ended = new Promise((resolve) => {
       this.#markEnded = resolve;
     });
@@ -62,7 +66,7 @@ export class HeldConnection implements Draining {
     this.#client = client;
     this.#barrier = barrier;
     this.#watch = watch;
-    const callback = (bytes: number): boolean => this.#hold(Buffer.from(READ_BUFFER.subarray(0, bytes)));
+    const callback = (bytes: number): boolean => this.#hold(edit(Buffer.from(READ_BUFFER.subarray(0, bytes))));
     const server = connect({ path: socket, onread: { buffer: READ_BUFFER, callback } });
     this.#server = server;
     server.on('error', () => {}); // the 'close' event follows
@@ -73,7 +77,11 @@ export class HeldConnection implements Draining {
     });
     client.on('drain', () => this.#readReplies());
     client.on('close', () => this.destroy());
-    readRequests(client, early, { received: (requests) => this.#pass(requests), ended: () => this.#finish() });
+    const received = (requests: Buffer): void => {
+      this.#pass(requests);
+      inspect?.(requests);
+    };
+    readRequests(client, early, { received, ended: () => this.#finish() });
   }
 
   get mayBeWoken(): boolean {

@@ -15,6 +15,8 @@ import { iterateEntries } from '../wire/batch/entries.ts';
 import { encodeResults } from '../wire/results.ts';
 import type { EngineHost, EngineLog, StateCopy } from '../worker/apply/engine.ts';
 import { baseAfter } from '../worker/apply/snapshot-base.ts';
+import type { Policy } from './exactness/policy.ts';
+import { Rewriter } from './exactness/rewriter.ts';
 import { Primary } from './primary.ts';
 import { checkCapabilities } from './process/capabilities.ts';
 import type { Control } from './process/control.ts';
@@ -38,6 +40,7 @@ export interface RedisHostOptions {
   /** Feeds the server, which has no keys. */
   readonly feed: Feed;
   readonly capabilities: string;
+  readonly policy: Policy;
   /** A primary counts as dead if it does not answer for so long. */
   readonly timeoutMillis: number;
   readonly isolation: CrashIsolation;
@@ -56,6 +59,7 @@ export class RedisHost implements EngineHost {
   readonly #options: RedisHostOptions;
   readonly #naming: RunningCode;
   readonly #joiner = new ReplicationJoiner();
+  readonly #rewriter: Rewriter;
   readonly #healthCheck: HealthCheck;
   #role: Feed | Primary;
   #log: EngineLog | null = null;
@@ -74,6 +78,7 @@ export class RedisHost implements EngineHost {
     this.#options = options;
     this.control = options.control;
     this.#role = options.feed;
+    this.#rewriter = new Rewriter(options.policy.guards);
     this.code = {
       file: ENGINE_NAME,
       hash: createHash('sha256').update(options.capabilities).digest('hex').slice(0, 32),
@@ -217,7 +222,7 @@ export class RedisHost implements EngineHost {
       else if (!this.isNamed || !isKind(kind)) throw notOurs(batch.firstIndex);
       else if (kind === KIND.capabilities) checkCapabilities(this.#options.capabilities, entry.subarray(1), 'the log');
       else {
-        const whole = this.#joiner.add(entry);
+        const whole = this.#rewriter.rewrite(this.#joiner.add(entry));
         for (const bytes of batch.skipped === undefined ? whole : selectionsIn(whole)) effects.push(bytes);
       }
     }
@@ -233,10 +238,18 @@ export class RedisHost implements EngineHost {
   async #takeOver(): Promise<void> {
     const feed = this.#role;
     if (!(feed instanceof Feed && this.#mayTakeOver)) return;
-    const { control, capabilities, log } = this.#options;
+    const { control, capabilities, policy, log } = this.#options;
     const term = this.#base!.id.term;
     const failed = (cause: unknown): void => this.#die(cause);
-    const primary = new Primary({ control, capabilities, log: this.#log!, term, position: feed.position, failed });
+    const primary = new Primary({
+      control,
+      capabilities,
+      policy,
+      log: this.#log!,
+      term,
+      position: feed.position,
+      failed,
+    });
     this.#role = primary;
     await primary.takeOver().finally(() => feed.close());
     log.info({ term }, 'the Redis server executes commands now');

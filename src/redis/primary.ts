@@ -6,6 +6,9 @@ import { command } from '../resp/encode-command.ts';
 import type { EngineLog } from '../worker/apply/engine.ts';
 import { CommitBarrier } from './commit-barrier.ts';
 import { Drainer } from './connections/drainer.ts';
+import { Mender } from './exactness/mender.ts';
+import type { Policy } from './exactness/policy.ts';
+import { explainRefusals } from './exactness/refusal-reasons.ts';
 import { HeldConnection } from './held-connection.ts';
 import type { Control } from './process/control.ts';
 import { Dump } from './replication/dump.ts';
@@ -23,6 +26,7 @@ export interface PrimaryOptions {
   /** Up to where the server was fed. */
   readonly position: Position;
   readonly capabilities: string;
+  readonly policy: Policy;
   failed(error: unknown): void;
 }
 
@@ -31,16 +35,20 @@ export class Primary {
   readonly barrier: CommitBarrier;
   readonly #stream: ReplicationStream;
   readonly #control: Control;
+  readonly #policy: Policy;
+  readonly #mender: Mender;
   readonly #connections = new Set<HeldConnection>();
   readonly #drainer: Drainer;
   #isFinishing = false;
   #state: 'new' | 'open' | 'closed' = 'new';
   #cancelDump: () => void = () => {};
 
-  constructor({ control, log, term, position, capabilities, failed }: PrimaryOptions) {
+  constructor({ control, log, term, position, capabilities, policy, failed }: PrimaryOptions) {
     this.term = term;
     this.#control = control;
     this.#drainer = new Drainer(control, failed);
+    this.#policy = policy;
+    this.#mender = new Mender(control, policy.guards);
     this.#stream = new ReplicationStream(control.login, position, {
       received: (bytes) => this.barrier.receive(bytes),
       failed,
@@ -50,6 +58,7 @@ export class Primary {
       offset: position.offset,
       firstEntry: capabilitiesEntry(capabilities),
       askOffset: async () => offsetIn(await control.retry(ROLE)),
+      mender: this.#mender,
       append: (entry) => log.append(term, entry),
       // If another worker has led meanwhile, its entries are applied before this resolves. That closes this primary, and its
       // rounds release nothing more.
@@ -117,6 +126,8 @@ export class Primary {
       drainer: this.#drainer,
       early,
       watch,
+      inspect: this.#mender.watch(),
+      edit: explainRefusals(this.#policy.refused),
     });
     this.#connections.add(connection);
     void connection.ended.then(() => this.#connections.delete(connection));

@@ -148,6 +148,8 @@ export interface WorkerStatus extends SettingsStatus {
     readonly hasUsers: boolean;
     /** Its Sentinel port, and the name that clients ask for there; null without `--sentinel`. */
     readonly sentinel: { readonly address: string; readonly name: string } | null;
+    /** Write commands that are not known to be replicated exactly, and that `--engine-allow` does not name. */
+    readonly refusedCommands?: readonly string[];
   };
   /** How much memory the state needs, as last measured; null until garbage was collected for the first time. */
   readonly memory: MemoryUse | null;

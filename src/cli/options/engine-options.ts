@@ -1,5 +1,5 @@
 /** The options that put a Redis server in the place of the state machine. */
-import { badOption, filePath, identifier, integer, type Settings } from './options.ts';
+import { badOption, filePath, identifier, integer, list, type Settings } from './options.ts';
 
 export const SENTINEL_NAME = 'scriptorium';
 
@@ -12,6 +12,11 @@ export const engineOptions = {
     description: 'File with settings for the program of --engine, like redis.conf.',
     defaultValue: undefined,
   }),
+  engineAllow: list({
+    placeholder: 'command',
+    rule: 'the name of a command, like vadd or json.set',
+    test: (value) => /^[\w.|:-]+$/.test(value),
+  })({ description: 'Write commands that are allowed although a failover may change their results.' }),
   engineTimeoutMillis: integer({
     description: 'Time after which a Redis server that hangs, or runs one command, is replaced.',
     defaultValue: 10_000,
@@ -31,16 +36,19 @@ type EngineSettings = Settings<typeof engineOptions>;
 export function checkEngineOptions({
   engine,
   engineConfig,
+  engineAllow,
   machine,
 }: EngineSettings & { readonly machine: string | undefined }): void {
   if (engine !== undefined && machine !== undefined) throw badOption('--engine does not go with --machine');
   if (engine === undefined && engineConfig !== undefined) throw badOption('--engine-config needs --engine');
+  if (engine === undefined && engineAllow.length > 0) throw badOption('--engine-allow needs --engine');
 }
 
 /** The same options as flags for a worker; undefined without an engine. */
 export function engineFlags({
   engine,
   engineConfig,
+  engineAllow,
   engineTimeoutMillis,
   sentinelName,
 }: EngineSettings): readonly string[] | undefined {
@@ -50,6 +58,7 @@ export function engineFlags({
     '--engine',
     engine,
     ...config,
+...engineAllow.flatMap((name) => ['--engine-allow', name]),
     '--engine-timeout-millis',
     `${engineTimeoutMillis}`,
     '--sentinel-name',

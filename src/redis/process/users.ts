@@ -19,13 +19,15 @@ export class Users {
   readonly #file: string | undefined;
   /** What the file said when a server last accepted it. A later mistake in the file must not keep the next server from starting. */
   #accepted: Rules | null = null;
+  #inexact: readonly string[] = [];
 
   constructor(file: string | undefined) {
     this.#file = file;
   }
 
-  /** Sets up a new server. The first time, rejects with BAD_OPTION if the file is missing or malformed. */
-  async giveTo(control: Control): Promise<void> {
+  /** Sets up a new server, on which no user may run the commands `inexact`. The first time, rejects with BAD_OPTION if the file is missing or malformed. */
+  async giveTo(control: Control, inexact: readonly string[]): Promise<void> {
+    this.#inexact = inexact;
     if (this.#accepted !== null) await this.#apply(control, this.#accepted);
     else await this.readAgain(control);
   }
@@ -45,8 +47,9 @@ export class Users {
   async #apply(control: Control, rules: Rules | null): Promise<void> {
     const present = ((await control.call('ACL', 'USERS')) as readonly string[]).filter((name) => name !== WORKER_USER);
     const users = rules ?? new Map(present.map((name) => [name, []]));
+    const denials = [...DENIALS, ...this.#inexact.map((name) => `-${name}`)];
     for (const [name, words] of users) {
-      await control.call('ACL', 'SETUSER', name, ...words, ...DENIALS).catch((cause: unknown) => {
+      await control.call('ACL', 'SETUSER', name, ...words, ...denials).catch((cause: unknown) => {
         if (!(cause instanceof Refusal && cause.message.startsWith('ERR'))) throw cause;
         // The reply may quote a rule with a password.
         throw new ScriptoriumError(

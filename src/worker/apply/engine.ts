@@ -27,6 +27,8 @@ export interface Engine {
   readonly hasUsers: boolean;
   /** `host:port` of the port that tells clients where the leader is, and the name they ask for; null without one. */
   readonly sentinel: { readonly address: string; readonly name: string } | null;
+  /** The commands that clients may not run, because a failover could change their results. */
+  readonly refusedCommands?: readonly string[];
   /** Starts a server with an empty state. Called again after the last one has stopped. */
   start(crashes: CrashHistory): Promise<EngineHost>;
 }

@@ -195,6 +195,7 @@ export const worker = defineCommand({
             server: settings.engine,
             config: settings.engineConfig,
             users: settings.redisUsers,
+            allowed: settings.engineAllow,
             timeoutMillis: settings.engineTimeoutMillis,
             listen: resp,
             sentinel:

@@ -1,0 +1,147 @@
+/**
+ * A stream's consumer that gets nothing, and a repeated delivery, leave no effects. So they are guessed from the requests, and the
+ * leader replicates what it really has of them. A wrong guess, such as a value that resembles a request, changes no contents.
+ */
+import { command } from '../../resp/encode-command.ts';
+import { type Effect, keyword } from './effect-scan.ts';
+
+const REQUEST = /\*(\d{1,3})\r\n\$\d\d?\r\n(xreadgroup|xautoclaim|xclaim)\r\n/gi;
+/** A request may begin in one chunk and end in the next. So much of a chunk is kept, unless it is short and ends with a line. */
+const OVERLAP = 1024;
+/** The server may not have executed a request yet, so it is asked in so many rounds. */
+const TRIES = 8;
+const MAX_GUESSES = 10_000;
+/** Entries that the consumer may have claimed since a delivery, and that then come before the delivered ones. */
+const CLAIMED_MEANWHILE = 32;
+
+/**
+ * ARGV: key, group, consumer; and for a repeated delivery the id after which it began, and the count. The request does not say
+ * which database it is for. Returns 1 if there was something to replicate.
+ */
+const REPLICATE_CONSUMER = `#!lua flags=allow-oom
+local key, group, consumer, from, count = unpack(ARGV)
+local found = 0
+local function has(list, name)
+  for _, item in ipairs(list) do if item[2] == name then return item end end
+end
+for database in string.gmatch(redis.call('INFO', 'keyspace'), 'db(%d+):') do
+  redis.call('SELECT', database)
+  local own = redis.call('TYPE', key).ok == 'stream' and has(redis.call('XINFO', 'GROUPS', key), group)
+    and has(redis.call('XINFO', 'CONSUMERS', key, group), consumer)
+  if own and from then
+    for _, entry in ipairs(redis.pcall('XPENDING', key, group, '(' .. from, '+', count, consumer)) do
+      local id, _, idle, deliveries = unpack(entry)
+      if deliveries > 1 and #redis.call('XRANGE', key, id, id) > 0 then
+        redis.call('XCLAIM', key, group, consumer, 0, id, 'IDLE', idle, 'RETRYCOUNT', deliveries, 'JUSTID')
+        found = 1
+      end
+    end
+  elseif own then
+    found = 1
+    if own[4] == 0 then
+      redis.set_repl(redis.REPL_NONE)
+      redis.call('XGROUP', 'DELCONSUMER', key, group, consumer)
+      redis.set_repl(redis.REPL_ALL)
+      redis.call('XGROUP', 'CREATECONSUMER', key, group, consumer)
+    end
+  end
+end
+return found`;
+
+/** The arguments of REPLICATE_CONSUMER, as Latin-1. */
+type Guess = readonly [key: string, group: string, consumer: string, ...delivery: string[]];
+
+export class ConsumerWatch {
+  /** The effects that `see` must get. */
+  static readonly NAMES = ['xgroup'];
+  /** By an id that is made of the guess and its connection. */
+  readonly #open = new Map<string, { readonly guess: Guess; tries: number }>();
+  /** Consumers that are replicated, so that their further requests cost nothing. */
+  readonly #settled = new Map<string, Guess>();
+  #connections = 0;
+
+  get isEmpty(): boolean {
+    return this.#open.size === 0;
+  }
+
+  /** Returns a function that must see all requests of one connection. */
+  watch(): (requests: Buffer) => void {
+    const connection = this.#connections++;
+    let rest = '';
+    return (requests) => {
+      const text = rest + requests.toString('latin1');
+      rest = requests.length < OVERLAP && text.endsWith('\n') ? '' : text.slice(-OVERLAP);
+      for (let match = REQUEST.exec(text); match !== null; match = REQUEST.exec(text)) {
+        const words = wordsAt(text, REQUEST.lastIndex, Number(match[1]) - 1);
+        if (words === null) rest = text.slice(-OVERLAP);
+        else for (const guess of guessesIn(match[2] as string, words)) this.#add(connection, guess);
+      }
+    };
+  }
+
+  /** A consumer that was removed may have been made again by a request that has passed already. */
+  see({ name, words }: Effect): void {
+    if (name !== 'xgroup' || !['create', 'delconsumer'].includes(keyword(words[0]))) return;
+    const key = words[1]?.toString('latin1');
+    for (const [id, guess] of this.#settled) {
+      if (guess[0] !== key) continue;
+      this.#settled.delete(id);
+      this.#open.set(id, { guess, tries: TRIES });
+    }
+  }
+
+  /** `call` sends a command to the leader's server. */
+  async mend(call: (bytes: Buffer) => Promise<unknown>): Promise<void> {
+    if (this.#settled.size > MAX_GUESSES) this.#settled.clear();
+    const asked = [...this.#open].map(async ([id, open]) => {
+      const { guess } = open;
+      const words = guess.map((word) => Buffer.from(word, 'latin1'));
+      const isFound = (await call(command('EVAL', REPLICATE_CONSUMER, '0', ...words))) === 1;
+      if (isFound && guess.length === 3) this.#settled.set(id, guess);
+      if ((isFound || --open.tries === 0) && this.#open.get(id) === open) this.#open.delete(id);
+    });
+    await Promise.all(asked);
+  }
+
+  #add(connection: number, guess: Guess): void {
+    const id = JSON.stringify([connection, guess]);
+    // The copy lets go of the chunk from which the words were cut.
+    if (!this.#settled.has(id) && this.#open.size < MAX_GUESSES && id.length < 4 * OVERLAP)
+      this.#open.set(id, { guess: JSON.parse(id)[1], tries: TRIES });
+  }
+}
+
+/** Null if there are not so many words. */
+function wordsAt(text: string, start: number, count: number): readonly string[] | null {
+  const header = /\$(\d{1,4})\r\n/y;
+  header.lastIndex = start;
+  const words: string[] = [];
+  while (words.length < count) {
+    const end = Number(header.exec(text)?.[1]) + header.lastIndex;
+    if (!(end <= text.length)) return null;
+    words.push(text.slice(header.lastIndex, end));
+    header.lastIndex = end + 2;
+  }
+  return words;
+}
+
+function guessesIn(name: string, words: readonly string[]): readonly Guess[] {
+  const [first = '', second = '', third = ''] = words;
+  if (name.toLowerCase() !== 'xreadgroup') return [[first, second, third]];
+  const options = new Map<string, readonly string[]>();
+  let position = 0;
+  for (let option = ''; option !== 'streams' && position < words.length; ) {
+    option = (words[position++] as string).toLowerCase();
+    const width = option === 'group' ? 2 : Number(option !== 'noack' && option !== 'streams');
+    options.set(option, words.slice(position, position + width));
+    position += width;
+  }
+  const [group = '', consumer = ''] = options.get('group') ?? [];
+  const count = Number(options.get('count')?.[0]);
+  const streams = Math.floor((words.length - position) / 2);
+  return words.slice(position, position + streams).flatMap((key, stream): readonly Guess[] => {
+    const from = words[position + streams + stream] as string;
+    const delivery: Guess = [key, group, consumer, from, `${count > 0 ? count + CLAIMED_MEANWHILE : Number.MAX_SAFE_INTEGER}`];
+    return from === '>' ? [[key, group, consumer]] : [[key, group, consumer], delivery];
+  });
+}

@@ -1,0 +1,51 @@
+/** Has the leader's server replicate what its effects leave out, before the replies that show it are released. */
+import { type Control, Refusal } from '../process/control.ts';
+import { ConsumerWatch } from './consumer-watch.ts';
+import { EffectScan, joined } from './effect-scan.ts';
+import { SuspectKeys } from './suspect-keys.ts';
+import type { Guard } from './table.ts';
+
+export class Mender {
+  readonly #control: Control;
+  readonly #keys: SuspectKeys;
+  readonly #consumers: ConsumerWatch | null;
+  readonly #scan: EffectScan;
+
+  constructor(control: Control, guards: ReadonlySet<Guard>) {
+    this.#control = control;
+    this.#keys = new SuspectKeys(guards);
+    this.#consumers = guards.has('consumers') ? new ConsumerWatch() : null;
+    const names = [...SuspectKeys.NAMES, ...ConsumerWatch.NAMES];
+    this.#scan = new EffectScan(
+      guards.has('trim') || guards.has('empty-node') ? names : names.filter((name) => name !== 'xadd'),
+    );
+  }
+
+  /** Returns a function that must see all requests of one connection. */
+  watch(): (requests: Buffer) => void {
+    return this.#consumers?.watch() ?? (() => {});
+  }
+
+  /** Must get all effects in order, each time up to the end of a command. */
+  see(effects: readonly Buffer[]): void {
+    if (effects.length === 0) return;
+    for (const effect of this.#scan.find(joined(effects))) {
+      this.#keys.see(effect);
+      this.#consumers?.see(effect);
+    }
+  }
+
+  /** Whether there may be something to mend. */
+  get isDue(): boolean {
+    return !this.#keys.isEmpty || this.#consumers?.isEmpty === false;
+  }
+
+  /** Resolves when the server has had the effects that mend all that was seen. */
+  async mend(): Promise<void> {
+    const call = (bytes: Buffer): Promise<unknown> => this.#control.retry(bytes);
+    // Any client can cause a guess, so a server that refuses to look must not be given up for it.
+    const ask = (bytes: Buffer): Promise<unknown> =>
+      call(bytes).catch((error: unknown) => (error instanceof Refusal ? null : Promise.reject(error)));
+    await Promise.all([...this.#keys.take().map(call), this.#consumers?.mend(ask)]);
+  }
+}

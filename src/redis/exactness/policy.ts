@@ -1,0 +1,44 @@
+/** Applies the table of write commands to one server. */
+
+import { covers } from '../process/capabilities.ts';
+import type { Control } from '../process/control.ts';
+import { EXACT, GUARDED, type Guard, namesIn, REFUSED, type Since, UNKNOWN_REASON } from './table.ts';
+
+export interface Policy {
+  readonly guards: ReadonlySet<Guard>;
+  /** For each command that no client may run, the reason. */
+  readonly refused: ReadonlyMap<string, string>;
+}
+
+/** A part of the reply to `COMMAND`. */
+type CommandInfo = readonly [name: string, arity: number, flags: readonly string[], ...rest: unknown[]];
+const SUBCOMMANDS = 9;
+
+/** `allowed`: the commands that the operator wants although they may be inexact. Those that the server lacks are ignored. */
+export async function policyOf(control: Control, capabilities: string, allowed: readonly string[]): Promise<Policy> {
+  const writes = writesIn((await control.call('COMMAND')) as readonly CommandInfo[]);
+  return policyFor(capabilities, writes, allowed);
+}
+
+export function policyFor(capabilities: string, writes: readonly string[], allowed: readonly string[]): Policy {
+  // Valkey also gives a version of Redis: the one from which it was forked.
+  const product = covers(capabilities, 'valkey=0') ? 'valkey' : 'redis';
+  const applies = ({ since }: { readonly since: Since }): boolean =>
+    since[product] !== undefined && covers(capabilities, `${product}=${since[product]}`);
+  const accepted = new Set([...EXACT, ...GUARDED].filter(applies).flatMap(namesIn));
+  for (const name of allowed) accepted.add(name.toLowerCase());
+  const reasonFor = (name: string): string =>
+    REFUSED.find((row) => applies(row) && namesIn(row).includes(name))?.reason ?? UNKNOWN_REASON;
+  const refused = writes.filter((name) => !accepted.has(name)).sort();
+  return {
+    guards: new Set(GUARDED.filter(applies).map(({ guard }) => guard)),
+    refused: new Map(refused.map((name) => [name, reasonFor(name)])),
+  };
+}
+
+function writesIn(commands: readonly CommandInfo[]): readonly string[] {
+  return commands.flatMap((info) => [
+    ...(info[2].includes('write') ? [info[0].toLowerCase()] : []),
+    ...writesIn(info[SUBCOMMANDS] as readonly CommandInfo[]),
+  ]);
+}

@@ -1,0 +1,71 @@
+/** Rewrites effects that a server would judge again by its own clock, before it is fed with them. The log keeps the originals. */
+import { command } from '../../resp/encode-command.ts';
+import { type Effect, EffectScan, joined, keyword } from './effect-scan.ts';
+import { dropEmptyNode } from './empty-node.ts';
+import { streamOptions } from './stream-options.ts';
+import type { Guard } from './table.ts';
+
+/** Returns what is fed in place of `fed`, which is at first the effect itself. */
+type Rewrite = (effect: Effect, fed: readonly Buffer[]) => readonly Buffer[];
+
+/** In the year 4000. */
+const FAR_AWAY_MILLIS = '64060588800000';
+
+/** The leader has made these fields persistent, so they had not expired. */
+const persist: Rewrite = ({ words }, fed) => [
+  command('HPEXPIREAT', ...words.slice(0, 1), FAR_AWAY_MILLIS, 'XX', ...words.slice(1)),
+  ...fed,
+];
+
+/** It fails without harm if the entry was added, and trimmed at once. */
+const ADD_IF_MISSING = `if #redis.call('XRANGE', KEYS[1], ARGV[1], ARGV[1]) == 0 then
+  redis.pcall('XADD', KEYS[1], unpack(ARGV, 2))
+end`;
+
+/** The original is fed too, so that the server remembers the producer's id. */
+const addOnce: Rewrite = ({ words }, fed) => {
+  const { given, end } = streamOptions(words);
+  const option = given.get('idmp') ?? given.get('idmpauto');
+  const [key, id] = [words[0], words[end]];
+  if (option === undefined || key === undefined || id === undefined) return fed;
+  if (keyword(id) === '*') return []; // the leader has found a duplicate, and given it no id
+  const plain = [...words.slice(1, option[0]), ...words.slice(option[1])];
+  return [...fed, command('EVAL', ADD_IF_MISSING, '1', key, id, ...plain)];
+};
+
+const trimWholeNodes: Rewrite = ({ words }, fed) =>
+  streamOptions(words).given.has('minid') ? [...fed, dropEmptyNode(words[0] as Buffer)] : fed;
+
+const RULES: readonly { readonly guard: Guard; readonly name: string; readonly rewrite: Rewrite }[] = [
+  { guard: 'field-expiry', name: 'hpersist', rewrite: persist },
+  { guard: 'idempotent-add', name: 'xadd', rewrite: addOnce },
+  { guard: 'empty-node', name: 'xadd', rewrite: trimWholeNodes },
+  { guard: 'empty-node', name: 'xtrim', rewrite: trimWholeNodes },
+];
+
+export class Rewriter {
+  readonly #rules: typeof RULES;
+  readonly #scan: EffectScan;
+
+  constructor(guards: ReadonlySet<Guard>) {
+    this.#rules = RULES.filter(({ guard }) => guards.has(guard));
+    this.#scan = new EffectScan(this.#rules.map(({ name }) => name));
+  }
+
+  /** `effects` end with a whole command. */
+  rewrite(effects: readonly Uint8Array[]): readonly Uint8Array[] {
+    if (this.#rules.length === 0 || effects.length === 0) return effects;
+    const bytes = joined(effects);
+    const pieces: Buffer[] = [];
+    let copied = 0;
+    for (const effect of this.#scan.find(bytes)) {
+      const original: readonly Buffer[] = [bytes.subarray(effect.start, effect.end)];
+      let fed = original;
+      for (const { name, rewrite } of this.#rules) if (name === effect.name) fed = rewrite(effect, fed);
+      if (fed === original) continue;
+      pieces.push(bytes.subarray(copied, effect.start), ...fed);
+      copied = effect.end;
+    }
+    return copied === 0 ? [bytes] : [Buffer.concat([...pieces, bytes.subarray(copied)])];
+  }
+}

@@ -1,0 +1,106 @@
+/**
+ * What is known of each write command: whether its effects, replayed at any later time, give the leader's contents.
+ * docs/reference/redis-commands.md shows this table, and `npm run e2e -- redis-differential` tests it.
+ */
+
+export type Product = 'redis' | 'valkey';
+
+/** The ways in which the worker makes a command exact. */
+export type Guard = 'field-expiry' | 'idempotent-add' | 'sort' | 'trim' | 'empty-node' | 'consumers';
+
+/** For each product, the first version that a row is about. */
+export type Since = Readonly<Partial<Record<Product, string>>>;
+
+interface Row {
+  readonly since: Since;
+  /** Names in lower case, with spaces between them. */
+  readonly commands: string;
+}
+
+export interface GuardedRow extends Row {
+  readonly guard: Guard;
+  readonly defect: string;
+}
+
+export interface RefusedRow extends Row {
+  readonly reason: string;
+}
+
+const ALL: Since = { redis: '7.0', valkey: '7.2' };
+
+/** Exact as the server replicates them, unless a row of GUARDED is about them. */
+export const EXACT: readonly Row[] = [
+  {
+    since: ALL,
+    commands: `append bitfield bitop blmove blmpop blpop brpop brpoplpush bzmpop bzpopmax bzpopmin copy decr decrby del expire
+      expireat flushall flushdb function|delete function|flush function|load function|restore geoadd georadius georadiusbymember
+      geosearchstore getdel getex getset hdel hincrby hincrbyfloat hmset hset hsetnx incr incrby incrbyfloat linsert lmove lmpop
+      lpop lpush lpushx lrem lset ltrim migrate move mset msetnx persist pexpire pexpireat pfadd pfdebug pfmerge psetex rename
+      renamenx restore restore-asking rpop rpoplpush rpush rpushx sadd sdiffstore set setbit setex setnx setrange sinterstore
+      smove spop srem sunionstore swapdb unlink xack xadd xdel xgroup|create xgroup|createconsumer xgroup|delconsumer
+      xgroup|destroy xgroup|setid xsetid xtrim zadd zdiffstore zincrby zinterstore zmpop zpopmax zpopmin zrangestore zrem
+      zremrangebylex zremrangebyrank zremrangebyscore zunionstore`,
+  },
+  { since: { redis: '7.4', valkey: '9.0' }, commands: 'hexpire hexpireat hpersist hpexpire hpexpireat' },
+  { since: { redis: '8.0', valkey: '9.0' }, commands: 'hgetdel hgetex hsetex' },
+  { since: { redis: '8.0' }, commands: 'vrem vsetattr' },
+  { since: { redis: '8.2' }, commands: 'xackdel' },
+  { since: { redis: '8.4' }, commands: 'delex' },
+  { since: { redis: '8.4', valkey: '9.1' }, commands: 'msetex' },
+  { since: { redis: '8.6' }, commands: 'xcfgset' },
+  { since: { redis: '8.8' }, commands: 'ardel ardelrange arinsert armset arring arseek arset increx xnack' },
+  { since: { valkey: '9.0' }, commands: 'delifeq' },
+];
+
+export const GUARDED: readonly GuardedRow[] = [
+  {
+    since: ALL,
+    commands: 'sort',
+    guard: 'sort',
+    defect: 'With `BY` and `STORE`, each server orders equal weights in its own way.',
+  },
+  {
+    since: ALL,
+    commands: 'xautoclaim xclaim xreadgroup',
+    guard: 'consumers',
+    defect: 'A new consumer that gets nothing is not replicated, nor is the count of a repeated delivery.',
+  },
+  {
+    since: { redis: '7.4' },
+    commands: 'hgetex hpersist',
+    guard: 'field-expiry',
+    defect: "A field is not made persistent if its time has passed by the replayer's clock.",
+  },
+  {
+    since: { redis: '8.2' },
+    commands: 'xadd xtrim',
+    guard: 'trim',
+    defect: 'With `DELREF` or `ACKED`, an approximate trim is replicated with another threshold.',
+  },
+  {
+    since: { redis: '8.2' },
+    commands: 'xadd xtrim',
+    guard: 'empty-node',
+    defect: 'With `MINID`, a trim can leave an empty node, with which Redis 8.8 loads no snapshot.',
+  },
+  {
+    since: { redis: '8.6' },
+    commands: 'xadd',
+    guard: 'idempotent-add',
+    defect: "With `IDMP` or `IDMPAUTO`, the replayer's clock decides again what is a duplicate.",
+  },
+];
+
+export const REFUSED: readonly RefusedRow[] = [
+  { since: { redis: '8.0' }, commands: 'vadd', reason: 'a change to an element that exists is not replicated' },
+  {
+    since: { redis: '8.2' },
+    commands: 'xdelex',
+    reason: 'with DELREF, the removal of references to a deleted entry is not replicated',
+  },
+  { since: { redis: '8.6' }, commands: 'xidmprecord', reason: "its outcome depends on the replayer's clock" },
+];
+
+export const UNKNOWN_REASON = 'it is not known to be replicated exactly';
+
+export const namesIn = ({ commands }: Row): readonly string[] => commands.split(/\s+/);
