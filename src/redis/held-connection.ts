@@ -58,7 +58,10 @@ export class HeldConnection implements Draining {
   readonly #pauses = new Set<'server' | 'log'>();
   readonly #watch: (replies: Buffer) => void;
 
-  constructor(client: Socket, { socket, barrier, drainer, early, watch, inspect, edit = (replies) => replies }: HeldConnectionOptions) {
+  constructor(
+    client: Socket,
+    { socket, barrier, drainer, early, watch, inspect, edit = (replies) => replies }: HeldConnectionOptions,
+  ) {
     this.ended = new Promise((resolve) => {
       this.#markEnded = resolve;
     });

@@ -58,7 +58,7 @@ export function engineFlags({
     '--engine',
     engine,
     ...config,
-...engineAllow.flatMap((name) => ['--engine-allow', name]),
+    ...engineAllow.flatMap((name) => ['--engine-allow', name]),
     '--engine-timeout-millis',
     `${engineTimeoutMillis}`,
     '--sentinel-name',

@@ -141,7 +141,13 @@ function guessesIn(name: string, words: readonly string[]): readonly Guess[] {
   const streams = Math.floor((words.length - position) / 2);
   return words.slice(position, position + streams).flatMap((key, stream): readonly Guess[] => {
     const from = words[position + streams + stream] as string;
-    const delivery: Guess = [key, group, consumer, from, `${count > 0 ? count + CLAIMED_MEANWHILE : Number.MAX_SAFE_INTEGER}`];
+    const delivery: Guess = [
+      key,
+      group,
+      consumer,
+      from,
+      `${count > 0 ? count + CLAIMED_MEANWHILE : Number.MAX_SAFE_INTEGER}`,
+    ];
     return from === '>' ? [[key, group, consumer]] : [[key, group, consumer], delivery];
   });
 }

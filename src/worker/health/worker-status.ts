@@ -36,7 +36,12 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     startedCode: (isEngine(machine) ? current?.host.code : machine.library?.own)?.hash ?? '',
     deploy: current?.jobs?.deploys.status ?? null,
     ...(isEngine(machine) && {
-      engine: { address: machine.address, hasUsers: machine.hasUsers, sentinel: machine.sentinel, refusedCommands: machine.refusedCommands ?? [] },
+      engine: {
+        address: machine.address,
+        hasUsers: machine.hasUsers,
+        sentinel: machine.sentinel,
+        refusedCommands: machine.refusedCommands ?? [],
+      },
     }),
     memory: current?.thread?.memory ?? null,
     digests: current?.thread?.digests ?? [],

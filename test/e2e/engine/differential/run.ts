@@ -111,6 +111,7 @@ async function lead(
     start: null,
     leadingTerm: () => 1,
     otherLeader: () => null,
+    hearsLeader: () => true,
     catchUp: async () => {},
     append: (_term, entry) => {
       setImmediate(() => {

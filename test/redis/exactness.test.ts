@@ -1,0 +1,54 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { policyFor } from '../../src/redis/exactness/policy.ts';
+import { explainRefusals } from '../../src/redis/exactness/refusal-reasons.ts';
+import { Rewriter } from '../../src/redis/exactness/rewriter.ts';
+import { EXACT, GUARDED, namesIn, REFUSED } from '../../src/redis/exactness/table.ts';
+import { command } from '../../src/resp/encode-command.ts';
+import { ROOT } from '../harness/root.ts';
+
+test('the reference shows the table of write commands', () => {
+  const line = (row: (typeof EXACT)[number], ...cells: readonly string[]): string => {
+    const names = namesIn(row).map((name) => `\`${name.replace('|', ' ').toUpperCase()}\``);
+    return `| ${[row.since.redis ?? '–', row.since.valkey ?? '–', names.join(', '), ...cells].join(' | ')} |`;
+  };
+  const page = readFileSync(join(ROOT, 'docs', 'reference', 'redis-commands.md'), 'utf8');
+  assert.deepEqual(page.match(/^\| [\d–].*$/gm), [
+    ...REFUSED.map((row) => line(row, row.reason)),
+    ...GUARDED.map((row) => line(row, row.defect, row.guard)),
+    ...EXACT.map((row) => line(row)),
+  ]);
+});
+
+test('a write command is refused unless the table knows it for this server, or the operator allows it', () => {
+  const writes = ['set', 'vadd', 'json.set', 'delifeq', 'xackdel'];
+  const refused = (capabilities: string, ...allowed: string[]): string[] => [
+    ...policyFor(capabilities, writes, allowed).refused.keys(),
+  ];
+  assert.deepEqual(refused('redis=8.8'), ['delifeq', 'json.set', 'vadd']);
+  assert.deepEqual(refused('redis=8.0', 'VADD', 'json.set'), ['delifeq', 'xackdel']);
+  assert.deepEqual(refused('redis=7.2 valkey=9.1'), ['json.set', 'vadd', 'xackdel']);
+});
+
+test('a refusal gets its reason, and a value that resembles one stays as it is, wherever the replies are cut', () => {
+  const refusal = "-NOPERM User default has no permissions to run the 'VADD' command\r\n";
+  const before = `*2\r\n$-1\r\n$${refusal.length + 2}\r\n\r\n${refusal}\r\n=${refusal.length}\r\n${refusal}\r\n:-1\r\n`;
+  for (let cut = 0; cut <= before.length; cut++) {
+    const explain = explainRefusals(new Map([['vadd', 'it is inexact']]));
+    const chunks = [before.slice(0, cut), `${before.slice(cut)}${refusal}+OK\r\n`];
+    const given = chunks.map((chunk) => explain(Buffer.from(chunk))).join('');
+    assert.equal(given.slice(0, before.length), before);
+    assert.match(given.slice(before.length), /^-NOPERM .* because it is inexact; .*--engine-allow vadd\r\n\+OK\r\n$/);
+  }
+});
+
+test('effects are rewritten wherever they are cut, but not values that resemble them', () => {
+  const duplicate = command('xAdD', 'orders', 'IDMP', 'shop', '1', '*', 'item', 'tea');
+  const kept = Buffer.concat([command('SET', 'key', duplicate), command('XADD', 'idmp', '1-1', 'idmp', '*')]);
+  const effects = Buffer.concat([duplicate, kept, duplicate]);
+  const rewriter = new Rewriter(new Set(['idempotent-add']));
+  for (let cut = 0; cut < effects.length; cut++)
+    assert.deepEqual(Buffer.concat(rewriter.rewrite([effects.subarray(0, cut), effects.subarray(cut)])), kept);
+});
