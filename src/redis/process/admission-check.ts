@@ -5,10 +5,10 @@ import { command } from '../../resp/encode-command.ts';
 import type { Control } from './control.ts';
 import { dial } from './login.ts';
 
-/** So many checks in a row must fail before something is done about it. */
+/** So many checks in a row must fail alike before something is done about it. */
 const MAX_FAILURES = 3;
 const ANSWER_MILLIS = 200;
-const FULL = /max number of clients/;
+const FULL = 'max number of clients reached';
 const PING = command('PING');
 
 export interface AdmissionCheckOptions {
@@ -23,7 +23,7 @@ export class AdmissionCheck {
   /** `maxclients` as the server was started with. */
   readonly #maxClients: Promise<string>;
   #failures = 0;
-  #whyNot: string | null = null;
+  #refusal: string | null = null;
 
   constructor(options: AdmissionCheckOptions) {
     this.#options = options;
@@ -33,17 +33,17 @@ export class AdmissionCheck {
 
   /** Why the server took no connection at the last check; null if it did. */
   get whyNot(): string | null {
-    return this.#whyNot;
+    return this.#refusal === null ? null : `the Redis server takes no new connections: ${this.#refusal}`;
   }
 
   /** Rejects if the server must be replaced. One that is full of clients is not: the next one would be just as full. */
   async check(): Promise<void> {
     const { control, log, isUnused } = this.#options;
     const refusal = await this.#probe();
-    this.#failures = refusal === null ? 0 : this.#failures + 1;
-    this.#whyNot = refusal === null ? null : `the Redis server takes no new connections: ${refusal}`;
+    this.#failures = refusal === this.#refusal ? this.#failures + 1 : 1;
+    this.#refusal = refusal;
     if (refusal === null || this.#failures < MAX_FAILURES) return;
-    if (FULL.test(refusal)) {
+    if (refusal === FULL) {
       const maxClients = await this.#maxClients;
       const [, now] = (await control.retry(command('CONFIG', 'GET', 'maxclients'))) as readonly string[];
       if (Number(now) < Number(maxClients)) {
@@ -54,7 +54,7 @@ export class AdmissionCheck {
       }
       if (!isUnused()) return;
     }
-    throw new Error(`${this.#whyNot}`);
+    throw new Error(`${this.whyNot}`);
   }
 
   /** Resolves with the reason if a new connection is not served. */
@@ -62,20 +62,25 @@ export class AdmissionCheck {
     const { control } = this.#options;
     const socket = dial(control.login);
     const answered = new Promise<string | null>((resolve) => {
-      socket.once('data', (line: Buffer) => resolve(FULL.test(`${line}`) ? `${line}`.trim() : null));
-      // A full server closes at once, so the login may fail to be written before its answer is read.
-      socket.on('error', ({ code, message }: NodeJS.ErrnoException) =>
-        resolve(code === 'EPIPE' || code === 'ECONNRESET' ? '-ERR max number of clients reached' : message),
-      );
+      socket.once('data', (line: Buffer) => resolve(line.includes(FULL) ? FULL : null));
+      socket.on('error', ({ code, message }: NodeJS.ErrnoException) => {
+        // A full server closes at once, so the login may fail to be written before its answer is read.
+        if (code === 'EPIPE' || code === 'ECONNRESET') resolve(FULL);
+        else if (code !== 'EAGAIN') resolve(message); // its backlog also fills during a long command
+      });
     });
     // A server that is at work answers nobody. Only one that answers others meanwhile is to blame.
+    let isOver = false;
     const ignored = async (): Promise<string> => {
-      for (let round = 0; round < 3; round++) {
+      for (let round = 0; round < 3 && !isOver; round++) {
         await pause(ANSWER_MILLIS);
-        if (!socket.destroyed) await control.retry(PING).catch(() => {});
+        if (!isOver) await control.retry(PING).catch(() => {});
       }
       return 'it does not accept them, and may be out of file descriptors';
     };
-    return await Promise.race([answered, ignored()]).finally(() => socket.destroy());
+    return await Promise.race([answered, ignored()]).finally(() => {
+      isOver = true;
+      socket.destroy();
+    });
   }
 }
