@@ -1,7 +1,7 @@
 /** Where a Redis server is, and how to log in. Passwords never appear in messages. */
 import { readFileSync } from 'node:fs';
 import { connect, isIP, type Socket } from 'node:net';
-import { connect as connectTls, createSecureContext, type SecureContext } from 'node:tls';
+import { type ConnectionOptions, connect as connectTls, createSecureContext } from 'node:tls';
 import { ScriptoriumError } from '../../errors.ts';
 
 export interface Endpoint {
@@ -14,9 +14,11 @@ export interface Endpoint {
 
 const DEFAULT_PORT = 6379;
 const TLS_FILES = ['ca', 'cert', 'key'];
+/** The certificates of a cluster need not name a host. */
+const ANY_HOST = 'any-host';
 
 /**
- * Reads `redis://[[user]:password@]host[:port]`, or `rediss://…[?ca=FILE&cert=FILE&key=FILE]` for TLS. `defaultPassword` is
+ * Reads `redis://[[user]:password@]host[:port]`, or `rediss://…[?ca=FILE&cert=FILE&key=FILE&any-host=true]` for TLS. `defaultPassword` is
  * used if the URL has none. Throws BAD_OPTION.
  */
 export function endpointOf(role: string, text: string, defaultPassword = ''): Endpoint {
@@ -28,23 +30,29 @@ export function endpointOf(role: string, text: string, defaultPassword = ''): En
     const password = decodeURIComponent(url.password) || defaultPassword;
     const host = url.hostname.replace(/^\[|\]$/g, '');
     const port = Number(url.port || DEFAULT_PORT);
-    const secureContext = secureContextOf(url);
-    const servername = isIP(host) === 0 ? { servername: host } : {};
+    const tls = tlsOptionsOf(url, host);
     return {
       name: `${role} at ${url.hostname}:${port}`,
       credentials: user === '' ? [password].filter(Boolean) : [user, password],
-      dial: () =>
-        (secureContext ? connectTls({ host, port, secureContext, ...servername }) : connect(port, host)).setNoDelay(),
+      dial: () => (tls ? connectTls({ host, port, ...tls }) : connect(port, host)).setNoDelay(),
     };
   } catch (error) {
     throw new ScriptoriumError('BAD_OPTION', `the URL of ${role} cannot be used: ${(error as Error).message}`);
   }
 }
 
-function secureContextOf({ protocol, searchParams }: URL): SecureContext | null {
-  const files = [...searchParams];
-  if (files.some(([name]) => protocol !== 'rediss:' || !TLS_FILES.includes(name)))
-    throw new Error(`only rediss:// has parameters, which are ${TLS_FILES.join(', ')}`);
-  if (protocol !== 'rediss:') return null;
-  return createSecureContext(Object.fromEntries(files.map(([name, path]) => [name, readFileSync(path)])));
+function tlsOptionsOf({ protocol, searchParams }: URL, host: string): ConnectionOptions | null {
+  const isTls = protocol === 'rediss:';
+  const files = [...searchParams].filter(([name]) => name !== ANY_HOST);
+  if (isTls ? files.some(([name]) => !TLS_FILES.includes(name)) : searchParams.size > 0)
+    throw new Error(`only rediss:// has parameters, which are ${[...TLS_FILES, ANY_HOST].join(', ')}`);
+  if (!isTls) return null;
+  const isAnyHost = searchParams.get(ANY_HOST) === 'true';
+  if (isAnyHost && !searchParams.has('ca'))
+    throw new Error(`${ANY_HOST} needs ca, or every public certificate would do`);
+  return {
+    secureContext: createSecureContext(Object.fromEntries(files.map(([name, path]) => [name, readFileSync(path)]))),
+    ...(isIP(host) === 0 && { servername: host }),
+    ...(isAnyHost && { checkServerIdentity: () => undefined }),
+  };
 }
