@@ -74,7 +74,7 @@ export class Router {
   }
 
   /** The Redis port of another worker that leads; null if none is known. */
-  async leaderPort(): Promise<LeaderPort | null> {
+  async #leaderPort(): Promise<LeaderPort | null> {
     const way = this.#way;
     if (way === null) return null;
     way.port ??= findLeaderPort(way.address, this.#access);
@@ -107,7 +107,7 @@ export class Router {
   /** The client goes on waiting meanwhile: a leader that hangs must not keep it from the next one. */
   async #forward(socket: Socket, wait: Waiting, way: Way): Promise<void> {
     wait.dialling = way;
-    const port = await this.leaderPort();
+    const port = await this.#leaderPort();
     const leader =
       port === null || (wait.needsPassword && !port.hasUsers)
         ? null

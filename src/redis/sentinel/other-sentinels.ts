@@ -4,7 +4,7 @@ import { splitAddress } from '../../net/address.ts';
 import type { workerStatus } from '../../rpc/status-queries.ts';
 
 /** However many clients ask, the workers are asked no more often than this. */
-const FRESH_MILLIS = 1000;
+const FRESH_MILLIS = 250;
 /** A worker that hangs delays an answer by no more than this. */
 const WAIT_MILLIS = 200;
 /** A Redis Sentinel never forgets another one. But workers may come back at a new address each time. */

@@ -12,6 +12,8 @@ import { type Deployment, leaderAt, realSentinels, workers } from './deployments
 const WRITES = 5;
 /** A client that has not written for so long after the Sentinels know the new leader counts as stuck. */
 const STUCK_MILLIS = 15_000;
+/** Includes compiling the program for Java. */
+const START_MILLIS = 90_000;
 
 interface Scenario {
   /** The Sentinels that clients are given, in their order. */
@@ -42,9 +44,12 @@ async function run({ given, signal }: Scenario, deploy: () => Promise<Deployment
   const ports = await given(deployment);
   const clients = libraries.map((library) => startClient(library, ports));
   const allWrite = (): boolean => clients.every(({ writes }) => writes >= WRITES);
+  const awaitWrites = async (millis: number): Promise<void> => {
+    for (const end = performance.now() + millis; !allWrite() && performance.now() < end; ) await pause(100);
+  };
   try {
-    if (signal !== undefined) {
-      await until('all clients to write before the fault', () => allWrite() || undefined);
+    await awaitWrites(START_MILLIS);
+    if (signal !== undefined && allWrite()) {
       const witness = deployment.sentinels[1]!;
       const before = await leaderAt(witness);
       deployment.signalLeader(signal);
@@ -53,8 +58,8 @@ async function run({ given, signal }: Scenario, deploy: () => Promise<Deployment
         async () => !['', before.trim()].includes((await leaderAt(witness)).trim()) || undefined,
       );
       for (const client of clients) client.writes = 0;
-    }
-    for (const end = performance.now() + STUCK_MILLIS; !allWrite() && performance.now() < end; ) await pause(100);
+      await awaitWrites(STUCK_MILLIS);
+    } else if (signal !== undefined) throw new Error('not all clients write before the fault');
     for (const { name, writes, lastError } of clients)
       if (writes < WRITES) console.error(`  ${name} is stuck at ${deploy.name}: ${lastError || 'it reports no error'}`);
     return clients.map(({ writes }) => writes >= WRITES);
