@@ -5,7 +5,7 @@
 import { command } from '../../resp/encode-command.ts';
 import { type Effect, keyword } from './effect-scan.ts';
 
-const REQUEST = /\*(\d{1,3})\r\n\$\d\d?\r\n(xreadgroup|xautoclaim|xclaim)\r\n/gi;
+const REQUEST = /\*(\d{1,3})\r\n\$\d\d?\r\n(xreadgroup|xautoclaim|xclaim|select)\r\n/gi;
 /** A request may begin in one chunk and end in the next. So much of a chunk is kept, unless it is short and ends with a line. */
 const OVERLAP = 1024;
 /** The server may not have executed a request yet, so it is asked in so many rounds. */
@@ -15,12 +15,12 @@ const MAX_GUESSES = 10_000;
 const CLAIMED_MEANWHILE = 32;
 
 /**
- * ARGV: key, group, consumer; and for a repeated delivery the id after which it began, and the count. The request does not say
- * which database it is for. Returns 1 if there was something to replicate.
+ * ARGV: database, key, group, consumer; and for a repeated delivery the id after which it began, and the count. The database is
+ * a guess too, so all are searched. Returns 1 if that one had something to replicate.
  */
 const REPLICATE_CONSUMER = `#!lua flags=allow-oom
-local key, group, consumer, from, count = unpack(ARGV)
-local found = 0
+local guessed, key, group, consumer, from, count = unpack(ARGV)
+local found = {}
 local function has(list, name)
   for _, item in ipairs(list) do if item[2] == name then return item end end
 end
@@ -33,11 +33,11 @@ for database in string.gmatch(redis.call('INFO', 'keyspace'), 'db(%d+):') do
       local id, _, idle, deliveries = unpack(entry)
       if deliveries > 1 and #redis.call('XRANGE', key, id, id) > 0 then
         redis.call('XCLAIM', key, group, consumer, 0, id, 'IDLE', idle, 'RETRYCOUNT', deliveries, 'JUSTID')
-        found = 1
+        found[database] = 1
       end
     end
   elseif own then
-    found = 1
+    found[database] = 1
     if own[4] == 0 then
       redis.set_repl(redis.REPL_NONE)
       redis.call('XGROUP', 'DELCONSUMER', key, group, consumer)
@@ -46,18 +46,20 @@ for database in string.gmatch(redis.call('INFO', 'keyspace'), 'db(%d+):') do
     end
   end
 end
-return found`;
+return found[guessed]`;
 
 /** The arguments of REPLICATE_CONSUMER, as Latin-1. */
-type Guess = readonly [key: string, group: string, consumer: string, ...delivery: string[]];
+type Guess = readonly [database: string, key: string, group: string, consumer: string, ...delivery: string[]];
 
 export class ConsumerWatch {
   /** The effects that `see` must get. */
-  static readonly NAMES = ['xgroup'];
+  static readonly NAMES = ['xgroup', 'rename', 'renamenx', 'copy', 'move', 'restore', 'swapdb'];
   /** By an id that is made of the guess and its connection. */
   readonly #open = new Map<string, { readonly guess: Guess; tries: number }>();
   /** Consumers that are replicated, so that their further requests cost nothing. */
   readonly #settled = new Map<string, Guess>();
+  /** The keys of those. */
+  readonly #keys = new Set<string>();
   #connections = 0;
 
   get isEmpty(): boolean {
@@ -68,23 +70,27 @@ export class ConsumerWatch {
   watch(): (requests: Buffer) => void {
     const connection = this.#connections++;
     let rest = '';
+    let database = '0';
     return (requests) => {
       const text = rest + requests.toString('latin1');
       rest = requests.length < OVERLAP && text.endsWith('\n') ? '' : text.slice(-OVERLAP);
       for (let match = REQUEST.exec(text); match !== null; match = REQUEST.exec(text)) {
         const words = wordsAt(text, REQUEST.lastIndex, Number(match[1]) - 1);
         if (words === null) rest = text.slice(-OVERLAP);
-        else for (const guess of guessesIn(match[2] as string, words)) this.#add(connection, guess);
+        else if (match[2]?.toLowerCase() === 'select') database = words[0] ?? database;
+        else for (const guess of guessesIn(database, match[2] as string, words)) this.#add(connection, guess);
       }
     };
   }
 
-  /** A consumer that was removed may have been made again by a request that has passed already. */
+  /** A consumer that was removed, or whose stream was replaced, may have been made again by a request that has passed already. */
   see({ name, words }: Effect): void {
-    if (name !== 'xgroup' || !['create', 'delconsumer'].includes(keyword(words[0]))) return;
-    const key = words[1]?.toString('latin1');
+    if (this.#keys.size === 0 || !ConsumerWatch.NAMES.includes(name)) return;
+    if (name === 'xgroup' && !['create', 'delconsumer'].includes(keyword(words[0]))) return;
+    const key = words[name === 'move' || name === 'restore' ? 0 : 1]?.toString('latin1') ?? '';
+    if (name !== 'swapdb' && !this.#keys.delete(key)) return;
     for (const [id, guess] of this.#settled) {
-      if (guess[0] !== key) continue;
+      if (name !== 'swapdb' && guess[1] !== key) continue;
       this.#settled.delete(id);
       this.#open.set(id, { guess, tries: TRIES });
     }
@@ -92,12 +98,18 @@ export class ConsumerWatch {
 
   /** `call` sends a command to the leader's server. */
   async mend(call: (bytes: Buffer) => Promise<unknown>): Promise<void> {
-    if (this.#settled.size > MAX_GUESSES) this.#settled.clear();
+    if (this.#settled.size > MAX_GUESSES) {
+      this.#settled.clear();
+      this.#keys.clear();
+    }
     const asked = [...this.#open].map(async ([id, open]) => {
       const { guess } = open;
       const words = guess.map((word) => Buffer.from(word, 'latin1'));
       const isFound = (await call(command('EVAL', REPLICATE_CONSUMER, '0', ...words))) === 1;
-      if (isFound && guess.length === 3) this.#settled.set(id, guess);
+      if (isFound && guess.length === 4) {
+        this.#settled.set(id, guess);
+        this.#keys.add(guess[1]);
+      }
       if ((isFound || --open.tries === 0) && this.#open.get(id) === open) this.#open.delete(id);
     });
     await Promise.all(asked);
@@ -125,9 +137,9 @@ function wordsAt(text: string, start: number, count: number): readonly string[] 
   return words;
 }
 
-function guessesIn(name: string, words: readonly string[]): readonly Guess[] {
+function guessesIn(database: string, name: string, words: readonly string[]): readonly Guess[] {
   const [first = '', second = '', third = ''] = words;
-  if (name.toLowerCase() !== 'xreadgroup') return [[first, second, third]];
+  if (name.toLowerCase() !== 'xreadgroup') return [[database, first, second, third]];
   const options = new Map<string, readonly string[]>();
   let position = 0;
   for (let option = ''; option !== 'streams' && position < words.length; ) {
@@ -148,6 +160,6 @@ function guessesIn(name: string, words: readonly string[]): readonly Guess[] {
       from,
       `${count > 0 ? count + CLAIMED_MEANWHILE : Number.MAX_SAFE_INTEGER}`,
     ];
-    return from === '>' ? [[key, group, consumer]] : [[key, group, consumer], delivery];
+    return from === '>' ? [[database, key, group, consumer]] : [[database, key, group, consumer], delivery];
   });
 }

@@ -50,5 +50,5 @@ function noteFor(error: string, refused: ReadonlyMap<string, string>): Buffer | 
   const reason = refused.get(name);
   if (reason === undefined) return null;
   const remedy = `to accept that a failover may change its result, start the workers with --engine-allow ${name}`;
-  return Buffer.from(`. It was not executed, because ${reason}; ${remedy}`);
+  return Buffer.from(`. ${name.toUpperCase()} was not executed, because ${reason}; ${remedy}`);
 }
