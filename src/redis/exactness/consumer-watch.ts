@@ -11,6 +11,7 @@ const OVERLAP = 1024;
 /** The server may not have executed a request yet, so it is asked in so many rounds. */
 const TRIES = 8;
 const MAX_GUESSES = 10_000;
+const NO_CONNECTION = -1;
 /** Entries that the consumer may have claimed since a delivery, and that then come before the delivered ones. */
 const CLAIMED_MEANWHILE = 32;
 
@@ -60,6 +61,8 @@ export class ConsumerWatch {
   readonly #settled = new Map<string, Guess>();
   /** The keys of those. */
   readonly #keys = new Set<string>();
+  /** The guesses of the last `mend`, whose streams may have been copied just before it. */
+  #asked: readonly Guess[] = [];
   #connections = 0;
 
   get isEmpty(): boolean {
@@ -83,9 +86,21 @@ export class ConsumerWatch {
     };
   }
 
+  see(effect: Effect): void {
+    if (['rename', 'renamenx', 'copy'].includes(effect.name)) this.#follow(effect);
+    if (this.#keys.size > 0 && ConsumerWatch.NAMES.includes(effect.name)) this.#reopen(effect);
+  }
+
+  /** A consumer that is not replicated yet goes with its stream. */
+  #follow({ words }: Effect): void {
+    if (this.isEmpty && this.#asked.length === 0) return;
+    const [from, to = ''] = words.slice(0, 2).map((word) => word.toString('latin1'));
+    for (const [database, key, ...rest] of [...this.#asked, ...[...this.#open.values()].map(({ guess }) => guess)])
+      if (key === from && key !== to) this.#add(NO_CONNECTION, [database, to, ...rest]);
+  }
+
   /** A consumer that was removed, or whose stream was replaced, may have been made again by a request that has passed already. */
-  see({ name, words }: Effect): void {
-    if (this.#keys.size === 0 || !ConsumerWatch.NAMES.includes(name)) return;
+  #reopen({ name, words }: Effect): void {
     if (name === 'xgroup' && !['create', 'delconsumer'].includes(keyword(words[0]))) return;
     const key = words[name === 'move' || name === 'restore' ? 0 : 1]?.toString('latin1') ?? '';
     if (name !== 'swapdb' && !this.#keys.delete(key)) return;
@@ -102,6 +117,7 @@ export class ConsumerWatch {
       this.#settled.clear();
       this.#keys.clear();
     }
+    this.#asked = [...this.#open.values()].map(({ guess }) => guess);
     const asked = [...this.#open].map(async ([id, open]) => {
       const { guess } = open;
       const words = guess.map((word) => Buffer.from(word, 'latin1'));
