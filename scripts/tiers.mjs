@@ -65,6 +65,8 @@ const FILES = {
     'e2e/departed',
     'e2e/deploys',
     'e2e/engine/admission',
+    'e2e/engine/checks',
+    'e2e/engine/comparison-load',
     'e2e/engine/migration',
     'e2e/full-memory',
     'e2e/idle-sockets',

@@ -39,12 +39,18 @@ export interface CommitBarrierOptions {
   failed(error: unknown): void;
 }
 
-/** A round that ends where a copy of the state was made. */
+/** A round that ends where the state was copied or digested. */
 export interface Mark {
-  /** Makes the copy and resolves with its offset, which is not below `min`; with null if there is no copy. */
-  askOffset(min: number): Promise<number | null>;
+  /** Resolves with an offset that is not below `min`; with null if it has failed. */
+  make(min: number): Promise<Marked | null>;
   /** Called at the moment when the effects up to this offset are committed, and no later ones. */
   reached(): void;
+}
+
+interface Marked {
+  readonly offset: number;
+  /** Gives an entry to be logged at the offset. Called when the mender has seen the effects up to there. */
+  readonly entry?: () => Uint8Array | null;
 }
 
 interface Round {
@@ -60,7 +66,7 @@ export class CommitBarrier {
   readonly #options: CommitBarrierOptions;
   /** What waits for the next round. */
   #releases: (() => void)[] = [];
-  #mark: Mark | null = null;
+  readonly #marks: Mark[] = [];
   /** The effects from the offset `#cut` to `#received`. They belong to no round yet. */
   #effects: Buffer[] = [];
   #cut: number;
@@ -100,9 +106,8 @@ export class CommitBarrier {
     this.#askSoon();
   }
 
-  /** One at a time. */
   mark(mark: Mark): void {
-    this.#mark = mark;
+    this.#marks.push(mark);
     this.#askSoon();
   }
 
@@ -133,7 +138,7 @@ export class CommitBarrier {
 
   #askSoon(): void {
     if (this.#isAsking || this.#isOver || this.#uncommitted.length + this.#unreleased.length >= MAX_ROUNDS) return;
-    if (this.#releases.length === 0 && this.#received === this.#cut && this.#mark === null) return;
+    if (this.#releases.length === 0 && this.#received === this.#cut && this.#marks.length === 0) return;
     this.#isAsking = true;
     this.#options.clock.soon(() => void this.#ask().catch(this.#options.failed));
   }
@@ -141,18 +146,17 @@ export class CommitBarrier {
   async #ask(): Promise<void> {
     if (this.#isOver) return;
     const releases = this.#releases;
-    const mark = this.#mark;
+    const mark = this.#marks.shift() ?? null;
     this.#releases = [];
-    this.#mark = null;
     // The replies get a round of their own. The server may hand out a copy that it began before they came.
-    const marked = mark === null ? null : await mark.askOffset(this.#cut);
-    if (marked !== null) await this.#begin(marked, [], mark);
+    const marked = mark === null ? null : await mark.make(this.#cut);
+    if (marked !== null) await this.#begin(marked.offset, [], mark, marked.entry);
     await this.#begin(await this.#options.askOffset(), releases, null);
     this.#isAsking = false;
     this.#askSoon();
   }
 
-  async #begin(end: number, releases: Round['releases'], mark: Mark | null): Promise<void> {
+  async #begin(end: number, releases: Round['releases'], mark: Mark | null, last?: Marked['entry']): Promise<void> {
     const { mender, askOffset } = this.#options;
     let effects = await this.#effectsUpTo(end);
     if (mark === null && mender?.isDue === true && !this.#isOver) {
@@ -161,7 +165,10 @@ export class CommitBarrier {
     }
     if (this.#isOver) return;
     const offset = this.#cut;
-    const entries = effects.length === 1 && HEARTBEAT.equals(effects[0] as Buffer) ? [] : replicationEntries(effects);
+    const entries: Uint8Array[] =
+      effects.length === 1 && HEARTBEAT.equals(effects[0] as Buffer) ? [] : replicationEntries(effects);
+    const entry = last?.() ?? null;
+    if (entry !== null) entries.push(entry);
     const isConfirmed = entries.length > 0 || releases.length === 0;
     const round = { offset, releases, mark, uncommittedEntries: entries.length, isConfirmed };
     this.#uncommitted.push(round);

@@ -15,17 +15,18 @@ import { iterateEntries } from '../wire/batch/entries.ts';
 import { encodeResults } from '../wire/results.ts';
 import type { EngineHost, EngineLog, StateCopy } from '../worker/apply/engine.ts';
 import { baseAfter } from '../worker/apply/snapshot-base.ts';
+import { isOutdated, verify } from './comparison/verify.ts';
 import type { Policy } from './exactness/policy.ts';
 import { Rewriter } from './exactness/rewriter.ts';
 import { Primary } from './primary.ts';
 import { checkCapabilities } from './process/capabilities.ts';
-import type { Control } from './process/control.ts';
+import { type Control, Refusal } from './process/control.ts';
 import { HealthCheck } from './process/health-check.ts';
 import type { Server } from './process/server.ts';
 import { applySettings } from './process/settings.ts';
 import type { CrashIsolation } from './replication/crash-isolation.ts';
 import { Dump } from './replication/dump.ts';
-import { isKind, KIND, ReplicationJoiner } from './replication/entries.ts';
+import { type Check, checkIn, isKind, KIND, ReplicationJoiner } from './replication/entries.ts';
 import { EMPTY_STATE, Feed } from './replication/feed.ts';
 import { snapshotOf, stateIn } from './replication/snapshot-format.ts';
 
@@ -69,6 +70,7 @@ export class RedisHost implements EngineHost {
   #wholeBase: SnapshotBase | null = null;
   /** All work on the server's state takes turns. */
   #turn: Promise<unknown> = Promise.resolve();
+  #difference: EngineHost['contents']['difference'] = null;
   #crash: ScriptoriumError | null = null;
   /** True if the server was given up because it did not answer in time. */
   #isSilent = false;
@@ -95,6 +97,7 @@ export class RedisHost implements EngineHost {
       },
       isUnused: () => this.serving?.hasClients === false,
       unreachable: (cause) => void Promise.resolve(this.serving?.finish()).then(() => this.#die(cause)),
+      refused: () => this.#differs('effects in the log that it has refused'),
       failed: (cause) => this.#die(cause),
     });
     void options.server.ended.then((reason) => this.#die(new Error(reason)));
@@ -136,6 +139,19 @@ export class RedisHost implements EngineHost {
     return this.#log?.otherLeader() ?? null;
   }
 
+  get contents(): EngineHost['contents'] {
+    return { changes: this.#healthCheck.changes, difference: this.#difference };
+  }
+
+  logChecks(): Promise<void> | null {
+    return this.serving?.logChecks() ?? null;
+  }
+
+  acceptDifference(): void {
+    this.#difference = null;
+    this.changed();
+  }
+
   onCrash(listener: (error: ScriptoriumError) => void): void {
     const crash = this.#crash;
     if (crash === null) this.#crashListeners.push(listener);
@@ -167,7 +183,7 @@ export class RedisHost implements EngineHost {
 
   apply(batches: readonly MachineBatch[]): Promise<readonly (Uint8Array | null)[]> {
     return this.#inTurn(async () => {
-      const effects: Uint8Array[] = [];
+      const effects: (Uint8Array | Check)[] = [];
       let from = batches[0]!.firstIndex;
       for (const batch of batches) {
         if (this.#role instanceof Primary && batch.term !== this.#role.term) await this.#stepDown(this.#role);
@@ -211,8 +227,8 @@ export class RedisHost implements EngineHost {
     await this.#options.server.stop();
   }
 
-  /** Adds to `effects` what the server is to be fed for this batch. */
-  #take(batch: MachineBatch, effects: Uint8Array[]): void {
+  /** Adds to `effects` what the server is to be fed for this batch, and the checks in between. */
+  #take(batch: MachineBatch, effects: (Uint8Array | Check)[]): void {
     const role = this.#role;
     this.#base = baseAfter(batch, this.#base);
     this.#joiner.enter(batch.term);
@@ -221,7 +237,9 @@ export class RedisHost implements EngineHost {
       if (role instanceof Primary) role.barrier.entryCommitted();
       else if (!this.isNamed || !isKind(kind)) throw notOurs(batch.firstIndex);
       else if (kind === KIND.capabilities) checkCapabilities(this.#options.capabilities, entry.subarray(1), 'the log');
-      else {
+      else if (kind === KIND.check) {
+        if (batch.skipped === undefined) effects.push(checkIn(entry));
+      } else {
         const whole = this.#rewriter.rewrite(this.#joiner.add(entry));
         for (const bytes of batch.skipped === undefined ? whole : selectionsIn(whole)) effects.push(bytes);
       }
@@ -232,7 +250,8 @@ export class RedisHost implements EngineHost {
   /** A leader's term begins with an entry of its own. When that is applied, no entry of an earlier term can follow. */
   get #mayTakeOver(): boolean {
     const term = this.#log?.leadingTerm() ?? null;
-    return this.#role instanceof Feed && term !== null && term === this.#base?.id.term && this.isNamed;
+    const isFit = this.#role instanceof Feed && this.isNamed && this.#difference === null;
+    return isFit && term !== null && term === this.#base?.id.term;
   }
 
   async #takeOver(): Promise<void> {
@@ -281,7 +300,7 @@ export class RedisHost implements EngineHost {
   async #dumpFed({ position }: Feed): Promise<readonly [Dump, SnapshotBase]> {
     const base = this.#wholeBase;
     if (base === null || !this.isNamed) throw new Error('the log has no commands yet');
-    if (this.#healthCheck.hasRefused) throw new Error("the state of this Redis server may differ from the leader's");
+    if (this.#difference !== null) throw new Error("the state of this Redis server differs from the leader's");
     return [await Dump.begin(this.control, position.offset), base];
   }
 
@@ -310,11 +329,39 @@ export class RedisHost implements EngineHost {
   }
 
   /** Feeds the effects of the log entries `from` to `to`. */
-  async #give(feed: Feed, effects: readonly Uint8Array[], from: Index, to: Index): Promise<void> {
-    await feed.give(effects).catch((error: unknown) => {
+  async #give(feed: Feed, effects: readonly (Uint8Array | Check)[], from: Index, to: Index): Promise<void> {
+    const unfed: Uint8Array[] = [];
+    try {
+      for (const item of effects) {
+        if (item instanceof Uint8Array) unfed.push(item);
+        else if (this.#difference === null && !isOutdated(item)) {
+          await feed.give(unfed.splice(0));
+          await this.#verify(item);
+        }
+      }
+      await feed.give(unfed);
+    } catch (error) {
       this.#options.isolation.diedOver(from, to);
       throw this.#blame(error, to);
-    });
+    }
+  }
+
+  async #verify(check: Check): Promise<void> {
+    try {
+      const what = await verify(this.control, check);
+      if (what !== null) this.#differs(what);
+    } catch (error) {
+      if (!(error instanceof Refusal)) throw error;
+      this.#options.log.warn({ error: error.message }, "the Redis server cannot be compared with the leader's");
+    }
+  }
+
+  /** A server that has come to lead meanwhile is the measure for the others. */
+  #differs(what: string): void {
+    if (this.#difference !== null) return;
+    const index = this.#base?.id.index ?? 0;
+    if (this.#role instanceof Feed) this.#difference = { index, what };
+    this.#options.log.error({ index, what }, "the Redis server differs from the leader's");
   }
 
   /**

@@ -5,6 +5,7 @@ import type { Term } from '../core/types.ts';
 import { command } from '../resp/encode-command.ts';
 import type { EngineLog } from '../worker/apply/engine.ts';
 import { CommitBarrier } from './commit-barrier.ts';
+import { logChecks } from './comparison/pass.ts';
 import { Drainer } from './connections/drainer.ts';
 import { Mender } from './exactness/mender.ts';
 import type { Policy } from './exactness/policy.ts';
@@ -91,6 +92,10 @@ export class Primary {
     this.#stream.acknowledge();
   }
 
+  logChecks(): Promise<void> {
+    return logChecks(this.#control, this.barrier, () => this.#mender.unmendedKeys);
+  }
+
   /** Begins a copy of the state. Calls `place` when the effects in the copy are committed, and no later ones. */
   dump<Place>(place: () => Place): Promise<readonly [Dump, Place]> {
     return new Promise((resolve, reject) => {
@@ -101,13 +106,13 @@ export class Primary {
       };
       if (!this.isOpen) return this.#cancelDump();
       this.barrier.mark({
-        askOffset: async (min) => {
+        make: async (min) => {
           dump = await Dump.begin(this.#control, min).catch((error: unknown) => {
             reject(error);
             return null;
           });
           if (!this.isOpen) this.#cancelDump();
-          return dump?.offset ?? null;
+          return dump;
         },
         reached: () => {
           this.#cancelDump = () => {};

@@ -150,6 +150,13 @@ export interface WorkerStatus extends SettingsStatus {
     readonly sentinel: { readonly address: string; readonly name: string } | null;
     /** Write commands that are not known to be replicated exactly, and that `--engine-allow` does not name. */
     readonly refusedCommands?: readonly string[];
+    /** Absent while the engine's server is being replaced. */
+    readonly contents?: {
+      /** A count of writes, which tells only whether there were any. */
+      readonly changes: number;
+      /** Null unless the server was found to differ from the leader's: in what, and up to which log entry. */
+      readonly difference: { readonly index: number; readonly what: string } | null;
+    };
   };
   /** How much memory the state needs, as last measured; null until garbage was collected for the first time. */
   readonly memory: MemoryUse | null;

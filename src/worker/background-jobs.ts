@@ -4,6 +4,7 @@ import { ScriptoriumError } from '../errors.ts';
 import { PeerStatus } from '../rpc/peer-status.ts';
 import { PoisonWatch } from './apply/poison-watch.ts';
 import { Deploys } from './code/deploys.ts';
+import { EngineComparison } from './health/engine-comparison.ts';
 import { MemoryWatch } from './health/memory-watch.ts';
 import { StateComparison } from './health/state-comparison.ts';
 import type { RunningWorker } from './running-worker.ts';
@@ -20,7 +21,7 @@ export class BackgroundJobs {
   readonly #ending = new AbortController();
 
   constructor(parts: Omit<RunningWorker, 'peers' | 'signal'>) {
-    const { options, driver, thread, followers } = parts;
+    const { options, driver, thread, engine, followers } = parts;
     const { access, log, workerId } = options;
     const peers = new PeerStatus(access);
     const worker = { ...parts, peers, signal: this.#ending.signal };
@@ -30,6 +31,7 @@ export class BackgroundJobs {
     this.deploys = new Deploys(worker, this.snapshots);
     this.poisonWatch = new PoisonWatch(worker);
     this.#jobs = [this.deploys, this.poisonWatch, this.scheduler];
+    if (engine !== null) this.#jobs.push(new EngineComparison(worker, engine, this.snapshots));
     if (thread === null) return;
     const transferLeadership = driver.transferLeadership.bind(driver);
     this.#jobs.push(

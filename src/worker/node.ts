@@ -397,7 +397,7 @@ export class WorkerNode implements LogService {
     }
     this.#needs = next.needs;
     if (dropped > 0)
-      this.#log.info({ needs: dropped, appliedIndex }, 'the log that this worker needs was dropped; taking a snapshot');
+      this.#log.info({ needs: dropped, appliedIndex, reason: error }, 'this worker starts again from a snapshot');
     else {
       this.#log.warn({ error, appliedIndex }, 'the state machine died; rebuilding it');
       this.metrics.history.note('fault', { detail: 'the state machine died' });

@@ -69,7 +69,10 @@ class World {
     this.marks++;
     let offset = 0;
     this.barrier.mark({
-      askOffset: async () => (offset = await this.#askOffset()),
+      make: async () => {
+        offset = await this.#askOffset();
+        return { offset };
+      },
       reached: () => {
         assert.equal(endOf(this.committed), offset, 'a copy has exactly the effects that are committed');
         assert.ok(this.#joiner.isWhole);

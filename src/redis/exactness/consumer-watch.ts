@@ -69,6 +69,11 @@ export class ConsumerWatch {
     return this.#open.size === 0;
   }
 
+  /** The keys of the open guesses. */
+  get streams(): readonly string[] {
+    return [...this.#open.values()].map(({ guess }) => guess[0]);
+  }
+
   /** Returns a function that must see all requests of one connection. */
   watch(): (requests: Buffer) => void {
     const connection = this.#connections++;

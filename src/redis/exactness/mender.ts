@@ -40,6 +40,11 @@ export class Mender {
     return !this.#keys.isEmpty || this.#consumers?.isEmpty === false;
   }
 
+  /** The keys, as Latin-1 and of any database, that may differ on other servers until `mend` is called. */
+  get unmendedKeys(): ReadonlySet<string> {
+    return new Set([...this.#keys.differing, ...(this.#consumers?.streams ?? [])]);
+  }
+
   /** Resolves when the server has had the effects that mend all that was seen. */
   async mend(): Promise<void> {
     const call = (bytes: Buffer): Promise<unknown> => this.#control.retry(bytes);

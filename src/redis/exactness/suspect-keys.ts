@@ -43,6 +43,10 @@ export class SuspectKeys {
     return this.#suspects.size === 0;
   }
 
+  get differing(): readonly string[] {
+    return [...this.#suspects.values()].filter(({ mayDiffer }) => mayDiffer).map(({ key }) => key);
+  }
+
   see({ name, words }: Effect): void {
     if (name === 'select') this.#database = keyword(words[0]);
     else if (name === 'sort') this.#sorted(words);

@@ -1,4 +1,4 @@
-/** Looks after a Redis server once a second: notices if it hangs, if it takes no connections, and if it has refused effects that it was fed. */
+/** Looks after a Redis server once a second: notices if it hangs, takes no connections, has changed, or has refused effects. */
 import { setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { PeriodicTask } from '../../base/periodic-task.ts';
 import { AdmissionCheck, type AdmissionCheckOptions } from './admission-check.ts';
@@ -14,6 +14,8 @@ export interface HealthCheckOptions extends AdmissionCheckOptions {
   silent(cause: Error): void;
   /** Called when the server serves the connections that it has, but will take no more. */
   unreachable(cause: unknown): void;
+  /** Called when the server has answered effects with an error. */
+  refused(): void;
   failed(cause: unknown): void;
 }
 
@@ -22,6 +24,7 @@ export class HealthCheck {
   readonly #polls: readonly PeriodicTask[];
   readonly #admission: AdmissionCheck;
   #refused = 0;
+  #changes = 0;
 
   constructor(options: HealthCheckOptions) {
     this.#options = options;
@@ -33,9 +36,9 @@ export class HealthCheck {
     ];
   }
 
-  /** Whether the server has answered any effect with an error. */
-  get hasRefused(): boolean {
-    return this.#refused > 0;
+  /** The server's own count of writes, also of those that it does not replicate. */
+  get changes(): number {
+    return this.#changes;
   }
 
   get whyNotReady(): string | null {
@@ -47,19 +50,17 @@ export class HealthCheck {
   }
 
   async #poll(): Promise<void> {
-    const { control, log, silent } = this.#options;
+    const { control, silent } = this.#options;
     const timeoutMillis = this.#options.timeoutMillis();
     const cancel = setStallAwareTimeout(systemClock, timeoutMillis, () =>
       silent(
         new Error(`the Redis server hangs, or has been at work without answering for more than ${timeoutMillis} ms`),
       ),
     );
-    const refused = Number(new Map(await control.info('stats').finally(cancel)).get('unexpected_error_replies') ?? 0);
-    if (refused > this.#refused)
-      log.error(
-        { refused },
-        "the Redis server has refused effects in the log, so its state may differ from the leader's",
-      );
+    const info = new Map(await control.info('stats', 'persistence').finally(cancel));
+    this.#changes = Number(info.get('rdb_changes_since_last_save') ?? 0);
+    const refused = Number(info.get('unexpected_error_replies') ?? 0);
+    if (refused > this.#refused) this.#options.refused();
     this.#refused = refused;
   }
 }

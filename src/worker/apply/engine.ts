@@ -4,6 +4,7 @@
  */
 import type { Index, MachineCode, SnapshotBase, Swap, Term } from '../../core/types.ts';
 import type { CrashHistory } from '../../machine/crash-history.ts';
+import type { WorkerStatus } from '../../status/status.ts';
 import type { ApplyTarget } from './applier.ts';
 
 /** What holds the state of a worker: the thread of a state machine, or the server of an engine. See `MachineHost`. */
@@ -36,6 +37,12 @@ export interface Engine {
 export interface EngineHost extends StateHost {
   /** Why the server could not take a client now; null if it could. */
   readonly whyNotReady: string | null;
+  /** While it has a `difference`, the server neither serves nor is copied. */
+  readonly contents: NonNullable<NonNullable<WorkerStatus['engine']>['contents']>;
+  /** Logs checks of the whole state, which the other workers verify. Null unless it serves. Never settles if that ends. */
+  logChecks(): Promise<void> | null;
+  /** Makes the state count as right. */
+  acceptDifference(): void;
   /** Called once, after `restore` and before `apply`. */
   begin(log: EngineLog): void;
   /** Called when `leadingTerm` or `otherLeader` of the log may have changed. */

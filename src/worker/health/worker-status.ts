@@ -11,7 +11,7 @@ import type { WorkerDriver } from '../driver.ts';
 import type { WorkerIncarnationOptions } from '../options.ts';
 import type { RunningWorker } from '../running-worker.ts';
 
-interface Incarnation extends Pick<RunningWorker, 'host' | 'thread'> {
+interface Incarnation extends Pick<RunningWorker, 'host' | 'thread' | 'engine'> {
   readonly identity: WorkerIdentity;
   readonly driver: WorkerDriver | null;
   readonly jobs: BackgroundJobs | null;
@@ -41,6 +41,7 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
         hasUsers: machine.hasUsers,
         sentinel: machine.sentinel,
         refusedCommands: machine.refusedCommands ?? [],
+        ...(current?.engine && { contents: current.engine.contents }),
       },
     }),
     memory: current?.thread?.memory ?? null,

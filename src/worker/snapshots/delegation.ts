@@ -56,6 +56,7 @@ export class Delegation {
     const own = { workerId: options.workerId, digests: thread?.digests ?? [] };
     const isFit = ({ status }: PeerAnswer<WorkerStatus>): boolean => {
       try {
+        if (status.engine?.contents?.difference) return false;
         return status.notReady === null && status.snapshots.failures >= 0 && findDifference([own, status]) === null;
       } catch {
         return false; // its status is malformed

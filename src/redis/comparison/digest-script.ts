@@ -1,0 +1,183 @@
+/**
+ * The Lua with which all servers digest a slice of a key. It reads values as clients do, so encodings and versions do not matter.
+ *
+ * A probe names the slice: `[key, type, count, at]`. `count` bounds its elements; with 0, only type and expiry are read. What `at`
+ * is depends on the type; `false` stands for the first slice. Growing values are walked backwards, so that the walk ends.
+ *
+ * Even a replica hides what its own clock takes for expired. So all that expires before `horizon` counts as absent, and a digest
+ * is valid only if it was made before then.
+ */
+export const DIGEST_SCRIPT = String.raw`#!lua flags=no-writes,allow-stale
+local call = redis.call
+local STRING_BYTES_PER_ELEMENT, MAX_HASHED_BYTES = 256, 1048576
+local horizon
+local work = 0 -- about the microseconds spent
+
+local function now()
+  local time = call('TIME')
+  return time[1] * 1000 + time[2] / 1000
+end
+
+-- Replies are read as UTF-8, so each byte is sent as one character.
+local function asText(bytes)
+  return (bytes:gsub('[\128-\255]', function(char)
+    local byte = char:byte()
+    return string.char(192 + math.floor(byte / 64), 128 + byte % 64)
+  end))
+end
+
+-- How many keys each database has, such as '0=12 3=1'. Expired keys count until the primary deletes them.
+local function sizesIn(info)
+  local sizes = {}
+  for database, keys in info:gmatch('\ndb(%d+):keys=([1-9]%d*)') do sizes[#sizes + 1] = database .. '=' .. keys end
+  return table.concat(sizes, ' ')
+end
+
+local function flatten(value, parts)
+  if type(value) == 'table' and not value.ok then
+    parts[#parts + 1] = '*' .. #value
+    for _, item in ipairs(value) do flatten(item, parts) end
+  else
+    local text = type(value) == 'table' and value.ok or tostring(value)
+    work = work + 1 + #text / 128
+    parts[#parts + 1] = #text .. ':' .. text:sub(1, MAX_HASHED_BYTES)
+  end
+  return parts
+end
+
+local function digest(value)
+  return redis.sha1hex(table.concat(flatten(value, {}))):sub(1, 10)
+end
+
+local function unordered(items)
+  local sum = 0
+  for _, item in ipairs(items) do sum = sum + tonumber(digest(item), 16) end
+  return string.format('%.0f', sum)
+end
+
+local function record(list)
+  local fields = {}
+  for i = 1, #list, 2 do fields[list[i]] = list[i + 1] end
+  return fields
+end
+
+local function isLasting(expiry) return expiry == -1 or expiry > horizon end
+
+local SIZES = {
+  string = 'STRLEN', list = 'LLEN', set = 'SCARD', hash = 'HLEN', zset = 'ZCARD', stream = 'XLEN',
+  vectorset = 'VCARD', array = 'ARCOUNT',
+}
+
+-- Reading a hash makes a primary delete its expired fields. So the head of a key is read once, before that.
+local heads = {}
+local function headOf(key)
+  if not heads[key] then
+    local kind, expiry = call('TYPE', key).ok, call('PEXPIRETIME', key)
+    if not isLasting(expiry) then kind = 'none' end
+    heads[key] = { kind = kind, expiry = expiry, size = SIZES[kind] and call(SIZES[kind], key) or 0 }
+    work = work + 6 + #key / 16
+  end
+  return heads[key]
+end
+
+-- Each returns the contents of a slice, and where the next one is.
+local readers = {}
+
+local function backwards(size, count, at)
+  local last = at or size - 1
+  local first = math.max(0, last - count + 1)
+  return first, last, first > 0 and first - 1
+end
+
+function readers.string(key, size, count, at)
+  local first, last, after = backwards(size, count * STRING_BYTES_PER_ELEMENT, at)
+  return { size, call('GETRANGE', key, first, last) }, after
+end
+
+function readers.list(key, size, count, at)
+  local first, last, after = backwards(size, count, at)
+  return { size, call('LRANGE', key, first, last) }, after
+end
+
+function readers.zset(key, size, count, at)
+  local first, last, after = backwards(size, count, at)
+  local items = call('ZRANGE', key, first, last, 'WITHSCORES')
+  -- Versions print scores differently, and only some encodings keep the sign of a zero.
+  for i = 2, #items, 2 do
+    local score = tonumber(items[i])
+    items[i] = score == 0 and '0' or string.format('%.17g', score)
+  end
+  return { size, items }, after
+end
+
+-- Sets and hashes have no order. A small one is read whole, and of a large one the probe names the members.
+function readers.set(key, size, count, names)
+  if names then return { size, #names > 0 and call('SMISMEMBER', key, unpack(names)) } end
+  return size <= count and unordered(call('SMEMBERS', key))
+end
+
+local function lastingFields(key, names)
+  if #names == 0 then return {} end
+  local expiries = redis.pcall('HPEXPIRETIME', key, 'FIELDS', #names, unpack(names)) -- older servers have none
+  local fields = {}
+  for i, value in ipairs(call('HMGET', key, unpack(names))) do
+    local expiry = expiries[i] or -1
+    if value and isLasting(expiry) then fields[#fields + 1] = { names[i], value, expiry } end
+  end
+  return fields
+end
+
+function readers.hash(key, size, count, names)
+  if names then return { size, lastingFields(key, names) } end
+  return size <= count and unordered(lastingFields(key, call('HKEYS', key)))
+end
+
+-- First the entries, then each group with its pending entries. Times of delivery are each server's own. Counts of deliveries and
+-- of entries read are left out, because ordinary use makes them differ.
+function readers.stream(key, size, count, at)
+  local position, from = unpack(at or { 0, '+' })
+  if position == 0 then
+    local entries, info = call('XREVRANGE', key, from, '-', 'COUNT', count), record(call('XINFO', 'STREAM', key))
+    local after = #entries == count and { 0, '(' .. entries[count][1] } or info.groups > 0 and { 1, '-' }
+    return { size, info['last-generated-id'], info['entries-added'], info.groups, entries }, after
+  end
+  local groups = call('XINFO', 'GROUPS', key)
+  work = work + 4 * #groups
+  local group, consumers = record(groups[position]), {}
+  if from == '-' then
+    for i, consumer in ipairs(call('XINFO', 'CONSUMERS', key, group.name)) do consumers[i] = record(consumer).name end
+  end
+  local pending = call('XPENDING', key, group.name, from, '+', count)
+  for i, entry in ipairs(pending) do pending[i] = { entry[1], entry[2] } end
+  local after = #pending == count and { position, '(' .. pending[count][1] } or position < #groups and { position + 1, '-' }
+  return { group.name, group['last-delivered-id'], consumers, pending }, after
+end
+
+function readers.vectorset(key, size, count, at)
+  local items = call('VRANGE', key, at or '-', '+', count)
+  local after = #items == count and '(' .. items[count]
+  for i, name in ipairs(items) do items[i] = { name, call('VEMB', key, name, 'RAW'), call('VGETATTR', key, name) } end
+  return { size, items }, after
+end
+
+function readers.array(key, size, count, at)
+  local first = at or '0'
+  local items = call('ARSCAN', key, first, '9007199254740991', 'LIMIT', count) -- Lua counts no further
+  local last = items[#items]
+  local isFull = type(last) == 'table' and #items == count
+  return { size, items }, isFull and string.format('%.0f', last[1] + 1)
+end
+
+-- Returns the digest, and where the next slice is. Returns nil if the server cannot read the slice.
+local function digestOf(probe)
+  local key, kind, count, at = unpack(probe)
+  local head = headOf(key)
+  if head.kind == 'none' then return '' end
+  if head.kind ~= kind or count == 0 then return digest({ head.kind, head.expiry }) end
+  local isRead, contents, after = pcall(readers[kind], key, head.size, count, at)
+  if not isRead then return nil end
+  -- A hash ends with its last field.
+  if kind == 'hash' and contents == '0' then return '' end
+  return digest({ kind, head.expiry, contents }), after
+end
+`;

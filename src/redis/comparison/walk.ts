@@ -1,0 +1,115 @@
+/** Walks all keys of the leader's server in short steps. Each step gives a check, which the servers that are fed verify. */
+import { command } from '../../resp/encode-command.ts';
+import type { Control } from '../process/control.ts';
+import type { Check } from '../replication/entries.ts';
+import { DIGEST_SCRIPT } from './digest-script.ts';
+
+/** A check holds for so long. Keys and fields that expire sooner are not compared. */
+const VALID_MILLIS = 10_000;
+
+const STEP_SCRIPT = `${DIGEST_SCRIPT}
+local MAX_WORK, MAX_COUNT, SLICE_BYTES, MAX_NAME_BYTES = 2000, 256, 65536, 4096
+local began = now()
+horizon = math.floor(began) + ${VALID_MILLIS}
+
+-- Both are read first: the deletion of expired keys that this script causes comes later in the stream.
+local info = call('INFO', 'replication', 'keyspace')
+local offset = tonumber(info:match('master_repl_offset:(%d+)'))
+local sizes = sizesIn(info)
+
+-- cursor: of SCAN, false at its end. keys: what is left of its last reply. kind, at: how far the last of these is done.
+local walk = ARGV[1] == '' and { database = 0, cursor = '0', keys = {} } or cjson.decode(ARGV[1])
+local database, probes, digests = walk.database, {}, {}
+call('SELECT', database)
+
+-- The names that are short enough for the log.
+local function short(items, stride)
+  local names = {}
+  for i = 1, #items, stride do
+    if #items[i] <= MAX_NAME_BYTES then names[#names + 1] = items[i] end
+    work = work + 1 + #items[i] / 128
+  end
+  return names
+end
+
+local function countFor(key, head)
+  if not readers[head.kind] then return 0 end
+  if head.kind == 'string' then return MAX_COUNT end
+  local bytes = call('MEMORY', 'USAGE', key) or 1
+  return math.max(1, math.min(MAX_COUNT, math.floor(SLICE_BYTES * math.max(1, head.size) / bytes)))
+end
+
+-- Adds the next slice of a key to the check. Returns where the one after it is.
+local function probeNext(key, at)
+  local head = headOf(key)
+  local count, cursor = countFor(key, head), nil
+  local scan = ({ set = 'SSCAN', hash = 'HSCAN' })[head.kind]
+  if scan and head.size > count then
+    local reply = call(scan, key, at or '0', 'COUNT', count)
+    at, cursor = short(reply[2], scan == 'HSCAN' and 2 or 1), reply[1] ~= '0' and reply[1]
+    for _, name in ipairs(at) do work = work + #name / 16 end
+  elseif scan then
+    at, count = false, MAX_COUNT
+  end
+  local probe = { key, head.kind, count, at }
+  local found, after = digestOf(probe)
+  if not found then
+    probe[3] = 0
+    found = digestOf(probe)
+  end
+  work = work + #key / 16
+  probes[#probes + 1], digests[#digests + 1] = probe, found
+  return cursor or after
+end
+
+while work < MAX_WORK and (walk.cursor or #walk.keys > 0) do
+  local key = walk.keys[#walk.keys]
+  if key then
+    local kind = headOf(key).kind
+    walk.at, walk.kind = probeNext(key, kind == walk.kind and walk.at or false), kind
+    if not walk.at then walk.keys[#walk.keys] = nil end
+  else
+    local reply = call('SCAN', walk.cursor, 'COUNT', 32)
+    walk.cursor, walk.keys = reply[1] ~= '0' and reply[1], short(reply[2], 1)
+    work = work + 10
+  end
+end
+
+if not walk.cursor and #walk.keys == 0 then
+  walk = nil
+  for number in sizes:gmatch('(%d+)=') do
+    if not walk and tonumber(number) > database then walk = { database = tonumber(number), cursor = '0', keys = {} } end
+  end
+end
+
+local check = cjson.encode({ sizes = sizes, database = database, probes = probes, digests = digests })
+local millis = math.min(now() - began, work / 400) -- on a crowded machine, most of the time is that of other processes
+return { offset, horizon, asText(check), walk and asText(cjson.encode(walk)) or '', math.ceil(millis) }
+`;
+
+export interface Step {
+  /** The place in the stream of effects at which `check` holds. */
+  readonly offset: number;
+  readonly check: Check;
+  /** Where the walk goes on; empty at its end. */
+  readonly next: Uint8Array;
+  /** How long the server was busy. */
+  readonly millis: number;
+}
+
+/** The check without its probes of these keys, which are Latin-1. */
+export function without(check: Check, keys: ReadonlySet<string>): Check {
+  if (keys.size === 0) return check;
+  const body: { probes: [key: string][]; digests: string[] } = JSON.parse(Buffer.from(check.body).toString('latin1'));
+  if (!Array.isArray(body.probes)) return check; // Lua writes an empty list as an object
+  const isKept = body.probes.map(([key]) => !keys.has(key));
+  const [probes, digests] = [body.probes, body.digests].map((list) => list.filter((_, position) => isKept[position]));
+  return { ...check, body: Buffer.from(JSON.stringify({ ...body, probes, digests }), 'latin1') };
+}
+
+/** `from`: the `next` of the last step, or empty to begin. Rejects like `Control.retry`. */
+export async function takeStep(control: Control, from: Uint8Array): Promise<Step> {
+  const reply = await control.retry(command('EVAL_RO', STEP_SCRIPT, '0', from));
+  const [offset, horizon, body, next, millis] = reply as [number, number, string, string, number];
+  return { offset, check: { horizon, body: Buffer.from(body, 'latin1') }, next: Buffer.from(next, 'latin1'), millis };
+}
