@@ -15,7 +15,7 @@ import type { Snapshots } from '../snapshots/snapshots.ts';
 
 const POLL_MILLIS = 1000;
 /** A leader that differs tries so often to pass the lead on. The others may need a moment to link to it. */
-const TRANSFER_ATTEMPTS = 2;
+const TRANSFER_ATTEMPTS = 3;
 /** Snapshots for mending take at most this part of the time, should differences come again and again. */
 const MENDING_SHARE = 1 / 10;
 
@@ -107,7 +107,7 @@ export class EngineComparison {
   /** If no engine is known to be right, the cluster goes on with this one rather than with none. */
   async #passLeadOn(others: readonly WorkerStatus[]): Promise<void> {
     const { driver, options } = this.#worker;
-    const right = others.find((other) => differsAt(other) === 0 && other.notReady === null);
+    const right = others.find(({ engine }) => engine?.contents?.difference === null);
     if (right !== undefined && (await driver.transferLeadership(right.incarnation))) return;
     if (++this.#transfers < TRANSFER_ATTEMPTS || driver.core.role !== 'leader') return;
     options.log.error({}, "this engine differs from the last leader's, and no other can lead; its state counts now");
