@@ -175,6 +175,7 @@ function guessesIn(database: string, name: string, words: readonly string[]): re
   return words.slice(position, position + streams).flatMap((key, stream): readonly Guess[] => {
     const from = words[position + streams + stream] as string;
     const delivery: Guess = [
+      database,
       key,
       group,
       consumer,
