@@ -23,7 +23,7 @@ export interface Deployment {
   end(): Promise<void>;
 }
 
-export const ask = async (port: number, ...words: readonly string[]): Promise<string> =>
+const ask = async (port: number, ...words: readonly string[]): Promise<string> =>
   (await runCommand('redis-cli', '-p', `${port}`, ...words)).stdout;
 
 export const leaderAt = (port: number): Promise<string> => ask(port, 'sentinel', 'get-master-addr-by-name', NAME);
