@@ -10,15 +10,20 @@ import { command } from '../../src/resp/encode-command.ts';
 import { ROOT } from '../harness/root.ts';
 
 test('the reference shows the table of write commands', () => {
-  const line = (row: (typeof EXACT)[number], ...cells: readonly string[]): string => {
-    const names = namesIn(row).map((name) => `\`${name.replace('|', ' ').toUpperCase()}\``);
-    return `| ${[row.since.redis ?? '–', row.since.valkey ?? '–', names.join(', '), ...cells].join(' | ')} |`;
-  };
-  const page = readFileSync(join(ROOT, 'docs', 'reference', 'redis-commands.md'), 'utf8');
-  assert.deepEqual(page.match(/^\| [\d–].*$/gm), [
+  type Row = (typeof EXACT)[number];
+  const names = (row: Row): string =>
+    namesIn(row)
+      .map((name) => `\`${name.replace('|', ' ').toUpperCase()}\``)
+      .join(', ');
+  const line = (row: Row, ...cells: readonly string[]): string =>
+    `| ${[row.since.redis ?? '–', row.since.valkey ?? '–', names(row), ...cells].join(' | ')} |`;
+  const servers = ({ since: { redis, valkey } }: Row): string =>
+    [redis && `Redis ${redis}`, valkey && `Valkey ${valkey}`].filter(Boolean).join(', ');
+  const page = readFileSync(join(ROOT, 'docs', 'reference', 'redis-commands.md'), 'utf8').replaceAll(/\n? +/g, ' ');
+  assert.deepEqual(page.match(/^(?:\| [\d–]|- From ).*$/gm), [
     ...REFUSED.map((row) => line(row, row.reason)),
     ...GUARDED.map((row) => line(row, row.defect, row.guard)),
-    ...EXACT.map((row) => line(row)),
+    ...EXACT.map((row) => `- From ${servers(row)}: ${names(row)}`),
   ]);
 });
 

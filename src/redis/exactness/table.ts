@@ -3,7 +3,7 @@
  * docs/reference/redis-commands.md shows this table, and `npm run e2e -- redis-differential` tests it.
  */
 
-export type Product = 'redis' | 'valkey';
+type Product = 'redis' | 'valkey';
 
 /** The ways in which the worker makes a command exact. */
 export type Guard = 'field-expiry' | 'idempotent-add' | 'sort' | 'trim' | 'empty-node' | 'consumers';
