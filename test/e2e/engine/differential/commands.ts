@@ -10,6 +10,8 @@ export const SHORT_MILLIS = 400;
 const TRIM = 'MAXLEN~$n|MAXLEN~$about~$n|MINID~$id|MINID~$about~$id|MINID~$about~$id~LIMIT~$n';
 const REFERENCES = 'KEEPREF|DELREF|ACKED';
 const EXPIRY = 'PX~$ttl|PXAT~$at|EX~9000';
+/** The string is first made long enough: its growth by a command in which all writes fail is not promised. */
+const FAIL = 'WRAP~INCRBY~u4~8~0~OVERFLOW~FAIL';
 const FIELDS = 'FIELDS 1~$m|2~$m~$m|3~$m~$m~$m';
 
 export const TEMPLATES = `
@@ -18,7 +20,7 @@ GETSET|APPEND $string $v; GETDEL|INCR|DECR|GET $string; GETEX $string PERSIST|${
 INCRBYFLOAT $string $float; SETRANGE $string $n $v; MSET|MSETNX $string $v $string $v; DELIFEQ $string $v
 MSETEX 2 $string $v $string $v _|NX|XX KEEPTTL|${EXPIRY}; DELEX $string _|IFEQ~$v|IFNE~$v
 INCREX $string BYINT~$n|BYFLOAT~$float _|UBOUND~9|SATURATE~UBOUND~9 _|PERSIST|PX~$ttl|PX~$ttl~ENX
-SETBIT $string $n 0|1; BITOP AND|OR|XOR $string $string $string; BITFIELD $string OVERFLOW WRAP|SAT|FAIL INCRBY|SET u4 $n $n
+SETBIT $string $n 0|1; BITOP AND|OR|XOR $string $string $string; BITFIELD $string OVERFLOW WRAP|SAT|${FAIL} INCRBY|SET u4 $n $n
 PFADD $hll $m $v; PFMERGE|PFCOUNT $hll $hll; PFDEBUG TODENSE $hll
 DEL|UNLINK|PERSIST $any; PEXPIRE $any $ttl _|NX|XX|GT|LT; PEXPIREAT $any $at; EXPIRE $any 9000; EXPIREAT $any 4000000000
 RENAME|RENAMENX $same; COPY $same _|REPLACE|DB~1~REPLACE; MOVE $any 0|1; EVAL $restore 2 $same 0|$ttl
