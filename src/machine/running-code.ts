@@ -60,7 +60,7 @@ export class RunningCode {
     const message = `the log is for the state machine "${logged.file}", and this worker runs "${file}"`;
     throw new ScriptoriumError(
       'CODE_MISSING',
-      `${message}; start it with the right option machine (--machine or --engine)`,
+      `${message}; give it the --machine or --engine with which the cluster began`,
     );
   }
 }

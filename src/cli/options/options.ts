@@ -177,7 +177,7 @@ const checked = (rule: TextRule, given: unknown): string =>
   typeof given === 'string' && rule.test(given) ? given : refuse(given, rule.rule);
 
 const withDefault = (wording: Wording<string | undefined>): string =>
-  wording.defaultValue === undefined ? wording.description : `${wording.description} (default ${wording.defaultValue})`;
+  wording.defaultValue ? `${wording.description} (default ${wording.defaultValue})` : wording.description;
 
 const text =
   (rule: TextRule) =>

@@ -92,19 +92,24 @@ export class Connection {
 export const unreachable = (name: string, why: string): ScriptoriumError =>
   new ScriptoriumError('UNREACHABLE', `no connection to ${name}: ${why}`);
 
+const UNREADABLE = /payload version|Bad data format/;
+
 const CODES: readonly (readonly [RegExp, ErrorCode])[] = [
   [/^OOM /, 'MEMORY_FULL'],
   [/^(?:CLUSTERDOWN|LOADING|BUSY) /, 'UNREACHABLE'],
-  [/payload version|Bad data format/, 'UNSUPPORTED_FORMAT'],
+  [UNREADABLE, 'UNSUPPORTED_FORMAT'],
+];
+
+const HINTS: readonly (readonly [RegExp, string])[] = [
+  [UNREADABLE, '; the data is from a server that is newer than the engine, of another kind, or has a module'],
+  [/^ERR unknown command 'COMMAND'/, '; if that is a Sentinel port, name the Redis port'],
 ];
 
 function refusal(name: string, [verb, subject]: Words, { message }: Error): ScriptoriumError {
   const code = CODES.find(([pattern]) => pattern.test(message))?.[1] ?? 'BAD_OPTION';
-  const what = verb === 'AUTH' ? 'the login' : `${verb} ${JSON.stringify(String(subject ?? '').slice(0, 100))}`;
-  const why =
-    code === 'UNSUPPORTED_FORMAT'
-      ? '; the data is from a server that is newer than the engine, of another kind, or has a module'
-      : '';
+  const argument = subject === undefined ? '' : ` ${JSON.stringify(String(subject).slice(0, 100))}`;
+  const what = verb === 'AUTH' ? 'the login' : `${verb}${argument}`;
+  const why = HINTS.find(([pattern]) => pattern.test(message))?.[1] ?? '';
   // The reply to a command that the server does not have quotes its arguments.
   const reply = message.replace(/, with args beginning.*/s, '');
   return new ScriptoriumError(code, `${name} refuses ${what} (${reply})${why}`);

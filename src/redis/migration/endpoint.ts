@@ -23,8 +23,9 @@ const ANY_HOST = 'any-host';
  */
 export function endpointOf(role: string, text: string, defaultPassword = ''): Endpoint {
   try {
-    const url = new URL(text);
-    if (!/^rediss?:$/.test(url.protocol) || url.hostname === '') throw new Error('it is not like redis://host:6379');
+    const url = URL.canParse(text) ? new URL(text) : null;
+    if (url === null || !/^rediss?:$/.test(url.protocol) || url.hostname === '')
+      throw new Error('it is not like redis://host:6379');
     if (!/^(?:\/0?)?$/.test(url.pathname)) throw new Error('it names a database, but all of them are moved');
     const user = decodeURIComponent(url.username);
     const password = decodeURIComponent(url.password) || defaultPassword;

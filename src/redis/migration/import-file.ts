@@ -31,7 +31,8 @@ export interface FileImport {
 export async function importFile(options: FileImport): Promise<{ readonly keys: number }> {
   const { path } = options;
   const file = await open(path).catch((cause: Error) => {
-    throw new ScriptoriumError('BAD_OPTION', `cannot read the RDB file: ${cause.message}`, { cause });
+    const message = `cannot read the RDB file (${cause.message}); name a running server like redis://host:6379`;
+    throw new ScriptoriumError('BAD_OPTION', message, { cause });
   });
   const cluster = new Connection(options.cluster);
   try {
@@ -48,7 +49,7 @@ async function checkEdges(file: FileHandle, path: string): Promise<void> {
   const status = await file.stat();
   const edge = async (position: number) => (await file.read(Buffer.alloc(EDGE_BYTES), 0, EDGE_BYTES, position)).buffer;
   if (!status.isFile() || !/^(?:REDIS\d{4}|VALKEY\d{3})$/.test((await edge(0)).toString('latin1')))
-    throw new ScriptoriumError('BAD_OPTION', `${path} is no RDB file`);
+    throw new ScriptoriumError('BAD_OPTION', `${path} is no RDB file; \`redis export\` makes one of a backup`);
   if ((await edge(status.size - EDGE_BYTES))[0] !== END_OF_FILE)
     throw new ScriptoriumError('CORRUPT', `${path} is cut short, or something follows its end`);
 }
@@ -116,7 +117,7 @@ async function* blocksOf(file: FileHandle, progress: Progress): AsyncGenerator<U
 
 function notLoaded({ path, server }: FileImport, printed: string): ScriptoriumError {
   const complaints = [...printed.matchAll(/ # (.*)/g)].map(([, text]) => text);
-  const said = `${server} says: ${complaints.slice(0, 2).join(' ').slice(0, 400) || 'nothing'}`;
+  const said = `${server} says: ${complaints.slice(0, 2).join('; ').slice(0, 400) || 'nothing'}`;
   if (!/RDB format version|Wrong signature|module|databases/i.test(said))
     return new ScriptoriumError('CORRUPT', `${path} is damaged, or too large for this machine (${said})`);
   const remedy = 'name a server and settings that can load it with --engine and --engine-config';

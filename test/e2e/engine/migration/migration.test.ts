@@ -64,6 +64,11 @@ test('moving in and out', NEEDS_REDIS, (context) =>
       }
     });
 
+    await context.test('an address that is no URL is refused with the form that is wanted', async () => {
+      assertEnded(await importOf(source.address), 2, /cannot read the RDB file.*like redis:\/\/host/);
+      assertEnded(await scriptorium('redis', 'import', from, '--into', redis), 2, /not like redis:\/\/host/);
+    });
+
     await context.test('a file arrives whole, and only in an empty cluster', async () => {
       assertEnded(await importOf(source.file), 0, /loading/);
       assertEnded(await importOf(source.file), 3, /NOT_EMPTY.*has data/);
