@@ -6,7 +6,7 @@ import type { RunOptions } from './run.ts';
 type Control = Pick<RunOptions, 'only' | 'count' | 'pauseMillis'>;
 
 export const CONTROLS: Readonly<Record<Exclude<Guard, 'empty-node'> | 'vadd' | 'xdelex', Control>> = {
-  sort: { only: /^(?:SADD|SORT)/, count: 600 },
+  sort: { only: /^(?:SADD \$set \$m \$m|SORT)/, count: 3000 },
   consumers: { only: /^X(?:GROUP CREATE |READGROUP|CLAIM|AUTOCLAIM|ADD \$stream \$next)/, count: 600 },
   'field-expiry': { only: /^H/, count: 4000 },
   'idempotent-add': { only: /\$once/, count: 3000, pauseMillis: 2500 },
