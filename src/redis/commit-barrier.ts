@@ -160,7 +160,8 @@ export class CommitBarrier {
     const { mender, askOffset } = this.#options;
     let effects = await this.#effectsUpTo(end);
     if (mark === null && mender?.isDue === true && !this.#isOver) {
-      await mender.mend();
+      await mender.mend().catch((error: unknown) => (this.#isOver ? null : Promise.reject(error)));
+      if (this.#isOver) return;
       effects = effects.concat(await this.#effectsUpTo(await askOffset()));
     }
     if (this.#isOver) return;

@@ -49,7 +49,7 @@ export class Primary {
     this.#control = control;
     this.#drainer = new Drainer(control, failed);
     this.#policy = policy;
-    this.#mender = new Mender(control, policy.guards);
+    this.#mender = new Mender(control.login, policy.guards);
     this.#stream = new ReplicationStream(control.login, position, {
       received: (bytes) => this.barrier.receive(bytes),
       failed,
@@ -84,12 +84,14 @@ export class Primary {
   }
 
   async takeOver(): Promise<void> {
+    this.#mender.keepAlive();
     await this.#stream.takeOver();
     if (this.#state === 'new') this.#state = 'open';
   }
 
   keepAlive(): void {
     this.#stream.acknowledge();
+    this.#mender.keepAlive();
   }
 
   logChecks(): Promise<void> {
@@ -156,6 +158,7 @@ export class Primary {
     this.#cancelDump();
     this.barrier.end();
     this.#stream.close();
+    this.#mender.close();
     this.dropClients();
   }
 }

@@ -2,9 +2,12 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { ConsumerWatch } from '../../src/redis/exactness/consumer-watch.ts';
+import { EffectScan } from '../../src/redis/exactness/effect-scan.ts';
 import { policyFor } from '../../src/redis/exactness/policy.ts';
 import { explainRefusals } from '../../src/redis/exactness/refusal-reasons.ts';
 import { Rewriter } from '../../src/redis/exactness/rewriter.ts';
+import { SuspectKeys } from '../../src/redis/exactness/suspect-keys.ts';
 import { EXACT, GUARDED, namesIn, REFUSED } from '../../src/redis/exactness/table.ts';
 import { command } from '../../src/resp/encode-command.ts';
 import { ROOT } from '../harness/root.ts';
@@ -56,4 +59,21 @@ test('effects are rewritten wherever they are cut, but not values that resemble 
   const rewriter = new Rewriter(new Set(['idempotent-add']));
   for (let cut = 0; cut < effects.length; cut++)
     assert.deepEqual(Buffer.concat(rewriter.rewrite([effects.subarray(0, cut), effects.subarray(cut)])), kept);
+});
+
+test('a stream whose new consumer is not replicated yet is named, so that checks leave it out', () => {
+  const consumers = new ConsumerWatch();
+  consumers.watch()(command('XREADGROUP', 'GROUP', 'all', 'ann', 'STREAMS', 'jobs', 'mails', '>', '>'));
+  assert.deepEqual(consumers.streams, ['jobs', 'mails']);
+});
+
+test('an inexact value is followed if it is renamed just before it is mended, but not afterwards', () => {
+  const keys = new SuspectKeys(new Set(['sort']));
+  const see = (line: string): void => keys.see(new EffectScan(SuspectKeys.NAMES).find(command(...line.split(' ')))[0]!);
+  see('SORT ids BY weight:* STORE new');
+  keys.take();
+  see('RENAME new ranking');
+  keys.mended();
+  see('COPY new other');
+  assert.deepEqual(keys.differing, ['ranking']);
 });

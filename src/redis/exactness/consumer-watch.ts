@@ -71,7 +71,7 @@ export class ConsumerWatch {
 
   /** The keys of the open guesses. */
   get streams(): readonly string[] {
-    return [...this.#open.values()].map(({ guess }) => guess[0]);
+    return [...this.#open.values()].map(({ guess: [, key] }) => key);
   }
 
   /** Returns a function that must see all requests of one connection. */

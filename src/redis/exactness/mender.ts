@@ -1,24 +1,35 @@
 /** Has the leader's server replicate what its effects leave out, before the replies that show it are released. */
-import { type Control, Refusal } from '../process/control.ts';
+import { Control, Refusal } from '../process/control.ts';
+import type { Login } from '../process/login.ts';
 import { ConsumerWatch } from './consumer-watch.ts';
 import { EffectScan, joined } from './effect-scan.ts';
 import { SuspectKeys } from './suspect-keys.ts';
 import type { Guard } from './table.ts';
 
 export class Mender {
+  /** Its scripts write, so they wait while writes are paused. The command that ends the pause must not be queued behind them. */
   readonly #control: Control;
   readonly #keys: SuspectKeys;
   readonly #consumers: ConsumerWatch | null;
   readonly #scan: EffectScan;
 
-  constructor(control: Control, guards: ReadonlySet<Guard>) {
-    this.#control = control;
+  constructor(login: Login, guards: ReadonlySet<Guard>) {
+    this.#control = new Control(login);
     this.#keys = new SuspectKeys(guards);
     this.#consumers = guards.has('consumers') ? new ConsumerWatch() : null;
     const names = [...SuspectKeys.NAMES, ...ConsumerWatch.NAMES];
     this.#scan = new EffectScan(
       guards.has('trim') || guards.has('empty-node') ? names : names.filter((name) => name !== 'xadd'),
     );
+  }
+
+  /** Opens the connection, and keeps it open: a server that is full of clients would give it no new one. */
+  keepAlive(): void {
+    this.#control.call('PING').catch(() => {}); // a failure that lasts shows in `mend`
+  }
+
+  close(): void {
+    this.#control.close();
   }
 
   /** Returns a function that must see all requests of one connection. */
@@ -33,6 +44,7 @@ export class Mender {
       this.#keys.see(effect);
       this.#consumers?.see(effect);
     }
+    this.#keys.mended();
   }
 
   /** Whether there may be something to mend. */

@@ -33,7 +33,9 @@ export class SuspectKeys {
   static readonly NAMES = ['select', 'sort', 'xadd', 'xtrim', 'move', 'swapdb', ...CARRIERS];
   readonly #guards: ReadonlySet<Guard>;
   #database = '0';
-  readonly #suspects = new Map<string, Suspect>();
+  #suspects = new Map<string, Suspect>();
+  /** Those of the last `take`. A client may carry their values elsewhere before they are mended. */
+  #taken = new Map<string, Suspect>();
 
   constructor(guards: ReadonlySet<Guard>) {
     this.#guards = guards;
@@ -52,20 +54,25 @@ export class SuspectKeys {
     else if (name === 'sort') this.#sorted(words);
     else if (name === 'xadd' || name === 'xtrim') this.#trimmed(words);
     else if (name === 'swapdb') this.#swapped(words.map(keyword));
-    else if (!this.isEmpty) this.#follow(name, words);
+    else if (!this.isEmpty || this.#taken.size > 0) this.#follow(name, words);
   }
 
   /** Returns the commands that mend all keys which were noted, and forgets them. */
   take(): readonly Buffer[] {
-    const suspects = [...this.#suspects.values()];
-    this.#suspects.clear();
-    return suspects.flatMap(({ database, key, mayDiffer }) => {
+    this.#taken = this.#suspects;
+    this.#suspects = new Map();
+    return [...this.#taken.values()].flatMap(({ database, key, mayDiffer }) => {
       const bytes = Buffer.from(key, 'latin1');
       return [
         ...(this.#guards.has('empty-node') ? [dropEmptyNode(bytes, database)] : []),
         ...(mayDiffer ? [command('EVAL', REPLICATE_KEY, '1', bytes, database)] : []),
       ];
     });
+  }
+
+  /** Must be called when the effects of the commands from `take` were seen. */
+  mended(): void {
+    if (this.#taken.size > 0) this.#taken.clear();
   }
 
   #sorted(words: readonly Buffer[]): void {
@@ -81,7 +88,7 @@ export class SuspectKeys {
   }
 
   #swapped(both: readonly string[]): void {
-    for (const { database, key, mayDiffer } of [...this.#suspects.values()])
+    for (const { database, key, mayDiffer } of [...this.#taken.values(), ...this.#suspects.values()])
       if (both.includes(database)) for (const one of both) this.#add(Buffer.from(key, 'latin1'), mayDiffer, one);
   }
 
@@ -94,7 +101,8 @@ export class SuspectKeys {
   }
 
   #find(key: Buffer | undefined): Suspect | undefined {
-    return this.#suspects.get(`${this.#database} ${key?.toString('latin1')}`);
+    const id = `${this.#database} ${key?.toString('latin1')}`;
+    return this.#suspects.get(id) ?? this.#taken.get(id);
   }
 
   #add(word: Buffer | undefined, mayDiffer: boolean, database = this.#database): void {

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { connect as connectTls } from 'node:tls';
 import { splitAddress } from '../../../src/net/address.ts';
+import { command } from '../../../src/resp/encode-command.ts';
 import type { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { withCluster } from '../../harness/cluster.ts';
@@ -99,6 +100,21 @@ async function stops(context: TestContext, cluster: Cluster): Promise<void> {
       assert.equal(await ask(redis, 'LPUSH', 'nothing', 'one'), 1);
       assert.equal(await ask(redis, 'RPOP', 'nothing'), 'one');
     }
+  });
+
+  await context.test('the worker can end a pause of writes while it has a new consumer to replicate', async () => {
+    const { leader } = await roles(cluster);
+    const admin = RedisClient.over(open(leader.redis));
+    await admin.call('XGROUP', 'CREATE', 'orders', 'all', '$', 'MKSTREAM');
+    await admin.call('CLIENT', 'PAUSE', '3600000', 'WRITE'); // the worker's own would run out, and hide a deadlock
+    const consumer = open(leader.redis).resume();
+    const read = command('XREADGROUP', 'GROUP', 'all', 'ann', 'BLOCK', '0', 'STREAMS', 'orders', '>');
+    consumer.write(Buffer.concat([command('PING'), read]));
+    await until("the consumer and the worker's script to be held", async () =>
+      /blocked_clients:2/.test(await askOwnServer(cluster, leader.id, 'info', 'clients')) ? true : undefined,
+    );
+    consumer.end();
+    assert.equal(await admin.call('INCR', 'resumed').finally(() => admin.close()), 1);
   });
 }
 
