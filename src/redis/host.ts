@@ -360,7 +360,8 @@ export class RedisHost implements EngineHost {
   #differs(what: string): void {
     if (this.#difference !== null) return;
     const index = this.#base?.id.index ?? 0;
-    if (this.#role instanceof Feed) this.#difference = { index, what };
+    // The name of a key is the user's data, which no status tells.
+    if (this.#role instanceof Feed) this.#difference = { index, what: what.replace(/^the key ".*"/s, 'a key') };
     this.#options.log.error({ index, what }, "the Redis server differs from the leader's");
   }
 

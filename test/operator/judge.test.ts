@@ -238,6 +238,22 @@ const FAULTS: readonly (readonly [string, Planted, keyof typeof FINDINGS, string
     'the cluster',
     /different states/,
   ],
+  [
+    "an engine that differs from the leader's",
+    {
+      w2: {
+        engine: {
+          address: '',
+          hasUsers: false,
+          sentinel: null,
+          contents: { changes: 1, difference: { index: 7, what: 'a key' } },
+        },
+      },
+    },
+    'different-states',
+    'the cluster',
+    /after entry 7, the engine of w2 differs from the leader's in a key/,
+  ],
   ['full memory', { w1: { memory: { share: 0.9, limitBytes: 2 ** 30 } } }, 'full-memory', 'worker w1', /90 %/],
   [
     'a worker that cannot serve',

@@ -113,7 +113,7 @@ test('checks', NEEDS_REDIS, async (context) => {
   });
 
   await context.test('keys can be left out of a check', async () => {
-    await fill(other, "r('PERSIST', 'passing')");
+    await fill(other, "r('SELECT', 0) r('PERSIST', 'passing')");
     const steps = await walk(leader);
     const but = (key: string): Step[] => steps.map((step) => ({ ...step, check: without(step.check, new Set([key])) }));
     assert.equal(await differenceOn(other, but('passing')), null);

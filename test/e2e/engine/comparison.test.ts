@@ -28,9 +28,10 @@ test('a server that differs is mended from the leader, and does not lead meanwhi
 
     await context.test('a write that is not replicated', async () => {
       await hide(client, "redis.call('SET', 'colour', 'red')");
-      assert.equal((await differenceOf(cluster, follower.id)).what, 'the key "colour" in database 0');
+      assert.equal((await differenceOf(cluster, follower.id)).what, 'a key in database 0');
       assert.match(cluster.process(follower.id).output, DIFFERS);
       await sameState(cluster);
+      assert.match(cluster.process(follower.id).output, /the key .{1,2}colour/);
       assert.equal(await askOwnServer(cluster, follower.id, 'get', 'colour'), 'red');
     });
 
