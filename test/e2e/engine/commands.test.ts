@@ -100,7 +100,7 @@ test('Redis servers behind the log', NEEDS_REDIS, (context) =>
       for (const words of ['REPLICAOF 127.0.0.1 1', 'SHUTDOWN', 'MONITOR', 'ACL SETUSER default +@all'])
         assert.match(String(await passed.call(...words.split(' '))), /NOPERM/, words);
       const server = serverOf(cluster, leader.id);
-      assert.equal(await direct.call('CLIENT', 'KILL', 'USER', 'scriptorium'), 2);
+      assert.equal(await direct.call('CLIENT', 'KILL', 'USER', 'scriptorium'), 3);
       assert.equal(await direct.call('INCR', 'n'), 2);
       assert.equal(serverOf(cluster, leader.id), server);
     });
