@@ -52,8 +52,6 @@ export interface HostFacts {
   readonly addresses: readonly string[];
   readonly fileSystem: string;
   readonly freeBytes: number;
-  /** Every user of the host may rename what is in the directory. */
-  readonly isOpenToAll: boolean;
 }
 
 function scriptOf(fleet: Fleet, host: Host): string {
@@ -108,7 +106,6 @@ const factsOf = (said: Said): HostFacts => ({
   addresses: [...new Set(said.addresses?.split(' '))].filter((address) => /^[\da-f.:]+$/i.test(address)),
   fileSystem: said.fileSystem ?? '',
   freeBytes: Number(said.free) * 1024,
-  isOpenToAll: Boolean(said.open),
 });
 
 type Defect = readonly [ErrorCode, string];
@@ -125,6 +122,7 @@ function* defectsOfSystem(said: Said, { system, node }: HostFacts): Iterable<Def
 function* defectsOfDirectory({ file }: Fleet, host: Host, said: Said, facts: HostFacts): Iterable<Defect> {
   const { directory, port, phase } = file;
   if (said.free === undefined) return yield ['BAD_OPTION', `it has no directory ${directory}: mount the disk there`];
+  if (said.open) yield ['FORBIDDEN', `any user there could swap the fleet's scripts: run \`chmod +t\` on ${directory}`];
   if (said.folder === 'foreign')
     yield ['NOT_EMPTY', `${host.root} is another user's or lacks the marker of this host: move it away`];
   if (facts.hasRun && phase === 'preparing')

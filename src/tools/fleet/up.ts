@@ -99,11 +99,6 @@ async function probeAll(fleet: Fleet, progress: Progress): Promise<ReadonlyMap<H
     if (fleet.file.phase === 'preparing' || !facts.hasFolder)
       host.entry = { ...host.entry, user: facts.user, usesSystemd: facts.hasSystemd && facts.mayBeRoot };
     progress(host, describe(facts, host));
-    if (facts.isOpenToAll)
-      progress(
-        host,
-        `warning: any user there can swap the fleet's scripts; run \`chmod +t\` on ${fleet.file.directory}`,
-      );
     return [host, facts] as const;
   });
   return new Map(found);
