@@ -22,6 +22,7 @@ import { Primary } from './primary.ts';
 import { checkCapabilities } from './process/capabilities.ts';
 import { type Control, Refusal } from './process/control.ts';
 import { HealthCheck } from './process/health-check.ts';
+import { checkedRdb } from './process/rdb-check.ts';
 import type { Server } from './process/server.ts';
 import { applySettings } from './process/settings.ts';
 import type { CrashIsolation } from './replication/crash-isolation.ts';
@@ -219,7 +220,9 @@ export class RedisHost implements EngineHost {
     const [dump, base] = await this.#dump().catch((cause: Error) => {
       throw new ScriptoriumError('SNAPSHOT_REFUSED', cause.message, { cause });
     });
-    return { base, blocks: () => snapshotOf(dump.blocks(), this.#options.capabilities), close: () => dump.close() };
+    const { server, capabilities } = this.#options;
+    const blocks = () => snapshotOf(checkedRdb(dump.blocks(), server.directory, this.control), capabilities);
+    return { base, blocks, close: () => dump.close() };
   }
 
   async stop(): Promise<void> {

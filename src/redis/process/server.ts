@@ -13,6 +13,8 @@ import { Control, Refusal } from './control.ts';
 import { type Login, WORKER_USER } from './login.ts';
 
 export interface Server {
+  /** Private, and removed with the server. */
+  readonly directory: string;
   readonly login: Login;
   /** Resolves with the reason when its process has ended. */
   readonly ended: Promise<string>;
@@ -68,7 +70,7 @@ export async function startServer(program: string, config: string | undefined, l
       child.kill('SIGKILL');
       await Promise.all([ended, cleaned]);
     };
-    return { login, ended, stop };
+    return { directory, login, ended, stop };
   } catch (error) {
     keeper.stdin.end('\n\n'); // no group, and nothing to kill
     throw error;

@@ -1,4 +1,4 @@
-/** Stores a snapshot of an engine, and reads it back. No second server is started to load it. */
+/** Stores a snapshot of an engine, and reads it back. The engine checks that it can load what it gives out. */
 import { listSnapshots, readSnapshot } from '../../rpc/snapshots.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { EngineHost, StateCopy } from '../apply/engine.ts';
