@@ -72,6 +72,7 @@ describe('by hand', { timeout: 60_000 }, () => {
         pid: running.at(-1)?.pid,
         client: listen,
         resp: null,
+        http: null,
         admin: null,
       });
       assert.equal((await awaitLeader([listen])).workerId, 'hand');

@@ -55,7 +55,7 @@ type Scratch = ReturnType<typeof scratchDirectory>;
 
 async function layOut(directory: string, options: ClusterOptions): Promise<Omit<Layout, 'clusterId'>> {
   const { scribes = 3, workers = 3, relayed = false } = options;
-  const ports = await freePorts(3 * scribes + 4 * workers);
+  const ports = await freePorts(3 * scribes + 5 * workers);
   const take = (): string => `127.0.0.1:${ports.pop()}`;
   const addresses = (isRelayed: boolean) => ({ address: take(), admin: take(), ...(isRelayed && { behind: take() }) });
   return {
@@ -65,7 +65,7 @@ async function layOut(directory: string, options: ClusterOptions): Promise<Omit<
       return { id, ...addresses(relayed !== false), directory: join(directory, id) };
     }),
     workers: Array.from({ length: workers }, (_, position) => {
-      return { id: `w${position + 1}`, ...addresses(relayed === 'all'), redis: take() };
+      return { id: `w${position + 1}`, ...addresses(relayed === 'all'), redis: take(), http: take() };
     }),
   };
 }

@@ -31,6 +31,8 @@ export interface LocalScribe extends LocalServer {
 export interface LocalWorker extends LocalServer {
   /** `host:port` for Redis clients. Nobody listens there if the workers have a `machine`. */
   readonly redis: string;
+  /** `host:port` for Durable Streams. Nobody listens there unless the workers have named logs. */
+  readonly http: string;
   /** `host:port` at which it answers like a Redis Sentinel. Only with an engine. */
   readonly sentinel?: string;
 }
@@ -61,6 +63,7 @@ export interface Layout {
 const STOP_TIMEOUT_MILLIS = 10_000;
 
 export const scribeName = (position: number): string => String.fromCharCode('a'.charCodeAt(0) + position);
+export const hasHttpPorts = (machine: string | undefined): boolean => machine === 'scriptorium/logs';
 export const clusterFileIn = (directory: string): string => join(directory, 'cluster.json');
 
 export class LocalCluster {
@@ -108,6 +111,7 @@ export class LocalCluster {
     const args = [
       ...['worker', '--cluster', this.clusterFile, '--id', id, ...addressFlags(worker)],
       ...(machine === undefined ? ['--resp', worker.redis] : ['--machine', machine]),
+      ...(hasHttpPorts(machine) ? ['--http', worker.http] : []),
       ...(worker.sentinel === undefined ? [] : ['--sentinel', worker.sentinel]),
     ];
     await this.launch(id, [...args, ...workerFlags, ...(flagsOf?.(id) ?? [])], nodeFlags);
@@ -192,6 +196,7 @@ export async function openLocalCluster(options: LocalClusterOptions): Promise<Lo
     address: at(FIRST_WORKER_PORT, position),
     redis: at(FIRST_WORKER_PORT + 1, position),
     admin: at(FIRST_WORKER_PORT + 2, position),
+    http: at(FIRST_WORKER_PORT + 4, position),
     ...(engineFlags !== undefined && { sentinel: at(FIRST_WORKER_PORT + 3, position) }),
   }));
   const logDirectory = join(directory, 'logs');

@@ -7,6 +7,7 @@ import { isScriptoriumError } from '../../../errors.ts';
 import { awaitLeader, type Replay } from '../../../rpc/status-queries.ts';
 import {
   clusterFileIn,
+  hasHttpPorts,
   type LocalCluster,
   MAX_LOCAL_WORKERS,
   openLocalCluster,
@@ -60,14 +61,19 @@ const options = {
   json,
 };
 
-function describe(cluster: LocalCluster, hasRedisPorts: boolean) {
+function describe(cluster: LocalCluster, machine: string | undefined) {
   const named = (id: string) => ({ id, pid: cluster.process(id).pid });
   return {
     clusterId: cluster.clusterId,
     scribes: cluster.scribes.map(({ id, address, admin, directory: dir }) => ({ ...named(id), address, admin, dir })),
-    workers: cluster.workers.map(({ id, address, redis, sentinel, admin }) => {
-      return { ...named(id), client: address, resp: hasRedisPorts ? redis : null, sentinel, admin };
-    }),
+    workers: cluster.workers.map(({ id, address, redis, http, sentinel, admin }) => ({
+      ...named(id),
+      client: address,
+      resp: machine === undefined ? redis : null,
+      http: hasHttpPorts(machine) ? http : null,
+      sentinel,
+      admin,
+    })),
   };
 }
 
@@ -88,12 +94,14 @@ function printReady(
   );
   print(
     formatTable([
-      ['worker', 'pid', 'clients', 'redis', 'admin'],
-      ...workers.map((it) => [it.id, it.pid, it.client, it.resp ?? '-', it.admin]),
+      ['worker', 'pid', 'clients', 'redis', 'http', 'admin'],
+      ...workers.map((it) => [it.id, it.pid, it.client, it.resp ?? '-', it.http ?? '-', it.admin]),
     ]),
   );
   const redisPort = workers[0]?.resp?.split(':').at(-1);
   if (redisPort !== undefined) print(`\n  redis-cli -p ${redisPort} set greeting hello`);
+  const http = workers[0]?.http;
+  if (http) print(`\n  curl -X PUT -H 'content-type: text/plain' -d hello http://${http}/v1/stream/greetings`);
   const sentinels = workers.flatMap(({ sentinel }) => sentinel ?? []);
   if (sentinels.length > 0) print(`  Sentinels for the name ${sentinelName}: ${sentinels.join(' ')}`);
   print(`  npx scriptorium top --cluster ${clusterFile}`);
@@ -148,7 +156,7 @@ export const dev = defineCommand({
       await cluster.startAll(cluster.workers.slice(0, atOnce));
       if ((await Promise.race([serving(cluster, giveUp.signal), stopped])) !== undefined) {
         await cluster.startWorkers(cluster.workers.slice(atOnce));
-        const described = describe(cluster, settings.machine === undefined);
+        const described = describe(cluster, settings.machine);
         if (settings.json) printJson({ ready: true, ...described });
         else printReady(described, cluster.clusterFile, settings.sentinelName);
         for (const [id, { pid, exited }] of cluster.processes)

@@ -12,6 +12,7 @@ import { splitAddress } from '../../../net/address.ts';
 import { reserveDescriptors } from '../../../net/descriptor-budget.ts';
 import { waitForAddresses } from '../../../net/late-addresses.ts';
 import { contactsOf, readClusterFile } from '../../../operator/files/cluster-file.ts';
+import { type StreamsServer, startStreamsServer } from '../../../streams/server.ts';
 import { WorkerNode } from '../../../worker/node.ts';
 import { BATCH_BYTES, BATCHES_IN_FLIGHT } from '../../../worker/proposals/batch-limits.ts';
 import { defineCommand } from '../../command.ts';
@@ -56,6 +57,10 @@ const options = {
   resp: address({ description: 'Address for Redis clients; none without it.', defaultValue: undefined }),
   redisUsers: filePath({
     description: "File with the users of Redis clients and their passwords, like Redis' aclfile.",
+    defaultValue: undefined,
+  }),
+  http: address({
+    description: 'Address for Durable Streams over HTTP; needs a state machine with named logs; none without it.',
     defaultValue: undefined,
   }),
   maxMemory: integer({
@@ -159,7 +164,7 @@ export const worker = defineCommand({
   isServer: true,
   async run(settings) {
     reserveDescriptors(settings.reservedDescriptors ?? null);
-    const { resp, admin, machine } = settings;
+    const { resp, http, admin, machine } = settings;
     const peers = peersIn(settings, ['cluster', 'clusterId', 'scribes', 'tls', 'insecure']);
     const byPeers = peers && (await import('../../by-peers.ts'));
     const id = settings.id ?? byPeers?.newWorkerId();
@@ -168,6 +173,8 @@ export const worker = defineCommand({
       throw badOption('--listen needs a fixed port: others find this worker by it');
     if (resp !== undefined && machine !== undefined)
       throw badOption('--resp serves the key-value store; it does not go with --machine');
+    if (http !== undefined && machine === undefined)
+      throw badOption('--http serves named logs; it needs --machine scriptorium/logs');
     checkEngineOptions(settings);
     if (settings.engine === undefined && settings.sentinel !== undefined) throw badOption('--sentinel needs --engine');
     if (settings.sentinel === undefined && settings.sentinelName !== SENTINEL_NAME)
@@ -185,7 +192,7 @@ export const worker = defineCommand({
     if (start === null) return EXIT.done;
     const { known, listen, advertise, security } = start;
     holdMemory(); // makes connections close at once if this worker is killed, so that other servers notice (R9)
-    await waitForAddresses([listen, resp, admin, settings.sentinel], log);
+    await waitForAddresses([listen, resp, http, admin, settings.sentinel], log);
     const engine =
       settings.engine === undefined || resp === undefined
         ? null
@@ -226,6 +233,7 @@ export const worker = defineCommand({
     const unfollow = settings.cluster === undefined ? () => {} : followFile(settings.cluster, node, known);
     const companion = start.accompany(node);
     let redis: RespServer | null = null;
+    let streams: StreamsServer | null = null;
     let side: AdminServer | null = null;
     const stop = async (): Promise<void> => {
       unfollow();
@@ -233,6 +241,7 @@ export const worker = defineCommand({
       await side?.close();
       await engine?.finish();
       await redis?.close();
+      await streams?.close();
       await node.stop();
       await engine?.close(); // only now, so that slow readers do not keep the next leader waiting
     };
@@ -250,6 +259,8 @@ export const worker = defineCommand({
         }),
         stop,
       );
+    if (http !== undefined)
+      streams = await orStop(startStreamsServer({ ...splitAddress(http), security, service: node, log }), stop);
     if (admin !== undefined)
       side = await orStop(
         startAdminServer({ ...splitAddress(admin), security, ...adminOfWorker(node, security) }),
@@ -261,6 +272,7 @@ export const worker = defineCommand({
         pid: process.pid,
         client: node.address,
         resp: (engine ?? redis)?.address ?? null,
+        http: streams?.address ?? null,
         admin: side?.address ?? null,
       },
       settings.json,
