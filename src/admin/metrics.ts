@@ -4,6 +4,7 @@ import { performance } from 'node:perf_hooks';
 import { systemClock } from '../base/clock.ts';
 import { FINDINGS, type Finding } from '../operator/health/findings.ts';
 import type { ScribeMetrics } from '../scribe/metrics.ts';
+import type { HttpStatus } from '../status/http-status.ts';
 import type { ScribeStatus, WorkerStatus } from '../status/status.ts';
 import type { WorkerMetrics } from '../worker/health/metrics.ts';
 import { STAGES } from '../worker/health/stages.ts';
@@ -40,6 +41,24 @@ function processMetrics(): readonly Metric[] {
       performance.eventLoopUtilization().active / 1000,
     ),
   ];
+}
+
+export function httpMetrics(status: HttpStatus): string {
+  const responses = Object.entries(status.responses).map(([code, value]) => ({ labels: { code }, value }));
+  return expositionOf([
+    gauge('scriptorium_http_connections', 'Open connections to the HTTP port.', status.connections),
+    gauge('scriptorium_http_max_connections', 'Connections that the HTTP port takes at most.', status.maxConnections),
+    gauge('scriptorium_http_waiting_readers', 'Open long polls and streams of events.', status.waitingReaders),
+    gauge('scriptorium_http_buffered_bytes', 'Bodies of requests that are not answered yet.', status.bufferedBytes),
+    gauge('scriptorium_http_unsent_bytes', 'Responses that wait for their clients.', status.unsentBytes),
+    gauge(
+      'scriptorium_http_stale_files',
+      '1 if the token file or the certificate cannot be read again, else 0.',
+      status.problem === null ? 0 : 1,
+    ),
+    counter('scriptorium_http_responses_total', 'Responses, by status code.', responses),
+    counter('scriptorium_http_slow_clients_total', 'Requests that were ended for a slow client.', status.slowClients),
+  ]);
 }
 
 /** The certificate of a server, if it has one. */

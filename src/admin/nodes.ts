@@ -5,11 +5,12 @@ import type { Security } from '../net/security.ts';
 import type { Overview } from '../operator/monitor/overview.ts';
 import { describeOverview } from '../operator/monitor/overview-text.ts';
 import type { ScribeNode } from '../scribe/node.ts';
+import type { HttpStatus } from '../status/http-status.ts';
 import type { DashboardData } from '../web/browser/data.ts';
 import type { WorkerNode } from '../worker/node.ts';
 import type { AdminOptions } from './admin-server.ts';
 import { cachedOverview } from './cached-overview.ts';
-import { scribeMetrics, workerMetrics } from './metrics.ts';
+import { httpMetrics, scribeMetrics, workerMetrics } from './metrics.ts';
 
 type Answers = Omit<AdminOptions, 'host' | 'port' | 'security'>;
 
@@ -19,7 +20,11 @@ const addressesOf = (servers: readonly { readonly address: string }[]): readonly
 const dashboardOf = (overview: () => Promise<Overview>) => async (): Promise<DashboardData> =>
   describeOverview(await overview());
 
-export function adminOfWorker(node: WorkerNode, security: Security): Answers {
+export function adminOfWorker(
+  node: WorkerNode,
+  security: Security,
+  http: { status(): HttpStatus } | null = null,
+): Answers {
   const overview = cachedOverview(() => {
     const { clusterId, configuration, workers } = node.status();
     return {
@@ -30,11 +35,14 @@ export function adminOfWorker(node: WorkerNode, security: Security): Answers {
   });
   return {
     whyNotReady: () => node.whyNotReady(),
-    status: () => node.status(),
+    status: () => ({ ...node.status(), ...(http && { http: http.status() }) }),
     metrics: async () => {
       // Only the leader asks the others, so that a scrape of all servers costs one poll, and each alert fires once.
       const findings = node.status().role === 'leader' ? (await overview()).findings : null;
-      return workerMetrics(node.status(), node.metrics, security.credentials, findings);
+      return (
+        workerMetrics(node.status(), node.metrics, security.credentials, findings) +
+        (http === null ? '' : httpMetrics(http.status()))
+      );
     },
     cluster: dashboardOf(overview),
   };

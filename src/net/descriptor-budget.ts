@@ -1,8 +1,11 @@
 /** Limits the incoming connections, so that enough file descriptors (`ulimit -n`) remain for files and other links. */
 import { readFileSync } from 'node:fs';
 
-/** Maximum fraction of all connections for each port. The fractions add up to 1, so no port can take another's part. */
-const SHARES = { links: 1 / 2, redis: 3 / 8, admin: 1 / 8 } as const;
+/**
+ * Maximum fraction of all connections for each port. The fractions add up to 1, so no port can take another's part.
+ * `protocol` is the port for Redis or for HTTP; no worker has both.
+ */
+const SHARES = { links: 1 / 2, protocol: 3 / 8, admin: 1 / 8 } as const;
 
 /** By default, half of all file descriptors are reserved for files and outgoing links, but at most this many. */
 const MAX_RESERVE = 1024;

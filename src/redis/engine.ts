@@ -194,7 +194,7 @@ export class RedisEngine implements Engine {
       host,
       port: number,
       security,
-      capacity: Math.ceil(descriptorBudget('redis', DESCRIPTORS_PER_CLIENT * MAX_CLIENTS) / DESCRIPTORS_PER_CLIENT),
+      capacity: Math.ceil(descriptorBudget('protocol', DESCRIPTORS_PER_CLIENT * MAX_CLIENTS) / DESCRIPTORS_PER_CLIENT),
       hasLoginTimeout,
       isOpen: users !== undefined, // whoever has no certificate needs a password
       connected: (socket, name) => {

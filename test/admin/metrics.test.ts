@@ -6,7 +6,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { expositionOf } from '../../src/admin/exposition.ts';
-import { scribeMetrics, workerMetrics } from '../../src/admin/metrics.ts';
+import { httpMetrics, scribeMetrics, workerMetrics } from '../../src/admin/metrics.ts';
 import { Durations } from '../../src/base/durations.ts';
 import { silentLogger } from '../../src/base/log.ts';
 import { judge } from '../../src/operator/health/judge.ts';
@@ -38,7 +38,12 @@ function printed(): readonly string[] {
     judge({ cluster: madeUpCluster({ quorum: false }) }),
   );
   const scribe = scribeMetrics(madeUpScribe({}), new ScribeMetrics('/', new ManualClock(), silentLogger), null);
-  return [worker, scribe];
+  const http = httpMetrics({
+    ...{ address: '', library: 'node', hasTls: false, hasTokens: false, problem: null, responses: { 204: 1 } },
+    ...{ connections: 1, maxConnections: 2, requests: 0, waitingReaders: 0 },
+    ...{ bufferedBytes: 0, unsentBytes: 0, slowClients: 0 },
+  });
+  return [worker + http, scribe];
 }
 
 describe('the metrics', () => {

@@ -17,9 +17,11 @@ const PAGES = ['machine', 'journal', 'scriptorium', 'logs'];
 const GIVEN = `
 import { Client, type ClusterFile, committedCommands, createCluster, formatScribe, isScriptoriumError } from 'scriptorium';
 import { type AdminServer, readClusterFile, ScribeNode, ScriptoriumError, serveAdmin, WorkerNode, writeClusterFile } from 'scriptorium';
+import { serveStreams, type StreamsPort } from 'scriptorium';
 import { DurableLog, inspectDirectory, planRepair, repairDirectory } from 'scriptorium/journal';
 import { type NamedLog, NamedLogs } from 'scriptorium/logs';
 declare const client: Client, worker: WorkerNode, scribe: ScribeNode, cluster: ClusterFile, admin: AdminServer;
+declare const streams: StreamsPort;
 declare const log: DurableLog, logs: NamedLogs, orders: NamedLog, signal: AbortSignal, error: unknown;
 `;
 

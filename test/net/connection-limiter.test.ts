@@ -34,7 +34,7 @@ test('N12: a host with very many connections does not take the places of others'
 });
 
 test('O07: all ports together leave the descriptors that are reserved', () => {
-  const ports = ['links', 'redis', 'admin'] as const;
+  const ports = ['links', 'protocol', 'admin'] as const;
   const all = (): number => ports.reduce((sum, port) => sum + descriptorBudget(port, Number.POSITIVE_INFINITY), 0);
   const max = all();
   try {

@@ -35,6 +35,7 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, () => Promise<
     snapshot: async () => (await import('./change/snapshot.ts')).SNAPSHOT_COMMANDS,
     redis: async () => (await import('./change/redis.ts')).REDIS_COMMANDS,
     certificate: async () => (await import('./change/certificate.ts')).CERTIFICATE_COMMANDS,
+    token: async () => (await import('./change/token.ts')).TOKEN_COMMANDS,
     replay: async () => [(await import('./change/replay.ts')).replay],
     swap: async () => [(await import('./change/swap.ts')).swap],
   },

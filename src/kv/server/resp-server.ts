@@ -58,7 +58,7 @@ export class RespServer {
   #requests = 0;
 
   constructor(options: RespServerOptions, wanted: number, users: Users | null) {
-    const maxConnections = descriptorBudget('redis', wanted);
+    const maxConnections = descriptorBudget('protocol', wanted);
     const { clock } = options;
     this.#options = options;
     this.#maxConnections = maxConnections;

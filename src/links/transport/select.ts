@@ -5,7 +5,8 @@
 import { ScriptoriumError } from '../../errors.ts';
 import { LOOPBACK_ONLY, type Security } from '../../net/security.ts';
 import type { DialOptions, Transport } from './transport.ts';
-import { loadUws } from './uws.ts';
+import { listenUws } from './uws.ts';
+import { loadUws, type Uws } from './uws-port.ts';
 import { dialWs, listenWs } from './ws.ts';
 
 /** `auto` uses uWebSockets.js if the library loads on this machine, and `ws` otherwise. */
@@ -31,10 +32,22 @@ function whyNotLoaded(error: Error): string {
 export async function selectTransport(choice: TransportChoice, security: Security = LOOPBACK_ONLY): Promise<Transport> {
   if (security.credentials !== null) return secureTransport(choice, security);
   if (choice === 'ws') return ws;
-  const listen = await loadUws();
-  if (!(listen instanceof Error)) return { name: 'uws', listen, dial: dialWs };
-  if (choice === 'auto') return { ...ws, uwsUnavailableReason: whyNotLoaded(listen) };
-  throw new ScriptoriumError('BAD_OPTION', `transport uws: ${whyNotLoaded(listen)}`, { cause: listen });
+  const library = await tryUws(choice);
+  if (library instanceof Error) return { ...ws, uwsUnavailableReason: whyNotLoaded(library) };
+  return { name: 'uws', listen: (options) => listenUws(library, options), dial: dialWs };
+}
+
+/** For other ports than that of links: the library, or null if Node is to serve. Rejects like `selectTransport`. */
+export async function chooseUws(choice: TransportChoice): Promise<Uws | null> {
+  const library = choice === 'ws' ? null : await tryUws(choice);
+  return library instanceof Error ? null : library;
+}
+
+async function tryUws(choice: 'auto' | 'uws'): Promise<Uws | Error> {
+  const library = await loadUws();
+  if (library instanceof Error && choice === 'uws')
+    throw new ScriptoriumError('BAD_OPTION', `transport uws: ${whyNotLoaded(library)}`, { cause: library });
+  return library;
 }
 
 function secureTransport(choice: TransportChoice, security: Security): Transport {

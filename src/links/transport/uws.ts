@@ -1,9 +1,5 @@
 /** Accepts WebSocket connections with the library uWebSockets.js, which is faster than the transport `ws`. */
 
-import type { TemplatedApp, us_listen_socket, WebSocket } from 'uWebSockets.js';
-import { createServer } from 'node:net';
-import { ScriptoriumError } from '../../errors.ts';
-import { listen as listenTcp } from '../../net/listen.ts';
 import {
   CLOSE_ABNORMAL,
   CLOSE_GOING_AWAY,
@@ -15,33 +11,18 @@ import {
 import { watchDrain } from './drain.ts';
 import { MARK_BYTES, Receipts } from './receipts.ts';
 import type { Link, LinkHandlers, Listener, ListenOptions } from './transport.ts';
-import { hasDescriptors, isHeardOut, UwsLimiter } from './uws-limiter.ts';
+import { isHeardOut, UwsLimiter } from './uws-limiter.ts';
+import { listenOn, type TemplatedApp, type Uws, type WebSocket } from './uws-port.ts';
 
-type Library = typeof import('uWebSockets.js');
-
-/** In a variable, so that a bundler does not look for this optional, native package. */
-const PACKAGE = ['uWebSockets', 'js'].join('.');
 const IDLE_TIMEOUT_SECONDS = 16;
 const SEND_DROPPED = 2;
-const EXCLUSIVE_PORT = 1;
 /** The close reason that uWebSockets.js reports if a received frame is too large. The peer gets no close frame. */
 const TOO_BIG_REASON = 'Received too big message';
-const DESCRIPTORS_MILLIS = 500;
 const CLOSE_MILLIS = 4000;
 const CLOSE_POLL_MILLIS = 10;
 
 interface UserData {
   link?: UwsLink;
-}
-
-export async function loadUws(): Promise<((options: ListenOptions) => Promise<Listener>) | Error> {
-  try {
-    const module: Library & { default?: Library } = await import(/* webpackIgnore: true */ PACKAGE);
-    const library = module.default ?? module;
-    return (options) => listen(library, options);
-  } catch (cause) {
-    return cause instanceof Error ? cause : new Error(String(cause));
-  }
 }
 
 class UwsLink implements Link {
@@ -142,63 +123,21 @@ class UwsLink implements Link {
   }
 }
 
-async function listen(library: Library, options: ListenOptions): Promise<Listener> {
+export async function listenUws(library: Uws, options: ListenOptions): Promise<Listener> {
   const links = new Set<UwsLink>();
   const app = library.App();
   route(app, options, links);
-  const wanted = options.port === 0 ? await freePort(options.host) : options.port;
-  let socket = await bind(app, options.host, wanted);
-  if (socket === false) {
-    app.close();
-    await freePort(options.host, wanted); // the library gives no reason, but Node does
-    throw new ScriptoriumError('PORT_IN_USE', `cannot listen on ${options.host}:${wanted}: another process used it`);
-  }
-  const port = library.us_socket_local_port(socket as never);
-  const deafen = (): void => {
-    if (socket !== false) library.us_listen_socket_close(socket);
-    socket = false;
-  };
-  // If no file descriptor is free, uWebSockets.js retries `accept` in a busy loop. So close the port until one is free.
-  const watch = setInterval(() => {
-    if (!hasDescriptors()) deafen();
-    else if (socket === false)
-      void bind(app, options.host, port).then((again) => {
-        socket = again;
-        if (closed !== undefined) deafen();
-      });
-  }, DESCRIPTORS_MILLIS).unref();
+  const { port, stop } = await listenOn(library, app, options.host, options.port);
   let closed: Promise<void> | undefined;
   return {
     host: options.host,
     port,
     close: () => {
-      clearInterval(watch);
-      deafen();
+      stop();
       closed ??= closeAll(app, links, port);
       return closed;
     },
   };
-}
-
-function bind(app: TemplatedApp, host: string, port: number): Promise<us_listen_socket | false> {
-  return new Promise((resolve) => {
-    // Without the exclusive flag, a second process could listen on this port and receive half of the links.
-    const listenWithFlags = app.listen as unknown as (
-      host: string,
-      port: number,
-      flags: number,
-      done: (socket: us_listen_socket | false) => void,
-    ) => void;
-    listenWithFlags.call(app, host, port, EXCLUSIVE_PORT, resolve);
-  });
-}
-
-/** Finds a free port. If uWebSockets.js chose it, the port would lack SO_REUSEADDR and could not be reopened later. */
-async function freePort(host: string, wanted = 0): Promise<number> {
-  const server = createServer();
-  const port = await listenTcp(server, host, wanted);
-  await new Promise((resolve) => server.close(resolve));
-  return port;
 }
 
 function route(app: TemplatedApp, options: ListenOptions, links: Set<UwsLink>): void {

@@ -29,9 +29,12 @@ export interface Exchange {
   header(name: string): string | undefined;
   /** Sends a whole response. Text is sent as UTF-8. The body is left out for HEAD, 204 and 304. */
   respond(status: number, headers: ResponseHeaders, body?: Uint8Array | string): void;
-  /** Begins a response of unknown length. */
+  /** Begins a stream of server-sent events. The client may get the headers only with the first chunk. */
   begin(status: number, headers: ResponseHeaders): void;
-  /** Always takes the whole chunk, which must not change afterwards. False: write no more until `onDrain` is called. */
+  /**
+   * Always takes the whole chunk, which must not change afterwards. False: write no more until `onDrain` is called.
+   * A chunk holds whole events, because the port may put empty lines between chunks.
+   */
   write(chunk: Uint8Array | string): boolean;
   end(): void;
 }

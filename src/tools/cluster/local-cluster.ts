@@ -31,7 +31,7 @@ export interface LocalScribe extends LocalServer {
 export interface LocalWorker extends LocalServer {
   /** `host:port` for Redis clients. Nobody listens there if the workers have a `machine`. */
   readonly redis: string;
-  /** `host:port` for Durable Streams. Nobody listens there unless the workers have named logs. */
+  /** `host:port` for Durable Streams. Nobody listens there unless the cluster `hasHttpPorts`. */
   readonly http: string;
   /** `host:port` at which it answers like a Redis Sentinel. Only with an engine. */
   readonly sentinel?: string;
@@ -63,7 +63,6 @@ export interface Layout {
 const STOP_TIMEOUT_MILLIS = 10_000;
 
 export const scribeName = (position: number): string => String.fromCharCode('a'.charCodeAt(0) + position);
-export const hasHttpPorts = (machine: string | undefined): boolean => machine === 'scriptorium/logs';
 export const clusterFileIn = (directory: string): string => join(directory, 'cluster.json');
 
 export class LocalCluster {
@@ -89,6 +88,13 @@ export class LocalCluster {
     this.#options = options;
   }
 
+  /** Workers with named logs serve HTTP. With certificates they need tokens for that. */
+  get hasHttpPorts(): boolean {
+    const { machine, workerFlags = [] } = this.#options;
+    const isOpen = !existsSync(join(this.directory, 'tls'));
+    return machine === 'scriptorium/logs' && (isOpen || workerFlags.includes('--http-tokens'));
+  }
+
   /** Starts the scribes, and then these workers. */
   async startAll(workers = this.workers): Promise<void> {
     await allEnded(this.scribes.map(({ id }) => this.startScribe(id)));
@@ -111,7 +117,7 @@ export class LocalCluster {
     const args = [
       ...['worker', '--cluster', this.clusterFile, '--id', id, ...addressFlags(worker)],
       ...(machine === undefined ? ['--resp', worker.redis] : ['--machine', machine]),
-      ...(hasHttpPorts(machine) ? ['--http', worker.http] : []),
+      ...(this.hasHttpPorts ? ['--http', worker.http] : []),
       ...(worker.sentinel === undefined ? [] : ['--sentinel', worker.sentinel]),
     ];
     await this.launch(id, [...args, ...workerFlags, ...(flagsOf?.(id) ?? [])], nodeFlags);

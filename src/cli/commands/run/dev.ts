@@ -7,7 +7,6 @@ import { isScriptoriumError } from '../../../errors.ts';
 import { awaitLeader, type Replay } from '../../../rpc/status-queries.ts';
 import {
   clusterFileIn,
-  hasHttpPorts,
   type LocalCluster,
   MAX_LOCAL_WORKERS,
   openLocalCluster,
@@ -61,7 +60,7 @@ const options = {
   json,
 };
 
-function describe(cluster: LocalCluster, machine: string | undefined) {
+function describe(cluster: LocalCluster, hasRedisPorts: boolean) {
   const named = (id: string) => ({ id, pid: cluster.process(id).pid });
   return {
     clusterId: cluster.clusterId,
@@ -69,8 +68,8 @@ function describe(cluster: LocalCluster, machine: string | undefined) {
     workers: cluster.workers.map(({ id, address, redis, http, sentinel, admin }) => ({
       ...named(id),
       client: address,
-      resp: machine === undefined ? redis : null,
-      http: hasHttpPorts(machine) ? http : null,
+      resp: hasRedisPorts ? redis : null,
+      http: cluster.hasHttpPorts ? http : null,
       sentinel,
       admin,
     })),
@@ -156,7 +155,7 @@ export const dev = defineCommand({
       await cluster.startAll(cluster.workers.slice(0, atOnce));
       if ((await Promise.race([serving(cluster, giveUp.signal), stopped])) !== undefined) {
         await cluster.startWorkers(cluster.workers.slice(atOnce));
-        const described = describe(cluster, settings.machine);
+        const described = describe(cluster, settings.machine === undefined);
         if (settings.json) printJson({ ready: true, ...described });
         else printReady(described, cluster.clusterFile, settings.sentinelName);
         for (const [id, { pid, exited }] of cluster.processes)

@@ -21,6 +21,7 @@ import { followFile } from '../../follow-file.ts';
 import { announce, orStop, serve } from '../../lifetime.ts';
 import { createLogger } from '../../logger.ts';
 import { checkEngineOptions, engineOptions, SENTINEL_NAME } from '../../options/engine-options.ts';
+import { checkHttpOptions, httpOptions } from '../../options/http-options.ts';
 import { lease } from '../../options/lease-option.ts';
 import { machineAt, machineOption } from '../../options/machine-option.ts';
 import {
@@ -59,10 +60,6 @@ const options = {
     description: "File with the users of Redis clients and their passwords, like Redis' aclfile.",
     defaultValue: undefined,
   }),
-  http: address({
-    description: 'Address for Durable Streams over HTTP; needs a state machine with named logs; none without it.',
-    defaultValue: undefined,
-  }),
   maxMemory: integer({
     description:
       'Memory that the keys of Redis clients may take; without it two fifths of the heap this process may have.',
@@ -76,6 +73,7 @@ const options = {
     defaultValue: undefined,
   }),
   machine: machineOption,
+  ...httpOptions,
   ...engineOptions,
   sentinel: address({
     description: 'Address for clients that ask a Redis Sentinel where the leader is; needs --engine.',
@@ -173,8 +171,7 @@ export const worker = defineCommand({
       throw badOption('--listen needs a fixed port: others find this worker by it');
     if (resp !== undefined && machine !== undefined)
       throw badOption('--resp serves the key-value store; it does not go with --machine');
-    if (http !== undefined && machine === undefined)
-      throw badOption('--http serves named logs; it needs --machine scriptorium/logs');
+    checkHttpOptions(settings);
     checkEngineOptions(settings);
     if (settings.engine === undefined && settings.sentinel !== undefined) throw badOption('--sentinel needs --engine');
     if (settings.sentinel === undefined && settings.sentinelName !== SENTINEL_NAME)
@@ -260,10 +257,21 @@ export const worker = defineCommand({
         stop,
       );
     if (http !== undefined)
-      streams = await orStop(startStreamsServer({ ...splitAddress(http), security, service: node, log }), stop);
+      streams = await orStop(
+        startStreamsServer({
+          ...splitAddress(http),
+          security,
+          tokens: settings.httpTokens,
+          certificate: settings.httpCertificate,
+          transport: settings.transport,
+          service: node,
+          log,
+        }),
+        stop,
+      );
     if (admin !== undefined)
       side = await orStop(
-        startAdminServer({ ...splitAddress(admin), security, ...adminOfWorker(node, security) }),
+        startAdminServer({ ...splitAddress(admin), security, ...adminOfWorker(node, security, streams) }),
         stop,
       );
     announce(
