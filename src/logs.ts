@@ -3,9 +3,9 @@
  * @packageDocumentation
  */
 export type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from './client/log-service.ts';
+export type { AppendOptions, FenceOptions, FollowOptions, NamedLog, ReadOptions } from './logs/client/named-log.ts';
+export { type ListOptions, NamedLogs } from './logs/client/named-logs.ts';
+export type { LogsOptions } from './logs/client/sender.ts';
+export type { Cursor, CursorMove } from './logs/format/operations.ts';
+export type { LogRecord, LogStatus } from './logs/format/queries.ts';
 export { NAMED_LOGS } from './logs/module.ts';
-export type { AppendOptions, FenceOptions, FollowOptions, NamedLog, ReadOptions } from './logs/named-log.ts';
-export { type ListOptions, NamedLogs } from './logs/named-logs.ts';
-export type { Cursor, CursorMove } from './logs/operations.ts';
-export type { LogRecord, LogStatus } from './logs/queries.ts';
-export type { LogsOptions } from './logs/sender.ts';

@@ -44,6 +44,12 @@ export interface StateMachine {
    * states differ, and to prove each snapshot. It must take much less than a millisecond, and change nothing.
    */
   digest?(): string;
+  /**
+   * Only for a state machine that has named logs. Returns the names of those that have changed since the last call, with
+   * spaces between them; null if no command was applied.
+   * @internal
+   */
+  takeChangedLogs?(): string | null;
 }
 
 /** The default export of a state machine's module: creates it in its initial state, from `machine.options`. */

@@ -108,6 +108,9 @@ export class MachineHost {
   #closed: ScriptoriumError | null = null;
   #crash: ScriptoriumError | null = null;
   #canSnapshot = false;
+  /** Whether the state machine has named logs, and who is told of those that commands have changed. */
+  hasLogs = false;
+  logsChanged: (names: string) => void = () => {};
   /** Null until the thread has loaded the module. */
   #code: RunningCode | null = null;
   /** What the thread runs. It differs from what the log names while other code stands in. */
@@ -311,10 +314,11 @@ export class MachineHost {
     const program = await this.library.programOf(code);
     const loading = { program, home: this.library.home.href, options: this.#options.options, isFirst };
     const outcome = await this.#run({ kind: 'swap', run: this.#nextRun++, index, ...loading });
-    const { refusal, canSnapshot } = outcome as LoadOutcome;
+    const { refusal, canSnapshot, hasLogs } = outcome as LoadOutcome;
     if (refusal !== null)
       throw new ScriptoriumError('CODE_MISSING', `${describeCode(code)} cannot be loaded here: ${refusal}`);
     this.#canSnapshot = canSnapshot;
+    this.hasLogs = hasLogs;
     this.#loaded = code;
   }
 
@@ -405,11 +409,12 @@ export class MachineHost {
   }
 
   #applied(index: number, results: PackedResults): (Uint8Array | null)[] {
-    const { 1: checkpoint, 2: thrown } = results;
+    const { 1: checkpoint, 2: thrown, 3: changedLogs } = results;
     this.#appliedIndex = index;
     this.#crashes.applied(index);
     if (checkpoint !== null) this.#keep(checkpoint);
     if (thrown !== null) for (const error of thrown) this.#options.threw?.(error);
+    if (changedLogs !== null) this.logsChanged(changedLogs);
     return unpackResults(results);
   }
 
@@ -420,9 +425,10 @@ export class MachineHost {
       const shared = { crashLocation: this.#crashLocation.memory, gauge: this.#gauge.memory };
       const code = { program: await this.library.programOf(own), home: home.href };
       const loaded = await this.#run({ kind: 'load', run: this.#nextRun++, ...code, options, isBackground, ...shared });
-      const { refusal, canSnapshot } = loaded as LoadOutcome;
+      const { refusal, canSnapshot, hasLogs } = loaded as LoadOutcome;
       if (refusal !== null) return await this.#cannotLoad('BAD_OPTION', refusal);
       this.#canSnapshot = canSnapshot;
+      this.hasLogs = hasLogs;
       this.#code = new RunningCode(own);
     } catch (error) {
       return await this.#cannotLoad('STATE_MACHINE_FAILED', reasonOf(error));

@@ -84,7 +84,8 @@ export class Runner {
       if (batch === checkpointAfter) checkpoint = this.checkpoint();
     }
     this.#crashLocation.end();
-    return { bytes: this.#results.take(), sectionBytes, checkpoint, thrown: this.#thrown.take() };
+    const changedLogs = this.#machine.takeChangedLogs?.() ?? null;
+    return { bytes: this.#results.take(), sectionBytes, checkpoint, thrown: this.#thrown.take(), changedLogs };
   }
 
   checkpoint(): Checkpoint {

@@ -125,6 +125,7 @@ export type PackedResults = [
   bytes: ArrayBuffer,
   checkpoint: Checkpoint | null,
   thrown: readonly ThrownError[] | null,
+  changedLogs: string | null,
   ...sectionBytes: (number | null)[],
 ];
 
@@ -141,6 +142,7 @@ export interface LoadOutcome {
   /** Why the module has no usable state machine; null if it is loaded. */
   readonly refusal: string | null;
   readonly canSnapshot: boolean;
+  readonly hasLogs: boolean;
 }
 
 /** The results of all batches, joined in `bytes`. `sectionBytes[i]`: size of the results of batch i; null if none. */
@@ -150,6 +152,8 @@ export interface ApplyOutcome {
   /** The newest checkpoint, if one was due. */
   readonly checkpoint: Checkpoint | null;
   readonly thrown: readonly ThrownError[];
+  /** See `StateMachine.takeChangedLogs`. */
+  readonly changedLogs: string | null;
 }
 
 /** The answers to the first `count` queries of a `ReadTask`, at least one. The caller must resend the other queries. */

@@ -171,16 +171,16 @@ async function load(task: LoadTask): Promise<LoadOutcome> {
   gauge = new MemoryGauge(task.gauge);
   meter = new MemoryMeter(gauge);
   const machine = await create(task).catch(rethrowExplained);
-  if (typeof machine === 'string') return { refusal: machine, canSnapshot: false };
+  if (typeof machine === 'string') return outcomeOf(machine);
   crashLocation = new CrashLocation(task.crashLocation);
   meter.kind = task.isBackground ? 'copy' : kindOf(machine);
   runner = new Runner(machine, crashLocation);
-  return { refusal: null, canSnapshot: machine.snapshot !== undefined };
+  return outcomeOf(machine);
 }
 
 async function swap(machine: Runner, task: SwapTask): Promise<LoadOutcome> {
   const next = await create(task).catch(rethrowExplained).catch(textOf);
-  if (typeof next === 'string') return { refusal: next, canSnapshot: false };
+  if (typeof next === 'string') return outcomeOf(next);
   try {
     if (!task.isFirst && next.restore === undefined) throw new Error('it has no `restore`');
     machine.swap(next, task.isFirst);
@@ -188,8 +188,13 @@ async function swap(machine: Runner, task: SwapTask): Promise<LoadOutcome> {
     throw new Error(`the new code cannot take over: ${textOf(error)}`, { cause: error });
   }
   if (meter !== null && meter.kind !== 'copy') meter.kind = kindOf(next);
-  return { refusal: null, canSnapshot: next.snapshot !== undefined };
+  return outcomeOf(next);
 }
+
+const outcomeOf = (made: StateMachine | string): LoadOutcome =>
+  typeof made === 'string'
+    ? { refusal: made, canSnapshot: false, hasLogs: false }
+    : { refusal: null, canSnapshot: made.snapshot !== undefined, hasLogs: made.takeChangedLogs !== undefined };
 
 const kindOf = ({ snapshot }: StateMachine): StateKind => (snapshot === undefined ? 'single' : 'copied');
 

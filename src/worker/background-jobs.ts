@@ -1,12 +1,14 @@
 /** Starts and stops all that an incarnation does besides serving calls. */
 
 import { ScriptoriumError } from '../errors.ts';
+import { LogServer } from '../logs/server/server.ts';
 import { PeerStatus } from '../rpc/peer-status.ts';
 import { PoisonWatch } from './apply/poison-watch.ts';
 import { Deploys } from './code/deploys.ts';
 import { EngineComparison } from './health/engine-comparison.ts';
 import { MemoryWatch } from './health/memory-watch.ts';
 import { StateComparison } from './health/state-comparison.ts';
+import { logHost } from './log-host.ts';
 import type { RunningWorker } from './running-worker.ts';
 import { SnapshotScheduler } from './snapshots/scheduler.ts';
 import { Snapshots } from './snapshots/snapshots.ts';
@@ -17,7 +19,8 @@ export class BackgroundJobs {
   readonly deploys: Deploys;
   readonly poisonWatch: PoisonWatch;
   readonly #jobs: { stop(): void }[];
-  readonly #peers: PeerStatus;
+  readonly #worker: RunningWorker;
+  #logs: LogServer | null = null;
   readonly #ending = new AbortController();
 
   constructor(parts: Omit<RunningWorker, 'peers' | 'signal'>) {
@@ -25,7 +28,7 @@ export class BackgroundJobs {
     const { access, log, workerId } = options;
     const peers = new PeerStatus(access);
     const worker = { ...parts, peers, signal: this.#ending.signal };
-    this.#peers = peers;
+    this.#worker = worker;
     this.snapshots = new Snapshots(worker);
     this.scheduler = new SnapshotScheduler(worker, this.snapshots);
     this.deploys = new Deploys(worker, this.snapshots);
@@ -33,6 +36,7 @@ export class BackgroundJobs {
     this.#jobs = [this.deploys, this.poisonWatch, this.scheduler];
     if (engine !== null) this.#jobs.push(new EngineComparison(worker, engine, this.snapshots));
     if (thread === null) return;
+    thread.logsChanged = (names) => this.logs?.applied(names);
     const transferLeadership = driver.transferLeadership.bind(driver);
     this.#jobs.push(
       new MemoryWatch({ peers, log, host: thread, followers, transferLeadership }),
@@ -48,11 +52,19 @@ export class BackgroundJobs {
     );
   }
 
+  /** Null unless the state machine has named logs. Other code may bring them at any time. */
+  get logs(): LogServer | null {
+    if (this.#worker.thread?.hasLogs !== true || this.#ending.signal.aborted) return null;
+    this.#logs ??= new LogServer(logHost(this.#worker));
+    return this.#logs;
+  }
+
   /** Resolves when no second copy of the state is left. */
   async stop(): Promise<void> {
     this.#ending.abort(new ScriptoriumError('CLOSED', 'the worker stopped or restarted', { outcome: 'unknown' }));
     for (const job of this.#jobs) job.stop();
-    this.#peers.close();
+    this.#logs?.stop();
+    this.#worker.peers.close();
     await this.snapshots.ended();
   }
 }

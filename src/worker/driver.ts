@@ -48,7 +48,7 @@ export class WorkerDriver {
   readonly #options: WorkerDriverOptions;
   readonly #clock: Clock;
   readonly #core: WorkerCore;
-  readonly #applier: Applier;
+  readonly applier: Applier;
   readonly #proposals: Proposals;
   readonly #timer: WakeTimer;
   readonly #knownAddresses: ScribeAddresses;
@@ -97,12 +97,12 @@ export class WorkerDriver {
       },
       now: this.#clock.now(),
     });
-    this.#applier = new Applier(options.host, options.clock, options.snapshot?.id.index ?? 0, options.poison, {
+    this.applier = new Applier(options.host, options.clock, options.snapshot?.id.index ?? 0, options.poison, {
       wantsResults: (batch) => this.#proposals.awaits(batch),
       applied: (batches, results) => this.#applied(batches, results),
       failed: (error) => this.#fail(error),
     });
-    this.tally = new CommitTally(this.#applier.applied);
+    this.tally = new CommitTally(this.applier.applied);
     this.#proposals = new Proposals(options.proposals, options.metrics.proposals, options.memory);
     this.#reads = new WaitingReads(options.proposals.maxQueuedBytes, options.clock);
     this.#knownAddresses = new ScribeAddresses(options.routes);
@@ -143,7 +143,7 @@ export class WorkerDriver {
   }
   /** The state as it serves. */
   get live(): LiveState {
-    const applier = this.#applier;
+    const applier = this.applier;
     return {
       recentQueries: applier.recentQueries,
       isOutdated: this.#mustRestart,
@@ -151,7 +151,7 @@ export class WorkerDriver {
     };
   }
   get applied(): Index {
-    return this.#applier.applied;
+    return this.applier.applied;
   }
   /** Batches that this leader has sent, and that are not committed yet. */
   get batchesInFlight(): number {
@@ -279,7 +279,7 @@ export class WorkerDriver {
   #skip(index: Index): void {
     const wasStuck = this.#options.poison.stuckAt === index;
     const isNew = this.#options.poison.skip(index);
-    if (!isNew || !(wasStuck || this.#applier.handed >= index)) return;
+    if (!isNew || !(wasStuck || this.applier.handed >= index)) return;
     this.#mustRestart = true;
     this.#clock.setTimer(ANSWER_MILLIS, () => {
       if (this.#stopped) return;
@@ -307,7 +307,7 @@ export class WorkerDriver {
     this.#cancelPoll?.();
     const gone = () => new ScriptoriumError(code, message);
     this.#proposals.abandon(gone);
-    this.#applier.stop(new ScriptoriumError('NO_LEADER', 'the worker stopped before it served the read'));
+    this.applier.stop(new ScriptoriumError('NO_LEADER', 'the worker stopped before it served the read'));
     this.#reads.refuseAll(() => this.notLeader());
     this.#changes.fail(gone);
     this.#adminCommands.fail(gone);
@@ -328,7 +328,7 @@ export class WorkerDriver {
   #answerReads({ readable, refusedReads }: WorkerEffects): void {
     this.#options.metrics.reads += readable.length;
     for (const { request, index } of readable)
-      this.#reads.readable(request, (...read) => this.#applier.query(index, ...read));
+      this.#reads.readable(request, (...read) => this.applier.query(index, ...read));
     this.#reads.refuse(refusedReads, () => this.notLeader());
   }
 
@@ -352,7 +352,7 @@ export class WorkerDriver {
       this.#options.metrics.committedEntries += batch.count;
       this.#options.metrics.stages.record('quorum', (now - encodedAt) * 1000);
     }
-    this.#applier.push(batches);
+    this.applier.push(batches);
     // Nothing after a poison entry is applied here. It need not be kept either: the state is rebuilt from the log.
     const last = lastIndex(batches[batches.length - 1] as Batch);
     const { stuckAt } = this.#options.poison;
@@ -370,8 +370,8 @@ export class WorkerDriver {
     }
     this.#options.metrics.stages.record('reply', (this.#clock.now() - now) * 1000);
     this.appliedTerm = (batches[batches.length - 1] as Batch).term;
-    this.#adminCommands.done('swap', this.#applier.applied);
-    this.step({ kind: 'applied', index: this.#applier.applied });
+    this.#adminCommands.done('swap', this.applier.applied);
+    this.step({ kind: 'applied', index: this.applier.applied });
     this.#options.memory?.reclaim(this.#core.base.index);
     if (this.#options.isHeld?.() === true) this.#options.changed?.();
   }

@@ -163,6 +163,8 @@ export class WorkerIncarnation {
     const driver = this.#driver;
     if (this.engine !== null) return Promise.reject(onlyByEngine(this.host.machineName));
     if (driver === null) return Promise.reject(this.#notBegun());
+    const logs = this.#jobs?.logs;
+    if (logs) return logs.read(query, timeoutMillis);
     return new Promise((resolve, reject) => driver.read(query, timeoutMillis, { resolve, reject }));
   }
 
@@ -265,6 +267,7 @@ export class WorkerIncarnation {
         systemClock.afterThis(() => {
           this.engine?.changed();
           this.#jobs?.deploys.changed();
+          this.#jobs?.logs?.roleChanged();
         }),
     });
     this.engine?.begin(engineLog(this.#driver, snapshot));

@@ -370,6 +370,7 @@ export class WorkerNode implements LogService {
       poison: this.#poison,
       unusable: this.#unusable,
       metrics: this.metrics,
+      service: this,
       readiness: this.#readiness,
       needs: this.#needs,
       ended: (cause, needs) => this.#ended(cause, needs),

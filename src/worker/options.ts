@@ -1,6 +1,7 @@
 /** The options of a worker, and their check. */
 import type { Logger } from '../base/log.ts';
 import type { LoggedClock } from '../base/logged-clock.ts';
+import type { LogService } from '../client/log-service.ts';
 import { workerTiming } from '../core/timing.ts';
 import type { Index } from '../core/types.ts';
 import type { Transport } from '../links/transport/transport.ts';
@@ -90,6 +91,8 @@ export interface WorkerIncarnationOptions extends Omit<WorkerSettings, 'transpor
   /** See `BootstrapOptions.unusable`. */
   readonly unusable: Set<ObjectId>;
   readonly metrics: WorkerMetrics;
+  /** The worker as its own client. */
+  readonly service: LogService;
   /** Called when the worker has stopped, because its state machine crashed or because scribes have dropped log entries
    *  that it needs. The worker can then be started again, with these `needs`. */
   ended(cause: unknown, needs: Index): void;

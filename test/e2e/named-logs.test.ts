@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client } from '../../src/client/client.ts';
 import { isScriptoriumError } from '../../src/errors.ts';
-import { NamedLogs } from '../../src/logs/named-logs.ts';
+import { NamedLogs } from '../../src/logs/client/named-logs.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { withCluster } from '../harness/cluster.ts';
 

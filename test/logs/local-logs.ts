@@ -2,8 +2,8 @@
 
 import type { LogService } from '../../src/client/log-service.ts';
 import { ScriptoriumError } from '../../src/errors.ts';
-import createNamedLogs from '../../src/logs/machine.ts';
-import { NamedLogs } from '../../src/logs/named-logs.ts';
+import { NamedLogs } from '../../src/logs/client/named-logs.ts';
+import createNamedLogs from '../../src/logs/state/machine.ts';
 import { Entry } from '../../src/machine/entry.ts';
 
 export class LocalLogs {

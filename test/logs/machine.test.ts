@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import type { AppendOptions, NamedLog } from '../../src/logs/named-log.ts';
-import { encodeOperation, OPERATION } from '../../src/logs/operations.ts';
+import type { AppendOptions, NamedLog } from '../../src/logs/client/named-log.ts';
+import { encodeOperation, OPERATION } from '../../src/logs/format/operations.ts';
 import { LocalLogs } from './local-logs.ts';
 
 const NAMES = ['a', 'b', 'c'] as const;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { NamedLog, ReadOptions } from '../../src/logs/named-log.ts';
+import type { NamedLog, ReadOptions } from '../../src/logs/client/named-log.ts';
 import { LocalLogs } from './local-logs.ts';
 
 const MEBIBYTE = 1024 * 1024;

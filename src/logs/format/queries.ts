@@ -2,16 +2,16 @@
  * Binary format of queries to the named logs and of their answers. Integers are little-endian, names are a `u8 length`
  * and ASCII text. A query is a `u8 kind`, and then:
  *
- *   read: name, u64 first index that is wanted (0: the oldest), u64 first time that is wanted, u32 most records.
- *     Answer: u64 first and next index of the log, u64 index of the first record in the answer, and the records as
+ *   read: name, u64 first index that is wanted (0: the oldest), u64 first time that is wanted, u32 most records,
+ *     u32 milliseconds to wait. Answer: u64 id of the log, u8 closed, u64 its first and next index, u64 index of the first record in the answer, and the records as
  *     records.ts keeps them.
  *   news: for each log a name and the next index as the reader knows it. Answer: a `u8` for each log, 1 if it is
  *     another one.
  *   status: name. Answer: u64 first index, next index, fence and bytes, and the cursors.
  *   list: how the wanted names begin, and the name that they come after; both may be empty. Answer: names.
  */
-import { ByteReader } from '../wire/byte-reader.ts';
-import { ByteWriter } from '../wire/byte-writer.ts';
+import { ByteReader } from '../../wire/byte-reader.ts';
+import { ByteWriter } from '../../wire/byte-writer.ts';
 import { NAME, readCursor } from './operations.ts';
 
 /** Maximum number of logs in a query for news. */
@@ -23,6 +23,8 @@ export interface ReadQuery {
   readonly from: number;
   readonly sinceMillis: number;
   readonly limit: number;
+  /** How long a worker may wait until the page has a record. */
+  readonly waitMillis: number;
 }
 
 /** How far somebody has read a log. */
@@ -41,6 +43,10 @@ export interface LogRecord {
 }
 
 export interface Page {
+  /** A log that is deleted and made again gets another one. 0: there is no such log. */
+  readonly id: number;
+  /** Whether the log takes no more records. */
+  readonly isClosed: boolean;
   readonly firstIndex: number;
   readonly nextIndex: number;
   readonly records: readonly LogRecord[];
@@ -61,24 +67,31 @@ export interface LogStatus {
   readonly cursors: ReadonlyMap<string, number>;
 }
 
-export function encodeRead({ log, from, sinceMillis, limit }: ReadQuery): Uint8Array {
+export function encodeRead({ log, from, sinceMillis, limit, waitMillis }: ReadQuery): Uint8Array {
   const writer = begin(QUERY.read, log);
   writer.u64(from);
   writer.u64(sinceMillis);
   writer.u32(limit);
+  writer.u32(waitMillis);
   return writer.written();
+}
+
+export function decodeRead(query: Uint8Array): ReadQuery {
+  const reader = new ByteReader(query, 1);
+  const [log, from, sinceMillis] = [reader.ascii(NAME), reader.u64(), reader.u64()];
+  return { log, from, sinceMillis, limit: reader.u32(), waitMillis: reader.u32() };
 }
 
 export function decodePage(answer: Uint8Array): Page {
   const reader = new ByteReader(answer);
-  const [firstIndex, nextIndex] = [reader.u64(), reader.u64()];
+  const [id, isClosed, firstIndex, nextIndex] = [reader.u64(), reader.flag(), reader.u64(), reader.u64()];
   const records: LogRecord[] = [];
   let end = reader.u64();
   while (reader.offset < answer.length) {
     const length = reader.u32();
     records.push({ index: end++, timestampMillis: reader.u64(), bytes: reader.raw(length) });
   }
-  return { firstIndex, nextIndex, records, end };
+  return { id, isClosed, firstIndex, nextIndex, records, end };
 }
 
 export function encodeTailQuery(positions: readonly LogPosition[]): Uint8Array {

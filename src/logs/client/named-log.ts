@@ -1,8 +1,18 @@
 /** One named log, as its writers and readers see it. */
 import { types } from 'node:util';
-import { ScriptoriumError } from '../errors.ts';
-import { checkArgument, INDEX, integer, matching, nested, optionsCheck, required, SIGNAL, TIME } from '../options.ts';
-import { type Cursor, type CursorMove, NAME, OPERATION } from './operations.ts';
+import { ScriptoriumError } from '../../errors.ts';
+import {
+  checkArgument,
+  INDEX,
+  integer,
+  matching,
+  nested,
+  optionsCheck,
+  required,
+  SIGNAL,
+  TIME,
+} from '../../options.ts';
+import { type Cursor, type CursorMove, NAME, OPERATION } from '../format/operations.ts';
 import {
   decodePage,
   decodeStatus,
@@ -11,7 +21,7 @@ import {
   type LogRecord,
   type LogStatus,
   type Page,
-} from './queries.ts';
+} from '../format/queries.ts';
 import type { Sender } from './sender.ts';
 import { nullIfPassing, type TailWatcher } from './tail-watcher.ts';
 
@@ -236,7 +246,7 @@ export class NamedLog {
   }
 
   async #page(start: Start, limit: number): Promise<Page> {
-    return decodePage(await this.#access.read(encodeRead({ log: this.name, ...start, limit })));
+    return decodePage(await this.#access.read(encodeRead({ log: this.name, ...start, limit, waitMillis: 0 })));
   }
 }
 

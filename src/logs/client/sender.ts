@@ -2,10 +2,10 @@
  * Sends operations that are waiting at the same time as one command. So a thousand appends cost the cluster little more
  * than one, and each of them still has its own answer.
  */
-import { systemClock } from '../base/clock.ts';
-import type { LogService } from '../client/log-service.ts';
-import { MAX_ENTRY_BYTES } from '../core/limits.ts';
-import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
+import { systemClock } from '../../base/clock.ts';
+import type { LogService } from '../../client/log-service.ts';
+import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
 import {
   type Answer,
   decodeAnswers,
@@ -14,7 +14,7 @@ import {
   OPERATION,
   type Operation,
   STATUS,
-} from './operations.ts';
+} from '../format/operations.ts';
 
 /** Options of `NamedLogs`. */
 export interface LogsOptions {
@@ -46,12 +46,14 @@ export class Sender {
 
   /** Resolves with the value of the answer, or rejects with the refusal. Encodes the operation before it returns. */
   async ask(operation: Operation): Promise<number> {
-    const answer = await this.#send(encode(operation), operation.kind === OPERATION.append);
+    const answer = await this.send(encodeOperation(operation), operation.kind === OPERATION.append);
     if (answer.status !== STATUS.done) throw refusalOf(operation, answer);
     return answer.value;
   }
 
-  #send(operation: Uint8Array, isAppend: boolean): Promise<Answer> {
+  /** Resolves with the answer to an encoded operation, also if that is a refusal. `isAppend`: it needs memory. */
+  send(operation: Uint8Array, isAppend: boolean): Promise<Answer> {
+    if (operation.length > MAX_ENTRY_BYTES) return Promise.reject(tooLarge(operation));
     const fits = this.#bytes + operation.length <= MAX_ENTRY_BYTES && this.#waiting.length < MAX_OPERATIONS;
     if (!fits || isAppend !== this.#areAppends) this.#depart();
     this.#areAppends = isAppend;
@@ -88,12 +90,11 @@ const inDoubt = (error: unknown): unknown =>
     ? new ScriptoriumError(error.code, error.message, { outcome: 'unknown', cause: error })
     : error;
 
-function encode(operation: Operation): Uint8Array {
-  const encoded = encodeOperation(operation);
-  if (encoded.length <= MAX_ENTRY_BYTES) return encoded;
-  const message = `the records of an append take ${encoded.length} bytes, the bound is ${MAX_ENTRY_BYTES}; split them`;
-  throw new ScriptoriumError('TOO_LARGE', message);
-}
+const tooLarge = ({ length }: Uint8Array): ScriptoriumError =>
+  new ScriptoriumError(
+    'TOO_LARGE',
+    `the records of an append take ${length} bytes, the bound is ${MAX_ENTRY_BYTES}; split them`,
+  );
 
 function refusalOf(operation: Operation, { status, value }: Answer): ScriptoriumError {
   const log = operation.kind === OPERATION.limit ? '' : operation.log;

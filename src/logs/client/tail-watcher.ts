@@ -1,7 +1,7 @@
 /** Waits for new records. All who wait do so until the same moments, so that one query asks for many logs. */
-import { pause, systemClock } from '../base/clock.ts';
-import { type ErrorCode, isScriptoriumError } from '../errors.ts';
-import { encodeTailQuery, type LogPosition, MAX_WATCHED_LOGS } from './queries.ts';
+import { pause, systemClock } from '../../base/clock.ts';
+import { type ErrorCode, isScriptoriumError } from '../../errors.ts';
+import { encodeTailQuery, type LogPosition, MAX_WATCHED_LOGS } from '../format/queries.ts';
 
 /** Each pause is twice as long as the one before, from the first to the longest. */
 const PAUSE_MILLIS = { first: 8, longest: 256 };

@@ -1,9 +1,9 @@
 /** The named logs as a state machine. A command holds operations of many callers, and each has its own result. */
-import type { StateMachine } from '../machine/contract.ts';
-import { ByteReader } from '../wire/byte-reader.ts';
-import { ByteWriter } from '../wire/byte-writer.ts';
-import { decodeCommand, encodeAnswers, NAME, NAME_OR_NOTHING, writeCursor } from './operations.ts';
-import { MAX_WATCHED_LOGS, QUERY } from './queries.ts';
+import type { StateMachine } from '../../machine/contract.ts';
+import { ByteReader } from '../../wire/byte-reader.ts';
+import { ByteWriter } from '../../wire/byte-writer.ts';
+import { decodeCommand, encodeAnswers, NAME, NAME_OR_NOTHING, writeCursor } from '../format/operations.ts';
+import { MAX_WATCHED_LOGS, QUERY } from '../format/queries.ts';
 import { LogTable } from './table.ts';
 
 /** A page of records ends with the one that reaches this size, so it has less than 3 MiB. */
@@ -16,6 +16,7 @@ export default function createNamedLogs(): StateMachine {
     apply: (command, context) =>
       encodeAnswers(decodeCommand(command).map((operation) => table.apply(operation, context))),
     read: (query) => answer(table, new ByteReader(query), query.length),
+    takeChangedLogs: () => table.takeChanged(),
     snapshot: () => table.snapshot(),
     restore: (pieces) => table.restore(pieces),
   };
@@ -38,9 +39,11 @@ function answer(table: LogTable, query: ByteReader, length: number): Uint8Array 
 }
 
 function read(table: LogTable, query: ByteReader): Uint8Array {
-  const { records } = table.at(query.ascii(NAME));
+  const { id, isClosed, records } = table.at(query.ascii(NAME));
   const from = Math.max(query.u64(), records.indexSince(query.u64()));
-  const head = new ByteWriter(24);
+  const head = new ByteWriter(33);
+  head.u64(id);
+  head.u8(Number(isClosed));
   for (const index of [records.firstIndex, records.nextIndex, from]) head.u64(index);
   return Buffer.concat([head.written(), ...records.read(from, query.u32(), PAGE_BYTES)]);
 }

@@ -1,7 +1,7 @@
 /** All named logs of a cluster. Only commands change them, so that they are equal on all workers. */
-import type { EntryContext } from '../machine/contract.ts';
-import { ByteReader } from '../wire/byte-reader.ts';
-import { ByteWriter } from '../wire/byte-writer.ts';
+import type { EntryContext } from '../../machine/contract.ts';
+import { ByteReader } from '../../wire/byte-reader.ts';
+import { ByteWriter } from '../../wire/byte-writer.ts';
 import {
   type Answer,
   type Append,
@@ -12,11 +12,14 @@ import {
   readCursor,
   STATUS,
   writeCursor,
-} from './operations.ts';
+} from '../format/operations.ts';
 import { RECORD_HEADER_BYTES, Records } from './records.ts';
 import { SortedNames } from './sorted-names.ts';
 
 export interface NamedRecords {
+  /** Never used again for another log. 0: there is no such log. */
+  readonly id: number;
+  readonly isClosed: boolean;
   readonly records: Records;
   /** Highest number that `acquire` has given out for this log; 0 if nobody has called it. */
   readonly fence: number;
@@ -24,6 +27,7 @@ export interface NamedRecords {
 }
 
 interface Log extends NamedRecords {
+  isClosed: boolean;
   fence: number;
   cursors: Map<string, number>;
 }
@@ -37,9 +41,9 @@ const MAX_LOGS = 2 ** 23;
 /** So that the status of a log fits into an answer. */
 const MAX_CURSORS = 1000;
 
-const SNAPSHOT_VERSION = 1;
+const SNAPSHOT_VERSION = 2;
 const NO_CURSORS: Map<string, number> = new Map();
-const NOTHING: NamedRecords = { records: new Records(), fence: 0, cursors: NO_CURSORS };
+const NOTHING: NamedRecords = { id: 0, isClosed: false, records: new Records(), fence: 0, cursors: NO_CURSORS };
 
 export class LogTable {
   readonly #logs = new Map<string, Log>();
@@ -49,6 +53,16 @@ export class LogTable {
   #maxBytes = DEFAULT_MAX_BYTES;
   /** Fences are counted for all logs together, so that one from before a log was deleted is never valid again. */
   #lastFence = 0;
+  #lastId = 0;
+  /** No part of the state. Null if no operation has come since `takeChanged`. */
+  #changed: Set<string> | null = null;
+
+  /** See `StateMachine.takeChangedLogs`. */
+  takeChanged(): string | null {
+    const changed = this.#changed;
+    this.#changed = null;
+    return changed === null ? null : [...changed].join(' ');
+  }
 
   /** A log that does not exist is like an empty one. */
   at(name: string): NamedRecords {
@@ -61,6 +75,10 @@ export class LogTable {
   }
 
   apply(operation: Operation, { index, timestampMillis }: EntryContext): Answer {
+    this.#changed ??= new Set();
+    if ('log' in operation) this.#changed.add(operation.log);
+    // A restored cluster's indexes leap, so it gives no id that was given out after the backup.
+    this.#lastId = Math.max(this.#lastId, index);
     if ('fence' in operation) {
       const { fence } = this.at(operation.log);
       if (operation.fence !== fence) return { status: STATUS.fenced, value: fence };
@@ -152,10 +170,16 @@ export class LogTable {
     return needed > 0 && isFull ? { status: STATUS.full, value: this.#maxBytes } : null;
   }
 
-  #open(name: string): Log {
+  #open(name: string, id?: number): Log {
     const found = this.#logs.get(name);
     if (found !== undefined) return found;
-    const log: Log = { records: new Records(), fence: 0, cursors: NO_CURSORS };
+    const log: Log = {
+      id: id ?? ++this.#lastId,
+      isClosed: false,
+      records: new Records(),
+      fence: 0,
+      cursors: NO_CURSORS,
+    };
     this.#logs.set(name, log);
     this.#names.add(name);
     this.#bytes += LOG_BYTES + name.length;
@@ -179,11 +203,14 @@ export class LogTable {
     head.u8(SNAPSHOT_VERSION);
     head.u64(this.#maxBytes);
     head.u64(this.#lastFence);
+    head.u64(this.#lastId);
     head.u32(this.#logs.size);
     yield head.written();
-    for (const [name, { records, fence, cursors }] of this.#logs) {
+    for (const [name, { id, isClosed, records, fence, cursors }] of this.#logs) {
       const writer = new ByteWriter(64);
       writer.ascii(name);
+      writer.u64(id);
+      writer.u8(Number(isClosed));
       writer.u64(records.firstIndex);
       writer.u64(fence);
       writer.u32(cursors.size);
@@ -207,9 +234,11 @@ export class LogTable {
     if (version !== SNAPSHOT_VERSION) throw new Error(`the snapshot of the named logs has version ${version}`);
     this.#maxBytes = head.u64();
     this.#lastFence = head.u64();
+    this.#lastId = head.u64();
     for (let left = head.u32(); left > 0; left--) {
       const reader = new ByteReader(next());
-      const log = this.#open(reader.ascii(NAME));
+      const log = this.#open(reader.ascii(NAME), reader.u64());
+      log.isClosed = reader.flag();
       const firstIndex = reader.u64();
       log.fence = reader.u64();
       for (let cursors = reader.u32(); cursors > 0; cursors--) this.#moveCursor(log, readCursor(reader));

@@ -2,7 +2,7 @@
  * The records of one log, in a few large buffers. An object for each record would take more memory than most records. A
  * record is kept as readers get it: `u32 length, u64 time in ms, bytes`, little-endian.
  */
-import { u32At } from '../wire/byte-reader.ts';
+import { u32At } from '../../wire/byte-reader.ts';
 import { countWhile } from './count-while.ts';
 
 export const RECORD_HEADER_BYTES = 12;

@@ -1,9 +1,9 @@
 /** The client of named logs: hands out single logs, which share one way to the cluster. */
-import { CALL_RULES, type LogService } from '../client/log-service.ts';
-import { checkArgument, integer, matching, optionsCheck, withMethods } from '../options.ts';
+import { CALL_RULES, type LogService } from '../../client/log-service.ts';
+import { checkArgument, integer, matching, optionsCheck, withMethods } from '../../options.ts';
+import { NAME_OR_NOTHING, OPERATION } from '../format/operations.ts';
+import { decodeNames, encodeList } from '../format/queries.ts';
 import { type Access, NamedLog } from './named-log.ts';
-import { NAME_OR_NOTHING, OPERATION } from './operations.ts';
-import { decodeNames, encodeList } from './queries.ts';
 import { type LogsOptions, Sender } from './sender.ts';
 import { TailWatcher } from './tail-watcher.ts';
 

@@ -7,11 +7,11 @@
  *     What was not given is 0, and the name of the cursor empty.
  *   delete: nothing. truncatePrefix: u64 index. setCursor: the cursor, which is a name and `u64 position`.
  *
- * The result has `u8 status, u64 value` for each operation.
+ * The result has `u8 status, u64 value, u8 count` and so many u64 details for each operation.
  */
-import { ScriptoriumError } from '../errors.ts';
-import { ByteReader } from '../wire/byte-reader.ts';
-import { ByteWriter } from '../wire/byte-writer.ts';
+import { ScriptoriumError } from '../../errors.ts';
+import { ByteReader } from '../../wire/byte-reader.ts';
+import { ByteWriter } from '../../wire/byte-writer.ts';
 
 export const OPERATION = { append: 1, acquire: 2, delete: 3, truncatePrefix: 4, setCursor: 5, limit: 6 } as const;
 /** What became of an operation. Only `done` has changed anything. */
@@ -63,9 +63,11 @@ export interface Answer {
   readonly status: number;
   /** The first index of an append, or the new fence. If refused: the next index, the fence, the cursor or the bound. */
   readonly value: number;
+  /** Further numbers, at most 255. The answers of one command must stay within MAX_KEPT_ANSWER_BYTES. */
+  readonly details?: readonly number[];
 }
 
-const ANSWER_BYTES = 9;
+const ANSWER_BYTES = 10;
 const NO_CURSOR: Cursor = { name: '', position: 0 };
 
 /** Throws a RangeError if a number is not an integer from 0 to 2^53 - 1. */
@@ -113,19 +115,31 @@ export function decodeCommand(command: Uint8Array): readonly Operation[] {
 
 export function encodeAnswers(answers: readonly Answer[]): Uint8Array {
   const writer = new ByteWriter(ANSWER_BYTES * answers.length);
-  for (const { status, value } of answers) {
+  for (const { status, value, details } of answers) {
     writer.u8(status);
     writer.u64(value);
+    writer.u8(details?.length ?? 0);
+    if (details !== undefined) for (const detail of details) writer.u64(detail);
   }
   return writer.written();
 }
 
 /** Throws BAD_FRAME unless there are `count` answers: another state machine may have taken the command. */
 export function decodeAnswers(result: Uint8Array, count: number): readonly Answer[] {
-  if (result.length !== ANSWER_BYTES * count)
-    throw new ScriptoriumError('BAD_FRAME', 'the answer is none of the named logs', { outcome: 'unknown' });
   const reader = new ByteReader(result);
-  return Array.from({ length: count }, () => ({ status: reader.u8(), value: reader.u64() }));
+  const answers: Answer[] = [];
+  try {
+    while (answers.length < count) {
+      const [status, value, length] = [reader.u8(), reader.u64(), reader.u8()];
+      answers.push(
+        length === 0 ? { status, value } : { status, value, details: Array.from({ length }, () => reader.u64()) },
+      );
+    }
+    reader.end();
+  } catch (cause) {
+    throw new ScriptoriumError('BAD_FRAME', 'the answer is none of the named logs', { outcome: 'unknown', cause });
+  }
+  return answers;
 }
 
 export function writeCursor(writer: ByteWriter, { name, position }: Cursor): void {

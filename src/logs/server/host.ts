@@ -1,0 +1,22 @@
+/** What the server of named logs gets from its worker, for one incarnation. */
+import type { Logger } from '../../base/log.ts';
+import type { Access } from '../../net/security.ts';
+import type { Sender } from '../client/sender.ts';
+
+export type Ask = (query: Uint8Array) => Promise<Uint8Array>;
+
+export interface LogHost {
+  /** Asks the state machine, linearizably. */
+  read(query: Uint8Array, timeoutMillis: number): Promise<Uint8Array>;
+  /** Asks it without a quorum. The answer shows only what is committed, and no less than any earlier one of this worker. */
+  readonly readApplied: Ask;
+  /** Operations take effect once, through whichever worker leads. */
+  readonly sender: Sender;
+  leads(): boolean;
+  /** Where data is stored: the addresses of the voters, and how many of them must have it. */
+  storage(): { readonly scribes: readonly string[]; readonly quorum: number };
+  readonly access: Access;
+  readonly log: Logger;
+  /** Aborted when the incarnation ends. */
+  readonly signal: AbortSignal;
+}

@@ -1,0 +1,22 @@
+/** Lends a worker to the server of its named logs. */
+import { systemClock } from '../base/clock.ts';
+import { Sender } from '../logs/client/sender.ts';
+import type { LogHost } from '../logs/server/host.ts';
+import { storageOf } from '../rpc/objects.ts';
+import type { RunningWorker } from './running-worker.ts';
+
+const LOCAL_READ_MILLIS = 10_000;
+
+export const logHost = ({ options, driver, signal }: RunningWorker): LogHost => ({
+  read: (query, millis) => new Promise((resolve, reject) => driver.read(query, millis, { resolve, reject })),
+  readApplied: (query) =>
+    new Promise((resolve, reject) =>
+      driver.applier.query(0, query, systemClock.now() + LOCAL_READ_MILLIS, { resolve, reject }),
+    ),
+  sender: new Sender(options.service, {}),
+  leads: () => driver.core.role === 'leader',
+  storage: () => ({ ...storageOf(driver.core.configuration.configuration), scribes: driver.voterAddresses }),
+  access: options.access,
+  log: options.log,
+  signal,
+});
