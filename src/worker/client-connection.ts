@@ -25,6 +25,7 @@ import type { Snapshot } from '../wire/snapshot.ts';
 import { codeOfThrown } from '../wire/thrown-error.ts';
 import type { Proposal, Settlement } from './proposals/proposals.ts';
 
+/** Most unanswered queries of a link, and most other requests. Queries may wait for long, and must not keep those out. */
 const MAX_OUTSTANDING = 4096;
 /** If more bytes than this wait to be sent to a client, it gets no large answers: a full send queue closes the link. */
 const MAX_ANSWERS_BYTES = 4 * MAX_FRAME_BYTES;
@@ -39,7 +40,8 @@ export interface ClientBackend {
   /** An open connection to the worker at this address, if it leads and is not this one. */
   relayTo?(leader: string): Connection | null;
   propose(proposal: Proposal): void;
-  read(query: Uint8Array, timeoutMillis: number): Promise<Uint8Array>;
+  /** `closed` is aborted when the link has closed. */
+  read(query: Uint8Array, timeoutMillis: number, closed: AbortSignal): Promise<Uint8Array>;
   /** Resolves when the membership change is committed and complete. */
   changeMembers(change: MembershipChange): Promise<void>;
   /** Resolves when the order to skip a log entry is committed. */
@@ -57,6 +59,9 @@ export interface ClientBackend {
 
 export function openClientConnection(link: Link, backend: ClientBackend): LinkHandlers {
   let outstanding = 0;
+  /** How many of the unanswered requests are queries. */
+  let queries = 0;
+  const closing = new AbortController();
   let unwatch = (): void => {};
   /** The leader that this client cannot reach. */
   let unreached: string | null = null;
@@ -101,6 +106,21 @@ export function openClientConnection(link: Link, backend: ClientBackend): LinkHa
       );
   };
 
+  const read = (request: number, query: Uint8Array, deadlineMillis: number): void => {
+    queries++;
+    backend.read(query, deadlineMillis, closing.signal).then(
+      (result) => {
+        queries--;
+        if (!isCrowded()) answer({ kind: 'queryReply', request, result });
+        else refuse(request, new ScriptoriumError('OVERLOADED', 'answers come faster than this client reads them'));
+      },
+      (error: unknown) => {
+        queries--;
+        refuse(request, error);
+      },
+    );
+  };
+
   const handle = (message: ClientRequest): void => {
     const { request } = message;
     if (message.kind === 'relay') {
@@ -108,7 +128,8 @@ export function openClientConnection(link: Link, backend: ClientBackend): LinkHa
       return;
     }
     const leader = unreached !== null && RELAYED.has(message.kind) ? (backend.relayTo?.(unreached) ?? null) : null;
-    if (++outstanding > MAX_OUTSTANDING) {
+    outstanding++;
+    if ((message.kind === 'query' ? queries + 1 : outstanding - queries) > MAX_OUTSTANDING) {
       refuse(request, new ScriptoriumError('OVERLOADED', `${MAX_OUTSTANDING} requests are unanswered on this link`));
     } else if (leader !== null) {
       relay(leader, message);
@@ -121,13 +142,7 @@ export function openClientConnection(link: Link, backend: ClientBackend): LinkHa
         if (!isCrowded()) link.send(encodeReply({ kind: 'workers', request, addresses }));
       });
     } else if (message.kind === 'query') {
-      backend.read(new Uint8Array(message.query), message.deadlineMillis).then(
-        (result) => {
-          if (!isCrowded()) answer({ kind: 'queryReply', request, result });
-          else refuse(request, new ScriptoriumError('OVERLOADED', 'answers come faster than this client reads them'));
-        },
-        (error: unknown) => refuse(request, error),
-      );
+      read(request, new Uint8Array(message.query), message.deadlineMillis);
     } else if (message.kind === 'skip') {
       backend.skip(message.index).then(
         () => answer({ kind: 'skipped', request }),
@@ -181,5 +196,8 @@ export function openClientConnection(link: Link, backend: ClientBackend): LinkHa
     }
   };
 
-  return answerRequests(link, handle, () => unwatch());
+  return answerRequests(link, handle, () => {
+    unwatch();
+    closing.abort();
+  });
 }

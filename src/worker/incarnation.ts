@@ -159,12 +159,12 @@ export class WorkerIncarnation {
     return isFiller === true && this.#jobs !== null ? fillerRefusal(this.#jobs.snapshots.status) : null;
   }
 
-  read(query: Uint8Array, timeoutMillis: number): Promise<Uint8Array> {
+  read(query: Uint8Array, timeoutMillis: number, signal?: AbortSignal): Promise<Uint8Array> {
     const driver = this.#driver;
     if (this.engine !== null) return Promise.reject(onlyByEngine(this.host.machineName));
     if (driver === null) return Promise.reject(this.#notBegun());
     const logs = this.#jobs?.logs;
-    if (logs) return logs.read(query, timeoutMillis);
+    if (logs) return logs.read(query, timeoutMillis, signal);
     return new Promise((resolve, reject) => driver.read(query, timeoutMillis, { resolve, reject }));
   }
 
@@ -299,7 +299,7 @@ export class WorkerIncarnation {
       leaderAddress: () => this.#driver?.core.leader?.identity.address ?? null,
       relayTo: (leader) => (this.#driver?.otherLeader?.identity.address === leader ? this.#relay.to(leader) : null),
       propose: (proposal) => this.propose(proposal),
-      read: (query, timeoutMillis) => this.read(query, timeoutMillis),
+      read: (query, timeoutMillis, signal) => this.read(query, timeoutMillis, signal),
       changeMembers: (change) => this.#driver?.changeMembers(change) ?? Promise.reject(this.#notBegun()),
       takeSnapshot: (queries) =>
         this.#withJobs(({ snapshots, scheduler }) => (queries ? snapshots.take(queries) : scheduler.takeNow())),

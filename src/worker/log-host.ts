@@ -3,12 +3,14 @@ import { systemClock } from '../base/clock.ts';
 import { Sender } from '../logs/client/sender.ts';
 import type { LogHost } from '../logs/server/host.ts';
 import { storageOf } from '../rpc/objects.ts';
+import { BARRIER } from './apply/applier.ts';
 import type { RunningWorker } from './running-worker.ts';
 
 const LOCAL_READ_MILLIS = 10_000;
 
 export const logHost = ({ options, driver, signal }: RunningWorker): LogHost => ({
   read: (query, millis) => new Promise((resolve, reject) => driver.read(query, millis, { resolve, reject })),
+  barrier: (millis) => new Promise((resolve, reject) => driver.read(BARRIER, millis, { resolve, reject })),
   readApplied: (query) =>
     new Promise((resolve, reject) =>
       driver.applier.query(0, query, systemClock.now() + LOCAL_READ_MILLIS, { resolve, reject }),

@@ -188,7 +188,7 @@ export class WorkerNode implements LogService {
   async read(query: Uint8Array, options: CallOptions = {}): Promise<Uint8Array> {
     this.#checkRunning();
     checkQuery(query);
-    return await this.#calls.start<Uint8Array>(options, (call) => this.#tryRead(call, query));
+    return await this.#calls.start<Uint8Array>(options, (call) => this.#tryRead(call, query, options.signal));
   }
 
   /**
@@ -336,16 +336,16 @@ export class WorkerNode implements LogService {
     this.#forwarding.to(address).then((client) => client.passOn(call, commands, again), again);
   }
 
-  #tryRead(call: Call<Uint8Array>, query: Uint8Array): void {
+  #tryRead(call: Call<Uint8Array>, query: Uint8Array, signal: AbortSignal | undefined): void {
     if (call.settled) return;
     const current = this.#current;
     const reading =
       current === null
         ? Promise.reject(new ScriptoriumError('NO_LEADER', 'the state machine is being rebuilt'))
-        : current.read(query, call.remainingMillis);
+        : current.read(query, call.remainingMillis, signal);
     reading.then(
       (answer) => call.resolve(answer),
-      (error: unknown) => this.#again(call, error, () => this.#tryRead(call, query)),
+      (error: unknown) => this.#again(call, error, () => this.#tryRead(call, query, signal)),
     );
   }
 

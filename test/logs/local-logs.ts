@@ -1,8 +1,12 @@
 /** Named logs without a cluster: one state machine in this process, with a clock that the test moves. */
 
+import { silentLogger } from '../../src/base/log.ts';
 import type { LogService } from '../../src/client/log-service.ts';
 import { ScriptoriumError } from '../../src/errors.ts';
 import { NamedLogs } from '../../src/logs/client/named-logs.ts';
+import { Sender } from '../../src/logs/client/sender.ts';
+import type { LogHost } from '../../src/logs/server/host.ts';
+import { LogServer } from '../../src/logs/server/server.ts';
 import createNamedLogs from '../../src/logs/state/machine.ts';
 import { Entry } from '../../src/machine/entry.ts';
 
@@ -13,7 +17,11 @@ export class LocalLogs {
   index = 0;
   /** Whether the leader's memory is full. */
   isFull = false;
+  /** Number of queries that the state machine has answered. */
+  asked = 0;
   readonly logs: NamedLogs;
+  readonly service: LogService;
+  server: LogServer;
 
   constructor() {
     const service: Partial<LogService> = {
@@ -21,9 +29,28 @@ export class LocalLogs {
         if (this.isFull && options?.evenIfFull !== true) throw new ScriptoriumError('MEMORY_FULL', 'full');
         return { index: this.index + 1, result: this.apply(command) };
       },
-      read: async (query) => new Uint8Array(this.#machine.read(query)),
+      read: (query, options) => this.server.read(query, options?.deadlineMillis ?? 5000, options?.signal),
     };
-    this.logs = new NamedLogs(service as LogService);
+    this.service = service as LogService;
+    this.logs = new NamedLogs(this.service);
+    this.server = this.#serve();
+  }
+
+  #serve(): LogServer {
+    const read = async (query: Uint8Array): Promise<Uint8Array> => {
+      this.asked++;
+      return new Uint8Array(this.#machine.read(query));
+    };
+    const host: Partial<LogHost> = {
+      read,
+      readApplied: read,
+      barrier: () => Promise.resolve(),
+      sender: new Sender(this.service, {}),
+      leads: () => false,
+      log: silentLogger,
+      signal: new AbortController().signal,
+    };
+    return new LogServer(host as LogHost);
   }
 
   apply(command: Uint8Array): Uint8Array {
@@ -32,6 +59,8 @@ export class LocalLogs {
       return this.#machine.apply(command, context) as Uint8Array;
     } catch (cause) {
       throw new ScriptoriumError('COMMAND_FAILED', (cause as Error).message, { cause });
+    } finally {
+      this.server.applied(this.#machine.takeChangedLogs?.() ?? '');
     }
   }
 
@@ -44,6 +73,8 @@ export class LocalLogs {
     const pieces = this.#pieces();
     this.#machine = createNamedLogs();
     this.#machine.restore?.(pieces);
+    this.server.stop();
+    this.server = this.#serve();
   }
 
   #pieces(): Uint8Array[] {

@@ -82,11 +82,21 @@ export function decodeRead(query: Uint8Array): ReadQuery {
   return { log, from, sinceMillis, limit: reader.u32(), waitMillis: reader.u32() };
 }
 
+/** A page without its records. `start`: the index of the first one. */
+export type PageHead = Omit<Page, 'records' | 'end'> & { readonly start: number };
+
+export const decodePageHead = (answer: Uint8Array): PageHead => readPageHead(new ByteReader(answer));
+
+function readPageHead(reader: ByteReader): PageHead {
+  const [id, isClosed, firstIndex, nextIndex] = [reader.u64(), reader.flag(), reader.u64(), reader.u64()];
+  return { id, isClosed, firstIndex, nextIndex, start: reader.u64() };
+}
+
 export function decodePage(answer: Uint8Array): Page {
   const reader = new ByteReader(answer);
-  const [id, isClosed, firstIndex, nextIndex] = [reader.u64(), reader.flag(), reader.u64(), reader.u64()];
+  const { id, isClosed, firstIndex, nextIndex, start } = readPageHead(reader);
   const records: LogRecord[] = [];
-  let end = reader.u64();
+  let end = start;
   while (reader.offset < answer.length) {
     const length = reader.u32();
     records.push({ index: end++, timestampMillis: reader.u64(), bytes: reader.raw(length) });

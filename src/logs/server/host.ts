@@ -8,7 +8,9 @@ export type Ask = (query: Uint8Array) => Promise<Uint8Array>;
 export interface LogHost {
   /** Asks the state machine, linearizably. */
   read(query: Uint8Array, timeoutMillis: number): Promise<Uint8Array>;
-  /** Asks it without a quorum. The answer shows only what is committed, and no less than any earlier one of this worker. */
+  /** Resolves when this worker has applied all that was acknowledged before the call, and `LogServer.applied` was told. */
+  barrier(timeoutMillis: number): Promise<unknown>;
+  /** Asks the state machine without a quorum. The answer shows only what is committed, and no less than any earlier one of this worker. */
   readonly readApplied: Ask;
   /** Operations take effect once, through whichever worker leads. */
   readonly sender: Sender;

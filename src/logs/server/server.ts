@@ -2,26 +2,43 @@
 import { decodeRead, QUERY } from '../format/queries.ts';
 import type { LogHost } from './host.ts';
 import { PageReader } from './page-reader.ts';
+import { Waiters } from './waiters.ts';
+import { WaitingPages } from './waiting-pages.ts';
 
 export class LogServer {
   readonly #host: LogHost;
   readonly #pages = new PageReader();
+  readonly #waiters = new Waiters();
+  readonly #reads: WaitingPages;
 
   constructor(host: LogHost) {
     this.#host = host;
+    this.#reads = new WaitingPages(host, this.#pages, this.#waiters);
   }
 
-  /** A linearizable read. Queries that need nothing but the state machine are passed on. */
-  async read(query: Uint8Array, timeoutMillis: number): Promise<Uint8Array> {
-    const ask = (bytes: Uint8Array): Promise<Uint8Array> => this.#host.read(bytes, timeoutMillis);
-    return await (query[0] === QUERY.read ? this.#pages.page(decodeRead(query), ask) : ask(query));
+  /** A linearizable read. Queries that need nothing but the state machine are passed on. `signal`: see `Caller`. */
+  async read(query: Uint8Array, timeoutMillis: number, signal?: AbortSignal): Promise<Uint8Array> {
+    const caller = { timeoutMillis, signal };
+    switch (query[0]) {
+      case QUERY.read:
+        return await this.#reads.read(decodeRead(query), caller);
+      default:
+        return await this.#host.read(query, timeoutMillis);
+    }
   }
 
   /** Called when commands were applied. `names`: the logs that they have changed, with spaces between them. */
-  applied(_names: string): void {}
+  applied(names: string): void {
+    for (const log of names === '' ? [] : names.split(' ')) {
+      this.#reads.changed(log);
+      this.#waiters.changed(log);
+    }
+  }
 
   /** Called when this worker may have begun or ceased to lead. */
   roleChanged(): void {}
 
-  stop(): void {}
+  stop(): void {
+    this.#waiters.stop();
+  }
 }
