@@ -6,6 +6,7 @@ import type { LinksStatus } from '../links/links.ts';
 import type { Settings } from '../wire/batch/settings.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
 import type { HistoryStatus } from './event-history.ts';
+import type { LogsStatus } from './logs-status.ts';
 import type { HostStatus } from './process-status.ts';
 
 /** An object that a scribe does not have whole. */
@@ -158,6 +159,8 @@ export interface WorkerStatus extends SettingsStatus {
       readonly difference: { readonly index: number; readonly what: string } | null;
     };
   };
+  /** Absent unless the state machine has named logs. */
+  readonly logs?: LogsStatus;
   /** How much memory the state needs, as last measured; null until garbage was collected for the first time. */
   readonly memory: MemoryUse | null;
   /** The newest checksums of all results, the oldest first, each followed by the state machine's `digest` if it has one. */

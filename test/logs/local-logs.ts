@@ -5,6 +5,7 @@ import type { LogService } from '../../src/client/log-service.ts';
 import { ScriptoriumError } from '../../src/errors.ts';
 import { NamedLogs } from '../../src/logs/client/named-logs.ts';
 import { Sender } from '../../src/logs/client/sender.ts';
+import { SURVEY_QUERY } from '../../src/logs/format/survey.ts';
 import type { LogHost } from '../../src/logs/server/host.ts';
 import { LogServer } from '../../src/logs/server/server.ts';
 import createNamedLogs from '../../src/logs/state/machine.ts';
@@ -17,7 +18,7 @@ export class LocalLogs {
   index = 0;
   /** Whether the leader's memory is full. */
   isFull = false;
-  /** Number of queries that the state machine has answered. */
+  /** Number of queries that the state machine has answered, but for those of the summary. */
   asked = 0;
   readonly logs: NamedLogs;
   readonly service: LogService;
@@ -38,7 +39,7 @@ export class LocalLogs {
 
   #serve(): LogServer {
     const read = async (query: Uint8Array): Promise<Uint8Array> => {
-      this.asked++;
+      if (query[0] !== SURVEY_QUERY) this.asked++;
       return new Uint8Array(this.#machine.read(query));
     };
     const host: Partial<LogHost> = {

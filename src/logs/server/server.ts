@@ -1,7 +1,10 @@
 /** Stands between the readers of named logs and the state machine, on every worker. It never changes a log but by an operation. */
+
+import type { LogsStatus } from '../../status/logs-status.ts';
 import { decodeRead, QUERY } from '../format/queries.ts';
 import type { LogHost } from './host.ts';
 import { PageReader } from './page-reader.ts';
+import { LogSummary } from './summary.ts';
 import { Waiters } from './waiters.ts';
 import { WaitingPages } from './waiting-pages.ts';
 
@@ -10,10 +13,16 @@ export class LogServer {
   readonly #pages = new PageReader();
   readonly #waiters = new Waiters();
   readonly #reads: WaitingPages;
+  readonly #summary: LogSummary;
 
   constructor(host: LogHost) {
     this.#host = host;
+    this.#summary = new LogSummary(host.readApplied, []);
     this.#reads = new WaitingPages(host, this.#pages, this.#waiters);
+  }
+
+  get status(): LogsStatus {
+    return this.#summary.status;
   }
 
   /** A linearizable read. Queries that need nothing but the state machine are passed on. `signal`: see `Caller`. */
@@ -29,6 +38,7 @@ export class LogServer {
 
   /** Called when commands were applied. `names`: the logs that they have changed, with spaces between them. */
   applied(names: string): void {
+    this.#summary.applied(names);
     for (const log of names === '' ? [] : names.split(' ')) {
       this.#reads.changed(log);
       this.#waiters.changed(log);
@@ -39,6 +49,7 @@ export class LogServer {
   roleChanged(): void {}
 
   stop(): void {
+    this.#summary.stop();
     this.#waiters.stop();
   }
 }

@@ -4,6 +4,8 @@ import { ByteReader } from '../../wire/byte-reader.ts';
 import { ByteWriter } from '../../wire/byte-writer.ts';
 import { decodeCommand, encodeAnswers, NAME, NAME_OR_NOTHING, writeCursor } from '../format/operations.ts';
 import { MAX_WATCHED_LOGS, QUERY } from '../format/queries.ts';
+import { encodeSurvey, readSurveyQuery, SURVEY_QUERY } from '../format/survey.ts';
+import { survey } from './survey.ts';
 import { LogTable } from './table.ts';
 
 /** A page of records ends with the one that reaches this size, so it has less than 3 MiB. */
@@ -33,6 +35,8 @@ function answer(table: LogTable, query: ByteReader, length: number): Uint8Array 
       return status(table, query);
     case QUERY.list:
       return list(table, query.ascii(NAME_OR_NOTHING), query.ascii(NAME_OR_NOTHING));
+    case SURVEY_QUERY:
+      return encodeSurvey(survey(table, readSurveyQuery(query, length)));
     default:
       throw new Error(`the named logs have no query ${kind}`);
   }

@@ -64,6 +64,10 @@ export class LogTable {
     return changed === null ? null : [...changed].join(' ');
   }
 
+  get count(): number {
+    return this.#logs.size;
+  }
+
   /** A log that does not exist is like an empty one. */
   at(name: string): NamedRecords {
     return this.#logs.get(name) ?? NOTHING;

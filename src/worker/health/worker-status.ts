@@ -44,6 +44,7 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
         ...(current?.engine && { contents: current.engine.contents }),
       },
     }),
+    ...(current?.jobs?.logs && { logs: current.jobs.logs.status }),
     memory: current?.thread?.memory ?? null,
     digests: current?.thread?.digests ?? [],
     sessions: current?.thread?.sessions ?? 0,

@@ -1,0 +1,25 @@
+/** Measures a bounded number of logs, so that no command waits long behind it. */
+import { type LogSize, SLICE_LOGS, type Survey, type SurveyQuery, TOP_LOGS } from '../format/survey.ts';
+import type { LogTable } from './table.ts';
+
+export function survey(table: LogTable, { after, names }: SurveyQuery): Survey {
+  const sizeOf = (name: string): LogSize => {
+    const { id, records } = table.at(name);
+    return { name, id, firstIndex: records.firstIndex, nextIndex: records.nextIndex, bytes: records.byteLength };
+  };
+  const largest: LogSize[] = [];
+  let [sliceBytes, last, left] = [0, '', SLICE_LOGS];
+  for (const name of table.namesFrom(`${after}\0`)) {
+    const bytes = table.at(name).records.byteLength;
+    sliceBytes += bytes;
+    if (bytes > (largest[TOP_LOGS - 1]?.bytes ?? 0)) {
+      largest.splice(largest.findLastIndex((other) => other.bytes >= bytes) + 1, 0, sizeOf(name));
+      largest.splice(TOP_LOGS);
+    }
+    if (--left > 0) continue;
+    last = name;
+    break;
+  }
+  const named = names.map(sizeOf).filter(({ id }) => id !== 0);
+  return { count: table.count, sliceBytes, last, sizes: [...named, ...largest] };
+}
