@@ -122,8 +122,10 @@ export class Cluster {
     this.kill(server);
   }
 
-  connect(name: string): Promise<Client> {
-    return new Process(this.world, name).load('index.js').Client.connect({ workers: this.workers.map(addressOf) });
+  /** A client in this process, or in a new one of this name. */
+  connect(owner: Process | string): Promise<Client> {
+    const process = typeof owner === 'string' ? new Process(this.world, owner) : owner;
+    return process.load('index.js').Client.connect({ workers: this.workers.map(addressOf) });
   }
 
   /** What `status`, `check` and the dashboard find wrong with the cluster. */

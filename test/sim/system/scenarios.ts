@@ -1,6 +1,7 @@
 /** What happens to a simulated cluster. Each scenario ends with the judgement of the promise, and some demand more. */
 import { demand } from '../violation.ts';
 import { Process } from './edges/process.ts';
+import { namedLogs } from './log-scenarios.ts';
 import {
   begin,
   disturb,
@@ -314,5 +315,6 @@ export const SCENARIOS = {
   restore,
   members,
   mixed,
+  namedLogs,
 };
 export type ScenarioName = keyof typeof SCENARIOS;

@@ -16,10 +16,14 @@ export const ROUND = Math.ceil(SNAPSHOT_LOG_BYTES / COMMAND_BYTES);
 export const FLAWS = ['loses-first', 'loses-last', 'restores-less', 'throws'] as const;
 export const PROGRESS = 'no-progress-after-faults';
 
-export interface Stage {
+/** What faults need. */
+export interface Scene {
   readonly world: World;
   readonly random: Random;
   readonly cluster: Cluster;
+}
+
+export interface Stage extends Scene {
   readonly witness: Witness;
 }
 
@@ -37,7 +41,7 @@ export async function begin(world: World, traits: Partial<Traits> = {}): Promise
 }
 
 /** One server crashes, pauses or is cut off for a while, or the power fails everywhere. */
-export async function disturb({ world, random, cluster }: Stage): Promise<void> {
+export async function disturb({ world, random, cluster }: Scene): Promise<void> {
   const all = [...cluster.scribes, ...cluster.workers];
   const server = random.pick(all);
   const process = server.process as Process;
@@ -54,7 +58,7 @@ export async function disturb({ world, random, cluster }: Stage): Promise<void> 
 }
 
 /** Has a snapshot taken. Resolves with false if that fails. */
-export function snapshot({ world, cluster }: Stage): Promise<boolean> {
+export function snapshot({ world, cluster }: Scene): Promise<boolean> {
   const { takeSnapshot } = cluster.operator.load('operator/control/snapshots.js');
   return takeSnapshot(cluster.contacts).then(
     () => true,

@@ -15,6 +15,8 @@ export const COMPILED = join(ROOT, 'dist', 'src');
 /** The modules that the simulator calls. */
 export interface Modules {
   'index.js': typeof import('../../../../src/index.ts');
+  'logs.js': typeof import('../../../../src/logs.ts');
+  'logs/state/machine.js': typeof import('../../../../src/logs/state/machine.ts');
   'machine/thread.js': typeof import('../../../../src/machine/thread.ts');
   'operator/control/snapshots.js': typeof import('../../../../src/operator/control/snapshots.ts');
   'operator/files/snapshot-file.js': typeof import('../../../../src/operator/files/snapshot-file.ts');
@@ -27,6 +29,8 @@ export interface Modules {
 
 const CALLED: readonly (keyof Modules)[] = [
   'index.js',
+  'logs.js',
+  'logs/state/machine.js',
   'machine/thread.js',
   'operator/control/snapshots.js',
   'operator/files/snapshot-file.js',

@@ -3,7 +3,7 @@ import * as crypto from 'node:crypto';
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { crc32c } from '../../../../src/addon/addon.ts';
-import { type Bundle, hashOf } from '../../../../src/machine/code.ts';
+import { type Bundle, hashOf, type Program } from '../../../../src/machine/code.ts';
 import { journalsOf } from './journal.ts';
 import type { Process } from './process.ts';
 import { mailboxes, poolsOf, threadsOf } from './threads.ts';
@@ -37,7 +37,9 @@ export function modulesFor(owner: Process): (name: string) => unknown {
     }),
     'simulated:machine/mailbox.js': () => mailboxes,
     'simulated:machine/programs/load.js': () => ({
-      loadProgram: async ({ text }: Bundle) => evaluate(text),
+      // The only built-in state machine that is simulated comes from the thread's copy of the code, which has the mutants.
+      loadProgram: async (program: Program) =>
+        'module' in program ? owner.load('logs/state/machine.js').default : evaluate(program.text),
       rethrowExplained: (error: unknown) => Promise.reject(error),
     }),
     piscina: () => poolsOf(owner),

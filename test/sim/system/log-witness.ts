@@ -1,0 +1,215 @@
+/**
+ * Writes, reads, follows, trims and deletes named logs in a simulated cluster, and judges each answer by a model. A log has
+ * one writer, and the bytes of a record follow from its log and index, so the model is a few numbers.
+ */
+import type { ScriptoriumError } from '../../../src/index.ts';
+import type { LogRecord, NamedLog, NamedLogs } from '../../../src/logs.ts';
+import type { Random } from '../../../src/tools/stress/random.ts';
+import { demand } from '../violation.ts';
+import type { Cluster } from './cluster.ts';
+import { Process } from './edges/process.ts';
+import type { World } from './world.ts';
+
+const RECOVERY_MILLIS = 90_000;
+const MAX_RECORD_BYTES = 3000;
+const LOST = 'record-lost';
+
+/** What a writer does besides appending. */
+const HABITS = ['keeps', 'keeps', 'quiet', 'trims', 'deletes'] as const;
+type Habit = (typeof HABITS)[number];
+
+interface Model {
+  readonly name: string;
+  /** The last index that was sent, and that was acknowledged. */
+  sent: number;
+  acknowledged: number;
+  /** The last index that may be gone, and that must be. */
+  mayBeGone: number;
+  gone: number;
+  deletion: 'none' | 'sent' | 'acknowledged';
+}
+
+function recordOf({ name }: Model, index: number): Buffer {
+  const text = `${name}#${index};`;
+  return Buffer.alloc(text.length + ((index * 7919) % MAX_RECORD_BYTES), text);
+}
+
+function check(model: Model, { index, bytes }: LogRecord, expected: number): void {
+  demand(index === expected, 'record-out-of-order', () => `${model.name}: ${index} in place of ${expected}`);
+  const isRight = index <= model.sent && recordOf(model, index).equals(bytes);
+  demand(isRight, 'record-changed', () => `${model.name}#${index} is "${Buffer.from(bytes.subarray(0, 40))}"`);
+}
+
+export class LogWitness {
+  /** Bytes of acknowledged records. */
+  written = 0;
+  readonly #cluster: Cluster;
+  readonly #world: World;
+  readonly #models: Model[] = [];
+  readonly #resting = new AbortController();
+  readonly #writers: Promise<void>[] = [];
+
+  constructor(cluster: Cluster) {
+    this.#cluster = cluster;
+    this.#world = cluster.world;
+  }
+
+  /** Starts the writers and readers, who go on until `rest`. */
+  async write(): Promise<void> {
+    const [writing, reading] = [await this.connect('writer'), await this.connect('reader')];
+    for (const [position, habit] of HABITS.entries()) {
+      const writer = this.#keepWriting(writing, reading, `${habit}${position}`, habit);
+      this.#writers.push(writer);
+      this.#world.spawn(() => writer);
+    }
+    this.#world.spawn(() => this.#keepReading(reading));
+  }
+
+  async rest(): Promise<void> {
+    this.#resting.abort();
+    await Promise.all(this.#writers);
+  }
+
+  async connect(name: string): Promise<NamedLogs> {
+    const process = new Process(this.#world, name);
+    return new (process.load('logs.js').NamedLogs)(await this.#cluster.connect(process));
+  }
+
+  /** Waits until so many more bytes are acknowledged. */
+  async demandWrites(bytes: number, invariant: string): Promise<void> {
+    const before = this.written;
+    const isDone = await this.#world.until(RECOVERY_MILLIS, () => this.written >= before + bytes);
+    demand(isDone, invariant, () => `${this.written - before} of ${bytes} bytes in ${RECOVERY_MILLIS} ms`);
+  }
+
+  /** The promise. All workers are replaced, so only the scribes have the records. Each that is kept must be read. */
+  async judge(): Promise<void> {
+    await this.rest();
+    for (const worker of this.#cluster.workers) this.#cluster.kill(worker);
+    this.#cluster.startAll();
+    const logs = await this.connect('judge');
+    for (const model of this.#models) {
+      const log = logs.log(model.name);
+      const { firstIndex, lastIndex } = await this.#retry(model, () => log.status());
+      const isRight =
+        model.deletion === 'acknowledged'
+          ? lastIndex === 0
+          : lastIndex === model.acknowledged && firstIndex > model.gone && firstIndex <= model.mayBeGone + 1;
+      demand(isRight, LOST, () => `${firstIndex} to ${lastIndex} are left of ${JSON.stringify(model)}`);
+      if (lastIndex > 0) await this.#retry(model, () => this.#read(log, model, firstIndex, lastIndex));
+    }
+  }
+
+  /** Deletes all logs. */
+  async deleteAll(): Promise<void> {
+    const logs = await this.connect('remover');
+    for (const model of this.#models) await this.#delete(logs.log(model.name), model);
+  }
+
+  async #keepWriting(writing: NamedLogs, reading: NamedLogs, prefix: string, habit: Habit): Promise<void> {
+    const random = this.#world.random.fork();
+    for (let generation = 1; !this.#resting.signal.aborted; generation++) {
+      // A name is not used again, since a deletion without an answer may still be on its way.
+      const name = `${prefix}-${generation}`;
+      const model: Model = { name, sent: 0, acknowledged: 0, mayBeGone: 0, gone: 0, deletion: 'none' };
+      const log = writing.log(name);
+      this.#models.push(model);
+      this.#world.spawn(() => this.#follow(reading.log(name), model));
+      while (!this.#resting.signal.aborted && model.deletion === 'none') {
+        await this.#append(log, model, random.integer(1, 6));
+        if (habit === 'trims' && random.chance(0.1)) await this.#trim(log, model, random);
+        if (habit === 'deletes' && random.chance(0.05)) await this.#delete(log, model);
+        await this.#world.sleep(random.integer(0, habit === 'quiet' ? 4000 : 500));
+      }
+    }
+  }
+
+  async #append(log: NamedLog, model: Model, count: number): Promise<void> {
+    const at = model.sent + 1;
+    const records = Array.from({ length: count }, (_, position) => recordOf(model, at + position));
+    model.sent += count;
+    let attempts = 0;
+    await this.#retry(model, async () => {
+      attempts += 1;
+      await log.appendBatch(records, { at }).catch((error: ScriptoriumError) => {
+        if (error.code !== 'INDEX_TAKEN') throw error;
+        demand(attempts > 1 && error.nextIndex === at + count, LOST, () => `${model.name} at ${at}: ${error}`);
+      });
+    });
+    model.acknowledged = model.sent;
+    for (const { length } of records) this.written += length;
+  }
+
+  async #trim(log: NamedLog, model: Model, random: Random): Promise<void> {
+    model.mayBeGone = random.integer(model.gone, model.acknowledged + 1);
+    await this.#retry(model, () => log.truncatePrefix(model.mayBeGone));
+    model.gone = model.mayBeGone;
+  }
+
+  async #delete(log: NamedLog, model: Model): Promise<void> {
+    model.deletion = 'sent';
+    await this.#retry(model, () => log.delete());
+    model.deletion = 'acknowledged';
+  }
+
+  async #keepReading(logs: NamedLogs): Promise<void> {
+    const random = this.#world.random.fork();
+    while (!this.#resting.signal.aborted) {
+      await this.#world.sleep(random.integer(0, 600));
+      const model = random.pick(this.#models.filter(({ deletion }) => deletion === 'none').concat(this.#models[0]!));
+      const from = random.integer(1, model.acknowledged + 2);
+      await this.#read(logs.log(model.name), model, from, random.integer(1, 60)).catch((error) => this.#passing(error));
+    }
+  }
+
+  async #read(log: NamedLog, model: Model, from: number, limit: number): Promise<void> {
+    const { acknowledged, gone } = model;
+    let next = from;
+    try {
+      for await (const record of log.read({ from, limit })) check(model, record, next++);
+    } catch (error) {
+      return this.#demandExcuse(model, next, error);
+    }
+    demand(from > gone, 'trimmed-record-read', () => `${model.name}#${from}`);
+    const isWhole = next > Math.min(acknowledged, from + limit - 1) || model.deletion !== 'none';
+    demand(isWhole, LOST, () => `${model.name} ends before ${next}, and ${acknowledged} was acknowledged`);
+  }
+
+  /** A follower that was overtaken by a trim goes on behind it. */
+  async #follow(log: NamedLog, model: Model): Promise<void> {
+    const { signal } = this.#resting;
+    while (!signal.aborted && model.deletion === 'none') {
+      let next = Math.min(model.mayBeGone, model.acknowledged) + 1;
+      try {
+        for await (const record of log.follow({ from: next, signal })) check(model, record, next++);
+      } catch (error) {
+        this.#demandExcuse(model, next, error);
+      }
+      await this.#world.sleep(100);
+    }
+  }
+
+  /** A reader may be told that records are gone only if somebody has removed them. Other errors are thrown. */
+  #demandExcuse(model: Model, index: number, error: unknown): void {
+    const { code } = error as ScriptoriumError;
+    if (code !== 'RANGE_GONE' && code !== 'BEYOND_TAIL') throw error;
+    const isExcused = model.deletion !== 'none' || (code === 'RANGE_GONE' && index <= model.mayBeGone);
+    demand(isExcused, LOST, () => `${model.name}#${index}: ${error}`);
+  }
+
+  /** Rethrows all but the errors of the library, which a fault may cause. */
+  #passing(error: unknown): void {
+    if ((error as ScriptoriumError).outcome === undefined) throw error;
+    this.#world.note(`a call fails: ${error}`);
+  }
+
+  async #retry<T>({ name }: Model, call: () => Promise<T>): Promise<T> {
+    for (const end = this.#world.schedule.now + RECOVERY_MILLIS; ; await this.#world.sleep(250))
+      try {
+        return await call();
+      } catch (error) {
+        this.#passing(error);
+        demand(this.#world.schedule.now < end, LOST, () => `${name} for ${RECOVERY_MILLIS} ms: ${error}`);
+      }
+  }
+}
