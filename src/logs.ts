@@ -8,4 +8,5 @@ export { type ListOptions, NamedLogs } from './logs/client/named-logs.ts';
 export type { LogsOptions } from './logs/client/sender.ts';
 export type { Cursor, CursorMove } from './logs/format/operations.ts';
 export type { LogRecord, LogStatus } from './logs/format/queries.ts';
+export type { Retention } from './logs/format/tiers.ts';
 export { NAMED_LOGS } from './logs/module.ts';

@@ -121,7 +121,6 @@ const CALLS: readonly (readonly [call: (given: never) => unknown, mistakes: read
   [(it) => new NamedLogs(client, it), CALL],
   [(it) => logs.log(it), missing('name')],
   [(it) => logs.list(it).next(), [...ALWAYS, [{ prefix: 1 }, /^prefix: /]]],
-  [(it) => logs.limitMemory(it), missing('bytes')],
 ];
 
 for (const [call, mistakes] of CALLS)

@@ -91,28 +91,6 @@ test('logs from a snapshot answer like those that made it, and both like simple 
   );
 });
 
-test('when the memory is full, only what needs none is done', async () => {
-  const { logs } = new LocalLogs();
-  await logs.limitMemory(100_000);
-  const log = logs.log('a');
-  const full = { code: 'FULL', outcome: 'not-executed' };
-  const record = Buffer.alloc(10_000);
-  const fence = await log.acquire();
-  let count = 0;
-  await assert.rejects(async () => {
-    for (; ; count++) await log.append(record, { fence });
-  }, full);
-  assert.equal(count, 9);
-  await assert.rejects(log.append(record, { fence, cursor: { name: 'reader', position: 1 } }), full);
-  const newer = await log.acquire();
-  await log.truncatePrefix(5, { fence: newer });
-  assert.equal(await log.append(record, { fence: newer, cursor: { name: 'reader', position: 1 } }), 10);
-  await log.delete({ fence: newer });
-  assert.equal(await log.appendBatch(Array(9).fill(record)), 1, 'all memory is free again');
-  const more = Array.from({ length: 20 }, (_, at) => logs.log(`log-${at}`).acquire());
-  await assert.rejects(Promise.all(more), full);
-});
-
 test('a malformed command or query changes nothing', () => {
   const operation = (log: string): Uint8Array =>
     encodeOperation({ kind: OPERATION.append, log, at: 0, fence: 0, cursor: null, records: [Buffer.from('record')] });

@@ -2,6 +2,7 @@
  * The golden histories in test/golden/machines: commands, their results, and a snapshot from the middle, for each version of
  * this package's state machines. Run as a program it writes those that are missing, and never touches one that exists.
  */
+
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -9,6 +10,7 @@ import { encodeCommand, encodeTransaction } from '../../src/kv/store/entry-codec
 import createKeyValueStore from '../../src/kv/store/machine.ts';
 import { KEY_VALUE_STORE } from '../../src/kv/store/module.ts';
 import { encodeOperation, OPERATION, type Operation } from '../../src/logs/format/operations.ts';
+import { TIER_OPERATION } from '../../src/logs/format/tiers.ts';
 import { NAMED_LOGS } from '../../src/logs/module.ts';
 import createNamedLogs from '../../src/logs/state/machine.ts';
 import type { StateMachine } from '../../src/machine/contract.ts';
@@ -55,7 +57,8 @@ function logsCommand(random: Random, index: number): Uint8Array {
     { kind: OPERATION.truncatePrefix, log, fence, upTo: random.integer(0, 6) },
     { kind: OPERATION.delete, log, fence },
     { kind: OPERATION.acquire, log: index > 2 * STEPS - 20 ? log : 'lock' },
-    { kind: OPERATION.limit, bytes: random.pick([1, 10_000, 10_000]) },
+    { kind: TIER_OPERATION.setRetention, log, fence, retention: { maxBytes: random.pick([0, 100]) } },
+    { kind: TIER_OPERATION.openPack },
   ];
   return encodeOperation(random.pick(operations));
 }

@@ -22,6 +22,7 @@ import {
   type LogStatus,
   type Page,
 } from '../format/queries.ts';
+import { type Retention, TIER_OPERATION } from '../format/tiers.ts';
 import type { Sender } from './sender.ts';
 import { nullIfPassing, type TailWatcher } from './tail-watcher.ts';
 
@@ -100,6 +101,7 @@ const POSITION = integer(0);
 const CURSOR_RULES = { name: required(LOG_NAME), position: required(POSITION) };
 const checkCursor = optionsCheck<Cursor>(CURSOR_RULES);
 const checkCursorMove = optionsCheck<CursorMove>({ ...CURSOR_RULES, from: POSITION });
+const checkRetention = optionsCheck<Retention>({ maxAgeMillis: integer(1), maxBytes: integer(1) });
 const checkFenceOptions = optionsCheck<FenceOptions>({ fence: integer(0) });
 const checkAppendOptions = optionsCheck<AppendOptions>({
   at: INDEX,
@@ -168,7 +170,7 @@ export class NamedLog {
   }
 
   /**
-   * Drops the records up to and including `index`, which frees their memory. An index above `lastIndex` drops all.
+   * Drops the records up to and including `index`, which frees their space. An index above `lastIndex` drops all.
    * @example await orders.truncatePrefix(100);
    * @throws FENCED, BAD_OPTION, and like `LogService.propose`.
    */
@@ -180,6 +182,18 @@ export class NamedLog {
       fence: fenceIn(options),
       upTo: index,
     });
+  }
+
+  /**
+   * Has old records dropped from now on, by age, by size, or by whichever comes first. Replaces the retention that the log
+   * had; `{}` keeps all. `status` shows it.
+   * @example await orders.setRetention({ maxAgeMillis: 7 * 86_400_000, maxBytes: 2 ** 30 });
+   * @throws FENCED, FULL, BAD_OPTION, and like `LogService.propose`.
+   */
+  async setRetention(retention: Retention, options: FenceOptions = {}): Promise<void> {
+    checkRetention(retention);
+    const fence = fenceIn(options);
+    await this.#access.sender.ask({ kind: TIER_OPERATION.setRetention, log: this.name, fence, retention });
   }
 
   /**

@@ -1,7 +1,7 @@
 /** The client of named logs: hands out single logs, which share one way to the cluster. */
 import { CALL_RULES, type LogService } from '../../client/log-service.ts';
-import { checkArgument, integer, matching, optionsCheck, withMethods } from '../../options.ts';
-import { NAME_OR_NOTHING, OPERATION } from '../format/operations.ts';
+import { checkArgument, matching, optionsCheck, withMethods } from '../../options.ts';
+import { NAME_OR_NOTHING } from '../format/operations.ts';
 import { decodeNames, encodeList } from '../format/queries.ts';
 import { type Access, NamedLog } from './named-log.ts';
 import { type LogsOptions, Sender } from './sender.ts';
@@ -67,16 +67,5 @@ export class NamedLogs {
       for (const name of names) yield name;
       last = names.at(-1) as string;
     }
-  }
-
-  /**
-   * Sets how many bytes the logs may take in the memory of each worker: 1 GiB unless it was set before. Beyond that,
-   * what needs memory is refused with FULL, and `truncatePrefix` and `delete` still work.
-   * @example await logs.limitMemory(256 * 1024 * 1024);
-   * @throws BAD_OPTION, and like `LogService.propose`.
-   */
-  async limitMemory(bytes: number): Promise<void> {
-    checkArgument('bytes', bytes, integer(0));
-    await this.#access.sender.ask({ kind: OPERATION.limit, bytes });
   }
 }

@@ -97,7 +97,7 @@ const tooLarge = ({ length }: Uint8Array): ScriptoriumError =>
   );
 
 function refusalOf(operation: Operation, { status, value }: Answer): ScriptoriumError {
-  const log = operation.kind === OPERATION.limit ? '' : operation.log;
+  const log = 'log' in operation ? operation.log : '';
   if (operation.kind === OPERATION.append && status === STATUS.indexTaken) {
     const message = `the next record of ${log} gets index ${value}, not ${operation.at}`;
     return new ScriptoriumError('INDEX_TAKEN', message, { nextIndex: value });
@@ -111,6 +111,6 @@ function refusalOf(operation: Operation, { status, value }: Answer): Scriptorium
       'FENCED',
       `the fence of ${log} is ${value || 'none'}, not ${operation.fence || 'none'}`,
     );
-  const what = status === STATUS.full ? `the named logs take ${value} bytes` : `${log} has ${value} cursors`;
+  const what = status === STATUS.full ? `there are ${value} named logs` : `${log} has ${value} cursors`;
   return new ScriptoriumError('FULL', `${what}, which is the most that is allowed`);
 }

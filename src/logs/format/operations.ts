@@ -2,7 +2,7 @@
  * Binary format of commands to the named logs. A command is a list of operations. Integers are little-endian, names are
  * a `u8 length` and ASCII text. Each operation is a `u8 kind`, the name of the log, and then:
  *
- *   acquire: nothing. limit: u64 bytes; it has no name of a log. All others: u64 fence, and then:
+ *   acquire: nothing. All others: u64 fence, and then:
  *   append: u64 at, the cursor, u8 hasFrom and if it is 1 u64 from, u32 count, and for each record `u32 length, bytes`.
  *     What was not given is 0, and the name of the cursor empty.
  *   delete: nothing. truncatePrefix: u64 index. setCursor: the cursor, which is a name and `u64 position`.
@@ -12,15 +12,17 @@
 import { ScriptoriumError } from '../../errors.ts';
 import { ByteReader } from '../../wire/byte-reader.ts';
 import { ByteWriter } from '../../wire/byte-writer.ts';
+import { NAME, NAME_OR_NOTHING } from './names.ts';
+import { encodeTierOperation, isTierKind, isTierOperation, readTierOperation, type TierOperation } from './tiers.ts';
 
-export const OPERATION = { append: 1, acquire: 2, delete: 3, truncatePrefix: 4, setCursor: 5, limit: 6 } as const;
+export { NAME, NAME_OR_NOTHING };
+
+export const OPERATION = { append: 1, acquire: 2, delete: 3, truncatePrefix: 4, setCursor: 5 } as const;
 /** What became of an operation. Only `done` has changed anything. */
 export const STATUS = { done: 0, indexTaken: 1, fenced: 2, full: 3, tooManyCursors: 4, cursorMoved: 5 } as const;
 
 /** Maximum number of operations in a command. Its result is then short enough to be kept for a repeated call. */
 export const MAX_OPERATIONS = 4096;
-export const NAME = /^[!-~]{1,200}$/;
-export const NAME_OR_NOTHING = /^[!-~]{0,200}$/;
 
 /** A number that a log keeps under a name, usually how far a reader has come. Position 0 removes it. */
 export interface Cursor {
@@ -57,7 +59,7 @@ export type Operation =
   | (Fenced & { readonly kind: typeof OPERATION.truncatePrefix; readonly upTo: number })
   | (Fenced & { readonly kind: typeof OPERATION.setCursor; readonly cursor: Cursor })
   | { readonly kind: typeof OPERATION.acquire; readonly log: string }
-  | { readonly kind: typeof OPERATION.limit; readonly bytes: number };
+  | TierOperation;
 
 export interface Answer {
   readonly status: number;
@@ -72,12 +74,9 @@ const NO_CURSOR: Cursor = { name: '', position: 0 };
 
 /** Throws a RangeError if a number is not an integer from 0 to 2^53 - 1. */
 export function encodeOperation(operation: Operation): Uint8Array {
+  if (isTierOperation(operation)) return encodeTierOperation(operation);
   const writer = new ByteWriter(256);
   writer.u8(operation.kind);
-  if (operation.kind === OPERATION.limit) {
-    writer.u64(operation.bytes);
-    return writer.written();
-  }
   writer.ascii(operation.log);
   if (operation.kind !== OPERATION.acquire) writer.u64(operation.fence);
   switch (operation.kind) {
@@ -154,7 +153,7 @@ export const readCursor = (reader: ByteReader, pattern = NAME): Cursor => ({
 
 function readOperation(reader: ByteReader): Operation {
   const kind = reader.u8();
-  if (kind === OPERATION.limit) return { kind, bytes: reader.u64() };
+  if (isTierKind(kind)) return readTierOperation(kind, reader);
   const log = reader.ascii(NAME);
   if (kind === OPERATION.acquire) return { kind, log };
   const fence = reader.u64();

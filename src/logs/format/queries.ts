@@ -7,16 +7,17 @@
  *     records.ts keeps them.
  *   news: for each log a name and the next index as the reader knows it. Answer: a `u8` for each log, 1 if it is
  *     another one.
- *   status: name. Answer: u64 first index, next index, fence and bytes, and the cursors.
+ *   status: name. Answer: u64 first index, next index, fence and bytes, the retention (see tiers.ts), and the cursors.
  *   list: how the wanted names begin, and the name that they come after; both may be empty. Answer: names.
  */
 import { ByteReader } from '../../wire/byte-reader.ts';
 import { ByteWriter } from '../../wire/byte-writer.ts';
 import { NAME, readCursor } from './operations.ts';
+import { type Retention, readRetention } from './tiers.ts';
 
 /** Maximum number of logs in a query for news. */
 export const MAX_WATCHED_LOGS = 1000;
-export const QUERY = { read: 1, tails: 2, status: 3, list: 4 } as const;
+export const QUERY = { read: 1, tails: 2, status: 3, list: 4, catalog: 16, plan: 17 } as const;
 
 export interface ReadQuery {
   readonly log: string;
@@ -62,8 +63,9 @@ export interface LogStatus {
   readonly lastIndex: number;
   /** The newest fence that `acquire` has given out; 0 if nobody has called it. */
   readonly fence: number;
-  /** Memory of the records on each worker. */
+  /** Size of the records, counting 12 bytes more for each. After a trim or a fork it may be too high for a few seconds. */
   readonly bytes: number;
+  readonly retention: Retention;
   readonly cursors: ReadonlyMap<string, number>;
 }
 
@@ -119,12 +121,13 @@ export const encodeStatus = (log: string): Uint8Array => begin(QUERY.status, log
 export function decodeStatus(answer: Uint8Array): LogStatus {
   const reader = new ByteReader(answer);
   const numbers = { firstIndex: reader.u64(), lastIndex: reader.u64() - 1, fence: reader.u64(), bytes: reader.u64() };
+  const retention = { ...readRetention(reader) };
   const cursors = new Map<string, number>();
   while (reader.offset < answer.length) {
     const { name, position } = readCursor(reader);
     cursors.set(name, position);
   }
-  return { ...numbers, cursors };
+  return { ...numbers, retention, cursors };
 }
 
 export function encodeList(prefix: string, after: string): Uint8Array {

@@ -2,14 +2,17 @@
 import type { StateMachine } from '../../machine/contract.ts';
 import { ByteReader } from '../../wire/byte-reader.ts';
 import { ByteWriter } from '../../wire/byte-writer.ts';
+import { encodeCatalog } from '../format/catalog.ts';
 import { decodeCommand, encodeAnswers, NAME, NAME_OR_NOTHING, writeCursor } from '../format/operations.ts';
+import { encodePlan, readPlanQuery } from '../format/plans.ts';
 import { MAX_WATCHED_LOGS, QUERY } from '../format/queries.ts';
 import { encodeSurvey, readSurveyQuery, SURVEY_QUERY } from '../format/survey.ts';
+import { writeRetention } from '../format/tiers.ts';
 import { survey } from './survey.ts';
 import { LogTable } from './table.ts';
+import { pageOf } from './tiers/page.ts';
+import { plan } from './tiers/planner.ts';
 
-/** A page of records ends with the one that reaches this size, so it has less than 3 MiB. */
-const PAGE_BYTES = 1024 * 1024;
 const MAX_LISTED = 1000;
 
 export default function createNamedLogs(): StateMachine {
@@ -37,6 +40,10 @@ function answer(table: LogTable, query: ByteReader, length: number): Uint8Array 
       return list(table, query.ascii(NAME_OR_NOTHING), query.ascii(NAME_OR_NOTHING));
     case SURVEY_QUERY:
       return encodeSurvey(survey(table, readSurveyQuery(query, length)));
+    case QUERY.catalog:
+      return encodeCatalog(table.ledger.catalog);
+    case QUERY.plan:
+      return encodePlan(plan(table, readPlanQuery(query)));
     default:
       throw new Error(`the named logs have no query ${kind}`);
   }
@@ -49,7 +56,7 @@ function read(table: LogTable, query: ByteReader): Uint8Array {
   head.u64(id);
   head.u8(Number(isClosed));
   for (const index of [records.firstIndex, records.nextIndex, from]) head.u64(index);
-  return Buffer.concat([head.written(), ...records.read(from, query.u32(), PAGE_BYTES)]);
+  return pageOf(records, head.written(), from, query.u32());
 }
 
 function tails(table: LogTable, query: ByteReader, length: number): Uint8Array {
@@ -65,6 +72,7 @@ function status(table: LogTable, query: ByteReader): Uint8Array {
   const { records, fence, cursors } = table.at(query.ascii(NAME));
   const writer = new ByteWriter(256);
   for (const value of [records.firstIndex, records.nextIndex, fence, records.byteLength]) writer.u64(value);
+  writeRetention(writer, records.retention);
   for (const [name, position] of cursors) writeCursor(writer, { name, position });
   return writer.written();
 }

@@ -1,31 +1,38 @@
 /**
- * The records of one log, in a few large buffers. An object for each record would take more memory than most records. A
- * record is kept as readers get it: `u32 length, u64 time in ms, bytes`, little-endian.
+ * The records of one log: extents in packs, and then a tail in memory. The state machine cannot look into an extent. So
+ * the first one may begin with records that were dropped, and one that a fork has inherited may end with records of the
+ * other log, until the leader has tidied it. An extent counts up to where the next one, or the tail, begins.
  */
-import { u32At } from '../../wire/byte-reader.ts';
-import { countWhile } from './count-while.ts';
+import type { ByteReader } from '../../wire/byte-reader.ts';
+import type { ByteWriter } from '../../wire/byte-writer.ts';
+import { RECORD_HEADER_BYTES } from '../format/records.ts';
+import {
+  type Cut,
+  type Extent,
+  KEEP_ALL,
+  readExtents,
+  readRetention,
+  writeExtents,
+  writeRetention,
+} from '../format/tiers.ts';
+import { Extents } from './tiers/extents.ts';
+import type { Ledger } from './tiers/ledger.ts';
+import { Tail } from './tiers/tail.ts';
 
-export const RECORD_HEADER_BYTES = 12;
-const TWO_32 = 2 ** 32;
-/** Buffers grow up to this size. A longer record has its own. */
-const CHUNK_BYTES = 64 * 1024;
-/** A full buffer is replaced by one that is larger than needed by this factor. */
-const GROWTH = 1.5;
-
-interface Chunk {
-  /** Index of the record at `start`. */
-  firstIndex: number;
-  bytes: Buffer;
-  /** Where the records begin and end in `bytes`. */
-  start: number;
-  end: number;
-}
+const ALL = Number.POSITIVE_INFINITY;
 
 export class Records {
-  #chunks: Chunk[] = [];
+  retention = KEEP_ALL;
+  /** Others only read these two. */
+  readonly extents: Extents;
+  readonly tail = new Tail();
+  readonly #ledger: Ledger;
   #firstIndex = 1;
-  #nextIndex = 1;
-  #byteLength = 0;
+
+  constructor(ledger: Ledger) {
+    this.#ledger = ledger;
+    this.extents = new Extents(ledger);
+  }
 
   /** Index of the oldest record; if there is none, the index that the next one gets. */
   get firstIndex(): number {
@@ -33,143 +40,160 @@ export class Records {
   }
 
   get nextIndex(): number {
-    return this.#nextIndex;
+    return this.tail.nextIndex;
   }
 
-  /** Bytes of all records with their headers. */
+  /** Bytes of all records with their headers. An extent that the leader has yet to tidy counts in full. */
   get byteLength(): number {
-    return this.#byteLength;
+    return this.extents.byteLength + this.tail.byteLength;
   }
 
   append(record: Uint8Array, timestampMillis: number): void {
-    const size = RECORD_HEADER_BYTES + record.length;
-    const chunk = this.#reserve(size);
-    const { bytes, end } = chunk;
-    bytes.writeUInt32LE(record.length, end);
-    bytes.writeUInt32LE(timestampMillis % TWO_32, end + 4);
-    bytes.writeUInt32LE(Math.floor(timestampMillis / TWO_32), end + 8);
-    bytes.set(record, end + RECORD_HEADER_BYTES);
-    chunk.end += size;
-    this.#nextIndex++;
-    this.#byteLength += size;
+    this.tail.append(record, timestampMillis);
+    this.#ledger.tailBytes += RECORD_HEADER_BYTES + record.length;
   }
 
-  /** Drops the records up to and including `index`. */
+  /** Drops the records up to and including `index`. A log that is deleted must drop all, to give up its packs. */
   truncatePrefix(index: number): void {
-    const first = Math.min(index + 1, this.#nextIndex);
+    const first = Math.min(index + 1, this.nextIndex);
     if (first <= this.#firstIndex) return;
     this.#firstIndex = first;
-    const dropped = first === this.#nextIndex ? this.#chunks.length : this.#chunkOf(first);
-    for (const { start, end } of this.#chunks.splice(0, dropped)) this.#byteLength -= end - start;
-    const chunk = this.#chunks[0];
-    if (chunk === undefined) return;
-    const start = offsetOf(chunk, first);
-    this.#byteLength -= start - chunk.start;
-    chunk.start = start;
-    chunk.firstIndex = first;
-    if ((chunk.end - start) * GROWTH < chunk.bytes.length) resize(chunk, chunk.end - start);
+    this.extents.replace(0, this.positionOf(first), []);
+    this.#dropTail(first);
   }
 
-  /** Index of the first record of that time or later; if there is none, the next index. */
+  /** The records before `nextIndex` as those of a new log, which shares the extents and has no retention. */
+  fork(nextIndex: number): Records {
+    const fork = new Records(this.#ledger);
+    const end = Math.min(nextIndex, this.nextIndex);
+    const tailIndex = Math.min(end, this.tail.firstIndex);
+    fork.#firstIndex = Math.min(end, this.#firstIndex);
+    if (fork.#firstIndex < end)
+      fork.extents.replace(0, 0, this.extents.slice(0, this.extents.countBelow('firstIndex', end)));
+    fork.#fillTail(tailIndex, end > tailIndex ? this.tail.read(tailIndex, end - tailIndex, ALL) : []);
+    return fork;
+  }
+
+  /** Position of the extent that has the record `index`; the number of extents if it is in the tail. */
+  positionOf(index: number): number {
+    if (index >= this.tail.firstIndex) return this.extents.length;
+    return Math.max(0, this.extents.countBelow('firstIndex', index + 1) - 1);
+  }
+
+  /** Whether the extent at `position` ends with records of the log that this one was forked from. */
+  hasForeignEnd(position: number): boolean {
+    const { firstIndex, count } = this.extents.at(position);
+    return firstIndex + count !== this.#endOf(position);
+  }
+
+  /** The extent at `position`, whose `count` leaves out a foreign end. Its `bytes` cannot. */
+  ownPartOf(position: number): Extent {
+    const extent = this.extents.at(position);
+    const count = this.#endOf(position) - extent.firstIndex;
+    return count === extent.count ? extent : { ...extent, count };
+  }
+
+  #endOf(position: number): number {
+    return position + 1 < this.extents.length ? this.extents.at(position + 1).firstIndex : this.tail.firstIndex;
+  }
+
+  /** No record before this index has that time or a later one. Exact in the tail, else where an extent begins. */
   indexSince(timestampMillis: number): number {
-    const earlier = countWhile(this.#chunks, (chunk) => timeAt(chunk, chunk.start) < timestampMillis);
-    const chunk = this.#chunks[earlier - 1];
-    if (chunk === undefined) return this.#firstIndex;
-    let index = chunk.firstIndex;
-    for (let at = chunk.start; at < chunk.end && timeAt(chunk, at) < timestampMillis; at = after(chunk, at)) index++;
-    return index;
+    if (this.tail.oldestMillis < timestampMillis) return this.tail.indexSince(timestampMillis);
+    const earlier = this.extents.countBelow('oldestMillis', timestampMillis);
+    return earlier === 0 ? this.#firstIndex : Math.max(this.#firstIndex, this.extents.at(earlier - 1).firstIndex);
   }
 
   /**
-   * Yields up to `limit` records from the index `from` on, as views that are valid until the next change. Ends with the
-   * record that reaches `enoughBytes`.
+   * Notes that records now lie in `extent`, and forgets what held them: the start of the tail, or whole extents. Returns
+   * false and changes nothing unless indexes and sizes agree. Records may have been dropped since they were copied.
    */
-  *read(from: number, limit: number, enoughBytes: number): Generator<Uint8Array, void> {
-    if (from >= this.#nextIndex) return;
-    let left = limit;
-    let wanted = enoughBytes;
-    for (let position = Math.max(0, this.#chunkOf(from)); position < this.#chunks.length; position++) {
-      const chunk = this.#chunks[position] as Chunk;
-      const start = offsetOf(chunk, from);
-      let end = start;
-      for (; end < chunk.end && left > 0 && wanted > 0; left--) {
-        const next = after(chunk, end);
-        wanted -= next - end;
-        end = next;
-      }
-      yield chunk.bytes.subarray(start, end);
-      if (left <= 0 || wanted <= 0) return;
+  place(extent: Extent): boolean {
+    const end = extent.firstIndex + extent.count;
+    if (extent.count === 0 || end <= this.#firstIndex || end > this.nextIndex) return false;
+    if (extent.bytes < extent.count * RECORD_HEADER_BYTES) return false;
+    return end > this.tail.firstIndex ? this.#placeTail(extent, end) : this.#placeExtents(extent, end);
+  }
+
+  #placeTail(extent: Extent, end: number): boolean {
+    const { firstIndex, oldestMillis } = this.tail;
+    let bytes = 0;
+    for (const { length } of this.tail.read(firstIndex, end - firstIndex, ALL)) bytes += length;
+    if (!this.#covers(extent, { firstIndex, oldestMillis, bytes })) return false;
+    this.extents.replace(this.extents.length, this.extents.length, [extent]);
+    this.#dropTail(end);
+    return true;
+  }
+
+  #placeExtents(extent: Extent, end: number): boolean {
+    const [start, last] = [this.positionOf(extent.firstIndex), this.positionOf(end - 1)];
+    if (this.#endOf(last) !== end) return false;
+    let bytes = 0;
+    let isSizeKnown = true;
+    for (let position = start; position <= last; position++) {
+      if (this.hasForeignEnd(position)) isSizeKnown = false;
+      else bytes += this.extents.bytesAt(position);
     }
+    if (!this.#covers(extent, { ...this.extents.at(start), bytes }, isSizeKnown)) return false;
+    this.extents.replace(start, last + 1, [extent]);
+    return true;
   }
 
-  /** Number of pieces of `snapshot`. */
-  get chunkCount(): number {
-    return this.#chunks.length;
+  /** Whether `extent` is what is `held`, or that after records that were dropped. Both end with the same record. */
+  #covers(extent: Extent, held: Pick<Extent, 'firstIndex' | 'bytes' | 'oldestMillis'>, isSizeKnown = true): boolean {
+    if (extent.firstIndex < held.firstIndex)
+      return (
+        held.firstIndex <= this.#firstIndex && extent.bytes > held.bytes && extent.oldestMillis <= held.oldestMillis
+      );
+    if (extent.firstIndex > held.firstIndex || extent.oldestMillis !== held.oldestMillis) return false;
+    return isSizeKnown ? extent.bytes === held.bytes : extent.bytes > held.bytes;
   }
 
-  *snapshot(): Generator<Uint8Array, void> {
-    for (const { bytes, start, end } of this.#chunks) yield bytes.subarray(start, end);
+  /** Drops the records before `firstIndex`, and their bytes too if the first extent is the one that was read. */
+  cut({ firstIndex, pack, offset, skip, oldestMillis }: Cut): void {
+    this.truncatePrefix(firstIndex - 1);
+    if (this.extents.length === 0) return;
+    const old = this.extents.at(0);
+    const dropped = firstIndex - old.firstIndex;
+    const [count, bytes] = [old.count - dropped, old.bytes - skip];
+    if (old.pack !== pack || old.offset !== offset || dropped <= 0 || oldestMillis < old.oldestMillis) return;
+    if (skip < dropped * RECORD_HEADER_BYTES || bytes < count * RECORD_HEADER_BYTES) return;
+    this.extents.replace(0, 1, [{ pack, offset: offset + skip, firstIndex, count, bytes, oldestMillis }]);
   }
 
-  /** Fills a new object with the pieces of `snapshot`. Throws if they do not consist of records. */
-  restore(firstIndex: number, pieces: Iterable<Uint8Array>): void {
-    this.#firstIndex = firstIndex;
-    this.#nextIndex = firstIndex;
-    for (const piece of pieces) {
-      const bytes = Buffer.allocUnsafeSlow(piece.length);
-      bytes.set(piece);
-      const chunk = { firstIndex: this.#nextIndex, bytes, start: 0, end: bytes.length };
-      let at = 0;
-      for (; at + RECORD_HEADER_BYTES <= bytes.length; at = after(chunk, at)) this.#nextIndex++;
-      if (at !== bytes.length || at === 0) throw new Error('the snapshot has a damaged record of a named log');
-      this.#chunks.push(chunk);
-      this.#byteLength += bytes.length;
-    }
+  /** Writes all but the records of the tail, which `snapshot` yields. */
+  describe(writer: ByteWriter): void {
+    writer.u64(this.#firstIndex);
+    writeRetention(writer, this.retention);
+    writeExtents(writer, this.extents.slice());
+    writer.u64(this.tail.firstIndex);
+    writer.u32(this.tail.chunkCount);
   }
 
-  /** Returns a buffer with room for `size` bytes after its end. */
-  #reserve(size: number): Chunk {
-    const last = this.#chunks.at(-1);
-    if (last !== undefined) {
-      if (last.end + size <= last.bytes.length) return last;
-      const needed = last.end - last.start + size;
-      if (needed <= CHUNK_BYTES && last.bytes.length < CHUNK_BYTES) {
-        resize(last, Math.min(CHUNK_BYTES, Math.ceil(needed * GROWTH)));
-        return last;
-      }
-      resize(last, last.end - last.start);
-    }
-    const chunk = { firstIndex: this.#nextIndex, bytes: Buffer.allocUnsafeSlow(size), start: 0, end: 0 };
-    // `push` would reserve room for 16 more, and most logs have one buffer.
-    if (last === undefined) this.#chunks = [chunk];
-    else this.#chunks.push(chunk);
-    return chunk;
+  snapshot(): Iterable<Uint8Array> {
+    return this.tail.snapshot();
   }
 
-  /** Position of the buffer that has the record `index`; -1 if there is no buffer. */
-  #chunkOf(index: number): number {
-    return countWhile(this.#chunks, ({ firstIndex }) => firstIndex <= index) - 1;
+  /** Fills a new object from what `describe` wrote. `next` returns the pieces of `snapshot`. Throws if they are damaged. */
+  restore(reader: ByteReader, next: () => Uint8Array): void {
+    this.#firstIndex = reader.u64();
+    this.retention = readRetention(reader);
+    this.extents.replace(0, 0, readExtents(reader));
+    this.#fillTail(reader.u64(), repeat(reader.u32(), next));
+  }
+
+  #fillTail(firstIndex: number, pieces: Iterable<Uint8Array>): void {
+    this.tail.restore(firstIndex, pieces);
+    this.#ledger.tailBytes += this.tail.byteLength;
+  }
+
+  #dropTail(firstIndex: number): void {
+    const before = this.tail.byteLength;
+    this.tail.truncatePrefix(firstIndex - 1);
+    this.#ledger.tailBytes -= before - this.tail.byteLength;
   }
 }
 
-/** Moves the records of a buffer into one of `size` bytes. */
-function resize(chunk: Chunk, size: number): void {
-  const bytes = Buffer.allocUnsafeSlow(size);
-  chunk.bytes.copy(bytes, 0, chunk.start, chunk.end);
-  chunk.bytes = bytes;
-  chunk.end -= chunk.start;
-  chunk.start = 0;
-}
-
-/** Offset of the record after the one at `offset`. */
-const after = ({ bytes }: Chunk, offset: number): number => offset + RECORD_HEADER_BYTES + u32At(bytes, offset);
-
-const timeAt = ({ bytes }: Chunk, offset: number): number =>
-  u32At(bytes, offset + 4) + u32At(bytes, offset + 8) * TWO_32;
-
-/** Offset of the record `index`, or of the first record if it comes later. */
-function offsetOf(chunk: Chunk, index: number): number {
-  let offset = chunk.start;
-  for (let at = chunk.firstIndex; at < index; at++) offset = after(chunk, offset);
-  return offset;
+function* repeat<Item>(count: number, next: () => Item): Generator<Item, void> {
+  for (let left = count; left > 0; left--) yield next();
 }

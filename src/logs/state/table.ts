@@ -13,8 +13,11 @@ import {
   STATUS,
   writeCursor,
 } from '../format/operations.ts';
-import { RECORD_HEADER_BYTES, Records } from './records.ts';
+import { KEEP_ALL, type SetRetention, TIER_OPERATION } from '../format/tiers.ts';
+import { Records } from './records.ts';
 import { SortedNames } from './sorted-names.ts';
+import { applyPacking } from './tiers/apply.ts';
+import { Ledger } from './tiers/ledger.ts';
 
 export interface NamedRecords {
   /** Never used again for another log. 0: there is no such log. */
@@ -32,10 +35,6 @@ interface Log extends NamedRecords {
   cursors: Map<string, number>;
 }
 
-/** Memory that a log without records and a cursor take, measured. Both are estimates, but equal on all workers. */
-const LOG_BYTES = 1000;
-const CURSOR_BYTES = 200;
-const DEFAULT_MAX_BYTES = 1024 * 1024 * 1024;
 /** JavaScript has a limit of 2^24 for a Map. */
 const MAX_LOGS = 2 ** 23;
 /** So that the status of a log fits into an answer. */
@@ -43,14 +42,18 @@ const MAX_CURSORS = 1000;
 
 const SNAPSHOT_VERSION = 2;
 const NO_CURSORS: Map<string, number> = new Map();
-const NOTHING: NamedRecords = { id: 0, isClosed: false, records: new Records(), fence: 0, cursors: NO_CURSORS };
+const NOTHING: NamedRecords = {
+  id: 0,
+  isClosed: false,
+  records: new Records(new Ledger()),
+  fence: 0,
+  cursors: NO_CURSORS,
+};
 
 export class LogTable {
+  readonly ledger = new Ledger();
   readonly #logs = new Map<string, Log>();
   readonly #names = new SortedNames();
-  /** Estimated memory of all logs. */
-  #bytes = 0;
-  #maxBytes = DEFAULT_MAX_BYTES;
   /** Fences are counted for all logs together, so that one from before a log was deleted is never valid again. */
   #lastFence = 0;
   #lastId = 0;
@@ -83,6 +86,7 @@ export class LogTable {
     if ('log' in operation) this.#changed.add(operation.log);
     // A restored cluster's indexes leap, so it gives no id that was given out after the backup.
     this.#lastId = Math.max(this.#lastId, index);
+    this.ledger.index = index;
     if ('fence' in operation) {
       const { fence } = this.at(operation.log);
       if (operation.fence !== fence) return { status: STATUS.fenced, value: fence };
@@ -95,14 +99,17 @@ export class LogTable {
       case OPERATION.setCursor:
         return this.#setCursor(operation.log, operation.cursor);
       case OPERATION.truncatePrefix:
-        this.#truncatePrefix(operation.log, operation.upTo);
+        this.at(operation.log).records.truncatePrefix(operation.upTo);
         break;
       case OPERATION.delete:
         this.#delete(operation.log);
         break;
-      case OPERATION.limit:
-        this.#maxBytes = operation.bytes;
-        break;
+      case TIER_OPERATION.setRetention:
+        return this.#setRetention(operation);
+      case TIER_OPERATION.openPack:
+      case TIER_OPERATION.commitPack:
+      case TIER_OPERATION.cut:
+        return applyPacking(this, operation);
     }
     return DONE;
   }
@@ -116,19 +123,16 @@ export class LogTable {
       const isExpected = cursor.from === undefined ? position < cursor.position : position === cursor.from;
       if (!isExpected) return { status: STATUS.cursorMoved, value: position };
     }
-    let bytes = 0;
-    for (const { length } of records) bytes += RECORD_HEADER_BYTES + length;
-    const refusal = this.#refusal(name, bytes, cursor);
+    const refusal = this.#refusal(name, cursor);
     if (refusal !== null) return refusal;
     const log = this.#open(name);
     for (const record of records) log.records.append(record, timestampMillis);
-    this.#bytes += bytes;
     if (cursor !== null) this.#moveCursor(log, cursor);
     return { status: STATUS.done, value: nextIndex };
   }
 
   #acquire(name: string, index: number): Answer {
-    const refusal = this.#refusal(name, 0, null);
+    const refusal = this.#refusal(name, null);
     if (refusal !== null) return refusal;
     const log = this.#open(name);
     // A restored cluster's indexes leap. So its fences are above all that were given out after the backup.
@@ -139,39 +143,34 @@ export class LogTable {
 
   #setCursor(name: string, cursor: Cursor): Answer {
     if (cursor.position === 0 && !this.#logs.has(name)) return DONE;
-    const refusal = this.#refusal(name, 0, cursor);
+    const refusal = this.#refusal(name, cursor);
     if (refusal !== null) return refusal;
     this.#moveCursor(this.#open(name), cursor);
     return DONE;
   }
 
-  #truncatePrefix(name: string, upTo: number): void {
-    const { records } = this.at(name);
-    const before = records.byteLength;
-    records.truncatePrefix(upTo);
-    this.#bytes -= before - records.byteLength;
+  #setRetention({ log: name, retention }: SetRetention): Answer {
+    if (retention === KEEP_ALL && !this.#logs.has(name)) return DONE;
+    const refusal = this.#refusal(name, null);
+    if (refusal !== null) return refusal;
+    this.#open(name).records.retention = retention;
+    return DONE;
   }
 
   #delete(name: string): void {
     const log = this.#logs.get(name);
     if (log === undefined) return;
-    this.#bytes -= LOG_BYTES + name.length + log.records.byteLength;
-    for (const cursor of log.cursors.keys()) this.#bytes -= CURSOR_BYTES + cursor.length;
+    log.records.truncatePrefix(log.records.nextIndex);
     this.#logs.delete(name);
     this.#names.delete(name);
   }
 
-  /** The answer if there is no room for these records and this cursor. What takes no memory is never refused. */
-  #refusal(name: string, recordBytes: number, cursor: Cursor | null): Answer | null {
+  /** The answer if there would be too many logs, or too many cursors. */
+  #refusal(name: string, cursor: Cursor | null): Answer | null {
     const log = this.#logs.get(name);
-    let needed = recordBytes;
-    if (log === undefined) needed += LOG_BYTES + name.length;
-    if (cursor !== null && cursor.position > 0 && log?.cursors.has(cursor.name) !== true) {
-      if (log?.cursors.size === MAX_CURSORS) return { status: STATUS.tooManyCursors, value: MAX_CURSORS };
-      needed += CURSOR_BYTES + cursor.name.length;
-    }
-    const isFull = this.#bytes + needed > this.#maxBytes || (log === undefined && this.#logs.size === MAX_LOGS);
-    return needed > 0 && isFull ? { status: STATUS.full, value: this.#maxBytes } : null;
+    if (log === undefined) return this.#logs.size === MAX_LOGS ? { status: STATUS.full, value: MAX_LOGS } : null;
+    const isNew = cursor !== null && cursor.position > 0 && !log.cursors.has(cursor.name);
+    return isNew && log.cursors.size === MAX_CURSORS ? { status: STATUS.tooManyCursors, value: MAX_CURSORS } : null;
   }
 
   #open(name: string, id?: number): Log {
@@ -180,32 +179,29 @@ export class LogTable {
     const log: Log = {
       id: id ?? ++this.#lastId,
       isClosed: false,
-      records: new Records(),
+      records: new Records(this.ledger),
       fence: 0,
       cursors: NO_CURSORS,
     };
     this.#logs.set(name, log);
     this.#names.add(name);
-    this.#bytes += LOG_BYTES + name.length;
     return log;
   }
 
   #moveCursor(log: Log, { name, position }: Cursor): void {
-    const bytes = CURSOR_BYTES + name.length;
     if (position === 0) {
-      if (log.cursors.delete(name)) this.#bytes -= bytes;
+      log.cursors.delete(name);
       return;
     }
     if (log.cursors === NO_CURSORS) log.cursors = new Map();
-    if (!log.cursors.has(name)) this.#bytes += bytes;
     log.cursors.set(name, position);
   }
 
-  /** Yields the limits, and then for each log its description and its records. */
+  /** Yields the counters and the packs, and then for each log its description and its records. */
   *snapshot(): Generator<Uint8Array, void> {
     const head = new ByteWriter(32);
     head.u8(SNAPSHOT_VERSION);
-    head.u64(this.#maxBytes);
+    this.ledger.write(head);
     head.u64(this.#lastFence);
     head.u64(this.#lastId);
     head.u32(this.#logs.size);
@@ -215,11 +211,10 @@ export class LogTable {
       writer.ascii(name);
       writer.u64(id);
       writer.u8(Number(isClosed));
-      writer.u64(records.firstIndex);
       writer.u64(fence);
       writer.u32(cursors.size);
       for (const [cursor, position] of cursors) writeCursor(writer, { name: cursor, position });
-      writer.u32(records.chunkCount);
+      records.describe(writer);
       yield writer.written();
       yield* records.snapshot();
     }
@@ -236,24 +231,18 @@ export class LogTable {
     const head = new ByteReader(next());
     const version = head.u8();
     if (version !== SNAPSHOT_VERSION) throw new Error(`the snapshot of the named logs has version ${version}`);
-    this.#maxBytes = head.u64();
+    this.ledger.restore(head);
     this.#lastFence = head.u64();
     this.#lastId = head.u64();
     for (let left = head.u32(); left > 0; left--) {
       const reader = new ByteReader(next());
       const log = this.#open(reader.ascii(NAME), reader.u64());
       log.isClosed = reader.flag();
-      const firstIndex = reader.u64();
       log.fence = reader.u64();
       for (let cursors = reader.u32(); cursors > 0; cursors--) this.#moveCursor(log, readCursor(reader));
-      log.records.restore(firstIndex, repeat(reader.u32(), next));
-      this.#bytes += log.records.byteLength;
+      log.records.restore(reader, next);
     }
   }
 }
 
 const DONE: Answer = { status: STATUS.done, value: 0 };
-
-function* repeat<Item>(count: number, next: () => Item): Generator<Item, void> {
-  for (let left = count; left > 0; left--) yield next();
-}

@@ -1,0 +1,56 @@
+/** Applies the operations of the leader's packer. It plans from a state that is older, so nothing is taken on trust. */
+import { type Answer, STATUS } from '../../format/operations.ts';
+import {
+  type CommitPack,
+  type Cut,
+  type LogIdentity,
+  type SetRetention,
+  TIER_OPERATION,
+  TIER_STATUS,
+  type TierOperation,
+} from '../../format/tiers.ts';
+import type { Records } from '../records.ts';
+import type { Ledger } from './ledger.ts';
+
+/** What this folder needs of the table of logs. */
+export interface Logs {
+  readonly ledger: Ledger;
+  at(name: string): { readonly id: number; readonly isClosed: boolean; readonly records: Records };
+  namesFrom(name: string): Iterable<string>;
+}
+
+const STALE: Answer = { status: TIER_STATUS.stale, value: 0 };
+const MAX_PACK_BYTES = 2 ** 32 - 1;
+
+export function applyPacking(logs: Logs, operation: Exclude<TierOperation, SetRetention>): Answer {
+  if (operation.kind === TIER_OPERATION.openPack) return { status: STATUS.done, value: logs.ledger.open() };
+  return operation.kind === TIER_OPERATION.cut ? cut(logs, operation) : commit(logs, operation);
+}
+
+function commit(logs: Logs, { pack, moves }: CommitPack): Answer {
+  const size = moves.reduce((sum, { bytes }) => sum + bytes, 0);
+  let taken = 0;
+  const fill = (): void => {
+    let offset = 0;
+    for (const move of moves) {
+      const { firstIndex, count, bytes, oldestMillis } = move;
+      if (recordsOf(logs, move)?.place({ pack, offset, firstIndex, count, bytes, oldestMillis }) === true) taken++;
+      offset += bytes;
+    }
+  };
+  return size <= MAX_PACK_BYTES && logs.ledger.commit(pack, size, fill) ? { status: STATUS.done, value: taken } : STALE;
+}
+
+function cut(logs: Logs, operation: Cut): Answer {
+  const records = recordsOf(logs, operation);
+  const { maxAgeMillis, maxBytes } = operation.retention;
+  if (records === null || records.retention.maxAgeMillis !== maxAgeMillis || records.retention.maxBytes !== maxBytes)
+    return STALE;
+  records.cut(operation);
+  return { status: STATUS.done, value: 0 };
+}
+
+function recordsOf(logs: Logs, { log, id }: LogIdentity): Records | null {
+  const found = logs.at(log);
+  return id !== 0 && found.id === id ? found.records : null;
+}
