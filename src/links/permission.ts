@@ -21,6 +21,8 @@ const OPERATORS: Roles = ['admin', 'worker'];
 const USERS: Roles = [...OPERATORS, 'client'];
 /** Scribes get from each other what their disks lack. */
 const EVERYBODY: Roles = [...USERS, 'scribe'];
+/** Clients read what is in packs through a worker. */
+const KEEPERS: Roles = [...OPERATORS, 'scribe'];
 
 /** The certificates that allow each request. */
 const REQUESTS: Readonly<Record<ClientRequest['kind'], Roles>> = {
@@ -28,6 +30,8 @@ const REQUESTS: Readonly<Record<ClientRequest['kind'], Roles>> = {
   listObjects: EVERYBODY,
   describeObject: EVERYBODY,
   readBlock: EVERYBODY,
+  readPack: KEEPERS,
+  listPacks: KEEPERS,
   propose: USERS,
   query: USERS,
   watchWorkers: USERS,
@@ -44,6 +48,9 @@ const REQUESTS: Readonly<Record<ClientRequest['kind'], Roles>> = {
   completeObject: OPERATORS,
   proveObject: OPERATORS,
   discardObject: OPERATORS,
+  writePack: OPERATORS,
+  retainPacks: OPERATORS,
+  holdPacks: OPERATORS,
 };
 
 /** Who may send each message to whom (N08). */

@@ -4,6 +4,7 @@ import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import type { Access } from '../net/security.ts';
 import { badFrame } from '../wire/byte-reader.ts';
 import { encodeObjectMessage, type ObjectAnswer, type ObjectCall } from '../wire/object-protocol.ts';
+import type { PackAnswer, PackCall } from '../wire/packs/protocol.ts';
 import type { Connection } from './connection.ts';
 import { connectTo } from './status-queries.ts';
 
@@ -14,13 +15,15 @@ const SILENCE_MILLIS = 5000;
 /** How long the other scribes are waited for once enough have answered. A healthy one then need not catch up later. */
 const GRACE_MILLIS = 200;
 
-/** Whoever answers requests for objects: a scribe over a link, or a scribe's own disk. */
-export interface ObjectHolder {
+type Answer = ObjectAnswer | PackAnswer;
+
+/** Whoever answers requests for objects or packs: a scribe over a link, or a scribe's own disk. */
+export interface ObjectHolder<Call = ObjectCall> {
   readonly address: string;
-  call(call: ObjectCall): Promise<ObjectAnswer>;
+  call(call: Call): Promise<Answer>;
 }
 
-export class ObjectLink implements ObjectHolder {
+export class ObjectLink implements ObjectHolder<ObjectCall | PackCall> {
   readonly address: string;
   readonly #access: Access;
   readonly #closing = new AbortController();
@@ -32,13 +35,13 @@ export class ObjectLink implements ObjectHolder {
   }
 
   /** Calls are sent in their order. Rejects with the scribe's refusal, or like `Connection.request`. */
-  async call(call: ObjectCall): Promise<ObjectAnswer> {
+  async call(call: ObjectCall | PackCall): Promise<Answer> {
     this.#closing.signal.throwIfAborted();
     this.#connection ??= this.#connect();
     const connection = await this.#connection;
     const cancel = setStallAwareTimeout(systemClock, TIMEOUT_MILLIS, () => connection.close());
     const reply = await connection.request((request) => encodeObjectMessage({ ...call, request })).finally(cancel);
-    if (reply.kind !== 'failure') return reply as ObjectAnswer;
+    if (reply.kind !== 'failure') return reply as Answer;
     throw new ScriptoriumError(reply.code, reply.message, { outcome: reply.outcome });
   }
 
@@ -101,14 +104,14 @@ export async function withLinks<T>(
   }
 }
 
-export async function ask<Kind extends ObjectAnswer['kind']>(
-  holder: ObjectHolder,
-  call: ObjectCall,
+export async function ask<Call extends ObjectCall | PackCall, Kind extends Answer['kind']>(
+  holder: ObjectHolder<Call>,
+  call: NoInfer<Call>,
   expected: Kind,
-): Promise<Extract<ObjectAnswer, { kind: Kind }>> {
+): Promise<Extract<Answer, { kind: Kind }>> {
   const answer = await holder.call(call);
   if (answer.kind !== expected) throw badFrame(`${answer.kind} in answer to ${call.kind}`);
-  return answer as Extract<ObjectAnswer, { kind: Kind }>;
+  return answer as Extract<Answer, { kind: Kind }>;
 }
 
 export interface Failed {

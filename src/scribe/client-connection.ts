@@ -1,6 +1,6 @@
 /**
  * A scribe's side of the client protocol, one instance per client link. Reports the scribe's status, stores objects and
- * sends them. Refuses what only workers can do.
+ * packs, and sends them. Refuses what only workers can do.
  */
 
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
@@ -11,8 +11,10 @@ import type { DiskProbe } from '../storage/disk-probe.ts';
 import type { Settings } from '../wire/batch/settings.ts';
 import { type ClientReply, type ClientRequest, encodeReply } from '../wire/client-protocol.ts';
 import { isAboutObjects } from '../wire/object-protocol.ts';
+import { isAboutPacks } from '../wire/packs/protocol.ts';
 import { MAX_BLOCK_REQUESTS, SNAPSHOT_BLOCK_BYTES } from '../wire/snapshot.ts';
 import type { ObjectService } from './objects/service.ts';
+import type { PackService } from './packs/service.ts';
 
 /** If more bytes than this wait to be sent to a client, it gets no blocks: a full send queue closes the link. */
 const MAX_ANSWERS_BYTES = MAX_BLOCK_REQUESTS * SNAPSHOT_BLOCK_BYTES;
@@ -20,6 +22,7 @@ const MAX_ANSWERS_BYTES = MAX_BLOCK_REQUESTS * SNAPSHOT_BLOCK_BYTES;
 export interface ScribeBackend {
   /** Serves this link alone. */
   readonly objects: Pick<ObjectService, 'call' | 'close'>;
+  readonly packs: Pick<PackService, 'call' | 'close'>;
   status(): object;
   measureDisk(): Promise<DiskTimes>;
   probeDisk(): Promise<DiskProbe>;
@@ -28,7 +31,7 @@ export interface ScribeBackend {
 }
 
 export function openClientConnection(link: Link, backend: ScribeBackend): LinkHandlers {
-  const { objects, status, measureDisk, probeDisk, override } = backend;
+  const { objects, packs, status, measureDisk, probeDisk, override } = backend;
   /** Number of unanswered requests that wait for the disk. */
   let outstanding = 0;
 
@@ -71,10 +74,15 @@ export function openClientConnection(link: Link, backend: ScribeBackend): LinkHa
         }));
         break;
       default:
-        if (isAboutObjects(message)) answerLater(request, async () => ({ ...(await objects.call(message)), request }));
+        if (isAboutPacks(message)) answerLater(request, async () => ({ ...(await packs.call(message)), request }));
+        else if (isAboutObjects(message))
+          answerLater(request, async () => ({ ...(await objects.call(message)), request }));
         else refuse(request, new ScriptoriumError('NOT_LEADER', 'this is a scribe; ask a worker'));
     }
   };
 
-  return answerRequests(link, handle, () => objects.close());
+  return answerRequests(link, handle, () => {
+    objects.close();
+    packs.close();
+  });
 }

@@ -15,9 +15,11 @@ import { SettingsLease } from '../rpc/settings.ts';
 import { hostStatus } from '../status/process-status.ts';
 import type { ScribeStatus } from '../status/status.ts';
 import { deviceOf } from '../storage/device.ts';
+import { freeBytes } from '../storage/free-space.ts';
 import { Journal, type RecoveryReport } from '../storage/journal.ts';
 import { CLUSTER_GROUP, type JournalOptions } from '../storage/journal-types.ts';
 import { ObjectStore } from '../storage/objects/object-store.ts';
+import { PackFiles } from '../storage/packs/pack-files.ts';
 import { retry } from '../storage/retry.ts';
 import { openClientConnection } from './client-connection.ts';
 import { DiskProber } from './disk-prober.ts';
@@ -30,6 +32,8 @@ import { Intake } from './objects/intake.ts';
 import { Mender } from './objects/mender.ts';
 import { ObjectService } from './objects/service.ts';
 import { checkScribeOptions, type ScribeNodeOptions } from './options.ts';
+import { PackKeeper } from './packs/keeper.ts';
+import { PackService } from './packs/service.ts';
 import { Holds } from './retention/holds.ts';
 import { LogStart } from './retention/log-start.ts';
 import { WorkerSearch } from './worker-search.ts';
@@ -51,6 +55,7 @@ export class ScribeNode {
   readonly #driver: ScribeDriver;
   readonly #objects: ObjectStore;
   readonly #mender: Mender;
+  readonly #packs: PackKeeper;
   readonly #logStart: LogStart;
   readonly #timing: Pick<ScribeStatus, 'electionTimeoutMillis' | 'maxLeaseMillis'>;
   readonly #search: WorkerSearch;
@@ -66,6 +71,7 @@ export class ScribeNode {
     driver: ScribeDriver;
     objects: ObjectStore;
     mender: Mender;
+    packs: PackKeeper;
     logStart: LogStart;
     settings: SettingsLease;
     metrics: ScribeMetrics;
@@ -81,6 +87,7 @@ export class ScribeNode {
     this.#driver = parts.driver;
     this.#objects = parts.objects;
     this.#mender = parts.mender;
+    this.#packs = parts.packs;
     this.#logStart = parts.logStart;
     this.#settings = parts.settings;
     this.#device = deviceOf(parts.directory);
@@ -206,6 +213,8 @@ export class ScribeNode {
       const store = await ObjectStore.open(journal);
       objects = store;
       store.damaged(); // found while the labels were read
+      const packFiles = await PackFiles.open(options.directory, clusterId);
+      await packFiles.recover();
       const links = new Links({
         transport,
         security: opened.security,
@@ -239,6 +248,7 @@ export class ScribeNode {
           client: (link) =>
             openClientConnection(link, {
               objects: new ObjectService(intake, () => mender?.soon(), holds),
+              packs: new PackService(packs, () => {}),
               status: () => node?.status() ?? {},
               measureDisk: () => diskTimer.measure(),
               probeDisk: () => prober.probe(),
@@ -289,6 +299,14 @@ export class ScribeNode {
         logStart: () => journal.group(CLUSTER_GROUP).logStart.index,
         tail: () => core.tail.index,
       });
+      const start = logStart;
+      const packs: PackKeeper = new PackKeeper({
+        files: packFiles,
+        log,
+        mayStore: () => core.mayStore,
+        reached: () => Math.min(core.commit.index, core.durableTail.index),
+        spareBytes: async () => start.spareForPacks((await freeBytes(options.directory)) ?? Number.POSITIVE_INFINITY),
+      });
       driver.damaged();
       const listener = await links.listen({ host: options.host, port: options.port });
       const call = (workers: readonly string[]): void => {
@@ -305,6 +323,7 @@ export class ScribeNode {
         driver,
         objects,
         mender,
+        packs,
         logStart,
         settings,
         metrics,
@@ -396,6 +415,7 @@ export class ScribeNode {
     await this.#links.close();
     await this.#listener.close();
     this.#settings.stop();
+    await this.#packs.stop();
     await this.#journal.close();
     this.#opened.release();
   }

@@ -80,6 +80,14 @@ export const FRAME_TYPES = {
   objectList: 87,
   objectDescription: 88,
   objectBlock: 89,
+  writePack: 90,
+  readPack: 91,
+  retainPacks: 92,
+  listPacks: 93,
+  holdPacks: 94,
+  packsNoted: 95,
+  packPiece: 96,
+  packList: 97,
 } as const;
 
 /** A received frame whose checksum was correct. `head` reads the fields of the message. */

@@ -10,8 +10,8 @@ import { ADDRESS_PATTERN, ID_PATTERN, readChoice, writeChoice } from './fields.t
 import { FRAME_TYPES, finishFrame, openFrame, startFrame } from './frame.ts';
 
 /** Lowest and highest protocol version that this build speaks. Builds without a common version refuse each other. */
-export const PROTOCOL_MIN = 15;
-export const PROTOCOL_MAX = 15;
+export const PROTOCOL_MIN = 16;
+export const PROTOCOL_MAX = 16;
 
 export interface ProtocolWindow {
   readonly protocolMin: number;

@@ -16,6 +16,16 @@ import {
   writeHash,
   writeProof,
 } from './objects.ts';
+import {
+  encodePackMessage,
+  isAboutPacks,
+  type PackAnswer,
+  type PackCall,
+  type PackReply,
+  type PackRequest,
+  readPackAnswer,
+  readPackCall,
+} from './packs/protocol.ts';
 import { SNAPSHOT_BLOCK_BYTES, type Snapshot } from './snapshot.ts';
 
 /** A bundle or a proven snapshot that a scribe has. */
@@ -47,8 +57,8 @@ export type ObjectAnswer =
   /** `hasHeadroom`, which is not sent: the 32 bytes in front of `bytes` are free for the head of the frame. */
   | { readonly kind: 'objectBlock'; readonly bytes: Uint8Array; readonly hasHeadroom?: true };
 
-export type ObjectRequest = ObjectCall & { readonly request: number };
-export type ObjectReply = ObjectAnswer & { readonly request: number };
+export type ObjectRequest = (ObjectCall & { readonly request: number }) | PackRequest;
+export type ObjectReply = (ObjectAnswer & { readonly request: number }) | PackReply;
 
 const KINDS: ReadonlySet<string> = new Set<(ObjectCall | ObjectAnswer)['kind']>([
   'writeBlock',
@@ -64,11 +74,13 @@ const KINDS: ReadonlySet<string> = new Set<(ObjectCall | ObjectAnswer)['kind']>(
   'objectBlock',
 ]);
 
+/** True for packs too. */
 export const isAboutObjects = <Message extends { readonly kind: string }>(
   message: Message,
-): message is Extract<Message, ObjectRequest | ObjectReply> => KINDS.has(message.kind);
+): message is Extract<Message, ObjectRequest | ObjectReply> => KINDS.has(message.kind) || isAboutPacks(message);
 
 export function encodeObjectMessage(message: ObjectRequest | ObjectReply): Uint8Array {
+  if (isAboutPacks(message)) return encodePackMessage(message);
   const isInPlace = message.kind === 'objectBlock' && message.hasHeadroom === true;
   const writer = startFrame(
     FRAME_TYPES[message.kind],
@@ -100,7 +112,7 @@ export function decodeObjectReply(type: number, request: number, head: ByteReade
   return { ...answer, request };
 }
 
-function readCall(type: number, head: ByteReader): ObjectCall {
+function readCall(type: number, head: ByteReader): ObjectCall | PackCall {
   switch (type) {
     case FRAME_TYPES.writeBlock:
       return { kind: 'writeBlock', block: head.u32(), bytes: readBlock(head) };
@@ -117,11 +129,11 @@ function readCall(type: number, head: ByteReader): ObjectCall {
     case FRAME_TYPES.readBlock:
       return { kind: 'readBlock', id: readHash(head), block: head.u32() };
     default:
-      throw badFrame(`no client's request has type ${type}`);
+      return readPackCall(type, head);
   }
 }
 
-function readAnswer(type: number, head: ByteReader): ObjectAnswer {
+function readAnswer(type: number, head: ByteReader): ObjectAnswer | PackAnswer {
   switch (type) {
     case FRAME_TYPES.objectStored:
       return { kind: 'objectStored' };
@@ -132,7 +144,7 @@ function readAnswer(type: number, head: ByteReader): ObjectAnswer {
     case FRAME_TYPES.objectBlock:
       return { kind: 'objectBlock', bytes: readBlock(head) };
     default:
-      throw badFrame(`no answer to a client has type ${type}`);
+      return readPackAnswer(type, head);
   }
 }
 

@@ -31,6 +31,7 @@ function open(objects: ScribeBackend['objects'] = NO_OBJECTS) {
   return {
     desk: openClientConnection(link, {
       objects,
+      packs: { call: () => assert.fail(), close() {} },
       status: () => ({ is: 'well' }),
       measureDisk: async () => TIMES,
       probeDisk: () => assert.fail('no probe is asked for'),

@@ -1,4 +1,5 @@
 /** One fixed value of every frame: the golden vectors are their bytes. Never change a value here; add one. */
+
 import type { MembershipChange } from '../../src/core/membership.ts';
 import type { Message, ProbeReply } from '../../src/core/messages.ts';
 import {
@@ -20,6 +21,7 @@ import {
 import { decodeHandshake, encodeHandshake, type Hello, type Refusal, type Welcome } from '../../src/wire/handshake.ts';
 import { decodeMessage, encodeMessage } from '../../src/wire/message.ts';
 import { type Descriptor, idOfSnapshot } from '../../src/wire/objects.ts';
+import { piecesOf } from '../../src/wire/packs/pack.ts';
 import { encodeResults } from '../../src/wire/results.ts';
 import type { Snapshot } from '../../src/wire/snapshot.ts';
 
@@ -164,6 +166,9 @@ const BUNDLE: Descriptor = {
 };
 const PROOF = { provenMillis: 1_700_000_000_000, retention: { bytes: 1024, millis: 60_000 } };
 
+const PIECE = [...piecesOf({ clusterId: 'c1'.repeat(16), id: 41 }, [Buffer.from('records')])][0]!;
+const CATALOG = { index: 90, through: 77, live: [41, 80] };
+
 export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRequest, { kind: K }> } = {
   propose: { kind: 'propose', request: 1, deadlineMillis: 5000, evenIfFull: true, ...entries('SET a 1', 'SET b 2') },
   query: { kind: 'query', request: 2, deadlineMillis: 250, query: Buffer.from('GET a') },
@@ -190,6 +195,11 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
   discardObject: { kind: 'discardObject', request: 7, id: OBJECT_ID },
   listObjects: { kind: 'listObjects', request: 8 },
   describeObject: { kind: 'describeObject', request: 8, id: OBJECT_ID },
+  writePack: { kind: 'writePack', request: 6, pack: 41, piece: PIECE },
+  readPack: { kind: 'readPack', request: 6, pack: 41, block: 2, blocks: 64 },
+  retainPacks: { kind: 'retainPacks', request: 6, catalog: CATALOG },
+  listPacks: { kind: 'listPacks', request: 6 },
+  holdPacks: { kind: 'holdPacks', request: 6 },
   takeSnapshot: { kind: 'takeSnapshot', request: 9 },
   skip: { kind: 'skip', request: 10, index: 77 },
   swap: { kind: 'swap', request: 11, step: 'try', code: SHOP },
@@ -205,6 +215,9 @@ const CHANGES: Readonly<Record<string, MembershipChange>> = {
 };
 
 export const REPLIES: { readonly [K in ClientReply['kind']]: Extract<ClientReply, { kind: K }> } = {
+  packsNoted: { kind: 'packsNoted', request: 6 },
+  packPiece: { kind: 'packPiece', request: 6, piece: PIECE },
+  packList: { kind: 'packList', request: 6, catalog: CATALOG, packs: [{ id: 41, size: 7 }] },
   proposed: {
     kind: 'proposed',
     request: 1,

@@ -38,3 +38,7 @@ export function headroomOf({ freeBytes, segmentBytes, snapshotBytes, logBytes }:
 /** `admits` counts on half of each further segment, because batches may be large. Blocks of snapshots fill them. */
 const admittedAs = (bytes: number, segmentBytes: number): number =>
   Math.ceil(Math.max(Math.min(bytes, 0.9 * segmentBytes), bytes / 2));
+
+/** What packs must leave free: so much that the log can go on, and is not short of space. */
+export const reserveOf = ({ segmentBytes, snapshotBytes, logBytes }: DiskFacts): number =>
+  snapshotBytes + logBytes + 2 * segmentBytes;

@@ -10,7 +10,7 @@ import type { ObjectStore, ProvenSnapshot } from '../../storage/objects/object-s
 import type { ScribeDriver } from '../driver.ts';
 import type { JournalStore } from '../log-store.ts';
 import type { ScribeMetrics } from '../metrics.ts';
-import { type DiskFacts, headroomOf, isShortOfSpace, wantsSnapshot } from './headroom.ts';
+import { type DiskFacts, headroomOf, isShortOfSpace, reserveOf, wantsSnapshot } from './headroom.ts';
 import type { Holds } from './holds.ts';
 import { type KeptSnapshot, needless, nextStart, type RetentionFacts } from './plan.ts';
 
@@ -57,6 +57,12 @@ export class LogStart {
   /** False if an object of this size cannot fit. The journal counts on half of each segment; objects fill them. */
   hasSpaceFor(bytes: number): boolean {
     return this.#parts.journal.admits(1, Math.ceil(bytes / 2));
+  }
+
+  /** How many of the file system's `freeBytes` packs may take. Negative if the log needs more than there is. */
+  spareForPacks(freeBytes: number): number {
+    const { segmentBytes, spareSegments } = this.#parts.journal.stats();
+    return freeBytes - Math.max(0, reserveOf(this.#disk()) - spareSegments * segmentBytes);
   }
 
   /** Call this when journal records have become durable. */

@@ -1,5 +1,6 @@
 /** The disk of a simulated scribe: what is durable on it, and its faults. */
 import type { JournalIdentity } from '../../../../src/addon/values.ts';
+import { Folder } from './folder.ts';
 import { Log, type StoredBatch } from './log.ts';
 
 /** Small, so that the room which a scribe keeps for segments is in proportion to the simulated logs. */
@@ -23,6 +24,7 @@ export class Logs extends Map<number, Log> {
 export class Disk {
   readonly identity: JournalIdentity;
   readonly durable = new Logs();
+  readonly packs = new Folder();
   /** Bytes of records that were accepted and are not durable yet. */
   pendingBytes = 0;
   capacityBytes = 2 ** 40;
@@ -45,6 +47,9 @@ export class Disk {
 
   /** Segment files take their room before they are written. */
   get freeBytes(): number {
-    return Math.max(0, this.capacityBytes - Math.ceil(this.usedBytes / SEGMENT_BYTES) * SEGMENT_BYTES);
+    return Math.max(
+      0,
+      this.capacityBytes - this.packs.bytes - Math.ceil(this.usedBytes / SEGMENT_BYTES) * SEGMENT_BYTES,
+    );
   }
 }

@@ -1,7 +1,8 @@
-/** The files of all simulated machines, apart from journals: modules, backups, notes of scribes. No crash harms them. */
+/** The files of all simulated machines, apart from journals and packs: modules, backups, notes of scribes. No crash harms them. */
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { ROOT } from '../../../harness/root.ts';
+import { folderCalls } from './folder.ts';
 import type { Process } from './process.ts';
 
 const CALL_MILLIS = 0.1;
@@ -42,6 +43,18 @@ export class Files {
   }
 
   asyncCalls(owner: Process): object {
+    const calls = this.#plainCalls(owner);
+    const route =
+      (name: string) =>
+      (path: Path, ...rest: unknown[]) => {
+        const disk = owner.world.disks.get(/^(.*)\/packs(\/|$)/.exec(plain(path))?.[1] ?? '');
+        return Reflect.get(disk === undefined ? calls : folderCalls(owner, disk), name)(path, ...rest);
+      };
+    const routed = ['mkdir', 'readdir', 'stat', 'readFile', 'rm', 'rename', 'open'];
+    return { ...calls, ...Object.fromEntries(routed.map((name) => [name, route(name)])) };
+  }
+
+  #plainCalls(owner: Process): object {
     const { readFileSync: read, statfsSync } = this.syncCalls(owner);
     const later = <T>(work: () => T): Promise<T> => owner.later(CALL_MILLIS, work);
     return {

@@ -92,6 +92,7 @@ class Journal implements NativeJournal {
     owner.onKill(() => {
       this.#persist(owner.random.integer(0, this.#pending.length + 1));
       disk.pendingBytes = 0;
+      disk.packs.crash(owner.random);
     });
   }
 

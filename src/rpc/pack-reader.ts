@@ -1,0 +1,60 @@
+/** Reads packs from whichever scribe answers first, and checks them. */
+import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
+import {
+  blocksIn,
+  checkPiece,
+  MAX_PIECE_BLOCKS,
+  PACK_BLOCK_BYTES,
+  type PackName,
+  type Piece,
+} from '../wire/packs/pack.ts';
+import type { PackCall } from '../wire/packs/protocol.ts';
+import { ask, type ObjectHolder } from './object-links.ts';
+import { fromAny, type Source } from './sources.ts';
+
+export type PackSources = readonly Source<ObjectHolder<PackCall>>[];
+
+/**
+ * Resolves with up to MAX_PIECE_BLOCKS blocks; with fewer at the end of the pack. If every copy is damaged, they are put
+ * together from the good blocks of each. Rejects like `ObjectReader.open`.
+ */
+export async function readPiece(sources: PackSources, name: PackName, block: number, blocks: number): Promise<Piece> {
+  let isDamaged = false;
+  try {
+    return await fromAny(sources, `pack ${name.id}`, 1, (holder) =>
+      readFrom(holder, name, block, blocks).catch((error: unknown) => {
+        isDamaged ||= isScriptoriumError(error) && error.code === 'CORRUPT';
+        throw error;
+      }),
+    );
+  } catch (error) {
+    if (!isDamaged || blocks === 1) throw error;
+  }
+  const half = Math.ceil(blocks / 2);
+  const front = await readPiece(sources, name, block, half);
+  if (front.offset + front.data.length === front.size) return front;
+  const back = await readPiece(sources, name, block + half, blocks - half);
+  return { ...front, sums: Buffer.concat([front.sums, back.sums]), data: Buffer.concat([front.data, back.data]) };
+}
+
+async function readFrom(holder: ObjectHolder<PackCall>, name: PackName, block: number, blocks: number): Promise<Piece> {
+  const answer = await ask(holder, { kind: 'readPack', pack: name.id, block, blocks }, 'packPiece');
+  const piece = checkPiece(name, answer.piece);
+  const expected = Math.min(blocks, blocksIn(piece.size) - block);
+  if (piece.offset !== block * PACK_BLOCK_BYTES || blocksIn(piece.data.length) !== expected)
+    throw new ScriptoriumError('CORRUPT', 'it has sent other blocks than were asked for');
+  return piece;
+}
+
+/** Yields a whole pack in order. The next piece is read while one is used. Throws like `readPiece`. */
+export async function* readPack(sources: PackSources, name: PackName): AsyncGenerator<Piece, void> {
+  const blocks = MAX_PIECE_BLOCKS / 2;
+  let next: Promise<Piece> | null = readPiece(sources, name, 0, blocks);
+  while (next !== null) {
+    const piece: Piece = await next;
+    const end = piece.offset + piece.data.length;
+    next = end < piece.size ? readPiece(sources, name, blocksIn(end), blocks) : null;
+    next?.catch(() => {}); // reported when it is its turn
+    yield piece;
+  }
+}

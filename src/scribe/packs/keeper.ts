@@ -1,0 +1,166 @@
+/** Decides which packs a scribe takes, and when it deletes those that are dead. */
+import { systemClock } from '../../base/clock.ts';
+import type { Logger } from '../../base/log.ts';
+import { ScriptoriumError } from '../../errors.ts';
+import type { PackFiles } from '../../storage/packs/pack-files.ts';
+import { deadBy, MAX_PACKS, type PackCatalog, type Piece } from '../../wire/packs/pack.ts';
+
+/** A backup that has not renewed its hold for this long is taken for dead, even if its link stays. */
+const HOLD_MILLIS = 60_000;
+/** How often a catalog that has to wait is tried again. */
+const RETRY_MILLIS = 250;
+
+export interface KeeperOptions {
+  readonly files: PackFiles;
+  readonly log: Logger;
+  /** False for a disk that is no member's. */
+  mayStore(): boolean;
+  /** The index up to which the log on this disk is durable and known to be committed. */
+  reached(): number;
+  /** Measures how many bytes packs may still take. Negative if the journal is short of space. */
+  spareBytes(): Promise<number>;
+}
+
+export class PackKeeper {
+  readonly files: PackFiles;
+  readonly #options: KeeperOptions;
+  /** When each hold ends. */
+  readonly #holds = new Map<object, number>();
+  /** The packs that are being stored. */
+  readonly #arriving = new Map<number, Promise<void>>();
+  /** Space that was promised to them and is not written yet. */
+  #promisedBytes = 0;
+  #newest: PackCatalog;
+  #isDead: (id: number) => boolean;
+  #pruning: Promise<void> = Promise.resolve();
+  #cancelRetry = (): void => {};
+  #isStopped = false;
+  #isFull = false;
+
+  constructor(options: KeeperOptions) {
+    this.files = options.files;
+    this.#options = options;
+    this.#newest = this.files.catalog;
+    this.#isDead = deadBy(this.#newest);
+    this.#prune();
+  }
+
+  /** The newest catalog that this scribe has heard of. It may not have deleted by it yet. */
+  get catalog(): PackCatalog {
+    return this.#newest;
+  }
+
+  /** True if the last pack was refused for lack of space, and none was deleted since. */
+  get isFull(): boolean {
+    return this.#isFull;
+  }
+
+  isArriving(id: number): boolean {
+    return this.#arriving.has(id);
+  }
+
+  /** False for a pack that is dead. */
+  wants(id: number): boolean {
+    return !this.#isDead(id);
+  }
+
+  /** Any committed catalog is safe, however old: what is dead stays dead. Returns whether this one tells something new. */
+  hear(catalog: PackCatalog): boolean {
+    this.#checkMember();
+    if (catalog.index <= this.#newest.index || isSame(catalog, this.#newest)) return false;
+    this.#newest = catalog;
+    this.#isDead = deadBy(catalog);
+    this.#prune();
+    return true;
+  }
+
+  hold(holder: object): void {
+    this.#holds.set(holder, systemClock.now() + HOLD_MILLIS);
+  }
+
+  release(holder: object): void {
+    if (this.#holds.delete(holder)) this.#prune();
+  }
+
+  /** Like `PackFiles.store`. Also rejects with NO_SPACE before the journal's headroom is touched, and with SNAPSHOT_REFUSED. */
+  async store(id: number, size: number, pieces: AsyncIterable<Piece>): Promise<void> {
+    this.#checkMember();
+    const stored = this.#store(id, size, pieces);
+    this.#arriving.set(id, stored);
+    try {
+      await stored;
+      this.#isFull = false;
+    } catch (error) {
+      this.#isFull ||= (error as ScriptoriumError).code === 'NO_SPACE';
+      throw error;
+    } finally {
+      if (this.#arriving.get(id) === stored) this.#arriving.delete(id);
+    }
+    if (this.#isDead(id)) this.#prune();
+  }
+
+  /** Resolves when nothing writes to the folder any more. Whatever feeds `store` must have been ended. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#cancelRetry();
+    await Promise.allSettled([this.#pruning, ...this.#arriving.values()]);
+  }
+
+  async #store(id: number, size: number, pieces: AsyncIterable<Piece>): Promise<void> {
+    let left = size;
+    const written = (bytes: number): void => {
+      left -= bytes;
+      this.#promisedBytes -= bytes;
+    };
+    async function* counted(): AsyncGenerator<Piece, void> {
+      for await (const piece of pieces) {
+        yield piece;
+        written(piece.data.length);
+      }
+    }
+    this.#promisedBytes += size;
+    try {
+      if ((await this.#options.spareBytes()) < this.#promisedBytes || this.files.count >= MAX_PACKS)
+        throw new ScriptoriumError('NO_SPACE', `this disk has no room for a pack of ${size} bytes beside its log`);
+      await this.files.store(id, counted());
+    } finally {
+      written(left);
+    }
+  }
+
+  #checkMember(): void {
+    if (this.#isStopped) throw new ScriptoriumError('UNREACHABLE', 'this scribe is stopping');
+    if (!this.#options.mayStore())
+      throw new ScriptoriumError('SNAPSHOT_REFUSED', 'this disk belongs to no member of the cluster');
+  }
+
+  #prune(): void {
+    this.#pruning = this.#pruning
+      .then(() => this.#pruneIfDue())
+      .catch((error: unknown) => this.#options.log.warn({ error: String(error) }, 'packs could not be deleted'));
+  }
+
+  /**
+   * Deleting waits for backups, and for this disk's own log: should it be the last one, it must have the packs that its log
+   * names. A disk that is short of space waits for neither, or its log might never get there.
+   */
+  async #pruneIfDue(): Promise<void> {
+    this.#cancelRetry();
+    if (this.#isStopped) return;
+    const catalog = this.#newest;
+    const isHeld = [...this.#holds.values()].some((until) => until > systemClock.now());
+    const mustWait = catalog !== this.files.catalog && (isHeld || this.#options.reached() < catalog.index);
+    if (mustWait && !this.#isFull && (await this.#options.spareBytes()) >= 0) {
+      if (!this.#isStopped) this.#cancelRetry = systemClock.setTimer(RETRY_MILLIS, () => this.#prune());
+      return;
+    }
+    const before = this.files.count;
+    await this.files.retain(catalog);
+    this.#isFull &&= this.files.count >= before;
+  }
+}
+
+const isSame = (one: PackCatalog, other: PackCatalog): boolean =>
+  one.through === other.through &&
+  one.live.length === other.live.length &&
+  one.live.every((id, at) => id === other.live[at]);

@@ -1,0 +1,231 @@
+/** The packs on one disk: a file for each in the folder `packs` beside the journal, whose lock covers them too. */
+import { type FileHandle, mkdir, open, readdir, readFile, rm, stat } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
+import {
+  blankPiece,
+  blocksIn,
+  checkPiece,
+  deadBy,
+  MAX_PACK_BYTES,
+  MAX_PIECE_BLOCKS,
+  NO_CATALOG,
+  type PackCatalog,
+  type Piece,
+} from '../../wire/packs/pack.ts';
+import { type ListedPack, PIECE_HEADROOM_BYTES } from '../../wire/packs/protocol.ts';
+import { cannotMake } from '../file-errors.ts';
+import { NewFile, syncFolder, UNFINISHED } from './new-file.ts';
+import {
+  CATALOG_FILE,
+  decodeCatalogFile,
+  encodeCatalogFile,
+  encodeTrailer,
+  idOfFile,
+  packFileName,
+  sizeInFile,
+  sumOffset,
+  trailerOffset,
+} from './pack-format.ts';
+
+export const PACKS_FOLDER = 'packs';
+
+interface Stored extends ListedPack {
+  isDamaged: boolean;
+}
+
+export class PackFiles {
+  readonly clusterId: string;
+  /** Called when a pack is first found damaged. */
+  onDamage: (id: number, why: string) => void = () => {};
+  readonly #folder: string;
+  readonly #packs = new Map<number, Stored>();
+  #catalog = NO_CATALOG;
+  #hasFolder = false;
+
+  private constructor(directory: string, clusterId: string) {
+    this.#folder = join(directory, PACKS_FOLDER);
+    this.clusterId = clusterId;
+  }
+
+  /** Changes nothing on the disk. Rejects with UNSUPPORTED_FORMAT or IO_ERROR. */
+  static async open(directory: string, clusterId: string): Promise<PackFiles> {
+    const files = new PackFiles(directory, clusterId);
+    await files.#load().catch((cause: unknown) => Promise.reject(cannotRead(files.#folder, cause)));
+    return files;
+  }
+
+  /** The newest catalog by which packs were deleted here. */
+  get catalog(): PackCatalog {
+    return this.#catalog;
+  }
+
+  get all(): readonly Readonly<Stored>[] {
+    return [...this.#packs.values()];
+  }
+
+  get count(): number {
+    return this.#packs.size;
+  }
+
+  find(id: number): Readonly<Stored> | undefined {
+    return this.#packs.get(id);
+  }
+
+  /** Removes what a crash has left unfinished, and makes durable what it has left in place. Call it before the first write. */
+  async recover(): Promise<void> {
+    const names = await this.#names();
+    for (const name of names) if (name.endsWith(UNFINISHED)) await rm(join(this.#folder, name), { force: true });
+    if (names.length > 0) await this.#makeFolder().then(() => syncFolder(this.#folder));
+  }
+
+  /** Stores a pack from its checked pieces, in place of any earlier copy. Rejects like `cannotMake`, and like `pieces`. */
+  async store(id: number, pieces: AsyncIterable<Piece> | Iterable<Piece>): Promise<void> {
+    await this.#makeFolder();
+    const file = new NewFile(this.#pathOf(id));
+    const table: Uint8Array[] = [];
+    let written = 0;
+    try {
+      for await (const { size, offset, sums, data } of pieces) {
+        if (offset !== written) break;
+        await file.write(data);
+        table.push(Buffer.from(sums));
+        written += data.length;
+        if (written < size) continue;
+        await file.write(Buffer.concat([...table, encodeTrailer({ clusterId: this.clusterId, id }, size)]));
+        await file.finish();
+        this.#packs.set(id, { id, size, isDamaged: false });
+        return;
+      }
+      throw new ScriptoriumError('CORRUPT', `pack ${id} lacks the piece at byte ${written}`);
+    } finally {
+      await file.discard();
+    }
+  }
+
+  /** Resolves with a checked piece that has headroom. Rejects with RANGE_GONE, CORRUPT, or IO_ERROR if it may pass. */
+  read(id: number, block: number, blocks: number): Promise<Uint8Array> {
+    const known = this.#packs.get(id);
+    if (known?.isDamaged === false && known.size > 0 && block >= blocksIn(known.size))
+      return Promise.reject(new ScriptoriumError('CORRUPT', `pack ${id} ends before block ${block}`));
+    return this.#reading(id, async (file, size) => {
+      if (block >= blocksIn(size)) throw cutShort(id);
+      const { bytes, sums, data, offset } = blankPiece(size, block, blocks, PIECE_HEADROOM_BYTES);
+      const filled = await Promise.all([fill(file, data, offset), fill(file, sums, sumOffset(size, block))]);
+      if (filled.includes(false)) throw cutShort(id);
+      checkPiece({ clusterId: this.clusterId, id }, bytes);
+      return bytes;
+    });
+  }
+
+  /** Reads every byte of a pack's file, and calls `read` after each piece. Rejects like `read`. */
+  async verify(id: number, read: (bytes: number) => Promise<void> | void = () => {}): Promise<void> {
+    const blocks = await this.#reading(id, async (file, size) => {
+      const expected = encodeTrailer({ clusterId: this.clusterId, id }, size);
+      const found = Buffer.alloc(expected.length);
+      await fill(file, found, trailerOffset(size));
+      if (!found.equals(expected)) throw new ScriptoriumError('CORRUPT', `the trailer of pack ${id} is damaged`);
+      return blocksIn(size);
+    });
+    for (let block = 0; block < blocks; block += MAX_PIECE_BLOCKS)
+      await read((await this.read(id, block, MAX_PIECE_BLOCKS)).length);
+  }
+
+  /** Notes the catalog, and deletes the packs that are dead by it. On a full disk it deletes first. */
+  async retain(catalog: PackCatalog): Promise<void> {
+    const isNew = catalog !== this.#catalog;
+    const isNoted =
+      !isNew ||
+      (await this.#note(catalog).then(
+        () => true,
+        () => false,
+      ));
+    this.#catalog = catalog;
+    for (const id of [...this.#packs.keys()].filter(deadBy(catalog))) {
+      this.#packs.delete(id);
+      await rm(this.#pathOf(id), { force: true });
+    }
+    if (!isNoted) await this.#note(catalog);
+  }
+
+  async #load(): Promise<void> {
+    for (const name of await this.#names()) {
+      const id = idOfFile(name);
+      const path = join(this.#folder, name);
+      if (id !== null) {
+        const size = Math.min(MAX_PACK_BYTES, sizeInFile((await stat(path)).size));
+        this.#packs.set(id, { id, size, isDamaged: size === 0 });
+      } else if (name === CATALOG_FILE)
+        this.#catalog = decodeCatalogFile(this.clusterId, await readFile(path)) ?? NO_CATALOG;
+    }
+  }
+
+  #names(): Promise<string[]> {
+    return readdir(this.#folder).catch((error: unknown) => (codeOf(error) === 'ENOENT' ? [] : Promise.reject(error)));
+  }
+
+  async #note(catalog: PackCatalog): Promise<void> {
+    await this.#makeFolder();
+    const file = new NewFile(join(this.#folder, CATALOG_FILE));
+    try {
+      await file.write(encodeCatalogFile(this.clusterId, catalog));
+      await file.finish();
+    } finally {
+      await file.discard();
+    }
+  }
+
+  async #makeFolder(): Promise<void> {
+    try {
+      const made = await mkdir(this.#folder, { recursive: true, mode: 0o700 });
+      if (made !== undefined) this.#hasFolder = false;
+      if (!this.#hasFolder) await syncFolder(dirname(this.#folder));
+      this.#hasFolder = true;
+    } catch (cause) {
+      throw cannotMake(this.#folder, cause);
+    }
+  }
+
+  async #reading<T>(id: number, use: (file: FileHandle, size: number) => Promise<T>): Promise<T> {
+    const pack = this.#packs.get(id);
+    if (pack === undefined) throw gone(id);
+    try {
+      const file = await open(this.#pathOf(id), 'r');
+      return await use(file, pack.size).finally(() => void file.close().catch(() => {}));
+    } catch (cause) {
+      if (!this.#packs.has(id)) throw gone(id);
+      if (!DAMAGE.includes(codeOf(cause))) throw cannotRead(this.#pathOf(id), cause);
+      const { message } = cause as Error;
+      if (!pack.isDamaged && pack === this.#packs.get(id)) {
+        pack.isDamaged = true;
+        this.onDamage(id, message);
+      }
+      throw new ScriptoriumError('CORRUPT', message, { cause });
+    }
+  }
+
+  #pathOf(id: number): string {
+    return join(this.#folder, packFileName(id));
+  }
+}
+
+/** Errors that a new copy of the file mends. */
+const DAMAGE: readonly unknown[] = ['CORRUPT', 'ENOENT', 'EIO', 'EBADMSG', 'EACCES'];
+const codeOf = (error: unknown): unknown => (error as NodeJS.ErrnoException).code;
+
+/** False if the file ends too early. */
+async function fill(file: FileHandle, bytes: Uint8Array, position: number): Promise<boolean> {
+  for (let done = 0; done < bytes.length; ) {
+    const { bytesRead } = await file.read(bytes, done, bytes.length - done, position + done);
+    if (bytesRead === 0) return false;
+    done += bytesRead;
+  }
+  return true;
+}
+
+const gone = (id: number): ScriptoriumError => new ScriptoriumError('RANGE_GONE', `this scribe has no pack ${id}`);
+const cutShort = (id: number): ScriptoriumError => new ScriptoriumError('CORRUPT', `pack ${id} is cut short`);
+const cannotRead = (path: string, cause: unknown): ScriptoriumError =>
+  isScriptoriumError(cause)
+    ? cause
+    : new ScriptoriumError('IO_ERROR', `cannot read ${path}: ${(cause as Error).message}`, { cause });

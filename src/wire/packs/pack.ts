@@ -1,0 +1,135 @@
+/**
+ * A pack is an immutable string of bytes, named by a number that the log gives out once. It is checked in blocks, and travels
+ * in pieces of whole blocks. The writer's checksums are stored as they are and checked by the reader, so they cover the whole way.
+ *
+ *    a piece: u32 size of the pack; u32 first block; u32 number of blocks; u32 checksum of each block; the blocks
+ */
+import { crc32c } from '../../addon/addon.ts';
+import { ScriptoriumError } from '../../errors.ts';
+import { type ByteReader, badFrame, u32At } from '../byte-reader.ts';
+import { ByteWriter, putU32 } from '../byte-writer.ts';
+
+export const PACK_BLOCK_BYTES = 16 * 1024;
+export const MAX_PACK_BYTES = 64 * 1024 * 1024;
+export const MAX_PIECE_BLOCKS = 128;
+/** A list of so many, with a catalog, still fits one frame. */
+export const MAX_PACKS = 2 ** 18;
+export const PIECE_HEAD_BYTES = 12;
+export const SUM_BYTES = 4;
+/** A writer's pieces are smaller than the limit, since the log's own messages wait behind each. */
+const WRITTEN_PIECE_BYTES = 32 * PACK_BLOCK_BYTES;
+
+export interface PackName {
+  readonly clusterId: string;
+  readonly id: number;
+}
+
+/** The committed truth as of log index `index`: a pack up to `through` that is not in `live` is never needed again. */
+export interface PackCatalog {
+  readonly index: number;
+  readonly through: number;
+  readonly live: readonly number[];
+}
+
+export const NO_CATALOG: PackCatalog = { index: 0, through: 0, live: [] };
+
+export function deadBy({ through, live }: PackCatalog): (id: number) => boolean {
+  const kept = new Set(live);
+  return (id) => id <= through && !kept.has(id);
+}
+
+/** A checked piece, as views of its bytes. */
+export interface Piece {
+  /** Of the whole pack. */
+  readonly size: number;
+  /** Where `data` begins in the pack. */
+  readonly offset: number;
+  readonly sums: Uint8Array;
+  readonly data: Uint8Array;
+}
+
+export const blocksIn = (bytes: number): number => Math.ceil(bytes / PACK_BLOCK_BYTES);
+
+/** Ties checksums to their pack, so that a block in another's place, or in a file that was cut, does not pass. */
+function saltOf({ clusterId, id }: PackName, size: number): number {
+  const writer = new ByteWriter(28);
+  writer.hex128(clusterId);
+  writer.u64(id);
+  writer.u32(size);
+  return writer.checksum(0);
+}
+
+function sumOf(salt: number, first: number, data: Uint8Array, block: number): number {
+  const start = block * PACK_BLOCK_BYTES;
+  return ((crc32c(data, start, Math.min(data.length, start + PACK_BLOCK_BYTES)) ^ salt) + first + block) >>> 0;
+}
+
+/** A piece whose `sums` and `data` are still to be filled in. It ends with the pack. `headroom` bytes in front of it are free. */
+export function blankPiece(size: number, first: number, blocks: number, headroom = 0): Piece & { bytes: Uint8Array } {
+  const offset = first * PACK_BLOCK_BYTES;
+  const length = Math.min(blocks * PACK_BLOCK_BYTES, size - offset);
+  const start = PIECE_HEAD_BYTES + SUM_BYTES * blocksIn(length);
+  const bytes = Buffer.allocUnsafe(headroom + start + length).subarray(headroom);
+  putU32(bytes, 0, size);
+  putU32(bytes, 4, first);
+  putU32(bytes, 8, blocksIn(length));
+  return { size, offset, sums: bytes.subarray(PIECE_HEAD_BYTES, start), data: bytes.subarray(start), bytes };
+}
+
+/** Cuts a pack into pieces. The bytes of `parts`, one after the other, are the pack. */
+export function* piecesOf(name: PackName, parts: readonly Uint8Array[]): Generator<Uint8Array, void> {
+  const size = sizeOf(parts);
+  const salt = saltOf(name, size);
+  for (let offset = 0, part = 0, used = 0; offset < size; offset += WRITTEN_PIECE_BYTES) {
+    const first = offset / PACK_BLOCK_BYTES;
+    const { sums, data, bytes } = blankPiece(size, first, blocksIn(WRITTEN_PIECE_BYTES));
+    for (let filled = 0; filled < data.length; ) {
+      const taken = parts[part]!.subarray(used, used + data.length - filled);
+      data.set(taken, filled);
+      filled += taken.length;
+      used += taken.length;
+      if (used === parts[part]!.length) [part, used] = [part + 1, 0];
+    }
+    for (let block = 0; block < blocksIn(data.length); block++)
+      putU32(sums, SUM_BYTES * block, sumOf(salt, first, data, block));
+    yield bytes;
+  }
+}
+
+export const sizeOf = (parts: readonly Uint8Array[]): number => parts.reduce((sum, { length }) => sum + length, 0);
+
+/** Throws CORRUPT unless the bytes are a piece of this pack. */
+export function checkPiece(name: PackName, bytes: Uint8Array): Piece {
+  const [size, first, blocks] = [u32At(bytes, 0), u32At(bytes, 4), u32At(bytes, 8)];
+  const offset = first * PACK_BLOCK_BYTES;
+  const start = PIECE_HEAD_BYTES + SUM_BYTES * blocks;
+  const length = Math.min(blocks * PACK_BLOCK_BYTES, size - offset);
+  if (size > MAX_PACK_BYTES || length <= 0 || blocksIn(length) !== blocks || bytes.length !== start + length)
+    throw new ScriptoriumError('CORRUPT', `a piece of pack ${name.id} is malformed`);
+  const piece = { size, offset, sums: bytes.subarray(PIECE_HEAD_BYTES, start), data: bytes.subarray(start) };
+  const salt = saltOf(name, size);
+  for (let block = 0; block < blocks; block++)
+    if (u32At(piece.sums, SUM_BYTES * block) !== sumOf(salt, first, piece.data, block))
+      throw new ScriptoriumError('CORRUPT', `block ${first + block} of pack ${name.id} does not match its checksum`);
+  return piece;
+}
+
+export function writeCatalog(writer: ByteWriter, { index, through, live }: PackCatalog): void {
+  writer.u64(index);
+  writer.u64(through);
+  writer.u32(live.length);
+  for (const id of live) writer.u64(id);
+}
+
+export const readCatalog = (reader: ByteReader): PackCatalog => ({
+  index: reader.u64(),
+  through: reader.u64(),
+  live: readPerPack(reader, () => reader.u64()),
+});
+
+/** Reads a u32, and so many items. */
+export function readPerPack<T>(reader: ByteReader, read: () => T): T[] {
+  const length = reader.u32();
+  if (length > MAX_PACKS) throw badFrame('too many packs');
+  return Array.from({ length }, read);
+}

@@ -1,0 +1,92 @@
+/** The folder of packs on a simulated disk. A crash may undo whatever was not synced: the end of a file, and each change of a name. */
+import { basename } from 'node:path';
+import type { Random } from '../../../../src/tools/stress/random.ts';
+import type { Disk } from './disk.ts';
+import type { Process } from './process.ts';
+
+const CALL_MILLIS = 0.1;
+const SYNC_MILLIS = 1;
+const POLL_MILLIS = 50;
+
+interface File {
+  bytes: Buffer;
+  syncedBytes: number;
+}
+
+const systemError = (code: string, path: string): Error => Object.assign(new Error(`${code}: ${path}`), { code });
+
+export class Folder {
+  readonly files = new Map<string, File>();
+  #synced = new Map<string, File>();
+
+  get bytes(): number {
+    return [...this.files.values()].reduce((sum, { bytes }) => sum + bytes.length, 0);
+  }
+
+  sync(): void {
+    this.#synced = new Map(this.files);
+  }
+
+  crash(random: Random): void {
+    for (const name of new Set([...this.#synced.keys(), ...this.files.keys()])) {
+      const before = this.#synced.get(name);
+      if (before === this.files.get(name) || random.pick([true, false])) continue;
+      if (before === undefined) this.files.delete(name);
+      else this.files.set(name, before);
+    }
+    for (const file of this.files.values()) {
+      if (file.syncedBytes === file.bytes.length) continue;
+      file.syncedBytes = random.integer(file.syncedBytes, file.bytes.length + 1);
+      file.bytes = file.bytes.subarray(0, file.syncedBytes);
+    }
+    this.sync();
+  }
+}
+
+/** The calls of `node:fs/promises` for the paths in this disk's folder, and for the folder itself. */
+export function folderCalls(owner: Process, disk: Disk) {
+  const folder = disk.packs;
+  const later = async <T>(work: () => T, millis = CALL_MILLIS): Promise<T> => {
+    while (!Number.isFinite(disk.delayMillis)) await owner.later(POLL_MILLIS, () => {});
+    return await owner.later(millis + disk.delayMillis, work);
+  };
+  const find = (path: string): File => {
+    const file = folder.files.get(basename(path));
+    if (file === undefined) throw systemError('ENOENT', path);
+    return file;
+  };
+  const close = async (): Promise<void> => {};
+  const handleOf = (file: File, path: string): object => ({
+    read: (into: Uint8Array, offset: number, length: number, position: number) =>
+      later(() => ({ bytesRead: file.bytes.subarray(position, position + length).copy(into, offset) })),
+    write: (bytes: Uint8Array, offset: number) =>
+      later(() => {
+        if (bytes.length - offset > disk.freeBytes) throw systemError('ENOSPC', path);
+        file.bytes = Buffer.concat([file.bytes, bytes.subarray(offset)]);
+        return { bytesWritten: bytes.length - offset };
+      }),
+    datasync: () => later(() => Object.assign(file, { syncedBytes: file.bytes.length }), SYNC_MILLIS),
+    close,
+  });
+  return {
+    mkdir: () => later(() => {}),
+    readdir: () => later(() => [...folder.files.keys()]),
+    stat: (path: string) => later(() => ({ size: find(path).bytes.length })),
+    readFile: (path: string) => later(() => Buffer.from(find(path).bytes)),
+    rm: (path: string) => later(() => folder.files.delete(basename(path))),
+    rename: (from: string, to: string) =>
+      later(() => {
+        folder.files.set(basename(to), find(from));
+        folder.files.delete(basename(from));
+      }),
+    open: (path: string, flags: string) =>
+      later(() => {
+        if (basename(path) === 'packs') return { sync: () => later(() => folder.sync(), SYNC_MILLIS), close };
+        if (flags === 'wx') {
+          if (folder.files.has(basename(path))) throw systemError('EEXIST', path);
+          folder.files.set(basename(path), { bytes: Buffer.alloc(0), syncedBytes: 0 });
+        }
+        return handleOf(find(path), path);
+      }),
+  };
+}
