@@ -172,6 +172,11 @@ export const ERRORS = {
     false,
     'The cursor of the append is not where it was expected, so the work may be done; read the cursor and go on from there.',
   ),
+  GROUP_GONE: row(
+    'not-executed',
+    false,
+    'The consumer group or its log was deleted; to begin anew, call `group` again.',
+  ),
   FULL: row(
     'not-executed',
     true,

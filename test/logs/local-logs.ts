@@ -1,5 +1,6 @@
 /** Named logs without a cluster: one state machine in this process, with a clock that the test moves. */
 
+import { systemClock } from '../../src/base/clock.ts';
 import { silentLogger } from '../../src/base/log.ts';
 import type { LogService } from '../../src/client/log-service.ts';
 import { ScriptoriumError } from '../../src/errors.ts';
@@ -51,7 +52,7 @@ export class LocalLogs {
       log: silentLogger,
       signal: new AbortController().signal,
     };
-    return new LogServer(host as LogHost);
+    return new LogServer(host as LogHost, { ...systemClock, wallMillis: () => this.now });
   }
 
   apply(command: Uint8Array): Uint8Array {

@@ -9,6 +9,7 @@ import { pathToFileURL } from 'node:url';
 import { encodeCommand, encodeTransaction } from '../../src/kv/store/entry-codec.ts';
 import createKeyValueStore from '../../src/kv/store/machine.ts';
 import { KEY_VALUE_STORE } from '../../src/kv/store/module.ts';
+import { GROUP_OPERATION } from '../../src/logs/format/groups.ts';
 import { encodeOperation, OPERATION, type Operation } from '../../src/logs/format/operations.ts';
 import { TIER_OPERATION } from '../../src/logs/format/tiers.ts';
 import { NAMED_LOGS } from '../../src/logs/module.ts';
@@ -42,7 +43,24 @@ function storeCommand(random: Random): Uint8Array {
   return random.chance(0.2) ? encodeTransaction([], [words(), words()]) : encodeCommand(words());
 }
 
+/** Step 1 makes a group, which gets the id 1. Each fifth step then takes a record, whose token is the step's index. */
+function groupCommand(random: Random, index: number): Uint8Array {
+  const [log, id, record] = ['jobs', 1, Buffer.from('job')];
+  const settings = { ackMillis: 7 * STEP_MILLIS, maxPending: 3, maxDeliveries: 2, deadLetter: 'failed' };
+  if (index === 1) return encodeOperation({ kind: GROUP_OPERATION.open, log, group: 'mail', from: 0, settings });
+  const kind = random.pick([GROUP_OPERATION.ack, GROUP_OPERATION.extend, GROUP_OPERATION.release]);
+  const some = random.integer(1, 4);
+  const operations: Operation[] = [
+    { kind: OPERATION.append, log, fence: 0, at: 0, cursor: null, records: [record] },
+    { kind: GROUP_OPERATION.receive, log, id, max: 2 },
+    { kind, log, id, index: some, token: index, millis: STEP_MILLIS },
+    { kind: GROUP_OPERATION.deadLetter, log, id, index: random.integer(1, 4), record },
+  ];
+  return Buffer.concat(operations.map(encodeOperation));
+}
+
 function logsCommand(random: Random, index: number): Uint8Array {
+  if (index % 5 === 1) return groupCommand(random, index);
   const log = random.pick(['orders', 'events']);
   const fence = random.pick([0, 0, 0, 1]);
   const cursor = { name: 'reader', position: random.integer(0, index) };

@@ -255,6 +255,8 @@ export const STANDARD_PHRASES = /\b(at least|at most|in doubt)\b/g;
 export const WORDS_OF_OTHERS: readonly { readonly file: string; readonly word: string; readonly because: string }[] = [
   { file: 'cli/program.ts', word: 'err', because: "commander's own name for its standard error" },
   { file: 'web/browser/', word: 'ctx', because: "uPlot's own name for the context of its canvas" },
+  { file: 'logs/', word: 'ack', because: 'the name that users of NATS and RabbitMQ know for what a consumer does' },
+  { file: 'tools/stress/', word: 'ack', because: 'it calls consumer groups' },
   { file: 'redis/', word: 'replica', because: "Redis' own name for a server that is fed" },
   { file: 'kv/', word: 'master', because: "Redis' own name for the role in INFO replication" },
   { file: 'kv/', word: 'slave', because: "Redis' own name for the role in INFO replication" },

@@ -1,5 +1,7 @@
 /** One named log, as its writers and readers see it. */
+
 import { types } from 'node:util';
+import type { CallOptions } from '../../client/log-service.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import {
   checkArgument,
@@ -23,6 +25,7 @@ import {
   type Page,
 } from '../format/queries.ts';
 import { type Retention, TIER_OPERATION } from '../format/tiers.ts';
+import { ConsumerGroup, type GroupOptions } from './consumer-group.ts';
 import type { Sender } from './sender.ts';
 import { nullIfPassing, type TailWatcher } from './tail-watcher.ts';
 
@@ -83,7 +86,7 @@ export interface FollowOptions extends Pick<ReadOptions, 'from' | 'since'> {
 export interface Access {
   readonly sender: Sender;
   readonly tails: TailWatcher;
-  read(query: Uint8Array): Promise<Uint8Array>;
+  read(query: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
 }
 
 /** Where a page of records begins: at the first one that both allow. */
@@ -197,12 +200,21 @@ export class NamedLog {
   }
 
   /**
-   * Removes the log with its fence and its cursors. If something is appended later, its indexes begin at 1 again.
+   * Removes the log with its fence, cursors and groups. If something is appended later, its indexes begin at 1 again.
    * @example await orders.delete();
    * @throws FENCED, BAD_OPTION, and like `LogService.propose`.
    */
   async delete(options: FenceOptions = {}): Promise<void> {
     await this.#access.sender.ask({ kind: OPERATION.delete, log: this.name, fence: fenceIn(options) });
+  }
+
+  /**
+   * The consumer group of that name: its consumers share the records of this log. This call does not ask the cluster.
+   * @example const mail = orders.group('mail', { ackMillis: 60_000, maxDeliveries: 5, deadLetter: 'failed' });
+   * @throws BAD_OPTION.
+   */
+  group(name: string, options: GroupOptions = {}): ConsumerGroup {
+    return new ConsumerGroup(this.name, name, options, this.#access);
   }
 
   /**

@@ -39,7 +39,7 @@ export class NamedLogs {
   constructor(service: LogService, options: LogsOptions = {}) {
     checkArgument('service', service, SERVICE);
     checkOptions(options);
-    const read = (query: Uint8Array): Promise<Uint8Array> => service.read(query, options);
+    const read: Access['read'] = (query, own) => service.read(query, { ...options, ...own });
     this.#access = { sender: new Sender(service, options), tails: new TailWatcher(read), read };
   }
 

@@ -2,10 +2,12 @@
  * Sends operations that are waiting at the same time as one command. So a thousand appends cost the cluster little more
  * than one, and each of them still has its own answer.
  */
+
 import { systemClock } from '../../base/clock.ts';
 import type { LogService } from '../../client/log-service.ts';
 import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
+import { isGroupKind } from '../format/groups.ts';
 import {
   type Answer,
   decodeAnswers,
@@ -15,6 +17,7 @@ import {
   type Operation,
   STATUS,
 } from '../format/operations.ts';
+import { groupRefusal } from './group-refusals.ts';
 
 /** Options of `NamedLogs`. */
 export interface LogsOptions {
@@ -98,6 +101,7 @@ const tooLarge = ({ length }: Uint8Array): ScriptoriumError =>
 
 function refusalOf(operation: Operation, { status, value }: Answer): ScriptoriumError {
   const log = 'log' in operation ? operation.log : '';
+  if (isGroupKind(status)) return groupRefusal(log, { status, value });
   if (operation.kind === OPERATION.append && status === STATUS.indexTaken) {
     const message = `the next record of ${log} gets index ${value}, not ${operation.at}`;
     return new ScriptoriumError('INDEX_TAKEN', message, { nextIndex: value });

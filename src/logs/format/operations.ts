@@ -9,9 +9,17 @@
  *
  * The result has `u8 status, u64 value, u8 count` and so many u64 details for each operation.
  */
+
 import { ScriptoriumError } from '../../errors.ts';
 import { ByteReader } from '../../wire/byte-reader.ts';
 import { ByteWriter } from '../../wire/byte-writer.ts';
+import {
+  encodeGroupOperation,
+  type GroupOperation,
+  isGroupKind,
+  isGroupOperation,
+  readGroupOperation,
+} from './groups.ts';
 import { NAME, NAME_OR_NOTHING } from './names.ts';
 import { encodeTierOperation, isTierKind, isTierOperation, readTierOperation, type TierOperation } from './tiers.ts';
 
@@ -55,6 +63,7 @@ export interface Append extends Fenced {
 
 export type Operation =
   | Append
+  | GroupOperation
   | (Fenced & { readonly kind: typeof OPERATION.delete })
   | (Fenced & { readonly kind: typeof OPERATION.truncatePrefix; readonly upTo: number })
   | (Fenced & { readonly kind: typeof OPERATION.setCursor; readonly cursor: Cursor })
@@ -74,6 +83,7 @@ const NO_CURSOR: Cursor = { name: '', position: 0 };
 
 /** Throws a RangeError if a number is not an integer from 0 to 2^53 - 1. */
 export function encodeOperation(operation: Operation): Uint8Array {
+  if (isGroupOperation(operation)) return encodeGroupOperation(operation);
   if (isTierOperation(operation)) return encodeTierOperation(operation);
   const writer = new ByteWriter(256);
   writer.u8(operation.kind);
@@ -153,6 +163,7 @@ export const readCursor = (reader: ByteReader, pattern = NAME): Cursor => ({
 
 function readOperation(reader: ByteReader): Operation {
   const kind = reader.u8();
+  if (isGroupKind(kind)) return readGroupOperation(kind, reader);
   if (isTierKind(kind)) return readTierOperation(kind, reader);
   const log = reader.ascii(NAME);
   if (kind === OPERATION.acquire) return { kind, log };

@@ -1,11 +1,14 @@
 /** Stands between the readers of named logs and the state machine, on every worker. It never changes a log but by an operation. */
 
+import { type Clock, systemClock } from '../../base/clock.ts';
 import type { LogsStatus } from '../../status/logs-status.ts';
+import { decodeOfferQuery, GROUP_QUERY } from '../format/groups.ts';
 import { decodeRead, QUERY } from '../format/queries.ts';
 import type { LogHost } from './host.ts';
 import { PageReader } from './page-reader.ts';
 import { LogSummary } from './summary.ts';
 import { Waiters } from './waiters.ts';
+import { WaitingConsumers } from './waiting-consumers.ts';
 import { WaitingPages } from './waiting-pages.ts';
 
 export class LogServer {
@@ -13,10 +16,12 @@ export class LogServer {
   readonly #pages = new PageReader();
   readonly #waiters = new Waiters();
   readonly #reads: WaitingPages;
+  readonly #consumers: WaitingConsumers;
   readonly #summary: LogSummary;
 
-  constructor(host: LogHost) {
+  constructor(host: LogHost, clock: Clock = systemClock) {
     this.#host = host;
+    this.#consumers = new WaitingConsumers(host, this.#waiters, clock);
     this.#summary = new LogSummary(host.readApplied, []);
     this.#reads = new WaitingPages(host, this.#pages, this.#waiters);
   }
@@ -31,6 +36,8 @@ export class LogServer {
     switch (query[0]) {
       case QUERY.read:
         return await this.#reads.read(decodeRead(query), caller);
+      case GROUP_QUERY.offer:
+        return await this.#consumers.offer(decodeOfferQuery(query), caller);
       default:
         return await this.#host.read(query, timeoutMillis);
     }
@@ -42,6 +49,7 @@ export class LogServer {
     for (const log of names === '' ? [] : names.split(' ')) {
       this.#reads.changed(log);
       this.#waiters.changed(log);
+      this.#consumers.changed(log);
     }
   }
 

@@ -1,8 +1,10 @@
 /** The named logs as a state machine. A command holds operations of many callers, and each has its own result. */
+
 import type { StateMachine } from '../../machine/contract.ts';
 import { ByteReader } from '../../wire/byte-reader.ts';
 import { ByteWriter } from '../../wire/byte-writer.ts';
 import { encodeCatalog } from '../format/catalog.ts';
+import { isGroupKind } from '../format/groups.ts';
 import { decodeCommand, encodeAnswers, NAME, NAME_OR_NOTHING, writeCursor } from '../format/operations.ts';
 import { encodePlan, readPlanQuery } from '../format/plans.ts';
 import { MAX_WATCHED_LOGS, QUERY } from '../format/queries.ts';
@@ -20,7 +22,8 @@ export default function createNamedLogs(): StateMachine {
   return {
     apply: (command, context) =>
       encodeAnswers(decodeCommand(command).map((operation) => table.apply(operation, context))),
-    read: (query) => answer(table, new ByteReader(query), query.length),
+    read: (query) =>
+      isGroupKind(query[0] ?? 0) ? table.groups.answer(query) : answer(table, new ByteReader(query), query.length),
     takeChangedLogs: () => table.takeChanged(),
     snapshot: () => table.snapshot(),
     restore: (pieces) => table.restore(pieces),

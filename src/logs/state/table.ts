@@ -1,7 +1,9 @@
 /** All named logs of a cluster. Only commands change them, so that they are equal on all workers. */
+
 import type { EntryContext } from '../../machine/contract.ts';
 import { ByteReader } from '../../wire/byte-reader.ts';
 import { ByteWriter } from '../../wire/byte-writer.ts';
+import { isGroupOperation } from '../format/groups.ts';
 import {
   type Answer,
   type Append,
@@ -14,6 +16,7 @@ import {
   writeCursor,
 } from '../format/operations.ts';
 import { KEEP_ALL, type SetRetention, TIER_OPERATION } from '../format/tiers.ts';
+import { Groups } from './groups.ts';
 import { Records } from './records.ts';
 import { SortedNames } from './sorted-names.ts';
 import { applyPacking } from './tiers/apply.ts';
@@ -51,6 +54,7 @@ const NOTHING: NamedRecords = {
 };
 
 export class LogTable {
+  readonly groups: Groups = new Groups(this);
   readonly ledger = new Ledger();
   readonly #logs = new Map<string, Log>();
   readonly #names = new SortedNames();
@@ -81,12 +85,14 @@ export class LogTable {
     return this.#names.from(name);
   }
 
-  apply(operation: Operation, { index, timestampMillis }: EntryContext): Answer {
+  apply(operation: Operation, context: EntryContext): Answer {
+    const { index, timestampMillis } = context;
     this.#changed ??= new Set();
     if ('log' in operation) this.#changed.add(operation.log);
     // A restored cluster's indexes leap, so it gives no id that was given out after the backup.
     this.#lastId = Math.max(this.#lastId, index);
     this.ledger.index = index;
+    if (isGroupOperation(operation)) return this.groups.apply(operation, context);
     if ('fence' in operation) {
       const { fence } = this.at(operation.log);
       if (operation.fence !== fence) return { status: STATUS.fenced, value: fence };
@@ -163,6 +169,7 @@ export class LogTable {
     log.records.truncatePrefix(log.records.nextIndex);
     this.#logs.delete(name);
     this.#names.delete(name);
+    this.groups.deleted(name);
   }
 
   /** The answer if there would be too many logs, or too many cursors. */
@@ -218,6 +225,7 @@ export class LogTable {
       yield writer.written();
       yield* records.snapshot();
     }
+    yield* this.groups.snapshot();
   }
 
   /** Fills a new table with the pieces of `snapshot`. Throws if they are damaged. */
@@ -242,6 +250,7 @@ export class LogTable {
       for (let cursors = reader.u32(); cursors > 0; cursors--) this.#moveCursor(log, readCursor(reader));
       log.records.restore(reader, next);
     }
+    this.groups.restore(next);
   }
 }
 

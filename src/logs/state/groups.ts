@@ -1,0 +1,190 @@
+/** The consumer groups of all logs. A log without groups costs nothing here. */
+import type { EntryContext } from '../../machine/contract.ts';
+import { ByteReader } from '../../wire/byte-reader.ts';
+import { ByteWriter } from '../../wire/byte-writer.ts';
+import { encodeDeadLetter } from '../format/dead-letter.ts';
+import {
+  decodeOfferQuery,
+  encodeDelivery,
+  encodeGroupStatus,
+  encodeOffer,
+  FROM_END,
+  GROUP_OPERATION,
+  GROUP_QUERY,
+  GROUP_STATUS,
+  type GroupOperation,
+  type GroupSettings,
+  type MoveDeadLetter,
+  type Open,
+} from '../format/groups.ts';
+import { NAME } from '../format/names.ts';
+import { type Answer, OPERATION, type Operation, STATUS } from '../format/operations.ts';
+import { Group, type Span } from './group.ts';
+
+/** What groups need of the table of logs. */
+interface Logs {
+  at(name: string): { readonly id: number; readonly records: Span };
+  apply(operation: Operation, context: EntryContext): Answer;
+}
+
+const DEFAULTS: GroupSettings = { ackMillis: 30_000, maxPending: 1000, maxDeliveries: 0, deadLetter: '' };
+const MAX_GROUPS_IN_LOG = 100;
+/** Each group reserves its `maxPending` of this when it is made, so that a busy group never starves another. */
+const MAX_RESERVED = 1_000_000;
+/** A group reserves at least this, which bounds the number of groups. */
+const MIN_RESERVED = 100;
+
+export class Groups {
+  readonly #logs: Logs;
+  readonly #byLog = new Map<string, Group[]>();
+  #reserved = 0;
+  /** The newest id or token. */
+  #lastNumber = 0;
+
+  constructor(logs: Logs) {
+    this.#logs = logs;
+  }
+
+  apply(operation: GroupOperation, context: EntryContext): Answer {
+    const { log } = operation;
+    if (operation.kind === GROUP_OPERATION.open) return this.#open(operation, context);
+    if (operation.kind === GROUP_OPERATION.remove) {
+      this.#remove(log, ({ name }) => name === operation.group);
+      return done(0);
+    }
+    const group = this.#withId(log, operation.id);
+    if (group === undefined) return { status: GROUP_STATUS.gone, value: 0 };
+    const { records } = this.#logs.at(log);
+    switch (operation.kind) {
+      case GROUP_OPERATION.receive: {
+        const token = this.#nextNumber(context);
+        return done(group.receive(records, operation.max, token, context.timestampMillis) ? token : 0);
+      }
+      case GROUP_OPERATION.deadLetter:
+        return done(Number(this.#moveDeadLetter(group, operation, context)));
+      case GROUP_OPERATION.skipTrimmed:
+        return done(group.skipTrimmed(records));
+      default:
+        return done(Number(group.settle(operation, context.timestampMillis)));
+    }
+  }
+
+  /** A log takes its groups with it. */
+  deleted(log: string): void {
+    this.#remove(log, () => true);
+  }
+
+  answer(query: Uint8Array): Uint8Array {
+    const reader = new ByteReader(query);
+    const [kind, log] = [reader.u8(), reader.ascii(NAME)];
+    const { id: logId, records } = this.#logs.at(log);
+    switch (kind) {
+      case GROUP_QUERY.offer: {
+        const { id, nowMillis } = decodeOfferQuery(query);
+        const group = this.#withId(log, id);
+        return encodeOffer(group === undefined ? null : { logId, ...group.offer(records, nowMillis) });
+      }
+      case GROUP_QUERY.delivery:
+        return encodeDelivery(this.#withId(log, reader.u64())?.delivery(reader.u64()) ?? []);
+      case GROUP_QUERY.status:
+        return encodeGroupStatus(this.#named(log, reader.ascii(NAME))?.status(records) ?? null);
+      default:
+        throw new Error(`the named logs have no query ${kind}`);
+    }
+  }
+
+  /** Yields the counters, and then one piece for each group. */
+  *snapshot(): Generator<Uint8Array, void> {
+    const head = new ByteWriter(12);
+    head.u64(this.#lastNumber);
+    head.u32([...this.#byLog.values()].flat().length);
+    yield head.written();
+    for (const [log, groups] of this.#byLog)
+      for (const group of groups) {
+        const writer = new ByteWriter(256);
+        writer.ascii(log);
+        group.write(writer);
+        yield writer.written();
+      }
+  }
+
+  restore(next: () => Uint8Array): void {
+    const head = new ByteReader(next());
+    this.#lastNumber = head.u64();
+    for (let left = head.u32(); left > 0; left--) {
+      const reader = new ByteReader(next());
+      this.#add(reader.ascii(NAME), Group.read(reader));
+    }
+  }
+
+  /** Makes the group, or gives it the settings that are named. */
+  #open({ log, group: name, from, settings: given }: Open, context: EntryContext): Answer {
+    const found = this.#named(log, name);
+    const old = found?.settings ?? DEFAULTS;
+    const settings = {
+      ackMillis: given.ackMillis || old.ackMillis,
+      maxPending: given.maxPending || old.maxPending,
+      maxDeliveries: given.maxDeliveries || old.maxDeliveries,
+      deadLetter: given.deadLetter || old.deadLetter,
+    };
+    const needed = reservedBy(settings) - (found === undefined ? 0 : reservedBy(old));
+    if (this.#reserved + needed > MAX_RESERVED) return { status: GROUP_STATUS.tooManyPending, value: MAX_RESERVED };
+    if (found !== undefined) {
+      found.settings = settings;
+      this.#reserved += needed;
+      return done(found.id);
+    }
+    if (this.#byLog.get(log)?.length === MAX_GROUPS_IN_LOG)
+      return { status: GROUP_STATUS.tooManyInLog, value: MAX_GROUPS_IN_LOG };
+    if (this.#logs.at(log).id === 0) {
+      const created = this.#append(log, [], context);
+      if (created.status !== STATUS.done) return created;
+    }
+    const { firstIndex, nextIndex } = this.#logs.at(log).records;
+    const start = from === FROM_END ? nextIndex : from || firstIndex;
+    const group = new Group(this.#nextNumber(context), name, start, settings);
+    this.#add(log, group);
+    return done(group.id);
+  }
+
+  #moveDeadLetter(group: Group, { log, index, record }: MoveDeadLetter, context: EntryContext): boolean {
+    return group.moveDeadLetter(index, context.timestampMillis, (deliveries) => {
+      const letter = encodeDeadLetter({ log, group: group.name, index, deliveries, bytes: record });
+      return this.#append(group.settings.deadLetter, [letter], context).status === STATUS.done;
+    });
+  }
+
+  #append(log: string, records: readonly Uint8Array[], context: EntryContext): Answer {
+    return this.#logs.apply({ kind: OPERATION.append, log, fence: 0, at: 0, cursor: null, records }, context);
+  }
+
+  /** A restored cluster's indexes leap. So its tokens are above all that were given out after the backup. */
+  #nextNumber({ index }: EntryContext): number {
+    this.#lastNumber = Math.max(this.#lastNumber + 1, index);
+    return this.#lastNumber;
+  }
+
+  #add(log: string, group: Group): void {
+    this.#byLog.set(log, [...(this.#byLog.get(log) ?? []), group]);
+    this.#reserved += reservedBy(group.settings);
+  }
+
+  #remove(log: string, isMeant: (group: Group) => boolean): void {
+    const groups = this.#byLog.get(log) ?? [];
+    for (const { settings } of groups.filter(isMeant)) this.#reserved -= reservedBy(settings);
+    const left = groups.filter((group) => !isMeant(group));
+    if (left.length === 0) this.#byLog.delete(log);
+    else this.#byLog.set(log, left);
+  }
+
+  #withId(log: string, id: number): Group | undefined {
+    return this.#byLog.get(log)?.find((group) => group.id === id);
+  }
+
+  #named(log: string, name: string): Group | undefined {
+    return this.#byLog.get(log)?.find((group) => group.name === name);
+  }
+}
+
+const done = (value: number): Answer => ({ status: STATUS.done, value });
+const reservedBy = ({ maxPending }: GroupSettings): number => Math.max(MIN_RESERVED, maxPending);
