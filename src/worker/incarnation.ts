@@ -25,6 +25,7 @@ import { statusOf } from './health/worker-status.ts';
 import type { WorkerIncarnationOptions } from './options.ts';
 import { BatchMemory } from './proposals/batch-memory.ts';
 import { fillerRefusal } from './proposals/filler-refusal.ts';
+import { heldProposal } from './proposals/held-proposal.ts';
 import { LeaderRelay } from './proposals/leader-relay.ts';
 import type { Proposal } from './proposals/proposals.ts';
 import { onlyByEngine } from './running-worker.ts';
@@ -150,7 +151,13 @@ export class WorkerIncarnation {
       // A command must not wait here for the end of an election: if this worker wins it, it has no room.
       const isLeader = this.#driver.core.role === 'leader';
       proposals.fail(proposal, isLeader ? refusal : this.#driver.notLeader());
-    } else this.#driver.propose(proposal);
+    } else this.#admit(proposal, this.#driver);
+  }
+
+  #admit(proposal: Proposal, driver: WorkerDriver): void {
+    const throttle = proposal.evenIfFull || proposal.isFiller === true ? undefined : this.#jobs?.logs?.throttle;
+    if (throttle === undefined || throttle.passes(proposal.bytes)) driver.propose(proposal);
+    else throttle.hold(heldProposal(proposal, this.#options.metrics.proposals, (copy) => driver.propose(copy)));
   }
 
   #whyFull({ isFiller }: Proposal): ScriptoriumError | null {

@@ -2,7 +2,9 @@
 import { systemClock } from '../base/clock.ts';
 import { Sender } from '../logs/client/sender.ts';
 import type { LogHost } from '../logs/server/host.ts';
+import { packingOf } from '../logs/server/tiers/packing.ts';
 import { storageOf } from '../rpc/objects.ts';
+import { openPackStore } from '../rpc/packs.ts';
 import { BARRIER } from './apply/applier.ts';
 import type { RunningWorker } from './running-worker.ts';
 
@@ -17,8 +19,11 @@ export const logHost = ({ options, driver, signal }: RunningWorker): LogHost => 
     ),
   sender: new Sender(options.service, {}),
   leads: () => driver.core.role === 'leader',
-  storage: () => ({ ...storageOf(driver.core.configuration.configuration), scribes: driver.voterAddresses }),
-  access: options.access,
+  packs: openPackStore(options.access, () => ({
+    ...storageOf(driver.core.configuration.configuration),
+    scribes: driver.voterAddresses,
+  })),
+  packing: packingOf('options' in options.machine ? options.machine.options : undefined),
   log: options.log,
   signal,
 });

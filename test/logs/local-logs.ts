@@ -6,11 +6,14 @@ import type { LogService } from '../../src/client/log-service.ts';
 import { ScriptoriumError } from '../../src/errors.ts';
 import { NamedLogs } from '../../src/logs/client/named-logs.ts';
 import { Sender } from '../../src/logs/client/sender.ts';
+import { QUERY } from '../../src/logs/format/queries.ts';
 import { SURVEY_QUERY } from '../../src/logs/format/survey.ts';
 import type { LogHost } from '../../src/logs/server/host.ts';
 import { LogServer } from '../../src/logs/server/server.ts';
+import { packingOf } from '../../src/logs/server/tiers/packing.ts';
 import createNamedLogs from '../../src/logs/state/machine.ts';
 import { Entry } from '../../src/machine/entry.ts';
+import { MemoryPacks } from './memory-packs.ts';
 
 export class LocalLogs {
   #machine = createNamedLogs();
@@ -21,6 +24,7 @@ export class LocalLogs {
   isFull = false;
   /** Number of queries that the state machine has answered, but for those of the summary. */
   asked = 0;
+  readonly packs = new MemoryPacks();
   readonly logs: NamedLogs;
   readonly service: LogService;
   server: LogServer;
@@ -40,7 +44,7 @@ export class LocalLogs {
 
   #serve(): LogServer {
     const read = async (query: Uint8Array): Promise<Uint8Array> => {
-      if (query[0] !== SURVEY_QUERY) this.asked++;
+      if (query[0] !== SURVEY_QUERY && query[0] !== QUERY.catalog) this.asked++;
       return new Uint8Array(this.#machine.read(query));
     };
     const host: Partial<LogHost> = {
@@ -48,6 +52,8 @@ export class LocalLogs {
       readApplied: read,
       barrier: () => Promise.resolve(),
       sender: new Sender(this.service, {}),
+      packs: this.packs,
+      packing: packingOf(undefined),
       leads: () => false,
       log: silentLogger,
       signal: new AbortController().signal,

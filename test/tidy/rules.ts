@@ -36,7 +36,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   'logs/format': ['wire'],
   'logs/state': ['wire', 'machine', 'logs/format'],
   'logs/client': ['base', 'client', 'logs/format'],
-  'logs/server': ['base', 'net', 'status', 'logs/format', 'logs/client'],
+  'logs/server': ['base', 'wire', 'status', 'rpc', 'logs/format', 'logs/client'],
   streams: ['base', 'net', 'links', 'status', 'client'],
   operator: ['core', 'base', 'wire', 'machine', 'storage', 'tls', 'net', 'status', 'rpc', 'client'],
   bootstrap: ['core', 'base', 'wire', 'storage', 'tls', 'net', 'status', 'rpc', 'client', 'operator'],

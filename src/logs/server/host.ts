@@ -1,7 +1,8 @@
 /** What the server of named logs gets from its worker, for one incarnation. */
 import type { Logger } from '../../base/log.ts';
-import type { Access } from '../../net/security.ts';
+import type { PackStore } from '../../rpc/packs.ts';
 import type { Sender } from '../client/sender.ts';
+import type { Packing } from './tiers/packing.ts';
 
 export type Ask = (query: Uint8Array) => Promise<Uint8Array>;
 
@@ -15,9 +16,9 @@ export interface LogHost {
   /** Operations take effect once, through whichever worker leads. */
   readonly sender: Sender;
   leads(): boolean;
-  /** Where data is stored: the addresses of the voters, and how many of them must have it. */
-  storage(): { readonly scribes: readonly string[]; readonly quorum: number };
-  readonly access: Access;
+  /** The server closes it. */
+  readonly packs: PackStore;
+  readonly packing: Packing;
   readonly log: Logger;
   /** Aborted when the incarnation ends. */
   readonly signal: AbortSignal;

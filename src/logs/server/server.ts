@@ -7,13 +7,17 @@ import { decodeRead, QUERY } from '../format/queries.ts';
 import type { LogHost } from './host.ts';
 import { PageReader } from './page-reader.ts';
 import { LogSummary } from './summary.ts';
+import { storageFigures } from './tiers/figures.ts';
+import { Packer } from './tiers/packer.ts';
+import type { Throttle } from './tiers/throttle.ts';
 import { Waiters } from './waiters.ts';
 import { WaitingConsumers } from './waiting-consumers.ts';
 import { WaitingPages } from './waiting-pages.ts';
 
 export class LogServer {
   readonly #host: LogHost;
-  readonly #pages = new PageReader();
+  readonly #pages: PageReader;
+  readonly #packer: Packer;
   readonly #waiters = new Waiters();
   readonly #reads: WaitingPages;
   readonly #consumers: WaitingConsumers;
@@ -21,13 +25,21 @@ export class LogServer {
 
   constructor(host: LogHost, clock: Clock = systemClock) {
     this.#host = host;
+    this.#pages = new PageReader(host.packs, host.barrier);
+    this.#packer = new Packer(host);
     this.#consumers = new WaitingConsumers(host, this.#waiters, clock);
-    this.#summary = new LogSummary(host.readApplied, []);
+    this.#summary = new LogSummary(host.readApplied, [() => storageFigures(host.readApplied)]);
     this.#reads = new WaitingPages(host, this.#pages, this.#waiters);
   }
 
   get status(): LogsStatus {
-    return this.#summary.status;
+    const packingError = this.#packer.error;
+    return packingError === null ? this.#summary.status : { ...this.#summary.status, packingError };
+  }
+
+  /** Every command that may append must pass it before it is proposed. */
+  get throttle(): Throttle {
+    return this.#packer.throttle;
   }
 
   /** A linearizable read. Queries that need nothing but the state machine are passed on. `signal`: see `Caller`. */
@@ -45,6 +57,7 @@ export class LogServer {
 
   /** Called when commands were applied. `names`: the logs that they have changed, with spaces between them. */
   applied(names: string): void {
+    this.#packer.applied();
     this.#summary.applied(names);
     for (const log of names === '' ? [] : names.split(' ')) {
       this.#reads.changed(log);
@@ -54,9 +67,13 @@ export class LogServer {
   }
 
   /** Called when this worker may have begun or ceased to lead. */
-  roleChanged(): void {}
+  roleChanged(): void {
+    this.#packer.roleChanged();
+  }
 
   stop(): void {
+    this.#packer.stop();
+    this.#host.packs.close();
     this.#summary.stop();
     this.#waiters.stop();
   }
