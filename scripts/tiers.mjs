@@ -40,6 +40,7 @@ const FILES = {
     'e2e/engine',
     'e2e/group-commit',
     'e2e/redis',
+    'e2e/streams',
     'native/fuzz',
     'native/sanitizers',
     'storage/environment',

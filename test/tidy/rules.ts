@@ -37,7 +37,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   'logs/state': ['wire', 'machine', 'logs/format'],
   'logs/client': ['base', 'client', 'logs/format'],
   'logs/server': ['base', 'wire', 'status', 'rpc', 'logs/format', 'logs/client'],
-  streams: ['base', 'net', 'links', 'status', 'client'],
+  streams: ['base', 'net', 'links', 'status', 'client', 'logs/format', 'logs/client'],
   operator: ['core', 'base', 'wire', 'machine', 'storage', 'tls', 'net', 'status', 'rpc', 'client'],
   bootstrap: ['core', 'base', 'wire', 'storage', 'tls', 'net', 'status', 'rpc', 'client', 'operator'],
   worker: [
@@ -257,6 +257,8 @@ export const WORDS_OF_OTHERS: readonly { readonly file: string; readonly word: s
   { file: 'web/browser/', word: 'ctx', because: "uPlot's own name for the context of its canvas" },
   { file: 'logs/', word: 'ack', because: 'the name that users of NATS and RabbitMQ know for what a consumer does' },
   { file: 'tools/stress/', word: 'ack', because: 'it calls consumer groups' },
+  { file: 'streams/', word: 'epoch', because: "Durable Streams' own name for a producer's incarnation" },
+  { file: 'logs/', word: 'epoch', because: "Durable Streams' own name for a producer's incarnation" },
   { file: 'redis/', word: 'replica', because: "Redis' own name for a server that is fed" },
   { file: 'kv/', word: 'master', because: "Redis' own name for the role in INFO replication" },
   { file: 'kv/', word: 'slave', because: "Redis' own name for the role in INFO replication" },

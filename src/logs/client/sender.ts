@@ -17,6 +17,7 @@ import {
   type Operation,
   STATUS,
 } from '../format/operations.ts';
+import { STREAM_STATUS } from '../format/streams.ts';
 import { groupRefusal } from './group-refusals.ts';
 
 /** Options of `NamedLogs`. */
@@ -115,6 +116,9 @@ function refusalOf(operation: Operation, { status, value }: Answer): Scriptorium
       'FENCED',
       `the fence of ${log} is ${value || 'none'}, not ${operation.fence || 'none'}`,
     );
+  if (status === STREAM_STATUS.closed) return new ScriptoriumError('LOG_CLOSED', `${log} is closed`);
+  if (status === STREAM_STATUS.notJson)
+    return new ScriptoriumError('BAD_OPTION', `${log} is a JSON stream: each record must be one JSON value in UTF-8`);
   const what = status === STATUS.full ? `there are ${value} named logs` : `${log} has ${value} cursors`;
   return new ScriptoriumError('FULL', `${what}, which is the most that is allowed`);
 }

@@ -21,6 +21,13 @@ import {
   readGroupOperation,
 } from './groups.ts';
 import { NAME, NAME_OR_NOTHING } from './names.ts';
+import {
+  encodeStreamOperation,
+  isStreamKind,
+  isStreamOperation,
+  readStreamOperation,
+  type StreamOperation,
+} from './streams.ts';
 import { encodeTierOperation, isTierKind, isTierOperation, readTierOperation, type TierOperation } from './tiers.ts';
 
 export { NAME, NAME_OR_NOTHING };
@@ -68,6 +75,7 @@ export type Operation =
   | (Fenced & { readonly kind: typeof OPERATION.truncatePrefix; readonly upTo: number })
   | (Fenced & { readonly kind: typeof OPERATION.setCursor; readonly cursor: Cursor })
   | { readonly kind: typeof OPERATION.acquire; readonly log: string }
+  | StreamOperation
   | TierOperation;
 
 export interface Answer {
@@ -84,6 +92,7 @@ const NO_CURSOR: Cursor = { name: '', position: 0 };
 /** Throws a RangeError if a number is not an integer from 0 to 2^53 - 1. */
 export function encodeOperation(operation: Operation): Uint8Array {
   if (isGroupOperation(operation)) return encodeGroupOperation(operation);
+  if (isStreamOperation(operation)) return encodeStreamOperation(operation);
   if (isTierOperation(operation)) return encodeTierOperation(operation);
   const writer = new ByteWriter(256);
   writer.u8(operation.kind);
@@ -164,6 +173,7 @@ export const readCursor = (reader: ByteReader, pattern = NAME): Cursor => ({
 function readOperation(reader: ByteReader): Operation {
   const kind = reader.u8();
   if (isGroupKind(kind)) return readGroupOperation(kind, reader);
+  if (isStreamKind(kind)) return readStreamOperation(kind, reader);
   if (isTierKind(kind)) return readTierOperation(kind, reader);
   const log = reader.ascii(NAME);
   if (kind === OPERATION.acquire) return { kind, log };

@@ -4,6 +4,7 @@ import { type Clock, systemClock } from '../../base/clock.ts';
 import type { LogsStatus } from '../../status/logs-status.ts';
 import { decodeOfferQuery, GROUP_QUERY } from '../format/groups.ts';
 import { decodeRead, QUERY } from '../format/queries.ts';
+import { Expiry } from './expiry.ts';
 import type { LogHost } from './host.ts';
 import { PageReader } from './page-reader.ts';
 import { LogSummary } from './summary.ts';
@@ -21,6 +22,7 @@ export class LogServer {
   readonly #waiters = new Waiters();
   readonly #reads: WaitingPages;
   readonly #consumers: WaitingConsumers;
+  readonly #expiry: Expiry;
   readonly #summary: LogSummary;
 
   constructor(host: LogHost, clock: Clock = systemClock) {
@@ -29,6 +31,7 @@ export class LogServer {
     this.#packer = new Packer(host);
     this.#consumers = new WaitingConsumers(host, this.#waiters, clock);
     this.#summary = new LogSummary(host.readApplied, [() => storageFigures(host.readApplied)]);
+    this.#expiry = new Expiry(host);
     this.#reads = new WaitingPages(host, this.#pages, this.#waiters);
   }
 
@@ -59,6 +62,7 @@ export class LogServer {
   applied(names: string): void {
     this.#packer.applied();
     this.#summary.applied(names);
+    this.#expiry.schedule();
     for (const log of names === '' ? [] : names.split(' ')) {
       this.#reads.changed(log);
       this.#waiters.changed(log);
@@ -69,6 +73,7 @@ export class LogServer {
   /** Called when this worker may have begun or ceased to lead. */
   roleChanged(): void {
     this.#packer.roleChanged();
+    this.#expiry.schedule();
   }
 
   stop(): void {

@@ -8,6 +8,7 @@ import { isGroupKind } from '../format/groups.ts';
 import { decodeCommand, encodeAnswers, NAME, NAME_OR_NOTHING, writeCursor } from '../format/operations.ts';
 import { encodePlan, readPlanQuery } from '../format/plans.ts';
 import { MAX_WATCHED_LOGS, QUERY } from '../format/queries.ts';
+import { encodeDescription, encodeDue, STREAM_QUERY } from '../format/streams.ts';
 import { encodeSurvey, readSurveyQuery, SURVEY_QUERY } from '../format/survey.ts';
 import { writeRetention } from '../format/tiers.ts';
 import { survey } from './survey.ts';
@@ -43,6 +44,10 @@ function answer(table: LogTable, query: ByteReader, length: number): Uint8Array 
       return list(table, query.ascii(NAME_OR_NOTHING), query.ascii(NAME_OR_NOTHING));
     case SURVEY_QUERY:
       return encodeSurvey(survey(table, readSurveyQuery(query, length)));
+    case STREAM_QUERY.describe:
+      return encodeDescription(table.streams.describe(query.ascii(NAME)));
+    case STREAM_QUERY.due:
+      return encodeDue(table.streams.due(query.u64()));
     case QUERY.catalog:
       return encodeCatalog(table.ledger.catalog);
     case QUERY.plan:

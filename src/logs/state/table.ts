@@ -15,10 +15,12 @@ import {
   STATUS,
   writeCursor,
 } from '../format/operations.ts';
+import { isStreamOperation } from '../format/streams.ts';
 import { KEEP_ALL, type SetRetention, TIER_OPERATION } from '../format/tiers.ts';
 import { Groups } from './groups.ts';
 import { Records } from './records.ts';
 import { SortedNames } from './sorted-names.ts';
+import { Streams } from './streams.ts';
 import { applyPacking } from './tiers/apply.ts';
 import { Ledger } from './tiers/ledger.ts';
 
@@ -34,6 +36,7 @@ export interface NamedRecords {
 
 interface Log extends NamedRecords {
   isClosed: boolean;
+  records: Records;
   fence: number;
   cursors: Map<string, number>;
 }
@@ -56,6 +59,18 @@ const NOTHING: NamedRecords = {
 export class LogTable {
   readonly groups: Groups = new Groups(this);
   readonly ledger = new Ledger();
+  readonly streams = new Streams({
+    at: (name) => this.at(name),
+    admits: () => this.#logs.size < MAX_LOGS,
+    append: (name, records, timestampMillis) => this.#store(this.#open(name), records, timestampMillis),
+    fork: (name, source, lastIndex) => {
+      this.#open(name).records = this.at(source).records.fork(lastIndex + 1);
+    },
+    close: (name) => {
+      this.#open(name).isClosed = true;
+    },
+    delete: (name) => this.#delete(name),
+  });
   readonly #logs = new Map<string, Log>();
   readonly #names = new SortedNames();
   /** Fences are counted for all logs together, so that one from before a log was deleted is never valid again. */
@@ -92,7 +107,9 @@ export class LogTable {
     // A restored cluster's indexes leap, so it gives no id that was given out after the backup.
     this.#lastId = Math.max(this.#lastId, index);
     this.ledger.index = index;
+    if ('log' in operation) this.streams.expire(operation.log, timestampMillis);
     if (isGroupOperation(operation)) return this.groups.apply(operation, context);
+    if (isStreamOperation(operation)) return this.streams.apply(operation, timestampMillis);
     if ('fence' in operation) {
       const { fence } = this.at(operation.log);
       if (operation.fence !== fence) return { status: STATUS.fenced, value: fence };
@@ -129,12 +146,17 @@ export class LogTable {
       const isExpected = cursor.from === undefined ? position < cursor.position : position === cursor.from;
       if (!isExpected) return { status: STATUS.cursorMoved, value: position };
     }
-    const refusal = this.#refusal(name, cursor);
+    const refusal = this.streams.refusal(found, records) ?? this.#refusal(name, cursor);
     if (refusal !== null) return refusal;
     const log = this.#open(name);
-    for (const record of records) log.records.append(record, timestampMillis);
+    this.#store(log, records, timestampMillis);
     if (cursor !== null) this.#moveCursor(log, cursor);
     return { status: STATUS.done, value: nextIndex };
+  }
+
+  #store(log: Log, records: readonly Uint8Array[], timestampMillis: number): void {
+    for (const record of records) log.records.append(record, timestampMillis);
+    this.streams.renew(log, timestampMillis);
   }
 
   #acquire(name: string, index: number): Answer {
@@ -170,6 +192,8 @@ export class LogTable {
     this.#logs.delete(name);
     this.#names.delete(name);
     this.groups.deleted(name);
+    this.streams.deleted(log.id);
+    this.#changed?.add(name);
   }
 
   /** The answer if there would be too many logs, or too many cursors. */
@@ -226,6 +250,7 @@ export class LogTable {
       yield* records.snapshot();
     }
     yield* this.groups.snapshot();
+    yield* this.streams.snapshot();
   }
 
   /** Fills a new table with the pieces of `snapshot`. Throws if they are damaged. */
@@ -251,6 +276,7 @@ export class LogTable {
       log.records.restore(reader, next);
     }
     this.groups.restore(next);
+    this.streams.restore(next);
   }
 }
 

@@ -9,6 +9,7 @@ import type { TokenEntry } from './token-file.ts';
 
 /** What the calls of one port share. */
 export interface CallHost {
+  readonly scheme: Exchange['scheme'];
   readonly limits: HttpLimits;
   readonly handler: Handler;
   readonly log: Logger;
@@ -62,6 +63,10 @@ export class Call implements Exchange, RequestEvents {
     this.#responder = responder;
     this.#host = host;
     if (verdict instanceof Refusal) this.#refuse(verdict);
+  }
+
+  get scheme(): Exchange['scheme'] {
+    return this.#host.scheme;
   }
 
   header(name: string): string | undefined {

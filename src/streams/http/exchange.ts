@@ -9,6 +9,7 @@ export type ResponseHeaders = Readonly<Record<string, string>>;
  * aborted, these calls do nothing.
  */
 export interface Exchange {
+  readonly scheme: 'http' | 'https';
   /** In upper case. */
   readonly method: string;
   /** As it was sent: it begins with a slash, and is still percent-encoded. */

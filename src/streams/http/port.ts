@@ -27,6 +27,7 @@ const TOO_MANY_READERS = busy('too many readers wait here');
 const isLive = ({ method, query }: RequestHead): boolean => method === 'GET' && new URLSearchParams(query).has('live');
 
 export class HttpPort implements CallHost {
+  readonly scheme: 'http' | 'https';
   readonly limits: HttpLimits;
   readonly handler: Handler;
   readonly log: Logger;
@@ -48,6 +49,7 @@ export class HttpPort implements CallHost {
   private constructor({ host, log, limits }: HttpPortOptions, protection: Protection, handler: Handler) {
     const wanted = { ...HTTP_LIMITS, ...limits };
     this.limits = { ...wanted, connections: descriptorBudget('protocol', wanted.connections) };
+    this.scheme = protection.certificate === null ? 'http' : 'https';
     this.handler = handler;
     this.log = log;
     this.#host = host;

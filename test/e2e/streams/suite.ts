@@ -1,0 +1,9 @@
+/** The public conformance suite, as vitest runs it for conformance.test.ts. */
+import { runConformanceTests } from '@durable-streams/server-conformance-tests';
+
+// The suite names its streams after the millisecond, and two runs share a cluster: one gets the even ones, one the odd.
+const { now } = Date;
+const parity = Number(process.env.STREAMS_PARITY);
+Date.now = () => Math.floor(now() / 2) * 2 + parity;
+
+runConformanceTests({ baseUrl: process.env.STREAMS_URL as string });
