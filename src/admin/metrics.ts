@@ -166,6 +166,36 @@ const countsOf = (findings: readonly Finding[]): readonly Sample[] =>
     value: findings.filter((finding) => finding.code === code).length,
   }));
 
+function groupMetrics({ logs }: WorkerStatus): readonly Metric[] {
+  const of = (figure: 'lag' | 'pending' | 'trimmed' | 'refused' | 'deadLetters'): readonly Sample[] =>
+    logs?.groups?.lagging.map((group) => ({ labels: { log: group.log, group: group.name }, value: group[figure] })) ??
+    [];
+  return [
+    gauge(
+      'scriptorium_worker_groups',
+      'Consumer groups that exist.',
+      logs === undefined ? [] : (logs.groups?.count ?? 0),
+    ),
+    gauge('scriptorium_worker_group_lag_records', 'Records that a consumer group is not done with.', of('lag')),
+    gauge(
+      'scriptorium_worker_group_pending_records',
+      'Records that are delivered and not acknowledged.',
+      of('pending'),
+    ),
+    gauge(
+      'scriptorium_worker_group_trimmed_records',
+      'Records that were trimmed under a group, which stops it.',
+      of('trimmed'),
+    ),
+    gauge('scriptorium_worker_group_refused_records', 'Records that the dead-letter log has refused.', of('refused')),
+    counter(
+      'scriptorium_worker_group_dead_letters_total',
+      'Records that a group has moved to its dead-letter log.',
+      of('deadLetters'),
+    ),
+  ];
+}
+
 export function workerMetrics(
   status: WorkerStatus,
   metrics: WorkerMetrics,
@@ -239,6 +269,7 @@ export function workerMetrics(
       findings === null ? [] : countsOf(findings),
     ),
     gauge('scriptorium_worker_sessions', 'Sessions of clients in the state.', status.sessions),
+    ...groupMetrics(status),
     ...processMetrics(),
   ]);
 }

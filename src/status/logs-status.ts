@@ -10,6 +10,18 @@ export interface LogFigures {
   readonly recordsPerSecond: number;
 }
 
+/** One consumer group in a `LogsStatus`. The numbers are those of `GroupStatus`. */
+export interface GroupFigures {
+  readonly log: string;
+  readonly name: string;
+  readonly floor: number;
+  readonly lag: number;
+  readonly pending: number;
+  readonly trimmed: number;
+  readonly refused: number;
+  readonly deadLetters: number;
+}
+
 /** A summary of the named logs. It is about a second old; `bytes` and `largest` one more for each 5,000 logs. */
 export interface LogsStatus {
   readonly count: number;
@@ -22,4 +34,6 @@ export interface LogsStatus {
   /** Up to ten logs each, the largest or busiest first. Among very many busy logs, `busiest` comes from a sample. */
   readonly largest: readonly LogFigures[];
   readonly busiest: readonly LogFigures[];
+  /** If there are consumer groups: up to 20 of them, first those that trimming has stopped, then by lag. */
+  readonly groups?: { readonly count: number; readonly lagging: readonly GroupFigures[] } | undefined;
 }

@@ -31,8 +31,10 @@ function printed(): readonly string[] {
   record.proposals.applied = 3;
   record.proposals.failed.set('NOT_LEADER', 2);
   const scribes = [{ scribeId: 'a', durableIndex: 2, isFenced: false, delaysMicros: [] }];
+  const group = { log: 'a"b', name: 'mail', floor: 1, lag: 7, pending: 2, trimmed: 0, refused: 0, deadLetters: 1 };
+  const logs = { count: 1, bytes: 90, largest: [], busiest: [], groups: { count: 1, lagging: [group] } };
   const worker = workerMetrics(
-    madeUpWorker({ role: 'leader', memory: { share: 0.5, limitBytes: 1 }, scribes }),
+    madeUpWorker({ role: 'leader', memory: { share: 0.5, limitBytes: 1 }, scribes, logs }),
     record,
     { endsMillis: 9000 },
     judge({ cluster: madeUpCluster({ quorum: false }) }),
@@ -53,6 +55,7 @@ describe('the metrics', () => {
 
   test('have the values of the server', () => {
     assert.deepEqual(valuesOf('scriptorium_worker_scribe_lag_entries'), [3]);
+    assert.deepEqual(valuesOf('scriptorium_worker_group_lag_records'), [7]);
     assert.deepEqual(valuesOf('scriptorium_worker_proposals_total'), [3, 2]);
     assert.deepEqual(valuesOf('scriptorium_certificate_expiry_timestamp_seconds'), [9]);
   });

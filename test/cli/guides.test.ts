@@ -2,12 +2,10 @@
 
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
 import { RedisClient } from '../harness/redis-client.ts';
-import { ROOT } from '../harness/root.ts';
 import { commandsIn, compile, programsIn, runProgram, runShell, startShell } from './document-programs.ts';
 import { firstLine, start, temporary } from './program.ts';
 
@@ -15,7 +13,7 @@ const folder = temporary();
 const [counter = '', ...counterClients] = programsIn('docs/guides/state-machine.md');
 const PROGRAMS = {
   'embedded-journal': programsIn('docs/guides/embedded-journal.md').join('\n'),
-  'job-queue': programsIn('docs/guides/job-queue.md').join('\n'),
+  'consumer-groups': programsIn('docs/guides/consumer-groups.md').join('\n'),
   'named-logs': programsIn('docs/guides/named-logs.md').join('\n'),
   'state-machine': counterClients.join('\n'),
 };
@@ -23,9 +21,8 @@ let basePort = 0;
 
 before(async () => {
   basePort = await reservePortBlock();
-  const queue = readFileSync(join(ROOT, 'examples', 'job-queue.ts'), 'utf8');
   const guides = Object.entries(PROGRAMS).map(([name, program]) => [`${name}-guide`, program]);
-  await compile(folder.path, basePort, { counter, 'job-queue': queue, ...Object.fromEntries(guides) });
+  await compile(folder.path, basePort, { counter, ...Object.fromEntries(guides) });
 });
 after(() => folder.remove());
 
@@ -37,7 +34,7 @@ async function printsWhatItPromises(name: keyof typeof PROGRAMS): Promise<void> 
 test('embedded-journal.md does what it says', () => printsWhatItPromises('embedded-journal'));
 
 for (const [name, directory, machine] of [
-  ['job-queue', 'jobs', join(folder.path, 'job-queue.js')],
+  ['consumer-groups', 'jobs', 'scriptorium/logs'],
   ['named-logs', 'logs', 'scriptorium/logs'],
   ['state-machine', 'counter', join(folder.path, 'counter.js')],
 ] as const)

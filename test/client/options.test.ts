@@ -120,6 +120,10 @@ const CALLS: readonly (readonly [call: (given: never) => unknown, mistakes: read
   [(it) => new NamedLogs(it), missing('service')],
   [(it) => new NamedLogs(client, it), CALL],
   [(it) => logs.log(it), missing('name')],
+  [(it) => named.group(it), missing('name')],
+  [(it) => named.group('mail', it), [...ALWAYS, [{ ackMillis: 0 }, /^ackMillis: /], [{ from: 'now' }, /^from: /]]],
+  [(it) => named.group('mail').receive(it), [...ALWAYS, [{ max: 0 }, /^max: /]]],
+  [(it) => named.group('mail').consume(it).next(), ALWAYS],
   [(it) => logs.list(it).next(), [...ALWAYS, [{ prefix: 1 }, /^prefix: /]]],
 ];
 

@@ -1,4 +1,5 @@
 /** Consumer groups over one state machine and its server, with a clock that the tests move. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
@@ -7,6 +8,8 @@ import type { Message } from '../../src/logs/client/message.ts';
 import { parseDeadLetter } from '../../src/logs/format/dead-letter.ts';
 import { encodeOfferQuery, GROUP_OPERATION } from '../../src/logs/format/groups.ts';
 import { decodeAnswers, encodeOperation, type Operation } from '../../src/logs/format/operations.ts';
+import { groupSummary } from '../../src/logs/server/group-summary.ts';
+import { describeGroups } from '../../src/operator/monitor/groups-text.ts';
 import { LocalLogs } from './local-logs.ts';
 
 const job = (number: number): Buffer => Buffer.from(`job ${number}`);
@@ -231,4 +234,21 @@ test('groups are bounded, deleting makes space, and options that could lose reco
   for (const options of [{ maxDeliveries: 3 }, { deadLetter: 'x' }, { maxDeliveries: 3, deadLetter: 'jobs' }])
     assert.throws(() => log.group('g', options), { code: 'BAD_OPTION' });
   assert.throws(() => parseDeadLetter(job(1)), { code: 'BAD_OPTION' });
+});
+
+test('the status names the groups that have stopped, and then those that lag most', async () => {
+  const { local, log, take } = await withJobs(30);
+  await take(2);
+  for (let from = 2; from <= 25; from++) await log.group(`from-${from}`, { from }).create();
+  const small = local.logs.log('small');
+  await small.append(job(1));
+  await small.group('slow').create();
+  await small.truncatePrefix(1);
+  const lines = describeGroups(await groupSummary((query) => local.service.read(query))());
+  assert.deepEqual(lines.toSpliced(3, 17), [
+    'group slow of small: lag 1, 0 pending, STOPPED: 1 trimmed under it; call skipTrimmed()',
+    'group mail of jobs: lag 30, 2 pending',
+    'group from-2 of jobs: lag 29, 0 pending',
+    'and 6 other groups',
+  ]);
 });

@@ -6,6 +6,7 @@ import type { LogService } from '../../src/client/log-service.ts';
 import { ScriptoriumError } from '../../src/errors.ts';
 import { NamedLogs } from '../../src/logs/client/named-logs.ts';
 import { Sender } from '../../src/logs/client/sender.ts';
+import { GROUP_QUERY } from '../../src/logs/format/groups.ts';
 import { QUERY } from '../../src/logs/format/queries.ts';
 import { SURVEY_QUERY } from '../../src/logs/format/survey.ts';
 import type { LogHost } from '../../src/logs/server/host.ts';
@@ -44,7 +45,7 @@ export class LocalLogs {
 
   #serve(): LogServer {
     const read = async (query: Uint8Array): Promise<Uint8Array> => {
-      if (query[0] !== SURVEY_QUERY && query[0] !== QUERY.catalog) this.asked++;
+      if (query[0] !== SURVEY_QUERY && query[0] !== GROUP_QUERY.lagging && query[0] !== QUERY.catalog) this.asked++;
       return new Uint8Array(this.#machine.read(query));
     };
     const host: Partial<LogHost> = {

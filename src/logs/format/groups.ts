@@ -14,6 +14,8 @@
  *     the numbers of `Offer` as u64, and then the indexes of exhausted records.
  *   delivery: u64 id and token. Answer: u64 index and u32 deliveries for each record that has this token.
  *   status: name of the group. Answer: nothing if there is no such group, else the numbers of `GroupStatus` as u64.
+ *   lagging: has no name of a log. Answer: u32 number of all groups, and for some the names of log and group, and the
+ *     status.
  */
 import { ByteReader } from '../../wire/byte-reader.ts';
 import { ByteWriter } from '../../wire/byte-writer.ts';
@@ -29,7 +31,7 @@ export const GROUP_OPERATION = {
   deadLetter: 38,
   skipTrimmed: 39,
 } as const;
-export const GROUP_QUERY = { offer: 32, delivery: 33, status: 34 } as const;
+export const GROUP_QUERY = { offer: 32, delivery: 33, status: 34, lagging: 35 } as const;
 export const GROUP_STATUS = { gone: 32, tooManyInLog: 33, tooManyPending: 34 } as const;
 
 export const MAX_PENDING = 10_000;
@@ -98,6 +100,11 @@ export interface GroupStatus {
   readonly refused: number;
   /** Number of records that were moved to the dead-letter log so far. */
   readonly deadLetters: number;
+}
+
+export interface Lagging {
+  readonly count: number;
+  readonly lagging: readonly (GroupStatus & { readonly log: string; readonly name: string })[];
 }
 
 const OFFER_NUMBERS = ['logId', 'ready', 'trimmed', 'taken', 'dueMillis'] as const;
@@ -225,6 +232,26 @@ export const encodeGroupStatus = (status: GroupStatus | null): Uint8Array =>
 
 export const decodeGroupStatus = (answer: Uint8Array): GroupStatus | null =>
   answer.length === 0 ? null : readNumbers(new ByteReader(answer), STATUS_NUMBERS);
+
+export function encodeLagging({ count, lagging }: Lagging): Uint8Array {
+  const writer = new ByteWriter(1024);
+  writer.u32(count);
+  for (const group of lagging) {
+    writer.ascii(group.log);
+    writer.ascii(group.name);
+    writer.raw(encodeGroupStatus(group));
+  }
+  return writer.written();
+}
+
+export function decodeLagging(answer: Uint8Array): Lagging {
+  const reader = new ByteReader(answer);
+  const count = reader.u32();
+  const lagging: Lagging['lagging'][number][] = [];
+  while (!reader.isAtEnd)
+    lagging.push({ log: reader.ascii(NAME), name: reader.ascii(NAME), ...readNumbers(reader, STATUS_NUMBERS) });
+  return { count, lagging };
+}
 
 function encodeNumbers(numbers: readonly number[]): Uint8Array {
   const writer = new ByteWriter(64);

@@ -5,6 +5,7 @@ import type { LogsStatus } from '../../status/logs-status.ts';
 import { decodeOfferQuery, GROUP_QUERY } from '../format/groups.ts';
 import { decodeRead, QUERY } from '../format/queries.ts';
 import { Expiry } from './expiry.ts';
+import { groupSummary } from './group-summary.ts';
 import type { LogHost } from './host.ts';
 import { PageReader } from './page-reader.ts';
 import { LogSummary } from './summary.ts';
@@ -30,8 +31,11 @@ export class LogServer {
     this.#pages = new PageReader(host.packs, host.barrier);
     this.#packer = new Packer(host);
     this.#consumers = new WaitingConsumers(host, this.#waiters, clock);
-    this.#summary = new LogSummary(host.readApplied, [() => storageFigures(host.readApplied)]);
     this.#expiry = new Expiry(host);
+    this.#summary = new LogSummary(host.readApplied, [
+      groupSummary(host.readApplied),
+      () => storageFigures(host.readApplied),
+    ]);
     this.#reads = new WaitingPages(host, this.#pages, this.#waiters);
   }
 

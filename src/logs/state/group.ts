@@ -124,12 +124,16 @@ export class Group {
     return this.#pending.size + Math.max(0, nextIndex - this.#nextIndex);
   }
 
-  status(span: Span): GroupStatus {
+  get floor(): number {
     const [oldest = this.#nextIndex] = this.#pending.keys();
+    return oldest - 1;
+  }
+
+  status(span: Span): GroupStatus {
     let refused = 0;
     for (const { isRefused } of this.#pending.values()) refused += Number(isRefused);
     const counts = { lag: this.lag(span), pending: this.#pending.size, trimmed: this.#trimmed(span), refused };
-    return { floor: oldest - 1, ...counts, deadLetters: this.#deadLetters };
+    return { floor: this.floor, ...counts, deadLetters: this.#deadLetters };
   }
 
   write(writer: ByteWriter): void {

@@ -7,6 +7,7 @@ import {
   decodeOfferQuery,
   encodeDelivery,
   encodeGroupStatus,
+  encodeLagging,
   encodeOffer,
   FROM_END,
   GROUP_OPERATION,
@@ -14,6 +15,7 @@ import {
   GROUP_STATUS,
   type GroupOperation,
   type GroupSettings,
+  type Lagging,
   type MoveDeadLetter,
   type Open,
 } from '../format/groups.ts';
@@ -33,6 +35,7 @@ const MAX_GROUPS_IN_LOG = 100;
 const MAX_RESERVED = 1_000_000;
 /** A group reserves at least this, which bounds the number of groups. */
 const MIN_RESERVED = 100;
+const MAX_SHOWN = 20;
 
 export class Groups {
   readonly #logs: Logs;
@@ -75,6 +78,7 @@ export class Groups {
   }
 
   answer(query: Uint8Array): Uint8Array {
+    if (query[0] === GROUP_QUERY.lagging) return encodeLagging(this.#lagging());
     const reader = new ByteReader(query);
     const [kind, log] = [reader.u8(), reader.ascii(NAME)];
     const { id: logId, records } = this.#logs.at(log);
@@ -115,6 +119,20 @@ export class Groups {
       const reader = new ByteReader(next());
       this.#add(reader.ascii(NAME), Group.read(reader));
     }
+  }
+
+  /** The groups that trimming has stopped, and then those that lag most. */
+  #lagging(): Lagging {
+    const all = [...this.#byLog].flatMap(([log, groups]) => {
+      const { records } = this.#logs.at(log);
+      return groups.map((group) => {
+        const stopped = Number(group.floor + 1 < records.firstIndex);
+        return { log, group, records, stopped, lag: group.lag(records) };
+      });
+    });
+    const shown = all.sort((one, other) => other.stopped - one.stopped || other.lag - one.lag).slice(0, MAX_SHOWN);
+    const lagging = shown.map(({ log, group, records }) => ({ log, name: group.name, ...group.status(records) }));
+    return { count: all.length, lagging };
   }
 
   /** Makes the group, or gives it the settings that are named. */
