@@ -252,3 +252,12 @@ test('the status names the groups that have stopped, and then those that lag mos
     'and 6 other groups',
   ]);
 });
+
+test('a consumer may wait for a log, and does not create it', async () => {
+  const { logs } = new LocalLogs();
+  const waiting = logs.log('jobs').group('mail').receive({ waitMillis: 9000 });
+  await turn();
+  assert.equal((await logs.list().next()).done, true);
+  await logs.log('jobs').append(job(1));
+  assert.equal(shown(await waiting), '1×1');
+});

@@ -122,7 +122,7 @@ export class ConsumerGroup {
   }
 
   /**
-   * Makes the group, and the log if there is none. `receive` and `consume` do that too.
+   * Makes the group; the log need not exist yet. `receive` and `consume` do that too.
    * @example await orders.group('mail', { from: 'end' }).create();
    * @throws FULL, also beyond 100 groups in a log; and like `LogService.propose`.
    */

@@ -96,7 +96,7 @@ export interface GroupStatus {
   readonly pending: number;
   /** Number of records that the log dropped before the group was done with them. See `skipTrimmed`. */
   readonly trimmed: number;
-  /** Number of records that the dead-letter log has refused, being fenced, closed or full. They are offered to it again. */
+  /** Number of records that the dead-letter log has refused, say because it is closed. They are offered to it again. */
   readonly refused: number;
   /** Number of records that were moved to the dead-letter log so far. */
   readonly deadLetters: number;

@@ -154,10 +154,7 @@ export class Groups {
     }
     if (this.#byLog.get(log)?.length === MAX_GROUPS_IN_LOG)
       return { status: GROUP_STATUS.tooManyInLog, value: MAX_GROUPS_IN_LOG };
-    if (this.#logs.at(log).id === 0) {
-      const created = this.#append(log, [], context);
-      if (created.status !== STATUS.done) return created;
-    }
+    // The log need not exist, and is not made: its writer may want to create it as a stream of some type.
     const { firstIndex, nextIndex } = this.#logs.at(log).records;
     const start = from === FROM_END ? nextIndex : from || firstIndex;
     const group = new Group(this.#nextNumber(context), name, start, settings);
@@ -168,12 +165,9 @@ export class Groups {
   #moveDeadLetter(group: Group, { log, index, record }: MoveDeadLetter, context: EntryContext): boolean {
     return group.moveDeadLetter(index, context.timestampMillis, (deliveries) => {
       const letter = encodeDeadLetter({ log, group: group.name, index, deliveries, bytes: record });
-      return this.#append(group.settings.deadLetter, [letter], context).status === STATUS.done;
+      const append = { kind: OPERATION.append, fence: 0, at: 0, cursor: null, records: [letter] };
+      return this.#logs.apply({ ...append, log: group.settings.deadLetter }, context).status === STATUS.done;
     });
-  }
-
-  #append(log: string, records: readonly Uint8Array[], context: EntryContext): Answer {
-    return this.#logs.apply({ kind: OPERATION.append, log, fence: 0, at: 0, cursor: null, records }, context);
   }
 
   /** A restored cluster's indexes leap. So its tokens are above all that were given out after the backup. */

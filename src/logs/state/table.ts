@@ -186,12 +186,12 @@ export class LogTable {
   }
 
   #delete(name: string): void {
+    this.groups.deleted(name);
     const log = this.#logs.get(name);
     if (log === undefined) return;
     log.records.truncatePrefix(log.records.nextIndex);
     this.#logs.delete(name);
     this.#names.delete(name);
-    this.groups.deleted(name);
     this.streams.deleted(log.id);
     this.#changed?.add(name);
   }
