@@ -205,6 +205,11 @@ export const ERRORS = {
     'An earlier write or fsync failed; this directory acknowledges nothing more until reopened.',
   ),
   RANGE_GONE: row('not-executed', false, 'The entries asked for were dropped; begin with the first that is left.'),
+  LOG_DELETED: row(
+    'not-executed',
+    false,
+    'The named log was deleted under its reader; read it anew if it is made again.',
+  ),
   BEYOND_TAIL: row('not-executed', true, 'The entries asked for do not exist yet.'),
 } as const satisfies Record<string, ErrorEntry>;
 

@@ -7,6 +7,7 @@ export type { ConsumeOptions, ConsumerGroup, GroupOptions, ReceiveOptions } from
 export type { Message, ReleaseOptions } from './logs/client/message.ts';
 export type { AppendOptions, FenceOptions, FollowOptions, NamedLog, ReadOptions } from './logs/client/named-log.ts';
 export { type ListOptions, NamedLogs } from './logs/client/named-logs.ts';
+export type { NamedRecord, PrefixFollowOptions, RecordId } from './logs/client/prefix-follower.ts';
 export type { LogsOptions } from './logs/client/sender.ts';
 export { type DeadLetter, parseDeadLetter } from './logs/format/dead-letter.ts';
 export type { GroupStatus } from './logs/format/groups.ts';

@@ -22,12 +22,13 @@ import {
   encodeStatus,
   type LogRecord,
   type LogStatus,
-  type Page,
 } from '../format/queries.ts';
 import { type Retention, TIER_OPERATION } from '../format/tiers.ts';
 import { ConsumerGroup, type GroupOptions } from './consumer-group.ts';
+import { pagesOfLog, recordsUntil } from './follow.ts';
+import type { FollowReads } from './follow-reads.ts';
+import { MAX_LIMIT, Position } from './position.ts';
 import type { Sender } from './sender.ts';
-import { nullIfPassing, type TailWatcher } from './tail-watcher.ts';
 
 /** Options of every call that changes a log. */
 export interface FenceOptions {
@@ -85,19 +86,9 @@ export interface FollowOptions extends Pick<ReadOptions, 'from' | 'since'> {
 /** The way to the cluster that all logs of one client share. */
 export interface Access {
   readonly sender: Sender;
-  readonly tails: TailWatcher;
+  readonly follows: FollowReads;
   read(query: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
 }
-
-/** Where a page of records begins: at the first one that both allow. */
-interface Start {
-  /** 0: at the oldest record. */
-  readonly from: number;
-  readonly sinceMillis: number;
-}
-
-/** The most records that a query can ask for. */
-const MAX_LIMIT = 2 ** 32 - 1;
 
 const LOG_NAME = matching('1 to 200 characters of ASCII without spaces', NAME);
 const POSITION = integer(0);
@@ -230,49 +221,32 @@ export class NamedLog {
    * Yields records in order, up to the one that was last when the first answer came. Asks for about 1 MiB at a time,
    * and each answer is linearizable.
    * @example for await (const { index, bytes } of orders.read({ from: 2, limit: 10 })) console.log(index, bytes);
-   * @throws RANGE_GONE if `from` was dropped; BEYOND_TAIL if it is above `lastIndex + 1`; BAD_OPTION, and like
-   * `LogService.read`.
+   * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted meanwhile; BEYOND_TAIL if
+   * `from` is above `lastIndex + 1`; BAD_OPTION, and like `LogService.read`.
    */
   async *read(options: ReadOptions = {}): AsyncGenerator<LogRecord, void> {
     checkReadOptions(options);
-    let start = startOf(options);
+    const position = positionIn(this.name, options);
     let { limit: left = MAX_LIMIT } = options;
-    for (let last = Number.POSITIVE_INFINITY; left > 0 && start.from < last; ) {
-      const page = inRange(await this.#page(start, left), start);
+    for (let last = Number.POSITIVE_INFINITY; left > 0 && position.from < last; ) {
+      const page = decodePage(await this.#access.read(encodeRead(position.query(0, left))));
+      position.pass(page);
       for (const record of page.records) yield record;
       left -= page.records.length;
-      start = { from: page.end, sinceMillis: 0 };
       last = Math.min(last, page.nextIndex);
     }
   }
 
   /**
-   * Yields records in order and waits for new ones, until `signal` is aborted. It outlives a time without a leader. A
-   * new record is seen within about 10 ms if another one came just before, and within about 260 ms if the log was
-   * quiet.
+   * Yields records in order and waits for new ones, until `signal` is aborted or the log is closed. The worker sends a
+   * record as soon as it has applied it. Outlives elections and the loss of workers. The log need not exist yet.
    * @example for await (const { index, bytes } of orders.follow({ from: 2, signal })) console.log(index, bytes);
-   * @throws RANGE_GONE, BEYOND_TAIL, BAD_OPTION, CLOSED.
+   * @throws RANGE_GONE, LOG_DELETED and BEYOND_TAIL like `read`; BAD_OPTION, CLOSED.
    */
   async *follow(options: FollowOptions = {}): AsyncGenerator<LogRecord, void> {
     checkFollowOptions(options);
-    const isOver = (): boolean => options.signal?.aborted === true;
-    let start = startOf(options);
-    while (!isOver()) {
-      const page = await this.#page(start, MAX_LIMIT).catch(nullIfPassing);
-      if (page !== null) {
-        for (const record of inRange(page, start).records) {
-          if (isOver()) return;
-          yield record;
-        }
-        start = { from: page.end, sinceMillis: start.sinceMillis }; // `since` may be in the future
-      }
-      if (page === null || page.end === page.nextIndex)
-        await this.#access.tails.wait({ log: this.name, nextIndex: start.from }, options.signal);
-    }
-  }
-
-  async #page(start: Start, limit: number): Promise<Page> {
-    return decodePage(await this.#access.read(encodeRead({ log: this.name, ...start, limit, waitMillis: 0 })));
+    const position = positionIn(this.name, options);
+    yield* recordsUntil(options.signal, (signal) => pagesOfLog(this.#access.follows, position, signal));
   }
 }
 
@@ -281,14 +255,7 @@ function fenceIn(options: FenceOptions): number {
   return options.fence ?? 0;
 }
 
-const startOf = ({ from = 0, since = 0 }: ReadOptions): Start => ({ from, sinceMillis: Number(since) });
-
-function inRange(page: Page, { from }: Start): Page {
-  const { firstIndex, nextIndex } = page;
-  if (from > nextIndex)
-    throw new ScriptoriumError('BEYOND_TAIL', `the next record gets index ${nextIndex}, not ${from}`);
-  if (from === 0 || from >= firstIndex) return page;
-  throw new ScriptoriumError('RANGE_GONE', `record ${from} was dropped; the first one has index ${firstIndex}`);
-}
+const positionIn = (log: string, { from = 0, since = 0 }: ReadOptions): Position =>
+  new Position(log, from, Number(since));
 
 const badOption = (message: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', message);

@@ -3,9 +3,16 @@ import { CALL_RULES, type LogService } from '../../client/log-service.ts';
 import { checkArgument, matching, optionsCheck, withMethods } from '../../options.ts';
 import { NAME_OR_NOTHING } from '../format/operations.ts';
 import { decodeNames, encodeList } from '../format/queries.ts';
+import { recordsUntil } from './follow.ts';
+import { FollowReads } from './follow-reads.ts';
 import { type Access, NamedLog } from './named-log.ts';
+import {
+  checkPrefixFollowOptions,
+  type NamedRecord,
+  PrefixFollower,
+  type PrefixFollowOptions,
+} from './prefix-follower.ts';
 import { type LogsOptions, Sender } from './sender.ts';
-import { TailWatcher } from './tail-watcher.ts';
 
 /** Options of `NamedLogs.list`. */
 export interface ListOptions {
@@ -40,7 +47,7 @@ export class NamedLogs {
     checkArgument('service', service, SERVICE);
     checkOptions(options);
     const read: Access['read'] = (query, own) => service.read(query, { ...options, ...own });
-    this.#access = { sender: new Sender(service, options), tails: new TailWatcher(read), read };
+    this.#access = { sender: new Sender(service, options), follows: new FollowReads(service, options), read };
   }
 
   /**
@@ -67,5 +74,17 @@ export class NamedLogs {
       for (const name of names) yield name;
       last = names.at(-1) as string;
     }
+  }
+
+  /**
+   * Yields the records of all logs whose names begin with `prefix`, also of those that are made later, and waits for
+   * new ones until `signal` is aborted. The records of each log come in order; between logs there is no order.
+   * @example for await (const { log, index } of logs.follow({ prefix: 'order-', signal })) console.log(log, index);
+   * @throws RANGE_GONE, LOG_DELETED and BEYOND_TAIL unless there is `onGap`; BAD_OPTION, CLOSED.
+   */
+  async *follow(options: PrefixFollowOptions = {}): AsyncGenerator<NamedRecord, void> {
+    checkPrefixFollowOptions(options);
+    const follower = new PrefixFollower(this.#access.follows, options);
+    yield* recordsUntil(options.signal, (signal) => follower.pages(signal));
   }
 }

@@ -5,8 +5,6 @@
  *   read: name, u64 first index that is wanted (0: the oldest), u64 first time that is wanted, u32 most records,
  *     u32 milliseconds to wait. Answer: u64 id of the log, u8 closed, u64 its first and next index, u64 index of the first record in the answer, and the records as
  *     records.ts keeps them.
- *   news: for each log a name and the next index as the reader knows it. Answer: a `u8` for each log, 1 if it is
- *     another one.
  *   status: name. Answer: u64 first index, next index, fence and bytes, the retention (see tiers.ts), and the cursors.
  *   list: how the wanted names begin, and the name that they come after; both may be empty. Answer: names.
  */
@@ -15,9 +13,7 @@ import { ByteWriter } from '../../wire/byte-writer.ts';
 import { NAME, readCursor } from './operations.ts';
 import { type Retention, readRetention } from './tiers.ts';
 
-/** Maximum number of logs in a query for news. */
-export const MAX_WATCHED_LOGS = 1000;
-export const QUERY = { read: 1, tails: 2, status: 3, list: 4, catalog: 16, plan: 17 } as const;
+export const QUERY = { read: 1, status: 3, list: 4, catalog: 16, plan: 17 } as const;
 
 export interface ReadQuery {
   readonly log: string;
@@ -26,12 +22,6 @@ export interface ReadQuery {
   readonly limit: number;
   /** How long a worker may wait until the page has a record. */
   readonly waitMillis: number;
-}
-
-/** How far somebody has read a log. */
-export interface LogPosition {
-  readonly log: string;
-  readonly nextIndex: number;
 }
 
 /** What `read` and `follow` yield. */
@@ -104,16 +94,6 @@ export function decodePage(answer: Uint8Array): Page {
     records.push({ index: end++, timestampMillis: reader.u64(), bytes: reader.raw(length) });
   }
   return { id, isClosed, firstIndex, nextIndex, records, end };
-}
-
-export function encodeTailQuery(positions: readonly LogPosition[]): Uint8Array {
-  const writer = new ByteWriter(1024);
-  writer.u8(QUERY.tails);
-  for (const { log, nextIndex } of positions) {
-    writer.ascii(log);
-    writer.u64(nextIndex);
-  }
-  return writer.written();
 }
 
 export const encodeStatus = (log: string): Uint8Array => begin(QUERY.status, log).written();

@@ -2,8 +2,10 @@
 
 import { type Clock, systemClock } from '../../base/clock.ts';
 import type { LogsStatus } from '../../status/logs-status.ts';
+import { CHANGES_QUERY, decodeChangesQuery } from '../format/changes.ts';
 import { decodeOfferQuery, GROUP_QUERY } from '../format/groups.ts';
 import { decodeRead, QUERY } from '../format/queries.ts';
+import { ChangeFeed } from './change-feed.ts';
 import { Expiry } from './expiry.ts';
 import { groupSummary } from './group-summary.ts';
 import type { LogHost } from './host.ts';
@@ -25,6 +27,7 @@ export class LogServer {
   readonly #consumers: WaitingConsumers;
   readonly #expiry: Expiry;
   readonly #summary: LogSummary;
+  readonly #feed: ChangeFeed;
 
   constructor(host: LogHost, clock: Clock = systemClock) {
     this.#host = host;
@@ -37,6 +40,7 @@ export class LogServer {
       () => storageFigures(host.readApplied),
     ]);
     this.#reads = new WaitingPages(host, this.#pages, this.#waiters);
+    this.#feed = new ChangeFeed(host, this.#waiters);
   }
 
   get status(): LogsStatus {
@@ -57,6 +61,8 @@ export class LogServer {
         return await this.#reads.read(decodeRead(query), caller);
       case GROUP_QUERY.offer:
         return await this.#consumers.offer(decodeOfferQuery(query), caller);
+      case CHANGES_QUERY:
+        return await this.#feed.read(decodeChangesQuery(query), caller);
       default:
         return await this.#host.read(query, timeoutMillis);
     }
@@ -71,6 +77,7 @@ export class LogServer {
       this.#reads.changed(log);
       this.#waiters.changed(log);
       this.#consumers.changed(log);
+      this.#feed.changed(log);
     }
   }
 

@@ -1,4 +1,5 @@
 /** Lets requests wait until one of their logs has changed. Nothing polls: the state machine names what it has changed. */
+import { onAbort } from '../../base/abort.ts';
 import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../errors.ts';
 
@@ -40,9 +41,12 @@ class Waiter {
 export class Waiters {
   readonly #all = new Set<Waiter>();
   readonly #byLog = new Map<string, Set<Waiter>>();
-  /** One listener for each signal: adding one to a signal takes as long as it has listeners. */
-  readonly #bySignal = new WeakMap<AbortSignal, Set<Waiter>>();
+  readonly #maxWaiters: number;
   #isStopped = false;
+
+  constructor(maxWaiters = MAX_WAITERS) {
+    this.#maxWaiters = maxWaiters;
+  }
 
   get size(): number {
     return this.#all.size;
@@ -57,12 +61,13 @@ export class Waiters {
     const { timeoutMillis, signal } = caller;
     if (this.#isStopped) throw stopped();
     if (signal?.aborted === true) throw gone();
-    if (this.#all.size >= MAX_WAITERS)
-      throw new ScriptoriumError('OVERLOADED', `${MAX_WAITERS} readers wait at this worker; use another one`);
+    if (this.#all.size >= this.#maxWaiters)
+      throw new ScriptoriumError('OVERLOADED', `${this.#maxWaiters} readers wait at this worker; use another one`);
     const waiter = new Waiter();
     const longest = Math.max(timeoutMillis / 2, timeoutMillis - RETURN_TRIP_MILLIS);
     const cancelTimer = systemClock.setTimer(Math.min(millis, longest), () => waiter.end(null));
-    this.#add(waiter, logs, signal);
+    const cancelAbort = onAbort(signal, () => waiter.end(gone()));
+    this.#add(waiter, logs);
     try {
       for (;;) {
         waiter.hasChanged = false;
@@ -77,7 +82,8 @@ export class Waiters {
       }
     } finally {
       cancelTimer();
-      this.#remove(waiter, logs, signal);
+      cancelAbort();
+      this.#remove(waiter, logs);
     }
   }
 
@@ -95,34 +101,18 @@ export class Waiters {
     for (const waiter of this.#all) waiter.end(error);
   }
 
-  #add(waiter: Waiter, logs: readonly string[], signal: AbortSignal | undefined): void {
+  #add(waiter: Waiter, logs: readonly string[]): void {
     this.#all.add(waiter);
     for (const log of logs) this.#byLog.set(log, (this.#byLog.get(log) ?? new Set<Waiter>()).add(waiter));
-    if (signal !== undefined) this.#waitersOf(signal).add(waiter);
   }
 
-  #remove(waiter: Waiter, logs: readonly string[], signal: AbortSignal | undefined): void {
+  #remove(waiter: Waiter, logs: readonly string[]): void {
     this.#all.delete(waiter);
     for (const log of logs) {
       const waiters = this.#byLog.get(log);
       if (waiters?.delete(waiter) === true && waiters.size === 0) this.#byLog.delete(log);
     }
-    if (signal !== undefined) this.#waitersOf(signal).delete(waiter);
   }
-
-  #waitersOf(signal: AbortSignal): Set<Waiter> {
-    const waiters = this.#bySignal.get(signal) ?? endedBy(signal);
-    this.#bySignal.set(signal, waiters);
-    return waiters;
-  }
-}
-
-function endedBy(signal: AbortSignal): Set<Waiter> {
-  const waiters = new Set<Waiter>();
-  signal.addEventListener('abort', () => {
-    for (const waiter of waiters) waiter.end(gone());
-  });
-  return waiters;
 }
 
 const stopped = (): ScriptoriumError => new ScriptoriumError('NO_LEADER', 'this worker has stopped or restarts');

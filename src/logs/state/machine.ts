@@ -7,7 +7,7 @@ import { encodeCatalog } from '../format/catalog.ts';
 import { isGroupKind } from '../format/groups.ts';
 import { decodeCommand, encodeAnswers, NAME, NAME_OR_NOTHING, writeCursor } from '../format/operations.ts';
 import { encodePlan, readPlanQuery } from '../format/plans.ts';
-import { MAX_WATCHED_LOGS, QUERY } from '../format/queries.ts';
+import { QUERY } from '../format/queries.ts';
 import { encodeDescription, encodeDue, STREAM_QUERY } from '../format/streams.ts';
 import { encodeSurvey, readSurveyQuery, SURVEY_QUERY } from '../format/survey.ts';
 import { writeRetention } from '../format/tiers.ts';
@@ -36,8 +36,6 @@ function answer(table: LogTable, query: ByteReader, length: number): Uint8Array 
   switch (kind) {
     case QUERY.read:
       return read(table, query);
-    case QUERY.tails:
-      return tails(table, query, length);
     case QUERY.status:
       return status(table, query);
     case QUERY.list:
@@ -65,15 +63,6 @@ function read(table: LogTable, query: ByteReader): Uint8Array {
   head.u8(Number(isClosed));
   for (const index of [records.firstIndex, records.nextIndex, from]) head.u64(index);
   return pageOf(records, head.written(), from, query.u32());
-}
-
-function tails(table: LogTable, query: ByteReader, length: number): Uint8Array {
-  const found: number[] = [];
-  while (query.offset < length) {
-    if (found.length === MAX_WATCHED_LOGS) throw new Error(`a query for news has at most ${MAX_WATCHED_LOGS} logs`);
-    found.push(table.at(query.ascii(NAME)).records.nextIndex === query.u64() ? 0 : 1);
-  }
-  return Uint8Array.from(found);
 }
 
 function status(table: LogTable, query: ByteReader): Uint8Array {
