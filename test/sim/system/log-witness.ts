@@ -12,11 +12,18 @@ import type { World } from './world.ts';
 
 const RECOVERY_MILLIS = 90_000;
 const MAX_RECORD_BYTES = 3000;
+const KEPT_BYTES = 30_000;
+const KEPT_MILLIS = 5000;
+/** A record counts so many bytes more than it has. */
+const RECORD_OVERHEAD = 12;
 const LOST = 'record-lost';
 
 /** What a writer does besides appending. */
-const HABITS = ['keeps', 'keeps', 'quiet', 'trims', 'deletes'] as const;
+const HABITS = ['keeps', 'quiet', 'trims', 'deletes', 'bySize', 'byAge'] as const;
 type Habit = (typeof HABITS)[number];
+
+/** Is in each record of the log that is neither trimmed nor deleted. */
+export const KEPT_FOR_GOOD = 'keeps0-1#';
 
 interface Model {
   readonly name: string;
@@ -26,6 +33,8 @@ interface Model {
   /** The last index that may be gone, and that must be. */
   mayBeGone: number;
   gone: number;
+  /** For a log that is kept by age: its batches that are too young to be dropped, and when each was first sent. */
+  readonly young: { readonly lastIndex: number; readonly sentMillis: number }[];
   deletion: 'none' | 'sent' | 'acknowledged';
 }
 
@@ -38,6 +47,15 @@ function check(model: Model, { index, bytes }: LogRecord, expected: number): voi
   demand(index === expected, 'record-out-of-order', () => `${model.name}: ${index} in place of ${expected}`);
   const isRight = index <= model.sent && recordOf(model, index).equals(bytes);
   demand(isRight, 'record-changed', () => `${model.name}#${index} is "${Buffer.from(bytes.subarray(0, 40))}"`);
+}
+
+/** The newest record that does not fit a log that is kept by size, and ends at `lastIndex`; 0 if all fit. */
+function lastBeyondSize(model: Model, lastIndex: number): number {
+  for (let index = lastIndex, bytes = 0; index > 0; index--) {
+    bytes += recordOf(model, index).length + RECORD_OVERHEAD;
+    if (bytes > KEPT_BYTES) return index;
+  }
+  return 0;
 }
 
 export class LogWitness {
@@ -94,9 +112,20 @@ export class LogWitness {
       const isRight =
         model.deletion === 'acknowledged'
           ? lastIndex === 0
-          : lastIndex === model.acknowledged && firstIndex > model.gone && firstIndex <= model.mayBeGone + 1;
+          : lastIndex === model.acknowledged && firstIndex > model.gone && firstIndex <= this.#mayBeGone(model) + 1;
       demand(isRight, LOST, () => `${firstIndex} to ${lastIndex} are left of ${JSON.stringify(model)}`);
       if (lastIndex > 0) await this.#retry(model, () => this.#read(log, model, firstIndex, lastIndex));
+    }
+  }
+
+  /** After `rest`: retention drops all that it may, also when nothing is written any more. */
+  async demandRetention(): Promise<void> {
+    const logs = await this.connect('retention');
+    for (const model of this.#models.filter(({ name }) => name.startsWith('by'))) {
+      const due = model.name.startsWith('byAge') ? model.acknowledged : model.mayBeGone;
+      const status = () => this.#retry(model, () => logs.log(model.name).status());
+      const isDropped = await this.#world.until(30_000, async () => (await status()).firstIndex > due);
+      demand(isDropped, 'retention-not-kept', () => `${model.name} still has record ${due}`);
     }
   }
 
@@ -111,12 +140,18 @@ export class LogWitness {
     for (let generation = 1; !this.#resting.signal.aborted; generation++) {
       // A name is not used again, since a deletion without an answer may still be on its way.
       const name = `${prefix}-${generation}`;
-      const model: Model = { name, sent: 0, acknowledged: 0, mayBeGone: 0, gone: 0, deletion: 'none' };
+      const model: Model = { name, sent: 0, acknowledged: 0, mayBeGone: 0, gone: 0, young: [], deletion: 'none' };
       const log = writing.log(name);
       this.#models.push(model);
       this.#world.spawn(() => this.#follow(reading.log(name), model));
+      if (habit === 'bySize') await this.#retry(model, () => log.setRetention({ maxBytes: KEPT_BYTES }));
+      if (habit === 'byAge') await this.#retry(model, () => log.setRetention({ maxAgeMillis: KEPT_MILLIS }));
       while (!this.#resting.signal.aborted && model.deletion === 'none') {
-        await this.#append(log, model, random.integer(1, 6));
+        const count = random.integer(1, 6);
+        if (habit === 'bySize') model.mayBeGone = lastBeyondSize(model, model.sent + count);
+        if (habit === 'byAge')
+          model.young.push({ lastIndex: model.sent + count, sentMillis: this.#world.schedule.now });
+        await this.#append(log, model, count);
         if (habit === 'trims' && random.chance(0.1)) await this.#trim(log, model, random);
         if (habit === 'deletes' && random.chance(0.05)) await this.#delete(log, model);
         await this.#world.sleep(random.integer(0, habit === 'quiet' ? 4000 : 500));
@@ -179,21 +214,29 @@ export class LogWitness {
   async #follow(log: NamedLog, model: Model): Promise<void> {
     const { signal } = this.#resting;
     while (!signal.aborted && model.deletion === 'none') {
-      let next = Math.min(model.mayBeGone, model.acknowledged) + 1;
+      let next = Math.min(this.#mayBeGone(model), model.acknowledged) + 1;
       try {
         for await (const record of log.follow({ from: next, signal })) check(model, record, next++);
       } catch (error) {
+        demand((error as ScriptoriumError).code !== 'CORRUPT', LOST, () => `${model.name}#${next}: ${error}`);
         this.#demandExcuse(model, next, error);
       }
       await this.#world.sleep(100);
     }
   }
 
+  #mayBeGone(model: Model): number {
+    // The cluster's clock counts whole milliseconds.
+    while (model.young.length > 0 && model.young[0]!.sentMillis + KEPT_MILLIS - 1 <= this.#world.schedule.now)
+      model.mayBeGone = model.young.shift()!.lastIndex;
+    return model.mayBeGone;
+  }
+
   /** A reader may be told that records are gone only if somebody has removed them. Other errors are thrown. */
   #demandExcuse(model: Model, index: number, error: unknown): void {
     const { code } = error as ScriptoriumError;
     if (code !== 'RANGE_GONE' && code !== 'BEYOND_TAIL') throw error;
-    const isExcused = model.deletion !== 'none' || (code === 'RANGE_GONE' && index <= model.mayBeGone);
+    const isExcused = model.deletion !== 'none' || (code === 'RANGE_GONE' && index <= this.#mayBeGone(model));
     demand(isExcused, LOST, () => `${model.name}#${index}: ${error}`);
   }
 

@@ -97,4 +97,24 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
       },
     ],
   },
+  {
+    name: 'a pack is committed before a quorum has it',
+    scenario: 'namedLogs',
+    caughtBy: 'record-lost',
+    seed: 1,
+    patches: [
+      {
+        file: 'logs/server/tiers/draft.js',
+        find: 'await this.#host.packs.write(pack, bytes);',
+        replace: 'this.#host.packs.write(pack, bytes).catch(() => {});',
+      },
+    ],
+  },
+  {
+    name: 'a scribe acknowledges a pack without an fsync',
+    scenario: 'namedLogs',
+    caughtBy: 'record-lost',
+    seed: 1,
+    patches: [{ file: 'storage/packs/new-file.js', find: 'await this.#file?.datasync();', replace: '' }],
+  },
 ];

@@ -1,7 +1,7 @@
 /** What happens to a simulated cluster. Each scenario ends with the judgement of the promise, and some demand more. */
 import { demand } from '../violation.ts';
 import { Process } from './edges/process.ts';
-import { namedLogs } from './log-scenarios.ts';
+import { lostPacks, namedLogs } from './log-scenarios.ts';
 import {
   begin,
   disturb,
@@ -10,6 +10,7 @@ import {
   objectsOn,
   PROGRESS,
   ROUND,
+  replaceScribe,
   rotObjects,
   sicken,
   snapshot,
@@ -269,31 +270,19 @@ async function restore(world: World): Promise<void> {
 async function members(world: World): Promise<void> {
   const stage = await begin(world);
   const { cluster, witness, random } = stage;
-  const { findLeader, nonVoterAt, seeThrough } = cluster.operator.load('operator/control/members.js');
   if (random.chance(0.5)) await dropLog(stage);
-  for (const [position, old] of [...cluster.scribes].entries()) {
-    const fresh = { name: `n${position + 1}`, port: old.port + 10, process: null, node: null };
-    await cluster.operator
-      .load('operator/files/cluster-file.js')
-      .formatNonVoter(cluster.file, fresh.name, cluster.directoryOf(fresh));
-    cluster.startScribe(fresh);
-    if (random.chance(0.6)) {
-      cluster.image = { ...cluster.image, version: random.integer(1, 4) };
-      for (const worker of cluster.workers) cluster.kill(worker);
-      cluster.startAll();
-    }
-    if (random.chance(0.3)) cluster.kill(old);
-    await world.sleep(random.integer(500, 5000));
-    if (random.chance(0.5)) void snapshot(stage);
-    await witness.demandWrites(1, PROGRESS);
-    const { contacts } = cluster;
-    const leader = await findLeader(contacts);
-    const member = await nonVoterAt(`127.0.0.1:${fresh.port}`, contacts, leader.status.configuration);
-    world.note(`${fresh.name} replaces ${old.name}`);
-    const change = { kind: 'replace', scribeId: old.name, member } as const;
-    await seeThrough(contacts, { leader, change, deadlineMillis: 60_000 });
-    cluster.kill(old);
-    cluster.scribes[position] = fresh;
+  for (const position of cluster.scribes.keys()) {
+    await replaceScribe(stage, position, async (old) => {
+      if (random.chance(0.6)) {
+        cluster.image = { ...cluster.image, version: random.integer(1, 4) };
+        for (const worker of cluster.workers) cluster.kill(worker);
+        cluster.startAll();
+      }
+      if (random.chance(0.3)) cluster.kill(old);
+      await world.sleep(random.integer(500, 5000));
+      if (random.chance(0.5)) void snapshot(stage);
+      await witness.demandWrites(1, PROGRESS);
+    });
     if (random.chance(0.3)) await disturb(stage);
   }
   await witness.demandWrites(5, PROGRESS);
@@ -316,5 +305,6 @@ export const SCENARIOS = {
   members,
   mixed,
   namedLogs,
+  lostPacks,
 };
 export type ScenarioName = keyof typeof SCENARIOS;

@@ -69,6 +69,30 @@ export function snapshot({ world, cluster }: Scene): Promise<boolean> {
   );
 }
 
+/** Starts a blank scribe, lets `meanwhile` pass, and has it take the place of the old one, which is gone at once. */
+export async function replaceScribe(
+  { world, cluster }: Scene,
+  position: number,
+  meanwhile: (old: Scribe) => Promise<void>,
+): Promise<void> {
+  const { findLeader, nonVoterAt, seeThrough } = cluster.operator.load('operator/control/members.js');
+  const old = cluster.scribes[position] as Scribe;
+  const fresh = { name: `${old.name}n`, port: old.port + 10, process: null, node: null };
+  await cluster.operator
+    .load('operator/files/cluster-file.js')
+    .formatNonVoter(cluster.file, fresh.name, cluster.directoryOf(fresh));
+  cluster.startScribe(fresh);
+  await meanwhile(old);
+  const { contacts } = cluster;
+  const leader = await findLeader(contacts);
+  const member = await nonVoterAt(`127.0.0.1:${fresh.port}`, contacts, leader.status.configuration);
+  world.note(`${fresh.name} replaces ${old.name}`);
+  const change = { kind: 'replace', scribeId: old.name, member } as const;
+  await seeThrough(contacts, { leader, change, deadlineMillis: 60_000 });
+  cluster.kill(old);
+  cluster.scribes[position] = fresh;
+}
+
 const logOn = (cluster: Cluster, scribe: Scribe): Log => cluster.diskOf(scribe).durable.of(CLUSTER_GROUP);
 
 /** Writes until every scribe has dropped log, so that the state depends on a snapshot. */

@@ -17,6 +17,8 @@ const systemError = (code: string, path: string): Error => Object.assign(new Err
 
 export class Folder {
   readonly files = new Map<string, File>();
+  /** Milliseconds that each sync of a file takes longer. */
+  syncMillis = 0;
   #synced = new Map<string, File>();
 
   get bytes(): number {
@@ -65,7 +67,8 @@ export function folderCalls(owner: Process, disk: Disk) {
         file.bytes = Buffer.concat([file.bytes, bytes.subarray(offset)]);
         return { bytesWritten: bytes.length - offset };
       }),
-    datasync: () => later(() => Object.assign(file, { syncedBytes: file.bytes.length }), SYNC_MILLIS),
+    datasync: () =>
+      later(() => Object.assign(file, { syncedBytes: file.bytes.length }), SYNC_MILLIS + folder.syncMillis),
     close,
   });
   return {
