@@ -209,6 +209,7 @@ export const list =
 export const address = text(ADDRESS);
 export const identifier = text(IDENTIFIER);
 export const url = text({ placeholder: 'url', rule: 'a URL', test: (value) => value !== '' });
+export const jsonText = text({ placeholder: 'json', rule: 'JSON', test: isJson });
 export const filePath = text(pathOf('file'));
 export const directoryPath = text(pathOf('directory'));
 export const clusterIdentifier = text(CLUSTER_ID);
@@ -219,6 +220,15 @@ export const hosts = list(HOST);
 export const directoryPaths = list(pathOf('directory'));
 export const addresses = list(ADDRESS);
 export const scribeList = list(SCRIBE);
+
+function isJson(value: string): boolean {
+  try {
+    JSON.parse(value);
+    return true;
+  } catch {
+    return false;
+  }
+}
 
 export function choice<const C extends string>(wording: Wording<C> & { readonly choices: readonly C[] }): Option<C> {
   return {

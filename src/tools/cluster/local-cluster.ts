@@ -40,6 +40,8 @@ export interface LocalWorker extends LocalServer {
 export interface ServerOptions extends Pick<ProcessOptions, 'program' | 'descriptors' | 'foreground'> {
   /** Module of the state machine. Default: the key-value store, with Redis ports. */
   readonly machine?: string | undefined;
+  /** Whether it has named logs. Default: if it is the built-in one. */
+  readonly hasLogs?: boolean;
   /** Further flags for every server, for every scribe, and for every worker. */
   readonly flags?: readonly string[];
   readonly scribeFlags?: readonly string[];
@@ -92,7 +94,9 @@ export class LocalCluster {
   get hasHttpPorts(): boolean {
     const { machine, workerFlags = [] } = this.#options;
     const isOpen = !existsSync(join(this.directory, 'tls'));
-    return machine === 'scriptorium/logs' && (isOpen || workerFlags.includes('--http-tokens'));
+    return (
+      (this.#options.hasLogs ?? machine === 'scriptorium/logs') && (isOpen || workerFlags.includes('--http-tokens'))
+    );
   }
 
   /** Starts the scribes, and then these workers. */

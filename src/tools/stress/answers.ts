@@ -6,7 +6,7 @@ const SHOWN_CHARACTERS = 80;
 /** Parsed after an answer. It comes out whole only if the answer ends where a reply ends. */
 const END = 'end of the answer';
 
-/** The store gave an answer that no state of it gives. */
+/** The state machine gave an answer that no state of it gives. */
 export class WrongAnswer extends Error {}
 
 /** The reply in the result of a command. Throws WrongAnswer unless the result is exactly one reply. */

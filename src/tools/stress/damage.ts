@@ -1,5 +1,5 @@
 /** Damages the files of a scribe, and brings the scribe back. */
-import { closeSync, fstatSync, openSync, readdirSync, readFileSync, readSync, writeSync } from 'node:fs';
+import { closeSync, existsSync, fstatSync, openSync, readdirSync, readFileSync, readSync, writeSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Cluster } from '../cluster/cluster.ts';
 import { scriptorium } from '../cluster/command.ts';
@@ -7,6 +7,7 @@ import { until } from '../cluster/until.ts';
 import type { Random } from './random.ts';
 
 const SAMPLE_BYTES = 4096;
+const ROTTING_PACKS = 3;
 
 const segmentsIn = (directory: string): string[] =>
   readdirSync(directory)
@@ -17,6 +18,14 @@ const segmentsIn = (directory: string): string[] =>
 export function flipBit(directory: string, random: Random): void {
   const paths = segmentsIn(directory);
   while (!flipBitIn(random.pick(paths), random));
+}
+
+/** Changes a bit in a few packs of named logs, if there are any. Returns in how many. */
+export function flipBitsInPacks(directory: string, random: Random): number {
+  const folder = join(directory, 'packs');
+  const names = existsSync(folder) ? readdirSync(folder).filter((name) => name.endsWith('.pack')) : [];
+  const chosen = new Set(names.slice(0, ROTTING_PACKS).map(() => random.pick(names)));
+  return [...chosen].filter((name) => flipBitIn(join(folder, name), random)).length;
 }
 
 /** Changes a bit wherever `mark` stands. Returns how often that is. */

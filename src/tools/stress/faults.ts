@@ -4,7 +4,7 @@ import type { Cluster } from '../cluster/cluster.ts';
 import { scriptorium } from '../cluster/command.ts';
 import type { DiskCondition } from '../cluster/lazy-disk.ts';
 import { until } from '../cluster/until.ts';
-import { flipBit, flipMarked, replaceDisk, restartOrReplace } from './damage.ts';
+import { flipBit, flipBitsInPacks, flipMarked, replaceDisk, restartOrReplace } from './damage.ts';
 import { Random } from './random.ts';
 import { rollOut, SNAPSHOT_MARK, writeMachine } from './releases.ts';
 
@@ -179,7 +179,8 @@ export const FAULTS = {
     const { id, directory } = random.pick(cluster.scribes);
     await cluster.process(id).killHard(); // a running scribe may delete the file meanwhile
     flipBit(directory, random);
-    return `one bit changed in a file of scribe ${id}, which was ${await restartOrReplace(cluster, id)}`;
+    const packs = flipBitsInPacks(directory, random);
+    return `one bit changed in a file${packs === 0 ? '' : ` and in ${packs} packs`} of scribe ${id}, which was ${await restartOrReplace(cluster, id)}`;
   },
   'slow-disk': async (cluster, random) => {
     const millis = random.integer(10, 100);

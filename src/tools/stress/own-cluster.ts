@@ -2,24 +2,31 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { ScriptoriumError } from '../../errors.ts';
+import { KEY_VALUE_STORE } from '../../kv/store/module.ts';
+import { NAMED_LOGS } from '../../logs/module.ts';
 import { ANYBODY } from '../../rpc/status-queries.ts';
 import { Cluster } from '../cluster/cluster.ts';
 import { FAULTS, type FaultName, MOUNTING_FAULTS, orderOf, whole } from './faults.ts';
 import { Random } from './random.ts';
-import { writeMachine, writeRelease } from './releases.ts';
+import { writeBase, writeMachine, writeRelease } from './releases.ts';
 import type { Target } from './target.ts';
 
 export interface OwnClusterOptions {
   /** Decides which faults come, and in which order. */
   readonly seed: number;
   readonly faults: readonly FaultName[];
+  /** The workers run named logs, and not the key-value store. */
+  readonly hasLogs?: boolean;
   /** Gets a directory with what the servers print. */
   readonly directory: string;
   /** The `scriptorium` script that the servers run. Default: the one of this package. */
   readonly program?: string;
 }
 
-async function startCluster({ directory, program, faults }: OwnClusterOptions): Promise<Cluster> {
+/** Several packs a second, so that each fault falls into the writing, merging or deleting of one. */
+const SMALL_PACKS = { packBytes: 256 * 1024, packMillis: 500 };
+
+async function startCluster({ directory, program, faults, hasLogs = false }: OwnClusterOptions): Promise<Cluster> {
   const logDirectory = join(directory, 'logs');
   mkdirSync(logDirectory, { recursive: true });
   return await Cluster.start({
@@ -29,9 +36,12 @@ async function startCluster({ directory, program, faults }: OwnClusterOptions): 
     scribeFlags: ['--allow-buffered'],
     workerNodeFlags: ['--import', join(import.meta.dirname, '..', 'cluster', 'clock-jump.js')],
     machine: (path) => {
+      writeBase(path, hasLogs ? NAMED_LOGS : KEY_VALUE_STORE);
       writeRelease(path, 1);
       return writeMachine(path, 1);
     },
+    hasLogs,
+    workerFlags: hasLogs ? ['--machine-options', JSON.stringify({ packing: SMALL_PACKS })] : [],
     logDirectory,
     ...(program === undefined ? {} : { program }),
   });
@@ -48,6 +58,7 @@ export async function startOwnCluster(options: OwnClusterOptions): Promise<Targe
   return {
     clusterFile: cluster.clusterFile,
     workers: cluster.workers.map(({ address }) => address),
+    http: cluster.workers.map(({ http }) => http),
     access: ANYBODY,
     tls: undefined,
     prefix: '',

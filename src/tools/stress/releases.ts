@@ -1,14 +1,13 @@
-/** The code that a cluster under faults runs: the key-value store in a module of its own, in releases that can be deployed. */
+/** The code that a cluster under faults runs: a built-in state machine inside a module, in releases that can be deployed. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { KEY_VALUE_STORE } from '../../kv/store/module.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { until } from '../cluster/until.ts';
 
 /** Each snapshot begins with these bytes, by which a fault finds it on a disk. The code itself must not contain them. */
 export const SNAPSHOT_MARK = Buffer.from('a snapshot of the store begins here');
 
-const moduleText = (version: number): string => `import createStore from '${KEY_VALUE_STORE.module}';
+const moduleText = (version: number): string => `import createStore from './base.mjs';
 import { release } from './release.mjs';
 export const version = ${version};
 export { release };
@@ -28,6 +27,11 @@ export default function create() {
   };
 }
 `;
+
+/** Says which state machine all modules of this directory wrap. */
+export function writeBase(directory: string, { module }: { readonly module: URL }): void {
+  writeFileSync(join(directory, 'base.mjs'), `export { default } from '${module}';\n`);
+}
 
 /** Changes only the file that the modules import. The snapshots of a lossy release forget all keys. */
 export function writeRelease(directory: string, number: number, isLossy = false): void {

@@ -7,6 +7,8 @@ export interface Target {
   readonly clusterFile: string;
   /** Addresses. */
   readonly workers: readonly string[];
+  /** Addresses of the workers' HTTP ports, if they are known. */
+  readonly http?: readonly string[];
   readonly access: Access;
   /** The directory with the certificates, if the cluster needs any. */
   readonly tls: string | undefined;

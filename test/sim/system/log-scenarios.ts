@@ -51,17 +51,17 @@ async function cutPowerWhilePacking({ world, random, cluster }: Scene): Promise<
   cluster.startAll();
 }
 
-/** Each pack rots on all scribes but one. Returns a function that tells which rotten copies are still there. */
+/** Each pack rots on all scribes but one. Returns a function that tells which corrupt copies are still there. */
 function rotPacks({ world, random, cluster }: Scene): () => string[] {
   const copies = cluster.scribes.flatMap((scribe) =>
     packsOn(cluster, scribe).map(([name, file]) => ({ scribe, name, file })),
   );
   const keepers = new Map(copies.map(({ name }) => [name, random.pick(copies.filter((it) => it.name === name))]));
-  const rotten = copies.filter((copy) => copy !== keepers.get(copy.name));
-  for (const { file } of rotten) file.bytes[random.integer(0, file.bytes.length)]! ^= 1;
-  world.note(`fault: rot in ${rotten.length} copies of ${keepers.size} packs`);
+  const corrupt = copies.filter((copy) => copy !== keepers.get(copy.name));
+  for (const { file } of corrupt) file.bytes[random.integer(0, file.bytes.length)]! ^= 1;
+  world.note(`fault: rot in ${corrupt.length} copies of ${keepers.size} packs`);
   return () =>
-    rotten
+    corrupt
       .filter(({ scribe, name, file }) => cluster.diskOf(scribe).packs.files.get(name) === file)
       .map(({ scribe, name }) => `${scribe.name}/${name}`);
 }
@@ -106,9 +106,9 @@ export async function lostPacks(world: World): Promise<void> {
   await witness.rest();
   await witness.demandRetention();
   for (const position of cluster.scribes.keys()) await replaceScribe(stage, position, () => world.sleep(1000));
-  const stillRotten = rotPacks(stage);
+  const stillCorrupt = rotPacks(stage);
   await witness.judge();
-  const isRepaired = await world.until(60_000, () => stillRotten().length === 0);
-  demand(isRepaired, 'rot-never-repaired', () => `${stillRotten()} after a minute`);
+  const isRepaired = await world.until(60_000, () => stillCorrupt().length === 0);
+  demand(isRepaired, 'rot-never-repaired', () => `${stillCorrupt()} after a minute`);
   await judge(stage);
 }

@@ -61,14 +61,36 @@ test('disks that change a bit, are slow, freeze, fill up or lie: valid', {
   for (const fault of DISK_FAULTS) assert.ok(stdout.includes(`${fault}: `), stdout);
 });
 
-test('a soak under all usual faults, and under cuts of the power: valid', {
-  skip: UNLESS_SOAK || (noLazyDisk() ?? false),
-}, async (context) => {
+test('streams and consumer groups, while all servers are killed: valid, and records were in packs', async (context) => {
   const scratch = scratchDirectory();
   context.after(() => scratch.remove());
   const out = join(scratch.path, 'results');
-  const args = ['--seconds', String(SOAK_MINUTES * 60), '--faults', FAULT_NAMES.join(), '--out-dir', out];
-  const { code, stdout, stderr } = await scriptorium('stress', ...args);
-  context.diagnostic(stderr);
+  const args = ['--seconds', '1', '--seed', '7', '--faults', 'kill-all', '--workload', 'streams,groups'];
+  const { code, stdout, stderr } = await scriptorium('stress', ...args, '--out-dir', out);
   assert.equal(code, 0, stdout + stderr);
+  const { figures } = JSON.parse(readFileSync(join(out, 'timeline.json'), 'utf8'));
+  for (const what of ['streams: messages read live', 'groups: delivered again', 'packs written, at least'])
+    assert.ok(figures[what] > 0, `${what}: ${stdout}`);
 });
+
+for (const workload of ['store', 'streams,groups'])
+  test(`a soak of ${workload} under all usual faults, and under cuts of the power: valid`, {
+    skip: UNLESS_SOAK || (noLazyDisk() ?? false),
+  }, async (context) => {
+    const scratch = scratchDirectory();
+    context.after(() => scratch.remove());
+    const out = join(scratch.path, 'results');
+    const args = [
+      '--seconds',
+      String(SOAK_MINUTES * 60),
+      '--faults',
+      FAULT_NAMES.join(),
+      '--workload',
+      workload,
+      '--out-dir',
+      out,
+    ];
+    const { code, stdout, stderr } = await scriptorium('stress', ...args);
+    context.diagnostic(stderr);
+    assert.equal(code, 0, stdout + stderr);
+  });

@@ -10,6 +10,7 @@ import { Fleet } from '../../../tools/fleet/fleet.ts';
 import { EXPERIMENTS, type Experiment, type ExperimentName, runExperiment } from '../../../tools/stress/experiments.ts';
 import { DEFAULT_FAULTS, FAULT_NAMES, type FaultName, MOUNTING_FAULTS } from '../../../tools/stress/faults.ts';
 import { harmFleet, healFleet } from '../../../tools/stress/fleet/fleet-target.ts';
+import { LOG_WORKLOADS, loadLogWorkloads } from '../../../tools/stress/logs/workloads.ts';
 import { startOwnCluster } from '../../../tools/stress/own-cluster.ts';
 import { stressPage } from '../../../tools/stress/report/page.ts';
 import { runStress, type StressResult } from '../../../tools/stress/run.ts';
@@ -52,6 +53,10 @@ const options = {
     description:
       'Which faults; without it all that do not mount a file system, or all that the hosts of a fleet can do',
     choices: [...FAULT_NAMES, 'none'],
+  }),
+  workload: choices({
+    description: 'What the clients use; without it the key-value store. The others run on named logs, also together',
+    choices: ['store', ...LOG_WORKLOADS],
   }),
   allowReboot: toggle({
     description: 'Let power-loss force all hosts of a fleet to reboot, with all else that runs there.',
@@ -167,14 +172,25 @@ async function fleetToHarm(settings: Settings<typeof options>): Promise<Fleet | 
   return null;
 }
 
+/** Those that are named and run on named logs. */
+function logWorkloads({ workload, cluster }: Settings<typeof options>): (typeof LOG_WORKLOADS)[number][] {
+  const named = LOG_WORKLOADS.filter((name) => workload.includes(name));
+  if (named.length > 0 && workload.includes('store'))
+    throw badOption('--workload store goes with no other: it needs another state machine');
+  if (named.length > 0 && cluster !== undefined)
+    throw badOption(`--workload ${named.join()} does not go with --cluster: it starts a cluster of its own`);
+  return named;
+}
+
 async function openTarget(
   settings: Settings<typeof options>,
   { fleet, seed, directory }: { readonly fleet: Fleet | null; readonly seed: number; readonly directory: string },
 ): Promise<Target> {
   const { cluster, allowReboot } = settings;
   const faults = namedFaults(settings) ?? [];
+  const hasLogs = logWorkloads(settings).length > 0;
   if (cluster === undefined)
-    return await startOwnCluster({ seed, faults: faults.length === 0 ? DEFAULT_FAULTS : faults, directory });
+    return await startOwnCluster({ seed, faults: faults.length === 0 ? DEFAULT_FAULTS : faults, hasLogs, directory });
   if (fleet !== null) await healFleet(fleet);
   const { contacts, tls: certificates } = await reachCluster({ cluster, workers: [], tls: settings.tls });
   const judged = await joinCluster(cluster, contacts, certificates);
@@ -189,7 +205,11 @@ async function openTarget(
 export const stress = defineCommand({
   name: 'stress',
   summary: 'try a cluster under faults, and judge whether it kept its promises',
-  examples: ['--seconds 300 --faults kill-all,partition', '--cluster fleet/cluster.json --allow-reboot'],
+  examples: [
+    '--seconds 300 --faults kill-all,partition',
+    '--workload streams,groups',
+    '--cluster fleet/cluster.json --allow-reboot',
+  ],
   options,
   async run(settings) {
     const { seconds, seed: chosen, faults, cluster, outDir, experiment: repeated, writes, faultCount } = settings;
@@ -197,6 +217,8 @@ export const stress = defineCommand({
       throw badOption('--experiment does not go with --cluster: it starts a cluster of its own');
     const seed = chosen ?? Math.floor(random() * 2 ** 32);
     if (repeated !== 'none') return await experiment(repeated, { writes, faultCount, seed });
+    const named = logWorkloads(settings);
+    const workloads = named.length === 0 ? {} : { workloads: await loadLogWorkloads(named) };
     const fleet = await fleetToHarm(settings);
     const directory = resolve(outDir ?? `stress-${seed}`);
     await makeEmpty(directory);
@@ -207,11 +229,13 @@ export const stress = defineCommand({
       seed,
       directory,
       signal,
+      ...workloads,
       onFault: (fault) => print(lineOf(fault)),
     });
     const again = [
       `scriptorium stress --seed ${seed} --seconds ${seconds}`,
       ...(faults.length === 0 ? [] : [`--faults ${faults.join()}`]),
+      ...(named.length === 0 ? [] : [`--workload ${named.join()}`]),
       ...(cluster === undefined ? [] : [`--cluster ${cluster}`]),
       ...(settings.allowReboot ? ['--allow-reboot'] : []),
     ].join(' ');
@@ -222,6 +246,7 @@ export const stress = defineCommand({
         ['acknowledged writes', formatCount(result.calls.acknowledgedWrites)],
         ['answered reads', formatCount(result.calls.answeredReads)],
         ['calls with unknown outcome', formatCount(result.calls.unknown)],
+        ...Object.entries(result.figures).map(([what, count]) => [what, formatCount(count)]),
         ['faults', formatCount(result.faults.length)],
       ]),
     );

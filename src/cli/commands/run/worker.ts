@@ -32,6 +32,7 @@ import {
   filePath,
   identifier,
   integer,
+  jsonText,
   type Settings,
 } from '../../options/options.ts';
 import { peerOptions, peersIn } from '../../options/peer-options.ts';
@@ -73,6 +74,10 @@ const options = {
     defaultValue: undefined,
   }),
   machine: machineOption,
+  machineOptions: jsonText({
+    description: "The argument of the state machine's factory, the same on all workers; needs --machine.",
+    defaultValue: undefined,
+  }),
   ...httpOptions,
   ...engineOptions,
   sentinel: address({
@@ -162,7 +167,7 @@ export const worker = defineCommand({
   isServer: true,
   async run(settings) {
     reserveDescriptors(settings.reservedDescriptors ?? null);
-    const { resp, http, admin, machine } = settings;
+    const { resp, http, admin, machine, machineOptions } = settings;
     const peers = peersIn(settings, ['cluster', 'clusterId', 'scribes', 'tls', 'insecure']);
     const byPeers = peers && (await import('../../by-peers.ts'));
     const id = settings.id ?? byPeers?.newWorkerId();
@@ -180,7 +185,10 @@ export const worker = defineCommand({
       throw badOption('--engine needs --resp, the address for its clients');
     if (settings.engine !== undefined && settings.maxMemory !== undefined)
       throw badOption('--max-memory is for the key-value store; set `maxmemory` in the file of --engine-config');
-    const stateMachine = machine === undefined ? KEY_VALUE_STORE : machineAt('--machine', machine);
+    if (machineOptions !== undefined && machine === undefined) throw badOption('--machine-options needs --machine');
+    const factoryArgument = machineOptions === undefined ? {} : { options: JSON.parse(machineOptions) as unknown };
+    const stateMachine =
+      machine === undefined ? KEY_VALUE_STORE : { ...machineAt('--machine', machine), ...factoryArgument };
     const log = createLogger(`worker ${id}`, settings.logLevel);
     const start =
       peers && byPeers

@@ -123,6 +123,11 @@ function historyTable({ faults, events }: StressResult): Table {
   };
 }
 
+function figureTables({ figures }: StressResult): Table[] {
+  const rows = Object.entries(figures).map(([what, count]) => [what, formatCount(count)]);
+  return rows.length === 0 ? [] : [{ title: 'What was tried', head: ['what', 'count'], rows }];
+}
+
 /** `seed` and `command` let a reader repeat the run. */
 export function stressPage(result: StressResult, seed: number, command: string): string {
   const { recorded, faults, verdict, report, calls } = result;
@@ -190,6 +195,7 @@ export function stressPage(result: StressResult, seed: number, command: string):
         ]),
       },
       historyTable(result),
+      ...figureTables(result),
       {
         title: 'Calls that failed',
         head: ['error', 'calls'],

@@ -1,0 +1,223 @@
+/**
+ * The workload of consumer groups. One producer appends jobs. The consumers of one group acknowledge them, extend them, give
+ * them back, and walk away from them; some jobs always fail, and become dead letters. What is done is trimmed.
+ */
+import { setTimeout as pause } from 'node:timers/promises';
+import { Client } from '../../../client/client.ts';
+import { isScriptoriumError } from '../../../errors.ts';
+import type { ConsumerGroup } from '../../../logs/client/consumer-group.ts';
+import type { Message } from '../../../logs/client/message.ts';
+import type { NamedLog } from '../../../logs/client/named-log.ts';
+import { NamedLogs } from '../../../logs/client/named-logs.ts';
+import { parseDeadLetter } from '../../../logs/format/dead-letter.ts';
+import { WrongAnswer } from '../answers.ts';
+import type { Random } from '../random.ts';
+import type { Figures, Workload, WorkloadContext } from '../workload.ts';
+import { Clients } from './clients.ts';
+import { GroupJudge } from './group-judge.ts';
+import { messageOf } from './messages.ts';
+
+const JOBS = 'stress-jobs';
+const GROUP = { ackMillis: 500, maxPending: 200, maxDeliveries: 4, deadLetter: 'stress-dead-letters' } as const;
+const CONSUMERS = 4;
+const MAX_AT_ONCE = 8;
+/** Short, so that faults leave calls without an answer. */
+const DEADLINE_MILLIS = 1_500;
+const WAIT_MILLIS = 500;
+const REST_MILLIS = 40;
+const STATUS_REST_MILLIS = 250;
+/** The producer waits while the group is so far behind. */
+const MAX_LAG = 500;
+/** Jobs that stay in the log after the group is done with them. */
+const KEPT_JOBS = 1_000;
+/** Acknowledgements that must come through between two faults. */
+const JOBS_BETWEEN = 50;
+/** Every so many jobs, one always fails. */
+const FAILING = 37;
+
+const jobOf = (index: number): Buffer => Buffer.from(JSON.stringify(messageOf(JOBS, 0, index)));
+
+function checkJob({ index, bytes }: { readonly index: number; readonly bytes: Uint8Array }): void {
+  if (!jobOf(index).equals(bytes)) throw new WrongAnswer(`job ${index}: changed: it is ${Buffer.from(bytes)}`);
+}
+
+export async function openGroups(context: WorkloadContext): Promise<Workload> {
+  const connect = (): Promise<Client> => Client.connect({ workers: context.target.workers });
+  return new GroupsWorkload(context, await Promise.all(Array.from({ length: 1 + CONSUMERS }, connect)));
+}
+
+class GroupsWorkload implements Workload {
+  readonly #random: Random;
+  readonly #connections: readonly Client[];
+  readonly #clients: Clients;
+  readonly #judge = new GroupJudge(GROUP.maxDeliveries);
+  readonly #jobs: NamedLog;
+  readonly #deadLetters: NamedLog;
+  /** The group, as each consumer has it. */
+  readonly #groups: readonly ConsumerGroup[];
+  readonly #counts = { appended: 0, acknowledged: 0, again: 0, released: 0, abandoned: 0, stale: 0, dead: 0 };
+  /** What the group has last said of itself. */
+  #status = { floor: 0, deadLetters: 0 };
+  #isProducing = true;
+  #hasProducerEnded = false;
+  /** Acknowledgements whose answers the judge has not seen yet. */
+  #open = 0;
+
+  constructor({ random, observe }: WorkloadContext, connections: readonly Client[]) {
+    const [own, ...consumers] = connections.map((it) => new NamedLogs(it, { deadlineMillis: DEADLINE_MILLIS }));
+    this.#random = random;
+    this.#connections = connections;
+    this.#clients = new Clients(observe);
+    this.#jobs = own!.log(JOBS);
+    this.#deadLetters = own!.log(GROUP.deadLetter);
+    this.#groups = consumers.map((logs) => logs.log(JOBS).group('stress', GROUP));
+  }
+
+  start(): void {
+    const repeat = (step: (random: Random) => Promise<unknown>): void => {
+      const random = this.#random.fork();
+      this.#clients.repeat(() => step(random));
+    };
+    repeat((random) => this.#produce(random));
+    for (const group of this.#groups) repeat((random) => this.#consume(group, random));
+    repeat(() => this.#followDeadLetters());
+    repeat(() => this.#trim());
+  }
+
+  served(): Promise<void> {
+    const target = this.#counts.acknowledged + JOBS_BETWEEN;
+    return this.#clients.until('jobs to be acknowledged', () => this.#counts.acknowledged >= target);
+  }
+
+  async closePhase(): Promise<void> {
+    this.#clients.check();
+  }
+
+  async finish(): Promise<void> {
+    const counts = this.#counts;
+    this.#isProducing = false;
+    await this.#clients.until(
+      'the group to be done with all jobs',
+      () => this.#hasProducerEnded && this.#status.floor === counts.appended && this.#open === 0,
+    );
+    await this.#clients.until('all dead letters', () => counts.dead >= this.#status.deadLetters);
+    this.#judge.finish(counts.appended);
+  }
+
+  /** The dead letters have been in packs for long. */
+  async readAgain(): Promise<void> {
+    let count: number | null = null;
+    this.#clients.repeat(async () => {
+      await this.#clients.call('read', async () => {
+        const indexes = new Set<number>();
+        for await (const { bytes } of this.#deadLetters.read()) {
+          const letter = parseDeadLetter(bytes);
+          checkJob(letter);
+          indexes.add(letter.index);
+        }
+        count = indexes.size;
+      });
+      return count === null ? undefined : 'done';
+    });
+    await this.#clients.until('the dead letters to be read again', () => count !== null);
+    if (count !== this.#counts.dead) throw new WrongAnswer(`${count} of ${this.#counts.dead} dead letters are left`);
+  }
+
+  figures(): Figures {
+    const { appended, acknowledged, again, released, abandoned, stale, dead } = this.#counts;
+    return {
+      'groups: jobs appended': appended,
+      'groups: acknowledged': acknowledged,
+      'groups: given back': released,
+      'groups: abandoned': abandoned,
+      'groups: delivered again': again,
+      'groups: acknowledged too late': stale,
+      'groups: dead letters': dead,
+    };
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.#clients.stop(), ...this.#connections.map((client) => client.close())]);
+  }
+
+  /** Appends at an expected index, so that a batch without an answer can be sent again. */
+  async #produce(random: Random): Promise<'done' | undefined> {
+    await pause(random.integer(0, REST_MILLIS));
+    this.#hasProducerEnded = !this.#isProducing;
+    if (this.#hasProducerEnded) return 'done';
+    if (this.#counts.appended - this.#status.floor > MAX_LAG) return;
+    const at = this.#counts.appended + 1;
+    const jobs = Array.from({ length: random.integer(1, MAX_AT_ONCE) }, (_, position) => jobOf(at + position));
+    let mayBeThere = false;
+    const append = (): Promise<unknown> =>
+      this.#jobs.appendBatch(jobs, { at }).catch((error: unknown) => {
+        if (!isScriptoriumError(error) || error.code !== 'INDEX_TAKEN') throw error;
+        if (!mayBeThere || error.nextIndex !== at + jobs.length) throw new WrongAnswer(error.message);
+      });
+    while (!this.#clients.signal.aborted) {
+      const { kind } = await this.#clients.call('write', append);
+      if (kind === 'answered') break;
+      mayBeThere ||= kind === 'unknown';
+    }
+    this.#counts.appended += jobs.length;
+    return;
+  }
+
+  async #consume(group: ConsumerGroup, random: Random): Promise<void> {
+    const received = this.#judge.beginReceive();
+    const options = { max: random.integer(1, MAX_AT_ONCE), waitMillis: WAIT_MILLIS, signal: this.#clients.signal };
+    // It may end without having written anything, so it is no proof that the cluster takes writes.
+    const ending = await this.#clients.call('read', () => group.receive(options));
+    if (ending.kind !== 'answered') return;
+    for (const message of ending.value) checkJob(message);
+    received(ending.value);
+    await Promise.all(ending.value.map((message) => this.#work(message, random)));
+  }
+
+  async #work(message: Message, random: Random): Promise<void> {
+    const [clients, counts] = [this.#clients, this.#counts];
+    if (message.deliveries > 1) counts.again += 1;
+    if (random.chance(0.05)) counts.abandoned += 1;
+    else if (message.index % FAILING === 0 || random.chance(0.1)) {
+      counts.released += 1;
+      await clients.call('write', () => message.release({ delayMillis: random.pick([0, 100]) }));
+    } else {
+      if (random.chance(0.05)) await clients.call('write', () => message.extend(2 * GROUP.ackMillis));
+      if (random.chance(0.005)) await pause(random.integer(GROUP.ackMillis, 2 * GROUP.ackMillis));
+      await this.#acknowledge(message);
+    }
+  }
+
+  async #acknowledge(message: Message): Promise<void> {
+    this.#open += 1;
+    const ending = await this.#clients.call('write', () => message.ack());
+    if (ending.kind === 'answered') {
+      this.#counts[ending.value ? 'acknowledged' : 'stale'] += 1;
+      if (ending.value) this.#judge.acknowledged(message);
+    } else if (ending.kind === 'unknown') this.#judge.mayBeAcknowledged(message.index);
+    this.#open -= 1;
+  }
+
+  async #followDeadLetters(): Promise<void> {
+    const { signal } = this.#clients;
+    for await (const { bytes } of this.#deadLetters.follow({ from: this.#counts.dead + 1, signal })) {
+      const letter = parseDeadLetter(bytes);
+      checkJob(letter);
+      this.#judge.deadLetter(letter);
+      this.#counts.dead += 1;
+      this.#clients.progressed();
+    }
+  }
+
+  async #trim(): Promise<void> {
+    await pause(STATUS_REST_MILLIS);
+    const ending = await this.#clients.call('read', () => this.#groups[0]!.status());
+    if (ending.kind !== 'answered' || ending.value === null) return;
+    const [before, { floor }] = [this.#status.floor, ending.value];
+    if (floor < before) throw new WrongAnswer(`the group was done up to job ${before}, and is up to ${floor} now`);
+    this.#status = ending.value;
+    if (floor <= KEPT_JOBS || floor === before) return;
+    await this.#clients.call('write', () => this.#jobs.truncatePrefix(floor - KEPT_JOBS));
+    this.#judge.forget(floor - KEPT_JOBS);
+  }
+}

@@ -1,0 +1,42 @@
+/** Watches which packs the named logs have. A run in which records stay in memory would prove little, so it waits for packs. */
+import { setTimeout as pause } from 'node:timers/promises';
+import { Client } from '../../../client/client.ts';
+import { decodeCatalog, encodeCatalogQuery } from '../../../logs/format/catalog.ts';
+import type { Workload, WorkloadContext } from '../workload.ts';
+import { Clients } from './clients.ts';
+
+const REST_MILLIS = 250;
+
+export async function watchPacking({ target }: WorkloadContext): Promise<Workload> {
+  const client = await Client.connect({ workers: target.workers });
+  const clients = new Clients(() => {});
+  const seen = { packs: 0, bytes: 0, live: 0, newest: 0 };
+  const poll = async (): Promise<void> => {
+    await pause(REST_MILLIS);
+    const ending = await clients.call('read', () => client.read(encodeCatalogQuery()));
+    if (ending.kind !== 'answered') return;
+    const { packs } = decodeCatalog(ending.value);
+    for (const { id, bytes } of packs.filter(({ id }) => id > seen.newest))
+      Object.assign(seen, { packs: seen.packs + 1, bytes: seen.bytes + bytes, newest: id });
+    seen.live = packs.length;
+  };
+  const check = async (): Promise<void> => clients.check();
+  return {
+    start: () => clients.repeat(poll),
+    served() {
+      const before = seen.packs;
+      return clients.until('a new pack', () => seen.packs > before);
+    },
+    closePhase: check,
+    finish: check,
+    readAgain: check,
+    figures: () => ({
+      'packs written, at least': seen.packs,
+      'bytes in them': seen.bytes,
+      'packs given up': seen.packs - seen.live,
+    }),
+    async close() {
+      await Promise.all([clients.stop(), client.close()]);
+    },
+  };
+}

@@ -1,0 +1,288 @@
+/**
+ * The workload of Durable Streams, with the protocol's stock client. Each stream has idempotent producers, a live reader at
+ * each worker, a reader who catches up from old offsets, and is trimmed behind them.
+ */
+import { setTimeout as pause } from 'node:timers/promises';
+import { DurableStream, IdempotentProducer, type LiveMode, stream } from '@durable-streams/client';
+import { Client } from '../../../client/client.ts';
+import { NamedLogs } from '../../../logs/client/named-logs.ts';
+import { WrongAnswer } from '../answers.ts';
+import type { Figures, Workload, WorkloadContext } from '../workload.ts';
+import { balancedFetch } from './balancer.ts';
+import { Clients } from './clients.ts';
+import type { Message } from './messages.ts';
+import { type Bookmark, START, StreamJudge } from './stream-judge.ts';
+
+/** How many messages each stream keeps. The quiet one shares packs with the others, and outlives their part of them. */
+const STREAMS = [
+  { name: 'stress-short', keeps: 300, restMillis: 30 },
+  { name: 'stress-long', keeps: 10_000, restMillis: 30 },
+  { name: 'stress-quiet', keeps: 10_000, restMillis: 1_000 },
+] as const;
+const PRODUCERS = 2;
+const MAX_BURST = 16;
+/** A burst is several requests, which are in flight together. */
+const BATCH_BYTES = 2048;
+/** Acknowledged messages that must come through between two faults. */
+const MESSAGES_BETWEEN = 200;
+const CATCH_UP_REST_MILLIS = 1_000;
+const TRIM_REST_MILLIS = 500;
+const BACKOFF = { initialDelay: 50, maxDelay: 200, multiplier: 2 };
+const CONTENT_TYPE = 'application/json';
+
+interface Stream {
+  readonly judge: StreamJudge;
+  readonly keeps: number;
+  readonly restMillis: number;
+  /** Of the live readers. */
+  readonly readers: { at: Bookmark }[];
+  /** Where readers have been, in order. The first ones may be trimmed. */
+  bookmarks: Bookmark[];
+}
+
+export async function openStreams(context: WorkloadContext): Promise<Workload> {
+  return new StreamsWorkload(context, await Client.connect({ workers: context.target.workers }));
+}
+
+class StreamsWorkload implements Workload {
+  readonly #context: WorkloadContext;
+  readonly #http: readonly string[];
+  readonly #client: Client;
+  readonly #logs: NamedLogs;
+  readonly #clients: Clients;
+  readonly #streams: readonly Stream[];
+  readonly #counts = { repeats: 0, live: 0, caughtUp: 0, trims: 0, gone: 0 };
+  #producers = 0;
+  #isProducing = true;
+
+  constructor(context: WorkloadContext, client: Client) {
+    this.#context = context;
+    this.#http = context.target.http ?? [];
+    this.#client = client;
+    this.#logs = new NamedLogs(client);
+    this.#clients = new Clients(context.observe);
+    this.#streams = STREAMS.map(({ name, ...rest }) => ({
+      judge: new StreamJudge(name, PRODUCERS),
+      readers: this.#http.map(() => ({ at: START })),
+      bookmarks: [START],
+      ...rest,
+    }));
+  }
+
+  start(): void {
+    for (const one of this.#streams) this.#clients.repeat(() => this.#begin(one));
+  }
+
+  served(): Promise<void> {
+    const target = this.#acknowledged + MESSAGES_BETWEEN;
+    return this.#clients.until('messages to be acknowledged', () => this.#acknowledged >= target);
+  }
+
+  async closePhase(): Promise<void> {
+    this.#clients.check();
+  }
+
+  async finish(): Promise<void> {
+    this.#isProducing = false;
+    await this.#clients.until('the producers to end', () => this.#producers === 0);
+    await this.#clients.until('the live readers to have all messages', () =>
+      this.#streams.every(({ judge, readers }) => readers.every(({ at }) => at.position === judge.acknowledged)),
+    );
+  }
+
+  /** Reads all that is kept, at each worker. */
+  async readAgain(): Promise<void> {
+    let reading = this.#streams.length * this.#http.length;
+    for (const one of this.#streams)
+      for (const worker of this.#http) {
+        const bookmarks = [...one.bookmarks];
+        this.#clients.repeat(async () => {
+          const ending = await this.#catchUp(one, worker, bookmarks[0]!);
+          if (ending === 'gone') bookmarks.shift();
+          if (ending !== 'done') return;
+          reading -= 1;
+          return ending;
+        });
+      }
+    await this.#clients.until('all streams to be read again', () => reading === 0);
+  }
+
+  figures(): Figures {
+    const { repeats, live, caughtUp, trims, gone } = this.#counts;
+    return {
+      'streams: messages acknowledged': this.#acknowledged,
+      'streams: requests repeated': repeats,
+      'streams: messages read live': live,
+      'streams: messages read from old offsets': caughtUp,
+      'streams: trims': trims,
+      'streams: reads told that it is trimmed': gone,
+    };
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.#clients.stop(), this.#client.close()]);
+  }
+
+  get #acknowledged(): number {
+    return this.#streams.reduce((total, { judge }) => total + judge.acknowledged, 0);
+  }
+
+  /** Creates a stream, and starts its clients. */
+  async #begin(one: Stream): Promise<'done'> {
+    const clients = this.#clients;
+    const random = this.#context.random.fork();
+    const url = urlOf(random.pick(this.#http), one);
+    const handle = await DurableStream.create({ url, contentType: CONTENT_TYPE, signal: clients.signal });
+    for (let producer = 0; producer < PRODUCERS; producer++) this.#produce(one, handle, producer);
+    for (const [position, reader] of one.readers.entries())
+      clients.repeat(() => this.#follow(one, this.#http[position]!, reader, position % 2 ? 'long-poll' : 'sse'));
+    clients.repeat(async () => {
+      await pause(CATCH_UP_REST_MILLIS);
+      await this.#catchUp(one, random.pick(this.#http), random.pick(one.bookmarks));
+    });
+    this.#keepTrimming(one);
+    return 'done';
+  }
+
+  #produce({ judge, restMillis }: Stream, handle: DurableStream, number: number): void {
+    const clients = this.#clients;
+    const random = this.#context.random.fork();
+    let refusal: Error | undefined;
+    const producer = new IdempotentProducer(handle, `producer-${number}`, {
+      maxBatchBytes: BATCH_BYTES,
+      signal: clients.signal,
+      fetch: balancedFetch(this.#http, random, (why, startMillis) => {
+        this.#counts.repeats += 1;
+        clients.unanswered('write', startMillis, why);
+      }),
+      // `flush` resolves also after a failure.
+      onError: (error) => {
+        refusal ??= error;
+      },
+    });
+    this.#producers += 1;
+    clients.repeat(async () => {
+      const startMillis = performance.now();
+      for (let left = random.integer(1, MAX_BURST); left > 0; left--)
+        producer.append(JSON.stringify(judge.next(number)));
+      await producer.flush();
+      if (refusal !== undefined) throw new WrongAnswer(`stream ${judge.name}: a producer was told: ${refusal.message}`);
+      judge.acknowledge(number);
+      clients.answered('write', startMillis);
+      if (random.chance(0.01)) await producer.restart();
+      await pause(random.integer(0, 2 * restMillis));
+      if (this.#isProducing) return;
+      this.#producers -= 1;
+      return 'done';
+    });
+  }
+
+  /** Nothing is trimmed before each live reader has it, so together they judge every message. */
+  async #follow(one: Stream, worker: string, reader: { at: Bookmark }, live: LiveMode): Promise<void> {
+    const ending = await this.#read(one, { worker, from: reader.at, live }, (at) => {
+      this.#counts.live += at.position - reader.at.position;
+      reader.at = at;
+      if (at.position > one.bookmarks.at(-1)!.position) one.bookmarks.push(at);
+    });
+    if (ending === 'gone') throw new WrongAnswer(`stream ${one.judge.name}: ${reader.at.offset} is gone too early`);
+  }
+
+  async #catchUp(one: Stream, worker: string, from: Bookmark): Promise<Ending> {
+    const startMillis = performance.now();
+    const end = one.judge.beginRead();
+    let at = from;
+    let ending: Ending = 'done';
+    // Without a live mode, the client ends after one answer.
+    for (let isUpToDate = false; !isUpToDate && ending === 'done' && !this.#clients.signal.aborted; )
+      ending = await this.#read(one, { worker, from: at, live: false }, (next, hasAll) => {
+        this.#counts.caughtUp += next.position - at.position;
+        [at, isUpToDate] = [next, hasAll];
+        if (hasAll) end(at.position);
+      });
+    if (ending === 'done') this.#clients.answered('read', startMillis);
+    if (ending === 'gone') {
+      one.judge.gone(at.position);
+      this.#counts.gone += 1;
+    }
+    return ending;
+  }
+
+  /** Has the judge see all that one call of the client yields. */
+  async #read(
+    one: Stream,
+    { worker, from, live }: { readonly worker: string; readonly from: Bookmark; readonly live: LiveMode },
+    onBatch: (at: Bookmark, isUpToDate: boolean) => void,
+  ): Promise<Ending> {
+    const ending = new AbortController();
+    const abort = (): void => ending.abort();
+    this.#clients.signal.addEventListener('abort', abort);
+    try {
+      const options = { url: urlOf(worker, one), offset: from.offset, live, backoffOptions: BACKOFF };
+      const response = await stream<Message>({ ...options, signal: ending.signal });
+      let { position } = from;
+      await new Promise<void>((resolve, reject) => {
+        // The client may call this later than it closes the response.
+        response.closed.then(() => live !== false && resolve(), reject);
+        ending.signal.addEventListener('abort', () => resolve());
+        response.subscribeJson(({ items, offset, upToDate }) => {
+          if (ending.signal.aborted) return;
+          try {
+            position = one.judge.read(position, items);
+            onBatch({ position, offset }, upToDate);
+            this.#clients.progressed();
+            if (live === false) resolve();
+          } catch (error) {
+            reject(error);
+          }
+        });
+      });
+      return 'done';
+    } catch (error) {
+      return await endingOf(one, error);
+    } finally {
+      this.#clients.signal.removeEventListener('abort', abort);
+      abort();
+    }
+  }
+
+  /** Notes from time to time where the log ends, and trims to there when the live readers are far enough beyond. */
+  #keepTrimming(one: Stream): void {
+    const { judge, keeps, readers } = one;
+    const log = this.#logs.log(judge.name);
+    const ends: { readonly index: number; readonly atLeast: number; readonly atMost: number }[] = [];
+    let trimmed = 0;
+    this.#clients.repeat(async () => {
+      await pause(TRIM_REST_MILLIS);
+      if (!this.#isProducing) return 'done';
+      const atLeast = judge.acknowledged;
+      const status = await this.#clients.call('read', () => log.status());
+      if (status.kind === 'answered') ends.push({ index: status.value.lastIndex, atLeast, atMost: judge.sent });
+      const slowest = Math.min(...readers.map(({ at }) => at.position));
+      const end = ends.splice(0, ends.findLastIndex(({ atMost }) => atMost + keeps <= slowest) + 1).at(-1);
+      if (end === undefined) return;
+      judge.mayTrim(end.atMost);
+      if ((await this.#clients.call('write', () => log.truncatePrefix(end.index))).kind !== 'answered') return;
+      this.#counts.trims += 1;
+      // Offsets that this trim has cut off stay in use until the next one.
+      one.bookmarks = one.bookmarks.filter(({ position }) => position >= Math.max(1, trimmed));
+      judge.forget(trimmed);
+      trimmed = end.atLeast;
+      return;
+    });
+  }
+}
+
+type Ending = 'done' | 'gone' | 'failed';
+
+const urlOf = (worker: string, { judge }: Stream): string => `http://${worker}/v1/stream/${judge.name}`;
+
+/** Rejects if a fault does not explain the error of a reader. */
+async function endingOf({ judge }: Stream, error: unknown): Promise<Ending> {
+  if (error instanceof WrongAnswer) throw error;
+  const { status = 0, code, message } = error as Error & { readonly status?: number; readonly code?: string };
+  if (status === 410) return 'gone';
+  if ((status >= 400 && status < 500) || code === 'PARSE_ERROR')
+    throw new WrongAnswer(`stream ${judge.name}: a reader was told: ${message}`);
+  await pause(BACKOFF.initialDelay);
+  return 'failed';
+}

@@ -1,0 +1,125 @@
+/**
+ * The workload of the key-value store. When a chapter ends, all that happened in it is read once more, judged, written to
+ * files and forgotten, so a long run needs no more memory than a short one. In the end some values of every chapter are read
+ * again.
+ */
+import { until } from '../cluster/until.ts';
+import { BankLoad, type BankPhase, keysOfBank } from './bank.ts';
+import { HistoryFiles } from './history-files.ts';
+import { judgeBank } from './judge-bank.ts';
+import { checkHistory } from './linearizability/check.ts';
+import type { Operation } from './linearizability/history.ts';
+import { Load } from './load.ts';
+import { ClientAccess } from './store-access.ts';
+import { WorkerReader } from './worker-reader.ts';
+import type { Figures, Workload, WorkloadContext } from './workload.ts';
+
+const CLIENTS = 6;
+const TELLERS = 3;
+/** Acknowledged writes that must come through between two faults. */
+const WRITES_BETWEEN = 100;
+const READ_MILLIS = 3_000;
+/** Values of each chapter that are read again at the very end. */
+const KEPT_VALUES = 100;
+
+export async function openStore(context: WorkloadContext): Promise<Workload> {
+  const { target, random, observe } = context;
+  const { workers, tls, access, prefix } = target;
+  const accesses = Array.from({ length: CLIENTS }, () => new ClientAccess(workers, tls));
+  const readers = workers.map((address) => new WorkerReader(address, access));
+  const load = new Load(accesses, random.fork(), { prefix, observe, readers });
+  try {
+    const bank = await BankLoad.connect({ workers, tls }, TELLERS, random.fork(), { prefix, observe });
+    return new StoreWorkload(context, load, bank);
+  } catch (error) {
+    load[Symbol.dispose]();
+    throw error;
+  }
+}
+
+class StoreWorkload implements Workload {
+  readonly #context: WorkloadContext;
+  readonly #load: Load;
+  readonly #bank: BankLoad;
+  readonly #files: HistoryFiles;
+  readonly #kept = new Map<string, string>();
+  readonly #remover: ClientAccess;
+  #phases = 0;
+
+  constructor(context: WorkloadContext, load: Load, bank: BankLoad) {
+    this.#context = context;
+    this.#load = load;
+    this.#bank = bank;
+    this.#files = new HistoryFiles(context.directory);
+    this.#remover = new ClientAccess(context.target.workers, context.target.tls);
+  }
+
+  start(): void {
+    this.#load.start();
+    this.#bank.start();
+  }
+
+  served(): Promise<void> {
+    return this.#load.moreWrites(WRITES_BETWEEN);
+  }
+
+  closePhase(): Promise<void> {
+    return this.#judge(Promise.all([this.#load.closePhase(), this.#bank.closePhase()]));
+  }
+
+  finish(): Promise<void> {
+    return this.#judge(Promise.all([this.#load.finish(), this.#bank.finish()]));
+  }
+
+  async readAgain(): Promise<void> {
+    const { target, find } = this.#context;
+    const access = new ClientAccess(target.workers, target.tls);
+    try {
+      for (const [key, value] of this.#kept) {
+        const result = await until(`an answer to a read of ${key}`, async () => {
+          const said = await access.call(key, { kind: 'get' }, READ_MILLIS);
+          return said.kind === 'answered' ? { value: said.result } : undefined;
+        });
+        if (result.value !== value)
+          find({
+            verdict: 'invalid',
+            report: `${key} was ${value} until its chapter ended, and is ${String(result.value)} now`,
+          });
+      }
+    } finally {
+      await access.close();
+    }
+  }
+
+  figures(): Figures {
+    return {};
+  }
+
+  async close(isValid: boolean): Promise<void> {
+    this.#files.close();
+    if (isValid) await this.#remover.remove([...this.#kept.keys()]);
+    this.#load[Symbol.dispose]();
+    await Promise.all([this.#remover.close(), this.#bank.close()]);
+  }
+
+  async #judge(closed: Promise<[Operation[], BankPhase]>): Promise<void> {
+    const [operations, bank] = await closed;
+    const { find } = this.#context;
+    this.#phases += 1;
+    this.#files.write(this.#phases, operations, bank.operations);
+    const { verdict, report } = checkHistory(operations);
+    if (verdict !== 'valid') find({ verdict: verdict === 'invalid' ? 'invalid' : 'unknown', report });
+    const wrong = judgeBank(bank);
+    if (wrong !== null) find({ verdict: 'invalid', report: `the bank of chapter ${this.#phases}: ${wrong}` });
+    const written = operations.filter(({ key, ending }) => key.startsWith('kept:') && ending.kind === 'answered');
+    let kept = 0;
+    for (const { key, action } of written) {
+      if (action.kind !== 'set' || kept === KEPT_VALUES) continue;
+      this.#kept.set(key, action.value);
+      kept += 1;
+    }
+    const judged = new Set(operations.map(({ key }) => key));
+    const banks = new Set(bank.operations.map(({ key }) => key));
+    await this.#remover.remove([...judged, ...[...banks].flatMap(keysOfBank)].filter((key) => !this.#kept.has(key)));
+  }
+}

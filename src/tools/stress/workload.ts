@@ -1,0 +1,40 @@
+/** Clients that use a cluster in one way while it is harmed, with the judge of what they are told. */
+import type { Call } from './load.ts';
+import type { Random } from './random.ts';
+import type { Target } from './target.ts';
+
+/** Why a run is not valid. */
+export interface Finding {
+  readonly verdict: 'invalid' | 'unknown';
+  readonly report: string;
+}
+
+/** Counts by what they count, in words. They show that the run did what it claims to have tried. */
+export type Figures = Readonly<Record<string, number>>;
+
+export interface WorkloadContext {
+  readonly target: Target;
+  readonly random: Random;
+  /** For histories. */
+  readonly directory: string;
+  readonly observe: (call: Call) => void;
+  readonly find: (finding: Finding) => void;
+}
+
+/** Each step rejects with WrongAnswer if a guarantee was broken, and with another error if it cannot tell. */
+export interface Workload {
+  start(): void;
+  /** Resolves when some more writes are acknowledged. */
+  served(): Promise<void>;
+  /** Judges what has happened so far, while the clients go on. */
+  closePhase(): Promise<void>;
+  /** Stops the clients, and judges the rest. */
+  finish(): Promise<void>;
+  /** After `finish`, if nothing was found: looks whether what was written long ago is still there. */
+  readAgain(): Promise<void>;
+  figures(): Figures;
+  /** Never rejects. After a valid run it removes what it has written. */
+  close(isValid: boolean): Promise<void>;
+}
+
+export type OpenWorkload = (context: WorkloadContext) => Promise<Workload>;
