@@ -270,6 +270,13 @@ export function workerMetrics(
     ),
     gauge('scriptorium_worker_sessions', 'Sessions of clients in the state.', status.sessions),
     ...groupMetrics(status),
+    gauge('scriptorium_worker_logs', 'Named logs that exist.', status.logs?.count ?? []),
+    gauge('scriptorium_worker_logs_bytes', 'Size of the records of all named logs.', status.logs?.bytes ?? []),
+    gauge(
+      'scriptorium_worker_largest_log_bytes',
+      'Size of the records of the largest named log.',
+      status.logs === undefined ? [] : (status.logs.largest[0]?.bytes ?? 0),
+    ),
     ...processMetrics(),
   ]);
 }

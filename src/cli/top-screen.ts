@@ -16,14 +16,20 @@ const PLAIN = '\u001b[0m';
 /** The state of a server must be seen without colours, too. */
 const MARKS: Readonly<Record<Health, string>> = { good: ' ', warning: '!', bad: '✗' };
 
+/** A table of logs must not push the events off the screen. */
+const LOG_ROWS = 3;
+
 type Line = readonly [text: string, style?: string | undefined];
 
-const tableLines = ({ head, rows }: TextTable): readonly Line[] => {
+/** `isTitled`: the head alone does not say what the table shows. */
+const tableLines = ({ title, head, rows }: TextTable, isTitled: boolean): readonly Line[] => {
+  if (isTitled && rows.length === 0) return [];
   const cells = [['', ...head], ...rows.map((row) => [MARKS[row.health], ...row.cells])];
   const [first = '', ...others] = formatTable(cells.map((row) => row.map(printable))).split('\n');
   const reasons = rows.filter(({ why }) => why !== '');
   return [
     [''],
+    ...(isTitled ? [[title.toLowerCase(), BOLD] as const] : []),
     [first, BOLD],
     ...others.map((line, at): Line => [line, styleOf(rows[at]?.health)]),
     ...reasons.map(
@@ -42,7 +48,8 @@ export function screenOf(text: OverviewText, { columns, rows, hasColours }: Scre
     ...figures.map(({ label, value, note, health }): Line => {
       return [printable(`${MARKS[health]} ${label.padEnd(width)}  ${value}  (${note})`), styleOf(health)];
     }),
-    ...tables.flatMap(tableLines),
+    ...tables.slice(0, 2).flatMap((table) => tableLines(table, false)),
+    ...tables.slice(2).flatMap((table) => tableLines({ ...table, rows: table.rows.slice(0, LOG_ROWS) }, true)),
     [''],
     ['what happened', BOLD],
   ];

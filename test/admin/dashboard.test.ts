@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startAdminServer } from '../../src/admin/admin-server.ts';
 import type { OverviewText } from '../../src/operator/monitor/overview-text.ts';
+import { logTables } from '../../src/operator/monitor/overview-text.ts';
 import { NEEDS_BROWSER, withPage } from '../harness/browser.ts';
 
 const MARKUP = '<img src=x onerror="document.title=1">';
@@ -18,6 +19,12 @@ const FIGURES: OverviewText = {
   tables: [
     { title: 'Scribes', head: ['scribe', 'state'], rows: [{ health: 'warning', cells: ['b', 'slow'], why: MARKUP }] },
     { title: 'Workers', head: ['worker', 'state'], rows: [{ health: 'good', cells: ['w2', 'ok'], why: '' }] },
+    ...logTables({
+      count: 1,
+      bytes: 9,
+      largest: [{ name: MARKUP, records: 2, bytes: 9, recordsPerSecond: 0 }],
+      busiest: [],
+    }),
   ],
   charts: {
     intervalMillis: 2000,
@@ -55,6 +62,7 @@ test(
       const labels = await page.locator('#delays .event-label').allTextContents();
       assert.deepEqual(labels, ['no leader', 'w2 leads', `${MARKUP} lost`]);
       assert.equal(await page.locator('#delays .event').count(), labels.length, 'no line is without a label');
+      assert.deepEqual(await page.locator('#logs td').allTextContents(), [MARKUP, '1 KiB', '2', '0/s']);
       assert.equal(await page.locator('canvas').count(), 3);
       assert.equal(await page.locator('img').count(), 0);
     });

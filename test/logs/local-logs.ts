@@ -73,6 +73,10 @@ export class LocalLogs {
     }
   }
 
+  ask(query: Uint8Array): Uint8Array {
+    return this.#machine.read(query);
+  }
+
   snapshot(): Buffer {
     return Buffer.concat([...this.#pieces()].flatMap((piece) => [Buffer.from(`${piece.length} `), piece]));
   }

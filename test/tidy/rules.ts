@@ -132,6 +132,8 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     'scribe',
     'kv',
     'logs',
+    'logs/format',
+    'logs/client',
     'streams',
     'operator',
     'bootstrap',

@@ -13,6 +13,9 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, () => Promise<
     fleet: async () => (await import('./run/fleet.ts')).FLEET_COMMANDS,
     demo: async () => [(await import('./run/demo.ts')).demo],
   },
+  'Data:': {
+    log: async () => (await import('./data/log.ts')).LOG_COMMANDS,
+  },
   'Watch:': {
     status: async () => [(await import('./watch/status.ts')).status],
     top: async () => [(await import('./watch/top.ts')).top],

@@ -179,7 +179,7 @@ const checked = (rule: TextRule, given: unknown): string =>
 const withDefault = (wording: Wording<string | undefined>): string =>
   wording.defaultValue ? `${wording.description} (default ${wording.defaultValue})` : wording.description;
 
-const text =
+export const text =
   (rule: TextRule) =>
   <T extends string | undefined>(wording: Wording<T>): Option<string | T> => ({
     kind: 'single',

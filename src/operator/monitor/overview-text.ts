@@ -1,5 +1,6 @@
 /** The figures of an overview as texts, so that the dashboard and `top` say the same in the same words. */
 import { formatBytes, formatCount, formatMicros, formatSpan } from '../../base/format.ts';
+import type { LogFigures, LogsStatus } from '../../status/logs-status.ts';
 import { CLUSTER } from '../health/facts.ts';
 import { describe, type Finding } from '../health/findings.ts';
 import type { Health } from '../health/judge.ts';
@@ -29,6 +30,7 @@ export interface OverviewText {
   readonly health: Health;
   readonly problems: readonly string[];
   readonly figures: readonly Figure[];
+  /** The scribes, the workers, and then what there is to say of named logs. */
   readonly tables: readonly TextTable[];
   readonly charts: Charts;
   readonly events: readonly (TimelineEvent & { readonly ago: string })[];
@@ -99,6 +101,27 @@ function writesFigure({ writes, batchesInFlight, maxBatchesInFlight, sessions }:
   ];
 }
 
+function logsFigure({ logs }: Overview): readonly Figure[] {
+  if (logs === null) return [];
+  const note = `${formatBytes(logs.bytes)} of records`;
+  return [{ label: 'Named logs', value: formatCount(logs.count), note, health: 'good', ageMillis: null }];
+}
+
+const logTable = (title: string, logs: readonly LogFigures[]): TextTable => ({
+  title,
+  head: ['log', 'size', 'records', 'appends'],
+  rows: logs.map(({ name, bytes, records, recordsPerSecond }) => ({
+    health: 'good',
+    why: '',
+    cells: [name, formatBytes(bytes), formatCount(records), `${formatCount(recordsPerSecond)}/s`],
+  })),
+});
+
+export const logTables = (logs: LogsStatus): readonly TextTable[] => [
+  logTable('Largest logs', logs.largest),
+  logTable('Busiest logs', logs.busiest),
+];
+
 /** The row of a server tells the rest of what is about that server. */
 function problemOf(finding: Finding): string {
   const { where, server, state, code } = finding;
@@ -118,6 +141,7 @@ export function describeOverview(overview: Overview): OverviewText {
       ...outageFigure(overview),
       scribesFigure(overview),
       ...writesFigure(overview),
+      ...logsFigure(overview),
     ],
     tables: [
       {
@@ -169,6 +193,7 @@ export function describeOverview(overview: Overview): OverviewText {
           ],
         })),
       },
+      ...(overview.logs === null ? [] : logTables(overview.logs)),
     ],
     charts,
     events: events.map((event) => ({ ...event, ago: formatSpan(event.ageMillis) })),

@@ -6,6 +6,7 @@ import { formatShare } from '../../base/format.ts';
 import { median } from '../../base/median.ts';
 import { leaderAmong } from '../../rpc/status-queries.ts';
 import type { Activity } from '../../status/event-history.ts';
+import type { LogsStatus } from '../../status/logs-status.ts';
 import type { ScribeStatus, WorkerStatus } from '../../status/status.ts';
 import { titleOf } from '../health/facts.ts';
 import { describe, type Finding } from '../health/findings.ts';
@@ -13,6 +14,7 @@ import { findingsAbout, type Health, healthOf, judge, stateOf } from '../health/
 import { followerOf } from '../health/scribes.ts';
 import { type Charts, chartsOf } from './charts.ts';
 import { answered, type ClusterStatus, type ScribeReport } from './cluster-status.ts';
+import { logsAmong } from './logs-text.ts';
 import { outagesOf } from './outages.ts';
 import { type LeaderChange, leaderChanges, type TimelineEvent, timelineOf } from './timeline.ts';
 
@@ -67,6 +69,8 @@ export interface Overview {
   readonly sessions: number;
   readonly scribes: readonly ScribeRow[];
   readonly workers: readonly WorkerRow[];
+  /** Null in a cluster without named logs. */
+  readonly logs: LogsStatus | null;
   readonly charts: Charts;
   /** The newest first. */
   readonly events: readonly TimelineEvent[];
@@ -180,6 +184,7 @@ export function overviewOf(status: ClusterStatus): Overview {
     sessions: leader?.sessions ?? 0,
     scribes,
     workers,
+    logs: logsAmong(status.workers),
     charts: chartsOf(status.scribes, status.workers),
     events: timelineOf(witnesses, outagesOf(status.workers, scribeIds, changes)),
   };

@@ -13,8 +13,10 @@ import type { Verdict } from './check.ts';
 
 const codeOnly = (error: string | null): string | null => (error === null ? null : codeOf(error));
 
-const withoutQuotes = ({ digests: _, notReady, snapshots, deploy, ...rest }: WorkerStatus): object => ({
+const withoutQuotes = ({ digests: _, notReady, snapshots, deploy, logs, ...rest }: WorkerStatus): object => ({
   ...rest,
+  // The names of logs are the user's data, as keys are.
+  ...(logs && { logs: { count: logs.count, bytes: logs.bytes } }),
   notReady: codeOnly(notReady),
   snapshots: { ...snapshots, lastError: codeOnly(snapshots.lastError) },
   deploy: deploy && { ...deploy, refusal: codeOnly(deploy.refusal) },

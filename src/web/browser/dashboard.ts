@@ -49,6 +49,14 @@ function rowsOf({ head, rows }: DashboardData['tables'][number]): HTMLElement[] 
   ];
 }
 
+const sectionOf = (table: DashboardData['tables'][number]): HTMLElement =>
+  element(
+    'section',
+    '',
+    element('h2', '', table.title),
+    table.rows.length === 0 ? element('div', 'note', 'none') : element('table', 'servers', ...rowsOf(table)),
+  );
+
 const eventOf = ({ kind, ageMillis, ago, text }: DashboardData['events'][number]): HTMLElement =>
   element('li', kind, element('time', '', `${timeOf(ageMillis)} (${ago} ago)`), element('span', '', text));
 
@@ -106,6 +114,7 @@ function draw(): void {
   byId('figures').replaceChildren(...figures.map(figureOf));
   byId('scribes').replaceChildren(...rowsOf(tables[0]!));
   byId('workers').replaceChildren(...rowsOf(tables[1]!));
+  byId('logs').replaceChildren(...tables.slice(2).map(sectionOf));
   byId('events').replaceChildren(...events.map(eventOf));
   drawChart('throughput', '/s', charts.throughput, charts.intervalMillis);
   drawChart('commits', 'µs', charts.commits, charts.intervalMillis);

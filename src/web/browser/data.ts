@@ -59,6 +59,7 @@ export interface DashboardData {
   readonly problems: readonly string[];
   readonly figures: readonly (Record<'label' | 'value' | 'note' | 'health', string> & { ageMillis: number | null })[];
   readonly tables: readonly {
+    readonly title: string;
     readonly head: readonly string[];
     readonly rows: readonly { readonly health: string; readonly cells: readonly string[]; readonly why: string }[];
   }[];

@@ -13,6 +13,7 @@ import {
   ClusterWatch,
   type ScribeReport,
 } from '../../../operator/monitor/cluster-status.ts';
+import { describeLogs, logsAmong } from '../../../operator/monitor/logs-text.ts';
 import type { WorkerStatus } from '../../../status/status.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
@@ -149,6 +150,8 @@ function printStatus(status: ClusterStatus, findings: readonly Finding[]): void 
         ...rows,
       ]),
     );
+  const logs = logsAmong(status.workers);
+  if (logs !== null) print(printable(describeLogs(logs)));
   for (const line of brokenLines(status.brokenLinks)) print(printable(line));
   for (const line of describeLinks(status)) print(line);
   for (const line of describeOverrides(status)) print(line);

@@ -1,0 +1,16 @@
+/** The summary of the named logs of a cluster, and its line in `status`. Names come from clients. */
+import { formatBytes, formatCount, formatCounted } from '../../base/format.ts';
+import { leaderAmong } from '../../rpc/status-queries.ts';
+import type { LogsStatus } from '../../status/logs-status.ts';
+import type { WorkerStatus } from '../../status/status.ts';
+
+/** The leader's summary, or without a leader another worker's. Null in a cluster without named logs. */
+export const logsAmong = (workers: readonly WorkerStatus[]): LogsStatus | null =>
+  (leaderAmong(workers) ?? workers.find(({ logs }) => logs !== undefined))?.logs ?? null;
+
+export function describeLogs({ count, bytes, largest: [largest], busiest: [busiest] }: LogsStatus): string {
+  const parts = [`${formatCounted(count, 'named log')}, ${formatBytes(bytes)}`];
+  if (largest !== undefined) parts.push(`largest ${largest.name} (${formatBytes(largest.bytes)})`);
+  if (busiest !== undefined) parts.push(`busiest ${busiest.name} (${formatCount(busiest.recordsPerSecond)}/s)`);
+  return parts.join('; ');
+}

@@ -1,0 +1,73 @@
+/** `scriptorium log` in the pipes of a shell, on a cluster with TLS. */
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { createInterface } from 'node:readline';
+import { after, before, test } from 'node:test';
+import { promisify } from 'node:util';
+import { withLogs } from '../../src/cli/commands/data/reach-logs.ts';
+import type { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { until } from '../../src/tools/cluster/until.ts';
+import { startCluster, withCluster } from '../harness/cluster.ts';
+import { PROGRAM, run, start } from './program.ts';
+
+let cluster: Cluster;
+before(async () => {
+  cluster = await startCluster({ scribes: 1, workers: 2, machine: 'scriptorium/logs', tls: true });
+});
+after(() => cluster.end());
+
+/** Rejects if any command of a pipe fails. */
+function shell(script: string): Promise<{ stdout: string; stderr: string }> {
+  const log = `log() { "${process.execPath}" "${PROGRAM}" log "$@" --cluster "${cluster.clusterFile}"; }`;
+  return promisify(execFile)('bash', ['-e', '-o', 'pipefail', '-c', `${log}\n${script}`], { maxBuffer: 2 ** 24 });
+}
+
+test('records pass through pipes in order, and a reader that leaves causes no error', async () => {
+  const { stdout, stderr } = await shell(`
+    seq 100000 | log append numbers --json
+    log read numbers --format binary | log append copy --format binary --json
+    log read copy | cmp - <(seq 100000)
+    log follow numbers --from-index 7 | head -1
+    log list --json | cut -d, -f1-3`);
+  const appended = '{"count":100000,"firstIndex":1,"lastIndex":100000}';
+  const listed = ['copy', 'numbers'].map((name) => `{"log":"${name}","firstIndex":1,"lastIndex":100000`);
+  assert.deepEqual([stdout.trimEnd().split('\n'), stderr], [[appended, appended, '7', ...listed], '']);
+});
+
+test('status names the largest log', async () => {
+  await until('the summary', async () => {
+    const { stdout } = await run('status', '--cluster', cluster.clusterFile);
+    return /^2 named logs, 3\.2 MiB; largest copy \(1\.6 MiB\)/m.test(stdout) || undefined;
+  });
+});
+
+test('trim refuses mistakes, and drops nothing then', async () => {
+  const settings = { cluster: cluster.clusterFile, scribes: [], workers: [], tls: undefined };
+  await withLogs(settings, (logs) => logs.log('copy').setCursor('mailer', 5));
+  const { stdout } = await shell(`
+    log trim cop --through 1 2>&1 || echo $?
+    log trim copy --through 100001 2>&1 || echo $?
+    log trim copy --through 6 2>&1 || echo $?
+    log trim copy --through 6 --drop-unread`);
+  assert.match(stdout, /there is no log cop,.*\n2\n.*ends at 100000.*\n1\n.*mailer is at 5.*\n2\n/);
+  assert.match(stdout, /\ndropped 6 records; copy begins at 7\n$/);
+});
+
+test('follow waits for a log, and goes on after its leader was killed', async (context) => {
+  const follower = start('log', 'follow', 'later', '--format', 'json', '--cluster', cluster.clusterFile);
+  context.after(() => follower.kill());
+  assert.match(String(await once(follower.stderr!, 'data')), /there is no log later yet/);
+  const lines = createInterface({ input: follower.stdout! })[Symbol.asyncIterator]();
+  await cluster.process((await cluster.leader()).id).killHard();
+  await shell('printf one | log append later');
+  const { timestampMillis: _, ...record } = JSON.parse((await lines.next()).value);
+  assert.deepEqual(record, { log: 'later', index: 1, text: 'one' });
+});
+
+test('a cluster without named logs is told apart', () =>
+  withCluster({ scribes: 1, workers: 1 }, async ({ clusterFile }) => {
+    const { code, stderr } = await run('log', 'list', '--cluster', clusterFile);
+    assert.match(stderr, /^scriptorium: BAD_OPTION: these workers run .*, which has no named logs/);
+    assert.equal(code, 2);
+  }));
