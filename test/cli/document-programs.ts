@@ -45,8 +45,8 @@ export function linkPackage(folder: string): void {
 }
 
 /**
- * Follows a document as its reader does: saves each JavaScript block under the name in its first line, and runs all shell
- * blocks in one shell. Fails unless it prints the lines that the document promises after `# →`.
+ * Follows a document as its reader does: saves each JavaScript or Python block under the name in its first line, and runs
+ * all shell blocks in one shell. Fails unless it prints the lines that the document promises after `# →`.
  */
 export async function walkThrough(
   document: string,
@@ -55,8 +55,8 @@ export async function walkThrough(
   adapt: (script: string) => string,
   environment = process.env,
 ): Promise<void> {
-  for (const program of blocksIn(document, 'js'))
-    writeFileSync(join(folder, /^\/\/ (\S+)/.exec(program)![1]!), movePorts(program, basePort));
+  for (const program of [...blocksIn(document, 'js'), ...blocksIn(document, 'python')])
+    writeFileSync(join(folder, /^(?:\/\/|#) (\S+)/.exec(program)![1]!), movePorts(program, basePort));
   const script = adapt(commandsIn(document, basePort).join(''));
   const env = { ...environment, SCRIPTORIUM_DEV_BASE_PORT: String(basePort) };
   const shell = spawn('sh', ['-e', '-c', `exec 2>&1\n${script}`], {

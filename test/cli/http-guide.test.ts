@@ -1,0 +1,67 @@
+/** docs/guides/http-streams.md, followed with curl, Python and a browser. */
+import assert from 'node:assert/strict';
+import type { ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { missing } from '../../src/tools/cluster/command.ts';
+import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
+import { NEEDS_BROWSER, withPage } from '../harness/browser.ts';
+import { ROOT } from '../harness/root.ts';
+import { linkPackage, walkThrough } from './document-programs.ts';
+import { firstLine, start, temporary } from './program.ts';
+
+const folder = temporary();
+let basePort = 0;
+let dev: ChildProcess;
+
+before(async () => {
+  basePort = await reservePortBlock();
+  const flags = ['--dir', join(folder.path, 'data'), '--base-port', String(basePort), '--scribe-count', '1'];
+  dev = start('dev', ...flags, '--worker-count', '1', '--machine', 'scriptorium/logs');
+  await firstLine(dev);
+});
+after(async () => {
+  dev.kill('SIGTERM');
+  await once(dev, 'close');
+  folder.remove();
+});
+
+test('curl and Python print what the guide says', { skip: missing('curl') }, async () => {
+  linkPackage(folder.path);
+  await walkThrough('docs/guides/http-streams.md', folder.path, basePort, (script) => script.replace(/^.* dev .*&$/m, ''));
+});
+
+test('the page shows each message once, and asks only for later ones after a reload', NEEDS_BROWSER, async (context) => {
+  const html = readFileSync(join(ROOT, 'examples', 'stream-page.html'));
+  const site = createServer((_, response) => response.setHeader('content-type', 'text/html').end(html));
+  await once(site.listen(0, '127.0.0.1'), 'listening');
+  context.after(() => site.close());
+  const stream = `http://127.0.0.1:${basePort + 24}/v1/stream/page`;
+  const send = async (method: string, message: string, more = {}): Promise<string | null> => {
+    const headers = { 'content-type': 'application/json', ...more };
+    const answer = await fetch(stream, { method, headers, body: JSON.stringify(message) });
+    assert.ok(answer.ok, await answer.text());
+    return answer.headers.get('stream-next-offset');
+  };
+  await send('PUT', '<b>one</b>');
+  await withPage(async (page) => {
+    const address = `http://127.0.0.1:${(site.address() as AddressInfo).port}/?stream=${stream}`;
+    await page.goto(address);
+    await page.getByText('live').waitFor();
+    const offset = await send('POST', 'two');
+    await page.getByText('two').waitFor();
+    await page.goto('about:blank');
+    await send('POST', 'while away');
+    const resumed = page.waitForRequest((request) => request.url().startsWith(stream));
+    await page.goto(address);
+    assert.equal(new URL((await resumed).url()).searchParams.get('offset'), offset);
+    await page.reload();
+    await send('POST', 'last', { 'stream-closed': 'true' });
+    await page.getByText('ended').waitFor();
+    assert.deepEqual(await page.locator('li').allTextContents(), ['"<b>one</b>"', '"two"', '"while away"', '"last"']);
+  });
+});
