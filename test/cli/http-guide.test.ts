@@ -32,36 +32,42 @@ after(async () => {
 
 test('curl and Python print what the guide says', { skip: missing('curl') }, async () => {
   linkPackage(folder.path);
-  await walkThrough('docs/guides/http-streams.md', folder.path, basePort, (script) => script.replace(/^.* dev .*&$/m, ''));
+  await walkThrough('docs/guides/http-streams.md', folder.path, basePort, (script) =>
+    script.replace(/^.* dev .*&$/m, ''),
+  );
 });
 
-test('the page shows each message once, and asks only for later ones after a reload', NEEDS_BROWSER, async (context) => {
-  const html = readFileSync(join(ROOT, 'examples', 'stream-page.html'));
-  const site = createServer((_, response) => response.setHeader('content-type', 'text/html').end(html));
-  await once(site.listen(0, '127.0.0.1'), 'listening');
-  context.after(() => site.close());
-  const stream = `http://127.0.0.1:${basePort + 24}/v1/stream/page`;
-  const send = async (method: string, message: string, more = {}): Promise<string | null> => {
-    const headers = { 'content-type': 'application/json', ...more };
-    const answer = await fetch(stream, { method, headers, body: JSON.stringify(message) });
-    assert.ok(answer.ok, await answer.text());
-    return answer.headers.get('stream-next-offset');
-  };
-  await send('PUT', '<b>one</b>');
-  await withPage(async (page) => {
-    const address = `http://127.0.0.1:${(site.address() as AddressInfo).port}/?stream=${stream}`;
-    await page.goto(address);
-    await page.getByText('live').waitFor();
-    const offset = await send('POST', 'two');
-    await page.getByText('two').waitFor();
-    await page.goto('about:blank');
-    await send('POST', 'while away');
-    const resumed = page.waitForRequest((request) => request.url().startsWith(stream));
-    await page.goto(address);
-    assert.equal(new URL((await resumed).url()).searchParams.get('offset'), offset);
-    await page.reload();
-    await send('POST', 'last', { 'stream-closed': 'true' });
-    await page.getByText('ended').waitFor();
-    assert.deepEqual(await page.locator('li').allTextContents(), ['"<b>one</b>"', '"two"', '"while away"', '"last"']);
-  });
-});
+test(
+  'the page shows each message once, and asks only for later ones after a reload',
+  NEEDS_BROWSER,
+  async (context) => {
+    const html = readFileSync(join(ROOT, 'examples', 'stream-page.html'));
+    const site = createServer((_, response) => response.setHeader('content-type', 'text/html').end(html));
+    await once(site.listen(0, '127.0.0.1'), 'listening');
+    context.after(() => site.close());
+    const stream = `http://127.0.0.1:${basePort + 24}/v1/stream/page`;
+    const send = async (method: string, message: string, more = {}): Promise<string | null> => {
+      const headers = { 'content-type': 'application/json', ...more };
+      const answer = await fetch(stream, { method, headers, body: JSON.stringify(message) });
+      assert.ok(answer.ok, await answer.text());
+      return answer.headers.get('stream-next-offset');
+    };
+    await send('PUT', '<b>one</b>');
+    await withPage(async (page) => {
+      const address = `http://127.0.0.1:${(site.address() as AddressInfo).port}/?stream=${stream}`;
+      await page.goto(address);
+      await page.getByText('live').waitFor();
+      const offset = await send('POST', 'two');
+      await page.getByText('two').waitFor();
+      await page.goto('about:blank');
+      await send('POST', 'while away');
+      const resumed = page.waitForRequest((request) => request.url().startsWith(stream));
+      await page.goto(address);
+      assert.equal(new URL((await resumed).url()).searchParams.get('offset'), offset);
+      await page.reload();
+      await send('POST', 'last', { 'stream-closed': 'true' });
+      await page.getByText('ended').waitFor();
+      assert.deepEqual(await page.locator('li').allTextContents(), ['"<b>one</b>"', '"two"', '"while away"', '"last"']);
+    });
+  },
+);

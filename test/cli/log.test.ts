@@ -29,10 +29,14 @@ test('records pass through pipes in order, and a reader that leaves causes no er
     log read numbers --format binary | log append copy --format binary --json
     log read copy | cmp - <(seq 100000)
     log follow numbers --from-index 7 | head -1
+    log follow num --as-prefix --format json | head -1 | cut -d, -f1-2
     log list --json | cut -d, -f1-3`);
   const appended = '{"count":100000,"firstIndex":1,"lastIndex":100000}';
   const listed = ['copy', 'numbers'].map((name) => `{"log":"${name}","firstIndex":1,"lastIndex":100000`);
-  assert.deepEqual([stdout.trimEnd().split('\n'), stderr], [[appended, appended, '7', ...listed], '']);
+  assert.deepEqual(
+    [stdout.trimEnd().split('\n'), stderr],
+    [[appended, appended, '7', '{"log":"numbers","index":1', ...listed], ''],
+  );
 });
 
 test('status names the largest log', async () => {
@@ -44,13 +48,20 @@ test('status names the largest log', async () => {
 
 test('trim refuses mistakes, and drops nothing then', async () => {
   const settings = { cluster: cluster.clusterFile, scribes: [], workers: [], tls: undefined };
-  await withLogs(settings, (logs) => logs.log('copy').setCursor('mailer', 5));
+  await withLogs(settings, async (logs) => {
+    await logs.log('copy').setCursor('mailer', 5);
+    await logs.log('numbers').group('sum').receive();
+  });
   const { stdout } = await shell(`
     log trim cop --through 1 2>&1 || echo $?
     log trim copy --through 100001 2>&1 || echo $?
     log trim copy --through 6 2>&1 || echo $?
+    log trim numbers --through 1 2>&1 || echo $?
     log trim copy --through 6 --drop-unread`);
-  assert.match(stdout, /there is no log cop,.*\n2\n.*ends at 100000.*\n1\n.*mailer is at 5.*\n2\n/);
+  assert.match(
+    stdout,
+    /there is no log cop,.*\n2\n.*ends at 100000.*\n1\n.*mailer is at 5.*\n2\n.*group sum is at 0.*\n2\n/,
+  );
   assert.match(stdout, /\ndropped 6 records; copy begins at 7\n$/);
 });
 

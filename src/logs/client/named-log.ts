@@ -14,8 +14,10 @@ import {
   SIGNAL,
   TIME,
 } from '../../options.ts';
+import { encodeGroupNamesQuery } from '../format/groups.ts';
 import { type Cursor, type CursorMove, NAME, OPERATION } from '../format/operations.ts';
 import {
+  decodeNames,
   decodePage,
   decodeStatus,
   encodeRead,
@@ -206,6 +208,15 @@ export class NamedLog {
    */
   group(name: string, options: GroupOptions = {}): ConsumerGroup {
     return new ConsumerGroup(this.name, name, options, this.#access);
+  }
+
+  /**
+   * The names of the log's consumer groups.
+   * @example for (const name of await orders.groups()) console.log(name, await orders.group(name).status());
+   * @throws DEADLINE_BEFORE_SEND and others, like `LogService.read`.
+   */
+  async groups(): Promise<readonly string[]> {
+    return decodeNames(await this.#access.read(encodeGroupNamesQuery(this.name)));
   }
 
   /**

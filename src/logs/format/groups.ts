@@ -13,6 +13,7 @@
  *   offer: u64 id and time, u32 most records and milliseconds to wait. Answer: nothing if there is no such group, else
  *     the numbers of `Offer` as u64, and then the indexes of exhausted records.
  *   delivery: u64 id and token. Answer: u64 index and u32 deliveries for each record that has this token.
+ *   names: nothing. Answer: the names of the log's groups.
  *   status: name of the group. Answer: nothing if there is no such group, else the numbers of `GroupStatus` as u64.
  *   lagging: has no name of a log. Answer: u32 number of all groups, and for some the names of log and group, and the
  *     status.
@@ -31,7 +32,7 @@ export const GROUP_OPERATION = {
   deadLetter: 38,
   skipTrimmed: 39,
 } as const;
-export const GROUP_QUERY = { offer: 32, delivery: 33, status: 34, lagging: 35 } as const;
+export const GROUP_QUERY = { offer: 32, delivery: 33, status: 34, lagging: 35, names: 47 } as const;
 export const GROUP_STATUS = { gone: 32, tooManyInLog: 33, tooManyPending: 34 } as const;
 
 export const MAX_PENDING = 10_000;
@@ -220,6 +221,8 @@ export function decodeDelivery(answer: Uint8Array): Delivered[] {
   while (!reader.isAtEnd) records.push({ index: reader.u64(), deliveries: reader.u32() });
   return records;
 }
+
+export const encodeGroupNamesQuery = (log: string): Uint8Array => begin(GROUP_QUERY.names, log).written();
 
 export function encodeGroupStatusQuery(log: string, group: string): Uint8Array {
   const writer = begin(GROUP_QUERY.status, log);

@@ -90,6 +90,11 @@ export class Groups {
       }
       case GROUP_QUERY.delivery:
         return encodeDelivery(this.#withId(log, reader.u64())?.delivery(reader.u64()) ?? []);
+      case GROUP_QUERY.names: {
+        const writer = new ByteWriter(256);
+        for (const { name } of this.#byLog.get(log) ?? []) writer.ascii(name);
+        return writer.written();
+      }
       case GROUP_QUERY.status:
         return encodeGroupStatus(this.#named(log, reader.ascii(NAME))?.status(records) ?? null);
       default:

@@ -8,9 +8,16 @@ import type { WorkerStatus } from '../../status/status.ts';
 export const logsAmong = (workers: readonly WorkerStatus[]): LogsStatus | null =>
   (leaderAmong(workers) ?? workers.find(({ logs }) => logs !== undefined))?.logs ?? null;
 
-export function describeLogs({ count, bytes, largest: [largest], busiest: [busiest] }: LogsStatus): string {
+export const describePacks = ({ packs, packBytes, tailBytes }: NonNullable<LogsStatus['storage']>): string =>
+  `${formatBytes(tailBytes)} in memory, ${formatBytes(packBytes)} in ${formatCounted(packs, 'pack')}`;
+
+export function describeLogs(logs: LogsStatus): string {
+  const { count, bytes, storage, packingError } = logs;
+  const [[largest], [busiest]] = [logs.largest, logs.busiest];
   const parts = [`${formatCounted(count, 'named log')}, ${formatBytes(bytes)}`];
   if (largest !== undefined) parts.push(`largest ${largest.name} (${formatBytes(largest.bytes)})`);
   if (busiest !== undefined) parts.push(`busiest ${busiest.name} (${formatCount(busiest.recordsPerSecond)}/s)`);
+  if (storage !== undefined && storage.packs > 0) parts.push(describePacks(storage));
+  if (packingError !== undefined) parts.push(`PACKING FAILS: ${packingError}`);
   return parts.join('; ');
 }

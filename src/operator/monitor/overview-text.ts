@@ -1,10 +1,11 @@
 /** The figures of an overview as texts, so that the dashboard and `top` say the same in the same words. */
 import { formatBytes, formatCount, formatMicros, formatSpan } from '../../base/format.ts';
-import type { LogFigures, LogsStatus } from '../../status/logs-status.ts';
+import type { GroupFigures, LogFigures, LogsStatus } from '../../status/logs-status.ts';
 import { CLUSTER } from '../health/facts.ts';
 import { describe, type Finding } from '../health/findings.ts';
 import type { Health } from '../health/judge.ts';
 import type { Charts } from './charts.ts';
+import { describePacks } from './logs-text.ts';
 import type { Overview } from './overview.ts';
 import { describeChange, type TimelineEvent } from './timeline.ts';
 
@@ -103,8 +104,10 @@ function writesFigure({ writes, batchesInFlight, maxBatchesInFlight, sessions }:
 
 function logsFigure({ logs }: Overview): readonly Figure[] {
   if (logs === null) return [];
-  const note = `${formatBytes(logs.bytes)} of records`;
-  return [{ label: 'Named logs', value: formatCount(logs.count), note, health: 'good', ageMillis: null }];
+  const { count, bytes, storage, packingError } = logs;
+  const figure = { label: 'Named logs', value: `${formatBytes(bytes)} in ${formatCount(count)}`, ageMillis: null };
+  if (packingError !== undefined) return [{ ...figure, note: `packing fails: ${packingError}`, health: 'warning' }];
+  return [{ ...figure, note: storage === undefined ? 'in memory' : describePacks(storage), health: 'good' }];
 }
 
 const logTable = (title: string, logs: readonly LogFigures[]): TextTable => ({
@@ -117,9 +120,23 @@ const logTable = (title: string, logs: readonly LogFigures[]): TextTable => ({
   })),
 });
 
+const groupTable = (groups: readonly GroupFigures[]): TextTable => ({
+  title: 'Consumer groups that lag most',
+  head: ['group', 'lag', 'pending', 'dead letters'],
+  rows: groups.map(({ log, name, lag, pending, deadLetters, trimmed }) => ({
+    health: trimmed > 0 ? 'warning' : 'good',
+    why: '',
+    cells: [
+      `${name} of ${log}${trimmed > 0 ? `: stopped, ${formatCount(trimmed)} trimmed under it` : ''}`,
+      ...[lag, pending, deadLetters].map(formatCount),
+    ],
+  })),
+});
+
 export const logTables = (logs: LogsStatus): readonly TextTable[] => [
   logTable('Largest logs', logs.largest),
   logTable('Busiest logs', logs.busiest),
+  ...(logs.groups === undefined ? [] : [groupTable(logs.groups.lagging)]),
 ];
 
 /** The row of a server tells the rest of what is about that server. */

@@ -13,6 +13,7 @@ import {
   ClusterWatch,
   type ScribeReport,
 } from '../../../operator/monitor/cluster-status.ts';
+import { describeGroups } from '../../../operator/monitor/groups-text.ts';
 import { describeLogs, logsAmong } from '../../../operator/monitor/logs-text.ts';
 import type { WorkerStatus } from '../../../status/status.ts';
 import { defineCommand } from '../../command.ts';
@@ -151,7 +152,7 @@ function printStatus(status: ClusterStatus, findings: readonly Finding[]): void 
       ]),
     );
   const logs = logsAmong(status.workers);
-  if (logs !== null) print(printable(describeLogs(logs)));
+  if (logs !== null) for (const line of [describeLogs(logs), ...describeGroups(logs)]) print(printable(line));
   for (const line of brokenLines(status.brokenLinks)) print(printable(line));
   for (const line of describeLinks(status)) print(line);
   for (const line of describeOverrides(status)) print(line);
