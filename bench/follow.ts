@@ -8,7 +8,7 @@ import { Client } from '../src/client/client.ts';
 import { NamedLogs } from '../src/logs/client/named-logs.ts';
 import { Cluster } from '../src/tools/cluster/cluster.ts';
 
-const WARM_UP = 300;
+const WARM_UP = 100;
 const SAMPLES = 100;
 /** Long enough for every thread to fall asleep. */
 const QUIET_MILLIS = 10;

@@ -69,6 +69,7 @@ const FILES = {
     'e2e/engine/checks',
     'e2e/engine/comparison-load',
     'e2e/engine/migration',
+    'e2e/follow',
     'e2e/full-memory',
     'e2e/idle-sockets',
     'e2e/leases',

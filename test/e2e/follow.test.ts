@@ -6,7 +6,6 @@ import { Client } from '../../src/client/client.ts';
 import { NamedLogs } from '../../src/logs/client/named-logs.ts';
 import { encodeRead } from '../../src/logs/format/queries.ts';
 import { withCluster } from '../harness/cluster.ts';
-import { budget } from '../harness/tier.ts';
 
 const deadlineMillis = 60_000;
 const BYTE = Buffer.from('x');
@@ -19,7 +18,7 @@ test('more followers than a link has requests outlive a worker that is cut off, 
     await using reader = await Client.connect({ workers: [leader.address] });
     await using writer = await Client.connect({ workers: [other.address] });
     const [read, written] = [new NamedLogs(reader, { deadlineMillis }), new NamedLogs(writer, { deadlineMillis })];
-    const names = Array.from({ length: budget(5000, 10_000) }, (_, at) => `log-${at}`);
+    const names = Array.from({ length: 10_000 }, (_, at) => `log-${at}`);
     const follows = [read.follow({ prefix: 'log-4999' }), ...names.map((name) => read.log(name).follow())];
     const expect = async (index: number): Promise<void> => {
       for (const { value } of await Promise.all(follows.map((follow) => follow.next())))

@@ -7,6 +7,8 @@ import { NamedLogs } from '../../src/logs/client/named-logs.ts';
 import type { NamedRecord } from '../../src/logs/client/prefix-follower.ts';
 import { encodeOperation, OPERATION } from '../../src/logs/format/operations.ts';
 import { decodePage, encodeRead } from '../../src/logs/format/queries.ts';
+import { EXPIRY, encodeStreamOperation, STREAM_OPERATION } from '../../src/logs/format/streams.ts';
+import { KEEP_ALL } from '../../src/logs/format/tiers.ts';
 import { RecentChanges } from '../../src/logs/server/recent-changes.ts';
 import { Waiters } from '../../src/logs/server/waiters.ts';
 import { LocalLogs } from './local-logs.ts';
@@ -122,6 +124,25 @@ test('500 followers need few requests, ask nothing while idle, outlive a restart
   stop.abort();
   assert.ok((await ends).every(({ done }) => done));
   assert.ok(count.peak < 200, `${count.peak} requests at a time`);
+  local.server.stop();
+});
+
+test('followers get the last record of a log that is closed, and end, whichever way they wait', async () => {
+  const local = new LocalLogs();
+  const stream = { log: 'a', records: [BYTE], mediaType: 'text/plain' };
+  const settings = { contentType: 'text/plain', expiry: EXPIRY.never, expiryValue: 0 };
+  const created = { settings, retention: KEEP_ALL, closes: false, fork: null };
+  local.apply(encodeStreamOperation({ kind: STREAM_OPERATION.create, ...stream, ...created }));
+  const countAll = async (): Promise<number> => {
+    let count = 0;
+    for await (const _ of local.logs.log('a').follow()) count++;
+    return count;
+  };
+  const counts = Promise.all(Array.from({ length: 200 }, countAll));
+  await turn();
+  const closing = { streamSequence: '', producer: null, at: 0, origin: 0, closes: true, records: [] };
+  local.apply(encodeStreamOperation({ kind: STREAM_OPERATION.append, ...stream, ...closing }));
+  assert.deepEqual(new Set(await counts), new Set([1]));
   local.server.stop();
 });
 
