@@ -3,6 +3,14 @@
  * @packageDocumentation
  */
 export type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from './client/log-service.ts';
+export {
+  ERRORS,
+  type ErrorCode,
+  type ErrorEntry,
+  isScriptoriumError,
+  type Outcome,
+  ScriptoriumError,
+} from './errors.ts';
 export type { ConsumeOptions, ConsumerGroup, GroupOptions, ReceiveOptions } from './logs/client/consumer-group.ts';
 export type { Message, ReleaseOptions } from './logs/client/message.ts';
 export type { AppendOptions, FenceOptions, FollowOptions, NamedLog, ReadOptions } from './logs/client/named-log.ts';
