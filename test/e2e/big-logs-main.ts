@@ -11,6 +11,7 @@ import { Client } from '../../src/client/client.ts';
 import type { NamedLog } from '../../src/logs/client/named-log.ts';
 import { NamedLogs } from '../../src/logs/client/named-logs.ts';
 import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { DEFAULT_SNAPSHOT_LOG_BYTES } from '../../src/worker/options.ts';
 import { MemoryLimit } from '../harness/memory-limit.ts';
 
 const MIB = 2 ** 20;
@@ -21,11 +22,12 @@ const RECORD_BYTES = 4096;
 const RECORDS = 10 * Math.max(1, Math.round((gibibytes * 1024 * MIB) / LOGS / RECORD_BYTES / 10));
 const SIZE = Math.ceil((gibibytes * 1024 * MIB) / LOGS / RECORDS);
 const OLD_LOG_BYTES = Math.min(1024, gibibytes * 512) * MIB;
-/** A journal keeps up to four times the log between two snapshots. */
-const SNAPSHOT_BYTES = 64 * MIB;
-const LOG_BOUND_BYTES = 4 * SNAPSHOT_BYTES;
+/** See docs/operating/log-retention.md. */
+const LOG_BOUND_BYTES = 2 * DEFAULT_SNAPSHOT_LOG_BYTES;
 const SETTLE_SECONDS = 60 + 60 * gibibytes;
 const deadlineMillis = 120_000;
+
+const cluster = await Cluster.create({ workers: 2, machine: 'scriptorium/logs' });
 
 const mib = (bytes: number): string => `${Math.round(bytes / MIB)} MiB`;
 const secondsSince = (start: number): number => (performance.now() - start) / 1000;
@@ -40,11 +42,23 @@ function recordOf(number: number, index: number, into = Buffer.allocUnsafe(SIZE)
   return into.fill(`${number}:${index};`);
 }
 
+/** Of a running worker: `VmRSS` now, or its peak `VmHWM`. */
+function residentBytes(id: string, field: string): number {
+  const status = readFileSync(`/proc/${cluster.process(id).pid}/status`, 'utf8');
+  return 1024 * Number(new RegExp(`${field}:\\s*(\\d+)`).exec(status)?.[1]);
+}
+
+function showProgress(what: string, share: number): void {
+  const running = cluster.workers.filter(({ id }) => cluster.isRunning(id));
+  const memory = running.map(({ id }) => `${id} has ${mib(residentBytes(id, 'VmRSS'))}`);
+  console.log(`       ${what}: ${Math.floor(100 * share)} %, ${memory.join(', ')}`);
+}
+
 /** Runs `work` for 0 to `count` - 1, so many at a time, and shows progress. Returns the seconds. */
 async function each(what: string, count: number, callers: number, work: (at: number) => Promise<unknown>) {
   const start = performance.now();
   let next = 0;
-  const progress = setInterval(() => console.log(`       ${what}: ${Math.floor((100 * next) / count)} %`), 10_000);
+  const progress = setInterval(() => showProgress(what, next / count), 10_000);
   const caller = async (): Promise<void> => {
     while (next < count) await work(next++);
   };
@@ -66,29 +80,29 @@ async function withLogs(workers: readonly string[], use: (logs: NamedLogs) => Pr
 }
 
 /** The most that any scribe takes on its disk. */
-function scribeBytes({ scribes }: Cluster): number {
+function scribeBytes(): number {
   // `du` fails if a file goes while it counts.
   const du = (directory: string): string => execFileSync('sh', ['-c', 'du -sk "$0" 2>&-; true', directory]).toString();
-  return Math.max(...scribes.map(({ directory }) => 1024 * Number.parseInt(du(directory), 10)));
+  return Math.max(...cluster.scribes.map(({ directory }) => 1024 * Number.parseInt(du(directory), 10)));
 }
 
-async function trim(cluster: Cluster, logs: NamedLogs): Promise<void> {
-  const before = scribeBytes(cluster);
+async function trim(logs: NamedLogs): Promise<void> {
+  const before = scribeBytes();
   const start = performance.now();
   await each('trimming', LOGS, 1000, (number) => logs.log(nameOf(number)).truncatePrefix(0.9 * RECORDS));
   const left = LOGS * (RECORDS / 10) * SIZE;
   const bound = 2 * left + LOG_BOUND_BYTES;
-  const isSettled = async (): Promise<boolean> => {
-    const status = await cluster.workerStatus((await cluster.leader()).id);
-    return (status?.logs?.storage?.packBytes ?? Number.NaN) <= 2 * left && scribeBytes(cluster) <= bound;
-  };
+  const packBytes = async (): Promise<number> =>
+    (await cluster.workerStatus((await cluster.leader()).id))?.logs?.storage?.packBytes ?? Number.NaN;
+  const isSettled = async (): Promise<boolean> => (await packBytes()) <= 2 * left && scribeBytes() <= bound;
   while (!(await isSettled()) && secondsSince(start) < SETTLE_SECONDS) await pause(1000);
-  const sizes = `${mib(before)} → ${mib(scribeBytes(cluster))} for ${mib(left)} left (bar: ${mib(bound)})`;
-  bar(await isSettled(), `a scribe after trimming nine tenths: ${sizes}, in ${secondsSince(start).toFixed(0)} s`);
+  const sizes = `${mib(before)} → ${mib(scribeBytes())}, ${mib(await packBytes())} of them packs`;
+  const outcome = `${sizes}, for ${mib(left)} left (bar: ${mib(bound)}), in ${secondsSince(start).toFixed(0)} s`;
+  bar(await isSettled(), `a scribe after trimming nine tenths: ${outcome}`);
   await each('reading what is left', LOGS, 64, (number) => verify(logs, number, 0.9 * RECORDS + 1));
 }
 
-async function readOldLog(cluster: Cluster, log: NamedLog): Promise<void> {
+async function readOldLog(log: NamedLog): Promise<void> {
   const batch = Array(60).fill(Buffer.alloc(16_384, 'old'));
   const batches = Math.ceil(OLD_LOG_BYTES / 60 / 16_384);
   await each('writing one log', batches, 4, () => log.appendBatch(batch));
@@ -104,7 +118,7 @@ async function readOldLog(cluster: Cluster, log: NamedLog): Promise<void> {
   bar(speed >= disk / 2, `one reader of an old log: ${mib(speed)}/s, ${ratio}`);
 }
 
-async function run(cluster: Cluster, startWorker: (id: string) => Promise<void>): Promise<void> {
+async function run(startWorker: (id: string) => Promise<void>): Promise<void> {
   const [first, fresh] = cluster.workers;
   assert.ok(first !== undefined && fresh !== undefined);
   await Promise.all(cluster.scribes.map(({ id }) => cluster.startScribe(id)));
@@ -126,20 +140,18 @@ async function run(cluster: Cluster, startWorker: (id: string) => Promise<void>)
     bar(true, `all is read back from it: ${mib(total / seconds)}/s`);
   });
   await withLogs([first.address, fresh.address], async (logs) => {
-    await trim(cluster, logs);
-    await readOldLog(cluster, logs.log('old'));
+    await trim(logs);
+    await readOldLog(logs.log('old'));
   });
   for (const { id } of cluster.workers) {
-    const status = readFileSync(`/proc/${cluster.process(id).pid}/status`, 'utf8');
-    const peak = 1024 * Number(/VmHWM:\s*(\d+)/.exec(status)?.[1]);
+    const peak = residentBytes(id, 'VmHWM');
     bar(peak <= WORKER_BYTES, `peak resident memory of ${id}: ${mib(peak)} (bar: ${mib(WORKER_BYTES)})`);
   }
 }
 
-const cluster = await Cluster.create({ workers: 2, machine: 'scriptorium/logs' });
 const limits: MemoryLimit[] = [];
 try {
-  await run(cluster, (id) => {
+  await run((id) => {
     const limit = MemoryLimit.create(id, WORKER_BYTES);
     console.log(
       `       ${id} ${typeof limit === 'string' ? `has no limit: ${limit}` : `is limited to ${mib(WORKER_BYTES)}`}`,

@@ -2,7 +2,7 @@
 import { PACK_BLOCK_BYTES, type PackStore } from '../../../rpc/packs.ts';
 import type { Extent } from '../../format/tiers.ts';
 
-const MAX_CACHED_BYTES = 24 * 1024 * 1024;
+const MAX_CACHED_BYTES = 16 * 1024 * 1024;
 /** Nothing is read ahead while so much is on its way: it would be evicted before it is wanted. */
 const MAX_LOADING_BYTES = MAX_CACHED_BYTES / 2;
 

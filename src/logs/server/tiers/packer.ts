@@ -25,11 +25,15 @@ interface Sweep {
   /** By the wall clock, when the next record gets too old. */
   dueMillis: number;
   hasFailed: boolean;
+  /** How long the state machine has taken for its plans. */
+  planningMillis: number;
 }
 
 const NEVER = Number.POSITIVE_INFINITY;
 /** A byte is merged about twice. With fewer, tidying would fall ever further behind appends that never let up. */
 const TIDY_PACKS_PER_ROUND = 2;
+/** A sweep visits every log. With very many, this keeps it to a small part of the state machine's time. */
+const PAUSE_PER_PLANNING = 10;
 /** The wall clock may jump meanwhile. */
 const MAX_SLEEP_MILLIS = 60_000;
 
@@ -167,7 +171,8 @@ export class Packer {
     if (!(await this.#attempt('tidying', () => this.#step(sweep)))) sweep.hasFailed = true;
     if (sweep.next !== null) return;
     if (!sweep.hasFailed) this.#errors.delete('tidying');
-    this.#tidyAt = systemClock.now() + tickMillisOf(this.#host.packing);
+    const pause = Math.min(PAUSE_PER_PLANNING * sweep.planningMillis, this.#host.packing.packMillis);
+    this.#tidyAt = systemClock.now() + Math.max(tickMillisOf(this.#host.packing), pause);
   }
 
   /** Takes a sweep further by one pack at most. */
@@ -177,8 +182,9 @@ export class Packer {
     const draft = new Draft(this.#host);
     while (sweep.next !== null && draft.freeBytes > 0) {
       const query = { isFlush, victims, extentBytes, from: sweep.next, enoughBytes: draft.freeBytes };
-      const nowMillis = systemClock.wallMillis();
+      const [start, nowMillis] = [systemClock.now(), systemClock.wallMillis()];
       const plan = decodePlan(await this.#host.readApplied(encodePlanQuery({ ...query, nowMillis })));
+      sweep.planningMillis += systemClock.now() - start;
       draft.add(plan);
       sweep.next = plan.next;
       if (plan.dueMillis < Number.MAX_SAFE_INTEGER) sweep.dueMillis = Math.min(sweep.dueMillis, plan.dueMillis);
@@ -222,5 +228,5 @@ export class Packer {
 }
 
 function newSweep(isFlush: boolean, victims: readonly number[]): Sweep {
-  return { isFlush, victims, next: SWEEP_START, dueMillis: NEVER, hasFailed: false };
+  return { isFlush, victims, next: SWEEP_START, dueMillis: NEVER, hasFailed: false, planningMillis: 0 };
 }

@@ -8,7 +8,7 @@ export interface Packing {
   readonly packMillis: number;
 }
 
-const DEFAULT_PACKING: Packing = { packBytes: 16 * 1024 * 1024, packMillis: 10_000 };
+const DEFAULT_PACKING: Packing = { packBytes: 8 * 1024 * 1024, packMillis: 10_000 };
 
 /** From `packing` in the options of a state machine, which are the user's and may be anything. */
 export function packingOf(options: unknown): Packing {
@@ -20,7 +20,7 @@ export function packingOf(options: unknown): Packing {
   return { packBytes: settingOf('packBytes', MAX_PACK_BYTES / 2), packMillis: settingOf('packMillis', 3_600_000) };
 }
 
-export const extentBytesOf = ({ packBytes }: Packing): number => Math.ceil(packBytes / 16);
+export const extentBytesOf = ({ packBytes }: Packing): number => Math.ceil(packBytes / 8);
 export const maxTailBytesOf = ({ packBytes }: Packing): number => 3 * packBytes;
 /** The pause between two sweeps that tidy, and after a failure. */
 export const tickMillisOf = ({ packMillis }: Packing): number => Math.ceil(packMillis / 10);

@@ -5,7 +5,7 @@
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../errors.ts';
 
-const MAX_HELD_BYTES = 32 * 1024 * 1024;
+const MAX_HELD_BYTES = 16 * 1024 * 1024;
 
 export interface Held {
   readonly bytes: number;

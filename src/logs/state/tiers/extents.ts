@@ -1,20 +1,32 @@
-/** Where the packed records of one log lie, oldest first. Kept as plain numbers: objects would take thrice the memory. */
+/**
+ * Where the packed records of one log lie, oldest first. This is most of the state when there are many logs. So extents are
+ * plain numbers and not objects, and a short list of them is packed into a string, which takes a third of that again.
+ */
 import type { Extent } from '../../format/tiers.ts';
 import type { Ledger } from './ledger.ts';
+import { packNumbers, unpackNumbers } from './varints.ts';
 
 const FIELD = { pack: 0, offset: 1, firstIndex: 2, count: 3, bytes: 4, oldestMillis: 5 } as const;
 const FIELDS = 6;
-const NONE: number[] = [];
-/** A shorter list is copied for each change, because an array that grows in place reserves half as much again. */
-const LONG = 64;
+const MAX_PACKED = 32;
+
+/** The list that was unpacked last. One log is worked on at a time. */
+let unpacked = { text: '', numbers: [] as readonly number[] };
 
 export class Extents {
   readonly #ledger: Ledger;
-  #numbers = NONE;
+  #stored: string | number[] = '';
   #byteLength = 0;
 
   constructor(ledger: Ledger) {
     this.#ledger = ledger;
+  }
+
+  get #numbers(): readonly number[] {
+    const stored = this.#stored;
+    if (typeof stored !== 'string') return stored;
+    if (stored !== unpacked.text) unpacked = { text: stored, numbers: unpackNumbers(stored) };
+    return unpacked.numbers;
   }
 
   get length(): number {
@@ -69,8 +81,11 @@ export class Extents {
       this.#use(pack, bytes);
     }
     for (const { pack, bytes } of this.slice(start, end)) this.#use(pack, -bytes);
-    if (this.length > LONG) this.#numbers.splice(start * FIELDS, (end - start) * FIELDS, ...added);
-    else this.#numbers = this.#numbers.slice(0, start * FIELDS).concat(added, this.#numbers.slice(end * FIELDS));
+    const numbers = typeof this.#stored === 'string' ? this.#numbers.slice() : this.#stored;
+    const after = numbers.splice(start * FIELDS).slice((end - start) * FIELDS);
+    for (const number of added) numbers.push(number);
+    for (const number of after) numbers.push(number);
+    this.#stored = numbers.length > MAX_PACKED * FIELDS ? numbers : packNumbers(numbers);
   }
 
   #use(pack: number, bytes: number): void {

@@ -4,7 +4,7 @@ import type { Extent } from '../../format/tiers.ts';
 import type { Records } from '../records.ts';
 
 /** So much is named for this page and to read ahead. */
-const LISTED_BYTES = 6 * PAGE_BYTES;
+const LISTED_BYTES = 5 * PAGE_BYTES;
 const MAX_LISTED = 64;
 
 /** `head` is the page without records, and `from` is not below the first index. */

@@ -17,8 +17,11 @@ interface Chunk {
   end: number;
 }
 
+/** Most logs have no tail most of the time. Never changed. */
+const NO_CHUNKS: Chunk[] = [];
+
 export class Tail {
-  #chunks: Chunk[] = [];
+  #chunks = NO_CHUNKS;
   #firstIndex = 1;
   #nextIndex = 1;
   #byteLength = 0;
@@ -58,7 +61,10 @@ export class Tail {
     const dropped = first === this.#nextIndex ? this.#chunks.length : this.#chunkOf(first);
     for (const { start, end } of this.#chunks.splice(0, dropped)) this.#byteLength -= end - start;
     const chunk = this.#chunks[0];
-    if (chunk === undefined) return;
+    if (chunk === undefined) {
+      this.#chunks = NO_CHUNKS;
+      return;
+    }
     const start = offsetOf(chunk, first);
     this.#byteLength -= start - chunk.start;
     chunk.start = start;
@@ -136,7 +142,7 @@ export class Tail {
       let at = 0;
       for (; at + RECORD_HEADER_BYTES <= bytes.length; at = after(chunk, at)) this.#nextIndex++;
       if (at !== bytes.length || at === 0) throw new Error('the snapshot has a damaged record of a named log');
-      this.#chunks.push(chunk);
+      this.#add(chunk);
       this.#byteLength += bytes.length;
     }
   }
@@ -154,10 +160,14 @@ export class Tail {
       resize(last, last.end - last.start);
     }
     const chunk = { firstIndex: this.#nextIndex, bytes: Buffer.allocUnsafeSlow(size), start: 0, end: 0 };
-    // `push` would reserve room for 16 more, and most logs have one buffer.
-    if (last === undefined) this.#chunks = [chunk];
-    else this.#chunks.push(chunk);
+    this.#add(chunk);
     return chunk;
+  }
+
+  #add(chunk: Chunk): void {
+    // `push` would reserve room for 16 more, and most logs have one buffer.
+    if (this.#chunks === NO_CHUNKS) this.#chunks = [chunk];
+    else this.#chunks.push(chunk);
   }
 
   /** Position of the buffer that has the record `index`; -1 if there is no buffer. */
