@@ -181,7 +181,7 @@ export const ERRORS = {
   FULL: row(
     'not-executed',
     true,
-    'The named logs have all the memory, or one of them all the cursors, that is allowed; truncate or delete some.',
+    'There are as many named logs, or a log has as many cursors or groups, as are allowed; delete some.',
   ),
   TOO_MANY_LOGS: row(
     'not-executed',

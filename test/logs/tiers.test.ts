@@ -6,7 +6,8 @@ import { pause } from '../../src/base/clock.ts';
 import { ScriptoriumError } from '../../src/errors.ts';
 import type { NamedLog, ReadOptions } from '../../src/logs/client/named-log.ts';
 import { decodePackedPage } from '../../src/logs/format/packed-page.ts';
-import { encodeRead } from '../../src/logs/format/queries.ts';
+import { decodePage, encodeRead } from '../../src/logs/format/queries.ts';
+import { DEFAULT_SETTINGS, encodeStreamOperation, STREAM_OPERATION } from '../../src/logs/format/streams.ts';
 import { encodeTierOperation, type Move, TIER_OPERATION, TIER_STATUS } from '../../src/logs/format/tiers.ts';
 import { Throttle } from '../../src/logs/server/tiers/throttle.ts';
 import { Records } from '../../src/logs/state/records.ts';
@@ -36,6 +37,7 @@ const step = fc.oneof(
   { weight: 3, arbitrary: fc.record({ kind: fc.constant('read'), name, at: fc.nat(), limit: fc.nat(20) }) },
   { weight: 3, arbitrary: fc.record({ kind: fc.constant('trim'), name, count: fc.nat(8) }) },
   fc.record({ kind: fc.constant('delete'), name }),
+  fc.record({ kind: fc.constant('fork'), name, at: fc.nat() }),
   fc.record({ kind: fc.constant('failOver') }),
 );
 /** What happens to the calls to the scribes, in turn: an error, or so many milliseconds of delay. */
@@ -65,6 +67,11 @@ test('whatever fails, logs read as they were written, and in the end only their 
               expected.records.push({ index: expected.next++, timestampMillis: world.now, text });
           } else if (step.kind === 'trim') {
             await log.truncatePrefix(expected.records.splice(0, step.count).at(-1)?.index ?? 0);
+          } else if (step.kind === 'fork') {
+            const records = expected.records.slice(0, 1 + (step.at % expected.records.length));
+            const lastIndex = records.at(-1)?.index;
+            if (lastIndex === undefined) continue;
+            model.set(await fork(world, step.name, lastIndex), { next: lastIndex + 1, records });
           } else if (step.kind === 'delete') {
             await log.delete();
             Object.assign(expected, { next: 1, records: [] });
@@ -101,6 +108,19 @@ test('whatever fails, logs read as they were written, and in the end only their 
     { numRuns: 40 },
   );
 });
+
+/** Returns the name of the fork. */
+async function fork(world: PackedLogs, source: string, lastIndex: number): Promise<string> {
+  const log = `${source}-${world.index}`;
+  const { id } = decodePage(
+    await world.ask(encodeRead({ log: source, from: 2 ** 40, sinceMillis: 0, limit: 1, waitMillis: 0 })),
+  );
+  const fork = { source, sourceId: id, lastIndex, anchor: 0, subOffset: 0 };
+  const stream = { log, settings: DEFAULT_SETTINGS, retention: {}, closes: false, fork, records: [] };
+  const { status } = await world.sender.send(encodeStreamOperation({ kind: STREAM_OPERATION.create, ...stream }), true);
+  assert.equal(status, 0);
+  return log;
+}
 
 /** Gives the clock back before the next world takes it. */
 async function inOwnWorld(context: TestContext, packBytes: number, run: (world: PackedLogs) => Promise<void>) {

@@ -328,6 +328,13 @@ const FAULTS: readonly (readonly [string, Planted, keyof typeof FINDINGS, string
   ],
   ['a worker that did not come back', alone('worker', 5000), 'last-worker', 'the cluster', /x has been gone for 5/],
   [
+    'packs that fail',
+    { w1: { logs: { count: 1, bytes: 1, largest: [], busiest: [], packingError: 'packing: no space' } } },
+    'failing-packing',
+    'the cluster',
+    /packing named logs fails/,
+  ],
+  [
     'snapshots that fail',
     { w1: { snapshots: { lastError: 'BAD_SNAPSHOT: quoted', failures: 3, logBytes: null } } },
     'failing-snapshots',

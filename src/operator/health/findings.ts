@@ -138,6 +138,11 @@ export const FINDINGS = {
     costs: 'nothing is known of it, and other servers may not reach it',
     remedy: 'install a version that works with the others; the changelog names them',
   },
+  'failing-packing': {
+    severity: 'bad',
+    costs: 'appends to named logs may be refused, and dropped records keep their space',
+    remedy: 'mend what the error names; the leader tries again by itself',
+  },
   'failing-snapshots': {
     severity: 'bad',
     costs: 'no log is dropped, so the disks fill up, and there is no new backup',
