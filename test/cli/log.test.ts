@@ -65,6 +65,13 @@ test('trim refuses mistakes, and drops nothing then', async () => {
   assert.match(stdout, /\ndropped 6 records; copy begins at 7\n$/);
 });
 
+test('status shows the lag of a group', async () => {
+  await until('the summary', async () => {
+    const { stdout } = await run('status', '--cluster', cluster.clusterFile);
+    return /^group sum of numbers: lag 100,000, 1 pending$/m.test(stdout) || undefined;
+  });
+});
+
 test('follow waits for a log, and goes on after its leader was killed', async (context) => {
   const follower = start('log', 'follow', 'later', '--format', 'json', '--cluster', cluster.clusterFile);
   context.after(() => follower.kill());
