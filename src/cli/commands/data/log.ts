@@ -1,0 +1,205 @@
+/** `log append | read | follow | list | trim`: named logs for pipes. Only data goes to standard output. */
+import { formatCounted } from '../../../base/format.ts';
+import { ScriptoriumError } from '../../../errors.ts';
+import type { NamedLog } from '../../../logs/client/named-log.ts';
+import type { NamedLogs } from '../../../logs/client/named-logs.ts';
+import { NAME } from '../../../logs/format/operations.ts';
+import type { LogRecord } from '../../../logs/format/queries.ts';
+import { type CommandGroup, defineCommand } from '../../command.ts';
+import { clusterContacts } from '../../options/cluster-contacts.ts';
+import { badOption, choice, integer, text, toggle } from '../../options/options.ts';
+import { json } from '../../options/shared.ts';
+import { note, print, printJson } from '../../output.ts';
+import { appendInput } from './append-input.ts';
+import { printAll } from './print-all.ts';
+import { withLogs } from './reach-logs.ts';
+import { encodeRecord, FORMATS, type Format } from './record-formats.ts';
+
+const group: CommandGroup = { name: 'log', summary: 'append to named logs, read, follow, list or trim them' };
+
+const logName = text({
+  placeholder: 'name',
+  rule: '1 to 200 characters of ASCII without spaces',
+  test: (value) => NAME.test(value),
+});
+const index = (description: string) =>
+  integer({ description, unit: 'index', minimum: 1, maximum: Number.MAX_SAFE_INTEGER, defaultValue: undefined });
+
+const log = logName({ description: 'Name of the log.', defaultValue: undefined });
+const fromIndex = index('First record to print; without it the oldest.');
+const format = choice({
+  description: 'A record is a line, a line of JSON with "text" or "base64", or a u32 length (little-endian) and bytes.',
+  defaultValue: 'lines',
+  choices: FORMATS,
+});
+
+async function exists(logs: NamedLogs, name: string): Promise<boolean> {
+  for await (const first of logs.list({ prefix: name })) return first === name;
+  return false;
+}
+
+/** To the client a missing log is an empty one. On a command line it is more likely a typing error. */
+async function existing(logs: NamedLogs, name: string): Promise<NamedLog> {
+  if (await exists(logs, name)) return logs.log(name);
+  throw badOption(`there is no log ${name}, so nothing was done; \`scriptorium log list\` shows the names`);
+}
+
+/** Returns what prints a record. A record must not command a terminal, nor pass for several without a word. */
+function printerOf(chosen: Format): (name: string, record: LogRecord) => readonly Uint8Array[] {
+  let hasWarned = chosen !== 'lines';
+  return (name, record) => {
+    if (!hasWarned && record.bytes.includes(0x0a)) {
+      hasWarned = true;
+      note(`record ${record.index} of ${name} has a line feed; --format json keeps records apart`);
+    }
+    const pieces = encodeRecord(chosen, name, record);
+    if (process.stdout.isTTY !== true) return pieces;
+    const shown = Buffer.concat(pieces).toString();
+    return [Buffer.from(shown.replace(/[^\P{Cc}\n\t]/gu, '\ufffd'))];
+  };
+}
+
+const append = defineCommand({
+  group,
+  name: 'append',
+  summary: 'append the records on standard input, in their order',
+  examples: ['orders < orders.txt'],
+  operands: ['log'],
+  options: { log, format, ...clusterContacts, json },
+  run: (settings) =>
+    withLogs(settings, async (logs) => {
+      const appended = await appendInput(process.stdin, settings.format, logs.log(settings.log!));
+      const last = appended.lastIndex === null ? '' : `, the last at index ${appended.lastIndex}`;
+      if (settings.json) printJson(appended);
+      else note(`appended ${formatCounted(appended.count, 'record')} to ${settings.log}${last}`);
+    }),
+});
+
+const read = defineCommand({
+  group,
+  name: 'read',
+  summary: 'print the records that a log has now',
+  examples: ['orders --from-index 100 --limit 10'],
+  operands: ['log'],
+  options: {
+    log,
+    fromIndex,
+    limit: integer({ description: 'Records to print at most.', minimum: 1, maximum: 2 ** 32 - 1, defaultValue: undefined }),
+    format,
+    ...clusterContacts,
+  },
+  run: (settings) =>
+    withLogs(settings, async (logs) => {
+      const { fromIndex: from, limit } = settings;
+      const [found, printer] = [await existing(logs, settings.log!), printerOf(settings.format)];
+      const records = () => found.read({ ...(from && { from }), ...(limit && { limit }) });
+      await printAll(process.stdout, records, (record) => printer(found.name, record));
+    }),
+});
+
+const follow = defineCommand({
+  group,
+  name: 'follow',
+  summary: 'print the records of a log, and wait for new ones',
+  examples: ['orders', 'order- --as-prefix --format json'],
+  operands: ['log'],
+  options: {
+    log,
+    asPrefix: toggle({ description: 'Follow all logs whose names begin with this one, also later ones.' }),
+    fromIndex,
+    format,
+    ...clusterContacts,
+  },
+  async run(settings) {
+    const { asPrefix, fromIndex: from } = settings;
+    if (asPrefix && from !== undefined) throw badOption('--from-index is for one log, so not for --as-prefix');
+    const [name, printer] = [settings.log!, printerOf(settings.format)];
+    return await withLogs(settings, async (logs) => {
+      if (asPrefix) {
+        const records = (signal: AbortSignal) => logs.follow({ prefix: name, signal });
+        return await printAll(process.stdout, records, (record) => printer(record.log, record));
+      }
+      if (!(await exists(logs, name))) note(`there is no log ${name} yet; waiting for it`);
+      const records = (signal: AbortSignal) => logs.log(name).follow({ ...(from && { from }), signal });
+      await printAll(process.stdout, records, (record) => printer(name, record));
+    });
+  },
+});
+
+/** How many logs are asked for their status at once. */
+const STATUS_WINDOW = 256;
+
+async function* describeAll(logs: NamedLogs, names: AsyncIterable<string>): AsyncGenerator<string, void> {
+  const describe = async (name: string): Promise<string> => {
+    const { firstIndex, lastIndex, bytes } = await logs.log(name).status();
+    return JSON.stringify({ log: name, firstIndex, lastIndex, bytes });
+  };
+  const window: string[] = [];
+  for await (const name of names)
+    if (window.push(name) === STATUS_WINDOW) yield* await Promise.all(window.splice(0).map(describe));
+  yield* await Promise.all(window.map(describe));
+}
+
+const list = defineCommand({
+  group,
+  name: 'list',
+  summary: 'print the names of the logs in order; with --json their indexes and bytes too',
+  examples: ['--prefix order-'],
+  options: {
+    prefix: logName({ description: 'Only logs whose names begin with this.', defaultValue: undefined }),
+    ...clusterContacts,
+    json,
+  },
+  run: (settings) =>
+    withLogs(settings, async (logs) => {
+      const names = logs.list({ prefix: settings.prefix ?? '' });
+      const lines = settings.json ? describeAll(logs, names) : names;
+      await printAll(
+        process.stdout,
+        () => lines,
+        (line) => [Buffer.from(`${line}\n`)],
+      );
+    }),
+});
+
+/** Throws if a cursor or a consumer group of the log has not come to `index`. */
+async function assertRead(found: NamedLog, cursors: ReadonlyMap<string, number>, index: number): Promise<void> {
+  const readers = [...cursors].map(([name, position]) => ({ reader: `cursor ${name}`, position }));
+  for (const name of await found.groups())
+    readers.push({ reader: `group ${name}`, position: (await found.group(name).status())?.floor ?? index });
+  const behind = readers.find(({ position }) => position < index);
+  if (behind !== undefined)
+    throw badOption(`the ${behind.reader} is at ${behind.position}: nothing was dropped; --drop-unread overrides that`);
+}
+
+const trim = defineCommand({
+  group,
+  name: 'trim',
+  summary: 'drop the oldest records of a log, for good',
+  examples: ['orders --through 100'],
+  operands: ['log'],
+  options: {
+    log,
+    through: index('Last record to drop.'),
+    dropUnread: toggle({ description: 'Also drop records that a cursor or a consumer group has not come to.' }),
+    ...clusterContacts,
+    json,
+  },
+  async run(settings) {
+    const { through } = settings;
+    if (through === undefined) throw badOption('--through is needed: the index of the last record to drop');
+    return await withLogs(settings, async (logs) => {
+      const found = await existing(logs, settings.log!);
+      const { firstIndex, lastIndex, cursors } = await found.status();
+      if (through > lastIndex)
+        throw new ScriptoriumError('BEYOND_TAIL', `${found.name} ends at ${lastIndex}, not ${through}: nothing was dropped`);
+      const count = Math.max(0, through - firstIndex + 1);
+      if (count > 0 && !settings.dropUnread) await assertRead(found, cursors, through);
+      if (count > 0) await found.truncatePrefix(through);
+      if (settings.json) printJson({ count, firstIndex: firstIndex + count });
+      else print(`dropped ${formatCounted(count, 'record')}; ${found.name} begins at ${firstIndex + count}`);
+    });
+  },
+});
+
+export const LOG_COMMANDS = [append, read, follow, list, trim];

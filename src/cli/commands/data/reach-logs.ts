@@ -1,0 +1,43 @@
+/** Connects a command to the named logs of a running cluster. */
+import { pause, systemClock } from '../../../base/clock.ts';
+import { Client } from '../../../client/client.ts';
+import { ScriptoriumError } from '../../../errors.ts';
+import { NamedLogs } from '../../../logs/client/named-logs.ts';
+import { type ClusterContacts, ClusterWatch } from '../../../operator/monitor/cluster-status.ts';
+import { leaderAmong } from '../../../rpc/status-queries.ts';
+import type { WorkerStatus } from '../../../status/status.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { assertReached, type clusterContacts, contactsIn } from '../../options/cluster-contacts.ts';
+import { badOption, type Settings } from '../../options/options.ts';
+import { printable } from '../../output.ts';
+
+/** Long enough for a failover, since a pipe that has broken cannot simply be run again. */
+const DEADLINE_MILLIS = 30_000;
+const RETRY_MILLIS = 200;
+
+async function findLeader(contacts: ClusterContacts): Promise<WorkerStatus> {
+  const watch = new ClusterWatch();
+  for (const end = systemClock.now() + DEADLINE_MILLIS; systemClock.now() < end; await pause(RETRY_MILLIS)) {
+    const found = await watch.poll(contacts);
+    assertReached(found);
+    const leader = leaderAmong(found.workers);
+    if (leader?.leader != null && (leader.logs !== undefined || leader.notReady === null)) return leader;
+  }
+  throw new ScriptoriumError('NO_LEADER', 'no worker leads, so nothing was done; `scriptorium status` says why');
+}
+
+export async function withLogs(
+  settings: Settings<typeof clusterContacts>,
+  use: (logs: NamedLogs) => Promise<void>,
+): Promise<number> {
+  const { contacts } = await contactsIn(settings);
+  const { logs, machine, clusterId, leader, workers } = await findLeader(contacts);
+  if (logs === undefined)
+    throw badOption(
+      `these workers run ${printable(machine)}, which has no named logs: nothing was done; start a cluster with --machine scriptorium/logs`,
+    );
+  const addresses = new Set([...settings.workers, ...[leader!, ...workers].map(({ address }) => address)]);
+  await using client = await Client.connect({ workers: [...addresses], clusterId, tls: contacts.access?.security });
+  await use(new NamedLogs(client, { deadlineMillis: DEADLINE_MILLIS }));
+  return EXIT.done;
+}
