@@ -62,7 +62,7 @@ test(
       const labels = await page.locator('#delays .event-label').allTextContents();
       assert.deepEqual(labels, ['no leader', 'w2 leads', `${MARKUP} lost`]);
       assert.equal(await page.locator('#delays .event').count(), labels.length, 'no line is without a label');
-      assert.deepEqual(await page.locator('#logs td').allTextContents(), [MARKUP, '1 KiB', '2', '0/s']);
+      assert.deepEqual(await page.locator('#logs td').allTextContents(), [MARKUP, '1 KiB']);
       assert.equal(await page.locator('canvas').count(), 3);
       assert.equal(await page.locator('img').count(), 0);
     });

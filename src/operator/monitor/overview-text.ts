@@ -105,37 +105,46 @@ function writesFigure({ writes, batchesInFlight, maxBatchesInFlight, sessions }:
 function logsFigure({ logs }: Overview): readonly Figure[] {
   if (logs === null) return [];
   const { count, bytes, storage, packingError } = logs;
-  const figure = { label: 'Named logs', value: `${formatBytes(bytes)} in ${formatCount(count)}`, ageMillis: null };
+  const figure = { label: 'Named logs', value: formatCount(count), ageMillis: null };
   if (packingError !== undefined) return [{ ...figure, note: `packing fails: ${packingError}`, health: 'warning' }];
-  return [{ ...figure, note: storage === undefined ? 'in memory' : describePacks(storage), health: 'good' }];
+  const note =
+    storage === undefined || storage.packs === 0 ? `${formatBytes(bytes)} in memory` : describePacks(storage);
+  return [{ ...figure, note, health: 'good' }];
 }
 
-const logTable = (title: string, logs: readonly LogFigures[]): TextTable => ({
+const NAME_END_LENGTH = 24;
+
+/** A name has up to 200 characters. Names mostly differ at one of their ends. */
+const shortened = (name: string): string =>
+  name.length <= 2 * NAME_END_LENGTH + 1 ? name : `${name.slice(0, NAME_END_LENGTH)}…${name.slice(-NAME_END_LENGTH)}`;
+
+const logTable = (
+  title: string,
+  column: string,
+  logs: readonly LogFigures[],
+  cellOf: (log: LogFigures) => string,
+): TextTable => ({
   title,
-  head: ['log', 'size', 'records', 'appends'],
-  rows: logs.map(({ name, bytes, records, recordsPerSecond }) => ({
-    health: 'good',
-    why: '',
-    cells: [name, formatBytes(bytes), formatCount(records), `${formatCount(recordsPerSecond)}/s`],
-  })),
+  head: ['log', column],
+  rows: logs.map((log) => ({ health: 'good', why: '', cells: [shortened(log.name), cellOf(log)] })),
 });
 
 const groupTable = (groups: readonly GroupFigures[]): TextTable => ({
   title: 'Consumer groups that lag most',
-  head: ['group', 'lag', 'pending', 'dead letters'],
-  rows: groups.map(({ log, name, lag, pending, deadLetters, trimmed }) => ({
+  head: ['group', 'lag', 'pending'],
+  rows: groups.map(({ log, name, lag, pending, trimmed }) => ({
     health: trimmed > 0 ? 'warning' : 'good',
     why: '',
     cells: [
-      `${name} of ${log}${trimmed > 0 ? `: stopped, ${formatCount(trimmed)} trimmed under it` : ''}`,
-      ...[lag, pending, deadLetters].map(formatCount),
+      `${shortened(name)} of ${shortened(log)}${trimmed > 0 ? `: stopped, ${formatCount(trimmed)} trimmed under it` : ''}`,
+      ...[lag, pending].map(formatCount),
     ],
   })),
 });
 
 export const logTables = (logs: LogsStatus): readonly TextTable[] => [
-  logTable('Largest logs', logs.largest),
-  logTable('Busiest logs', logs.busiest),
+  logTable('Largest logs', 'size', logs.largest, ({ bytes }) => formatBytes(bytes)),
+  logTable('Busiest logs', 'records', logs.busiest, (log) => `${formatCount(log.recordsPerSecond)}/s`),
   ...(logs.groups === undefined ? [] : [groupTable(logs.groups.lagging)]),
 ];
 
