@@ -106,6 +106,8 @@ export async function lostPacks(world: World): Promise<void> {
   await witness.rest();
   await witness.demandRetention();
   for (const position of cluster.scribes.keys()) await replaceScribe(stage, position, () => world.sleep(1000));
+  // A scribe reads all its packs when it starts, and otherwise only every few hours.
+  for (const scribe of cluster.scribes) cluster.kill(scribe);
   const stillCorrupt = rotPacks(stage);
   await witness.judge();
   const isRepaired = await world.until(60_000, () => stillCorrupt().length === 0);
