@@ -4,7 +4,7 @@ import type { Random } from './random.ts';
 import type { Target } from './target.ts';
 
 /** Why a run is not valid. */
-export interface Finding {
+interface Finding {
   readonly verdict: 'invalid' | 'unknown';
   readonly report: string;
 }
