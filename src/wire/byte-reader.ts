@@ -3,6 +3,8 @@ import { ScriptoriumError } from '../errors.ts';
 
 const TWO_32 = 2 ** 32;
 const MAX_HIGH_WORD = 2 ** 21;
+/** V8 keeps texts up to this length flat, and joining their characters is cheaper than a view and a call of `toString`. */
+const MAX_JOINED = 12;
 
 export const badFrame = (why: string): ScriptoriumError => new ScriptoriumError('BAD_FRAME', `bad frame: ${why}`);
 
@@ -85,7 +87,10 @@ export class ByteReader {
 
   /** Reads an 8-bit length, then text. Throws BAD_FRAME if it does not match `pattern`, which must allow only ASCII. */
   ascii(pattern: RegExp): string {
-    const text = this.#buffer(this.u8()).toString('latin1');
+    const length = this.u8();
+    let text = '';
+    if (length > MAX_JOINED) text = this.#buffer(length).toString('latin1');
+    else for (let at = this.#advance(length); at < this.#offset; at++) text += String.fromCharCode(this.#bytes[at]!);
     if (!pattern.test(text)) throw badFrame('a name with characters or a length that is not allowed');
     return text;
   }

@@ -76,7 +76,8 @@ export class ByteWriter {
   ascii(value: string): void {
     this.u8(value.length);
     const offset = this.#advance(value.length);
-    if (this.#bytes.write(value, offset, value.length, 'latin1') !== value.length) throw new RangeError('not ASCII');
+    // For names, a loop is several times faster than the call of `Buffer.write`.
+    for (let at = 0; at < value.length; at++) this.#bytes[offset + at] = value.charCodeAt(at);
   }
 
   raw(bytes: Uint8Array): void {

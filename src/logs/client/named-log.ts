@@ -136,12 +136,18 @@ export class NamedLog {
    * @example const first = await orders.appendBatch([Buffer.from('paid'), Buffer.from('shipped')]);
    * @throws INDEX_TAKEN, CURSOR_MOVED, FENCED, FULL, TOO_LARGE, BAD_OPTION, and like `LogService.propose`.
    */
-  async appendBatch(records: readonly Uint8Array[], options: AppendOptions = {}): Promise<number> {
-    if (!Array.isArray(records)) throw badOption('a batch must be an array of records');
-    if (!records.every(types.isUint8Array)) throw badOption('a record must be a Uint8Array, such as Buffer.from(text)');
-    checkAppendOptions(options);
+  appendBatch(records: readonly Uint8Array[], options: AppendOptions = {}): Promise<number> {
+    // Not `async`: a second promise for each append shows in the throughput.
+    try {
+      if (!Array.isArray(records)) throw badOption('a batch must be an array of records');
+      if (!records.every(types.isUint8Array))
+        throw badOption('a record must be a Uint8Array, such as Buffer.from(text)');
+      checkAppendOptions(options);
+    } catch (error) {
+      return Promise.reject(error);
+    }
     const { at = 0, fence = 0, cursor = null } = options;
-    return await this.#access.sender.ask({ kind: OPERATION.append, log: this.name, at, fence, cursor, records });
+    return this.#access.sender.ask({ kind: OPERATION.append, log: this.name, at, fence, cursor, records });
   }
 
   /**

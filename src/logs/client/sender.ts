@@ -7,6 +7,7 @@ import { systemClock } from '../../base/clock.ts';
 import type { LogService } from '../../client/log-service.ts';
 import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
+import { ByteWriter } from '../../wire/byte-writer.ts';
 import { isGroupKind } from '../format/groups.ts';
 import {
   type Answer,
@@ -30,16 +31,20 @@ export interface LogsOptions {
 }
 
 interface Waiting {
-  readonly operation: Uint8Array;
   resolve(answer: Answer): void;
   reject(error: unknown): void;
 }
+
+/** Where an operation is encoded before it is copied to its command. A buffer for each would cost more than the encoding. */
+const SCRATCH = Buffer.allocUnsafeSlow(16 * 1024);
 
 export class Sender {
   readonly #service: LogService;
   readonly #options: LogsOptions;
   #waiting: Waiting[] = [];
-  #bytes = 0;
+  #command: ByteWriter | null = null;
+  /** The size of the last command is the guess for the next. */
+  #lastBytes = 0;
   /** Whether appends are waiting. They travel apart from the rest, which must pass when the leader's memory is full. */
   #areAppends = false;
 
@@ -49,31 +54,42 @@ export class Sender {
   }
 
   /** Resolves with the value of the answer, or rejects with the refusal. Encodes the operation before it returns. */
-  async ask(operation: Operation): Promise<number> {
-    const answer = await this.send(encodeOperation(operation), operation.kind === OPERATION.append);
-    if (answer.status !== STATUS.done) throw refusalOf(operation, answer);
-    return answer.value;
+  ask(operation: Operation): Promise<number> {
+    return new Promise((resolve, reject) => {
+      const isAppend = operation.kind === OPERATION.append;
+      this.#add(encodeOperation(operation, SCRATCH), isAppend, {
+        resolve: (answer) =>
+          answer.status === STATUS.done ? resolve(answer.value) : reject(refusalOf(operation, answer)),
+        reject,
+      });
+    });
   }
 
   /** Resolves with the answer to an encoded operation, also if that is a refusal. `isAppend`: it needs memory. */
   send(operation: Uint8Array, isAppend: boolean): Promise<Answer> {
-    if (operation.length > MAX_ENTRY_BYTES) return Promise.reject(tooLarge(operation));
-    const fits = this.#bytes + operation.length <= MAX_ENTRY_BYTES && this.#waiting.length < MAX_OPERATIONS;
+    return new Promise((resolve, reject) => this.#add(operation, isAppend, { resolve, reject }));
+  }
+
+  #add(operation: Uint8Array, isAppend: boolean, waiting: Waiting): void {
+    if (operation.length > MAX_ENTRY_BYTES) throw tooLarge(operation);
+    const bytes = (this.#command?.length ?? 0) + operation.length;
+    const fits = bytes <= MAX_ENTRY_BYTES && this.#waiting.length < MAX_OPERATIONS;
     if (!fits || isAppend !== this.#areAppends) this.#depart();
     this.#areAppends = isAppend;
-    return new Promise((resolve, reject) => {
-      if (this.#waiting.length === 0) systemClock.afterThis(() => this.#depart());
-      this.#waiting.push({ operation, resolve, reject });
-      this.#bytes += operation.length;
-    });
+    if (this.#command === null) {
+      this.#command = new ByteWriter(Math.max(operation.length, this.#lastBytes));
+      systemClock.afterThis(() => this.#depart());
+    }
+    this.#command.raw(operation);
+    this.#waiting.push(waiting);
   }
 
   #depart(): void {
-    const sent = this.#waiting;
-    if (sent.length === 0) return; // a full command has left before its turn
+    if (this.#command === null) return; // a full command has left before its turn
+    const [command, sent] = [this.#command.written(), this.#waiting];
+    this.#command = null;
     this.#waiting = [];
-    this.#bytes = 0;
-    const command = Buffer.concat(sent.map(({ operation }) => operation));
+    this.#lastBytes = command.length;
     this.#service
       .propose(command, { ...this.#options, evenIfFull: !this.#areAppends })
       .then(({ result }) => decodeAnswers(result, sent.length))

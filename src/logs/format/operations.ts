@@ -89,12 +89,12 @@ export interface Answer {
 const ANSWER_BYTES = 10;
 const NO_CURSOR: Cursor = { name: '', position: 0 };
 
-/** Throws a RangeError if a number is not an integer from 0 to 2^53 - 1. */
-export function encodeOperation(operation: Operation): Uint8Array {
+/** Throws a RangeError if a number is not an integer from 0 to 2^53 - 1. The result may be a view of `memory`. */
+export function encodeOperation(operation: Operation, memory: number | Buffer = 256): Uint8Array {
   if (isGroupOperation(operation)) return encodeGroupOperation(operation);
   if (isStreamOperation(operation)) return encodeStreamOperation(operation);
   if (isTierOperation(operation)) return encodeTierOperation(operation);
-  const writer = new ByteWriter(256);
+  const writer = new ByteWriter(memory);
   writer.u8(operation.kind);
   writer.ascii(operation.log);
   if (operation.kind !== OPERATION.acquire) writer.u64(operation.fence);

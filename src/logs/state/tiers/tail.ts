@@ -159,7 +159,9 @@ export class Tail {
       }
       resize(last, last.end - last.start);
     }
-    const chunk = { firstIndex: this.#nextIndex, bytes: Buffer.allocUnsafeSlow(size), start: 0, end: 0 };
+    // A long tail has earned a whole buffer. Growing each from one record on would take a dozen allocations.
+    const capacity = Math.max(size, Math.min(CHUNK_BYTES, Math.floor(this.#byteLength * (GROWTH - 1))));
+    const chunk = { firstIndex: this.#nextIndex, bytes: Buffer.allocUnsafeSlow(capacity), start: 0, end: 0 };
     this.#add(chunk);
     return chunk;
   }
