@@ -163,6 +163,11 @@ export class WorkerNode implements LogService {
     }
   }
 
+  /** @internal */
+  get hasLogs(): boolean {
+    return this.#current?.thread?.hasLogs === true;
+  }
+
   propose(command: Uint8Array, options?: ProposeOptions): Promise<Applied> {
     return this.#proposer.propose(command, options);
   }
