@@ -14,6 +14,7 @@ const PROGRAMS = {
     ['failover', 'bench/failover.js', 'how long writes stop when the leader is killed or frozen'],
     ['tls', 'bench/tls.js', 'what TLS costs of the throughput'],
     ['redis', 'bench/redis.js', 'Redis behind the log, beside a plain Redis that fsyncs every write'],
+    ['streams', 'bench/streams.js', 'appends to named logs, beside the reference server and plain propose'],
     ['sick-scribe', 'bench/sick-scribe.js', 'what a stalled or full scribe costs, beside a dead one (as root)'],
     ['growing', 'bench/growing.js', 'what the disk gets of a growing log, and how fast, beside fio'],
     ['restore', 'bench/restore.js', 'how fast a new worker restores a snapshot'],

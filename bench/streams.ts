@@ -1,0 +1,125 @@
+/**
+ * `npm run bench -- streams [ROUNDS [TRANSPORT]]`: appends of 256 bytes by 1,000 callers, each to a log of its own and one at a time.
+ * Over HTTP, a cluster of three scribes and a worker is compared with the reference server of Durable Streams, which keeps its data
+ * in memory. Through `Client`, named logs are compared with `propose` to a state machine that only counts. Ends with 1 below a target.
+ */
+import { fork } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { fileURLToPath } from 'node:url';
+import { median } from '../src/base/median.ts';
+import { Client } from '../src/client/client.ts';
+import { NamedLogs } from '../src/logs/client/named-logs.ts';
+import { Cluster } from '../src/tools/cluster/cluster.ts';
+import { totalCpuSeconds } from '../src/tools/load/cpu.ts';
+import { HttpCaller } from './streams/http-caller.ts';
+
+const CALLERS = 1000;
+const RECORD = randomBytes(256);
+const ROUND_MILLIS = 1200;
+const NAMES = Array.from({ length: CALLERS }, (_, position) => `log-${position}`);
+
+const [rounds, transport] = [Number(process.argv[2] ?? 3), process.argv[3] ?? 'auto'];
+if (!Number.isSafeInteger(rounds) || rounds < 1) throw new Error('the number of rounds is a whole number from 1');
+
+type Append = () => Promise<unknown>;
+
+interface Subject {
+  readonly name: string;
+  /** The processes of the servers. */
+  readonly pids: readonly number[];
+  /** For each caller, what makes one append. */
+  readonly callers: readonly Append[];
+}
+
+const endings: (() => unknown)[] = [];
+const pathOf = (relative: string): string => fileURLToPath(new URL(relative, import.meta.url));
+
+async function startCluster(machine: string) {
+  const cluster = await Cluster.start({ workers: 1, machine, flags: ['--transport', transport] });
+  endings.push(() => cluster.end());
+  return { worker: cluster.workers[0]!, pids: [...cluster.processes.values()].map(({ pid }) => pid) };
+}
+
+async function connect(address: string): Promise<Client> {
+  const client = await Client.connect({ workers: [address] });
+  endings.push(() => client.close());
+  return client;
+}
+
+async function httpCallers(address: string): Promise<Append[]> {
+  const paths = NAMES.map((name) => `/v1/stream/${name}`);
+  const callers: HttpCaller[] = [];
+  // A hundred at a time fit the queue of a listening socket.
+  const inHundreds = async (each: (path: string) => Promise<unknown>): Promise<void> => {
+    for (let first = 0; first < CALLERS; first += 100) await Promise.all(paths.slice(first, first + 100).map(each));
+  };
+  await inHundreds((path) => HttpCaller.create(address, path));
+  await inHundreds(async (path) => callers.push(await HttpCaller.connect(address, path, RECORD)));
+  endings.push(() => callers.map((caller) => caller.close()));
+  return callers.map((caller) => () => caller.append());
+}
+
+async function overHttp(): Promise<readonly [Subject, Subject]> {
+  const reference = fork(pathOf('streams/reference-main.js'));
+  endings.push(() => reference.kill());
+  const [[address], { worker, pids }] = await Promise.all([
+    once(reference, 'message'),
+    startCluster('scriptorium/logs'),
+  ]);
+  return [
+    { name: 'HTTP, fsynced on a quorum', pids, callers: await httpCallers(worker.http) },
+    { name: 'the reference server, in memory', pids: [reference.pid!], callers: await httpCallers(address) },
+  ];
+}
+
+async function throughClient(): Promise<readonly [Subject, Subject]> {
+  const named = await startCluster('scriptorium/logs');
+  const plain = await startCluster(pathOf('../src/tools/load/counter.js'));
+  const logs = new NamedLogs(await connect(named.worker.address));
+  const client = await connect(plain.worker.address);
+  const appends = NAMES.map((name) => logs.log(name)).map((log) => () => log.append(RECORD));
+  return [
+    { name: 'NamedLogs', pids: named.pids, callers: appends },
+    { name: 'plain propose', pids: plain.pids, callers: NAMES.map(() => () => client.propose(RECORD)) },
+  ];
+}
+
+async function measure({ pids, callers }: Subject) {
+  const cpu = (): readonly [number, number] => [totalCpuSeconds(pids), totalCpuSeconds([process.pid])];
+  const [before, started] = [cpu(), performance.now()];
+  let [count, isOver] = [0, false];
+  setTimeout(() => (isOver = true), ROUND_MILLIS);
+  await Promise.all(
+    callers.map(async (append) => {
+      for (; !isOver; count += 1) await append();
+    }),
+  );
+  const [servers, own] = cpu().map((seconds, which) => ((seconds - before[which]!) * 1e6) / count);
+  return { rate: (count * 1000) / (performance.now() - started), serverMicros: servers!, callerMicros: own! };
+}
+
+async function compare(start: () => Promise<readonly [Subject, Subject]>, target: number): Promise<void> {
+  try {
+    const subjects = await start();
+    const results = subjects.map(() => [] as Awaited<ReturnType<typeof measure>>[]);
+    for (const subject of subjects) await measure(subject); // until the code is compiled
+    // Always in turn, because servers close connections that are idle for some seconds.
+    for (let round = 0; round < rounds; round += 1)
+      for (const [position, subject] of subjects.entries()) results[position]!.push(await measure(subject));
+    for (const [position, { name }] of subjects.entries()) {
+      const of = (field: 'rate' | 'serverMicros' | 'callerMicros') =>
+        median(results[position]!.map((it) => it[field]))!;
+      const cpu = `${of('serverMicros').toFixed(1)} µs of CPU in the servers, ${of('callerMicros').toFixed(1)} in the callers`;
+      console.log(`${name}: median ${Math.round(of('rate'))} appends/s, each with ${cpu}`);
+    }
+    const ratio = median(results[0]!.map(({ rate }, round) => rate / results[1]![round]!.rate))!;
+    console.log(`ratio ${ratio.toFixed(2)} (target: ${target} at least)\n`);
+    if (ratio < target) process.exitCode = 1;
+  } finally {
+    for (const end of endings.splice(0).reverse()) await end();
+  }
+}
+
+await compare(overHttp, 2);
+await compare(throughClient, 0.6);
