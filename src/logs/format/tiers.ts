@@ -30,7 +30,7 @@ export interface Retention {
 }
 
 /** Consecutive records of one log. */
-export interface Run {
+interface Run {
   readonly firstIndex: number;
   readonly count: number;
   readonly bytes: number;
