@@ -1,7 +1,13 @@
 /** POST: appends to a stream, closes it, or both. That is one operation, and the state machine checks all that needs state. */
 import { systemClock } from '../base/clock.ts';
 import { type Answer, STATUS } from '../logs/format/operations.ts';
-import { type AppendToStream, mediaTypeOf, STREAM_OPERATION, STREAM_STATUS } from '../logs/format/streams.ts';
+import {
+  type AppendToStream,
+  mediaTypeOf,
+  type Producer,
+  STREAM_OPERATION,
+  STREAM_STATUS,
+} from '../logs/format/streams.ts';
 import { tailHeaders } from './headers.ts';
 import type { Exchange } from './http/exchange.ts';
 import { malformed, refusalOfAnswer } from './refusal.ts';
@@ -26,19 +32,20 @@ export class Appender {
   }
 
   async append(exchange: Exchange, log: string): Promise<void> {
-    const operation = operationIn(exchange, log);
-    const { producer } = operation;
-    let answer = await this.#store.apply(operation, exchange);
+    const producer = producerIn(exchange);
+    // The body is split anew for each attempt, because its messages take far more memory than it does.
+    const attempt = (): Promise<Answer> => this.#store.apply(operationIn(exchange, log, producer), exchange);
+    let answer = await attempt();
     if (producer !== null) {
       const key = `${log} ${producer.id}`;
       // The earlier append may go through another worker, so there is a last attempt when the time is up.
       for (let waits = true; waits && isEarly(answer) && !exchange.isAborted; ) {
         waits = await this.#progress(key, producer.sequence);
-        answer = await this.#store.apply(operation, exchange);
+        answer = await attempt();
       }
       if (answer.status === STATUS.done) this.#wake(key);
     }
-    respond(exchange, operation, answer);
+    respond(exchange, producer, answer);
   }
 
   /** Resolves with true when another append of the producer was stored, and with false if none is for a while. */
@@ -66,7 +73,7 @@ export class Appender {
 
 const isEarly = ({ status }: Answer): boolean => status === STREAM_STATUS.gap || status === STREAM_STATUS.epochNotBegun;
 
-function operationIn(exchange: Exchange, log: string): AppendToStream {
+function operationIn(exchange: Exchange, log: string, producer: Producer | null): AppendToStream {
   const closes = closesIn(exchange);
   const hasBody = exchange.body.length > 0;
   if (!hasBody && !closes) throw malformed('an append needs a body, or stream-closed: true');
@@ -81,7 +88,7 @@ function operationIn(exchange: Exchange, log: string): AppendToStream {
     log,
     mediaType,
     streamSequence: textIn(exchange, 'stream-seq') ?? '',
-    producer: producerIn(exchange),
+    producer,
     at: tail?.index ?? 0,
     origin: tail?.origin ?? 0,
     closes,
@@ -89,17 +96,17 @@ function operationIn(exchange: Exchange, log: string): AppendToStream {
   };
 }
 
-function respond(exchange: Exchange, { producer, closes, records }: AppendToStream, answer: Answer): void {
+function respond(exchange: Exchange, producer: Producer | null, answer: Answer): void {
   const { status, value, details = [] } = answer;
   const [origin = 0, detail = 0, wasClosed = 0] = details;
-  const isClosed = status === STATUS.done ? closes : status === STREAM_STATUS.closed || wasClosed === 1;
+  const isClosed = status === STATUS.done ? closesIn(exchange) : status === STREAM_STATUS.closed || wasClosed === 1;
   const headers = tailHeaders(value, origin, isClosed);
   if (status === STATUS.done || status === STREAM_STATUS.duplicate) {
     if (producer !== null) {
       headers['producer-epoch'] = String(producer.epoch);
       headers['producer-seq'] = String(status === STATUS.done ? producer.sequence : detail);
     }
-    exchange.respond(producer !== null && status === STATUS.done && records.length > 0 ? 200 : 204, headers);
+    exchange.respond(producer !== null && status === STATUS.done && exchange.body.length > 0 ? 200 : 204, headers);
     return;
   }
   if (status === STREAM_STATUS.staleEpoch) headers['producer-epoch'] = String(detail);

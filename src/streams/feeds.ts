@@ -15,7 +15,7 @@ const WAIT_MILLIS = { min: 100, max: 15_000 };
 /** The first guess at how many records fill a chunk. */
 const FIRST_LIMIT = 256;
 
-export interface Subscriber {
+interface Subscriber {
   /** The chunk is empty if nothing has happened for a while. */
   resolve(chunk: Chunk): void;
   reject(error: unknown): void;
@@ -57,7 +57,7 @@ export class Feeds {
     };
     const [page] = await Promise.all([
       this.#store.page(log, last.end, limitAfter(last), waitMillisOf(stream), waiter),
-      this.#store.renew(log, stream),
+      this.#store.renew(log, stream, waiter),
     ]);
     if (page.id !== stream.id) throw absent('missing');
     checkRetained(stream, page, last.end);

@@ -76,7 +76,7 @@ export class Reader {
     if (typeof stream === 'string') throw absent(stream);
     const page: Page = found ?? { ...stream, records: [], end: stream.nextIndex };
     if (page.id !== stream.id) return await this.#first(exchange, request); // created or deleted between the questions
-    if (!(await this.#store.renew(log, stream))) throw absent('missing');
+    if (!(await this.#store.renew(log, stream, exchange))) throw absent('missing');
     if (typeof from !== 'string') checkPosition(stream, page, from);
     return [stream, new Chunk(stream, page, live === 'sse' ? LIVE_CHUNK_BYTES : undefined)];
   }

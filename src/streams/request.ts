@@ -1,4 +1,5 @@
 /** Reads the parts of a request. Each function throws a `Refusal` if its part is malformed. */
+import { MAX_ENTRY_BYTES } from '../core/limits.ts';
 import { JSON_TYPE, splitMessages } from '../logs/format/json.ts';
 import { NAME } from '../logs/format/names.ts';
 import { EXPIRY, mediaTypeOf, type Producer, type Settings, TEXT } from '../logs/format/streams.ts';
@@ -9,6 +10,7 @@ import { type Position, parseOffset } from './offsets.ts';
 import { malformed, Refusal } from './refusal.ts';
 
 const ROOT = '/v1/stream/';
+const MAX_MESSAGES = 250_000;
 const MEDIA_TYPE = /^[\w!#$%&'*+.^`|~-]+\/[\w!#$%&'*+.^`|~-]+$/;
 const INTEGER = /^(0|[1-9]\d{0,15})$/;
 const RFC_3339 = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/i;
@@ -56,9 +58,23 @@ export function contentTypeIn(exchange: Exchange): string | undefined {
 }
 
 export function recordsIn({ body }: Exchange, mediaType: string): readonly Uint8Array[] {
-  if (body.length === 0) return [];
-  const records = mediaType === JSON_TYPE ? splitMessages(body) : [body];
-  if (records === null) throw malformed('the body is no JSON in UTF-8');
+  if (mediaType !== JSON_TYPE || body.length === 0) return slices(body);
+  const messages = splitMessages(body, MAX_MESSAGES);
+  if (messages === null) throw malformed('the body is no JSON in UTF-8');
+  if (messages.length > MAX_MESSAGES || messages.some(({ length }) => length > MAX_ENTRY_BYTES))
+    throw new Refusal(413, `a body has at most ${MAX_MESSAGES} messages, each of at most ${MAX_ENTRY_BYTES} bytes`);
+  return messages;
+}
+
+/** Cuts what is too long for one record, and not within a character of UTF-8, because an event may end there. */
+function slices(body: Uint8Array): Uint8Array[] {
+  const records: Uint8Array[] = [];
+  for (let start = 0; start < body.length; ) {
+    let end = start + MAX_ENTRY_BYTES;
+    for (let back = 0; back < 3 && ((body[end] ?? 0) & 0xc0) === 0x80; back++) end--;
+    records.push(body.subarray(start, end));
+    start = end;
+  }
   return records;
 }
 

@@ -1,9 +1,10 @@
 /** The handlers' way to the named logs. Its calls outlast elections: they go on for as long as somebody waits for them. */
 import { pause, systemClock } from '../base/clock.ts';
 import type { LogService } from '../client/log-service.ts';
+import { MAX_ENTRY_BYTES } from '../core/limits.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import { Sender } from '../logs/client/sender.ts';
-import { type Answer, STATUS } from '../logs/format/operations.ts';
+import { type Answer, decodeAnswers, STATUS } from '../logs/format/operations.ts';
 import { decodePage, encodeRead, type Page } from '../logs/format/queries.ts';
 import {
   type Absence,
@@ -11,6 +12,7 @@ import {
   decodeDescription,
   EXPIRY,
   encodeDescribe,
+  encodeParts,
   encodeStreamOperation,
   graceMillis,
   STREAM_OPERATION,
@@ -29,7 +31,7 @@ const READ_MILLIS = 10_000;
 const RETRY_MILLIS = 100;
 /** Operations whose clients have left still wait for a quorum, so the port's own bounds do not hold them. */
 const MAX_PENDING_BYTES = 96 * 1024 * 1024;
-const PENDING_OVERHEAD_BYTES = 1024;
+const OVERHEAD_BYTES = { operation: 1024, record: 128 };
 /** So many of the longest answers are still kept for a command that is sent again. */
 const MAX_TOGETHER = 1900;
 const MAX_REMEMBERED_RENEWALS = 10_000;
@@ -51,15 +53,27 @@ export class StreamStore {
 
   async apply(operation: StreamOperation, waiter: Waiter): Promise<Answer> {
     const encoded = encodeStreamOperation(operation);
-    const bytes = encoded.length + PENDING_OVERHEAD_BYTES;
+    const count = 'records' in operation ? operation.records.length : 0;
+    const bytes = encoded.length + OVERHEAD_BYTES.operation + OVERHEAD_BYTES.record * count;
     if (this.#pendingBytes + bytes > MAX_PENDING_BYTES) throw busy('too many writes wait for the cluster');
     this.#pendingBytes += bytes;
     try {
       await this.#endOfTurn();
-      return await persist(() => this.#sender.send(encoded, 'records' in operation), waiter, mayRepeat(operation));
+      return await persist(() => this.#send(operation, encoded), waiter, mayRepeat(operation));
     } finally {
       this.#pendingBytes -= bytes;
     }
+  }
+
+  #send(operation: StreamOperation, encoded: Uint8Array): Promise<Answer> {
+    if (encoded.length <= MAX_ENTRY_BYTES) return this.#sender.send(encoded, 'records' in operation);
+    return this.#sendInParts(encodeParts(operation.log, encoded));
+  }
+
+  async #sendInParts(parts: readonly Uint8Array[]): Promise<Answer> {
+    const result = (await this.#service.proposeBatch(parts, { deadlineMillis: WRITE_MILLIS })).results.at(-1);
+    if (result instanceof Uint8Array) return decodeAnswers(result, 1)[0] as Answer;
+    throw new ScriptoriumError('COMMAND_FAILED', 'the answer is lost', { outcome: 'unknown', cause: result });
   }
 
   /** A linearizable query. */
@@ -85,8 +99,12 @@ export class StreamStore {
   }
 
   /** Resolves when the stream is sure to last for its TTL from now on; with false if it is too late for that. */
-  async renew(log: string, { id, expiry, expiryValue }: Description): Promise<boolean> {
-    if (expiry !== EXPIRY.ttl) return true;
+  async renew(log: string, stream: Description, waiter: Waiter): Promise<boolean> {
+    if (stream.expiry !== EXPIRY.ttl) return true;
+    return (await persist(() => this.#renewal(log, stream), waiter, true)).status === STATUS.done;
+  }
+
+  #renewal(log: string, { id, expiryValue }: Description): Promise<Answer> {
     const now = systemClock.now();
     let renewal = this.#renewals.get(id);
     if (renewal === undefined || renewal.until <= now) {
@@ -96,7 +114,7 @@ export class StreamStore {
       renewal = { until: now + graceMillis(expiryValue), answer };
       this.#renewals.set(id, renewal);
     }
-    return (await renewal.answer).status === STATUS.done;
+    return renewal.answer;
   }
 
   /** Each request is an event of its own. Those of one turn of the event loop wait for each other, and become one command. */

@@ -36,6 +36,10 @@ export class LocalLogs {
         if (this.isFull && options?.evenIfFull !== true) throw new ScriptoriumError('MEMORY_FULL', 'full');
         return { index: this.index + 1, result: this.apply(command) };
       },
+      proposeBatch: async (commands) => ({
+        firstIndex: this.index + 1,
+        results: commands.map((command) => this.apply(command)),
+      }),
       read: (query, options) => this.server.read(query, options?.deadlineMillis ?? 5000, options?.signal),
     };
     this.service = service as LogService;

@@ -11,6 +11,7 @@ import createKeyValueStore from '../../src/kv/store/machine.ts';
 import { KEY_VALUE_STORE } from '../../src/kv/store/module.ts';
 import { GROUP_OPERATION } from '../../src/logs/format/groups.ts';
 import { encodeOperation, OPERATION, type Operation } from '../../src/logs/format/operations.ts';
+import { EXPIRY, STREAM_OPERATION } from '../../src/logs/format/streams.ts';
 import { TIER_OPERATION } from '../../src/logs/format/tiers.ts';
 import { NAMED_LOGS } from '../../src/logs/module.ts';
 import createNamedLogs from '../../src/logs/state/machine.ts';
@@ -59,7 +60,23 @@ function groupCommand(random: Random, index: number): Uint8Array {
   return Buffer.concat(operations.map(encodeOperation));
 }
 
+function streamCommand(random: Random, index: number): Uint8Array {
+  const log = random.pick(['chat', 'chat', 'notes']);
+  const records = [Buffer.from(`${index}`)];
+  const settings = { contentType: 'application/json', expiry: EXPIRY.ttl, expiryValue: log === 'chat' ? 3600 : 1 };
+  const producer = { id: 'writer', epoch: 0, sequence: random.integer(0, 2) };
+  const append = { log, mediaType: 'application/json', streamSequence: '', at: 0, origin: 0, closes: false, records };
+  const operations: Operation[] = [
+    { kind: STREAM_OPERATION.create, log, settings, retention: {}, closes: false, fork: null, records },
+    { kind: STREAM_OPERATION.append, ...append, producer },
+    { kind: STREAM_OPERATION.append, ...append, producer: null, streamSequence: `${index}` },
+    { kind: STREAM_OPERATION.renew, log },
+  ];
+  return encodeOperation(index < 10 ? (operations[0] as Operation) : random.pick(operations));
+}
+
 function logsCommand(random: Random, index: number): Uint8Array {
+  if (index % 5 === 2) return streamCommand(random, index);
   if (index % 5 === 1) return groupCommand(random, index);
   const log = random.pick(['orders', 'events']);
   const fence = random.pick([0, 0, 0, 1]);

@@ -17,15 +17,18 @@ export function isJson(bytes: Uint8Array): boolean {
   }
 }
 
-/** The elements of an array, or else the value itself, as views without the white space around them. Null if it is no JSON. */
-export function splitMessages(body: Uint8Array): Uint8Array[] | null {
+/**
+ * The elements of an array, or else the value itself, as views without the white space around them. Null if it is no JSON.
+ * It stops soon after `limit` of them.
+ */
+export function splitMessages(body: Uint8Array, limit: number): Uint8Array[] | null {
   if (!isJson(body)) return null;
   const value = trimmed(body, 0, body.length);
   if (value[0] !== OPEN_ARRAY) return [value];
   const messages: Uint8Array[] = [];
   const end = value.length - 1;
   let [start, depth] = [1, 0];
-  for (let at = start; at < end; at++) {
+  for (let at = start; at < end && messages.length < limit; at++) {
     const byte = value[at];
     if (byte === QUOTE) at = endOfString(value, at);
     else if (byte === OPEN_ARRAY || byte === OPEN_OBJECT) depth++;

@@ -7,6 +7,8 @@
  *     Settings: content type, u8 kind of expiry, u64 its seconds or milliseconds. Records: u32 count, each `u32 length, bytes`.
  *   append: media type, Stream-Seq, the producer's id and if there is one u64 epoch and u64 number, u64 expected next index,
  *     u64 expected origin, u8 closes, the records.
+ *   part: u32 length of an operation that is too long for one command, u32 offset in it, u32 length, and so many of its bytes.
+ *     The parts are consecutive commands, and the last gets the answer of the whole.
  *   retain: the retention, as in tiers.ts. delete, renew, expire: nothing.
  *
  * The value of every answer is the log's next index, and its first detail the origin. Queries:
@@ -20,7 +22,15 @@ import { ByteWriter } from '../../wire/byte-writer.ts';
 import { NAME, NAME_OR_NOTHING } from './names.ts';
 import { type Retention, readRetention, writeRetention } from './tiers.ts';
 
-export const STREAM_OPERATION = { create: 48, append: 49, delete: 50, renew: 51, expire: 52, retain: 53 } as const;
+export const STREAM_OPERATION = {
+  create: 48,
+  append: 49,
+  delete: 50,
+  renew: 51,
+  expire: 52,
+  retain: 53,
+  part: 54,
+} as const;
 export const STREAM_QUERY = { describe: 48, due: 49 } as const;
 export const STREAM_STATUS = {
   /** The log takes no more records. */
@@ -47,12 +57,16 @@ export const STREAM_STATUS = {
   tooManyProducers: 60,
   /** `create`: the source is not the log that the caller has seen, or was trimmed since. */
   sourceChanged: 61,
+  /** `part`: the parts make no operation. */
+  badParts: 62,
 } as const;
 
 export const EXPIRY = { never: 0, ttl: 1, at: 2 } as const;
-export const PRESENCE = { missing: 0, softDeleted: 1, present: 2 } as const;
+const PRESENCE = { missing: 0, softDeleted: 1, present: 2 } as const;
 /** A content type, a Stream-Seq, or the id of a producer. */
 export const TEXT = /^[ -~]{0,255}$/;
+
+const PART_BYTES = 1_000_000;
 
 /** What is fixed when a stream is created. */
 export interface Settings {
@@ -107,7 +121,16 @@ export interface AppendToStream {
   readonly records: readonly Uint8Array[];
 }
 
+export interface Part {
+  readonly kind: typeof STREAM_OPERATION.part;
+  readonly log: string;
+  readonly total: number;
+  readonly offset: number;
+  readonly bytes: Uint8Array;
+}
+
 export type StreamOperation =
+  | Part
   | CreateStream
   | AppendToStream
   | { readonly kind: typeof STREAM_OPERATION.retain; readonly log: string; readonly retention: Retention }
@@ -135,7 +158,7 @@ export function mediaTypeOf(contentType: string): string {
 export const graceMillis = (ttlSeconds: number): number => Math.min(ttlSeconds * 100, 60_000);
 
 export const isStreamKind = (kind: number): kind is StreamOperation['kind'] =>
-  kind >= STREAM_OPERATION.create && kind <= STREAM_OPERATION.retain;
+  kind >= STREAM_OPERATION.create && kind <= STREAM_OPERATION.part;
 
 export const isStreamOperation = (operation: { readonly kind: number }): operation is StreamOperation =>
   isStreamKind(operation.kind);
@@ -148,6 +171,10 @@ export function encodeStreamOperation(operation: StreamOperation): Uint8Array {
   if (operation.kind === STREAM_OPERATION.create) writeCreate(writer, operation);
   if (operation.kind === STREAM_OPERATION.append) writeAppend(writer, operation);
   if (operation.kind === STREAM_OPERATION.retain) writeRetention(writer, operation.retention);
+  if (operation.kind === STREAM_OPERATION.part) {
+    for (const value of [operation.total, operation.offset, operation.bytes.length]) writer.u32(value);
+    writer.raw(operation.bytes);
+  }
   if (records !== null) {
     writer.u32(records.length);
     for (const record of records) {
@@ -156,6 +183,16 @@ export function encodeStreamOperation(operation: StreamOperation): Uint8Array {
     }
   }
   return writer.written();
+}
+
+/** The commands that carry an encoded operation of any length. */
+export function encodeParts(log: string, operation: Uint8Array): Uint8Array[] {
+  const parts: Uint8Array[] = [];
+  for (let offset = 0; offset < operation.length; offset += PART_BYTES) {
+    const bytes = operation.subarray(offset, offset + PART_BYTES);
+    parts.push(encodeStreamOperation({ kind: STREAM_OPERATION.part, log, total: operation.length, offset, bytes }));
+  }
+  return parts;
 }
 
 function writeCreate(writer: ByteWriter, { settings, retention, closes, fork }: CreateStream): void {
@@ -193,6 +230,8 @@ export function readStreamOperation(kind: StreamOperation['kind'], reader: ByteR
         : { source, sourceId: reader.u64(), lastIndex: reader.u64(), anchor: reader.u64(), subOffset: reader.u64() };
     return { kind, log, settings, retention, closes, fork, records: readRecords(reader) };
   }
+  if (kind === STREAM_OPERATION.part)
+    return { kind, log, total: reader.u32(), offset: reader.u32(), bytes: reader.raw(reader.u32()) };
   if (kind === STREAM_OPERATION.retain) return { kind, log, retention: readRetention(reader) };
   if (kind !== STREAM_OPERATION.append) return { kind, log };
   const [mediaType, streamSequence, id] = [reader.ascii(TEXT), reader.ascii(TEXT), reader.ascii(TEXT)];

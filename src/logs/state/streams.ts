@@ -17,6 +17,7 @@ import {
   type StreamOperation,
 } from '../format/streams.ts';
 import type { Retention } from '../format/tiers.ts';
+import { Parts } from './parts.ts';
 import { type Objection, Producers } from './producers.ts';
 import { Stream } from './stream.ts';
 
@@ -51,6 +52,7 @@ export class Streams {
   readonly #expiring = new Set<Stream>();
   /** For each name, how many deleted streams of that name still have forks. */
   readonly #softDeleted = new Map<string, number>();
+  readonly #parts = new Parts();
 
   constructor(logs: StreamLogs) {
     this.#logs = logs;
@@ -58,6 +60,11 @@ export class Streams {
 
   apply(operation: StreamOperation, timeMillis: number): Answer {
     const name = operation.log;
+    if (operation.kind === STREAM_OPERATION.part) {
+      const whole = this.#parts.add(operation);
+      if (typeof whole !== 'string') return this.apply(whole, timeMillis);
+      return this.#answer(name, whole === 'bad' ? STREAM_STATUS.badParts : STATUS.done);
+    }
     if (operation.kind === STREAM_OPERATION.create) return this.#answer(name, this.#create(operation, timeMillis));
     const log = this.#logs.at(name);
     if (log.id === 0) return this.#answer(name, STREAM_STATUS[this.#absence(name)]);
@@ -244,16 +251,20 @@ export class Streams {
     else this.#softDeleted.set(name, count);
   }
 
-  /** Yields the number of streams, and then each of them. */
+  /** Yields the number of streams with the parts of an unfinished operation, and then each of them. */
   *snapshot(): Generator<Uint8Array, void> {
     const head = new ByteWriter(4);
     head.u32(this.#streams.size);
+    head.raw(this.#parts.received);
     yield head.written();
     for (const stream of this.#streams.values()) yield stream.encode();
   }
 
   restore(next: () => Uint8Array): void {
-    for (let left = new ByteReader(next()).u32(); left > 0; left--) this.#add(Stream.decode(next()));
+    const head = new ByteReader(next());
+    const count = head.u32();
+    this.#parts.received = new Uint8Array(head.rest());
+    for (let left = count; left > 0; left--) this.#add(Stream.decode(next()));
   }
 }
 

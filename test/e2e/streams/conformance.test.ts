@@ -16,7 +16,13 @@ interface Report {
 }
 
 async function runSuite(address: string, parity: number): Promise<{ passed: number; failures: string[] }> {
-  const options = { root: import.meta.dirname, include: ['suite.js'], config: false, watch: false, cache: false };
+  const options = {
+    root: import.meta.dirname,
+    include: ['suite.js'],
+    config: false,
+    watch: false,
+    cache: false,
+  };
   const program = `
     import { startVitest } from '${import.meta.resolve('vitest/node')}';
     await startVitest('test', [], { ...${JSON.stringify(options)}, reporters: ['json'], testTimeout: 20_000 });`;
