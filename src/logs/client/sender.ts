@@ -7,7 +7,7 @@ import { systemClock } from '../../base/clock.ts';
 import type { LogService } from '../../client/log-service.ts';
 import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
-import { ByteWriter } from '../../wire/byte-writer.ts';
+import { CommandBuilder } from '../format/command-builder.ts';
 import { isGroupKind } from '../format/groups.ts';
 import {
   type Answer,
@@ -42,9 +42,7 @@ export class Sender {
   readonly #service: LogService;
   readonly #options: LogsOptions;
   #waiting: Waiting[] = [];
-  #command: ByteWriter | null = null;
-  /** The size of the last command is the guess for the next. */
-  #lastBytes = 0;
+  readonly #command = new CommandBuilder();
   /** Whether appends are waiting. They travel apart from the rest, which must pass when the leader's memory is full. */
   #areAppends = false;
 
@@ -72,24 +70,19 @@ export class Sender {
 
   #add(operation: Uint8Array, isAppend: boolean, waiting: Waiting): void {
     if (operation.length > MAX_ENTRY_BYTES) throw tooLarge(operation);
-    const bytes = (this.#command?.length ?? 0) + operation.length;
+    const bytes = this.#command.length + operation.length;
     const fits = bytes <= MAX_ENTRY_BYTES && this.#waiting.length < MAX_OPERATIONS;
     if (!fits || isAppend !== this.#areAppends) this.#depart();
     this.#areAppends = isAppend;
-    if (this.#command === null) {
-      this.#command = new ByteWriter(Math.max(operation.length, this.#lastBytes));
-      systemClock.afterThis(() => this.#depart());
-    }
-    this.#command.raw(operation);
+    if (this.#waiting.length === 0) systemClock.afterThis(() => this.#depart());
+    this.#command.add(operation);
     this.#waiting.push(waiting);
   }
 
   #depart(): void {
-    if (this.#command === null) return; // a full command has left before its turn
-    const [command, sent] = [this.#command.written(), this.#waiting];
-    this.#command = null;
+    if (this.#waiting.length === 0) return; // a full command has left before its turn
+    const [command, sent] = [this.#command.take(), this.#waiting];
     this.#waiting = [];
-    this.#lastBytes = command.length;
     this.#service
       .propose(command, { ...this.#options, evenIfFull: !this.#areAppends })
       .then(({ result }) => decodeAnswers(result, sent.length))
