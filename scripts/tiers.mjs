@@ -26,6 +26,7 @@ const FILES = {
   ],
   default: [
     'scribe/objects',
+    'scribe/packs',
     'worker/deploys',
     'worker/filler',
     'worker/node',

@@ -72,6 +72,7 @@ export type {
   IncompleteObject,
   IndexedConfiguration,
   ObjectsStatus,
+  PacksStatus,
   ScribeStatus,
   SettingsStatus,
   SnapshotsStatus,

@@ -151,6 +151,14 @@ export function scribeMetrics(status: ScribeStatus, metrics: ScribeMetrics, cert
       'Damaged blocks of objects that other scribes replaced.',
       status.objects.repairedBlocks,
     ),
+    gauge('scriptorium_scribe_pack_bytes', 'Size of the packs on its disk.', status.packs.bytes),
+    gauge('scriptorium_scribe_missing_packs', 'Packs that it has yet to fetch.', status.packs.missing),
+    gauge('scriptorium_scribe_damaged_packs', 'Packs that its disk cannot read whole.', status.packs.damaged),
+    counter(
+      'scriptorium_scribe_repaired_packs_total',
+      'Damaged packs that other scribes replaced.',
+      status.packs.repaired,
+    ),
     gauge(
       'scriptorium_scribe_snapshot_index',
       'The last log entry that its newest snapshot covers, 0 without one.',

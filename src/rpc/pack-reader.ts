@@ -3,6 +3,7 @@ import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import {
   blocksIn,
   checkPiece,
+  lostBlock,
   MAX_PIECE_BLOCKS,
   PACK_BLOCK_BYTES,
   type PackName,
@@ -12,7 +13,19 @@ import type { PackCall } from '../wire/packs/protocol.ts';
 import { ask, type ObjectHolder } from './object-links.ts';
 import { fromAny, type Source } from './sources.ts';
 
-export type PackSources = readonly Source<ObjectHolder<PackCall>>[];
+export type PackHolder = ObjectHolder<Extract<PackCall, { kind: 'readPack' }>>;
+type PackSources = readonly Source<PackHolder>[];
+
+/** Packs on a disk of this machine, as one more holder. */
+export const ownDisk = (
+  address: string,
+  files: { read(id: number, block: number, blocks: number): Promise<Uint8Array> },
+): PackHolder => ({
+  address,
+  call: async ({ pack, block, blocks }) => ({ kind: 'packPiece', piece: await files.read(pack, block, blocks) }),
+});
+
+const isCorrupt = (error: unknown): boolean => isScriptoriumError(error) && error.code === 'CORRUPT';
 
 /**
  * Resolves with up to MAX_PIECE_BLOCKS blocks; with fewer at the end of the pack. If every copy is damaged, they are put
@@ -23,7 +36,7 @@ export async function readPiece(sources: PackSources, name: PackName, block: num
   try {
     return await fromAny(sources, `pack ${name.id}`, 1, (holder) =>
       readFrom(holder, name, block, blocks).catch((error: unknown) => {
-        isDamaged ||= isScriptoriumError(error) && error.code === 'CORRUPT';
+        isDamaged ||= isCorrupt(error);
         throw error;
       }),
     );
@@ -37,7 +50,7 @@ export async function readPiece(sources: PackSources, name: PackName, block: num
   return { ...front, sums: Buffer.concat([front.sums, back.sums]), data: Buffer.concat([front.data, back.data]) };
 }
 
-async function readFrom(holder: ObjectHolder<PackCall>, name: PackName, block: number, blocks: number): Promise<Piece> {
+async function readFrom(holder: PackHolder, name: PackName, block: number, blocks: number): Promise<Piece> {
   const answer = await ask(holder, { kind: 'readPack', pack: name.id, block, blocks }, 'packPiece');
   const piece = checkPiece(name, answer.piece);
   const expected = Math.min(blocks, blocksIn(piece.size) - block);
@@ -57,4 +70,29 @@ export async function* readPack(sources: PackSources, name: PackName): AsyncGene
     next?.catch(() => {}); // reported when it is its turn
     yield piece;
   }
+}
+
+/** Like `readPack`, but yields `lostBlock` for each block that is damaged in every copy, and then calls `lost`. */
+export async function* salvagePack(
+  sources: PackSources,
+  name: PackName,
+  size: number,
+  lost: () => void = () => {},
+): AsyncGenerator<Piece, void> {
+  let block = 0;
+  try {
+    for await (const piece of readPack(sources, name)) {
+      yield piece;
+      block += blocksIn(piece.data.length);
+    }
+    return;
+  } catch (error) {
+    if (!isCorrupt(error)) throw error;
+  }
+  for (; block < blocksIn(size); block++)
+    yield await readPiece(sources, name, block, 1).catch((error: unknown) => {
+      if (!isCorrupt(error)) throw error;
+      lost();
+      return lostBlock(name, size, block);
+    });
 }

@@ -33,6 +33,7 @@ import { Mender } from './objects/mender.ts';
 import { ObjectService } from './objects/service.ts';
 import { checkScribeOptions, type ScribeNodeOptions } from './options.ts';
 import { PackKeeper } from './packs/keeper.ts';
+import { PackMender } from './packs/mender.ts';
 import { PackService } from './packs/service.ts';
 import { Holds } from './retention/holds.ts';
 import { LogStart } from './retention/log-start.ts';
@@ -56,6 +57,7 @@ export class ScribeNode {
   readonly #objects: ObjectStore;
   readonly #mender: Mender;
   readonly #packs: PackKeeper;
+  readonly #packMender: PackMender;
   readonly #logStart: LogStart;
   readonly #timing: Pick<ScribeStatus, 'electionTimeoutMillis' | 'maxLeaseMillis'>;
   readonly #search: WorkerSearch;
@@ -72,6 +74,7 @@ export class ScribeNode {
     objects: ObjectStore;
     mender: Mender;
     packs: PackKeeper;
+    packMender: PackMender;
     logStart: LogStart;
     settings: SettingsLease;
     metrics: ScribeMetrics;
@@ -88,6 +91,7 @@ export class ScribeNode {
     this.#objects = parts.objects;
     this.#mender = parts.mender;
     this.#packs = parts.packs;
+    this.#packMender = parts.packMender;
     this.#logStart = parts.logStart;
     this.#settings = parts.settings;
     this.#device = deviceOf(parts.directory);
@@ -145,6 +149,12 @@ export class ScribeNode {
     let driver: ScribeDriver | null = null;
     let objects: ObjectStore | null = null;
     let mender: Mender | null = null;
+    let packs: PackKeeper | null = null;
+    let packMender: PackMender | null = null;
+    const mendSoon = (): void => {
+      mender?.soon();
+      packMender?.soon();
+    };
     let logStart: LogStart | null = null;
     const metrics = new ScribeMetrics(options.directory, systemClock, log);
     const holds = new Holds(systemClock);
@@ -192,6 +202,7 @@ export class ScribeNode {
         metrics.history.note('fault', { detail: 'its journal failed' });
         driver?.stop();
         mender?.stop();
+        packMender?.stop();
         objects?.fail(error);
         fail(error);
       },
@@ -228,7 +239,7 @@ export class ScribeNode {
           linkUp: (from, peer) => {
             metrics.history.linkUp(from, peer);
             driver?.step({ kind: 'linkUp', from, peer });
-            mender?.soon();
+            mendSoon();
           },
           linkDown: (from) => {
             metrics.history.linkDown(from);
@@ -242,13 +253,13 @@ export class ScribeNode {
             if (driver !== null) metrics.heard(driver.core);
             if (message.kind === 'read') holds.reads(from, message.prev.index);
             if (message.kind === 'readReply' && message.outcome === 'gone') mender?.soon();
-            if (message.kind === 'configurationNotice' && driver?.core.standing === 'unsure') mender?.soon();
+            if (message.kind === 'configurationNotice' && driver?.core.standing === 'unsure') mendSoon();
           },
           moving: (from) => driver?.step({ kind: 'moving', from }),
           client: (link) =>
             openClientConnection(link, {
               objects: new ObjectService(intake, () => mender?.soon(), holds),
-              packs: new PackService(packs, () => {}),
+              packs: new PackService(keeper, () => packMender?.soon()),
               status: () => node?.status() ?? {},
               measureDisk: () => diskTimer.measure(),
               probeDisk: () => prober.probe(),
@@ -261,23 +272,24 @@ export class ScribeNode {
       let called: readonly string[] = [];
       const wantLinks = (): void => links.want(new Set([...peers, ...called]));
       const logStore = new JournalStore(journal);
-      // The log is of no use without the code that it names. So a new scribe has the bundles before it tells the leader that it
-      // has the log: once it is a voter, the scribes that it replaces may go.
-      const awaitsBundles = (): boolean =>
-        mender?.hasBundles === false && driver !== null && isNonVoter(driver.core.peers.configuration, storageUuid);
+      // The log is of no use without the code and the packs that it names. So a new scribe has them before it tells the leader
+      // that it has the log: once it is a voter, the scribes that it replaces may go.
+      const isJoining = (): boolean => driver !== null && isNonVoter(driver.core.peers.configuration, storageUuid);
+      const awaitsCopies = (): boolean =>
+        (mender?.hasBundles === false || packMender?.hasCaughtUp === false) && isJoining();
       driver = new ScribeDriver({
         store: logStore,
         start: await recoverLog(journal, store.atStart(journal.group(CLUSTER_GROUP).logStart.index)),
         timing: scribeTiming(options, journal.group(CLUSTER_GROUP).hardState.term),
         clock: systemClock,
         send: (to, message) => {
-          if (message.kind !== 'appendReply' || !awaitsBundles()) return links.send(to, message);
-          mender?.soon();
+          if (message.kind !== 'appendReply' || !awaitsCopies()) return links.send(to, message);
+          mendSoon();
           return true;
         },
         frames: {
           store: logStore,
-          reply: (to, frame) => (awaitsBundles() ? mender?.soon() : links.sendFrame(to, frame)),
+          reply: (to, frame) => (awaitsCopies() ? mendSoon() : links.sendFrame(to, frame)),
         },
         want: (addresses) => {
           peers = addresses;
@@ -291,22 +303,27 @@ export class ScribeNode {
       const { core } = driver;
       const intake: Intake = new Intake({ store, core, logStart, history: metrics.history });
       const others = () => membersOf(core.peers.configuration).filter((member) => member.storageUuid !== storageUuid);
-      mender = new Mender({
+      const mending = {
         access: { clusterId, security: opened.security },
-        intake,
         log,
         peers: () => (core.mayStore ? others().map(({ address }) => address) : null),
+      };
+      mender = new Mender({
+        ...mending,
+        intake,
         logStart: () => journal.group(CLUSTER_GROUP).logStart.index,
         tail: () => core.tail.index,
       });
       const start = logStart;
-      const packs: PackKeeper = new PackKeeper({
+      const keeper: PackKeeper = new PackKeeper({
         files: packFiles,
         log,
         mayStore: () => core.mayStore,
         reached: () => Math.min(core.commit.index, core.durableTail.index),
         spareBytes: async () => start.spareForPacks((await freeBytes(options.directory)) ?? Number.POSITIVE_INFINITY),
       });
+      packs = keeper;
+      packMender = new PackMender({ ...mending, keeper, isJoining });
       driver.damaged();
       const listener = await links.listen({ host: options.host, port: options.port });
       const call = (workers: readonly string[]): void => {
@@ -324,6 +341,7 @@ export class ScribeNode {
         objects,
         mender,
         packs,
+        packMender,
         logStart,
         settings,
         metrics,
@@ -341,8 +359,10 @@ export class ScribeNode {
       return node;
     } catch (error) {
       mender?.stop();
+      packMender?.stop();
       driver?.stop();
       await begun?.close();
+      await packs?.stop();
       await journal.close();
       throw error;
     }
@@ -394,6 +414,7 @@ export class ScribeNode {
       repaired,
       snapshot: newest === null ? null : { ...newest.id, machine: newest.machine, bytes: newest.bytes },
       objects: this.#mender.status(),
+      packs: this.#packMender.status(),
       links: this.#links.status(),
       ...this.#timing,
       history: this.metrics.history.status(),
@@ -410,6 +431,7 @@ export class ScribeNode {
   async stop(): Promise<void> {
     this.#search.stop();
     this.#mender.stop();
+    this.#packMender.stop();
     this.metrics.stop();
     this.#driver.stop();
     await this.#links.close();

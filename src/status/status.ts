@@ -34,6 +34,21 @@ export interface ObjectsStatus {
   readonly lastError: string | null;
 }
 
+/** The packs on a scribe's disk: files with the older records of named logs. */
+export interface PacksStatus {
+  readonly held: number;
+  readonly bytes: number;
+  /** Number of packs that this scribe lacks, and of those that it cannot read whole. It gets both from the other scribes. */
+  readonly missing: number;
+  readonly damaged: number;
+  /** Number of damaged packs that were replaced since this scribe started. */
+  readonly repaired: number;
+  /** True if the last pack was refused for lack of space, and none was deleted since. */
+  readonly isFull: boolean;
+  /** Why the last attempt to fetch or repair has failed; null if it has not. */
+  readonly lastError: string | null;
+}
+
 /** Members and quorum sizes of the cluster. `index` is the log entry that holds them, or 0 if there is none. */
 export interface IndexedConfiguration extends Configuration {
   readonly index: number;
@@ -95,6 +110,7 @@ export interface ScribeStatus extends SettingsStatus {
    */
   readonly snapshot: (EntryId & Pick<Snapshot, 'machine' | 'bytes'>) | null;
   readonly objects: ObjectsStatus;
+  readonly packs: PacksStatus;
   readonly links: LinksStatus;
   /** Milliseconds of silence after which a leader counts as lost (R8). A leader may ask for a longer time. */
   readonly electionTimeoutMillis: number;

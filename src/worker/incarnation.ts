@@ -17,6 +17,7 @@ import type { Snapshot } from '../wire/snapshot.ts';
 import { type EngineHost, isEngine, type StateHost } from './apply/engine.ts';
 import { logThrown } from './apply/thrown-log.ts';
 import { BackgroundJobs } from './background-jobs.ts';
+import { changeMembers } from './change-members.ts';
 import { type ClientBackend, openClientConnection } from './client-connection.ts';
 import { type BundlePlace, fetchBundle } from './code/bundles.ts';
 import { WorkerDriver } from './driver.ts';
@@ -307,7 +308,10 @@ export class WorkerIncarnation {
       relayTo: (leader) => (this.#driver?.otherLeader?.identity.address === leader ? this.#relay.to(leader) : null),
       propose: (proposal) => this.propose(proposal),
       read: (query, timeoutMillis, signal) => this.read(query, timeoutMillis, signal),
-      changeMembers: (change) => this.#driver?.changeMembers(change) ?? Promise.reject(this.#notBegun()),
+      changeMembers: (change) =>
+        this.#driver === null
+          ? Promise.reject(this.#notBegun())
+          : changeMembers(this.#driver, this.#options.access, change),
       takeSnapshot: (queries) =>
         this.#withJobs(({ snapshots, scheduler }) => (queries ? snapshots.take(queries) : scheduler.takeNow())),
       skip: (index) => this.#withJobs(({ poisonWatch }) => poisonWatch.skip(index)),

@@ -99,6 +99,9 @@ const following = (durableOnB: number, delayOfB = 1000): WorkerStatus['scribes']
     isFenced: false,
     delaysMicros: [0, 1, 2].map(() => (scribeId === 'b' ? delayOfB : 1000)),
   }));
+const packs = (changes: object) => ({
+  packs: { held: 3, bytes: 9, missing: 0, damaged: 0, repaired: 0, isFull: false, lastError: null, ...changes },
+});
 const objects = (given: Partial<ScribeStatus['objects']>) => ({ objects: { ...scribe('b').objects, ...given } });
 const SNAPSHOT = { id: 'ab'.repeat(32), kind: 'snapshot', index: 4, blocks: 1 } as const;
 const MEBIBYTE = 2 ** 20;
@@ -362,6 +365,9 @@ const FAULTS: readonly (readonly [string, Planted, keyof typeof FINDINGS, string
     'scribe b',
     /bundle ababab/,
   ],
+  ['a damaged pack', { b: packs({ damaged: 1 }) }, 'damaged-pack', 'scribe b', /all of 1 pack$/],
+  ['missing packs', { b: packs({ missing: 2 }) }, 'missing-pack', 'scribe b', /lacks 2 packs/],
+  ['no room for packs', { b: packs({ isFull: true }) }, 'full-of-packs', 'scribe b', /no room/],
   [
     'a refused deploy',
     { w1: { deploy: { wanted: 'abcdef12', refusal: 'quoted' } } },

@@ -217,7 +217,7 @@ const CHANGES: Readonly<Record<string, MembershipChange>> = {
 export const REPLIES: { readonly [K in ClientReply['kind']]: Extract<ClientReply, { kind: K }> } = {
   packsNoted: { kind: 'packsNoted', request: 6 },
   packPiece: { kind: 'packPiece', request: 6, piece: PIECE },
-  packList: { kind: 'packList', request: 6, catalog: CATALOG, packs: [{ id: 41, size: 7 }] },
+  packList: { kind: 'packList', request: 6, catalog: CATALOG, packs: [{ id: 41, size: 7, isDamaged: false }] },
   proposed: {
     kind: 'proposed',
     request: 1,

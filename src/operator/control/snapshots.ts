@@ -1,15 +1,19 @@
 /** Has a running cluster take a snapshot, and finds the snapshots that its scribes have. */
 
 import { membersOf } from '../../core/quorum.ts';
+import type { Configuration } from '../../core/types.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import { versionOf } from '../../machine/code.ts';
 import { decodeBundle, MAX_BUNDLE_BYTES, type StoredBundle } from '../../machine/programs/stored-bundle.ts';
 import type { Access } from '../../net/security.ts';
-import { readBundles } from '../../rpc/objects.ts';
+import { readBundles, storageOf } from '../../rpc/objects.ts';
+import { readPack } from '../../rpc/pack-reader.ts';
 import { listSnapshots, readSnapshot, requestSnapshot } from '../../rpc/snapshots.ts';
 import { type Asked, askEach, connectTo } from '../../rpc/status-queries.ts';
+import type { PackProgress } from '../../wire/packs/pack.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { writeSnapshotFile } from '../files/snapshot-file.ts';
+import { withHeldPacks } from './held-packs.ts';
 import { type Contacts, findLeader, newestConfiguration } from './members.ts';
 
 /**
@@ -21,33 +25,55 @@ export async function takeSnapshot(contacts: Contacts): Promise<Snapshot> {
   return await requestSnapshot(leader).finally(() => leader.close());
 }
 
-/** Asks every scribe. If none answers, rejects with a refusal or UNREACHABLE. */
-export async function findSnapshots(contacts: Contacts): Promise<readonly Asked[]> {
+async function configurationOf(contacts: Contacts): Promise<Configuration> {
   const configuration = await newestConfiguration(contacts.scribes, contacts);
   if (configuration === null)
     throw new ScriptoriumError('UNREACHABLE', `no scribe answers at ${contacts.scribes.join(', ')}`);
+  return configuration;
+}
+
+/** Asks every scribe. If none answers, rejects with a refusal or UNREACHABLE. */
+export async function findSnapshots(contacts: Contacts): Promise<readonly Asked[]> {
   return await askEach(
-    membersOf(configuration).map(({ address }) => address),
+    membersOf(await configurationOf(contacts)).map(({ address }) => address),
     contacts,
   );
 }
 
 /**
- * Writes the newest snapshot on any scribe to a new file. Rejects like `findSnapshots` and `writeSnapshotFile`, and with
- * SNAPSHOT_REFUSED if no scribe has one.
+ * Writes the newest snapshot on any scribe to a new file, with its packs. If packs may have been deleted since, it has a new one
+ * taken. Rejects like `findSnapshots`, `takeSnapshot` and `writeSnapshotFile`, and with SNAPSHOT_REFUSED if no scribe has one.
  */
-export async function exportSnapshot(contacts: Contacts, path: string): Promise<Snapshot> {
-  const scribes = (await findSnapshots(contacts)).map(({ address }) => address);
-  const [newest] = await listSnapshots(contacts, scribes);
-  if (newest === undefined)
-    throw new ScriptoriumError('SNAPSHOT_REFUSED', 'no scribe has a snapshot yet; `snapshot take` makes one');
-  const { snapshot } = newest;
-  await writeSnapshotFile(path, contacts.clusterId, {
-    snapshot,
-    bundle: await bundleOf(snapshot, contacts, scribes),
-    blocks: () => readSnapshot(contacts, scribes, snapshot),
+export async function exportSnapshot(
+  contacts: Contacts,
+  path: string,
+  progress?: PackProgress,
+): Promise<Snapshot & { readonly packBytes: number }> {
+  const configuration = await configurationOf(contacts);
+  const scribes = membersOf(configuration).map(({ address }) => address);
+  return await withHeldPacks(contacts, storageOf(configuration), async (packsAt) => {
+    let snapshot = (await listSnapshots(contacts, scribes))[0]?.snapshot;
+    if (snapshot === undefined)
+      throw new ScriptoriumError('SNAPSHOT_REFUSED', 'no scribe has a snapshot yet; `snapshot take` makes one');
+    let found = await packsAt(snapshot.id.index);
+    if (found === null) {
+      snapshot = await takeSnapshot(contacts);
+      found = await packsAt(snapshot.id.index);
+    }
+    if (found === null)
+      throw new ScriptoriumError(
+        'SNAPSHOT_REFUSED',
+        'scribes that were restarted or are full have deleted packs meanwhile; try again',
+      );
+    const { clusterId } = contacts;
+    const packs = found.map(({ id, size, sources }) => {
+      return { clusterId, id, size, pieces: () => readPack(sources, { clusterId, id }) };
+    });
+    const bundle = await bundleOf(snapshot, contacts, scribes);
+    const blocks = readSnapshot.bind(null, contacts, scribes, snapshot);
+    await writeSnapshotFile(path, clusterId, { snapshot, bundle, blocks, packs }, progress);
+    return { ...snapshot, packBytes: packs.reduce((sum, { size }) => sum + size, 0) };
   });
-  return snapshot;
 }
 
 /** If the scribes have lost the bundle, the backup is still good for workers that are started with that code. */

@@ -153,6 +153,16 @@ export const FINDINGS = {
     costs: 'the disks fill up, and workers take longer to start',
     remedy: '`snapshot take` says what hinders it; raise --snapshot-log-mib if snapshots take too long',
   },
+  'damaged-pack': {
+    severity: 'bad',
+    costs: 'old records of named logs cannot be read without a good copy of each block',
+    remedy: 'wait for the repair from other scribes; if it stays, trim the logs whose reads fail, or restore a backup',
+  },
+  'full-of-packs': {
+    severity: 'bad',
+    costs: 'without a quorum that has room, records stay in memory until appends are refused',
+    remedy: 'trim or delete named logs, or give the disk more room',
+  },
   'damaged-object': {
     severity: 'bad',
     costs: 'workers cannot start without a good copy of each block',
@@ -162,6 +172,11 @@ export const FINDINGS = {
     severity: 'bad',
     costs: 'the old code goes on serving',
     remedy: 'mend what the error names, or start the workers with the old code',
+  },
+  'missing-pack': {
+    severity: 'warning',
+    costs: 'old records of named logs are on fewer disks than they should be',
+    remedy: 'wait until it is fetched; if it stays, look at the links between scribes and at free space',
   },
   'missing-object': {
     severity: 'warning',

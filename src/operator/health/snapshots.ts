@@ -1,4 +1,4 @@
-/** Whether snapshots are taken in time, and whether the scribes have their snapshots and bundles whole. */
+/** Whether snapshots are taken in time, and whether the scribes have their snapshots, bundles and packs whole. */
 import { formatBytes, formatCount } from '../../base/format.ts';
 import { median } from '../../base/median.ts';
 import type { ObjectsStatus, ScribeStatus, WorkerStatus } from '../../status/status.ts';
@@ -56,8 +56,31 @@ function checkObjects(it: ScribeStatus): readonly Found[] {
   return found;
 }
 
+function checkPacks(it: ScribeStatus): readonly Found[] {
+  const { damaged, missing, isFull, bytes, lastError } = it.packs;
+  const why = lastError === null ? {} : { detail: lastError };
+  const packs = (count: number): string => `${formatCount(count)} pack${count === 1 ? '' : 's'}`;
+  const found: Found[] = [];
+  if (damaged > 0) {
+    const what = `its disk cannot read all of ${packs(damaged)}`;
+    found.push({ code: 'damaged-pack', ...about(it), state: 'damaged', what, ...why });
+  }
+  if (isFull)
+    found.push({
+      code: 'full-of-packs',
+      ...about(it),
+      what: `it has no room for more than ${formatBytes(bytes)} of packs`,
+    });
+  if (missing > 0) found.push({ code: 'missing-pack', ...about(it), what: `it lacks ${packs(missing)}`, ...why });
+  return found;
+}
+
 export function checkSnapshots(facts: Facts): readonly Found[] {
   const leader = leaderIn(facts);
   const scribes = scribesIn(facts);
-  return [...(leader === null ? [] : checkTaking(leader, scribes)), ...scribes.flatMap(checkObjects)];
+  return [
+    ...(leader === null ? [] : checkTaking(leader, scribes)),
+    ...scribes.flatMap(checkObjects),
+    ...scribes.flatMap(checkPacks),
+  ];
 }

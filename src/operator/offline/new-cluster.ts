@@ -1,5 +1,6 @@
 /** Creates a cluster on one machine: first a directory for each scribe, then the cluster file. */
 import { join } from 'node:path';
+import type { PackProgress } from '../../wire/packs/pack.ts';
 import { type ClusterFile, type FormatOptions, formatScribe, writeClusterFile } from '../files/cluster-file.ts';
 import { emptyDirectory, makeDirectory } from '../files/directories.ts';
 import type { SnapshotFile } from '../files/snapshot-file.ts';
@@ -14,6 +15,7 @@ export async function makeCluster(
   cluster: ClusterFile,
   options: FormatOptions,
   backup: SnapshotFile | null = null,
+  progress?: PackProgress,
 ): Promise<void> {
   makeDirectory(directory);
   const formatted: string[] = [];
@@ -21,7 +23,7 @@ export async function makeCluster(
     for (const { scribeId } of cluster.scribes) {
       const home = join(directory, scribeId);
       if (backup === null) await formatScribe(cluster, scribeId, home, options);
-      else await formatFromSnapshot(cluster, scribeId, home, backup, options);
+      else await formatFromSnapshot(cluster, scribeId, home, backup, options, progress);
       formatted.push(home);
     }
     await writeClusterFile(join(directory, 'cluster.json'), cluster);

@@ -3,12 +3,14 @@ import type { ScribeId } from '../../core/types.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import { Journal } from '../../storage/journal.ts';
 import { CLUSTER_GROUP } from '../../storage/journal-types.ts';
+import type { PackProgress } from '../../wire/packs/pack.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { type ClusterFile, type FormatOptions, firstEntry, memberOf } from '../files/cluster-file.ts';
 import { emptyDirectory, makeDirectory } from '../files/directories.ts';
 import type { SnapshotFile } from '../files/snapshot-file.ts';
 import { indexLeap } from './index-leap.ts';
 import { OfflineJournal } from './offline-journal.ts';
+import { copyPacks } from './offline-packs.ts';
 
 /** Returns the file of a new cluster with a note that it begins with this snapshot. */
 export const restoredFrom = (
@@ -20,7 +22,7 @@ export const restoredFrom = (
 });
 
 /**
- * Formats `directory` for an initial scribe of the cluster, and stores the snapshot there. Rejects with BAD_OPTION if the
+ * Formats `directory` for an initial scribe of the cluster, and stores the snapshot and its packs there. Rejects with BAD_OPTION if the
  * cluster began with another snapshot or with none. After any error, the directory is blank.
  */
 export async function formatFromSnapshot(
@@ -29,6 +31,7 @@ export async function formatFromSnapshot(
   directory: string,
   backup: SnapshotFile,
   options: FormatOptions = {},
+  progress?: PackProgress,
 ): Promise<void> {
   const { clusterId, restored } = cluster;
   if (restored?.digest !== backup.snapshot.digest || restored.id.index !== backup.snapshot.id.index)
@@ -41,6 +44,7 @@ export async function formatFromSnapshot(
       const { journal } = opened!;
       journal.saveHardState(CLUSTER_GROUP, { term: firstEntry(cluster).term, votedFor: null });
       if (backup.bundle !== undefined) await opened!.storeBundle(backup.bundle);
+      await copyPacks(backup.packs ?? [], directory, clusterId, progress);
       await opened!.beginWith({ snapshot: withMembers(backup.snapshot, cluster), blocks: backup.blocks });
     });
   } catch (error) {

@@ -26,10 +26,12 @@ import { Journal } from '../../storage/journal.ts';
 import type { JournalIdentity } from '../../storage/journal-types.ts';
 import { CLUSTER_GROUP } from '../../storage/journal-types.ts';
 import { decodeBatches, encodeConfigurationBatch, encodeNoopBatch } from '../../wire/batch/batch.ts';
+import type { PackProgress } from '../../wire/packs/pack.ts';
 import { type ClusterFile, writeClusterFile } from '../files/cluster-file.ts';
 import { makeDirectory } from '../files/directories.ts';
 import { indexLeap } from './index-leap.ts';
 import { OfflineJournal } from './offline-journal.ts';
+import { copyPacks, survivingPacks } from './offline-packs.ts';
 import { StoppedScribe } from './stopped-scribe.ts';
 import { SurvivingLog, type SurvivingSnapshot } from './surviving-log.ts';
 
@@ -64,6 +66,8 @@ export interface RecoveryPlan {
   readonly address: string;
   /** Scribes that the recovery treats as lost, because the operator did not specify their data directories. */
   readonly lost: readonly ScribeMember[];
+  /** Numbers of packs that are copied, and of those that are known to be needed and are on none of the disks. */
+  readonly packs: { readonly found: number; readonly lost: number };
   /** Hash of all other fields of this plan. The operator confirms the hash, so a changed plan is never carried out. */
   readonly confirmation: string;
 }
@@ -105,7 +109,9 @@ export async function planRecovery(directories: readonly string[], allowBuffered
     const address = voterAddress(chosen, numbers);
     await refuseRunning(membersOf(numbers), clusterId);
     const lost = membersOf(numbers).filter(({ storageUuid }) => !isHere(storageUuid));
-    const found = { survivors, chosen, missing, snapshot, through, configuration, address, lost };
+    const surviving = await survivingPacks(directories, clusterId, through.index);
+    const packs = { found: surviving.packs.length, lost: surviving.lost };
+    const found = { survivors, chosen, missing, snapshot, through, configuration, address, lost, packs };
     const confirmation = createHash('sha256').update(JSON.stringify(found)).digest('hex').slice(0, 12);
     return { ...found, confirmation };
   });
@@ -138,7 +144,12 @@ async function refuseRunning(members: readonly ScribeMember[], clusterId: string
  * Creates a new cluster with one scribe in the empty or missing directory `into`. Copies the recovered log to it. If the
  * process is killed meanwhile, `into` holds no cluster file: remove it and try again.
  */
-export async function recover(plan: RecoveryPlan, into: string, allowBuffered: boolean): Promise<ClusterFile> {
+export async function recover(
+  plan: RecoveryPlan,
+  into: string,
+  allowBuffered: boolean,
+  progress?: PackProgress,
+): Promise<ClusterFile> {
   const { identity, tail } = plan.chosen;
   const { scribeId } = identity;
   const member: ScribeMember = { scribeId, storageUuid: randomHex(16), address: plan.address };
@@ -167,6 +178,8 @@ export async function recover(plan: RecoveryPlan, into: string, allowBuffered: b
         // A bundle that no disk can read may still come from a worker that is started with it.
         for (const scribe of scribes)
           for (const bundle of await scribe.bundles(scribes)) await target!.storeBundle(bundle);
+        const { packs } = await survivingPacks(sources, identity.clusterId, plan.through.index);
+        await copyPacks(packs, directory, file.clusterId, progress);
         await copy(log, plan, target!, file);
       });
     });

@@ -28,7 +28,7 @@ import {
   trailerOffset,
 } from './pack-format.ts';
 
-export const PACKS_FOLDER = 'packs';
+const PACKS_FOLDER = 'packs';
 
 interface Stored extends ListedPack {
   isDamaged: boolean;
@@ -153,7 +153,12 @@ export class PackFiles {
       const id = idOfFile(name);
       const path = join(this.#folder, name);
       if (id !== null) {
-        const size = Math.min(MAX_PACK_BYTES, sizeInFile((await stat(path)).size));
+        // A scribe that runs may delete it while another process looks.
+        const found = await stat(path).catch((error: unknown) =>
+          codeOf(error) === 'ENOENT' ? null : Promise.reject(error),
+        );
+        if (found === null) continue;
+        const size = Math.min(MAX_PACK_BYTES, sizeInFile(found.size));
         this.#packs.set(id, { id, size, isDamaged: size === 0 });
       } else if (name === CATALOG_FILE)
         this.#catalog = decodeCatalogFile(this.clusterId, await readFile(path)) ?? NO_CATALOG;

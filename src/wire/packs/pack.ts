@@ -14,8 +14,9 @@ export const MAX_PACK_BYTES = 64 * 1024 * 1024;
 export const MAX_PIECE_BLOCKS = 128;
 /** A list of so many, with a catalog, still fits one frame. */
 export const MAX_PACKS = 2 ** 18;
-export const PIECE_HEAD_BYTES = 12;
+const PIECE_HEAD_BYTES = 12;
 export const SUM_BYTES = 4;
+export const MAX_PIECE_BYTES = PIECE_HEAD_BYTES + MAX_PIECE_BLOCKS * (SUM_BYTES + PACK_BLOCK_BYTES);
 /** A writer's pieces are smaller than the limit, since the log's own messages wait behind each. */
 const WRITTEN_PIECE_BYTES = 32 * PACK_BLOCK_BYTES;
 
@@ -48,6 +49,28 @@ export interface Piece {
   readonly data: Uint8Array;
 }
 
+/** A whole pack, wherever it comes from. */
+export interface PackSource extends PackName {
+  readonly size: number;
+  pieces(): AsyncIterable<Piece>;
+}
+
+/** Told after each pack how many bytes of all are done. */
+export type PackProgress = (doneBytes: number, totalBytes: number) => void;
+
+export function* withProgress<Pack extends { readonly size: number }>(
+  packs: readonly Pack[],
+  progress?: PackProgress,
+): Generator<Pack, void> {
+  const totalBytes = packs.reduce((sum, { size }) => sum + size, 0);
+  let doneBytes = 0;
+  for (const pack of packs) {
+    yield pack;
+    doneBytes += pack.size;
+    progress?.(doneBytes, totalBytes);
+  }
+}
+
 export const blocksIn = (bytes: number): number => Math.ceil(bytes / PACK_BLOCK_BYTES);
 
 /** Ties checksums to their pack, so that a block in another's place, or in a file that was cut, does not pass. */
@@ -61,7 +84,7 @@ function saltOf({ clusterId, id }: PackName, size: number): number {
 
 function sumOf(salt: number, first: number, data: Uint8Array, block: number): number {
   const start = block * PACK_BLOCK_BYTES;
-  return ((crc32c(data, start, Math.min(data.length, start + PACK_BLOCK_BYTES)) ^ salt) + first + block) >>> 0;
+  return (crc32c(data, start, Math.min(data.length, start + PACK_BLOCK_BYTES)) ^ salt ^ (first + block)) >>> 0;
 }
 
 /** A piece whose `sums` and `data` are still to be filled in. It ends with the pack. `headroom` bytes in front of it are free. */
@@ -94,6 +117,30 @@ export function* piecesOf(name: PackName, parts: readonly Uint8Array[]): Generat
       putU32(sums, SUM_BYTES * block, sumOf(salt, first, data, block));
     yield bytes;
   }
+}
+
+/** The pieces of a pack, with the checksums that it has in another cluster. A block that did not match still does not. */
+export async function* withSumsOf(clusterId: string, pack: PackSource): AsyncGenerator<Piece, void> {
+  for await (const piece of pack.pieces()) {
+    const change = saltOf(pack, piece.size) ^ saltOf({ clusterId, id: pack.id }, piece.size);
+    const sums = Buffer.alloc(piece.sums.length);
+    for (let at = 0; at < sums.length; at += SUM_BYTES) putU32(sums, at, u32At(piece.sums, at) ^ change);
+    yield { ...piece, sums };
+  }
+}
+
+/** Stands for a block of which no good copy is left: zeros, with a checksum that does not match. */
+export function lostBlock(name: PackName, size: number, block: number): Piece {
+  const piece = blankPiece(size, block, 1);
+  putU32(piece.sums, 0, ~sumOf(saltOf(name, size), block, piece.data.fill(0), 0));
+  return piece;
+}
+
+export function encodePiece({ size, offset, sums, data }: Piece): Uint8Array {
+  const piece = blankPiece(size, offset / PACK_BLOCK_BYTES, blocksIn(data.length));
+  piece.sums.set(sums);
+  piece.data.set(data);
+  return piece.bytes;
 }
 
 export const sizeOf = (parts: readonly Uint8Array[]): number => parts.reduce((sum, { length }) => sum + length, 0);

@@ -8,6 +8,8 @@ export const PIECE_HEADROOM_BYTES = FRAME_HEADER_BYTES + 8;
 export interface ListedPack {
   readonly id: number;
   readonly size: number;
+  /** True if the scribe knows of damage in its copy. */
+  readonly isDamaged: boolean;
 }
 
 export type PackCall =
@@ -57,9 +59,10 @@ export function encodePackMessage(message: PackRequest | PackReply): Uint8Array 
     writer.u32(message.blocks);
   } else if (message.kind === 'packList') {
     writer.u32(message.packs.length);
-    for (const { id, size } of message.packs) {
+    for (const { id, size, isDamaged } of message.packs) {
       writer.u64(id);
       writer.u32(size);
+      writer.u8(isDamaged ? 1 : 0);
     }
   }
   return finishFrame(writer);
@@ -95,7 +98,11 @@ export function readPackAnswer(type: number, head: ByteReader): PackAnswer {
       return { kind: 'packPiece', piece: head.rest() };
     case FRAME_TYPES.packList: {
       const catalog = readCatalog(head);
-      return { kind: 'packList', catalog, packs: readPerPack(head, () => ({ id: head.u64(), size: head.u32() })) };
+      return {
+        kind: 'packList',
+        catalog,
+        packs: readPerPack(head, () => ({ id: head.u64(), size: head.u32(), isDamaged: head.flag() })),
+      };
     }
     default:
       throw badFrame(`no answer to a client has type ${type}`);

@@ -2,6 +2,7 @@
 import { demand } from '../violation.ts';
 import { Process } from './edges/process.ts';
 import { lostPacks, namedLogs } from './log-scenarios.ts';
+import { packs } from './pack-scenario.ts';
 import {
   begin,
   disturb,
@@ -303,6 +304,7 @@ export const SCENARIOS = {
   smallDisks,
   restore,
   members,
+  packs,
   mixed,
   namedLogs,
   lostPacks,

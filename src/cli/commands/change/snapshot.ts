@@ -8,6 +8,7 @@ import { EXIT } from '../../exit-codes.ts';
 import { badOption, filePath, toggle } from '../../options/options.ts';
 import { cluster, json, readContacts, tls } from '../../options/shared.ts';
 import { formatBytes, formatTable, print, printJson } from '../../output.ts';
+import { packProgress } from '../../pack-progress.ts';
 
 const group: CommandGroup = { name: 'snapshot', summary: 'take, list or export snapshots of the state machine' };
 
@@ -70,9 +71,13 @@ const exportSnapshotCommand = defineCommand({
   },
   async run({ out, json: asJson, ...access }) {
     if (out === undefined) throw badOption('--out is needed: the file to write');
-    const { id, machine, bytes } = await exportSnapshot(await readContacts(access), out);
-    if (asJson) printJson({ ...id, machine, bytes });
-    else print(`wrote the state of ${machine} up to entry ${id.index} to ${out}, ${formatBytes(bytes)}`);
+    const { id, machine, bytes, packBytes } = await exportSnapshot(
+      await readContacts(access),
+      out,
+      packProgress('wrote'),
+    );
+    if (asJson) printJson({ ...id, machine, bytes, ...(packBytes > 0 && { packBytes }) });
+    else print(`wrote the state of ${machine} up to entry ${id.index} to ${out}, ${formatBytes(bytes + packBytes)}`);
     return EXIT.done;
   },
 });

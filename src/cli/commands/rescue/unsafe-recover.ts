@@ -11,6 +11,7 @@ import {
 } from '../../options/options.ts';
 import { allowBuffered, json } from '../../options/shared.ts';
 import { formatTable, print, printJson } from '../../output.ts';
+import { packProgress } from '../../pack-progress.ts';
 
 const options = {
   from: directoryPaths({
@@ -32,7 +33,7 @@ const options = {
   json,
 };
 
-function printPlan({ survivors, chosen, missing, snapshot, through, lost, confirmation }: RecoveryPlan): void {
+function printPlan({ survivors, chosen, missing, snapshot, through, lost, packs, confirmation }: RecoveryPlan): void {
   print(
     formatTable([
       ['scribe', 'directory', 'term', 'tail', 'committed', 'damaged'],
@@ -63,6 +64,8 @@ function printPlan({ survivors, chosen, missing, snapshot, through, lost, confir
     );
   if (through.index > commit.index)
     print(`entries ${commit.index + 1} to ${through.index} are kept; whether they were committed is not known here`);
+  if (packs.found > 0) print(`${packs.found} packs would be copied; a block that no disk can read stays unreadable`);
+  if (packs.lost > 0) print(`${packs.lost} packs are on none of the disks: reads of their records would fail`);
   print('whatever was acknowledged after that and is on lost scribes alone would be lost for ever');
   print('to do it: --into DIR, and as confirmations');
   print(`  --confirm-cluster ${identity.clusterId} --confirm-plan ${confirmation}`);
@@ -86,7 +89,7 @@ export const unsafeRecover = defineCommand({
     if (confirmCluster !== plan.chosen.identity.clusterId)
       throw badOption(`--confirm-cluster: the directories are of cluster ${plan.chosen.identity.clusterId}`);
     if (confirmPlan !== plan.confirmation) throw badOption('--confirm-plan: what is found is not what was confirmed');
-    const file = await recover(plan, into, buffered);
+    const file = await recover(plan, into, buffered, packProgress('copied'));
     if (asJson) printJson(file);
     else print(`made cluster ${file.clusterId} in ${into}; start its scribe, and workers with its cluster.json`);
     return EXIT.done;

@@ -29,6 +29,7 @@ import {
 import { chosenNumbers, quorumNumbers } from '../../options/quorum-options.ts';
 import { allowBuffered, findCertificates, json, readAccess, tls } from '../../options/shared.ts';
 import { note, print, printJson } from '../../output.ts';
+import { packProgress } from '../../pack-progress.ts';
 import { describeCertified } from '../change/certificate.ts';
 
 const MEBIBYTE = 1024 * 1024;
@@ -89,7 +90,7 @@ async function createAll(settings: Settings<typeof options>, backup: SnapshotFil
     throw badOption('init needs --scribe id=host:port at least once, or --cluster with --only');
   const created = createCluster(settings.scribe.map(parseScribe), chosenNumbers(settings));
   const cluster = backup === null ? created : restoredFrom(created, backup);
-  await makeCluster(settings.dir, cluster, formatOptions(settings), backup);
+  await makeCluster(settings.dir, cluster, formatOptions(settings), backup, packProgress('restored'));
   return cluster;
 }
 
@@ -111,7 +112,7 @@ async function formatOne(
     await readAccess({ cluster: file, tls: findCertificates(settings.tls, settings.dir) ?? undefined }),
   );
   if (backup === null) await formatScribe(cluster, only, settings.dir, formatOptions(settings));
-  else await formatFromSnapshot(cluster, only, settings.dir, backup, formatOptions(settings));
+  else await formatFromSnapshot(cluster, only, settings.dir, backup, formatOptions(settings), packProgress('restored'));
   return cluster;
 }
 
@@ -129,7 +130,8 @@ export const init = defineCommand({
     if (settings.tls !== undefined && only === undefined)
       throw badOption('--tls goes with --only; --certificates makes new ones');
     if (settings.certificates && settings.insecure) throw badOption('--certificates and --insecure exclude each other');
-    const backup = settings.snapshot === undefined ? null : await readSnapshotFile(settings.snapshot);
+    const backup =
+      settings.snapshot === undefined ? null : await readSnapshotFile(settings.snapshot, packProgress('checked'));
     const cluster =
       file === undefined || only === undefined
         ? await createAll(settings, backup)

@@ -25,6 +25,7 @@ export interface Modules {
   'operator/monitor/cluster-status.js': typeof import('../../../../src/operator/monitor/cluster-status.ts');
   'operator/monitor/overview.js': typeof import('../../../../src/operator/monitor/overview.ts');
   'operator/offline/restored-cluster.js': typeof import('../../../../src/operator/offline/restored-cluster.ts');
+  'rpc/packs.js': typeof import('../../../../src/rpc/packs.ts');
 }
 
 const CALLED: readonly (keyof Modules)[] = [
@@ -39,6 +40,7 @@ const CALLED: readonly (keyof Modules)[] = [
   'operator/monitor/cluster-status.js',
   'operator/monitor/overview.js',
   'operator/offline/restored-cluster.js',
+  'rpc/packs.js',
 ];
 
 /** The only files of src/ that do not run. A process gets others in their place, by these names. */

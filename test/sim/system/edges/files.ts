@@ -74,15 +74,12 @@ export class Files {
   }
 
   #open(path: string): object {
-    let position = 0;
     const nothing = async (): Promise<void> => {};
-    const read = async (into: Buffer, offset = 0, length = into.length): Promise<object> => {
-      const bytesRead = this.read(path)
+    const read = async (into: Buffer, offset: number, length: number, position: number): Promise<object> => ({
+      bytesRead: this.read(path)
         .subarray(position, position + length)
-        .copy(into, offset);
-      position += bytesRead;
-      return { bytesRead };
-    };
+        .copy(into, offset),
+    });
     return { path, read, sync: nothing, close: nothing };
   }
 }

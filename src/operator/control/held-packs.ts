@@ -1,0 +1,49 @@
+/** The packs for a backup. The scribes are asked to delete none while it is made, and it is checked that they have not. */
+import { PeriodicTask } from '../../base/periodic-task.ts';
+import { ScriptoriumError } from '../../errors.ts';
+import type { Access } from '../../net/security.ts';
+import { ask, failure, gather, type ObjectLink, withLinks } from '../../rpc/object-links.ts';
+import { type FoundPack, findPacks, listPacks, newestCatalog } from '../../rpc/pack-lists.ts';
+
+/** A hold lasts a minute. */
+const RENEW_MILLIS = 5000;
+
+/**
+ * Finds the packs that a snapshot of the entries up to `index` may name; null if some may have been deleted since. Rejects if
+ * too few scribes answer, and with RANGE_GONE if a pack is lost.
+ */
+export type PacksAt = (index: number) => Promise<readonly FoundPack[] | null>;
+
+/** `voters` is where packs are stored, as by `storageOf`. The packs can be read until `use` has ended. */
+export function withHeldPacks<T>(
+  access: Access,
+  voters: { readonly scribes: readonly string[]; readonly quorum: number },
+  use: (packsAt: PacksAt) => Promise<T>,
+): Promise<T> {
+  // So many scribes include one of each quorum.
+  const enough = voters.scribes.length - voters.quorum + 1;
+  return withLinks(access, voters.scribes, undefined, async (links) => {
+    const hold = async (): Promise<void> =>
+      void (await gather(links, enough, (link) => ask(link, { kind: 'holdPacks' }, 'packsNoted')));
+    await hold();
+    const renewal = new PeriodicTask(RENEW_MILLIS, hold, () => {});
+    return await use((index) => packsAt(links, enough, index)).finally(() => renewal.stop());
+  });
+}
+
+async function packsAt(links: readonly ObjectLink[], enough: number, index: number): ReturnType<PacksAt> {
+  const { answers, failed } = await listPacks(links, enough);
+  // A cluster without packs can be backed up from its last scribe.
+  if (answers.length > 0 && answers.every(({ catalog, packs }) => catalog.index === 0 && packs.length === 0)) return [];
+  if (answers.length < enough)
+    throw failure(`it takes ${enough} of ${links.length} scribes to find all packs`, failed, 'not-executed');
+  const complete = answers.filter(({ catalog }) => catalog.index <= index);
+  if (complete.length < enough) return null;
+  const { found, lost } = findPacks(answers, newestCatalog(complete));
+  if (lost.length === 0) return found;
+  if (complete.length < answers.length) return null;
+  throw new ScriptoriumError(
+    'RANGE_GONE',
+    `no scribe that answers has pack ${lost[0]}; a backup would lack its records`,
+  );
+}
