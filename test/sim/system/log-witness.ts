@@ -235,7 +235,7 @@ export class LogWitness {
   /** A reader may be told that records are gone only if somebody has removed them. Other errors are thrown. */
   #demandExcuse(model: Model, index: number, error: unknown): void {
     const { code } = error as ScriptoriumError;
-    if (code !== 'RANGE_GONE' && code !== 'BEYOND_TAIL') throw error;
+    if (!['RANGE_GONE', 'BEYOND_TAIL', 'LOG_DELETED'].includes(code)) throw error;
     const isExcused = model.deletion !== 'none' || (code === 'RANGE_GONE' && index <= this.#mayBeGone(model));
     demand(isExcused, LOST, () => `${model.name}#${index}: ${error}`);
   }

@@ -9,7 +9,7 @@ import type { Call } from '../load.ts';
 const PROGRESS_MILLIS = 60_000;
 const AFTER_FAILURE_MILLIS = 20;
 /** Errors that say that something is lost. */
-const LOSSES = ['BEYOND_TAIL', 'GROUP_GONE', 'RANGE_GONE'];
+const LOSSES = ['BEYOND_TAIL', 'GROUP_GONE', 'LOG_DELETED', 'RANGE_GONE'];
 
 /** How a call ended. */
 type Ending<T> =
