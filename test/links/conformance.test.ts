@@ -56,8 +56,8 @@ for (const choice of ['uws', 'ws', 'tls'] as const) {
     };
     after(() => {
       for (const relay of relays) relay.close();
+      return Promise.all(started.map((server) => server.listener.close()));
     });
-    after(() => Promise.all(started.map((server) => server.listener.close())));
 
     it('is the implementation that was asked for', () => assert.equal(transport.name, choice));
 

@@ -84,7 +84,12 @@ const read = defineCommand({
   options: {
     log,
     fromIndex,
-    limit: integer({ description: 'Records to print at most.', minimum: 1, maximum: 2 ** 32 - 1, defaultValue: undefined }),
+    limit: integer({
+      description: 'Records to print at most.',
+      minimum: 1,
+      maximum: 2 ** 32 - 1,
+      defaultValue: undefined,
+    }),
     format,
     ...clusterContacts,
   },
@@ -192,7 +197,10 @@ const trim = defineCommand({
       const found = await existing(logs, settings.log!);
       const { firstIndex, lastIndex, cursors } = await found.status();
       if (through > lastIndex)
-        throw new ScriptoriumError('BEYOND_TAIL', `${found.name} ends at ${lastIndex}, not ${through}: nothing was dropped`);
+        throw new ScriptoriumError(
+          'BEYOND_TAIL',
+          `${found.name} ends at ${lastIndex}, not ${through}: nothing was dropped`,
+        );
       const count = Math.max(0, through - firstIndex + 1);
       if (count > 0 && !settings.dropUnread) await assertRead(found, cursors, through);
       if (count > 0) await found.truncatePrefix(through);
