@@ -1,4 +1,5 @@
 /** PUT: creates a stream, or a fork of one. */
+import { pause } from '../base/clock.ts';
 import { JSON_TYPE } from '../logs/format/json.ts';
 import { type Answer, STATUS } from '../logs/format/operations.ts';
 import {
@@ -17,6 +18,8 @@ import { closesIn, contentTypeIn, expiryIn, integerIn, nameAt, recordsIn, retent
 import type { StreamStore } from './store.ts';
 
 type Plan = Pick<CreateStream, 'settings' | 'fork' | 'records'>;
+
+const PACKING_MILLIS = 100;
 
 export class Creator {
   readonly #store: StreamStore;
@@ -42,12 +45,15 @@ export class Creator {
     exchange.respond(status === STATUS.done ? 201 : 200, headers);
   }
 
-  /** A fork copies the records that its source has in memory. One goes at a time, so the leader sees its memory fill. */
+  /** A fork copies the records that its source has in memory. One goes at a time, and waits while too many are there. */
   #apply(operation: CreateStream, exchange: Exchange): Promise<Answer> {
     if (operation.fork === null) return this.#store.apply(operation, exchange);
-    const answer = this.#lastFork.then(() => {
-      if (exchange.isAborted) throw busy('the client has left');
-      return this.#store.apply(operation, exchange);
+    const answer = this.#lastFork.then(async () => {
+      for (; !exchange.isAborted; await pause(PACKING_MILLIS)) {
+        const answer = await this.#store.apply(operation, exchange);
+        if (answer.status !== STREAM_STATUS.packingLags) return answer;
+      }
+      throw busy('the client has left');
     });
     this.#lastFork = answer.catch(() => {});
     return answer;

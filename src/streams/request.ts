@@ -10,6 +10,8 @@ import { type Position, parseOffset } from './offsets.ts';
 import { malformed, Refusal } from './refusal.ts';
 
 const ROOT = '/v1/stream/';
+/** Leaves room in a command for a consumer group to move the record to its dead-letter log. */
+const MAX_RECORD_BYTES = MAX_ENTRY_BYTES - 256;
 const MAX_MESSAGES = 250_000;
 const MEDIA_TYPE = /^[\w!#$%&'*+.^`|~-]+\/[\w!#$%&'*+.^`|~-]+$/;
 const INTEGER = /^(0|[1-9]\d{0,15})$/;
@@ -61,8 +63,8 @@ export function recordsIn({ body }: Exchange, mediaType: string): readonly Uint8
   if (mediaType !== JSON_TYPE || body.length === 0) return slices(body);
   const messages = splitMessages(body, MAX_MESSAGES);
   if (messages === null) throw malformed('the body is no JSON in UTF-8');
-  if (messages.length > MAX_MESSAGES || messages.some(({ length }) => length > MAX_ENTRY_BYTES))
-    throw new Refusal(413, `a body has at most ${MAX_MESSAGES} messages, each of at most ${MAX_ENTRY_BYTES} bytes`);
+  if (messages.length > MAX_MESSAGES || messages.some(({ length }) => length > MAX_RECORD_BYTES))
+    throw new Refusal(413, `a body has at most ${MAX_MESSAGES} messages, each of at most ${MAX_RECORD_BYTES} bytes`);
   return messages;
 }
 
@@ -70,7 +72,7 @@ export function recordsIn({ body }: Exchange, mediaType: string): readonly Uint8
 function slices(body: Uint8Array): Uint8Array[] {
   const records: Uint8Array[] = [];
   for (let start = 0; start < body.length; ) {
-    let end = start + MAX_ENTRY_BYTES;
+    let end = start + MAX_RECORD_BYTES;
     for (let back = 0; back < 3 && ((body[end] ?? 0) & 0xc0) === 0x80; back++) end--;
     records.push(body.subarray(start, end));
     start = end;

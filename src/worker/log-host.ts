@@ -19,6 +19,7 @@ export const logHost = ({ options, driver, signal }: RunningWorker): LogHost => 
     ),
   sender: new Sender(options.service, {}),
   leads: () => driver.core.role === 'leader',
+  loggedMillis: () => options.loggedClock.now(),
   packs: openPackStore(options.access, () => ({
     ...storageOf(driver.core.configuration.configuration),
     scribes: driver.voterAddresses,

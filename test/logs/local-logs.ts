@@ -60,6 +60,7 @@ export class LocalLogs {
       packs: this.packs,
       packing: packingOf(undefined),
       leads: () => false,
+      loggedMillis: () => this.now,
       log: silentLogger,
       signal: new AbortController().signal,
     };

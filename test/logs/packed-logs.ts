@@ -95,6 +95,7 @@ export class PackedLogs {
   #newPacker(): Packer {
     const { sender, packs, ask: readApplied } = this;
     const packing = { packBytes: this.#packBytes, packMillis: 1000 };
-    return new Packer({ sender, packs, packing, readApplied, leads: () => true, log: silentLogger });
+    const loggedMillis = () => this.now;
+    return new Packer({ sender, packs, packing, readApplied, loggedMillis, leads: () => true, log: silentLogger });
   }
 }

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import fc from 'fast-check';
-import { pause } from '../../src/base/clock.ts';
+import { pause, systemClock } from '../../src/base/clock.ts';
 import { ScriptoriumError } from '../../src/errors.ts';
 import type { NamedLog, ReadOptions } from '../../src/logs/client/named-log.ts';
 import { decodePackedPage } from '../../src/logs/format/packed-page.ts';
@@ -180,6 +180,18 @@ test('retention by size and by age drops exactly what is too much, packed or not
   await log.setRetention({ maxAgeMillis: 5000 });
   await world.pass(6000);
   assert.deepEqual([await range(), world.packs.bytes, world.isAsleep], [[103, 0], 0, true]);
+});
+
+test("a leap of the leader's clock, which the log's clock ignores, drops nothing", async (context) => {
+  const world = new PackedLogs(context, 16 * 1024);
+  const log = world.logs.log('a');
+  await log.append(Buffer.alloc(88));
+  systemClock.wallMillis = () => world.now + 86_400_000;
+  await log.setRetention({ maxAgeMillis: 60_000 });
+  await world.pass(2000);
+  assert.equal((await log.status()).firstIndex, 1);
+  await world.pass(60_000);
+  assert.equal((await log.status()).firstIndex, 2);
 });
 
 test('a retention that is lifted while the leader reads a pack drops nothing', async (context) => {

@@ -14,6 +14,7 @@ import {
   encodeGroupStatusQuery,
   encodeOfferQuery,
   FROM_END,
+  fitsDeadLetter,
   GROUP_OPERATION,
   type GroupStatus,
   MAX_PENDING,
@@ -134,7 +135,8 @@ export class ConsumerGroup {
    * Resolves with the oldest records that nobody holds, as soon as there is one; with none if the time is up. If it
    * rejects, records that it may have taken are delivered again after `ackMillis`.
    * @example const messages = await group.receive({ max: 10, waitMillis: 20_000 });
-   * @throws RANGE_GONE until `skipTrimmed`; GROUP_GONE, FULL, BAD_OPTION, and like `LogService.propose`.
+   * @throws RANGE_GONE until `skipTrimmed`; LOG_CLOSED if no record will ever come; GROUP_GONE, FULL, BAD_OPTION, and
+   * like `LogService.propose`.
    */
   async receive(options: ReceiveOptions = {}): Promise<Message[]> {
     checkReceiveOptions(options);
@@ -151,8 +153,8 @@ export class ConsumerGroup {
   }
 
   /**
-   * Yields records and waits for more, until `signal` is aborted. It outlives a time without a leader. When the loop is
-   * left, records that were taken and not yielded are given back.
+   * Yields records and waits for more, until `signal` is aborted, or the log is closed and the group is done with it. It
+   * outlives a time without a leader. When the loop is left, records that were taken and not yielded are given back.
    * @example for await (const message of group.consume({ signal })) await message.ack();
    * @throws RANGE_GONE until `skipTrimmed`; GROUP_GONE, FULL, BAD_OPTION, CLOSED.
    */
@@ -165,6 +167,8 @@ export class ConsumerGroup {
         if (message !== undefined) yield message;
         else taken = await this.receive({ ...options, waitMillis: LONGEST_WAIT_MILLIS }).catch(noneIfPassing);
       }
+    } catch (error) {
+      if (!isScriptoriumError(error) || error.code !== 'LOG_CLOSED') throw error;
     } finally {
       // What cannot be given back comes back at its deadline.
       await Promise.allSettled(taken.map((message) => message.release()));
@@ -230,6 +234,8 @@ export class ConsumerGroup {
     if (answer === undefined || signal?.aborted === true) return null;
     const offer = decodeOffer(answer);
     if (offer === null) throw groupGone(this.#log);
+    if (offer.isOver)
+      throw new ScriptoriumError('LOG_CLOSED', `${this.#log} is closed, and the group ${this.name} is done with it`);
     if (offer.trimmed === 0) return offer;
     const what = `${this.#log} has dropped ${offer.trimmed} records that the group ${this.name} was not done with`;
     throw new ScriptoriumError('RANGE_GONE', `${what}; skipTrimmed() goes on without them`);
@@ -256,9 +262,10 @@ export class ConsumerGroup {
 
   /** The bytes may be on the scribes, so the operation brings them. Resolves with the number of records that moved. */
   async #moveDeadLetters(id: number, { logId, exhausted }: Offer): Promise<number> {
-    const moves = (await this.#records(logId, exhausted)).map(({ index, bytes }) =>
-      this.#access.sender.ask({ kind: GROUP_OPERATION.deadLetter, log: this.#log, id, index, record: bytes }),
-    );
+    const moves = (await this.#records(logId, exhausted)).map(({ index, bytes }) => {
+      const record = fitsDeadLetter(this.#log, bytes) ? bytes : null;
+      return this.#access.sender.ask({ kind: GROUP_OPERATION.deadLetter, log: this.#log, id, index, record });
+    });
     return (await Promise.all(moves)).filter((value) => value === 1).length;
   }
 

@@ -7,17 +7,18 @@
  *   remove: name of the group.
  *   receive: u64 id, u32 most records. Value: the token of the delivery; 0 if there was nothing.
  *   ack, extend, release: u64 id, index and token, u32 milliseconds. Value: 1, or 0 if the token is stale.
- *   deadLetter: u64 id and index, u32 length, the record. Value: 1 if it was moved.
+ *   deadLetter: u64 id and index, u32 length, the record; or only 2^32 - 1 if it is too long. Value: 1 if it was moved.
  *   skipTrimmed: u64 id. Value: the number of records that were given up.
  *
  *   offer: u64 id and time, u32 most records and milliseconds to wait. Answer: nothing if there is no such group, else
- *     the numbers of `Offer` as u64, and then the indexes of exhausted records.
+ *     the numbers of `Offer` and `isOver` as u64, and then the indexes of exhausted records.
  *   delivery: u64 id and token. Answer: u64 index and u32 deliveries for each record that has this token.
  *   names: nothing. Answer: the names of the log's groups.
  *   status: name of the group. Answer: nothing if there is no such group, else the numbers of `GroupStatus` as u64.
  *   lagging: has no name of a log. Answer: u32 number of all groups, and for some the names of log and group, and the
  *     status.
  */
+import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
 import { ByteReader } from '../../wire/byte-reader.ts';
 import { ByteWriter } from '../../wire/byte-writer.ts';
 import { NAME, NAME_OR_NOTHING } from './names.ts';
@@ -39,6 +40,10 @@ export const MAX_PENDING = 10_000;
 /** As `from`: the record that is appended next. */
 export const FROM_END = Number.MAX_SAFE_INTEGER;
 
+/** Bytes of the operation `deadLetter`, besides the name of the log and the record. */
+const DEAD_LETTER_BYTES = 22;
+const TOO_LONG = 2 ** 32 - 1;
+
 export interface GroupSettings {
   readonly ackMillis: number;
   readonly maxPending: number;
@@ -51,7 +56,7 @@ type Kind = typeof GROUP_OPERATION;
 type Of<Name extends keyof Kind, Fields> = { readonly kind: Kind[Name]; readonly log: string } & Readonly<Fields>;
 export type Open = Of<'open', { group: string; from: number; settings: GroupSettings }>;
 export type Settle = Of<'ack' | 'extend' | 'release', { id: number; index: number; token: number; millis: number }>;
-export type MoveDeadLetter = Of<'deadLetter', { id: number; index: number; record: Uint8Array }>;
+export type MoveDeadLetter = Of<'deadLetter', { id: number; index: number; record: Uint8Array | null }>;
 export type GroupOperation =
   | Open
   | Settle
@@ -72,6 +77,8 @@ export interface OfferQuery {
 /** What a consumer would get if it asked now. */
 export interface Offer {
   readonly logId: number;
+  /** The log is closed, and the group is done with all of its records. */
+  readonly isOver: boolean;
   readonly ready: number;
   readonly trimmed: number;
   /** Counts what consumers have taken of all offers so far. */
@@ -116,6 +123,10 @@ export const isGroupKind = (kind: number): boolean => kind >= 32 && kind < 48;
 export const isGroupOperation = (operation: { readonly kind: number }): operation is GroupOperation =>
   isGroupKind(operation.kind);
 
+/** Whether a command has room for a record as a dead letter of `log`. */
+export const fitsDeadLetter = (log: string, { length }: Uint8Array): boolean =>
+  DEAD_LETTER_BYTES + log.length + length <= MAX_ENTRY_BYTES;
+
 export function encodeGroupOperation(operation: GroupOperation): Uint8Array {
   const writer = begin(operation.kind, operation.log);
   if ('group' in operation) writer.ascii(operation.group);
@@ -126,8 +137,8 @@ export function encodeGroupOperation(operation: GroupOperation): Uint8Array {
     writeSettings(writer, operation.settings);
   } else if (operation.kind === GROUP_OPERATION.receive) writer.u32(operation.max);
   else if (operation.kind === GROUP_OPERATION.deadLetter) {
-    writer.u32(operation.record.length);
-    writer.raw(operation.record);
+    writer.u32(operation.record?.length ?? TOO_LONG);
+    if (operation.record !== null) writer.raw(operation.record);
   } else if ('token' in operation) {
     writer.u64(operation.token);
     writer.u32(operation.millis);
@@ -151,8 +162,10 @@ export function readGroupOperation(kind: number, reader: ByteReader): GroupOpera
     case GROUP_OPERATION.extend:
     case GROUP_OPERATION.release:
       return { kind, log, id: reader.u64(), index: reader.u64(), token: reader.u64(), millis: reader.u32() };
-    case GROUP_OPERATION.deadLetter:
-      return { kind, log, id: reader.u64(), index: reader.u64(), record: reader.raw(reader.u32()) };
+    case GROUP_OPERATION.deadLetter: {
+      const [id, index, length] = [reader.u64(), reader.u64(), reader.u32()];
+      return { kind, log, id, index, record: length === TOO_LONG ? null : reader.raw(length) };
+    }
     case GROUP_OPERATION.skipTrimmed:
       return { kind, log, id: reader.u64() };
     default:
@@ -189,12 +202,14 @@ export function decodeOfferQuery(query: Uint8Array): OfferQuery {
 }
 
 export const encodeOffer = (offer: Offer | null): Uint8Array =>
-  encodeNumbers(offer === null ? [] : [...OFFER_NUMBERS.map((name) => offer[name]), ...offer.exhausted]);
+  encodeNumbers(
+    offer === null ? [] : [...OFFER_NUMBERS.map((name) => offer[name]), Number(offer.isOver), ...offer.exhausted],
+  );
 
 export function decodeOffer(answer: Uint8Array): Offer | null {
   if (answer.length === 0) return null;
   const reader = new ByteReader(answer);
-  const offer = { ...readNumbers(reader, OFFER_NUMBERS), exhausted: [] as number[] };
+  const offer = { ...readNumbers(reader, OFFER_NUMBERS), isOver: reader.u64() === 1, exhausted: [] as number[] };
   while (!reader.isAtEnd) offer.exhausted.push(reader.u64());
   return offer;
 }

@@ -59,6 +59,8 @@ export const STREAM_STATUS = {
   sourceChanged: 61,
   /** `part`: the parts make no operation. */
   badParts: 62,
+  /** `create`: a fork must wait until more records have left memory. */
+  packingLags: 63,
 } as const;
 
 export const EXPIRY = { never: 0, ttl: 1, at: 2 } as const;

@@ -2,7 +2,7 @@
  * The leader's job of deleting expired streams that nobody asks for. It only frees their space and tells their readers: an
  * operation never sees a stream whose time is up.
  */
-import { idleClock, systemClock } from '../../base/clock.ts';
+import { idleClock } from '../../base/clock.ts';
 import { decodeDue, encodeDueQuery, encodeStreamOperation, STREAM_OPERATION } from '../format/streams.ts';
 import type { LogHost } from './host.ts';
 
@@ -32,7 +32,7 @@ export class Expiry {
   }
 
   async #sweep(): Promise<void> {
-    const { hasDeadlines, names } = decodeDue(await this.#host.readApplied(encodeDueQuery(systemClock.wallMillis())));
+    const { hasDeadlines, names } = decodeDue(await this.#host.readApplied(encodeDueQuery(this.#host.loggedMillis())));
     const expire = (log: string) =>
       this.#host.sender.send(encodeStreamOperation({ kind: STREAM_OPERATION.expire, log }), false);
     await Promise.all(names.map(expire));

@@ -16,6 +16,8 @@ export interface LogHost {
   /** Operations take effect once, through whichever worker leads. */
   readonly sender: Sender;
   leads(): boolean;
+  /** The timestamp that a new entry would get. Unlike the machine's clock, it does not leap, so ages are measured by it. */
+  loggedMillis(): number;
   /** The server closes it. */
   readonly packs: PackStore;
   readonly packing: Packing;

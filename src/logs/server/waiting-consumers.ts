@@ -116,7 +116,7 @@ class Queue {
     if (this.#isChecking) return;
     this.#isChecking = true;
     this.#ask(this.#clock.wallMillis())
-      .then((offer) => (offer?.trimmed === 0 ? this.#share(offer) : this.#wakeAll({ offer })))
+      .then((offer) => (offer?.trimmed === 0 && !offer.isOver ? this.#share(offer) : this.#wakeAll({ offer })))
       .catch((error: unknown) => this.#wakeAll({ error }))
       .finally(() => {
         this.#isChecking = false;

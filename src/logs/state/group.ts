@@ -101,7 +101,7 @@ export class Group {
     return count;
   }
 
-  offer(span: Span, nowMillis: number): Omit<Offer, 'logId'> {
+  offer(span: Span, nowMillis: number): Omit<Offer, 'logId' | 'isOver'> {
     const exhausted: number[] = [];
     let ready = this.#fresh(span);
     let dueMillis = 0;

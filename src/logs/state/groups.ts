@@ -25,7 +25,9 @@ import { Group, type Span } from './group.ts';
 
 /** What groups need of the table of logs. */
 interface Logs {
-  at(name: string): { readonly id: number; readonly records: Span };
+  readonly ledger: { readonly admitsCopies: boolean };
+  readonly streams: { isJson(id: number): boolean };
+  at(name: string): { readonly id: number; readonly isClosed: boolean; readonly records: Span };
   apply(operation: Operation, context: EntryContext): Answer;
 }
 
@@ -81,12 +83,14 @@ export class Groups {
     if (query[0] === GROUP_QUERY.lagging) return encodeLagging(this.#lagging());
     const reader = new ByteReader(query);
     const [kind, log] = [reader.u8(), reader.ascii(NAME)];
-    const { id: logId, records } = this.#logs.at(log);
+    const { id: logId, isClosed, records } = this.#logs.at(log);
     switch (kind) {
       case GROUP_QUERY.offer: {
         const { id, nowMillis } = decodeOfferQuery(query);
         const group = this.#withId(log, id);
-        return encodeOffer(group === undefined ? null : { logId, ...group.offer(records, nowMillis) });
+        if (group === undefined) return encodeOffer(null);
+        const isOver = isClosed && group.lag(records) === 0;
+        return encodeOffer({ logId, isOver, ...group.offer(records, nowMillis) });
       }
       case GROUP_QUERY.delivery:
         return encodeDelivery(this.#withId(log, reader.u64())?.delivery(reader.u64()) ?? []);
@@ -169,7 +173,9 @@ export class Groups {
 
   #moveDeadLetter(group: Group, { log, index, record }: MoveDeadLetter, context: EntryContext): boolean {
     return group.moveDeadLetter(index, context.timestampMillis, (deliveries) => {
-      const letter = encodeDeadLetter({ log, group: group.name, index, deliveries, bytes: record });
+      if (record === null || !this.#logs.ledger.admitsCopies) return false;
+      const asJson = this.#logs.streams.isJson(this.#logs.at(group.settings.deadLetter).id);
+      const letter = encodeDeadLetter({ log, group: group.name, index, deliveries, bytes: record }, asJson);
       const append = { kind: OPERATION.append, fence: 0, at: 0, cursor: null, records: [letter] };
       return this.#logs.apply({ ...append, log: group.settings.deadLetter }, context).status === STATUS.done;
     });

@@ -33,6 +33,8 @@ export interface StreamLogs {
   at(name: string): Log;
   /** Whether there may be one more log. */
   admits(): boolean;
+  /** Whether memory has room for the records that a fork copies. */
+  admitsCopies(): boolean;
   /** Creates the log if it is missing. */
   append(name: string, records: readonly Uint8Array[], timeMillis: number): void;
   /** Creates the log `name` with the records of `source` up to `lastIndex`. */
@@ -96,10 +98,14 @@ export class Streams {
     this.#streams.get(id)?.renew(timeMillis);
   }
 
+  isJson(id: number): boolean {
+    return this.#streams.get(id)?.mediaType === JSON_TYPE;
+  }
+
   /** The answer if records that do not come by this protocol would break its rules. */
   refusal({ id, isClosed }: Log, records: readonly Uint8Array[]): Answer | null {
     if (isClosed) return { status: STREAM_STATUS.closed, value: 0 };
-    const isSound = this.#streams.get(id)?.mediaType !== JSON_TYPE || records.every(isJson);
+    const isSound = !this.isJson(id) || records.every(isJson);
     return isSound ? null : { status: STREAM_STATUS.notJson, value: 0 };
   }
 
@@ -141,6 +147,7 @@ export class Streams {
     if (fork !== null && !this.#canFork(fork, timeMillis)) return STREAM_STATUS.sourceChanged;
     if (!this.#logs.admits()) return STATUS.full;
     if (fork !== null) {
+      if (!this.#logs.admitsCopies()) return STREAM_STATUS.packingLags;
       this.#logs.fork(name, fork.source, fork.lastIndex);
       this.#open(fork.source, fork.sourceId).forks++;
     }

@@ -62,6 +62,7 @@ export class LogTable {
   readonly streams = new Streams({
     at: (name) => this.at(name),
     admits: () => this.#logs.size < MAX_LOGS,
+    admitsCopies: () => this.ledger.admitsCopies,
     append: (name, records, timestampMillis) => this.#store(this.#open(name), records, timestampMillis),
     fork: (name, source, lastIndex) => {
       this.#open(name).records = this.at(source).records.fork(lastIndex + 1);

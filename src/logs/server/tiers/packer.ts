@@ -12,7 +12,7 @@ import { extentBytesOf, maxTailBytesOf, tickMillisOf } from './packing.ts';
 import { Throttle } from './throttle.ts';
 import { Victims } from './victims.ts';
 
-export type PackerHost = DraftHost & Pick<LogHost, 'readApplied' | 'leads' | 'log'>;
+export type PackerHost = DraftHost & Pick<LogHost, 'readApplied' | 'leads' | 'loggedMillis' | 'log'>;
 
 type Job = 'reading the catalog' | 'packing' | 'tidying' | 'telling the scribes';
 
@@ -22,7 +22,7 @@ interface Sweep {
   readonly victims: readonly number[];
   /** Null when it has ended. */
   next: SweepPosition | null;
-  /** By the wall clock, when the next record gets too old. */
+  /** By the log's clock, when the next record gets too old. */
   dueMillis: number;
   hasFailed: boolean;
   /** How long the state machine has taken for its plans. */
@@ -34,7 +34,7 @@ const NEVER = Number.POSITIVE_INFINITY;
 const TIDY_PACKS_PER_ROUND = 2;
 /** A sweep visits every log. With very many, this keeps it to a small part of the state machine's time. */
 const PAUSE_PER_PLANNING = 10;
-/** The wall clock may jump meanwhile. */
+/** The log's clock may jump meanwhile. */
 const MAX_SLEEP_MILLIS = 60_000;
 
 export class Packer {
@@ -125,7 +125,7 @@ export class Packer {
     if (this.#isFlushUrgent || (this.#tidying.next !== null && !this.#tidying.hasFailed && !this.#mustPause)) return 0;
     if (this.#errors.size > 0) return tick;
     const now = systemClock.now();
-    const tidyIn = this.#hasChanged ? 0 : this.#tidying.dueMillis - systemClock.wallMillis();
+    const tidyIn = this.#hasChanged ? 0 : this.#tidying.dueMillis - this.#host.loggedMillis();
     return Math.min(this.#flushAt - now, Math.max(tidyIn, this.#tidyAt - now));
   }
 
@@ -160,7 +160,7 @@ export class Packer {
   #beginTidyingIfDue({ packs }: Catalog): void {
     const { next, dueMillis, hasFailed } = this.#tidying;
     if (next !== null || systemClock.now() < this.#tidyAt) return;
-    if (!this.#hasChanged && !hasFailed && systemClock.wallMillis() < dueMillis) return;
+    if (!this.#hasChanged && !hasFailed && this.#host.loggedMillis() < dueMillis) return;
     this.#hasChanged = false;
     this.#tidying = newSweep(false, this.#victims.choose(packs));
   }
@@ -182,7 +182,7 @@ export class Packer {
     const draft = new Draft(this.#host);
     while (sweep.next !== null && draft.freeBytes > 0) {
       const query = { isFlush, victims, extentBytes, from: sweep.next, enoughBytes: draft.freeBytes };
-      const [start, nowMillis] = [systemClock.now(), systemClock.wallMillis()];
+      const [start, nowMillis] = [systemClock.now(), this.#host.loggedMillis()];
       const plan = decodePlan(await this.#host.readApplied(encodePlanQuery({ ...query, nowMillis })));
       sweep.planningMillis += systemClock.now() - start;
       draft.add(plan);

@@ -3,6 +3,8 @@ import type { ByteReader } from '../../../wire/byte-reader.ts';
 import type { ByteWriter } from '../../../wire/byte-writer.ts';
 import type { Catalog } from '../../format/catalog.ts';
 
+const MAX_TAIL_BYTES_FOR_COPIES = 64 * 1024 * 1024;
+
 export class Ledger {
   tailBytes = 0;
   /** Index of the entry with the last operation. */
@@ -11,6 +13,11 @@ export class Ledger {
   #lastPack = 0;
   /** Whether the last pack can still be committed. No earlier one can, so the scribes may delete those that were not. */
   #isOpen = false;
+
+  /** Forks and dead letters copy records, and the leader's throttle does not see that coming. So they have this bound. */
+  get admitsCopies(): boolean {
+    return this.tailBytes < MAX_TAIL_BYTES_FOR_COPIES;
+  }
 
   get catalog(): Catalog {
     const packs = Array.from(this.#packs, ([id, usage]) => ({ id, ...usage }));
