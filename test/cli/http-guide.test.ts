@@ -12,7 +12,7 @@ import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
 import { NEEDS_BROWSER, withPage } from '../harness/browser.ts';
 import { ROOT } from '../harness/root.ts';
 import { linkPackage, walkThrough } from './document-programs.ts';
-import { firstLine, start, temporary } from './program.ts';
+import { firstLine, run, start, temporary } from './program.ts';
 
 const folder = temporary();
 let basePort = 0;
@@ -71,3 +71,21 @@ test(
     });
   },
 );
+
+test('`dev --http-tokens` lets in only those who have a token', async (context) => {
+  const file = join(folder.path, 'tokens.json');
+  const token = (await run('token', 'add', '--file', file, '--name', 'shop', '--write', '*')).stdout.trim();
+  const port = await reservePortBlock();
+  const flags = ['--dir', join(folder.path, 'guarded'), '--base-port', String(port), '--http-tokens', file];
+  assert.match((await run('dev', ...flags)).stderr, /it needs --machine scriptorium\/logs/);
+  const guarded = start('dev', ...flags, '--scribe-count', '1', '--worker-count', '1', '--machine', 'scriptorium/logs');
+  const closed = once(guarded, 'close');
+  context.after(async () => {
+    guarded.kill('SIGTERM');
+    await closed;
+  });
+  await firstLine(guarded);
+  const stream = `http://127.0.0.1:${port + 24}/v1/stream/orders`;
+  assert.equal((await fetch(stream, { method: 'PUT' })).status, 401);
+  assert.equal((await fetch(stream, { method: 'PUT', headers: { authorization: `Bearer ${token}` } })).status, 201);
+});

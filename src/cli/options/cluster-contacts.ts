@@ -41,8 +41,12 @@ export async function contactsIn({ cluster, scribes, workers, tls }: Settings<ty
     const security = tls === undefined ? undefined : (await openSecurity(tls)).security;
     return { contacts: { access: firstCluster(security), scribes, workers }, file: null };
   }
-  if (cluster === undefined && !existsSync(path) && existsSync(FLEET_CLUSTER_FILE))
-    throw new ScriptoriumError('BAD_OPTION', `there is no ${path}; for the fleet, add --cluster ${FLEET_CLUSTER_FILE}`);
+  if (cluster === undefined && !existsSync(path)) {
+    const remedy = existsSync(FLEET_CLUSTER_FILE)
+      ? `for the fleet, add --cluster ${FLEET_CLUSTER_FILE}`
+      : 'add --cluster DIR/cluster.json, with the --dir of `dev` or `init`';
+    throw new ScriptoriumError('BAD_OPTION', `there is no ${path}; ${remedy}`);
+  }
   const file = await readClusterFile(path);
   return {
     contacts: { access: await readAccess({ cluster: path, tls }), scribes: [...contactsOf(file), ...scribes], workers },

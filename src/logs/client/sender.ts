@@ -123,7 +123,9 @@ function refusalOf(operation: Operation, { status, value }: Answer): Scriptorium
   if ('fence' in operation && status === STATUS.fenced)
     return new ScriptoriumError(
       'FENCED',
-      `the fence of ${log} is ${value || 'none'}, not ${operation.fence || 'none'}`,
+      operation.fence
+        ? `the fence of ${log} is ${value || 'none'}, not ${operation.fence}`
+        : `a writer has acquired ${log}, so a change needs the fence that acquire() gave it`,
     );
   if (status === STREAM_STATUS.closed) return new ScriptoriumError('LOG_CLOSED', `${log} is closed`);
   if (status === STREAM_STATUS.notJson)

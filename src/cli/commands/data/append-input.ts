@@ -53,7 +53,8 @@ export async function appendInput(
     const known = isScriptoriumError(error);
     const isOpen = inFlight > 0 && !(known && error.outcome === 'not-executed');
     const rest = isOpen ? `perhaps the next ${inFlight} too (all or none), and no later one` : 'and no later one';
-    const message = `${(error as Error).message}; appended the first ${formatCounted(appended.count, 'record')}, ${rest}`;
+    const first = `appended the first ${formatCounted(appended.count, 'record')}, ${rest}`;
+    const message = `${(error as Error).message}; ${appended.count > 0 || isOpen ? first : 'nothing was appended'}`;
     throw new ScriptoriumError(known ? error.code : 'IO_ERROR', message, { cause: error });
   }
 }

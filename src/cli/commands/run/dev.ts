@@ -16,8 +16,9 @@ import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { toldToStop } from '../../lifetime.ts';
 import { checkEngineOptions, engineFlags, engineOptions } from '../../options/engine-options.ts';
+import { httpOptions } from '../../options/http-options.ts';
 import { machineOption } from '../../options/machine-option.ts';
-import { badOption, directoryPath, integer } from '../../options/options.ts';
+import { badOption, directoryPath, integer, type Settings } from '../../options/options.ts';
 import { allowBuffered, json, logLevel, transport } from '../../options/shared.ts';
 import { electionTimeoutMillis, heartbeatMillis } from '../../options/timing-options.ts';
 import { formatCount, formatTable, note, print, printJson } from '../../output.ts';
@@ -44,6 +45,7 @@ const options = {
     unit: 'port',
   }),
   machine: machineOption,
+  httpTokens: httpOptions.httpTokens,
   ...engineOptions,
   snapshotLogMib: integer({
     description: 'Size of the log since the last snapshot at which the next is taken; a restart replays it; 0: never.',
@@ -76,13 +78,13 @@ function describe(cluster: LocalCluster, hasRedisPorts: boolean) {
   };
 }
 
-const millis = (flag: string, value: number | undefined): readonly string[] =>
-  value === undefined ? [] : [flag, `${value}`];
+const flag = (name: string, value: number | string | undefined): readonly string[] =>
+  value === undefined ? [] : [name, `${value}`];
 
 function printReady(
   { clusterId, scribes, workers }: ReturnType<typeof describe>,
   clusterFile: string,
-  sentinelName: string,
+  { sentinelName, httpTokens }: Settings<typeof options>,
 ): void {
   print(`cluster ${clusterId} is ready`);
   print(
@@ -100,7 +102,8 @@ function printReady(
   const redisPort = workers[0]?.resp?.split(':').at(-1);
   if (redisPort !== undefined) print(`\n  redis-cli -p ${redisPort} set greeting hello`);
   const http = workers[0]?.http;
-  if (http) print(`\n  curl -X PUT -H 'content-type: text/plain' -d hello http://${http}/v1/stream/greetings`);
+  const token = httpTokens === undefined ? '' : ' -H "authorization: Bearer $TOKEN"';
+  if (http) print(`\n  curl -X PUT${token} -H 'content-type: text/plain' -d hello http://${http}/v1/stream/greetings`);
   const sentinels = workers.flatMap(({ sentinel }) => sentinel ?? []);
   if (sentinels.length > 0) print(`  Sentinels for the name ${sentinelName}: ${sentinels.join(' ')}`);
   print(`  npx scriptorium top --cluster ${clusterFile}`);
@@ -133,9 +136,12 @@ export const dev = defineCommand({
   isServer: true,
   async run(settings) {
     checkEngineOptions(settings);
+    const { httpTokens } = settings;
+    if (httpTokens !== undefined && settings.machine !== 'scriptorium/logs')
+      throw badOption('--http-tokens is for the HTTP port of named logs; it needs --machine scriptorium/logs');
     const stopped = toldToStop();
     const { dir, scribeCount: scribes, workerCount: workers, basePort, allowBuffered: buffered } = settings;
-    const timeout = millis('--election-timeout-millis', settings.electionTimeoutMillis);
+    const timeout = flag('--election-timeout-millis', settings.electionTimeoutMillis);
     const snapshots = ['--snapshot-log-mib', `${settings.snapshotLogMib}`, '--retain-log-mib', `${RETAIN_LOG_MIB}`];
     // One worker replays a log sooner than several that share the processors.
     const atOnce = existsSync(clusterFileIn(dir)) ? 1 : workers;
@@ -148,7 +154,11 @@ export const dev = defineCommand({
       engineFlags: engineFlags(settings),
       allowBuffered: buffered,
       flags: ['--transport', settings.transport, '--log-level', settings.logLevel, ...timeout],
-      workerFlags: [...millis('--heartbeat-millis', settings.heartbeatMillis), ...snapshots],
+      workerFlags: [
+        ...flag('--heartbeat-millis', settings.heartbeatMillis),
+        ...flag('--http-tokens', httpTokens),
+        ...snapshots,
+      ],
     });
     const giveUp = new AbortController();
     try {
@@ -157,7 +167,7 @@ export const dev = defineCommand({
         await cluster.startWorkers(cluster.workers.slice(atOnce));
         const described = describe(cluster, settings.machine === undefined);
         if (settings.json) printJson({ ready: true, ...described });
-        else printReady(described, cluster.clusterFile, settings.sentinelName);
+        else printReady(described, cluster.clusterFile, settings);
         for (const [id, { pid, exited }] of cluster.processes)
           void exited.then(({ code, signal }) => note(`${id} (pid ${pid}) ended: ${signal ?? code}`));
         await stopped;
