@@ -19,9 +19,9 @@ import { Client, type ClusterFile, committedCommands, createCluster, formatScrib
 import { type AdminServer, readClusterFile, ScribeNode, ScriptoriumError, serveAdmin, WorkerNode, writeClusterFile } from 'scriptorium';
 import { serveStreams, type StreamsPort } from 'scriptorium';
 import { DurableLog, inspectDirectory, planRepair, repairDirectory } from 'scriptorium/journal';
-import { type NamedLog, NamedLogs } from 'scriptorium/logs';
+import { type ConsumerGroup, type Message, type NamedLog, NamedLogs, parseDeadLetter } from 'scriptorium/logs';
 declare const client: Client, worker: WorkerNode, scribe: ScribeNode, cluster: ClusterFile, admin: AdminServer;
-declare const streams: StreamsPort;
+declare const streams: StreamsPort, group: ConsumerGroup, message: Message;
 declare const log: DurableLog, logs: NamedLogs, orders: NamedLog, signal: AbortSignal, error: unknown;
 `;
 
