@@ -155,5 +155,7 @@ async function persist<Result>(call: () => Promise<Result>, waiter: Waiter, isId
 
 function isWorthRepeating({ code, outcome, retriable }: ScriptoriumError, isIdempotent: boolean): boolean {
   if (code === 'HALTED' || code === 'BAD_FRAME' || code === 'COMMAND_FAILED') return false;
-  return outcome === 'not-executed' ? retriable || code === 'DEADLINE_BEFORE_SEND' : isIdempotent;
+  if (outcome !== 'not-executed') return isIdempotent;
+  // The next call opens another session.
+  return retriable || code === 'DEADLINE_BEFORE_SEND' || code === 'SESSION_EXPIRED';
 }

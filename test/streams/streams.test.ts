@@ -217,3 +217,17 @@ test('a lost answer is found out for a producer, and called unknown for anybody 
   assert.equal((await ask('POST', 's', TEXT, 'd')).status, 507);
   assert.equal((await ask('DELETE', 's')).status, 204);
 });
+
+test('an append outlasts a full queue and a session that was forgotten', async (context) => {
+  const { local, ask } = await localStreams(context);
+  await ask('PUT', 's', TEXT);
+  const { propose } = local.service;
+  const codes = (['OVERLOADED', 'DEADLINE_BEFORE_SEND', 'SESSION_EXPIRED'] as const).values();
+  local.service.propose = async (...call) => {
+    const { value: code } = codes.next();
+    if (code !== undefined) throw new ScriptoriumError(code, 'refused', { outcome: 'not-executed' });
+    return await propose(...call);
+  };
+  assert.equal((await ask('POST', 's', TEXT, 'once')).status, 204);
+  assert.equal((await ask('GET', 's')).text, 'once');
+});
