@@ -51,7 +51,7 @@ export class Chunk {
   }
 
   #encode(echoedCursor: number): Buffer {
-    const offset = formatOffset(this.end, this.#stream.origin);
+    const offset = formatOffset(this.end, this.#stream.id);
     const control = JSON.stringify({
       streamNextOffset: offset,
       ...(this.isLast ? { streamClosed: true } : { streamCursor: String(nextCursor(echoedCursor)) }),

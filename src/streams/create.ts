@@ -6,6 +6,7 @@ import {
   type CreateStream,
   DEFAULT_SETTINGS,
   type Description,
+  isOffsetOf,
   mediaTypeOf,
   STREAM_OPERATION,
   STREAM_STATUS,
@@ -99,9 +100,10 @@ async function planFork(store: StreamStore, exchange: Exchange, path: string): P
   };
 }
 
-function forkIndex({ origin, firstIndex, nextIndex }: Description, position: Position | null): number {
+function forkIndex(source: Description, position: Position | null): number {
+  const { firstIndex, nextIndex } = source;
   if (position === null) return nextIndex;
-  if (position.index > nextIndex || (position.origin !== 0 && position.origin !== origin))
+  if (position.index > nextIndex || !isOffsetOf(source, position))
     throw malformed('stream-fork-offset is no offset of the source');
   if (position.index < firstIndex) throw trimmed();
   return position.index;

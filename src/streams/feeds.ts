@@ -66,10 +66,10 @@ export class Feeds {
 }
 
 /** Throws if the record `index` was trimmed. */
-export function checkRetained({ origin }: Description, { firstIndex }: Page, index: number): void {
+export function checkRetained({ id }: Description, { firstIndex }: Page, index: number): void {
   if (index >= firstIndex) return;
   throw new Refusal(410, 'the records at this offset were trimmed; offset -1 begins with the oldest that is left', {
-    'stream-earliest-offset': formatOffset(firstIndex, origin),
+    'stream-earliest-offset': formatOffset(firstIndex, id),
   });
 }
 

@@ -65,10 +65,10 @@ export class StreamsHandler implements Handler {
     const stream = await this.#store.describe(log, exchange);
     if (typeof stream === 'string') throw absent(stream);
     const { maxAgeMillis, maxBytes } = stream.retention;
-    const headers = tailHeaders(stream.nextIndex, stream.origin, stream.isClosed);
+    const headers = tailHeaders(stream.nextIndex, stream.id, stream.isClosed);
     headers['content-type'] = stream.contentType;
     headers['cache-control'] = 'no-store';
-    headers['stream-earliest-offset'] = formatOffset(stream.firstIndex, stream.origin);
+    headers['stream-earliest-offset'] = formatOffset(stream.firstIndex, stream.id);
     if (stream.expiry === EXPIRY.ttl) headers['stream-ttl'] = String(stream.expiryValue);
     if (stream.expiry === EXPIRY.at) headers['stream-expires-at'] = new Date(stream.expiryValue).toISOString();
     if (maxAgeMillis !== undefined) headers['stream-retention-seconds'] = String(Math.ceil(maxAgeMillis / 1000));

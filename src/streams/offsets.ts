@@ -1,5 +1,5 @@
 /**
- * An offset is `RECORDS_ORIGIN`, two numbers of 16 digits: how many records lie before it, and the origin of the stream. So an
+ * An offset is `RECORDS_ORIGIN`, two numbers of 16 digits: how many records lie before it, and the id of the log that gave it out. So an
  * offset of a stream that was deleted is not taken for one of its successor. Origin 0 fits every stream.
  */
 import { malformed } from './refusal.ts';

@@ -1,7 +1,7 @@
 /** GET: reads a stream at once, by a long poll, or as server-sent events. */
 import { systemClock } from '../base/clock.ts';
 import type { Page } from '../logs/format/queries.ts';
-import type { Description } from '../logs/format/streams.ts';
+import { type Description, isOffsetOf } from '../logs/format/streams.ts';
 import { Chunk, isText } from './chunk.ts';
 import { checkRetained, Feeds, LIVE_CHUNK_BYTES } from './feeds.ts';
 import { CONTENT, nextCursor, tailHeaders } from './headers.ts';
@@ -168,14 +168,14 @@ function requestIn(exchange: Exchange, log: string): ReadRequest {
 }
 
 function checkPosition(stream: Description, page: Page, { index, origin }: Position): void {
-  if (origin !== 0 && origin !== stream.origin)
+  if (!isOffsetOf(stream, { index, origin }))
     throw new Refusal(410, 'the offset is of another stream, which may have had this name; begin again at -1');
   if (index > page.nextIndex) throw malformed('the offset is beyond the end of the stream');
   checkRetained(stream, page, index);
 }
 
 function respond(exchange: Exchange, { from, live, cursor }: ReadRequest, stream: Description, chunk: Chunk): void {
-  const headers = { ...tailHeaders(chunk.end, stream.origin, chunk.isLast), ...CONTENT };
+  const headers = { ...tailHeaders(chunk.end, stream.id, chunk.isLast), ...CONTENT };
   if (chunk.isUpToDate) headers['stream-up-to-date'] = 'true';
   if (live !== null && !chunk.isLast) headers['stream-cursor'] = String(nextCursor(cursor));
   const isTimeout = live !== null && chunk.isEmpty;
@@ -185,7 +185,7 @@ function respond(exchange: Exchange, { from, live, cursor }: ReadRequest, stream
   let status = isTimeout ? 204 : 200;
   if (from !== 'now' && !isTimeout) {
     const ending = chunk.isLast ? ':c' : chunk.isUpToDate ? '' : ':p';
-    headers.etag = `"${stream.id}:${chunk.start}:${formatOffset(chunk.end, stream.origin)}${ending}"`;
+    headers.etag = `"${stream.id}:${chunk.start}:${formatOffset(chunk.end, stream.id)}${ending}"`;
     if (exchange.header('if-none-match')?.includes(headers.etag)) status = 304;
   }
   exchange.respond(status, headers, chunk.body);

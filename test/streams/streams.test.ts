@@ -66,6 +66,25 @@ test('an offset of a deleted stream is refused by its successor', async (context
   assert.equal((await ask('POST', 's', { ...TEXT, 'if-match': offset }, 'x')).status, 412);
 });
 
+test('a fork takes the offsets of what it has inherited, and no others', async (context) => {
+  const { ask } = await localStreams(context);
+  const from = (source: string) => ({ 'stream-forked-from': `/v1/stream/${source}` });
+  const shared = await ask('PUT', 'root', TEXT, 'a');
+  await ask('PUT', 'fork', from('root'));
+  const ofPredecessor = await ask('POST', 'fork', TEXT, 'old');
+  await ask('DELETE', 'fork');
+  await ask('POST', 'root', TEXT, 'b');
+  await ask('PUT', 'fork', from('root'));
+  const notInherited = await ask('POST', 'root', TEXT, 'c');
+  await ask('POST', 'fork', TEXT, 'new');
+  await ask('PUT', 'next', from('fork'));
+  for (const name of ['fork', 'next']) {
+    assert.equal((await ask('GET', `${name}?offset=${shared.offset}`)).text, 'bnew');
+    for (const { offset } of [ofPredecessor, notInherited])
+      assert.equal((await ask('GET', `${name}?offset=${offset}`)).status, 410);
+  }
+});
+
 test('retention is set by headers, and what was trimmed is gone', async (context) => {
   const { local, ask } = await localStreams(context);
   const { offset } = await ask('PUT', 's', { ...TEXT, 'stream-retention-seconds': '60' }, 'a');

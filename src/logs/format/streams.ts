@@ -11,9 +11,10 @@
  *     The parts are consecutive commands, and the last gets the answer of the whole.
  *   retain: the retention, as in tiers.ts. delete, renew, expire: nothing.
  *
- * The value of every answer is the log's next index, and its first detail the origin. Queries:
+ * The value of every answer is the log's next index, and its first detail the log's id. Queries:
  *
- *   describe: name. Answer: u8 presence, and for a stream u64 id, origin, first index, next index and deadline, u8 closed,
+ *   describe: name. Answer: u8 presence, and for a stream u64 id, first index, next index and deadline, u8 count of
+ *     ancestors and for each u64 id and end index, u8 closed,
  *     the settings and the retention.
  *   due: u64 time. Answer: u8 whether any stream has a deadline, and names of streams whose deadline has come.
  */
@@ -116,7 +117,7 @@ export interface AppendToStream {
   readonly mediaType: string;
   readonly streamSequence: string;
   readonly producer: Producer | null;
-  /** The index that the first record must get, and the origin that the stream must have; 0: any. */
+  /** The index that the first record must get, and the stream that has given out this offset; 0: any. */
   readonly at: number;
   readonly origin: number;
   readonly closes: boolean;
@@ -138,10 +139,25 @@ export type StreamOperation =
   | { readonly kind: typeof STREAM_OPERATION.retain; readonly log: string; readonly retention: Retention }
   | { readonly kind: (typeof STREAM_OPERATION)['delete' | 'renew' | 'expire']; readonly log: string };
 
+/** A stream with which a fork shares the records before `endIndex`. */
+export interface Ancestor {
+  readonly id: number;
+  readonly endIndex: number;
+}
+
+/** A fork refuses the offsets of remoter ancestors. */
+export const MAX_ANCESTORS = 64;
+
+/** Whether the offset before the record `index`, as the stream `origin` has given it out, means the same in this one. */
+export const isOffsetOf = (
+  { id, ancestors }: Pick<Description, 'id' | 'ancestors'>,
+  { index, origin }: { readonly index: number; readonly origin: number },
+): boolean => origin === 0 || origin === id || ancestors.some((one) => one.id === origin && index <= one.endIndex);
+
 export interface Description extends Settings {
   readonly id: number;
-  /** The id of the first log in its line of forks. They share their offsets, and no other log does. */
-  readonly origin: number;
+  /** The nearest first. */
+  readonly ancestors: readonly Ancestor[];
   readonly firstIndex: number;
   readonly nextIndex: number;
   /** When it expires unless it is renewed, on the leader's clock; 0: never. */
@@ -271,10 +287,12 @@ export type Absence = 'missing' | 'softDeleted';
 
 export function encodeDescription(description: Description | Absence): Uint8Array {
   if (typeof description === 'string') return Uint8Array.of(PRESENCE[description]);
-  const { id, origin, firstIndex, nextIndex, deadlineMillis, isClosed } = description;
+  const { id, ancestors, firstIndex, nextIndex, deadlineMillis, isClosed } = description;
   const writer = new ByteWriter(96);
   writer.u8(PRESENCE.present);
-  for (const value of [id, origin, firstIndex, nextIndex, deadlineMillis]) writer.u64(value);
+  for (const value of [id, firstIndex, nextIndex, deadlineMillis]) writer.u64(value);
+  writer.u8(ancestors.length);
+  for (const value of ancestors.flatMap((one) => [one.id, one.endIndex])) writer.u64(value);
   writer.u8(Number(isClosed));
   writeSettings(writer, description);
   writeRetention(writer, description.retention);
@@ -285,11 +303,12 @@ export function decodeDescription(answer: Uint8Array): Description | Absence {
   const reader = new ByteReader(answer);
   const presence = reader.u8();
   if (presence !== PRESENCE.present) return presence === PRESENCE.missing ? 'missing' : 'softDeleted';
-  const [id, origin, firstIndex, nextIndex] = [reader.u64(), reader.u64(), reader.u64(), reader.u64()];
-  const [deadlineMillis, isClosed] = [reader.u64(), reader.flag()];
+  const [id, firstIndex, nextIndex, deadlineMillis] = [reader.u64(), reader.u64(), reader.u64(), reader.u64()];
+  const ancestors = Array.from({ length: reader.u8() }, () => ({ id: reader.u64(), endIndex: reader.u64() }));
+  const isClosed = reader.flag();
   return {
     id,
-    origin,
+    ancestors,
     firstIndex,
     nextIndex,
     deadlineMillis,

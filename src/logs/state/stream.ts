@@ -15,7 +15,8 @@ import { Producers } from './producers.ts';
 
 export interface Parentage {
   readonly sourceId: number;
-  readonly origin: number;
+  /** The records before this index are those of the source. */
+  readonly endIndex: number;
   readonly anchor: number;
   readonly subOffset: number;
 }
@@ -66,7 +67,7 @@ export class Stream {
     writeSettings(writer, this.settings);
     writer.u8(Number(parentage !== null));
     if (parentage !== null)
-      for (const value of [parentage.sourceId, parentage.origin, parentage.anchor, parentage.subOffset])
+      for (const value of [parentage.sourceId, parentage.endIndex, parentage.anchor, parentage.subOffset])
         writer.u64(value);
     writer.u64(this.deadlineMillis);
     writer.ascii(this.sequence);
@@ -80,7 +81,7 @@ export class Stream {
     const reader = new ByteReader(piece);
     const [name, id, settings] = [reader.ascii(NAME), reader.u64(), readSettings(reader)];
     const parentage = reader.flag()
-      ? { sourceId: reader.u64(), origin: reader.u64(), anchor: reader.u64(), subOffset: reader.u64() }
+      ? { sourceId: reader.u64(), endIndex: reader.u64(), anchor: reader.u64(), subOffset: reader.u64() }
       : null;
     const stream = new Stream(name, id, settings, parentage);
     stream.deadlineMillis = reader.u64();

@@ -5,12 +5,15 @@ import { isJson, JSON_TYPE } from '../format/json.ts';
 import { type Answer, STATUS } from '../format/operations.ts';
 import {
   type Absence,
+  type Ancestor,
   type AppendToStream,
   type CreateStream,
   DEFAULT_SETTINGS,
   type Description,
   type Due,
   type Fork,
+  isOffsetOf,
+  MAX_ANCESTORS,
   mediaTypeOf,
   STREAM_OPERATION,
   STREAM_STATUS,
@@ -130,7 +133,16 @@ export class Streams {
     if (id === 0) return this.#absence(name);
     const { settings = DEFAULT_SETTINGS, deadlineMillis = 0 } = this.#streams.get(id) ?? {};
     const { firstIndex, nextIndex, retention } = records;
-    return { ...settings, id, origin: this.#originOf(id), firstIndex, nextIndex, deadlineMillis, isClosed, retention };
+    return {
+      ...settings,
+      id,
+      ancestors: this.#ancestorsOf(id),
+      firstIndex,
+      nextIndex,
+      deadlineMillis,
+      isClosed,
+      retention,
+    };
   }
 
   due(timeMillis: number): Due {
@@ -154,7 +166,7 @@ export class Streams {
     this.#logs.append(name, records, timeMillis);
     const parentage = fork && {
       sourceId: fork.sourceId,
-      origin: this.#originOf(fork.sourceId),
+      endIndex: fork.lastIndex + 1,
       anchor: fork.anchor || fork.lastIndex + 1,
       subOffset: fork.subOffset,
     };
@@ -218,7 +230,11 @@ export class Streams {
     const { producer, streamSequence, records, at, origin } = operation;
     const onlyCloses = records.length === 0 && operation.closes;
     if (log.isClosed && (!onlyCloses || producer !== null)) return STREAM_STATUS.closed;
-    if ((at !== 0 && at !== log.records.nextIndex) || (origin !== 0 && origin !== this.#originOf(log.id)))
+    const {
+      id,
+      records: { nextIndex },
+    } = log;
+    if (at !== 0 && !(at === nextIndex && isOffsetOf({ id, ancestors: this.#ancestorsOf(id) }, { index: at, origin })))
       return STATUS.indexTaken;
     if (log.isClosed) return STATUS.done;
     if (log.fence !== 0) return STATUS.fenced;
@@ -230,11 +246,18 @@ export class Streams {
 
   #answer(name: string, status: number, details: readonly number[] = []): Answer {
     const { id, records } = this.#logs.at(name);
-    return { status, value: records.nextIndex, details: [this.#originOf(id), ...details] };
+    return { status, value: records.nextIndex, details: [id, ...details] };
   }
 
-  #originOf(id: number): number {
-    return this.#streams.get(id)?.parentage?.origin ?? id;
+  #ancestorsOf(id: number): readonly Ancestor[] {
+    const ancestors: Ancestor[] = [];
+    let parentage = this.#streams.get(id)?.parentage;
+    while (parentage && ancestors.length < MAX_ANCESTORS) {
+      const { sourceId, endIndex } = parentage;
+      ancestors.push({ id: sourceId, endIndex: Math.min(endIndex, ancestors.at(-1)?.endIndex ?? endIndex) });
+      parentage = this.#streams.get(sourceId)?.parentage;
+    }
+    return ancestors;
   }
 
   #absence(name: string): Absence {
