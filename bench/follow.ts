@@ -8,10 +8,11 @@ import { Client } from '../src/client/client.ts';
 import { NamedLogs } from '../src/logs/client/named-logs.ts';
 import { Cluster } from '../src/tools/cluster/cluster.ts';
 
-const WARM_UP = 100;
-const SAMPLES = 100;
-/** Long enough for every thread to fall asleep. */
-const QUIET_MILLIS = 10;
+/** A phase ends after so many rounds or so much time, whichever comes first: on a busy machine a round takes 50 ms. */
+const WARM_UP = { rounds: 100, millis: 1000, quietMillis: 0 };
+/** The quiet is long enough for every thread to fall asleep. */
+const SAMPLING = { rounds: 100, millis: 2500, quietMillis: 10 };
+const DEADLINE_MILLIS = 60_000;
 const RECORD = Buffer.alloc(256);
 
 async function delaysAt(id: string, address: string, writer: NamedLogs): Promise<number[]> {
@@ -19,25 +20,31 @@ async function delaysAt(id: string, address: string, writer: NamedLogs): Promise
   await using client = await Client.connect({ workers: [address], discover: false });
   const follow = new NamedLogs(client).log(address).follow();
   const log = writer.log(address);
-  const delays: number[] = [];
-  for (let round = 0; round < WARM_UP + SAMPLES; round++) {
-    const received = follow.next().then(() => performance.now());
-    if (round >= WARM_UP) await pause(QUIET_MILLIS);
-    await log.append(RECORD);
-    const answeredAt = performance.now();
-    delays.push((await received) - answeredAt);
-  }
+  const measure = async ({ rounds, millis, quietMillis }: typeof SAMPLING): Promise<number[]> => {
+    const delays: number[] = [];
+    for (const end = performance.now() + millis; delays.length < rounds && performance.now() < end; ) {
+      const received = follow.next().then(() => performance.now());
+      if (quietMillis > 0) await pause(quietMillis);
+      await log.append(RECORD);
+      const answeredAt = performance.now();
+      delays.push((await received) - answeredAt);
+    }
+    return delays;
+  };
+  await measure(WARM_UP);
+  const delays = await measure(SAMPLING);
   if ((await client.status()).workerId !== id) throw new Error(`the follower has left ${id}`);
-  return delays.slice(WARM_UP).sort((one, other) => one - other);
+  return delays.sort((one, other) => one - other);
 }
 
 await Cluster.with({ workers: 5, machine: 'scriptorium/logs' }, async (cluster) => {
   const leader = await cluster.leader();
   await using client = await Client.connect({ workers: [leader.address] });
-  const writer = new NamedLogs(client);
+  const writer = new NamedLogs(client, { deadlineMillis: DEADLINE_MILLIS });
   for (const { id, address } of cluster.workers) {
     const delays = await delaysAt(id, address, writer);
-    const at = (share: number): string => `${delays[Math.floor(share * SAMPLES)]?.toFixed(2)} ms`;
-    console.log(`${id} (${id === leader.id ? 'leader' : 'learner'}): median ${at(0.5)}, p90 ${at(0.9)}`);
+    const at = (share: number): string => `${delays[Math.floor(share * delays.length)]?.toFixed(2)} ms`;
+    const role = id === leader.id ? 'leader' : 'learner';
+    console.log(`${id} (${role}): median ${at(0.5)}, p90 ${at(0.9)}, of ${delays.length} records`);
   }
 });
