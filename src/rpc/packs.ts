@@ -7,7 +7,6 @@ import {
   MAX_PIECE_BLOCKS,
   PACK_BLOCK_BYTES,
   type PackCatalog,
-  type PackName,
   piecesOf,
   sizeOf,
 } from '../wire/packs/pack.ts';
@@ -61,10 +60,10 @@ class Scribe {
     this.writes = new ObjectLink(access, address);
   }
 
-  async upload(name: PackName, bytes: readonly Uint8Array[], signal: AbortSignal): Promise<void> {
+  async upload(pack: number, pieces: Iterable<Uint8Array>, signal: AbortSignal): Promise<void> {
     let before: Promise<unknown> | undefined;
-    for (const piece of piecesOf(name, bytes)) {
-      const sent = ask(this.writes, { kind: 'writePack', pack: name.id, piece }, 'packsNoted');
+    for (const piece of pieces) {
+      const sent = ask(this.writes, { kind: 'writePack', pack, piece }, 'packsNoted');
       sent.catch(() => {}); // reported when it is its turn
       await before;
       signal.throwIfAborted();
@@ -96,11 +95,11 @@ class ScribePacks implements PackStore {
     const size = sizeOf(bytes);
     if (size === 0 || size > MAX_PACK_BYTES)
       throw new ScriptoriumError('TOO_LARGE', `a pack of ${size} bytes; it must have 1 to ${MAX_PACK_BYTES}`);
-    const name = { clusterId: this.#access.clusterId, id };
+    const pieces = shared(piecesOf({ clusterId: this.#access.clusterId, id }, bytes));
     const { scribes, quorum } = this.#current();
     const going = new Map(scribes.map((scribe) => [scribe, new AbortController()]));
     const { answers, failed } = await gather(scribes, quorum, async (scribe) => {
-      await scribe.upload(name, bytes, going.get(scribe)!.signal).finally(() => going.delete(scribe));
+      await scribe.upload(id, pieces, going.get(scribe)!.signal).finally(() => going.delete(scribe));
       return scribe;
     });
     for (const [scribe, upload] of going) {
@@ -170,6 +169,23 @@ class ScribePacks implements PackStore {
       if (!this.#scribes.has(address)) this.#scribes.set(address, new Scribe(this.#access, address));
     return { scribes: [...this.#scribes.values()], quorum };
   }
+}
+
+/** Each piece is copied and summed once for all scribes, when the fastest of them needs it. */
+function shared(source: Iterator<Uint8Array, void>): Iterable<Uint8Array> {
+  const made: Uint8Array[] = [];
+  return {
+    *[Symbol.iterator]() {
+      for (let position = 0; ; position++) {
+        if (position === made.length) {
+          const next = source.next();
+          if (next.done === true) return;
+          made.push(next.value);
+        }
+        yield made[position]!;
+      }
+    },
+  };
 }
 
 const beyondEnd = (id: number, end: number): ScriptoriumError =>
