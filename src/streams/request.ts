@@ -27,6 +27,7 @@ export function nameAt(path: string, { caller }: Exchange, right: Right): string
 }
 
 function decoded(text: string): string {
+  if (!text.includes('%')) return text;
   try {
     return decodeURIComponent(text);
   } catch {
@@ -70,6 +71,7 @@ export function recordsIn({ body }: Exchange, mediaType: string): readonly Uint8
 
 /** Cuts what is too long for one record, and not within a character of UTF-8, because an event may end there. */
 function slices(body: Uint8Array): Uint8Array[] {
+  if (body.length > 0 && body.length <= MAX_ENTRY_BYTES) return [body];
   const records: Uint8Array[] = [];
   for (let start = 0; start < body.length; ) {
     let end = start + MAX_RECORD_BYTES;

@@ -15,6 +15,13 @@ export const u32At = (bytes: Uint8Array, offset: number): number =>
 /** The last id that was read. Message after message names the same leader, and comparing is cheaper than converting. */
 const lastId = { bytes: Buffer.alloc(16), hex: '0'.repeat(32) };
 
+/**
+ * Texts that were read lately, by a hash of their bytes. The same names come again and again, and a `Map` finds a string that it
+ * has seen before without hashing or comparing it.
+ */
+const RECENT_TEXTS = 4096;
+const recentTexts = new Array<string>(RECENT_TEXTS).fill('');
+
 export class ByteReader {
   readonly #bytes: Uint8Array;
   readonly #end: number;
@@ -88,9 +95,7 @@ export class ByteReader {
   /** Reads an 8-bit length, then text. Throws BAD_FRAME if it does not match `pattern`, which must allow only ASCII. */
   ascii(pattern: RegExp): string {
     const length = this.u8();
-    let text = '';
-    if (length > MAX_JOINED) text = this.#buffer(length).toString('latin1');
-    else for (let at = this.#advance(length); at < this.#offset; at++) text += String.fromCharCode(this.#bytes[at]!);
+    const text = length === 0 ? '' : textAt(this.#bytes, this.#advance(length), length);
     if (!pattern.test(text)) throw badFrame('a name with characters or a length that is not allowed');
     return text;
   }
@@ -118,4 +123,19 @@ export class ByteReader {
     this.#offset = offset + count;
     return offset;
   }
+}
+
+function textAt(bytes: Uint8Array, start: number, length: number): string {
+  let hash = 0;
+  for (let at = 0; at < length; at++) hash = (Math.imul(hash, 31) + bytes[start + at]!) | 0;
+  const slot = (Math.imul(hash, 0x9e37_79b1) >>> 16) % RECENT_TEXTS;
+  const recent = recentTexts[slot]!;
+  let same = 0;
+  if (recent.length === length) while (same < length && recent.charCodeAt(same) === bytes[start + same]) same++;
+  if (same === length) return recent;
+  let text = '';
+  if (length > MAX_JOINED) text = Buffer.from(bytes.buffer, bytes.byteOffset + start, length).toString('latin1');
+  else for (let at = 0; at < length; at++) text += String.fromCharCode(bytes[start + at]!);
+  recentTexts[slot] = text;
+  return text;
 }

@@ -149,15 +149,19 @@ export function decodeAnswers(result: Uint8Array, count: number): readonly Answe
   try {
     while (answers.length < count) {
       const [status, value, length] = [reader.u8(), reader.u64(), reader.u8()];
-      answers.push(
-        length === 0 ? { status, value } : { status, value, details: Array.from({ length }, () => reader.u64()) },
-      );
+      answers.push(length === 0 ? { status, value } : { status, value, details: readDetails(reader, length) });
     }
     reader.end();
   } catch (cause) {
     throw new ScriptoriumError('BAD_FRAME', 'the answer is none of the named logs', { outcome: 'unknown', cause });
   }
   return answers;
+}
+
+function readDetails(reader: ByteReader, count: number): number[] {
+  const details = new Array<number>(count);
+  for (let at = 0; at < count; at++) details[at] = reader.u64();
+  return details;
 }
 
 export function writeCursor(writer: ByteWriter, { name, position }: Cursor): void {
@@ -197,7 +201,9 @@ function readOperation(reader: ByteReader): Operation {
 }
 
 function readRecords(reader: ByteReader): Uint8Array[] {
+  const count = reader.u32();
+  if (count === 1) return [reader.raw(reader.u32())]; // `push` would reserve room for 16 more
   const records: Uint8Array[] = [];
-  for (let left = reader.u32(); left > 0; left--) records.push(reader.raw(reader.u32()));
+  for (let left = count; left > 0; left--) records.push(reader.raw(reader.u32()));
   return records;
 }

@@ -51,6 +51,11 @@ export class ChangeFeed {
     }
   }
 
+  /** Whether `changed` has nothing to do. */
+  get isIdle(): boolean {
+    return this.#recent === null && this.#lengths.size === 0;
+  }
+
   changed(log: string): void {
     this.#recent?.add(log);
     for (const length of this.#lengths.keys())

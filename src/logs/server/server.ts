@@ -73,6 +73,7 @@ export class LogServer {
     this.#packer.applied();
     this.#summary.applied(names);
     this.#expiry.schedule();
+    if (this.#waiters.size === 0 && this.#reads.isIdle && this.#consumers.isIdle && this.#feed.isIdle) return;
     for (const log of names === '' ? [] : names.split(' ')) {
       this.#reads.changed(log);
       this.#waiters.changed(log);

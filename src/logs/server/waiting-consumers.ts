@@ -58,6 +58,11 @@ export class WaitingConsumers {
     return encodeOffer(outcome.offer);
   }
 
+  /** Whether `changed` has nothing to do. */
+  get isIdle(): boolean {
+    return this.#queues.size === 0;
+  }
+
   changed(log: string): void {
     for (const queue of this.#queues.get(log)?.values() ?? []) queue.check();
   }

@@ -36,6 +36,11 @@ export class WaitingPages {
     });
   }
 
+  /** Whether `changed` has nothing to do. */
+  get isIdle(): boolean {
+    return this.#underWay.size === 0;
+  }
+
   changed(log: string): void {
     this.#underWay.delete(log);
   }

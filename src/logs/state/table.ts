@@ -139,7 +139,8 @@ export class LogTable {
   }
 
   #append({ log: name, at, cursor, records }: Append, timestampMillis: number): Answer {
-    const found = this.at(name);
+    const existing = this.#logs.get(name);
+    const found = existing ?? NOTHING;
     const { nextIndex } = found.records;
     if (at !== 0 && at !== nextIndex) return { status: STATUS.indexTaken, value: nextIndex };
     if (cursor !== null) {
@@ -147,9 +148,9 @@ export class LogTable {
       const isExpected = cursor.from === undefined ? position < cursor.position : position === cursor.from;
       if (!isExpected) return { status: STATUS.cursorMoved, value: position };
     }
-    const refusal = this.streams.refusal(found, records) ?? this.#refusal(name, cursor);
+    const refusal = this.streams.refusal(found, records) ?? this.#refusal(existing, cursor);
     if (refusal !== null) return refusal;
-    const log = this.#open(name);
+    const log = existing ?? this.#open(name);
     this.#store(log, records, timestampMillis);
     if (cursor !== null) this.#moveCursor(log, cursor);
     return { status: STATUS.done, value: nextIndex };
@@ -161,7 +162,7 @@ export class LogTable {
   }
 
   #acquire(name: string, index: number): Answer {
-    const refusal = this.#refusal(name, null);
+    const refusal = this.#refusal(this.#logs.get(name), null);
     if (refusal !== null) return refusal;
     const log = this.#open(name);
     // A restored cluster's indexes leap. So its fences are above all that were given out after the backup.
@@ -172,7 +173,7 @@ export class LogTable {
 
   #setCursor(name: string, cursor: Cursor): Answer {
     if (cursor.position === 0 && !this.#logs.has(name)) return DONE;
-    const refusal = this.#refusal(name, cursor);
+    const refusal = this.#refusal(this.#logs.get(name), cursor);
     if (refusal !== null) return refusal;
     this.#moveCursor(this.#open(name), cursor);
     return DONE;
@@ -180,7 +181,7 @@ export class LogTable {
 
   #setRetention({ log: name, retention }: SetRetention): Answer {
     if (retention === KEEP_ALL && !this.#logs.has(name)) return DONE;
-    const refusal = this.#refusal(name, null);
+    const refusal = this.#refusal(this.#logs.get(name), null);
     if (refusal !== null) return refusal;
     this.#open(name).records.retention = retention;
     return DONE;
@@ -198,8 +199,7 @@ export class LogTable {
   }
 
   /** The answer if there would be too many logs, or too many cursors. */
-  #refusal(name: string, cursor: Cursor | null): Answer | null {
-    const log = this.#logs.get(name);
+  #refusal(log: Log | undefined, cursor: Cursor | null): Answer | null {
     if (log === undefined) return this.#logs.size === MAX_LOGS ? { status: STATUS.full, value: MAX_LOGS } : null;
     const isNew = cursor !== null && cursor.position > 0 && !log.cursors.has(cursor.name);
     return isNew && log.cursors.size === MAX_CURSORS ? { status: STATUS.tooManyCursors, value: MAX_CURSORS } : null;

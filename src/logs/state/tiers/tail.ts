@@ -1,12 +1,14 @@
 /** The newest records of one log, in a few large buffers. An object for each would take more memory than most records. */
+import { putU32, putU64 } from '../../../wire/byte-writer.ts';
 import { RECORD_HEADER_BYTES, recordAfter, recordTime } from '../../format/records.ts';
 import { countWhile } from '../count-while.ts';
 
-const TWO_32 = 2 ** 32;
 /** Buffers grow up to this size. A longer record has its own. */
 const CHUNK_BYTES = 64 * 1024;
 /** A full buffer is replaced by one that is larger than needed by this factor. */
 const GROWTH = 1.5;
+/** Up to this size it grows faster: an allocation costs as much as several appends, and each pack makes a tail start anew. */
+const SMALL = { bytes: 8 * 1024, growth: 4 };
 
 interface Chunk {
   /** Index of the record at `start`. */
@@ -44,9 +46,8 @@ export class Tail {
     const size = RECORD_HEADER_BYTES + record.length;
     const chunk = this.#reserve(size);
     const { bytes, end } = chunk;
-    bytes.writeUInt32LE(record.length, end);
-    bytes.writeUInt32LE(timestampMillis % TWO_32, end + 4);
-    bytes.writeUInt32LE(Math.floor(timestampMillis / TWO_32), end + 8);
+    putU32(bytes, end, record.length);
+    putU64(bytes, end + 4, timestampMillis);
     bytes.set(record, end + RECORD_HEADER_BYTES);
     chunk.end += size;
     this.#nextIndex++;
@@ -69,7 +70,7 @@ export class Tail {
     this.#byteLength -= start - chunk.start;
     chunk.start = start;
     chunk.firstIndex = first;
-    if ((chunk.end - start) * GROWTH < chunk.bytes.length) resize(chunk, chunk.end - start);
+    if (capacityFor(chunk.end - start) < chunk.bytes.length) resize(chunk, chunk.end - start);
   }
 
   /** Index of the first record of that time or later; if there is none, the next index. */
@@ -154,7 +155,7 @@ export class Tail {
       if (last.end + size <= last.bytes.length) return last;
       const needed = last.end - last.start + size;
       if (needed <= CHUNK_BYTES && last.bytes.length < CHUNK_BYTES) {
-        resize(last, Math.min(CHUNK_BYTES, Math.ceil(needed * GROWTH)));
+        resize(last, Math.min(CHUNK_BYTES, capacityFor(needed)));
         return last;
       }
       resize(last, last.end - last.start);
@@ -177,6 +178,9 @@ export class Tail {
     return countWhile(this.#chunks, ({ firstIndex }) => firstIndex <= index) - 1;
   }
 }
+
+const capacityFor = (bytes: number): number =>
+  Math.ceil(Math.max(bytes * GROWTH, Math.min(bytes * SMALL.growth, SMALL.bytes)));
 
 /** Moves the records of a buffer into one of `size` bytes. */
 function resize(chunk: Chunk, size: number): void {
