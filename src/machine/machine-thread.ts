@@ -4,6 +4,7 @@
  */
 import { MessageChannel, type MessagePort, type ResourceLimits, receiveMessageOnPort } from 'node:worker_threads';
 import { Piscina } from 'piscina';
+import { releaseFreedMemory } from '../addon/addon.ts';
 import { type Mailbox, send } from './mailbox.ts';
 import type { MemoryGauge } from './memory/memory-gauge.ts';
 import type { PackedTask } from './packing.ts';
@@ -84,8 +85,13 @@ export class MachineThread {
     this.#mailbox.port.close();
     this.#stopping ??= Promise.resolve()
       .then(() => this.#pool.destroy())
-      .finally(() => copies.delete(this));
+      .finally(() => this.#forgetCopy());
     return this.#stopping;
+  }
+
+  /** What the allocator has kept of a copy would count as native memory of the state, and so twice. */
+  #forgetCopy(): void {
+    if (copies.delete(this)) releaseFreedMemory();
   }
 
   /** Records why a thread died. Must run before the thread pool announces the death, as the reason is reported then. */

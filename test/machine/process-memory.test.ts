@@ -45,6 +45,13 @@ test('M15: the state counts twice, native memory included, and no more often whi
   assert.equal(need.bytesAt({ ...grown, residentBytes: 400, hasCopy: true }, true), 400);
 });
 
+test('M15: garbage from before a copy began does not count for as long as the copy exists', () => {
+  const empty = { residentBytes: 60, threadBytes: 0, hostBytes: 20, hasCopy: false };
+  const need = new ProcessNeed(empty);
+  assert.equal(need.bytesAt({ ...empty, residentBytes: 60 + 100 + 50, threadBytes: 100 }, true), 360);
+  assert.equal(need.bytesAt({ ...empty, residentBytes: 60 + 100 + 10, threadBytes: 100, hasCopy: true }, true), 280);
+});
+
 /** A meter in a process that may have 100 GiB, beside which this test's own heap is nothing. */
 function meterOf(kind: MemoryMeter['kind']) {
   const gauge = new MemoryGauge();

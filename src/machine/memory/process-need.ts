@@ -17,7 +17,7 @@ export interface ProcessReading {
 export class ProcessNeed {
   /** Native memory before there was any state. */
   readonly #baseBytes: number;
-  /** These two stay as they are while a copy exists, because its memory cannot be told from the rest. */
+  /** These two do not grow while a copy exists, whose memory cannot be told from the rest. They shrink if they held garbage. */
   #otherBytes: number;
   #nativeBytes = 0;
 
@@ -28,10 +28,10 @@ export class ProcessNeed {
 
   /** `isCopied`: whether second copies are ever made of this state. */
   bytesAt({ residentBytes, threadBytes, hostBytes, hasCopy }: ProcessReading, isCopied: boolean): number {
-    if (!hasCopy) {
-      this.#otherBytes = residentBytes - threadBytes;
-      this.#nativeBytes = Math.max(0, this.#otherBytes - hostBytes - this.#baseBytes);
-    }
+    const otherBytes = residentBytes - threadBytes;
+    const nativeBytes = Math.max(0, otherBytes - hostBytes - this.#baseBytes);
+    this.#otherBytes = hasCopy ? Math.min(this.#otherBytes, otherBytes) : otherBytes;
+    this.#nativeBytes = hasCopy ? Math.min(this.#nativeBytes, nativeBytes) : nativeBytes;
     if (!isCopied) return residentBytes;
     return Math.max(residentBytes, this.#otherBytes + threadBytes + (threadBytes + this.#nativeBytes));
   }

@@ -21,6 +21,6 @@ export function packingOf(options: unknown): Packing {
 }
 
 export const extentBytesOf = ({ packBytes }: Packing): number => Math.ceil(packBytes / 8);
-export const maxTailBytesOf = ({ packBytes }: Packing): number => 3 * packBytes;
+export const maxTailBytesOf = ({ packBytes }: Packing): number => 2 * packBytes;
 /** The pause between two sweeps that tidy, and after a failure. */
 export const tickMillisOf = ({ packMillis }: Packing): number => Math.ceil(packMillis / 10);
