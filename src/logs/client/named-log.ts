@@ -16,20 +16,13 @@ import {
 } from '../../options.ts';
 import { encodeGroupNamesQuery } from '../format/groups.ts';
 import { type Cursor, type CursorMove, NAME, OPERATION } from '../format/operations.ts';
-import {
-  decodeNames,
-  decodePage,
-  decodeStatus,
-  encodeRead,
-  encodeStatus,
-  type LogRecord,
-  type LogStatus,
-} from '../format/queries.ts';
+import { decodeNames, decodeStatus, encodeStatus, type LogRecord, type LogStatus } from '../format/queries.ts';
 import { type Retention, TIER_OPERATION } from '../format/tiers.ts';
 import { ConsumerGroup, type GroupOptions } from './consumer-group.ts';
 import { pagesOfLog, recordsUntil } from './follow.ts';
 import type { FollowReads } from './follow-reads.ts';
 import { MAX_LIMIT, Position } from './position.ts';
+import { pagesUpToEnd } from './read.ts';
 import type { Sender } from './sender.ts';
 
 /** Options of every call that changes a log. */
@@ -236,22 +229,16 @@ export class NamedLog {
 
   /**
    * Yields records in order, up to the one that was last when the first answer came. Asks for about 1 MiB at a time,
-   * and each answer is linearizable.
+   * one answer ahead in a long read, and each answer is linearizable.
    * @example for await (const { index, bytes } of orders.read({ from: 2, limit: 10 })) console.log(index, bytes);
    * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted meanwhile; BEYOND_TAIL if
    * `from` is above `lastIndex + 1`; BAD_OPTION, and like `LogService.read`.
    */
   async *read(options: ReadOptions = {}): AsyncGenerator<LogRecord, void> {
     checkReadOptions(options);
-    const position = positionIn(this.name, options);
-    let { limit: left = MAX_LIMIT } = options;
-    for (let last = Number.POSITIVE_INFINITY; left > 0 && position.from < last; ) {
-      const page = decodePage(await this.#access.read(encodeRead(position.query(0, left))));
-      position.pass(page);
-      for (const record of page.records) yield record;
-      left -= page.records.length;
-      last = Math.min(last, page.nextIndex);
-    }
+    const read = (query: Uint8Array): Promise<Uint8Array> => this.#access.read(query);
+    for await (const records of pagesUpToEnd(read, positionIn(this.name, options), options.limit ?? MAX_LIMIT))
+      for (const record of records) yield record;
   }
 
   /**
