@@ -65,7 +65,7 @@ test('streams and consumer groups, while all servers are killed: valid, and reco
   const scratch = scratchDirectory();
   context.after(() => scratch.remove());
   const out = join(scratch.path, 'results');
-  const args = ['--seconds', '1', '--seed', '7', '--faults', 'kill-all', '--workload', 'streams,groups'];
+  const args = ['--seconds', '1', '--seed', '7', '--faults', 'kill-all', '--workloads', 'streams,groups'];
   const { code, stdout, stderr } = await scriptorium('stress', ...args, '--out-dir', out);
   assert.equal(code, 0, stdout + stderr);
   const { figures } = JSON.parse(readFileSync(join(out, 'timeline.json'), 'utf8'));

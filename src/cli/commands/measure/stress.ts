@@ -54,7 +54,7 @@ const options = {
       'Which faults; without it all that do not mount a file system, or all that the hosts of a fleet can do',
     choices: [...FAULT_NAMES, 'none'],
   }),
-  workload: choices({
+  workloads: choices({
     description: 'What the clients use; without it the key-value store. The others run on named logs, also together',
     choices: ['store', ...LOG_WORKLOADS],
   }),
@@ -173,12 +173,12 @@ async function fleetToHarm(settings: Settings<typeof options>): Promise<Fleet | 
 }
 
 /** Those that are named and run on named logs. */
-function logWorkloads({ workload, cluster }: Settings<typeof options>): (typeof LOG_WORKLOADS)[number][] {
-  const named = LOG_WORKLOADS.filter((name) => workload.includes(name));
-  if (named.length > 0 && workload.includes('store'))
-    throw badOption('--workload store goes with no other: it needs another state machine');
+function logWorkloads({ workloads, cluster }: Settings<typeof options>): (typeof LOG_WORKLOADS)[number][] {
+  const named = LOG_WORKLOADS.filter((name) => workloads.includes(name));
+  if (named.length > 0 && workloads.includes('store'))
+    throw badOption('--workloads store goes with no other: it needs another state machine');
   if (named.length > 0 && cluster !== undefined)
-    throw badOption(`--workload ${named.join()} does not go with --cluster: it starts a cluster of its own`);
+    throw badOption(`--workloads ${named.join()} does not go with --cluster: it starts a cluster of its own`);
   return named;
 }
 
@@ -207,7 +207,7 @@ export const stress = defineCommand({
   summary: 'try a cluster under faults, and judge whether it kept its promises',
   examples: [
     '--seconds 300 --faults kill-all,partition',
-    '--workload streams,groups',
+    '--workloads streams,groups',
     '--cluster fleet/cluster.json --allow-reboot',
   ],
   options,
@@ -235,7 +235,7 @@ export const stress = defineCommand({
     const again = [
       `scriptorium stress --seed ${seed} --seconds ${seconds}`,
       ...(faults.length === 0 ? [] : [`--faults ${faults.join()}`]),
-      ...(named.length === 0 ? [] : [`--workload ${named.join()}`]),
+      ...(named.length === 0 ? [] : [`--workloads ${named.join()}`]),
       ...(cluster === undefined ? [] : [`--cluster ${cluster}`]),
       ...(settings.allowReboot ? ['--allow-reboot'] : []),
     ].join(' ');

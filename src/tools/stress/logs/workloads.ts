@@ -14,7 +14,7 @@ async function loadStreams(): Promise<OpenWorkload> {
   } catch (cause) {
     if ((cause as NodeJS.ErrnoException).code !== 'ERR_MODULE_NOT_FOUND') throw cause;
     const remedy = `run \`npm install ${STOCK_CLIENT}\` where scriptorium is installed`;
-    throw new ScriptoriumError('BAD_OPTION', `--workload streams needs the protocol's own client: ${remedy}`, {
+    throw new ScriptoriumError('BAD_OPTION', `--workloads streams needs the protocol's own client: ${remedy}`, {
       cause,
     });
   }
