@@ -24,7 +24,7 @@ export const SWAP_MUTANTS: readonly Mutant[] = [
     rule: 'R33',
     caughtBy: 'stopped-with-code',
     run,
-    patches: [{ file: 'worker/driver.js', find: '!(wasStuck || this.#applier.handed >= index)', replace: 'wasStuck' }],
+    patches: [{ file: 'worker/driver.js', find: '!(wasStuck || this.applier.handed >= index)', replace: 'wasStuck' }],
   },
   {
     name: 'what follows an entry is applied once it is skipped, by a state machine that has stopped before it',
