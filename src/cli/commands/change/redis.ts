@@ -24,15 +24,18 @@ const importCommand = defineCommand({
   group,
   name: 'import',
   summary: 'fill an empty cluster from an RDB file, or from a running Redis until a cut-over',
-  examples: ['dump.rdb --into redis://127.0.0.1:7121', 'redis://127.0.0.1:6379 --into redis://127.0.0.1:7121'],
+  examples: [
+    'dump.rdb --destination redis://127.0.0.1:7121',
+    'redis://127.0.0.1:6379 --destination redis://127.0.0.1:7121',
+  ],
   operands: ['source'],
   options: {
     source: filePath({
       description: 'An RDB file, or the URL of a running Redis; its password may be in REDIS_SOURCE_PASSWORD.',
       defaultValue: '',
     }),
-    into: url({
-      description: "URL of any worker's Redis port; its password may be in REDIS_TARGET_PASSWORD.",
+    destination: url({
+      description: "URL of any worker's Redis port; its password may be in REDIS_DESTINATION_PASSWORD.",
       defaultValue: undefined,
     }),
     cutOver: toggle({ description: 'Cut over as soon as the cluster has caught up, without asking.' }),
@@ -50,9 +53,9 @@ const importCommand = defineCommand({
     engineConfig: engineOptions.engineConfig,
     json,
   },
-  async run({ source, into, cutOver, maxPauseMillis, engine, engineConfig, json: asJson }) {
-    if (into === undefined) throw badOption("--into is needed: the URL of a worker's Redis port");
-    const cluster = endpointOf('the cluster', into, process.env.REDIS_TARGET_PASSWORD);
+  async run({ source, destination, cutOver, maxPauseMillis, engine, engineConfig, json: asJson }) {
+    if (destination === undefined) throw badOption("--destination is needed: the URL of a worker's Redis port");
+    const cluster = endpointOf('the cluster', destination, process.env.REDIS_DESTINATION_PASSWORD);
     const line = throttledProgress();
     const common = { cluster, progress: line.update, signal: stopSignal() };
     if (!source.includes('://')) {

@@ -25,7 +25,7 @@ await withCluster(withEngine(), async (cluster) => {
       return { steps, gapMillis: Math.ceil(performance.now() - lastAt) };
     });
     const began = performance.now();
-    const urls = [`redis://${source.address}`, '--into', `redis://${redis}`];
+    const urls = [`redis://${source.address}`, '--destination', `redis://${redis}`];
     const { code, stdout, stderr } = await scriptorium('redis', 'import', ...urls, '--cut-over');
     const seconds = (performance.now() - began) / 1000;
     console.log(stderr + stdout);

@@ -23,7 +23,7 @@ function assertEnded({ code, stderr }: Finished, expected: number, pattern: RegE
 
 /** Starts an import, and resolves when it asks whether to cut over. */
 async function following(from: string, into: string, variables: Readonly<Record<string, string>> = {}) {
-  const args = [PROGRAM, 'redis', 'import', from, '--into', into];
+  const args = [PROGRAM, 'redis', 'import', from, '--destination', into];
   const child = spawn(process.execPath, args, { env: { ...process.env, ...variables } });
   const printed = { stdout: '', stderr: '' };
   for (const name of ['stdout', 'stderr'] as const) child[name].on('data', (text) => (printed[name] += text));
@@ -43,7 +43,7 @@ test('moving in and out', NEEDS_REDIS, (context) =>
     const [from, into] = [`redis://${source.address}`, `redis://${redis}`];
     const scratch = (name: string): string => join(dirname(source.file), name);
     const importOf = (what: string, ...flags: readonly string[]) =>
-      scriptorium('redis', 'import', what, '--into', into, '--engine', REDIS_SERVER, ...flags);
+      scriptorium('redis', 'import', what, '--destination', into, '--engine', REDIS_SERVER, ...flags);
     const assertEmpty = async () => assert.deepEqual(await run(moved, 'DBSIZE', 'FUNCTION LIST'), [0, []]);
     const assertEqual = async () => assert.deepEqual(await contentsOf(moved), await contentsOf(source.client));
     const empty = () => run(moved, 'FLUSHALL', 'FUNCTION FLUSH');
@@ -66,7 +66,7 @@ test('moving in and out', NEEDS_REDIS, (context) =>
 
     await context.test('an address that is no URL is refused with the form that is wanted', async () => {
       assertEnded(await importOf(source.address), 2, /cannot read the RDB file.*like redis:\/\/host/);
-      assertEnded(await scriptorium('redis', 'import', from, '--into', redis), 2, /not like redis:\/\/host/);
+      assertEnded(await scriptorium('redis', 'import', from, '--destination', redis), 2, /not like redis:\/\/host/);
     });
 
     await context.test('a file arrives whole, and only in an empty cluster', async () => {
