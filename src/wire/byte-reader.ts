@@ -1,4 +1,5 @@
 /** Reads little-endian fields that a peer has sent. Throws BAD_FRAME for an invalid value and a read past the end. */
+import { keepShape } from '../base/keep-shape.ts';
 import { ScriptoriumError } from '../errors.ts';
 
 const TWO_32 = 2 ** 32;
@@ -139,3 +140,4 @@ function textAt(bytes: Uint8Array, start: number, length: number): string {
   recentTexts[slot] = text;
   return text;
 }
+keepShape(new ByteReader(new Uint8Array(0)));

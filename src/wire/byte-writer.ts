@@ -1,5 +1,7 @@
 /** Writes little-endian fields. A value that does not fit is a bug of this process and throws a RangeError. */
+
 import { crc32c } from '../addon/addon.ts';
+import { keepShape } from '../base/keep-shape.ts';
 
 const TWO_32 = 2 ** 32;
 
@@ -118,3 +120,5 @@ function within(value: number, max: number): number {
   if (!Number.isInteger(value) || value < 0 || value > max) throw new RangeError(`${value} is not in 0..${max}`);
   return value;
 }
+
+keepShape(new ByteWriter(0));

@@ -1,5 +1,6 @@
 /** Finds the work for the leader's packer. A plan is small, so that no command waits long behind the query. */
-import { emptyPlan, MAX_PLANNED, type Plan, type PlanQuery } from '../../format/plans.ts';
+import { keepShape } from '../../../base/keep-shape.ts';
+import { emptyPlan, MAX_PLANNED, type Plan, type PlanQuery, SWEEP_START } from '../../format/plans.ts';
 import { recordAfter, recordTime } from '../../format/records.ts';
 import type { Extent, LogIdentity } from '../../format/tiers.ts';
 import type { Records } from '../records.ts';
@@ -107,3 +108,5 @@ class Planner {
     this.#planned++;
   }
 }
+
+keepShape(new Planner({ isFlush: true, victims: [], extentBytes: 1, from: SWEEP_START, enoughBytes: 0, nowMillis: 0 }));

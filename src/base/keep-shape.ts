@@ -1,0 +1,9 @@
+/**
+ * V8 forgets the shape of a class when a full garbage collection finds no instance, and with it all optimized code that uses
+ * one. For a class whose instances live for a moment only, that is each full collection. One lasting instance prevents it.
+ */
+const kept: object[] = [];
+
+export function keepShape(instance: object): void {
+  kept.push(instance);
+}
