@@ -2,12 +2,18 @@
 import { getHeapStatistics } from 'node:v8';
 import { systemClock } from '../../base/clock.ts';
 import type { MemoryUse } from '../../core/types.ts';
+import { collectGarbage } from './collect-garbage.ts';
 
 const FIELDS = 7;
 /** Bounds of the time between two looks at the process. With cold caches a look takes 0.4 ms, as long as a write. */
 const POLL_MILLIS = { min: 5, max: 250 };
 /** How fast the need of a process can grow: it gets about 2 GiB of new pages a second, and the state counts twice. */
 const MAX_BYTES_PER_MILLI = 4 * 1024 * 1024;
+/** V8 lets about so many bytes of dead buffers pile up. With less to spare, they would make the process seem full. */
+const GARBAGE_BYTES = 64 * 1024 * 1024;
+
+/** The least that the host's thread has held since it collected its garbage last. All its gauges share this. */
+let lowestHostBytes = Number.POSITIVE_INFINITY;
 
 export class MemoryGauge {
   readonly memory: SharedArrayBuffer;
@@ -58,8 +64,14 @@ export class MemoryGauge {
     const now = systemClock.now();
     if (now - this.#toldAt < this.pollMillis) return;
     this.#toldAt = now;
-    const { total_heap_size: pages, external_memory: outside } = getHeapStatistics();
-    this.#fields[5] = pages + outside;
+    let bytes = hostBytes();
+    lowestHostBytes = Math.min(lowestHostBytes, bytes);
+    if (this.now !== null && this.#fields[6]! < GARBAGE_BYTES && bytes > lowestHostBytes + GARBAGE_BYTES / 3) {
+      collectGarbage();
+      bytes = hostBytes();
+      lowestHostBytes = bytes;
+    }
+    this.#fields[5] = bytes;
   }
 
   get told(): { readonly hasCopy: boolean; readonly hostBytes: number } {
@@ -71,4 +83,9 @@ export class MemoryGauge {
     const share = this.#fields[0]!;
     return share === 0 ? null : { share, limitBytes: this.#fields[1]! };
   }
+}
+
+function hostBytes(): number {
+  const { total_heap_size: pages, external_memory: outside } = getHeapStatistics();
+  return pages + outside;
 }

@@ -5,13 +5,12 @@
  *
  * The thread dies when its heap is full, and the whole process when its container is. The nearer of the two is shown.
  */
-import { GCProfiler, getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
+import { GCProfiler, getHeapStatistics } from 'node:v8';
 import { resourceLimits } from 'node:worker_threads';
-import { releaseFreedMemory } from '../../addon/addon.ts';
 import { systemClock } from '../../base/clock.ts';
 import { FULL_SHARE } from '../../core/limits.ts';
 import type { MemoryUse } from '../../core/types.ts';
+import { collectGarbage } from './collect-garbage.ts';
 import type { MemoryGauge } from './memory-gauge.ts';
 import { limitBytes, residentBytes } from './process-memory.ts';
 import { ProcessNeed, type ProcessReading } from './process-need.ts';
@@ -27,6 +26,8 @@ const STEP = 1 / 64;
 const MAX_SAMPLES = 256;
 /** When the pages of the heap take this part of it for the first time, the thread may die before the next collection. */
 const NEARLY_ALL = 7 / 8;
+/** With two copies, each thread collects from here on: neither can collect for the other when the process seems full. */
+const TIGHT_SHARE = FULL_SHARE - 6 * STEP;
 /** A second copy of the state gives up when the process has this part of its limit. The worker then lives on. */
 const LAST_SHARE = 9 / 10;
 
@@ -122,7 +123,8 @@ export class MemoryMeter {
     const lowest = this.#lowest;
     lowest.share = lowest.hasCopy && !this.#gauge.told.hasCopy ? 0 : Math.min(lowest.share, share);
     const isLast = (): boolean => this.kind === 'copy' && this.#ofProcess.share >= LAST_SHARE;
-    if (isLast() || (share >= FULL_SHARE && share > lowest.share + 2 * STEP)) this.collect();
+    if (isLast() || (share >= (this.#gauge.told.hasCopy ? TIGHT_SHARE : FULL_SHARE) && share > lowest.share + 2 * STEP))
+      this.collect();
     else this.#show();
     if (!isLast()) return;
     const limit = `${Math.round(this.#ofProcess.limitBytes / MEBIBYTE)} MiB`;
@@ -161,16 +163,4 @@ function startProfiler(): GCProfiler {
   const profiler = new GCProfiler();
   profiler.start();
   return profiler;
-}
-
-/**
- * Node gives the function for this only to contexts that are made while the flag is set. The flag stays set, because other
- * threads of this process may be about to make such a context too.
- */
-function collectGarbage(): void {
-  setFlagsFromString('--expose-gc');
-  const collect = runInNewContext('gc') as (options?: { type: 'minor' }) => void;
-  collect();
-  collect({ type: 'minor' }); // buffers that the first collection has found dead are freed in the background; the next one waits for that
-  releaseFreedMemory();
 }
