@@ -21,6 +21,7 @@ const COPIED = [
   'errors.js',
   'base/debounce.js',
   'base/event-queue.js',
+  'base/keep-shape.js',
   'base/wake-timer.js',
   'machine/tasks.js',
   'wire',
