@@ -5,7 +5,7 @@
 
 import { realpathSync } from 'node:fs';
 import { createRequire, isBuiltin } from 'node:module';
-import { dirname, relative } from 'node:path';
+import { dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type * as Esbuild from 'esbuild';
 import { restoreNonBlocking } from '../base/line-output.ts';
@@ -15,8 +15,11 @@ import { nativePackageAt } from './programs/native-packages.ts';
 
 const EXTERNAL = 'external';
 
-/** Rejects with STATE_MACHINE_FAILED if a file is missing or has an error; the message says where. */
-export async function bundleModule(module: URL): Promise<Bundle> {
+/**
+ * Rejects with STATE_MACHINE_FAILED if a file is missing or has an error; the message says where. `onPath` hears of each
+ * file before it is read, and of each that a relative import may mean, even if it is missing.
+ */
+export async function bundleModule(module: URL, onPath?: (path: string) => void): Promise<Bundle> {
   const esbuild = privateEsbuild();
   let directory = '';
   try {
@@ -27,7 +30,7 @@ export async function bundleModule(module: URL): Promise<Bundle> {
       ...SETTINGS,
       absWorkingDir: directory,
       entryPoints: [entry],
-      plugins: [externals(directory, packages)],
+      plugins: [externals(directory, packages), ...(onPath ? [reportPaths(onPath)] : [])],
     });
     const output = (ending: string): string => outputFiles.find(({ path }) => path.endsWith(ending))?.text ?? '';
     const text = withoutPaths(output('.js'), Object.keys(metafile.inputs));
@@ -105,6 +108,17 @@ function externals(directory: string, packages: Map<string, NativePackage>): Esb
     }));
   };
   return { name: EXTERNAL, setup };
+}
+
+function reportPaths(onPath: (path: string) => void): Esbuild.Plugin {
+  const setup = (build: Esbuild.PluginBuild): void => {
+    build.onResolve(
+      { filter: /^[./]/ },
+      ({ path, resolveDir }) => void onPath(join(resolve(resolveDir, path), 'index')),
+    );
+    build.onLoad({ filter: /^/, namespace: 'file' }, ({ path }) => void onPath(path));
+  };
+  return { name: 'paths', setup };
 }
 
 /** esbuild names each file's path in a comment, and in the label of its wrapper. Lines keep their numbers. */

@@ -42,11 +42,11 @@ export class CodeLibrary {
   }
 
   /** Rejects like `bundleModule`. */
-  static async open({ module, name, version }: CodeSource): Promise<CodeLibrary> {
+  static async open({ module, name, version }: CodeSource, onPath?: (path: string) => void): Promise<CodeLibrary> {
     const file = plainName(name ?? decodeURIComponent(basename(module.pathname)));
     if (version !== undefined)
       return new CodeLibrary({ file, hash: hashOfVersion(version) }, module, { module: module.href });
-    const bundle = await bundleModule(module);
+    const bundle = await bundleModule(module, onPath);
     return new CodeLibrary({ file, hash: bundle.hash }, module, bundle);
   }
 

@@ -24,7 +24,12 @@ const POLL_MILLIS = 200;
  * `unknown`, the `code` in the status of the workers tells it.
  */
 export async function swapMachine(contacts: Contacts, path: string, replays = false): Promise<Snapshot> {
-  const { own: code } = await CodeLibrary.open({ module: pathToFileURL(path) });
+  const { own } = await CodeLibrary.open({ module: pathToFileURL(path) });
+  return await swapCode(contacts, own, replays);
+}
+
+/** Like `swapMachine`, for a module that is bundled already. */
+export async function swapCode(contacts: Contacts, code: MachineCode, replays = false): Promise<Snapshot> {
   const leader = await findLeader(contacts);
   if (replays) await replay(leader.address, contacts, code);
   else {

@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs';
 import { systemClock } from '../../../base/clock.ts';
 import { MAX_SCRIBES } from '../../../core/limits.ts';
 import { isScriptoriumError } from '../../../errors.ts';
+import { Reloader } from '../../../operator/control/reload.ts';
 import { awaitLeader, type Replay } from '../../../rpc/status-queries.ts';
 import {
   clusterFileIn,
@@ -19,7 +20,7 @@ import { checkEngineOptions, engineFlags, engineOptions } from '../../options/en
 import { httpOptions } from '../../options/http-options.ts';
 import { machineOption } from '../../options/machine-option.ts';
 import { badOption, directoryPath, integer, type Settings } from '../../options/options.ts';
-import { allowBuffered, json, logLevel, transport } from '../../options/shared.ts';
+import { allowBuffered, json, logLevel, readContacts, transport } from '../../options/shared.ts';
 import { electionTimeoutMillis, heartbeatMillis } from '../../options/timing-options.ts';
 import { formatCount, formatTable, note, print, printJson } from '../../output.ts';
 
@@ -128,9 +129,22 @@ function serving({ processes, workers }: LocalCluster, signal: AbortSignal): Pro
   return Promise.race([awaitLeader(started, { signal, onReplay: tellReplay() }), ...failures]);
 }
 
+/** Takes the code of `machine` whenever it is saved. */
+async function reloadOnSave({ clusterFile, workers }: LocalCluster, machine: string): Promise<Reloader> {
+  const addresses = workers.map(({ address }) => address);
+  return new Reloader(await readContacts({ cluster: clusterFile, tls: undefined }, addresses), machine, {
+    taken: () => note(`${machine} serves as it is saved`),
+    failed(error) {
+      const isRefused = isScriptoriumError(error) && error.outcome === 'not-executed';
+      const reason = error instanceof Error ? error.message : String(error);
+      note(isRefused ? `the old code goes on serving: ${reason}` : reason);
+    },
+  });
+}
+
 export const dev = defineCommand({
   name: 'dev',
-  summary: 'run a whole cluster on this machine',
+  summary: 'run a whole cluster on this machine, and take new code when it is saved',
   examples: ['', '--dir counter-data --machine counter.js --worker-count 3'],
   options,
   isServer: true,
@@ -161,6 +175,7 @@ export const dev = defineCommand({
       ],
     });
     const giveUp = new AbortController();
+    let reloader: Reloader | undefined;
     try {
       await cluster.startAll(cluster.workers.slice(0, atOnce));
       if ((await Promise.race([serving(cluster, giveUp.signal), stopped])) !== undefined) {
@@ -170,12 +185,15 @@ export const dev = defineCommand({
         else printReady(described, cluster.clusterFile, settings);
         for (const [id, { pid, exited }] of cluster.processes)
           void exited.then(({ code, signal }) => note(`${id} (pid ${pid}) ended: ${signal ?? code}`));
+        if (settings.machine !== undefined && settings.machine !== 'scriptorium/logs')
+          reloader = await reloadOnSave(cluster, settings.machine);
         await stopped;
       }
     } catch (error) {
       if (!isScriptoriumError(error) || !['HALTED', 'CODE_MISSING'].includes(error.code)) throw error;
       throw badOption(`--dir ${dir}: ${error.message}, or name another --dir for a new cluster`);
     } finally {
+      reloader?.stop();
       giveUp.abort();
       await cluster.stop();
     }
