@@ -37,6 +37,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   'logs/state': ['base', 'wire', 'machine', 'logs/format'],
   'logs/client': ['base', 'client', 'logs/format'],
   'logs/server': ['base', 'wire', 'status', 'rpc', 'logs/format', 'logs/client'],
+  'typed/values': [],
   streams: ['base', 'net', 'links', 'status', 'client', 'logs/format', 'logs/client'],
   operator: ['core', 'base', 'wire', 'machine', 'storage', 'tls', 'net', 'status', 'rpc', 'client'],
   bootstrap: ['core', 'base', 'wire', 'storage', 'tls', 'net', 'status', 'rpc', 'client', 'operator'],

@@ -1,0 +1,203 @@
+import { isUtf8 } from 'node:buffer';
+import { MalformedValue } from './errors.ts';
+import { FORMAT_VERSION, hasLoneSurrogate, isCount, MAX_VALUE_BYTES, MAX_VALUE_OBJECTS, TAG } from './format.ts';
+import { isIndex, MAX_DEPTH, MAX_ENTRIES, type Primitive } from './kinds.ts';
+
+const malformed = (what: string) => new MalformedValue(`the bytes are not an encoded value: ${what}`);
+const FLOAT = new DataView(new ArrayBuffer(8));
+const MAX_INDEX = 2 ** 32 - 2;
+
+/** Reads the value format, and accepts only what the writer would have written. Nothing it returns shares memory with the input. */
+export class ValueReader {
+  #bytes: Uint8Array;
+  #at = 0;
+  #objectsLeft: number;
+  readonly #more: Iterator<Uint8Array> | undefined;
+
+  /** `more` yields the pieces that follow `bytes`. A piece ends only before a tag. */
+  constructor(bytes: Uint8Array, maxObjects: number, more?: Iterator<Uint8Array>) {
+    this.#bytes = bytes;
+    this.#objectsLeft = maxObjects;
+    this.#more = more;
+  }
+
+  version(): void {
+    const version = this.#tag();
+    if (version !== FORMAT_VERSION) throw malformed(`format ${version}, where this release reads ${FORMAT_VERSION}`);
+  }
+
+  end(): void {
+    if (this.#hasMore()) throw malformed('bytes follow its end');
+  }
+
+  value(depth = 0): unknown {
+    const tag = this.#tag();
+    if (tag < TAG.date || tag > TAG.set) return this.#primitive(tag);
+    if (--this.#objectsLeft < 0) throw malformed('too many objects');
+    if (tag === TAG.date) return this.#date();
+    if (tag === TAG.bytes) return new Uint8Array(this.#sized());
+    if (depth >= MAX_DEPTH) throw malformed(`nested more than ${MAX_DEPTH} deep`);
+    const count = this.#count();
+    if (count > MAX_ENTRIES) throw malformed('too many entries');
+    if (tag === TAG.object) return this.#object(count, depth + 1);
+    if (tag !== TAG.array) return this.#collection(tag === TAG.map ? new Map() : new Set(), count, depth + 1);
+    const items: unknown[] = [];
+    while (items.length < count) items.push(this.value(depth + 1));
+    return items;
+  }
+
+  #object(count: number, depth: number): object {
+    const object: Record<string, unknown> = {};
+    let lastIndex = -1;
+    for (let done = 0; done < count; done++) {
+      const key = this.#primitive(this.#tag());
+      if (typeof key !== 'string') throw malformed('a key that is no string');
+      if (isIndex(key)) {
+        if (Number(key) <= lastIndex) throw malformed('keys out of order');
+        if (lastIndex < 0) {
+          // For the one key "1000", V8 would allocate 12 KB. After the highest index, it keeps a hash table instead.
+          object[MAX_INDEX] = undefined;
+          delete object[MAX_INDEX];
+        }
+        lastIndex = Number(key);
+      } else lastIndex = Infinity;
+      if (!(key in object)) object[key] = this.value(depth);
+      else if (Object.hasOwn(object, key)) throw malformed('a key twice');
+      else {
+        // Assigning `__proto__` would set the prototype.
+        Object.defineProperty(object, key, {
+          value: this.value(depth),
+          writable: true,
+          enumerable: true,
+          configurable: true,
+        });
+      }
+    }
+    return object;
+  }
+
+  #collection(collection: Map<unknown, unknown> | Set<unknown>, count: number, depth: number): object {
+    for (let done = 0; done < count; done++) {
+      const key = this.#primitive(this.#tag());
+      if (collection instanceof Map) collection.set(key, this.value(depth));
+      else collection.add(key);
+      if (collection.size === done || Object.is(key, -0)) throw malformed('a key twice, or the key -0');
+    }
+    return collection;
+  }
+
+  #primitive(tag: number): Primitive {
+    switch (tag) {
+      case TAG.undefined:
+        return undefined;
+      case TAG.null:
+        return null;
+      case TAG.false:
+      case TAG.true:
+        return tag === TAG.true;
+      case TAG.count:
+        return this.#count();
+      case TAG.float: {
+        const value = this.#float();
+        if (isCount(value)) throw malformed('a count written as a float');
+        return value;
+      }
+      case TAG.utf8:
+        return this.#utf8();
+      case TAG.utf16: {
+        const bytes = this.#sized();
+        const text = bytes.toString('utf16le');
+        if (bytes.length % 2 === 1 || !hasLoneSurrogate(text)) throw malformed('needless or cut UTF-16');
+        return text;
+      }
+      case TAG.bigint:
+      case TAG.negativeBigint: {
+        const bytes = this.#sized();
+        if (bytes.length === 0 ? tag === TAG.negativeBigint : bytes[0] === 0) throw malformed('a padded bigint');
+        const magnitude = BigInt(`0x0${bytes.toString('hex')}`);
+        return tag === TAG.bigint ? magnitude : -magnitude;
+      }
+      default:
+        throw malformed(`tag ${tag} has no meaning here`);
+    }
+  }
+
+  #utf8(): string {
+    const start = this.#at;
+    const length = this.#byte();
+    // For a short ASCII text, this loop is faster than a call into Node.js.
+    if (length <= 12) {
+      let text = '';
+      for (let code = 0; text.length < length; text += String.fromCharCode(code)) {
+        code = this.#byte();
+        if (code > 127) break;
+      }
+      if (text.length === length) return text;
+    }
+    this.#at = start;
+    const bytes = this.#sized();
+    if (!isUtf8(bytes)) throw malformed('invalid UTF-8');
+    return bytes.toString('utf8');
+  }
+
+  #date(): Date {
+    const millis = this.#float();
+    const date = new Date(millis);
+    if (!Object.is(date.getTime(), millis)) throw malformed('a time that no Date has');
+    return date;
+  }
+
+  #float(): number {
+    for (let at = 0; at < 8; at++) FLOAT.setUint8(at, this.#byte());
+    const value = FLOAT.getFloat64(0, true);
+    if (Number.isNaN(value) && FLOAT.getBigUint64(0, true) !== 0x7ff8n << 48n) throw malformed('an unusual NaN');
+    return value;
+  }
+
+  #sized(): Buffer {
+    const length = this.#count();
+    if (length > this.#bytes.length - this.#at) throw malformed('it ends too early');
+    this.#at += length;
+    return Buffer.from(this.#bytes.buffer, this.#bytes.byteOffset + this.#at - length, length);
+  }
+
+  #count(): number {
+    let count = 0;
+    for (let shift = 0; ; shift += 7) {
+      const byte = this.#byte();
+      if ((shift === 28 && byte > 15) || (shift > 0 && byte === 0)) throw malformed('a padded or overlong count');
+      count |= (byte & 127) << shift;
+      if (byte < 128) return count >>> 0;
+    }
+  }
+
+  #tag(): number {
+    this.#hasMore();
+    return this.#byte();
+  }
+
+  #byte(): number {
+    if (this.#at >= this.#bytes.length) throw malformed('it ends too early');
+    return this.#bytes[this.#at++]!;
+  }
+
+  #hasMore(): boolean {
+    while (this.#at === this.#bytes.length) {
+      const next = this.#more?.next();
+      if (next === undefined || next.done) return false;
+      this.#bytes = next.value;
+      this.#at = 0;
+    }
+    return true;
+  }
+}
+
+/** The value that `encodeValue` was given, as new native objects. For any other bytes it throws `MalformedValue`. */
+export function decodeValue(bytes: Uint8Array): unknown {
+  if (bytes.length > MAX_VALUE_BYTES) throw malformed(`more than ${MAX_VALUE_BYTES} bytes`);
+  const reader = new ValueReader(bytes, MAX_VALUE_OBJECTS);
+  reader.version();
+  const value = reader.value();
+  reader.end();
+  return value;
+}

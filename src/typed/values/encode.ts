@@ -1,0 +1,152 @@
+import { UnstorableValue } from './errors.ts';
+import { FORMAT_VERSION, hasLoneSurrogate, isCount, MAX_VALUE_BYTES, MAX_VALUE_OBJECTS, TAG } from './format.ts';
+import { isPrimitive, kindOf, MAX_DEPTH, type Primitive, tooDeep } from './kinds.ts';
+import { Container, Leaf } from './nodes.ts';
+import { checkedSize, unwrap, visitContainer } from './walk.ts';
+
+/** Up to this length, a loop copies ASCII faster than a call into Node.js does, and the length takes one byte. */
+const SHORT_TEXT = 64;
+const NAN = Buffer.from('000000000000f87f', 'hex');
+
+/** Writes the parts of the value format into a buffer that grows. */
+export class ValueWriter {
+  length = 0;
+  #bytes = Buffer.allocUnsafeSlow(4096);
+  readonly #maxBytes: number;
+
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
+  }
+
+  /** Returns a copy of what was written, and starts anew. */
+  take(): Uint8Array {
+    const { length } = this;
+    const taken = new Uint8Array(length);
+    if (length > SHORT_TEXT) this.#bytes.copy(taken, 0, 0, length);
+    else for (let at = 0; at < length; at++) taken[at] = this.#bytes[at]!;
+    this.length = 0;
+    return taken;
+  }
+
+  byte(byte: number): void {
+    const at = this.#reserve(1);
+    this.#bytes[at] = byte;
+  }
+
+  head(tag: number, count: number): void {
+    this.byte(tag);
+    let rest = count;
+    for (; rest > 127; rest >>>= 7) this.byte((rest & 127) | 128);
+    this.byte(rest);
+  }
+
+  primitive(value: Primitive): void {
+    if (typeof value === 'string') this.#text(value);
+    else if (typeof value === 'number') {
+      if (isCount(value)) this.head(TAG.count, value);
+      else this.#float(TAG.float, value);
+    } else if (typeof value === 'bigint') {
+      const digits = value === 0n ? '' : (value < 0n ? -value : value).toString(16);
+      this.#sized(value < 0n ? TAG.negativeBigint : TAG.bigint, digits.length % 2 ? `0${digits}` : digits, 'hex');
+    } else if (typeof value === 'boolean') this.byte(value ? TAG.true : TAG.false);
+    else this.byte(value === null ? TAG.null : TAG.undefined);
+  }
+
+  leaf(value: Date | Uint8Array): void {
+    if (value instanceof Uint8Array) {
+      this.head(TAG.bytes, value.length);
+      const at = this.#reserve(value.length);
+      this.#bytes.set(value, at);
+    } else this.#float(TAG.date, value.getTime());
+  }
+
+  #float(tag: number, value: number): void {
+    this.byte(tag);
+    const at = this.#reserve(8);
+    // Processors differ in the bits of the NaN that they compute.
+    if (Number.isNaN(value)) this.#bytes.set(NAN, at);
+    else this.#bytes.writeDoubleLE(value, at);
+  }
+
+  #text(text: string): void {
+    if (text.length <= SHORT_TEXT) {
+      const start = this.#reserve(2 + text.length);
+      const bytes = this.#bytes;
+      let at = 0;
+      for (; at < text.length && text.charCodeAt(at) < 128; at++) bytes[start + 2 + at] = text.charCodeAt(at);
+      bytes[start] = TAG.utf8;
+      bytes[start + 1] = text.length;
+      if (at === text.length) return;
+      this.length = start;
+    }
+    if (hasLoneSurrogate(text)) this.#sized(TAG.utf16, text, 'utf16le');
+    else this.#sized(TAG.utf8, text, 'utf8');
+  }
+
+  #sized(tag: number, text: string, encoding: BufferEncoding): void {
+    const length = Buffer.byteLength(text, encoding);
+    this.head(tag, length);
+    const at = this.#reserve(length);
+    this.#bytes.write(text, at, length, encoding);
+  }
+
+  /** Returns where `count` more bytes go. It may replace the buffer. */
+  #reserve(count: number): number {
+    const at = this.length;
+    const end = at + count;
+    if (end > this.#bytes.length) {
+      if (end > this.#maxBytes) throw new UnstorableValue(`takes the value beyond ${this.#maxBytes} bytes: send less`);
+      const larger = Buffer.allocUnsafeSlow(Math.min(2 * end, this.#maxBytes));
+      this.#bytes.copy(larger, 0, 0, at);
+      this.#bytes = larger;
+    }
+    this.length = end;
+    return at;
+  }
+}
+
+class Encoder extends ValueWriter {
+  objects = 0;
+
+  value(value: unknown, depth: number): void {
+    if (isPrimitive(value)) {
+      this.primitive(value);
+      return;
+    }
+    if (++this.objects > MAX_VALUE_OBJECTS) {
+      throw new UnstorableValue(`takes the value beyond ${MAX_VALUE_OBJECTS} objects: send less`);
+    }
+    const object = value instanceof Leaf ? (value.lent ?? value.value) : unwrap(value as object);
+    const kind = object instanceof Container ? object.kind : kindOf(object);
+    if (kind === 'date' || kind === 'bytes') {
+      this.leaf(object as Date | Uint8Array);
+      return;
+    }
+    if (depth >= MAX_DEPTH) throw tooDeep();
+    this.head(TAG[kind], checkedSize(object, kind));
+    visitContainer(object, kind, (key, child) => {
+      if (kind !== 'array') this.primitive(key);
+      if (kind !== 'set') this.value(child, depth + 1);
+    });
+  }
+}
+
+let idleEncoder: Encoder | undefined;
+
+/**
+ * Returns the one encoding of `value`, which may be or contain drafts of the running transaction. Throws
+ * `UnstorableValue`, with a path that begins with `name`, if it is not plain data or is too large.
+ */
+export function encodeValue(value: unknown, name = 'value'): Uint8Array {
+  const encoder = idleEncoder ?? new Encoder(MAX_VALUE_BYTES);
+  idleEncoder = undefined;
+  try {
+    encoder.objects = 0;
+    encoder.byte(FORMAT_VERSION);
+    encoder.value(value, 0);
+  } catch (error) {
+    throw UnstorableValue.under(name, error);
+  }
+  if (encoder.length <= 65_536) idleEncoder = encoder;
+  return encoder.take();
+}

@@ -1,0 +1,195 @@
+/**
+ * The tree in which a store keeps its state. The user's code never holds a node, only drafts of it. Each node carries
+ * a hash of its content: a sum with a term for each entry, so that one entry changes it in constant time.
+ */
+
+import { addBytes, addTerm, type Hashed, TERM } from './hash.ts';
+import { type ContainerKind, isIndex, type Primitive } from './kinds.ts';
+
+/** What a slot holds between transactions. During one, it may also hold any object that the command has put there. */
+export type Stored = Primitive | Leaf | List | Table;
+
+/** The property by which a draft gives away its node. */
+export const NODE = Symbol('node');
+
+/** A Date or bytes. It never changes: a command gets a native copy, which is compared with it at the end. */
+export class Leaf implements Hashed {
+  high = 0;
+  low = 0;
+  readonly value: Date | Uint8Array;
+  /** The copy that the running transaction has. */
+  lent: Date | Uint8Array | undefined = undefined;
+
+  constructor(value: Date | Uint8Array) {
+    this.value = copyOf(value);
+    if (this.value instanceof Uint8Array) addBytes(this, this.value);
+    else addTerm(this, 1, TERM.is, 'date', this.value.getTime());
+  }
+
+  get changed(): boolean {
+    const { value, lent } = this;
+    if (lent === undefined) return false;
+    if (value instanceof Uint8Array) return Buffer.compare(value, lent as Uint8Array) !== 0;
+    return !Object.is(value.getTime(), (lent as Date).getTime());
+  }
+}
+
+export const copyOf = (value: Date | Uint8Array) =>
+  value instanceof Uint8Array ? new Uint8Array(value) : new Date(value.getTime());
+
+export abstract class Container implements Hashed {
+  high = 0;
+  low = 0;
+  readonly kind: ContainerKind;
+  /** Its draft in the running transaction, if that has reached it. */
+  draft: unknown = undefined;
+
+  constructor(kind: ContainerKind) {
+    this.kind = kind;
+    addTerm(this, 1, TERM.is, kind, 0);
+  }
+
+  abstract get size(): number;
+  /** Adds an entry to a container that is being built. */
+  abstract append(key: Primitive, value: Stored): void;
+}
+
+/** An array. */
+export class List extends Container {
+  readonly items: unknown[] = [];
+
+  constructor() {
+    super('array');
+  }
+
+  get size(): number {
+    return this.items.length;
+  }
+
+  append(index: Primitive, value: Stored): void {
+    this.items.push(value);
+    addTerm(this, 1, TERM.holds, index, value);
+  }
+}
+
+export class Entry {
+  readonly key: Primitive;
+  value: unknown;
+  previous: Entry | undefined = undefined;
+  next: Entry | undefined = undefined;
+  linked = false;
+  /** True while the running transaction has taken its term out of the table's hash. */
+  open = false;
+
+  constructor(key: Primitive, value: unknown) {
+    this.key = key;
+    this.value = value;
+  }
+}
+
+/** Up to this size, a table is searched entry by entry, which saves most objects the memory of an index. */
+const MAX_WITHOUT_INDEX = 8;
+
+/**
+ * An object, Map or Set. The entries form a doubly linked list: unlike in a native Map, a deleted one can be put back
+ * in its place, and the hash can cover the order, by a term for each pair of neighbours.
+ */
+export class Table extends Container {
+  first: Entry | undefined = undefined;
+  #last: Entry | undefined = undefined;
+  #size = 0;
+  /**
+   * Deleted keys stay in it until they are the majority. In V8, deleting and adding the same key again and again takes
+   * time in proportion to the size of the Map.
+   */
+  #index: Map<unknown, Entry | undefined> | undefined = undefined;
+
+  get size(): number {
+    return this.#size;
+  }
+
+  find(key: unknown): Entry | undefined {
+    if (this.#index !== undefined) return this.#index.get(key);
+    let entry = this.first;
+    while (entry !== undefined && entry.key !== key && !Object.is(entry.key, key)) entry = entry.next;
+    return entry;
+  }
+
+  append(key: Primitive, value: Stored): void {
+    this.add(key, value);
+    addTerm(this, 1, TERM.holds, key, value);
+  }
+
+  /** Links a new entry, but leaves the term of its value to the caller. */
+  add(key: Primitive, value: unknown): Entry {
+    const entry = new Entry(key, value);
+    if (this.#isOrdered(entry)) entry.previous = this.#last;
+    else entry.next = this.first;
+    this.link(entry);
+    return entry;
+  }
+
+  /** Puts an entry between the neighbours that it names. */
+  link(entry: Entry): void {
+    this.#join(entry.previous, entry);
+    this.#join(entry, entry.next);
+    this.#hashOrder(entry, 1);
+    entry.linked = true;
+    this.#size++;
+    if (this.#index !== undefined) this.#index.set(entry.key, entry);
+    else if (this.#size > MAX_WITHOUT_INDEX) this.#buildIndex();
+  }
+
+  /** The entry goes on naming its neighbours, for `link` and `after`. */
+  unlink(entry: Entry): void {
+    this.#join(entry.previous, entry.next);
+    this.#hashOrder(entry, -1);
+    entry.linked = false;
+    this.#size--;
+    if (this.#index === undefined) return;
+    this.#index.set(entry.key, undefined);
+    if (this.#index.size > 2 * this.#size + MAX_WITHOUT_INDEX) this.#buildIndex();
+  }
+
+  /** Where an iteration goes on that has last seen `entry`, which may have been deleted since. */
+  after(entry: Entry | undefined): Entry | undefined {
+    let seen = entry;
+    while (seen !== undefined && !seen.linked) seen = seen.previous;
+    return seen === undefined ? this.first : seen.next;
+  }
+
+  /** The entries in the order in which JavaScript lists them. */
+  *entries(): Generator<Entry> {
+    const indexes: Entry[] = [];
+    let entry = this.first;
+    for (; entry !== undefined && !this.#isOrdered(entry); entry = entry.next) indexes.push(entry);
+    if (indexes.length > 0) yield* indexes.sort((left, right) => Number(left.key) - Number(right.key));
+    for (; entry !== undefined; entry = entry.next) yield entry;
+  }
+
+  /** When an object got a key like "7" cannot be observed. Such entries are kept in front, and their order is not hashed. */
+  #isOrdered(entry: Entry): boolean {
+    return this.kind !== 'object' || !isIndex(entry.key as string);
+  }
+
+  #join(left: Entry | undefined, right: Entry | undefined): void {
+    if (left === undefined) this.first = right;
+    else left.next = right;
+    if (right === undefined) this.#last = left;
+    else right.previous = left;
+  }
+
+  #hashOrder(entry: Entry, sign: 1 | -1): void {
+    if (!this.#isOrdered(entry)) return;
+    const { previous, next } = entry;
+    if (next !== undefined) addTerm(this, sign, TERM.follows, entry.key, next.key);
+    if (previous === undefined || !this.#isOrdered(previous)) return;
+    addTerm(this, sign, TERM.follows, previous.key, entry.key);
+    if (next !== undefined) addTerm(this, sign === 1 ? -1 : 1, TERM.follows, previous.key, next.key);
+  }
+
+  #buildIndex(): void {
+    this.#index = new Map();
+    for (let entry = this.first; entry !== undefined; entry = entry.next) this.#index.set(entry.key, entry);
+  }
+}

@@ -1,0 +1,100 @@
+import { MalformedValue, UnstorableValue } from './errors.ts';
+import { digestOf } from './hash.ts';
+import type { Stored } from './nodes.ts';
+import { copy, settle } from './settle.ts';
+import { readSnapshot, writeSnapshot } from './snapshot.ts';
+import { Transaction } from './transaction.ts';
+
+function toRoot(convert: typeof settle, state: unknown): Stored {
+  try {
+    return convert(state, 0);
+  } catch (error) {
+    throw UnstorableValue.under('state', error);
+  }
+}
+
+/**
+ * Plain data with transactions, a digest and snapshots. Between transactions it is a tree that shares nothing with
+ * anybody, so it cannot be told from a store that was restored from its snapshot.
+ */
+export class Store<State = unknown> {
+  #root: Stored;
+  #busy = false;
+  #commits = 0;
+
+  /** Copies `initial`. Throws `UnstorableValue` if it is not plain data. */
+  constructor(initial: State) {
+    this.#root = toRoot(copy, initial);
+  }
+
+  /** Throws `MalformedValue` unless `pieces` are those of one `snapshot()`. */
+  static restore<State = unknown>(pieces: Iterable<Uint8Array>): Store<State> {
+    const { state, digest } = readSnapshot(pieces);
+    const store = new Store(state as State);
+    if (store.digest() !== digest) throw new MalformedValue('the content of the snapshot does not match its digest');
+    return store;
+  }
+
+  /**
+   * Keeps all that `change` does to the state, or nothing if it throws or leaves something there that cannot be stored.
+   * Drafts are of no use afterwards, so `change` encodes what it wants to return of them.
+   */
+  transact<Result>(change: (state: State) => Result): Result {
+    const transaction = this.#begin(true);
+    let committed = false;
+    try {
+      const result = change(transaction.lend(this.#root) as State);
+      this.#root = toRoot(settle, this.#root);
+      this.#commits++;
+      committed = true;
+      return result;
+    } finally {
+      this.#busy = false;
+      transaction.end(committed);
+    }
+  }
+
+  /** Like `transact`, but every change throws a `TypeError`. */
+  view<Result>(read: (state: State) => Result): Result {
+    const transaction = this.#begin(false);
+    try {
+      const result = read(transaction.lend(this.#root) as State);
+      transaction.refuseChangedLeaves();
+      return result;
+    } finally {
+      this.#busy = false;
+      transaction.end(true);
+    }
+  }
+
+  /** The whole state as new native objects, for code that rebuilds it, like a migration. */
+  copy(): State {
+    return readSnapshot(this.snapshot()).state as State;
+  }
+
+  /** 16 hexadecimal digits that depend on content and order alone, not on history. Takes constant time. */
+  digest(): string {
+    this.#refuseIfBusy();
+    return digestOf(this.#root);
+  }
+
+  /** Yields the state in pieces of about 256 KiB. Views may run between them, transactions not. */
+  *snapshot(): Generator<Uint8Array> {
+    this.#refuseIfBusy();
+    const commits = this.#commits;
+    for (const piece of writeSnapshot(this.#root)) {
+      yield piece;
+      if (this.#commits !== commits) throw new Error('the state was changed while its snapshot was being taken');
+    }
+  }
+
+  #begin(writable: boolean): Transaction {
+    this.#refuseIfBusy();
+    this.#busy = true;
+    return new Transaction(writable);
+  }
+
+  #refuseIfBusy(): void {
+    if (this.#busy) throw new Error('the store is in a transaction or view, and these cannot be nested');
+  }
+}

@@ -1,0 +1,244 @@
+/** The drafts of objects, Maps and Sets. */
+
+import { Draft, dataProperty, emptyTarget, type Scope, type Settle } from './draft.ts';
+import { UnstorableValue } from './errors.ts';
+import { addTerm, TERM } from './hash.ts';
+import { checkedKey, MAX_ENTRIES, type Primitive, stepTo, strayProperty, tooMany } from './kinds.ts';
+import { type Entry, NODE, type Stored, type Table } from './nodes.ts';
+
+const TARGET = emptyTarget({});
+
+abstract class TableDraft extends Draft<Table> {
+  /** The open entries, and what each held before. */
+  readonly #opened: { readonly entry: Entry; readonly before: unknown }[] = [];
+
+  constructor(scope: Scope, node: Table, parent: Draft | undefined, key: unknown) {
+    super(TARGET, scope, node, parent, key);
+  }
+
+  read(entry: Entry | undefined): unknown {
+    const value = entry?.value;
+    if (typeof value !== 'object' || value === null) return value;
+    if (this.scope.writable) this.#open(entry!);
+    return this.scope.lend(value, this, entry!.key);
+  }
+
+  write(key: Primitive, value: unknown): void {
+    const node = this.writableNode;
+    const admitted = this.admit(key, value);
+    const entry = node.find(key);
+    if (entry !== undefined) {
+      this.#open(entry);
+      entry.value = admitted;
+      return;
+    }
+    if (node.size >= MAX_ENTRIES) throw UnstorableValue.under(this.path, tooMany());
+    const added = node.add(key, admitted);
+    added.open = true;
+    this.#opened.push({ entry: added, before: undefined });
+    this.scope.onRollback(() => node.unlink(added));
+  }
+
+  remove(key: unknown): boolean {
+    const node = this.writableNode;
+    const entry = node.find(key);
+    if (entry === undefined) return false;
+    this.#open(entry);
+    node.unlink(entry);
+    this.scope.onRollback(() => node.link(entry));
+    return true;
+  }
+
+  settle(settle: Settle, depth: number): void {
+    const { node } = this;
+    for (const { entry } of this.#opened) {
+      if (!entry.linked) continue;
+      try {
+        entry.value = settle(entry.value, depth + 1);
+      } catch (error) {
+        throw UnstorableValue.under(stepTo(node.kind, entry.key), error);
+      }
+      addTerm(node, 1, TERM.holds, entry.key, entry.value as Stored);
+    }
+  }
+
+  override release(committed: boolean): void {
+    for (const { entry, before } of this.#opened) {
+      entry.open = false;
+      if (!committed) entry.value = before;
+    }
+    super.release(committed);
+  }
+
+  #open(entry: Entry): void {
+    if (entry.open) return;
+    this.#opened.push({ entry, before: entry.value });
+    entry.open = true;
+    addTerm(this.node, -1, TERM.holds, entry.key, entry.value as Stored);
+  }
+}
+
+export class ObjectDraft extends TableDraft {
+  get(_target: object, key: string | symbol): unknown {
+    if (key === NODE) return this.node;
+    const entry = this.node.find(key);
+    return entry === undefined ? Reflect.get(Object.prototype, key, this.proxy) : this.read(entry);
+  }
+
+  set(_target: object, key: string | symbol, value: unknown): boolean {
+    if (typeof key === 'symbol') throw this.refusal(key, strayProperty('object', key));
+    this.write(key, value);
+    return true;
+  }
+
+  deleteProperty(_target: object, key: string | symbol): boolean {
+    this.remove(key);
+    return true;
+  }
+
+  has(_target: object, key: string | symbol): boolean {
+    return this.node.find(key) !== undefined || key in Object.prototype;
+  }
+
+  ownKeys(): string[] {
+    return Array.from(this.node.entries(), (entry) => entry.key as string);
+  }
+
+  getOwnPropertyDescriptor(_target: object, key: string | symbol): PropertyDescriptor | undefined {
+    const entry = this.node.find(key);
+    return entry && dataProperty(this.read(entry));
+  }
+}
+
+const DRAFT = Symbol('draft');
+
+/** A Map or Set. It is a proxy, not a subclass, so that native code which would see it as empty throws instead. */
+export class CollectionDraft extends TableDraft {
+  get(_target: object, key: string | symbol): unknown {
+    if (key === DRAFT) return this;
+    const { node } = this;
+    if (key === NODE) return node;
+    if (key === 'size') return node.size;
+    const method = (node.kind === 'map' ? MAP_METHODS : SET_METHODS).get(key);
+    return method ?? Reflect.get(this.getPrototypeOf(), key, this.proxy);
+  }
+
+  set(_target: object, key: string | symbol): boolean {
+    throw UnstorableValue.under(this.path + stepTo('object', key), strayProperty(this.node.kind, key));
+  }
+
+  has(_target: object, key: string | symbol): boolean {
+    return key in this.getPrototypeOf();
+  }
+
+  ownKeys(): string[] {
+    return [];
+  }
+
+  getPrototypeOf(): object {
+    return this.node.kind === 'map' ? Map.prototype : Set.prototype;
+  }
+
+  put(key: unknown, value: unknown): object {
+    let checked: Primitive;
+    try {
+      checked = checkedKey(key);
+    } catch (error) {
+      throw this.refusal(key, error);
+    }
+    this.write(checked, value);
+    return this.proxy;
+  }
+
+  clear(): void {
+    const node = this.writableNode;
+    while (node.first !== undefined) this.remove(node.first.key);
+  }
+
+  valueAt(entry: Entry): unknown {
+    return this.node.kind === 'map' ? this.read(entry) : entry.key;
+  }
+
+  /** Like a native iterator, it sees what is added on the way, skips what is deleted, and goes on after a `break`. */
+  iterate<T>(pick: (entry: Entry) => T): IterableIterator<T> {
+    let seen: Entry | undefined;
+    let done = false;
+    const iterator = Object.create(ITERATOR_PROTOTYPE);
+    iterator.next = (): IteratorResult<T> => {
+      if (!done) seen = this.node.after(seen);
+      done = seen === undefined;
+      return seen === undefined ? { done: true, value: undefined } : { done: false, value: pick(seen) };
+    };
+    return iterator;
+  }
+}
+
+const ITERATOR_PROTOTYPE: object = Object.getPrototypeOf(Object.getPrototypeOf([].values()));
+
+type Method = (draft: CollectionDraft, first: unknown, second: unknown) => unknown;
+
+const entries: Method = (draft) => draft.iterate((entry) => [entry.key, draft.valueAt(entry)]);
+const values: Method = (draft) => draft.iterate((entry) => draft.valueAt(entry));
+
+const SHARED: Record<string, Method> = {
+  has: (draft, key) => draft.node.find(key) !== undefined,
+  delete: (draft, key) => draft.remove(key),
+  clear: (draft) => draft.clear(),
+  keys: (draft) => draft.iterate((entry) => entry.key),
+  values,
+  entries,
+  forEach(draft, callback, self) {
+    for (const entry of draft.iterate((one) => one)) {
+      Reflect.apply(callback as () => void, self, [draft.valueAt(entry), entry.key, draft.proxy]);
+    }
+  },
+};
+
+function getOrInsert(draft: CollectionDraft, key: unknown, make: (key: unknown) => unknown): unknown {
+  if (draft.node.find(key) === undefined) draft.put(key, make(key));
+  return draft.read(draft.node.find(key));
+}
+
+/** The methods of newer Node.js versions that only read a Set. They run on a native copy. */
+const SET_ALGEBRA = [
+  'union',
+  'intersection',
+  'difference',
+  'symmetricDifference',
+  'isSubsetOf',
+  'isSupersetOf',
+  'isDisjointFrom',
+].map((name): [string, Method] => [
+  name,
+  (draft, other) => Reflect.get(Set.prototype, name).call(new Set(draft.proxy as Set<unknown>), other),
+]);
+
+/** Those of `methods` that the native class has in this version of Node.js. */
+function methodsLike(prototype: object, methods: Record<string | symbol, Method>): Map<string | symbol, unknown> {
+  const names = Reflect.ownKeys(methods).filter((name) => name in prototype);
+  return new Map(
+    names.map((name) => {
+      const method = methods[name]!;
+      function onDraft(this: { [DRAFT]: CollectionDraft }, first: unknown, second: unknown): unknown {
+        return method(this[DRAFT], first, second);
+      }
+      return [name, onDraft];
+    }),
+  );
+}
+
+const MAP_METHODS = methodsLike(Map.prototype, {
+  ...SHARED,
+  [Symbol.iterator]: entries,
+  get: (draft, key) => draft.read(draft.node.find(key)),
+  set: (draft, key, value) => draft.put(key, value),
+  getOrInsert: (draft, key, value) => getOrInsert(draft, key, () => value),
+  getOrInsertComputed: (draft, key, make) => getOrInsert(draft, key, make as () => unknown),
+});
+
+const SET_METHODS = methodsLike(Set.prototype, {
+  ...SHARED,
+  ...Object.fromEntries(SET_ALGEBRA),
+  [Symbol.iterator]: values,
+  add: (draft, key) => draft.put(key, undefined),
+});
