@@ -28,6 +28,7 @@ export type {
   StateDigest,
   StorageUuid,
   Term,
+  TimerFigures,
   Voters,
 } from './core/types.ts';
 export {
@@ -76,6 +77,7 @@ export type {
   ScribeStatus,
   SettingsStatus,
   SnapshotsStatus,
+  TimersStatus,
   WorkerStatus,
 } from './status/status.ts';
 export type { WriteOptions } from './storage/journal-types.ts';

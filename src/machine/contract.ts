@@ -2,6 +2,7 @@
  * The contract of a state machine, which applies each committed entry once, in log order. It must give the same state
  * and results on every worker, so it must not use a clock, I/O, or randomness other than `EntryContext.random`.
  */
+import type { TimerFigures } from '../core/types.ts';
 
 export interface EntryContext {
   readonly index: number;
@@ -50,6 +51,11 @@ export interface StateMachine {
    * @internal
    */
   takeChangedLogs?(): string | null;
+  /**
+   * Only for a typed state machine. Called whenever entries were applied, so that the leader knows how long it may sleep.
+   * @internal
+   */
+  timerFigures?(): TimerFigures;
 }
 
 /** The default export of a state machine's module: creates it in its initial state, from `machine.options`. */

@@ -111,6 +111,7 @@ export class MachineHost {
   /** Whether the state machine has named logs, and who is told of those that commands have changed. */
   hasLogs = false;
   logsChanged: (names: string) => void = () => {};
+  timersReported: (timers: PackedResults[4]) => void = () => {};
   /** Null until the thread has loaded the module. */
   #code: RunningCode | null = null;
   /** What the thread runs. It differs from what the log names while other code stands in. */
@@ -409,12 +410,13 @@ export class MachineHost {
   }
 
   #applied(index: number, results: PackedResults): (Uint8Array | null)[] {
-    const { 1: checkpoint, 2: thrown, 3: changedLogs } = results;
+    const { 1: checkpoint, 2: thrown, 3: changedLogs, 4: timers } = results;
     this.#appliedIndex = index;
     this.#crashes.applied(index);
     if (checkpoint !== null) this.#keep(checkpoint);
     if (thrown !== null) for (const error of thrown) this.#options.threw?.(error);
     if (changedLogs !== null) this.logsChanged(changedLogs);
+    this.timersReported(timers);
     return unpackResults(results);
   }
 

@@ -85,7 +85,8 @@ export class Runner {
     }
     this.#crashLocation.end();
     const changedLogs = this.#machine.takeChangedLogs?.() ?? null;
-    return { bytes: this.#results.take(), sectionBytes, checkpoint, thrown: this.#thrown.take(), changedLogs };
+    const timers = this.#machine.timerFigures?.() ?? null;
+    return { bytes: this.#results.take(), sectionBytes, checkpoint, thrown: this.#thrown.take(), changedLogs, timers };
   }
 
   checkpoint(): Checkpoint {

@@ -1,5 +1,5 @@
 /** Messages between the host and the state machine's thread. Their buffer is moved to the other thread, not copied. */
-import type { Batch, Configuration } from '../core/types.ts';
+import type { Batch, Configuration, TimerFigures } from '../core/types.ts';
 import { batchBody } from '../wire/batch/batch.ts';
 import type { BlockSource } from './block-feed.ts';
 import type { Checkpoint } from './checkpoint.ts';
@@ -126,6 +126,7 @@ export type PackedResults = [
   checkpoint: Checkpoint | null,
   thrown: readonly ThrownError[] | null,
   changedLogs: string | null,
+  timers: TimerFigures | null,
   ...sectionBytes: (number | null)[],
 ];
 
@@ -154,6 +155,7 @@ export interface ApplyOutcome {
   readonly thrown: readonly ThrownError[];
   /** See `StateMachine.takeChangedLogs`. */
   readonly changedLogs: string | null;
+  readonly timers: TimerFigures | null;
 }
 
 /** The answers to the first `count` queries of a `ReadTask`, at least one. The caller must resend the other queries. */

@@ -1,13 +1,20 @@
 /** Status reports of scribes and workers. The command `status --json` and the HTTP path `/status` return them. */
 
 import type { MissingEntry, Role } from '../core/effects.ts';
-import type { Configuration, EntryId, MemoryUse, Standing, StateDigest } from '../core/types.ts';
+import type { Configuration, EntryId, MemoryUse, Standing, StateDigest, TimerFigures } from '../core/types.ts';
 import type { LinksStatus } from '../links/links.ts';
 import type { Settings } from '../wire/batch/settings.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
 import type { HistoryStatus } from './event-history.ts';
 import type { LogsStatus } from './logs-status.ts';
 import type { HostStatus } from './process-status.ts';
+
+/** What a worker reports of the timers of its state machine. */
+export interface TimersStatus extends TimerFigures {
+  /** Only at the leader: for how many milliseconds the next timer has been due, and why it could not be fired. */
+  readonly lateMillis: number;
+  readonly firingError: string | null;
+}
 
 /** An object that a scribe does not have whole. */
 export interface IncompleteObject {
@@ -177,6 +184,8 @@ export interface WorkerStatus extends SettingsStatus {
   };
   /** Absent unless the state machine has named logs. */
   readonly logs?: LogsStatus;
+  /** Absent unless the state machine is a typed one. */
+  readonly timers?: TimersStatus;
   /** How much memory the state needs, as last measured; null until garbage was collected for the first time. */
   readonly memory: MemoryUse | null;
   /** The newest checksums of all results, the oldest first, each followed by the state machine's `digest` if it has one. */

@@ -3,7 +3,9 @@
 import { ScriptoriumError } from '../errors.ts';
 import { LogServer } from '../logs/server/server.ts';
 import { PeerStatus } from '../rpc/peer-status.ts';
+import type { TimerJob } from '../typed/timers/job.ts';
 import { PoisonWatch } from './apply/poison-watch.ts';
+import { startTimerJob } from './apply/timers.ts';
 import { Deploys } from './code/deploys.ts';
 import { EngineComparison } from './health/engine-comparison.ts';
 import { MemoryWatch } from './health/memory-watch.ts';
@@ -18,6 +20,8 @@ export class BackgroundJobs {
   readonly scheduler: SnapshotScheduler;
   readonly deploys: Deploys;
   readonly poisonWatch: PoisonWatch;
+  /** Null if an engine holds the state. */
+  readonly timers: TimerJob | null = null;
   readonly #jobs: { stop(): void }[];
   readonly #worker: RunningWorker;
   #logs: LogServer | null = null;
@@ -38,7 +42,9 @@ export class BackgroundJobs {
     if (thread === null) return;
     thread.logsChanged = (names) => this.logs?.applied(names);
     const transferLeadership = driver.transferLeadership.bind(driver);
+    this.timers = startTimerJob(worker, thread);
     this.#jobs.push(
+      this.timers,
       new MemoryWatch({ peers, log, host: thread, followers, transferLeadership }),
       new StateComparison({
         peers,

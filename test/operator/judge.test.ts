@@ -338,6 +338,17 @@ const FAULTS: readonly (readonly [string, Planted, keyof typeof FINDINGS, string
     /packing named logs fails/,
   ],
   [
+    'a timer that is late',
+    {
+      w1: {
+        timers: { pending: 1, nextMillis: 1, failed: 0, lastFailure: null, lateMillis: 12_000, firingError: null },
+      },
+    },
+    'late-timers',
+    'the cluster',
+    /a timer is late by 12/,
+  ],
+  [
     'snapshots that fail',
     { w1: { snapshots: { lastError: 'BAD_SNAPSHOT: quoted', failures: 3, logBytes: null } } },
     'failing-snapshots',

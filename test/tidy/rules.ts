@@ -38,6 +38,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   'logs/client': ['base', 'client', 'logs/format'],
   'logs/server': ['base', 'wire', 'status', 'rpc', 'logs/format', 'logs/client'],
   'typed/values': [],
+  'typed/timers': ['core', 'base', 'wire', 'status', 'client'],
   streams: ['base', 'net', 'links', 'status', 'client', 'logs/format', 'logs/client'],
   operator: ['core', 'base', 'wire', 'machine', 'storage', 'tls', 'net', 'status', 'rpc', 'client'],
   bootstrap: ['core', 'base', 'wire', 'storage', 'tls', 'net', 'status', 'rpc', 'client', 'operator'],
@@ -55,6 +56,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     'client',
     'logs/client',
     'logs/server',
+    'typed/timers',
   ],
   admin: ['core', 'web', 'base', 'net', 'status', 'scribe', 'operator', 'worker'],
   '': [

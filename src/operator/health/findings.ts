@@ -143,6 +143,11 @@ export const FINDINGS = {
     costs: 'appends to named logs may be refused, and dropped records keep their space',
     remedy: 'mend what the error names; the leader tries again by itself',
   },
+  'late-timers': {
+    severity: 'warning',
+    costs: 'what timers should do has not happened yet; none is lost',
+    remedy: 'mend what the error names; without one, more timers are due than the workers can run',
+  },
   'failing-snapshots': {
     severity: 'bad',
     costs: 'no log is dropped, so the disks fill up, and there is no new backup',

@@ -10,10 +10,11 @@ import { checkNetwork } from './network.ts';
 import { checkScribes } from './scribes.ts';
 import { checkService } from './service.ts';
 import { checkSnapshots } from './snapshots.ts';
+import { checkTimers } from './timers.ts';
 
 export type Health = 'good' | Severity;
 
-const RULES = [checkService, checkNetwork, checkScribes, checkSnapshots, checkDisks, checkHosts];
+const RULES = [checkService, checkNetwork, checkScribes, checkSnapshots, checkTimers, checkDisks, checkHosts];
 
 /** Returns the worst first. */
 export function judge(facts: Facts): readonly Finding[] {

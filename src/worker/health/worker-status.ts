@@ -24,6 +24,7 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
   const driver = current?.driver ?? null;
   const leader = driver?.clusterView.leader ?? null;
   const core = driver?.core;
+  const timers = current?.jobs?.timers?.status;
   const { heartbeatMillis, electionTimeoutMinMillis, leaseMillis } = workerTiming(options);
   return {
     workerId: options.workerId,
@@ -45,6 +46,7 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
       },
     }),
     ...(current?.jobs?.logs && { logs: current.jobs.logs.status }),
+    ...(timers && { timers }),
     memory: current?.thread?.memory ?? null,
     digests: current?.thread?.digests ?? [],
     sessions: current?.thread?.sessions ?? 0,

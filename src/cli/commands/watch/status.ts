@@ -15,6 +15,7 @@ import {
 } from '../../../operator/monitor/cluster-status.ts';
 import { describeGroups } from '../../../operator/monitor/groups-text.ts';
 import { describeLogs, logsAmong } from '../../../operator/monitor/logs-text.ts';
+import { describeTimers } from '../../../operator/monitor/timers-text.ts';
 import type { WorkerStatus } from '../../../status/status.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
@@ -153,6 +154,7 @@ function printStatus(status: ClusterStatus, findings: readonly Finding[]): void 
     );
   const logs = logsAmong(status.workers);
   if (logs !== null) for (const line of [describeLogs(logs), ...describeGroups(logs)]) print(printable(line));
+  for (const line of describeTimers(status.workers)) print(printable(line));
   for (const line of brokenLines(status.brokenLinks)) print(printable(line));
   for (const line of describeLinks(status)) print(line);
   for (const line of describeOverrides(status)) print(line);
