@@ -5,8 +5,6 @@
  */
 
 import { inspect } from 'node:util';
-import { decodeValue } from './decode.ts';
-import { encodeValue } from './encode.ts';
 import { UnstorableValue } from './errors.ts';
 import { notData, stepTo } from './kinds.ts';
 import type { Container, Stored } from './nodes.ts';
@@ -19,17 +17,17 @@ export interface Scope {
   onRollback(undo: () => void): void;
   /** What the user's code gets for the content of a slot. */
   lend(value: unknown, parent: Draft, key: unknown): unknown;
+  /** What is stored for the content of an open slot, which lies within `depth` containers. */
+  settle(value: unknown, depth: number): Stored;
 }
-
-/** Turns the content of an open slot into what is stored there. */
-export type Settle = (value: unknown, depth: number) => Stored;
 
 /** A target for proxies. It stays empty, except that `console.log`, which bypasses traps, finds the content through it. */
 export function emptyTarget<T extends object>(target: T): T {
   return Object.defineProperty(target, inspect.custom, {
     configurable: true,
     value(this: object) {
-      return decodeValue(encodeValue(this));
+      if (Array.isArray(this)) return this.slice();
+      return this instanceof Map ? new Map(this) : this instanceof Set ? new Set(this) : { ...this };
     },
   });
 }
@@ -59,11 +57,10 @@ export abstract class Draft<Node extends Container = Container> implements Proxy
   }
 
   /** Settles the open slots, and puts their terms back into the hash. */
-  abstract settle(settle: Settle, depth: number): void;
+  abstract settle(depth: number): void;
 
-  /** Lets go of the node. After a rollback, its hash is put back too. */
+  /** Called when the transaction ends. After a rollback, it puts back the slots and the hash. */
   release(committed: boolean): void {
-    this.#node.draft = undefined;
     if (committed) return;
     this.#node.high = this.#high;
     this.#node.low = this.#low;

@@ -57,8 +57,8 @@ function finish(sum: Hashed, sign: 1 | -1): void {
   sum.low = (sum.low + sign * low) | 0;
 }
 
-/** What a term of a sum says: a key has a value; a key follows another; the container or leaf is of a kind. */
-export const TERM = { holds: 1, follows: 2, is: 3, bytes: 4 } as const;
+/** What a term of a sum says: a key has a value; a key follows another; a table or leaf is of a kind; bytes; an item. */
+export const TERM = { holds: 1, follows: 2, is: 3, bytes: 4, item: 5 } as const;
 
 /** Adds the hash of a pair to `sum`, or takes it away again. */
 export function addTerm(sum: Hashed, sign: 1 | -1, term: number, left: Primitive, right: Primitive | Hashed): void {
@@ -75,6 +75,43 @@ export function addBytes(sum: Hashed, bytes: Uint8Array): void {
     mix(bytes[at]! | ((bytes[at + 1] ?? 0) << 8) | ((bytes[at + 2] ?? 0) << 16) | ((bytes[at + 3] ?? 0) << 24));
   }
   finish(sum, 1);
+}
+
+/**
+ * An array's hash is two polynomials in its items, so that moving all of them by one place is one multiplication. The
+ * prime is small enough for products to be exact, and both bases are primitive roots of it.
+ */
+const PRIME = 2 ** 26 - 5;
+const HIGH_BASE = 31_415_926;
+const LOW_BASE = 27_182_818;
+
+const reduced = (value: number) => (value - Math.floor(value / PRIME) * PRIME) | 0;
+
+function timesPower(factor: number, base: number, exponent: number): number {
+  let product = factor;
+  for (let rest = exponent, square = base; rest > 0; rest >>>= 1, square = reduced(square * square)) {
+    if (rest & 1) product = reduced(product * square);
+  }
+  return product;
+}
+
+const HIGH_INVERSE = timesPower(1, HIGH_BASE, PRIME - 2);
+const LOW_INVERSE = timesPower(1, LOW_BASE, PRIME - 2);
+
+/** Adds the item at `index` to the hash of an array, or takes it away again. */
+export function addItem(sum: Hashed, sign: 1 | -1, index: number, item: Primitive | Hashed): void {
+  start(TERM.item);
+  mixValue(item);
+  mix(0);
+  mix(0);
+  sum.high = reduced(sum.high + sign * timesPower(reduced(high), HIGH_BASE, index));
+  sum.low = reduced(sum.low + sign * timesPower(reduced(low), LOW_BASE, index));
+}
+
+/** Moves all items of an array's hash one place to the front. The first must have been taken away. */
+export function shiftItems(sum: Hashed): void {
+  sum.high = reduced(sum.high * HIGH_INVERSE);
+  sum.low = reduced(sum.low * LOW_INVERSE);
 }
 
 /** The hash of one value, as 16 hexadecimal digits. */

@@ -1,6 +1,6 @@
-import { Draft, dataProperty, emptyTarget, type Scope, type Settle } from './draft.ts';
+import { Draft, dataProperty, emptyTarget, type Scope } from './draft.ts';
 import { UnstorableValue } from './errors.ts';
-import { addTerm, TERM } from './hash.ts';
+import { addItem, shiftItems } from './hash.ts';
 import { hole, isIndex, MAX_ENTRIES, stepTo, strayProperty, tooMany } from './kinds.ts';
 import { type List, NODE, type Stored } from './nodes.ts';
 
@@ -10,96 +10,121 @@ const indexOf = (key: string | symbol) => (typeof key === 'string' && isIndex(ke
 
 /** An array. The native methods work on it through the traps. They make holes on their way, so only the commit refuses those. */
 export class ListDraft extends Draft<List> {
-  readonly #oldLength: number;
-  /** What the open slots below the old length held. All slots from the old length on are open. */
+  readonly #oldHead: number;
+  readonly #oldEnd: number;
+  /** What the open slots before the old end held. All slots from the old end on are open. */
   #opened: Map<number, Stored> | undefined;
 
   constructor(scope: Scope, node: List, parent: Draft | undefined, key: unknown) {
     super(TARGET, scope, node, parent, key);
-    this.#oldLength = node.size;
+    this.#oldHead = node.head;
+    this.#oldEnd = node.slots.length;
   }
 
   get(_target: object, key: string | symbol): unknown {
     const { node } = this;
     if (key === 'length') return node.size;
     const index = indexOf(key);
-    if (index === undefined) return key === NODE ? node : Reflect.get(Array.prototype, key, this.proxy);
-    const value = node.items[index];
-    if (typeof value !== 'object' || value === null) return value;
-    if (this.scope.writable) this.#open(index);
-    return this.scope.lend(value, this, index);
+    if (index !== undefined) return this.#read(index);
+    if (key === 'shift') return () => this.#shift();
+    return key === NODE ? node : Reflect.get(Array.prototype, key);
   }
 
   set(_target: object, key: string | symbol, value: unknown): boolean {
-    const { items } = this.writableNode;
+    const { slots, head } = this.writableNode;
     const index = indexOf(key);
     if (index === undefined && key !== 'length') throw this.refusal(key, strayProperty('array', key));
     const length = index === undefined ? Number(value) : index + 1;
+    if (length >>> 0 !== length) throw new RangeError('Invalid array length');
     if (length > MAX_ENTRIES) throw UnstorableValue.under(this.path, tooMany());
     if (index === undefined) {
-      for (let cut = Math.max(0, Math.floor(length)); cut < items.length; cut++) this.#open(cut);
-      items.length = length;
+      for (let at = head + length; at < slots.length; at++) this.#open(at);
+      slots.length = head + length;
     } else {
       const admitted = this.admit(index, value);
-      this.#open(index);
-      items[index] = admitted;
+      this.#open(head + index);
+      slots[head + index] = admitted;
     }
     return true;
   }
 
   deleteProperty(_target: object, key: string | symbol): boolean {
-    const { items } = this.writableNode;
+    const { slots, head } = this.writableNode;
     const index = indexOf(key);
     if (index === undefined) return key !== 'length';
-    this.#open(index);
-    return delete items[index];
+    this.#open(head + index);
+    return delete slots[head + index];
   }
 
   has(_target: object, key: string | symbol): boolean {
-    return key in this.node.items;
+    const { slots, head } = this.node;
+    const index = indexOf(key);
+    return index === undefined ? key in Array.prototype : head + index in slots;
   }
 
-  ownKeys(): (string | symbol)[] {
-    return Reflect.ownKeys(this.node.items);
+  ownKeys(): string[] {
+    const { slots, head } = this.node;
+    return [...Object.keys(slots.slice(head)), 'length'];
   }
 
   getOwnPropertyDescriptor(target: object, key: string | symbol): PropertyDescriptor | undefined {
-    const property = Object.getOwnPropertyDescriptor(this.node.items, key);
-    return property === undefined || key === 'length' ? property : dataProperty(this.get(target, key));
+    if (key === 'length') return { value: this.node.size, writable: true };
+    return indexOf(key) !== undefined && this.has(target, key) ? dataProperty(this.get(target, key)) : undefined;
   }
 
-  settle(settle: Settle, depth: number): void {
-    const { size } = this.node;
-    for (const index of this.#opened?.keys() ?? []) if (index < size) this.#settleSlot(index, settle, depth);
-    for (let index = this.#oldLength; index < size; index++) this.#settleSlot(index, settle, depth);
+  settle(depth: number): void {
+    const { slots, head } = this.node;
+    for (const at of this.#opened?.keys() ?? []) if (at >= head && at < slots.length) this.#settleSlot(at, depth);
+    for (let at = Math.max(head, this.#oldEnd); at < slots.length; at++) this.#settleSlot(at, depth);
   }
 
   override release(committed: boolean): void {
-    if (!committed) {
-      const { items } = this.node;
-      items.length = this.#oldLength;
-      for (const [index, value] of this.#opened ?? []) items[index] = value;
+    const { node } = this;
+    if (committed) node.compact();
+    else {
+      node.head = this.#oldHead;
+      node.slots.length = this.#oldEnd;
+      for (const [at, value] of this.#opened ?? []) node.slots[at] = value;
     }
     super.release(committed);
   }
 
-  #settleSlot(index: number, settle: Settle, depth: number): void {
+  #read(index: number): unknown {
+    const { slots, head } = this.node;
+    const value = slots[head + index];
+    if (typeof value !== 'object' || value === null) return value;
+    if (this.scope.writable) this.#open(head + index);
+    return this.scope.lend(value, this, index);
+  }
+
+  #shift(): unknown {
+    const node = this.writableNode;
+    if (node.size === 0) return undefined;
+    const first = this.#read(0);
+    this.#open(node.head);
+    node.slots[node.head++] = undefined;
+    shiftItems(node);
+    return first;
+  }
+
+  #settleSlot(at: number, depth: number): void {
     const { node } = this;
     try {
-      if (!(index in node.items)) throw hole();
-      const value = settle(node.items[index], depth + 1);
-      node.items[index] = value;
-      addTerm(node, 1, TERM.holds, index, value);
+      if (!(at in node.slots)) throw hole();
+      const value = this.scope.settle(node.slots[at], depth + 1);
+      node.slots[at] = value;
+      addItem(node, 1, at - node.head, value);
     } catch (error) {
-      throw UnstorableValue.under(stepTo('array', index), error);
+      throw UnstorableValue.under(stepTo('array', at - node.head), error);
     }
   }
 
-  #open(index: number): void {
-    if (index >= this.#oldLength || this.#opened?.has(index)) return;
-    const value = this.node.items[index] as Stored;
+  #open(at: number): void {
+    if (at >= this.#oldEnd || this.#opened?.has(at)) return;
+    const { node } = this;
+    const value = node.slots[at] as Stored;
     this.#opened ??= new Map();
-    this.#opened.set(index, value);
-    addTerm(this.node, -1, TERM.holds, index, value);
+    this.#opened.set(at, value);
+    addItem(node, -1, at - node.head, value);
   }
 }

@@ -3,7 +3,7 @@
  * a hash of its content: a sum with a term for each entry, so that one entry changes it in constant time.
  */
 
-import { addBytes, addTerm, type Hashed, TERM } from './hash.ts';
+import { addBytes, addItem, addTerm, type Hashed, TERM } from './hash.ts';
 import { type ContainerKind, isIndex, type Primitive } from './kinds.ts';
 
 /** What a slot holds between transactions. During one, it may also hold any object that the command has put there. */
@@ -41,12 +41,14 @@ export abstract class Container implements Hashed {
   high = 0;
   low = 0;
   readonly kind: ContainerKind;
-  /** Its draft in the running transaction, if that has reached it. */
-  draft: unknown = undefined;
+  /**
+   * Where the last transaction that reached it kept its draft. A reference from a large old tree to a new object would
+   * cost the garbage collector more than the rest of a command.
+   */
+  draftIndex = 0;
 
   constructor(kind: ContainerKind) {
     this.kind = kind;
-    addTerm(this, 1, TERM.is, kind, 0);
   }
 
   abstract get size(): number;
@@ -56,19 +58,32 @@ export abstract class Container implements Hashed {
 
 /** An array. */
 export class List extends Container {
-  readonly items: unknown[] = [];
+  readonly slots: unknown[] = [];
+  /** The slot of the first item. `shift` only moves this, so a long queue is as cheap as a short one. */
+  head = 0;
 
   constructor() {
     super('array');
   }
 
   get size(): number {
-    return this.items.length;
+    return this.slots.length - this.head;
   }
 
-  append(index: Primitive, value: Stored): void {
-    this.items.push(value);
-    addTerm(this, 1, TERM.holds, index, value);
+  *values(): Generator<unknown> {
+    for (let at = this.head; at < this.slots.length; at++) yield this.slots[at];
+  }
+
+  /** Gives back the slots before the head, once they are the majority. */
+  compact(): void {
+    if (this.head <= this.size) return;
+    this.slots.splice(0, this.head);
+    this.head = 0;
+  }
+
+  append(_index: Primitive, value: Stored): void {
+    addItem(this, 1, this.size, value);
+    this.slots.push(value);
   }
 }
 
@@ -103,6 +118,11 @@ export class Table extends Container {
    * time in proportion to the size of the Map.
    */
   #index: Map<unknown, Entry | undefined> | undefined = undefined;
+
+  constructor(kind: ContainerKind) {
+    super(kind);
+    addTerm(this, 1, TERM.is, kind, 0);
+  }
 
   get size(): number {
     return this.#size;

@@ -27,7 +27,7 @@ export function* writeSnapshot(root: Stored): Generator<Uint8Array> {
     if (done) pending.pop();
     else if (value instanceof Container) {
       writer.head(TAG[value.kind], value.size);
-      pending.push(value instanceof List ? value.items.values() : keysAndValues(value as Table));
+      pending.push(value instanceof List ? value.values() : keysAndValues(value as Table));
     } else if (value instanceof Leaf) writer.leaf(value.value);
     else writer.primitive(value as Primitive);
     if (writer.length >= PIECE_BYTES) yield writer.take();

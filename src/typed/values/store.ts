@@ -1,13 +1,13 @@
+import { copy } from './build.ts';
 import { MalformedValue, UnstorableValue } from './errors.ts';
 import { digestOf } from './hash.ts';
 import type { Stored } from './nodes.ts';
-import { copy, settle } from './settle.ts';
 import { readSnapshot, writeSnapshot } from './snapshot.ts';
 import { Transaction } from './transaction.ts';
 
-function toRoot(convert: typeof settle, state: unknown): Stored {
+function asRoot(make: () => Stored): Stored {
   try {
-    return convert(state, 0);
+    return make();
   } catch (error) {
     throw UnstorableValue.under('state', error);
   }
@@ -24,7 +24,7 @@ export class Store<State = unknown> {
 
   /** Copies `initial`. Throws `UnstorableValue` if it is not plain data. */
   constructor(initial: State) {
-    this.#root = toRoot(copy, initial);
+    this.#root = asRoot(() => copy(initial, 0));
   }
 
   /** Throws `MalformedValue` unless `pieces` are those of one `snapshot()`. */
@@ -44,7 +44,7 @@ export class Store<State = unknown> {
     let committed = false;
     try {
       const result = change(transaction.lend(this.#root) as State);
-      this.#root = toRoot(settle, this.#root);
+      this.#root = asRoot(() => transaction.settle(this.#root, 0));
       this.#commits++;
       committed = true;
       return result;

@@ -1,6 +1,6 @@
 /** The drafts of objects, Maps and Sets. */
 
-import { Draft, dataProperty, emptyTarget, type Scope, type Settle } from './draft.ts';
+import { Draft, dataProperty, emptyTarget, type Scope } from './draft.ts';
 import { UnstorableValue } from './errors.ts';
 import { addTerm, TERM } from './hash.ts';
 import { checkedKey, MAX_ENTRIES, type Primitive, stepTo, strayProperty, tooMany } from './kinds.ts';
@@ -49,12 +49,13 @@ abstract class TableDraft extends Draft<Table> {
     return true;
   }
 
-  settle(settle: Settle, depth: number): void {
+  settle(depth: number): void {
     const { node } = this;
     for (const { entry } of this.#opened) {
       if (!entry.linked) continue;
       try {
-        entry.value = settle(entry.value, depth + 1);
+        const value = this.scope.settle(entry.value, depth + 1);
+        if (!Object.is(value, entry.value)) entry.value = value;
       } catch (error) {
         throw UnstorableValue.under(stepTo(node.kind, entry.key), error);
       }
@@ -78,11 +79,14 @@ abstract class TableDraft extends Draft<Table> {
   }
 }
 
+/** `__proto__` is a key like any other, so that `state.users[name].age = 3` can never write to `Object.prototype`. */
+const isInherited = (key: string | symbol) => key !== '__proto__' && key in Object.prototype;
+
 export class ObjectDraft extends TableDraft {
   get(_target: object, key: string | symbol): unknown {
     if (key === NODE) return this.node;
     const entry = this.node.find(key);
-    return entry === undefined ? Reflect.get(Object.prototype, key, this.proxy) : this.read(entry);
+    return entry === undefined && isInherited(key) ? Reflect.get(Object.prototype, key) : this.read(entry);
   }
 
   set(_target: object, key: string | symbol, value: unknown): boolean {
@@ -97,7 +101,7 @@ export class ObjectDraft extends TableDraft {
   }
 
   has(_target: object, key: string | symbol): boolean {
-    return this.node.find(key) !== undefined || key in Object.prototype;
+    return this.node.find(key) !== undefined || isInherited(key);
   }
 
   ownKeys(): string[] {

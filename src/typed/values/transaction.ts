@@ -1,7 +1,11 @@
+import { build, checkDepth, copy } from './build.ts';
 import { type Draft, readOnly, type Scope } from './draft.ts';
+import { UnstorableValue } from './errors.ts';
+import { isPrimitive, MAX_DEPTH, tooDeep } from './kinds.ts';
 import { ListDraft } from './list-draft.ts';
-import { Container, copyOf, Leaf, List, type Table } from './nodes.ts';
+import { Container, copyOf, Leaf, List, type Stored, type Table } from './nodes.ts';
 import { CollectionDraft, ObjectDraft } from './table-drafts.ts';
+import { unwrap } from './walk.ts';
 
 /** One call of `transact` or `view`: the drafts and copies that it has lent, and how to undo what was done to them. */
 export class Transaction implements Scope {
@@ -20,14 +24,34 @@ export class Transaction implements Scope {
   }
 
   lend(value: unknown, parent?: Draft, key?: unknown): unknown {
-    if (value instanceof Container)
-      return ((value.draft as Draft | undefined) ?? this.#draft(value, parent, key)).proxy;
+    if (value instanceof Container) return (this.#draftOf(value) ?? this.#draft(value, parent, key)).proxy;
     if (!(value instanceof Leaf)) return value;
     if (value.lent === undefined) {
       this.#leaves.push({ leaf: value, parent, key });
       value.lent = copyOf(value.value);
     }
     return value.lent;
+  }
+
+  /**
+   * Makes a tree again of what the command has left behind. Native objects are copied. A node stays itself where it is
+   * met first, so moving one is cheap, and is copied wherever else it is met. No meeting is missed: a command can only
+   * have got a node by opening the slot that held it.
+   */
+  settle(value: unknown, depth: number): Stored {
+    if (isPrimitive(value)) return value;
+    if (value instanceof Leaf) return value.changed ? new Leaf(value.lent!) : value;
+    const node = unwrap(value as object);
+    if (!(node instanceof Container)) return build(node, depth, (child, below) => this.settle(child, below));
+    const draft = this.#draftOf(node);
+    if (draft === undefined || draft.phase === 'settled') return copy(node, depth);
+    if (draft.phase === 'settling') throw new UnstorableValue('contains itself: refer to it by an id instead');
+    if (depth >= MAX_DEPTH) throw tooDeep();
+    draft.phase = 'settling';
+    draft.settle(depth);
+    draft.phase = 'settled';
+    if (depth > draft.depth) checkDepth(node, depth);
+    return node as List | Table;
   }
 
   /** Dates and bytes are native objects, so a write to them can only be noticed afterwards. */
@@ -42,13 +66,17 @@ export class Transaction implements Scope {
     this.ended = true;
   }
 
+  #draftOf(node: Container): Draft | undefined {
+    const draft = this.#drafts[node.draftIndex];
+    return draft?.node === node ? draft : undefined;
+  }
+
   #draft(node: Container, parent: Draft | undefined, key: unknown): Draft {
     const draft =
       node instanceof List
         ? new ListDraft(this, node, parent, key)
         : new (node.kind === 'object' ? ObjectDraft : CollectionDraft)(this, node as Table, parent, key);
-    this.#drafts.push(draft);
-    node.draft = draft;
+    node.draftIndex = this.#drafts.push(draft) - 1;
     return draft;
   }
 }

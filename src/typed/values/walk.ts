@@ -34,8 +34,8 @@ export function visitContainer(container: object, kind: ContainerKind, visit: Vi
     if (container instanceof List) {
       for (let index = 0; index < container.size; index++) {
         key = index;
-        if (!(index in container.items)) throw hole();
-        visit(index, container.items[index]);
+        if (!(container.head + index in container.slots)) throw hole();
+        visit(index, container.slots[container.head + index]);
       }
     } else {
       for (const entry of (container as Table).entries()) {

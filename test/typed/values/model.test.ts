@@ -4,6 +4,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
 import { encodeValue, Store } from '../../../src/typed/values/index.ts';
+import { budget } from '../../harness/tier.ts';
 import { container, describe, primitive, text, treeOf, value } from './arbitraries.ts';
 
 const step = fc.record({ target: fc.nat(), source: fc.nat(), action: fc.nat(), at: fc.nat(), text, primitive, value });
@@ -30,6 +31,7 @@ function actionsOn(target: object, given: unknown, { at, text, primitive }: Step
       () => target.unshift(given, primitive),
       () => target.pop(),
       () => target.shift(),
+      () => [target.push(given), target.shift(), target.shift()],
       () => target.splice(index, at % 3, given),
       () => target.sort((left, right) => (describe(left) < describe(right) ? -1 : 1)),
       () => target.reverse(),
@@ -121,5 +123,5 @@ test('a store behaves like native objects within a command, and like a restored 
     }
     assert.equal(Store.restore(store.snapshot()).view(describe), describe(model));
   });
-  fc.assert(property, { numRuns: 200 });
+  fc.assert(property, { numRuns: budget(300, 20_000) });
 });
