@@ -12,6 +12,7 @@ import { restoreNonBlocking } from '../base/line-output.ts';
 import { ScriptoriumError } from '../errors.ts';
 import { type Bundle, HOST_REQUIRE, hashOf, isOwnPackage, type NativePackage, NOWHERE } from './code.ts';
 import { nativePackageAt } from './programs/native-packages.ts';
+import { markIfTyped } from './programs/typed-bundle.ts';
 
 const EXTERNAL = 'external';
 
@@ -33,8 +34,9 @@ export async function bundleModule(module: URL, onPath?: (path: string) => void)
       plugins: [externals(directory, packages), ...(onPath ? [reportPaths(onPath)] : [])],
     });
     const output = (ending: string): string => outputFiles.find(({ path }) => path.endsWith(ending))?.text ?? '';
-    const text = withoutPaths(output('.js'), Object.keys(metafile.inputs));
-    return { hash: hashOf(text), text, map: output('.js.map'), packages: [...packages.values()] };
+    const map = output('.js.map');
+    const text = markIfTyped(withoutPaths(output('.js'), Object.keys(metafile.inputs)), map);
+    return { hash: hashOf(text), text, map, packages: [...packages.values()] };
   } catch (cause) {
     const message = `the state machine ${module.href} cannot be loaded: ${reasonOf(cause, directory)}`;
     throw new ScriptoriumError('STATE_MACHINE_FAILED', message, { outcome: 'not-executed', cause });

@@ -38,6 +38,17 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   'logs/client': ['base', 'client', 'logs/format'],
   'logs/server': ['base', 'wire', 'status', 'rpc', 'logs/format', 'logs/client'],
   'typed/values': [],
+  'typed/format': ['wire', 'machine'],
+  'typed/runtime': [
+    'core',
+    'wire',
+    'machine',
+    'logs/format',
+    'logs/state',
+    'typed/values',
+    'typed/format',
+    'typed/timers',
+  ],
   'typed/timers': ['core', 'base', 'wire', 'status', 'client'],
   streams: ['base', 'net', 'links', 'status', 'client', 'logs/format', 'logs/client'],
   operator: ['core', 'base', 'wire', 'machine', 'storage', 'tls', 'net', 'status', 'rpc', 'client'],
@@ -74,6 +85,8 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     'logs',
     'logs/format',
     'logs/client',
+    'typed/format',
+    'typed/runtime',
     'streams',
     'operator',
     'worker',
@@ -154,8 +167,11 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
 
 export const IMPORTED_BY_ALL: readonly string[] = ['errors.ts', 'options.ts', 'core/limits.ts'];
 
-/** The only files of src/ that may ask for the time or for chance; the addon has the clock that the first of them reads. */
-export const CLOCK_FILES: readonly string[] = ['base/clock.ts', 'addon/addon.ts'];
+/**
+ * The only files of src/ that may ask for the time or for chance. The addon has the clock that the first of them reads, and the
+ * last stands in for the clock within a typed state machine.
+ */
+export const CLOCK_FILES: readonly string[] = ['base/clock.ts', 'addon/addon.ts', 'machine/programs/ambient.ts'];
 /** Tools and browsers watch or disturb real processes from outside, so they may read clocks and draw lots themselves. */
 export const OUTSIDE_OF_SERVERS: readonly string[] = ['tools/', 'web/browser/'];
 export const RANDOM_FILES: readonly string[] = ['base/random.ts'];

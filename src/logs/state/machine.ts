@@ -19,7 +19,10 @@ import { plan } from './tiers/planner.ts';
 const MAX_LISTED = 1000;
 
 export default function createNamedLogs(): StateMachine {
-  const table = new LogTable();
+  return namedLogsOf(new LogTable());
+}
+
+export function namedLogsOf(table: LogTable): StateMachine {
   return {
     apply: (command, context) =>
       encodeAnswers(decodeCommand(command).map((operation) => table.apply(operation, context))),

@@ -93,8 +93,17 @@ export class Streams {
 
   /** Called before every operation on a log, so that none sees a stream whose time is up. */
   expire(name: string, timeMillis: number): void {
-    if (this.#expiring.size > 0 && this.#streams.get(this.#logs.at(name).id)?.isDue(timeMillis))
-      this.#logs.delete(name);
+    if (this.#expiring.size > 0 && this.isExpired(this.#logs.at(name).id, timeMillis)) this.#logs.delete(name);
+  }
+
+  isExpired(id: number, timeMillis: number): boolean {
+    return this.#streams.get(id)?.isDue(timeMillis) === true;
+  }
+
+  /** Makes a JSON stream of a log that has only JSON records, unless it has settings already. */
+  declareJson(name: string): void {
+    const { id } = this.#logs.at(name);
+    if (!this.#streams.has(id)) this.#add(new Stream(name, id, { ...DEFAULT_SETTINGS, contentType: JSON_TYPE }, null));
   }
 
   renew({ id }: Log, timeMillis: number): void {

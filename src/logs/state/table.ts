@@ -61,7 +61,7 @@ export class LogTable {
   readonly ledger = new Ledger();
   readonly streams = new Streams({
     at: (name) => this.at(name),
-    admits: () => this.#logs.size < MAX_LOGS,
+    admits: () => this.admits(1),
     admitsCopies: () => this.ledger.admitsCopies,
     append: (name, records, timestampMillis) => this.#store(this.#open(name), records, timestampMillis),
     fork: (name, source, lastIndex) => {
@@ -89,6 +89,11 @@ export class LogTable {
 
   get count(): number {
     return this.#logs.size;
+  }
+
+  /** Whether there may be so many more logs. */
+  admits(count: number): boolean {
+    return this.#logs.size + count <= MAX_LOGS;
   }
 
   /** A log that does not exist is like an empty one. */

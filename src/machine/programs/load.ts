@@ -4,7 +4,9 @@ import { createRequire, isBuiltin, SourceMap } from 'node:module';
 import { dirname, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { type Bundle, HOST_REQUIRE, isOwnPackage, NOWHERE, type Program } from '../code.ts';
+import { whileLoading } from './ambient.ts';
 import { findPackage } from './native-packages.ts';
+import { isTyped } from './typed-bundle.ts';
 
 const ownRequire = createRequire(import.meta.url);
 /** For each bundle that was loaded, by its name in stack traces: tells the user's file and line. */
@@ -21,7 +23,8 @@ export async function loadProgram(program: Program, home: string): Promise<unkno
   Error.prepareStackTrace = stackWithSources;
   Object.assign(globalThis, { [HOST_REQUIRE]: requireFor(program, directory) });
   const source = Buffer.from(`${program.text}\n// ${++loads}\n//# sourceURL=${name}`).toString('base64');
-  const { default: exported } = await import(`data:text/javascript;base64,${source}`);
+  const load = () => import(`data:text/javascript;base64,${source}`);
+  const { default: exported } = await (isTyped(program.text) ? whileLoading(load) : load());
   // CommonJS that was compiled from a module has its default export one level down.
   return typeof exported === 'function' ? exported : exported?.default;
 }

@@ -1,0 +1,39 @@
+/** The way in which a command or query says no. */
+
+/** A machine's thread, a bundled client and a test runner may each have their own copy of the class. */
+const BRAND = Symbol.for('scriptorium.Refusal');
+
+/**
+ * Thrown by a command or query to say no. The command changes nothing, and its caller gets a `Refusal` with the same code
+ * and data.
+ */
+export class Refusal<Code extends string = string, Data = unknown> extends Error {
+  override readonly name = 'Refusal';
+  readonly code: Code;
+  readonly data: Data;
+
+  /**
+   * @param data - Anything that a state may hold.
+   * @throws A TypeError if `code` is no string.
+   * @example
+   * if (state.seats.has(seat)) throw new Refusal('TAKEN', { seat });
+   */
+  constructor(code: Code, data?: Data) {
+    if (typeof code !== 'string') throw new TypeError('the code of a Refusal must be a string');
+    super(code);
+    this.code = code;
+    this.data = data as Data;
+  }
+}
+Object.defineProperty(Refusal.prototype, BRAND, { value: true });
+
+/**
+ * Whether `error` is a refusal of the state machine, and has this `code` if one is given.
+ * @throws Never.
+ * @example
+ * if (isRefusal(error, 'TAKEN')) console.log(error.data);
+ */
+export function isRefusal<Code extends string = string>(error: unknown, code?: Code): error is Refusal<Code> {
+  const isBranded = typeof error === 'object' && error !== null && BRAND in error;
+  return isBranded && (code === undefined || (error as unknown as Refusal).code === code);
+}

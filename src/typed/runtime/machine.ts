@@ -1,0 +1,93 @@
+/** A typed state machine in the byte contract. It passes commands and queries of the lower kinds on to its named logs. */
+import type { TimerFigures } from '../../core/types.ts';
+import { namedLogsOf } from '../../logs/state/machine.ts';
+import type { EntryContext, StateMachine } from '../../machine/contract.ts';
+import { guardAmbient, within } from '../../machine/programs/ambient.ts';
+import {
+  type CallOutcome,
+  decodeCalls,
+  encodeOutcomes,
+  FIRST_TYPED_KIND,
+  TYPED_COMMAND,
+  TYPED_QUERY,
+} from '../format/calls.ts';
+import type { CheckedDefinition } from '../format/definition.ts';
+import { Commands } from './commands.ts';
+import { Parts } from './parts.ts';
+import { answerQuery, checkCalls, describe } from './queries.ts';
+
+export class TypedMachine implements StateMachine {
+  readonly #definition: CheckedDefinition;
+  readonly #parts: Parts;
+  readonly #commands: Commands;
+  readonly #logs: StateMachine;
+  /** Since `takeChangedLogs`. No part of the state. */
+  #hasApplied = false;
+
+  constructor(definition: CheckedDefinition) {
+    guardAmbient();
+    this.#definition = definition;
+    this.#parts = new Parts(definition);
+    this.#commands = new Commands(definition, this.#parts);
+    this.#logs = namedLogsOf(this.#parts.logs);
+  }
+
+  apply(command: Uint8Array, entry: EntryContext): Uint8Array | undefined {
+    const kind = command[0] ?? 0;
+    if (kind < FIRST_TYPED_KIND) return this.#logs.apply(command, entry);
+    if (kind !== TYPED_COMMAND.calls && kind !== TYPED_COMMAND.fire)
+      throw new Error(`a typed state machine has no command of kind ${kind}`);
+    const calls = kind === TYPED_COMMAND.calls ? decodeCalls(command) : null;
+    this.#hasApplied = true;
+    return within(entry, () => {
+      this.#commands.fireDue(entry);
+      if (calls === null) return this.#parts.timers.fired(entry.timestampMillis);
+      return encodeOutcomes(this.#commands.call(calls, entry));
+    });
+  }
+
+  read(query: Uint8Array): Uint8Array {
+    if ((query[0] ?? 0) < FIRST_TYPED_KIND) return this.#logs.read(query);
+    return encodeOutcomes(within('a query', () => this.#answer(query)));
+  }
+
+  snapshot(): Iterable<Uint8Array> {
+    return this.#parts.snapshot();
+  }
+
+  restore(pieces: Iterable<Uint8Array>): void {
+    this.#parts.restore(pieces);
+    this.#hasApplied = true;
+  }
+
+  digest(): string {
+    return this.#parts.digest();
+  }
+
+  /** Never null if the state may have changed, so that the worker asks watched queries again. */
+  takeChangedLogs(): string | null {
+    const changed = this.#parts.logs.takeChanged() ?? (this.#hasApplied ? '' : null);
+    this.#hasApplied = false;
+    return changed;
+  }
+
+  timerFigures(): TimerFigures {
+    return this.#parts.timers.figures;
+  }
+
+  #answer(query: Uint8Array): CallOutcome[] {
+    switch (query[0]) {
+      case TYPED_QUERY.query: {
+        const [call, ...others] = decodeCalls(query);
+        if (call === undefined || others.length > 0) throw new Error('a query has one call');
+        return [answerQuery(this.#definition, this.#parts, call)];
+      }
+      case TYPED_QUERY.check:
+        return checkCalls(this.#definition, this.#parts, decodeCalls(query));
+      case TYPED_QUERY.describe:
+        return [describe(this.#definition)];
+      default:
+        throw new Error(`a typed state machine has no query of kind ${query[0]}`);
+    }
+  }
+}
