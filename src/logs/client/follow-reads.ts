@@ -149,17 +149,25 @@ export class FollowReads {
     }
   }
 
-  /** Null if nobody answers at the moment. */
-  async #attempt(query: Uint8Array, waitMillis: number, signal: AbortSignal | undefined): Promise<Uint8Array | null> {
-    const deadlineMillis = Math.min(waitMillis + this.#deadlineMillis, DEADLINE_MILLIS.max);
+  #attempt(query: Uint8Array, waitMillis: number, signal: AbortSignal | undefined): Promise<Uint8Array | null> {
+    return tryRead(this.#service, query, Math.min(waitMillis + this.#deadlineMillis, DEADLINE_MILLIS.max), signal);
+  }
+}
+
+/** Null, after a short pause, if nobody answers at the moment. */
+export async function tryRead(
+  service: LogService,
+  query: Uint8Array,
+  deadlineMillis: number,
+  signal: AbortSignal | undefined,
+): Promise<Uint8Array | null> {
+  signal?.throwIfAborted();
+  try {
+    return await service.read(query, { deadlineMillis, ...(signal && { signal }) });
+  } catch (error) {
     signal?.throwIfAborted();
-    try {
-      return await this.#service.read(query, { deadlineMillis, ...(signal && { signal }) });
-    } catch (error) {
-      signal?.throwIfAborted();
-      if (!isScriptoriumError(error) || !(error.retriable || DEADLINES.includes(error.code))) throw error;
-      await pause(RETRY_MILLIS);
-      return null;
-    }
+    if (!isScriptoriumError(error) || !(error.retriable || DEADLINES.includes(error.code))) throw error;
+    await pause(RETRY_MILLIS);
+    return null;
   }
 }

@@ -98,7 +98,7 @@ export class Sender {
 }
 
 /** The command was applied, but its answers are lost. They may have been refusals. */
-const inDoubt = (error: unknown): unknown =>
+export const inDoubt = (error: unknown): unknown =>
   isScriptoriumError(error) && error.outcome === 'executed'
     ? new ScriptoriumError(error.code, error.message, { outcome: 'unknown', cause: error })
     : error;
