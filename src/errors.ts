@@ -76,6 +76,11 @@ export const ERRORS = {
     false,
     'The state machine threw a deterministic error; that is the result of this entry.',
   ),
+  INVALID_INPUT: row(
+    'not-executed',
+    false,
+    'The input of a command or query of a typed state machine does not match its schema; `issues` says where.',
+  ),
   STATE_MACHINE_FAILED: row('unknown', true, 'The state machine thread died; it is being rebuilt from the log.'),
   CHANGE_REFUSED: row(
     'not-executed',
@@ -216,6 +221,13 @@ export const ERRORS = {
 /** The `code` of a `ScriptoriumError`. */
 export type ErrorCode = keyof typeof ERRORS;
 
+/** One reason why an input does not match its schema. */
+export interface InputIssue {
+  readonly message: string;
+  /** The keys that lead to the wrong part of the input. */
+  readonly path: readonly (string | number)[];
+}
+
 /** The only error class of this package. `cause` holds the original error of the operating system or a peer. */
 export class ScriptoriumError extends Error {
   readonly code: ErrorCode;
@@ -223,19 +235,22 @@ export class ScriptoriumError extends Error {
   readonly retriable: boolean;
   /** Only with INDEX_TAKEN: the index that the next entry or record gets. */
   declare readonly nextIndex?: number;
+  /** Only with INVALID_INPUT: what the schema has found. */
+  declare readonly issues?: readonly InputIssue[];
 
   /**
    * Makes an error like those of this package, for example for a test double of `LogService`.
    * @example throw new ScriptoriumError('NO_LEADER', 'no worker leads');
    * @throws Never.
    */
-  constructor(code: ErrorCode, message: string, options?: { cause?: unknown; outcome?: Outcome; nextIndex?: number }) {
+  constructor(code: ErrorCode, message: string, options?: { cause?: unknown; outcome?: Outcome; nextIndex?: number; issues?: readonly InputIssue[] }) {
     super(message, options?.cause === undefined ? undefined : { cause: options.cause });
     this.name = 'ScriptoriumError';
     this.code = code;
     this.outcome = options?.outcome ?? ERRORS[code].outcome;
     this.retriable = ERRORS[code].retriable;
     if (options?.nextIndex !== undefined) this.nextIndex = options.nextIndex;
+    if (options?.issues !== undefined) this.issues = options.issues;
   }
 }
 
@@ -245,7 +260,8 @@ export class ScriptoriumError extends Error {
  * @throws Never.
  */
 export function isScriptoriumError(value: unknown): value is ScriptoriumError {
+  // The codes of a `Refusal` are the user's own, and may well be FULL or CLOSED.
   return (
-    value instanceof Error && 'code' in value && typeof value.code === 'string' && Object.hasOwn(ERRORS, value.code)
+    value instanceof Error && value.name !== 'Refusal' && 'code' in value && typeof value.code === 'string' && Object.hasOwn(ERRORS, value.code)
   );
 }

@@ -35,6 +35,7 @@ export {
   ERRORS,
   type ErrorCode,
   type ErrorEntry,
+  type InputIssue,
   isScriptoriumError,
   type Outcome,
   ScriptoriumError,

@@ -16,6 +16,8 @@ export interface Command<O extends Options = Options> {
   readonly options: O;
   /** Options whose values are given by their place and not by a flag: `scriptorium COMMAND A B`. All are needed. */
   readonly operands?: readonly (keyof O & string)[];
+  /** One more operand, which may be left out. */
+  readonly optionalOperand?: keyof O & string;
   readonly hidden?: boolean;
   /** True if it runs until it is stopped: output that nobody reads must not block it. */
   readonly isServer?: boolean;

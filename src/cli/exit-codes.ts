@@ -8,10 +8,12 @@ export const EXIT = {
   refusedData: 3,
   environment: 4,
   foundWrong: 5,
+  refusedCall: 6,
 } as const;
 
 const BY_CODE: Partial<Record<ErrorCode, number>> = {
   BAD_OPTION: EXIT.usage,
+  INVALID_INPUT: EXIT.usage,
   NOT_FORMATTED: EXIT.refusedData,
   NOT_EMPTY: EXIT.refusedData,
   WRONG_IDENTITY: EXIT.refusedData,

@@ -55,7 +55,8 @@ function withMeantFlag(error: CommanderError, command: Command): Error {
 }
 
 function addCommand(parent: CommanderCommand, command: Command, chosen: (given: GivenFlags) => void): CommanderCommand {
-  const { options, operands = [] } = command;
+  const { options, operands: needed = [], optionalOperand } = command;
+  const operands = optionalOperand === undefined ? needed : [...needed, optionalOperand];
   const added = parent
     .command(command.name, { hidden: command.hidden === true })
     .description(command.summary)
@@ -64,7 +65,7 @@ function addCommand(parent: CommanderCommand, command: Command, chosen: (given: 
     .exitOverride((error) => {
       throw withMeantFlag(error, command);
     });
-  for (const name of operands) added.argument(`<${dashed(name)}>`, options[name]!.description);
+  for (const name of operands) added.argument(name === optionalOperand ? `[${dashed(name)}]` : `<${dashed(name)}>`, options[name]!.description);
   for (const [name, option] of Object.entries(options)) {
     if (operands.includes(name)) continue;
     const value = option.placeholder === '' ? '' : ` <${option.placeholder}>`;

@@ -3,6 +3,7 @@
 import { ScriptoriumError } from '../errors.ts';
 import { LogServer } from '../logs/server/server.ts';
 import { PeerStatus } from '../rpc/peer-status.ts';
+import { QueryServer } from '../typed/server/query-server.ts';
 import type { TimerJob } from '../typed/timers/job.ts';
 import { PoisonWatch } from './apply/poison-watch.ts';
 import { startTimerJob } from './apply/timers.ts';
@@ -10,7 +11,7 @@ import { Deploys } from './code/deploys.ts';
 import { EngineComparison } from './health/engine-comparison.ts';
 import { MemoryWatch } from './health/memory-watch.ts';
 import { StateComparison } from './health/state-comparison.ts';
-import { logHost } from './log-host.ts';
+import { logHost, stateReader } from './log-host.ts';
 import type { RunningWorker } from './running-worker.ts';
 import { SnapshotScheduler } from './snapshots/scheduler.ts';
 import { Snapshots } from './snapshots/snapshots.ts';
@@ -22,6 +23,7 @@ export class BackgroundJobs {
   readonly poisonWatch: PoisonWatch;
   /** Null if an engine holds the state. */
   readonly timers: TimerJob | null = null;
+  readonly typedQueries: QueryServer;
   readonly #jobs: { stop(): void }[];
   readonly #worker: RunningWorker;
   #logs: LogServer | null = null;
@@ -37,10 +39,14 @@ export class BackgroundJobs {
     this.scheduler = new SnapshotScheduler(worker, this.snapshots);
     this.deploys = new Deploys(worker, this.snapshots);
     this.poisonWatch = new PoisonWatch(worker);
-    this.#jobs = [this.deploys, this.poisonWatch, this.scheduler];
+    this.typedQueries = new QueryServer(stateReader(driver));
+    this.#jobs = [this.typedQueries, this.deploys, this.poisonWatch, this.scheduler];
     if (engine !== null) this.#jobs.push(new EngineComparison(worker, engine, this.snapshots));
     if (thread === null) return;
-    thread.logsChanged = (names) => this.logs?.applied(names);
+    thread.logsChanged = (names) => {
+      this.logs?.applied(names);
+      this.typedQueries.applied();
+    };
     const transferLeadership = driver.transferLeadership.bind(driver);
     this.timers = startTimerJob(worker, thread);
     this.#jobs.push(

@@ -14,6 +14,7 @@ import { addressOf } from '../net/address.ts';
 import { isFull, memoryFull } from '../status/memory-full.ts';
 import { MAX_WORKERS_TOLD } from '../wire/client-protocol.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
+import { FIRST_TYPED_KIND } from '../typed/format/calls.ts';
 import { type EngineHost, isEngine, type StateHost } from './apply/engine.ts';
 import { logThrown } from './apply/thrown-log.ts';
 import { BackgroundJobs } from './background-jobs.ts';
@@ -171,8 +172,11 @@ export class WorkerIncarnation {
     const driver = this.#driver;
     if (this.engine !== null) return Promise.reject(onlyByEngine(this.host.machineName));
     if (driver === null) return Promise.reject(this.#notBegun());
-    const logs = this.#jobs?.logs;
-    if (logs) return logs.read(query, timeoutMillis, signal);
+    const jobs = this.#jobs;
+    if (jobs?.logs)
+      return (query[0] ?? 0) < FIRST_TYPED_KIND
+        ? jobs.logs.read(query, timeoutMillis, signal)
+        : jobs.typedQueries.read(query, { timeoutMillis, signal });
     return new Promise((resolve, reject) => driver.read(query, timeoutMillis, { resolve, reject }));
   }
 

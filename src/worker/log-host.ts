@@ -5,18 +5,23 @@ import type { LogHost } from '../logs/server/host.ts';
 import { packingOf } from '../logs/server/tiers/packing.ts';
 import { storageOf } from '../rpc/objects.ts';
 import { openPackStore } from '../rpc/packs.ts';
+import type { StateReader } from '../typed/server/query-server.ts';
 import { BARRIER } from './apply/applier.ts';
 import type { RunningWorker } from './running-worker.ts';
 
 const LOCAL_READ_MILLIS = 10_000;
 
-export const logHost = ({ options, driver, signal }: RunningWorker): LogHost => ({
+export const stateReader = (driver: RunningWorker['driver']): StateReader => ({
   read: (query, millis) => new Promise((resolve, reject) => driver.read(query, millis, { resolve, reject })),
   barrier: (millis) => new Promise((resolve, reject) => driver.read(BARRIER, millis, { resolve, reject })),
   readApplied: (query) =>
     new Promise((resolve, reject) =>
       driver.applier.query(0, query, systemClock.now() + LOCAL_READ_MILLIS, { resolve, reject }),
     ),
+});
+
+export const logHost = ({ options, driver, signal }: RunningWorker): LogHost => ({
+  ...stateReader(driver),
   sender: new Sender(options.service, {}),
   leads: () => driver.core.role === 'leader',
   loggedMillis: () => options.loggedClock.now(),

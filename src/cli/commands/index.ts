@@ -14,6 +14,7 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, () => Promise<
     demo: async () => [(await import('./run/demo.ts')).demo],
   },
   'Data:': {
+    call: async () => [(await import('./data/call.ts')).call],
     log: async () => (await import('./data/log.ts')).LOG_COMMANDS,
   },
   'Watch:': {

@@ -11,9 +11,9 @@ import { NamedLogs } from '../../logs/client/named-logs.ts';
 import { BOOLEAN, checkArgument, matching, optionsCheck, rule, SIGNAL, withMethods } from '../../options.ts';
 import { CALL_NAME, type Call, encodeCalls, MAX_KEY_BYTES, TYPED_QUERY } from '../format/calls.ts';
 import type { Handler, Handlers, InputOf, ResultOf } from '../format/definition.ts';
-import { encodeValue } from '../values/encode.ts';
+import { encodeValue } from '../values/index.ts';
 import { CommandSender } from './command-sender.ts';
-import { answerOf, invalidInput, readFailure } from './outcomes.ts';
+import { answerOf, ask, invalidInput } from './outcomes.ts';
 import { Watches } from './watches.ts';
 
 /** Options of a command of a typed state machine. */
@@ -117,10 +117,7 @@ export function machineClient<Of extends MachineType>(service: LogService): Mach
 
   async function query(name: string, input: unknown, options: CallOptions = NO_OPTIONS): Promise<unknown> {
     checkCallOptions(options);
-    const answer = await service.read(queryOf(name, input), options).catch((error: unknown) => {
-      throw readFailure(error);
-    });
-    return answerOf(name, answer);
+    return await ask(service, name, queryOf(name, input), options);
   }
 
   function watch(name: string, input: unknown, options: WatchOptions = NO_OPTIONS): AsyncGenerator<unknown, void> {
@@ -138,7 +135,7 @@ export function machineClient<Of extends MachineType>(service: LogService): Mach
 function callOf(name: string, input: unknown, key = ''): Call {
   checkArgument('name', name, NAME);
   try {
-    return { name, key, input: encodeValue(input) };
+    return { name, key, input: encodeValue(input, 'input') };
   } catch (error) {
     throw invalidInput(name, [{ message: error instanceof Error ? error.message : String(error), path: [] }]);
   }

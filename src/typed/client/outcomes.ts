@@ -1,8 +1,9 @@
 /** Turns what a typed state machine answers into results and errors. */
-import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
-import { type CallOutcome, decodeOutcomes, type InputIssue, OUTCOME, type RefusalFields } from '../format/calls.ts';
+import type { CallOptions, LogService } from '../../client/log-service.ts';
+import { type InputIssue, isScriptoriumError, ScriptoriumError } from '../../errors.ts';
+import { type CallOutcome, decodeOutcomes, OUTCOME, type RefusalFields } from '../format/calls.ts';
 import { Refusal } from '../format/refusal.ts';
-import { decodeValue } from '../values/decode.ts';
+import { decodeValue } from '../values/index.ts';
 
 const NOT_EXECUTED = { outcome: 'not-executed' } as const;
 
@@ -41,6 +42,12 @@ export function answerOf(name: string, answer: Uint8Array): unknown {
     throw isScriptoriumError(error) && error.code === 'BAD_FRAME' ? notTyped(error) : error;
   }
 }
+
+export const ask = (service: LogService, name: string, query: Uint8Array, options: CallOptions): Promise<unknown> =>
+  service.read(query, options).then(
+    (answer) => answerOf(name, answer),
+    (error: unknown) => Promise.reject(readFailure(error)),
+  );
 
 /** For what a read has thrown. A typed machine reports a failure as an outcome, so one that throws is of another kind. */
 export const readFailure = (error: unknown): unknown =>

@@ -12,7 +12,7 @@ import { badOption, type Settings } from '../../options/options.ts';
 import { printable } from '../../output.ts';
 
 /** Long enough for a failover, since a pipe that has broken cannot simply be run again. */
-const DEADLINE_MILLIS = 30_000;
+export const DEADLINE_MILLIS = 30_000;
 const RETRY_MILLIS = 200;
 
 async function findLeader(contacts: ClusterContacts): Promise<WorkerStatus> {
@@ -26,18 +26,21 @@ async function findLeader(contacts: ClusterContacts): Promise<WorkerStatus> {
   throw new ScriptoriumError('NO_LEADER', 'no worker leads, so nothing was done; `scriptorium status` says why');
 }
 
+/** Connects if the state machine has named logs, as every typed one has. `refusal` ends the message if it has none. */
+export async function connectTo(settings: Settings<typeof clusterContacts>, refusal: string): Promise<Client> {
+  const { contacts } = await contactsIn(settings);
+  const { logs, machine, clusterId, leader, workers } = await findLeader(contacts);
+  if (logs === undefined) throw badOption(`these workers run ${printable(machine)}, ${refusal}`);
+  const addresses = new Set([...settings.workers, ...[leader!, ...workers].map(({ address }) => address)]);
+  return await Client.connect({ workers: [...addresses], clusterId, tls: contacts.access?.security });
+}
+
 export async function withLogs(
   settings: Settings<typeof clusterContacts>,
   use: (logs: NamedLogs) => Promise<void>,
 ): Promise<number> {
-  const { contacts } = await contactsIn(settings);
-  const { logs, machine, clusterId, leader, workers } = await findLeader(contacts);
-  if (logs === undefined)
-    throw badOption(
-      `these workers run ${printable(machine)}, which has no named logs: nothing was done; start a cluster with --machine scriptorium/logs`,
-    );
-  const addresses = new Set([...settings.workers, ...[leader!, ...workers].map(({ address }) => address)]);
-  await using client = await Client.connect({ workers: [...addresses], clusterId, tls: contacts.access?.security });
+  const refusal = 'which has no named logs: nothing was done; start a cluster with --machine scriptorium/logs';
+  await using client = await connectTo(settings, refusal);
   await use(new NamedLogs(client, { deadlineMillis: DEADLINE_MILLIS }));
   return EXIT.done;
 }

@@ -1,0 +1,87 @@
+/** `call`: runs a command or query of a typed state machine. Only its result goes to standard output. */
+import { nearest } from '../../../options.ts';
+import { describeMachine } from '../../../typed/client/describe.ts';
+import { type MachineType, machineClient } from '../../../typed/client/machine-client.ts';
+import type { MachineDescription } from '../../../typed/format/calls.ts';
+import { isRefusal } from '../../../typed/format/refusal.ts';
+import { defineCommand } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { clusterContacts } from '../../options/cluster-contacts.ts';
+import { badOption, choice, type Settings, text, toggle } from '../../options/options.ts';
+import { note, print, printable } from '../../output.ts';
+import { printAll } from './print-all.ts';
+import { connectTo, DEADLINE_MILLIS } from './reach-logs.ts';
+import { valueToJson } from './value-json.ts';
+
+const anyText = (placeholder: string) => text({ placeholder, rule: 'not empty', test: (value) => value !== '' });
+
+const options = {
+  name: anyText('name')({ description: 'Name of the command or query.', defaultValue: undefined }),
+  input: anyText('json')({ description: 'Its input as JSON, if it takes one.', defaultValue: undefined }),
+  idempotencyKey: anyText('key')({
+    description: 'Of all commands with this key, one takes effect, and the others get its result.',
+    defaultValue: undefined,
+  }),
+  watch: toggle({ description: 'Print the answer of a query, and again whenever it has changed.' }),
+  as: choice({
+    description: 'Which is meant if a command and a query have this name.',
+    defaultValue: 'either',
+    choices: ['either', 'command', 'query'],
+  }),
+  ...clusterContacts,
+};
+
+function parseInput(json: string | undefined): unknown {
+  try {
+    return json === undefined ? undefined : JSON.parse(json);
+  } catch (error) {
+    const why = printable((error as Error).message);
+    throw badOption(`the input is not JSON (${why}); quote it for the shell, like '{"seat":"A1"}' or '"text"'`);
+  }
+}
+
+function kindOf(machine: MachineDescription, settings: Settings<typeof options>): 'command' | 'query' {
+  const { name = '', as, watch, idempotencyKey } = settings;
+  const isCommand = machine.commands.includes(name) && as !== 'query' && !watch;
+  const isQuery = machine.queries.includes(name) && as !== 'command' && idempotencyKey === undefined;
+  if (isCommand && isQuery) throw badOption(`${name} is a command and a query; give --as command or --as query`);
+  if (isCommand || isQuery) return isCommand ? 'command' : 'query';
+  const [commands, queries] = [machine.commands, machine.queries].map((names) => names.join(', ') || 'none');
+  const all = [...machine.commands, ...machine.queries];
+  const problem = all.includes(name)
+    ? `the flags do not fit ${name}: --watch is for queries, --idempotency-key for commands`
+    : `${machine.name} has no command or query ${name}${nearest(name, all)}`;
+  throw badOption(printable(`${problem}; commands: ${commands}; queries: ${queries}`));
+}
+
+export const call = defineCommand({
+  name: 'call',
+  summary: 'run a command or query of a typed state machine',
+  examples: [`hold '{"seat":"A1","user":"ann"}' --idempotency-key order-7`, 'view --watch'],
+  operands: ['name'],
+  optionalOperand: 'input',
+  options,
+  async run(settings) {
+    const [name, input] = [settings.name!, parseInput(settings.input)];
+    const deadlineMillis = DEADLINE_MILLIS;
+    await using client = await connectTo(settings, 'which was not made by defineMachine: nothing was done');
+    const kind = kindOf(await describeMachine(client, { deadlineMillis }), settings);
+    const { commands, queries, watch } = machineClient<MachineType>(client);
+    try {
+      if (settings.watch) {
+        const answers = (signal: AbortSignal) => watch[name]!(input, { signal });
+        await printAll(process.stdout, answers, (answer) => [Buffer.from(`${valueToJson(answer)}\n`)]);
+        return EXIT.done;
+      }
+      const result = await (kind === 'query'
+        ? queries[name]!(input, { deadlineMillis })
+        : commands[name]!(input, { deadlineMillis, idempotencyKey: settings.idempotencyKey }));
+      if (result !== undefined) print(valueToJson(result, process.stdout.isTTY ? 2 : 0));
+      return EXIT.done;
+    } catch (error) {
+      if (!isRefusal(error)) throw error;
+      note(`scriptorium: refused: ${printable(error.code)}${error.data === undefined ? '' : ` ${valueToJson(error.data)}`}`);
+      return EXIT.refusedCall;
+    }
+  },
+});
