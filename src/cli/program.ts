@@ -12,7 +12,8 @@ scriptorium COMMAND --help shows the flags of a command, and an example.
 Settings: a flag (worker --listen), else its variable
   (SCRIPTORIUM_WORKER_LISTEN), else the file of --config, else the default.
 Exit codes: 0 done, 1 failed, 2 wrong usage, 3 refused data,
-  4 environment (port, disk, network), 5 ran and found something wrong.`;
+  4 environment (port, disk, network), 5 ran and found something wrong,
+  6 the state machine refused the call.`;
 
 /** A flag that a command does not have → the option that the user probably means, if the command has that one. */
 const MEANT: ReadonlyMap<string, string> = new Map([

@@ -1,0 +1,83 @@
+/** A typed client, and `scriptorium call`, on a cluster. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createInterface } from 'node:readline';
+import { test } from 'node:test';
+import { Client } from '../../../src/client/client.ts';
+import { machineClient } from '../../../src/typed/client/machine-client.ts';
+import { run, start } from '../../cli/program.ts';
+import { LONG, startCluster } from '../../worker/releases.ts';
+import type shop from './shop.ts';
+
+const [FIRST, SECOND] = [new URL('./shop.js', import.meta.url), new URL('./shop-again.js', import.meta.url)];
+
+test('watchers go through restarts of all workers and a deploy, never back, and end on the last answer', async (context) => {
+  const cluster = await startCluster(context);
+  const workers = [await cluster.start(0, FIRST), await cluster.start(1, FIRST)];
+  await using client = await Client.connect({ workers: workers.map(({ address }) => address) });
+  const { commands, watch, logs } = machineClient<typeof shop>(client);
+  await commands.hold({ seat: 'A1', user: 'ann' }, LONG);
+  assert.equal((await logs.log('held').status()).nextIndex, 2);
+  await assert.rejects(client.propose(Buffer.from('add 5')), { code: 'COMMAND_FAILED', message: /machineClient/ });
+
+  const labels = watch.label();
+  assert.equal((await labels.next()).value, 'first');
+  const nextLabel = labels.next();
+  const seen: number[] = [];
+  const watched = (async () => {
+    for await (const count of watch.count()) if (seen.push(count) && count === 40) return;
+  })();
+  for (const number of [0, 1]) {
+    const ticks = async () => {
+      for (let left = 20; left > 0; left--) await commands.tick(undefined, LONG);
+    };
+    [workers[number]] = await Promise.all([cluster.start(number, SECOND), ticks()]);
+  }
+  await watched;
+  assert.deepEqual(
+    seen,
+    [...new Set(seen)].sort((one, other) => one - other),
+  );
+  assert.equal((await nextLabel).value, 'second');
+
+  const embedded = workers.map((worker) => machineClient<typeof shop>(worker).watch.count());
+  for (const watcher of embedded) assert.equal((await watcher.next()).value, 40);
+  const pushed = Promise.all(embedded.map((watcher) => watcher.next()));
+  await commands.tick(undefined, LONG);
+  for (const { value } of await pushed) assert.equal(value, 41);
+
+  const closed = assert.rejects(labels.next(), { code: 'CLOSED' });
+  await client.close();
+  await closed;
+});
+
+test('`call` runs commands and queries, watches, and tells its failures apart', async (context) => {
+  const cluster = await startCluster(context);
+  const worker = await cluster.start(0, FIRST);
+  const { commands } = machineClient<typeof shop>(worker);
+  await commands.hold({ seat: 'A1', user: 'ann' }, LONG);
+  await commands.tick(undefined, { idempotencyKey: 'k' });
+  const place = ['--workers', worker.address];
+  const call = (...words: string[]) => run('call', ...words, ...place);
+  const [repeated, kinds, refused, invalid, unknown] = await Promise.all([
+    call('tick', '--idempotency-key', 'k'),
+    call('kinds'),
+    call('hold', '{"seat":"A1","user":"bob"}'),
+    call('hold', '{"seat":1}'),
+    call('hodl'),
+  ]);
+  assert.deepEqual([repeated.code, repeated.stdout], [0, '1\n']);
+  const printed = { names: { a: '1' }, pairs: [[1, ['x']]], at: '1970-01-01T00:00:00.000Z', bytes: 'aGk=' };
+  assert.deepEqual(JSON.parse(kinds.stdout), printed);
+  assert.deepEqual([refused.code, refused.stderr], [6, 'scriptorium: refused: FULL {"by":"ann"}\n']);
+  assert.deepEqual([invalid.code, unknown.code], [2, 2]);
+  assert.match(invalid.stderr, /INVALID_INPUT: .*seat: .*user: /);
+  assert.match(unknown.stderr, /no command or query hodl.*commands: .*hold.*queries: .*count/);
+
+  const watching = start('call', 'count', '--watch', ...place);
+  context.after(() => watching.kill());
+  const lines = createInterface({ input: watching.stdout! });
+  assert.deepEqual(await once(lines, 'line'), ['1']);
+  const [line] = await Promise.all([once(lines, 'line'), commands.tick()]);
+  assert.deepEqual(line, ['2']);
+});
