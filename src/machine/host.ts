@@ -321,7 +321,6 @@ export class MachineHost {
     this.#canSnapshot = canSnapshot;
     this.hasLogs = hasLogs;
     this.#loaded = code;
-    this.logsChanged(''); // other code may answer a watched query otherwise
   }
 
   /** Resolves with the checkpoint after all earlier `apply` calls. Must not overlap with `swap` and its entry. */
