@@ -9,7 +9,7 @@ import type { SessionHeader } from '../wire/batch/session-header.ts';
 import { checkCallOptions, type ProposeOptions } from './log-service.ts';
 import type { Session } from './session.ts';
 
-const DEFAULT_DEADLINE_MILLIS = 5_000;
+export const DEFAULT_DEADLINE_MILLIS = 5_000;
 const SWEEP_MILLIS = 20;
 const FIRST_PAUSE_MILLIS = 2;
 const LONGEST_PAUSE_MILLIS = 25;

@@ -3,7 +3,7 @@
  * only those that pass are proposed. Checks run side by side, but commands are proposed in the order of the calls.
  */
 import { systemClock } from '../../base/clock.ts';
-import { Calls, type Call as Wait } from '../../client/calls.ts';
+import { Calls, DEFAULT_DEADLINE_MILLIS, type Call as Wait } from '../../client/calls.ts';
 import type { CallOptions, LogService, ProposeOptions } from '../../client/log-service.ts';
 import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
@@ -19,8 +19,8 @@ import {
 } from '../format/calls.ts';
 import { readFailure, resultOf } from './outcomes.ts';
 
-/** The results of a command have 4 MiB together. With this many calls, one of 16,000 bytes is never dropped. */
-const MAX_GROUP_CALLS = 256;
+/** More calls save nothing, and the next group is checked while this one is replicated. */
+const MAX_GROUP_CALLS = 1024;
 /** At most this much of a command is neither name, key nor input. */
 const FRAMING_BYTES = 7;
 
@@ -118,7 +118,7 @@ export class CommandSender {
       settle(call, outcome, (error) => notExecuted(isUnreadable(error) ? readFailure(error) : error));
       return false;
     }
-    if (!call.hasInput) this.#needNoInput.add(call.name);
+    if (!call.hasInput && call.key === '') this.#needNoInput.add(call.name);
     return true;
   }
 
@@ -135,6 +135,8 @@ export class CommandSender {
   }
 
   async #propose(calls: readonly Waiting[], options: ProposeOptions): Promise<void> {
+    const deadlineAt = systemClock.now() + (options.deadlineMillis ?? DEFAULT_DEADLINE_MILLIS);
+    const deferred: Waiting[] = [];
     try {
       const { result } = await this.#service.propose(encodeCalls(TYPED_COMMAND.calls, calls), options);
       const outcomes = decodeOutcomes(result, calls.length);
@@ -143,11 +145,14 @@ export class CommandSender {
         // A deploy has changed the command since its check.
         if (outcome.status === OUTCOME.invalid || outcome.status === OUTCOME.unknown)
           this.#needNoInput.delete(call.name);
-        settle(call, outcome);
+        if (outcome.status === OUTCOME.deferred) deferred.push(call);
+        else settle(call, outcome);
       }
     } catch (error) {
       for (const { reject } of calls) reject(inDoubt(error));
     }
+    if (deferred.length > 0)
+      void this.#propose(deferred, { ...options, deadlineMillis: Math.max(0, deadlineAt - systemClock.now()) });
   }
 }
 

@@ -110,12 +110,14 @@ test('a call that ends while it waits for a check is never sent, and holds up no
   assert.deepEqual(await queries.notes(), ['kept']);
 });
 
-test('results that are too large together cost only the largest its result', async () => {
-  const { commands } = localShop();
-  const dropped = assert.rejects(commands.large(4_000_000), { code: 'TOO_LARGE', outcome: 'executed' });
-  const others = await Promise.all([commands.large(500_000), commands.tick()]);
-  assert.deepEqual([others[0].length, others[1]], [500_000, 1]);
-  await dropped;
+test('large results do not harm the calls that travel with them', async () => {
+  const { commands, log } = localShop();
+  const failed = assert.rejects(commands.large(5_000_000), { code: 'COMMAND_FAILED', outcome: 'not-executed' });
+  const pairs = Array.from({ length: 10 }, () => Promise.all([commands.large(1_000_000), commands.tick()]));
+  for (const [at, [bytes, count]] of (await Promise.all(pairs)).entries())
+    assert.deepEqual([bytes.length, count], [1_000_000, at + 1]);
+  assert.ok(log.length > 1);
+  await failed;
 });
 
 test('a machine that is not typed is refused, whatever it answers, and gets no command', async () => {
