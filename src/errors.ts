@@ -243,7 +243,11 @@ export class ScriptoriumError extends Error {
    * @example throw new ScriptoriumError('NO_LEADER', 'no worker leads');
    * @throws Never.
    */
-  constructor(code: ErrorCode, message: string, options?: { cause?: unknown; outcome?: Outcome; nextIndex?: number; issues?: readonly InputIssue[] }) {
+  constructor(
+    code: ErrorCode,
+    message: string,
+    options?: { cause?: unknown; outcome?: Outcome; nextIndex?: number; issues?: readonly InputIssue[] },
+  ) {
     super(message, options?.cause === undefined ? undefined : { cause: options.cause });
     this.name = 'ScriptoriumError';
     this.code = code;
@@ -262,6 +266,10 @@ export class ScriptoriumError extends Error {
 export function isScriptoriumError(value: unknown): value is ScriptoriumError {
   // The codes of a `Refusal` are the user's own, and may well be FULL or CLOSED.
   return (
-    value instanceof Error && value.name !== 'Refusal' && 'code' in value && typeof value.code === 'string' && Object.hasOwn(ERRORS, value.code)
+    value instanceof Error &&
+    value.name !== 'Refusal' &&
+    'code' in value &&
+    typeof value.code === 'string' &&
+    Object.hasOwn(ERRORS, value.code)
   );
 }

@@ -3,6 +3,14 @@
  * @packageDocumentation
  */
 export type { EntryContext, StateMachine, StateMachineFactory } from './machine/contract.ts';
+export {
+  type CallArguments,
+  type CommandOptions,
+  type MachineClient,
+  type MachineType,
+  machineClient,
+  type WatchOptions,
+} from './typed/client/machine-client.ts';
 export type {
   CheckedDefinition,
   CommandBuilder,

@@ -66,7 +66,8 @@ function addCommand(parent: CommanderCommand, command: Command, chosen: (given: 
     .exitOverride((error) => {
       throw withMeantFlag(error, command);
     });
-  for (const name of operands) added.argument(name === optionalOperand ? `[${dashed(name)}]` : `<${dashed(name)}>`, options[name]!.description);
+  for (const name of operands)
+    added.argument(name === optionalOperand ? `[${dashed(name)}]` : `<${dashed(name)}>`, options[name]!.description);
   for (const [name, option] of Object.entries(options)) {
     if (operands.includes(name)) continue;
     const value = option.placeholder === '' ? '' : ` <${option.placeholder}>`;

@@ -17,7 +17,7 @@ import {
   TYPED_COMMAND,
   TYPED_QUERY,
 } from '../format/calls.ts';
-import { readFailure, resultOf } from './outcomes.ts';
+import { notTypedIfUnreadable, readFailure, resultOf } from './outcomes.ts';
 
 /** More calls save nothing, and the next group is checked while this one is replicated. */
 const MAX_GROUP_CALLS = 1024;
@@ -59,7 +59,10 @@ export class CommandSender {
   send({ name, key, input }: Call, hasInput: boolean, options: ProposeOptions): Promise<unknown> {
     const bytes = FRAMING_BYTES + name.length + (key === '' ? 0 : Buffer.byteLength(key)) + input.length;
     if (bytes > MAX_ENTRY_BYTES)
-      throw new ScriptoriumError('TOO_LARGE', `a call of ${name} takes ${bytes} bytes, the bound is ${MAX_ENTRY_BYTES}`);
+      throw new ScriptoriumError(
+        'TOO_LARGE',
+        `a call of ${name} takes ${bytes} bytes, the bound is ${MAX_ENTRY_BYTES}`,
+      );
     const group = this.#groupFor(bytes, options);
     group.bytes += bytes;
     return new Promise((resolve, reject) => group.calls.push({ name, key, input, hasInput, resolve, reject }));
@@ -114,8 +117,10 @@ export class CommandSender {
   }
 
   #passes(call: Waiting, outcome: CallOutcome): boolean {
-    if (outcome.status !== OUTCOME.returned) {
-      settle(call, outcome, (error) => notExecuted(isUnreadable(error) ? readFailure(error) : error));
+    try {
+      resultOf(call.name, outcome);
+    } catch (error) {
+      call.reject(notTypedIfUnreadable(error));
       return false;
     }
     if (!call.hasInput && call.key === '') this.#needNoInput.add(call.name);
@@ -156,15 +161,13 @@ export class CommandSender {
   }
 }
 
-function settle(call: Waiting, outcome: CallOutcome, explain = (error: unknown) => error): void {
+function settle(call: Waiting, outcome: CallOutcome): void {
   try {
     call.resolve(resultOf(call.name, outcome));
   } catch (error) {
-    call.reject(explain(error));
+    call.reject(error);
   }
 }
-
-const isUnreadable = (error: unknown): boolean => isScriptoriumError(error) && error.code === 'BAD_FRAME';
 
 /** However a check fails, its command was not sent. */
 function notExecuted(error: unknown): unknown {

@@ -37,9 +37,7 @@ export interface WatchOptions {
 
 /** The input of a command or query, which may be left out if it takes none, and the options of the call. */
 export type CallArguments<Of extends Handler, Options> =
-  undefined extends InputOf<Of>
-    ? [input?: InputOf<Of>, options?: Options]
-    : [input: InputOf<Of>, options?: Options];
+  undefined extends InputOf<Of> ? [input?: InputOf<Of>, options?: Options] : [input: InputOf<Of>, options?: Options];
 
 /** What a client needs to know of a machine. Give `typeof machine`. */
 export interface MachineType {

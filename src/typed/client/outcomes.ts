@@ -39,7 +39,7 @@ export function answerOf(name: string, answer: Uint8Array): unknown {
   try {
     return resultOf(name, decodeOutcomes(answer, 1)[0] as CallOutcome);
   } catch (error) {
-    throw isScriptoriumError(error) && error.code === 'BAD_FRAME' ? notTyped(error) : error;
+    throw notTypedIfUnreadable(error);
   }
 }
 
@@ -54,6 +54,9 @@ export const readFailure = (error: unknown): unknown =>
   isScriptoriumError(error) && (error.code === 'COMMAND_FAILED' || error.code === 'BAD_FRAME')
     ? notTyped(error)
     : error;
+
+export const notTypedIfUnreadable = (error: unknown): unknown =>
+  isScriptoriumError(error) && error.code === 'BAD_FRAME' ? notTyped(error) : error;
 
 const notTyped = (cause: unknown): ScriptoriumError =>
   new ScriptoriumError(

@@ -34,6 +34,8 @@ export const OUTCOME = {
   keyReused: 5,
   /** A bound is reached. The same call may succeed later. */
   overloaded: 6,
+  /** Not run, because the results before it have filled those of the entry. The client sends it again. */
+  deferred: 7,
 } as const;
 
 /** The name of a command or query. */
@@ -58,13 +60,6 @@ export interface CallOutcome {
 export interface RefusalFields {
   readonly code: string;
   readonly data: unknown;
-}
-
-/** One reason why an input does not match its schema. */
-export interface InputIssue {
-  readonly message: string;
-  /** The keys that lead to the wrong part of the input. */
-  readonly path: readonly (string | number)[];
 }
 
 /** The answer to `describe`. */

@@ -12,6 +12,7 @@ const MAX_OUTCOME_BYTES = 1024 * 1024;
 /** With one more outcome of the largest size, and short ones for all other calls, the result of an entry stays below its bound. */
 const ENOUGH_RESULT_BYTES = 2.5 * 1024 * 1024;
 
+const DEFERRED = outcomeOf(OUTCOME.deferred, 'the results before it have filled the entry');
 const overloaded = (why: string): CallOutcome => outcomeOf(OUTCOME.overloaded, why);
 
 export function unknownName(kind: string, name: string, known: object): Rejection {
@@ -52,7 +53,7 @@ export class Commands {
   call(calls: readonly Call[], entry: EntryContext): CallOutcome[] {
     let bytes = 0;
     return calls.map((call) => {
-      if (bytes > ENOUGH_RESULT_BYTES) return overloaded('the results before it have filled the entry; retry');
+      if (bytes > ENOUGH_RESULT_BYTES) return DEFERRED;
       const outcome = this.#call(call, entry);
       bytes += outcome.value.length;
       return outcome;

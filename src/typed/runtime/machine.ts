@@ -3,6 +3,7 @@ import type { TimerFigures } from '../../core/types.ts';
 import { namedLogsOf } from '../../logs/state/machine.ts';
 import type { EntryContext, StateMachine } from '../../machine/contract.ts';
 import { guardAmbient, within } from '../../machine/programs/ambient.ts';
+import { textOf } from '../../machine/result-writer.ts';
 import {
   type CallOutcome,
   decodeCalls,
@@ -15,6 +16,8 @@ import type { CheckedDefinition } from '../format/definition.ts';
 import { Commands } from './commands.ts';
 import { Parts } from './parts.ts';
 import { answerQuery, checkCalls, describe } from './queries.ts';
+
+const REMEDY = 'call it with machineClient or `scriptorium call`';
 
 export class TypedMachine implements StateMachine {
   readonly #definition: CheckedDefinition;
@@ -34,9 +37,9 @@ export class TypedMachine implements StateMachine {
 
   apply(command: Uint8Array, entry: EntryContext): Uint8Array | undefined {
     const kind = command[0] ?? 0;
-    if (kind < FIRST_TYPED_KIND) return this.#logs.apply(command, entry);
+    if (kind < FIRST_TYPED_KIND) return ofLogs('command', () => this.#logs.apply(command, entry));
     if (kind !== TYPED_COMMAND.calls && kind !== TYPED_COMMAND.fire)
-      throw new Error(`a typed state machine has no command of kind ${kind}`);
+      throw new Error(`a typed state machine has no command of kind ${kind}; ${REMEDY}`);
     const calls = kind === TYPED_COMMAND.calls ? decodeCalls(command) : null;
     this.#hasApplied = true;
     return within(entry, () => {
@@ -47,7 +50,7 @@ export class TypedMachine implements StateMachine {
   }
 
   read(query: Uint8Array): Uint8Array {
-    if ((query[0] ?? 0) < FIRST_TYPED_KIND) return this.#logs.read(query);
+    if ((query[0] ?? 0) < FIRST_TYPED_KIND) return ofLogs('query', () => this.#logs.read(query));
     return encodeOutcomes(within('a query', () => this.#answer(query)));
   }
 
@@ -87,7 +90,16 @@ export class TypedMachine implements StateMachine {
       case TYPED_QUERY.describe:
         return [describe(this.#definition)];
       default:
-        throw new Error(`a typed state machine has no query of kind ${query[0]}`);
+        throw new Error(`a typed state machine has no query of kind ${query[0]}; ${REMEDY}`);
     }
+  }
+}
+
+/** Named logs throw only for bytes that are not theirs. Most likely these were meant for another kind of machine. */
+function ofLogs<Result>(what: string, run: () => Result): Result {
+  try {
+    return run();
+  } catch (error) {
+    throw new Error(`this is no ${what} of a typed state machine (${textOf(error)}); ${REMEDY}`);
   }
 }

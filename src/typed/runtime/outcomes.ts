@@ -1,8 +1,9 @@
 /** Turns what a schema or handler does into an outcome. Outcomes are results in the log, so nothing in them may depend on the host. */
 import { types } from 'node:util';
+import type { InputIssue } from '../../errors.ts';
 import { framesOf } from '../../machine/programs/frames.ts';
 import { MAX_ERROR_CHARACTERS, textOf } from '../../machine/result-writer.ts';
-import { type CallOutcome, type InputIssue, OUTCOME } from '../format/calls.ts';
+import { type CallOutcome, OUTCOME } from '../format/calls.ts';
 import type { Handler, SchemaIssue } from '../format/definition.ts';
 import { isRefusal } from '../format/refusal.ts';
 import { encodeValue } from '../values/index.ts';

@@ -38,7 +38,11 @@ test('calls that wait together are one entry, each has its own outcome, and inva
   assert.deepEqual([taken.data, isScriptoriumError(taken)], [{ by: 'ann' }, false]);
   const { code, outcome, issues } = invalid as ScriptoriumError;
   assert.deepEqual([code, outcome, issues?.map(({ path }) => path)], ['INVALID_INPUT', 'not-executed', [['seat']]]);
-  assert.throws(() => assert.fail(failed as Error), { code: 'COMMAND_FAILED', outcome: 'not-executed', message: /a bug/ });
+  assert.throws(() => assert.fail(failed as Error), {
+    code: 'COMMAND_FAILED',
+    outcome: 'not-executed',
+    message: /a bug/,
+  });
   assert.equal(log.length, 1);
   assert.ok(!Buffer.concat(log).includes('mallory'));
   assert.equal(await queries.holder('A1'), 'ann');

@@ -17,7 +17,7 @@ test('watchers go through restarts of all workers and a deploy, never back, and 
   await using client = await Client.connect({ workers: workers.map(({ address }) => address) });
   const { commands, watch, logs } = machineClient<typeof shop>(client);
   await commands.hold({ seat: 'A1', user: 'ann' }, LONG);
-  assert.equal((await logs.log('held').status()).nextIndex, 2);
+  assert.equal((await logs.log('held').status()).lastIndex, 1);
   await assert.rejects(client.propose(Buffer.from('add 5')), { code: 'COMMAND_FAILED', message: /machineClient/ });
 
   const labels = watch.label();

@@ -80,7 +80,9 @@ export const call = defineCommand({
       return EXIT.done;
     } catch (error) {
       if (!isRefusal(error)) throw error;
-      note(`scriptorium: refused: ${printable(error.code)}${error.data === undefined ? '' : ` ${valueToJson(error.data)}`}`);
+      note(
+        `scriptorium: refused: ${printable(error.code)}${error.data === undefined ? '' : ` ${valueToJson(error.data)}`}`,
+      );
       return EXIT.refusedCall;
     }
   },
