@@ -9,7 +9,7 @@ import { run, start } from '../../cli/program.ts';
 import { LONG, startCluster } from '../../worker/releases.ts';
 import type shop from './shop.ts';
 
-const [FIRST, SECOND] = [new URL('./shop.js', import.meta.url), new URL('./shop-again.js', import.meta.url)];
+const [FIRST, SECOND] = [new URL('./shop.js', import.meta.url), new URL('./next/shop.js', import.meta.url)];
 
 test('watchers go through restarts of all workers and a deploy, never back, and end on the last answer', async (context) => {
   const cluster = await startCluster(context);
