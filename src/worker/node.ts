@@ -1,6 +1,6 @@
 /** Supervises the incarnations of a worker, and takes the calls of the program that embeds it. */
 
-import { systemClock } from '../base/clock.ts';
+import { type Clock, systemClock } from '../base/clock.ts';
 import { type Logger, silentLogger } from '../base/log.ts';
 import { LoggedClock } from '../base/logged-clock.ts';
 import { checkServerRuntime } from '../base/runtime.ts';
@@ -12,6 +12,7 @@ import type { Index } from '../core/types.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import { selectTransport } from '../links/transport/select.ts';
 import type { Transport } from '../links/transport/transport.ts';
+import type { Bundle } from '../machine/code.ts';
 import { CrashHistory } from '../machine/crash-history.ts';
 import { CodeLibrary } from '../machine/programs/library.ts';
 import { addressOf } from '../net/address.ts';
@@ -48,6 +49,17 @@ import type { ProposalLimits, Settlement } from './proposals/proposals.ts';
 import { decideRestart } from './restart-policy.ts';
 
 const RESTART_PAUSE_MILLIS = 50;
+
+/**
+ * What the workers of a test cluster share.
+ * @internal
+ */
+export interface SharedParts {
+  /** The source of logged time. Timeouts keep to the system's clock. */
+  readonly clock?: Clock;
+  /** The state machine's module, bundled already. */
+  readonly bundle?: Bundle;
+}
 
 /**
  * A worker in this process: it runs the state machine, and may lead. If it does not lead, it forwards proposals to the
@@ -102,7 +114,7 @@ export class WorkerNode implements LogService {
   /** The index that the next snapshot must cover from which the state machine starts. */
   #needs: Index = 0;
 
-  private constructor(options: WorkerSettings, transport: Transport, { security, release }: OpenedSecurity) {
+  private constructor(options: WorkerSettings, transport: Transport, { security, release }: OpenedSecurity, clock: Clock) {
     this.#options = options;
     this.#access = { clusterId: options.clusterId, security };
     this.security = security;
@@ -118,7 +130,7 @@ export class WorkerNode implements LogService {
       clock: systemClock,
       log: this.#log,
     });
-    this.loggedClock = new LoggedClock(systemClock, this.#log);
+    this.loggedClock = new LoggedClock(clock, this.#log);
     this.#forwarding = new ForwardingClients(this.#access);
     this.#readiness = new Readiness(() => {
       const driver = this.#current?.driver ?? null;
@@ -142,8 +154,8 @@ export class WorkerNode implements LogService {
    */
   static start(options: WorkerNodeOptions): Promise<WorkerNode>;
   /** @internal */
-  static start(options: WorkerSettings): Promise<WorkerNode>;
-  static async start(options: WorkerSettings): Promise<WorkerNode> {
+  static start(options: WorkerSettings, shared?: SharedParts): Promise<WorkerNode>;
+  static async start(options: WorkerSettings, { clock = systemClock, bundle }: SharedParts = {}): Promise<WorkerNode> {
     checkWorkerOptions(options);
     checkServerRuntime();
     const opened = await openServerSecurity(options);
@@ -151,8 +163,8 @@ export class WorkerNode implements LogService {
       opened.security.credentials?.checkServes({ clusterId: options.clusterId, role: 'worker', id: options.workerId });
       const transport = await selectTransport(options.transport ?? 'auto', opened.security);
       const given = options.machine;
-      const machine = isEngine(given) ? given : { ...given, library: await CodeLibrary.open(given) };
-      const node = new WorkerNode({ ...options, machine }, transport, opened);
+      const machine = isEngine(given) ? given : { ...given, library: await CodeLibrary.open({ ...given, bundle }) };
+      const node = new WorkerNode({ ...options, machine }, transport, opened, clock);
       await node.#live();
       node.#readiness.start();
       node.metrics.start();
@@ -274,16 +286,25 @@ export class WorkerNode implements LogService {
    */
   stop(): Promise<void> {
     this.#proposer.flush();
-    this.#stopping ??= this.#stop();
+    this.#stopping ??= this.#stop(true);
     return this.#stopping;
   }
 
-  async #stop(): Promise<void> {
+  /**
+   * Stops as a crash would: nobody is asked to take over, and calls under way get no answer.
+   * @internal
+   */
+  kill(): Promise<void> {
+    this.#stopping ??= this.#stop(false);
+    return this.#stopping;
+  }
+
+  async #stop(isPlanned: boolean): Promise<void> {
     this.#cancelRestart();
     this.#readiness.stop();
     this.metrics.history.stop();
     await this.#restart;
-    await this.#current?.transferLeadership();
+    if (isPlanned) await this.#current?.transferLeadership();
     await this.#current?.stop();
     this.#settings.stop();
     this.#calls.rejectAll('the worker was stopped');

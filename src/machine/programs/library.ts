@@ -12,6 +12,8 @@ export interface CodeSource {
   readonly module: URL;
   readonly name?: string;
   readonly version?: number;
+  /** The module, if it is bundled already. */
+  readonly bundle?: Bundle | undefined;
 }
 
 /** `to` applies what `from` has answered before the entry `index`. See `Swap.replays`. */
@@ -42,11 +44,11 @@ export class CodeLibrary {
   }
 
   /** Rejects like `bundleModule`. */
-  static async open({ module, name, version }: CodeSource, onPath?: (path: string) => void): Promise<CodeLibrary> {
+  static async open({ module, name, version, bundle: given }: CodeSource, onPath?: (path: string) => void): Promise<CodeLibrary> {
     const file = plainName(name ?? decodeURIComponent(basename(module.pathname)));
     if (version !== undefined)
       return new CodeLibrary({ file, hash: hashOfVersion(version) }, module, { module: module.href });
-    const bundle = await bundleModule(module, onPath);
+    const bundle = given ?? (await bundleModule(module, onPath));
     return new CodeLibrary({ file, hash: bundle.hash }, module, bundle);
   }
 
