@@ -1,0 +1,4 @@
+/** The first release. A helper in another file calls `defineMachine`. */
+import { shop } from './shop.ts';
+
+export default shop(1);
