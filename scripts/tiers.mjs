@@ -105,6 +105,8 @@ const FILES = {
     'storage/flips',
     'platforms/runtimes',
     'platforms/traced',
+    'testing/faults',
+    'testing/runners',
     'tools/bench/etcd',
     'tools/stress/running-cluster',
     'transcripts/mutants',

@@ -3,6 +3,7 @@
  * @packageDocumentation
  */
 
+export type { Logger } from './base/log.ts';
 export type { Chance } from './testing/check/chance.ts';
 export {
   type CallCounts,

@@ -9,7 +9,7 @@ const MAX_FRAMES = 32;
 export interface Origin {
   readonly module: URL;
   /** Where in the module a state machine was made. If there are several, nobody knows which is the default export. */
-  readonly places: Set<string>;
+  readonly locations: Set<string>;
 }
 
 const origins = new Map<string, Origin>();
@@ -21,9 +21,9 @@ export function noteOrigin(factory: object): void {
   if (site === undefined || !(file.startsWith('file:') || isAbsolute(file))) return;
   // Loaders add a query to the URL of a module that they load again.
   const module = pathToFileURL(file.startsWith('file:') ? fileURLToPath(file) : file);
-  const origin = origins.get(module.href) ?? { module, places: new Set() };
+  const origin = origins.get(module.href) ?? { module, locations: new Set() };
   origins.set(module.href, origin);
-  origin.places.add(`${site.getLineNumber()}:${site.getColumnNumber()}`);
+  origin.locations.add(`${site.getLineNumber()}:${site.getColumnNumber()}`);
   Object.defineProperty(factory, ORIGIN, { value: origin });
 }
 

@@ -26,11 +26,11 @@ export async function releaseOf(machine: unknown): Promise<Release> {
 function moduleOf(machine: unknown): URL {
   if (typeof machine === 'function') {
     const origin = originOf(machine);
-    if (origin?.places.size === 1) return origin.module;
+    if (origin?.locations.size === 1) return origin.module;
     const why =
       origin === undefined
         ? 'it was not made by defineMachine while a module was loaded'
-        : `${fileURLToPath(origin.module)} makes ${origin.places.size} state machines`;
+        : `${fileURLToPath(origin.module)} makes ${origin.locations.size} state machines`;
     throw new ScriptoriumError('BAD_OPTION', `machine: ${why}; give it a file of its own, or ${BY_URL}`);
   }
   const href: unknown = (machine as Partial<URL> | null)?.href;

@@ -114,7 +114,12 @@ export class WorkerNode implements LogService {
   /** The index that the next snapshot must cover from which the state machine starts. */
   #needs: Index = 0;
 
-  private constructor(options: WorkerSettings, transport: Transport, { security, release }: OpenedSecurity, clock: Clock) {
+  private constructor(
+    options: WorkerSettings,
+    transport: Transport,
+    { security, release }: OpenedSecurity,
+    clock: Clock,
+  ) {
     this.#options = options;
     this.#access = { clusterId: options.clusterId, security };
     this.security = security;

@@ -1,6 +1,7 @@
 /** `testCluster` with imported definitions and with URLs. */
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
@@ -37,11 +38,9 @@ test('a state machine of bytes sees the clock and gets no other command; nothing
     'echo.ts': `export default (step: number) => { let count: number = 0;
       return { apply: (_, entry) => Buffer.from((count += step) + ' ' + entry.timestampMillis), read: (query) => query }; };`,
   });
-  const { env } = process;
-  context.after(() => {
-    process.env = env;
-  });
-  process.env = { ...env, TMPDIR: directory };
+  const before = tmpdir();
+  context.after(() => Object.assign(process.env, { TMPDIR: before }));
+  Object.assign(process.env, { TMPDIR: directory });
   const cluster = await testCluster(pathToFileURL(join(directory, 'echo.ts')), { machineOptions: 10 });
   context.after(cluster.close);
   await cluster.clock.advance(YEAR_MILLIS);

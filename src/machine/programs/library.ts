@@ -44,7 +44,10 @@ export class CodeLibrary {
   }
 
   /** Rejects like `bundleModule`. */
-  static async open({ module, name, version, bundle: given }: CodeSource, onPath?: (path: string) => void): Promise<CodeLibrary> {
+  static async open(
+    { module, name, version, bundle: given }: CodeSource,
+    onPath?: (path: string) => void,
+  ): Promise<CodeLibrary> {
     const file = plainName(name ?? decodeURIComponent(basename(module.pathname)));
     if (version !== undefined)
       return new CodeLibrary({ file, hash: hashOfVersion(version) }, module, { module: module.href });

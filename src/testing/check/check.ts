@@ -68,7 +68,8 @@ export interface CheckReport {
 
 const HEADLINES: Readonly<Record<CheckFailure, string>> = {
   nondeterministic: 'the state machine is not deterministic',
-  'module-state': 'the state machine is not deterministic: it keeps something outside its state, as in a variable of its module',
+  'module-state':
+    'the state machine is not deterministic: it keeps something outside its state, as in a variable of its module',
   'query-changes-state': 'the state machine is not deterministic: a query changes it',
   snapshot: 'the state machine does not survive its snapshot',
   untested: 'the state machine was not tested',
@@ -138,10 +139,15 @@ export async function checkMachine<Of extends Machine = Machine>(
   }
 }
 
-async function shortest(trials: Trials, all: readonly Step[], first: Finding, seed: number): Promise<MachineCheckError> {
+async function shortest(
+  trials: Trials,
+  all: readonly Step[],
+  first: Finding,
+  seed: number,
+): Promise<MachineCheckError> {
   let last = first;
   const stillFails = async (steps: readonly Step[], isExact = false): Promise<readonly Step[] | null> => {
-    const { finding } = await trials.run({ steps, isExact });
+    const { finding } = await trials.run({ steps, isExact, only: first.kind });
     if (finding?.kind !== first.kind) return null;
     last = finding;
     return steps.slice(0, finding.position + 1);
@@ -172,14 +178,17 @@ class Coverage {
     const commands = this.#sources.commands.map(({ name }) => name);
     if (commands.every((name) => this.calls[name]!.returned === 0))
       return this.#explain('all inputs were refused, so no command took effect', commands);
-    const unreached = Object.entries(this.calls).filter(([, { returned, refused, failed }]) => !(returned + refused + failed));
+    const unreached = Object.entries(this.calls).filter(
+      ([, { returned, refused, failed }]) => !(returned + refused + failed),
+    );
     const names = unreached.map(([name]) => name);
     return names.length === 0 ? null : this.#explain(`no input has reached the handler of ${names.join(', ')}`, names);
   }
 
   #explain(what: string, names: readonly string[]): string {
     const examples = names.map((name) => `  ${this.#examples.get(name) ?? `${name} was never drawn; allow more runs`}`);
-    const remedy = 'give inputs that get through in the options `commands` and `queries`; an empty list leaves a name out';
+    const remedy =
+      'give inputs that get through in the options `commands` and `queries`; an empty list leaves a name out';
     return [`${what}:`, ...examples, remedy].join('\n');
   }
 }

@@ -7,20 +7,28 @@ import type { CheckFailure, Finding, Step, Verdict } from './steps.ts';
 interface Treatment {
   /** Has clock and chance of another host. */
   readonly isElsewhere?: boolean;
-  /** Gets only the queries that are for all. */
-  readonly missesQueries?: boolean;
+  /** Gets only the queries that are for all, or only one that is the last step. */
+  readonly queries?: 'for-all' | 'last';
   /** Goes through a snapshot after every step, within one instance of its module. */
   readonly restores?: boolean;
   /** Obeys the steps `restart`. */
   readonly restarts?: boolean;
 }
 
-const EVERYTHING: Treatment = { isElsewhere: true, missesQueries: true, restores: true, restarts: true };
+interface Suspect {
+  readonly treatment: Treatment;
+  readonly kind: CheckFailure;
+  /** How a report names the instance that is treated so. */
+  readonly other: string;
+}
+
+/** A sound state machine is run only with this one. */
+const EVERYTHING: Suspect = { treatment: { isElsewhere: true, queries: 'for-all', restores: true, restarts: true }, kind: 'nondeterministic', other: 'on another worker' };
 
 /** The first treatment that makes a difference names the fault. */
-const SUSPECTS: readonly { treatment: Treatment; kind: CheckFailure; other: string }[] = [
+const SUSPECTS: readonly Suspect[] = [
   { treatment: { isElsewhere: true }, kind: 'nondeterministic', other: 'on another worker' },
-  { treatment: { missesQueries: true }, kind: 'query-changes-state', other: 'without the queries before' },
+  { treatment: { queries: 'last' }, kind: 'query-changes-state', other: 'without the queries before' },
   { treatment: { restores: true }, kind: 'snapshot', other: 'restored from a snapshot' },
   { treatment: { restarts: true }, kind: 'module-state', other: 'on a worker that has restarted' },
 ];
@@ -31,26 +39,30 @@ interface Trace {
   readonly misuse: Finding | null;
 }
 
-export async function compare(steps: readonly Step[], load: Loader): Promise<Verdict> {
+/** With `only`, just the treatment that shows this kind of fault is tried. */
+export async function compare(steps: readonly Step[], load: Loader, only?: CheckFailure): Promise<Verdict> {
   const reference = await play(steps, load, {});
   const outcomes = reference.seen.slice(1).map((one) => one?.outcome ?? null);
   if (reference.misuse !== null) return { finding: reference.misuse, outcomes };
-  const differs = async (treatment: Treatment, kind: CheckFailure, other: string): Promise<Finding | null> => {
-    const { seen, misuse } = await play(steps, load, treatment);
+  const differs = async ({ treatment, kind, other }: Suspect, length = steps.length): Promise<Finding | null> => {
+    const { seen, misuse } = await play(steps.slice(0, length), load, treatment);
     for (const [position, one] of seen.entries()) {
       const detail = one && difference(reference.seen[position]!, one, other);
       if (detail) return { kind, position: position - 1, detail };
     }
     return misuse;
   };
-  const any = await differs(EVERYTHING, 'nondeterministic', 'on another worker');
-  if (any === null) return { finding: null, outcomes };
-  for (const { treatment, kind, other } of SUSPECTS) {
-    const finding = await differs(treatment, kind, other);
+  const any = await differs(SUSPECTS.find(({ kind }) => kind === only) ?? EVERYTHING);
+  if (any === null || only !== undefined) return { finding: any, outcomes };
+  for (const suspect of SUSPECTS) {
+    const finding = await differs(suspect, any.position + 1);
     if (finding !== null) return { finding, outcomes };
   }
   return { finding: any, outcomes };
 }
+
+const gets = ({ queries }: Treatment, isForAll: boolean, isLast: boolean): boolean =>
+  queries === undefined || (queries === 'last' ? isLast : isForAll);
 
 async function play(steps: readonly Step[], load: Loader, treatment: Treatment): Promise<Trace> {
   becomeHost(treatment.isElsewhere ? 1 : 0);
@@ -58,8 +70,8 @@ async function play(steps: readonly Step[], load: Loader, treatment: Treatment):
   const instance = new Instance(module);
   const seen: (Observation | null)[] = [{ outcome: null, answer: '', digest: instance.digest }];
   try {
-    for (const step of steps) {
-      if (step.kind === 'query' && !step.isForAll && treatment.missesQueries) {
+    for (const [position, step] of steps.entries()) {
+      if (step.kind === 'query' && !gets(treatment, step.isForAll, position === steps.length - 1)) {
         seen.push(null);
         continue;
       }

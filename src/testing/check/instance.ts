@@ -1,12 +1,11 @@
 /** Runs steps on one state machine, and tells all that could be seen of it. */
-import { inspect } from 'node:util';
 import type { StateMachine } from '../../machine/contract.ts';
 import { Entry } from '../../machine/entry.ts';
 import { refusalCount } from '../../machine/programs/ambient.ts';
 import { textOf } from '../../machine/result-writer.ts';
 import { decodeOutcomes, OUTCOME, type RefusalFields } from '../../typed/format/calls.ts';
 import { FIRE_TIMERS } from '../../typed/timers/format.ts';
-import { decodeValue } from '../../typed/values/index.ts';
+import { decodeValue, UnstorableValue } from '../../typed/values/index.ts';
 import { START_MILLIS } from './host.ts';
 import type { Module } from './modules.ts';
 import { show } from './show.ts';
@@ -32,7 +31,6 @@ export class Misuse extends Error {
 
 /** An outcome carries only the message of an error. These are the ones with which the state refuses a change. */
 const REFUSED_CHANGES: readonly (readonly [RegExp, CheckFailure])[] = [
-  [/\bUnstorableValue\b/, 'snapshot'],
   [/cannot be changed here, where the state is only read/, 'query-changes-state'],
   [/was kept from a command or query that has ended/, 'module-state'],
 ];
@@ -51,7 +49,7 @@ export class Instance {
 
   /** Throws a `Misuse`. */
   run(step: Step): Omit<Observation, 'digest'> {
-    const refusals = refusalCount();
+    const [refusals, unstorable] = [refusalCount(), UnstorableValue.count];
     const failedTimers = this.#machine.timerFigures?.().failed;
     const seen = this.#run(step);
     const timers = this.#machine.timerFigures?.();
@@ -59,6 +57,7 @@ export class Instance {
     const errors = [ofTimer, seen.outcome?.ending === 'failed' ? seen.outcome.text : ''].filter(Boolean).join('; ');
     if (refusalCount() > refusals)
       throw new Misuse('nondeterministic', errors || 'it asks for clock or chance of its host, and catches the error');
+    if (UnstorableValue.count > unstorable && errors !== '') throw new Misuse('snapshot', errors);
     for (const [pattern, kind] of REFUSED_CHANGES) if (pattern.test(errors)) throw new Misuse(kind, errors);
     return seen;
   }
@@ -108,7 +107,7 @@ function typedOutcome(answer: Uint8Array): Outcome {
   if (status === OUTCOME.returned) return { ending: 'returned', text: `returns ${show(value)}` };
   if (status === OUTCOME.invalid) return { ending: 'invalid', text: `is invalid: ${show(value)}` };
   if (status !== OUTCOME.refused)
-    return { ending: 'failed', text: `throws ${typeof value === 'string' ? value : inspect(value)}` };
+    return { ending: 'failed', text: `throws ${typeof value === 'string' ? value : show(value)}` };
   const { code, data } = value as RefusalFields;
   return { ending: 'refused', text: `is refused with ${code}${data === undefined ? '' : ` ${show(data)}`}` };
 }

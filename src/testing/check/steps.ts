@@ -58,6 +58,8 @@ export interface Trial {
   readonly steps: readonly Step[];
   /** Load the module as a worker does. That is slow, but errors then name the user's lines. */
   readonly isExact: boolean;
+  /** The kind of fault that is being narrowed down. */
+  readonly only?: CheckFailure;
 }
 
 export interface Verdict {

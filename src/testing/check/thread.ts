@@ -32,6 +32,6 @@ parentPort?.postMessage({
   typed: definition ? { commands: schemasOf(definition.commands), queries: schemasOf(definition.queries) } : null,
   canSnapshot: module().snapshot !== undefined,
 } satisfies Description);
-parentPort?.on('message', async ({ steps, isExact }: Trial) => {
-  parentPort?.postMessage(await compare(steps, isExact ? exact : quick));
+parentPort?.on('message', async ({ steps, isExact, only }: Trial) => {
+  parentPort?.postMessage(await compare(steps, isExact ? exact : quick, only));
 });

@@ -1,6 +1,7 @@
 /** Checks the definition of a typed state machine. It changes nothing in the thread, so an app may import its machine. */
 import { types } from 'node:util';
 import { ScriptoriumError } from '../../errors.ts';
+import { noteOrigin } from '../../machine/origin.ts';
 import { CALL_NAME } from '../format/calls.ts';
 import type { CheckedDefinition, Handler, Handlers, Machine, MachineDefinition } from '../format/definition.ts';
 import { TypedMachine } from './machine.ts';
@@ -28,7 +29,9 @@ export function defineMachine<
   Timers extends Handlers = Handlers,
 >(definition: MachineDefinition<State, Commands, Queries, Timers>): Machine<State, Commands, Queries> {
   const checked = check(definition) as CheckedDefinition<State, Commands, Queries>;
-  return Object.assign(() => new TypedMachine(checked), { definition: checked });
+  const machine = Object.assign(() => new TypedMachine(checked), { definition: checked });
+  noteOrigin(machine);
+  return machine;
 }
 
 function check(given: unknown): CheckedDefinition {

@@ -1,5 +1,7 @@
 /** A value that is not plain data, or exceeds a limit. The message says where in the value, and what to do instead. */
 export class UnstorableValue extends TypeError {
+  /** How many this thread has made. An outcome has only the message, and `checkMachine` must tell them from other errors. */
+  static count = 0;
   override readonly name = 'UnstorableValue';
   readonly #reason: string;
   #path = '';
@@ -7,6 +9,7 @@ export class UnstorableValue extends TypeError {
   constructor(reason: string) {
     super(reason);
     this.#reason = reason;
+    UnstorableValue.count++;
   }
 
   /** Puts `step` before the path. Paths are built while the error travels up, so a walk that succeeds pays nothing. */
