@@ -23,7 +23,11 @@ interface Suspect {
 }
 
 /** A sound state machine is run only with this one. */
-const EVERYTHING: Suspect = { treatment: { isElsewhere: true, queries: 'for-all', restores: true, restarts: true }, kind: 'nondeterministic', other: 'on another worker' };
+const EVERYTHING: Suspect = {
+  treatment: { isElsewhere: true, queries: 'for-all', restores: true, restarts: true },
+  kind: 'nondeterministic',
+  other: 'on another worker',
+};
 
 /** The first treatment that makes a difference names the fault. */
 const SUSPECTS: readonly Suspect[] = [
