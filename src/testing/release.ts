@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url';
 import { ScriptoriumError } from '../errors.ts';
 import { bundleModule } from '../machine/bundle.ts';
 import type { Bundle } from '../machine/code.ts';
-import { originOf } from '../machine/origin.ts';
+import { originOf } from '../machine/programs/origin.ts';
 
 export interface Release {
   readonly module: URL;

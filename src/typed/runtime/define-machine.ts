@@ -1,7 +1,7 @@
 /** Checks the definition of a typed state machine. It changes nothing in the thread, so an app may import its machine. */
 import { types } from 'node:util';
 import { ScriptoriumError } from '../../errors.ts';
-import { noteOrigin } from '../../machine/origin.ts';
+import { noteOrigin } from '../../machine/programs/origin.ts';
 import { CALL_NAME } from '../format/calls.ts';
 import type { CheckedDefinition, Handler, Handlers, Machine, MachineDefinition } from '../format/definition.ts';
 import { TypedMachine } from './machine.ts';
