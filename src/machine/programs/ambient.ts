@@ -163,8 +163,8 @@ function forbid(owner: object, ownerName: string, names: readonly string[], reme
   for (const name of names) replace(owner, name, () => refuse(`${ownerName}.${name}()`, remedy));
 }
 
-/** Does nothing if this version of Node.js has no such method. */
-function replace(
+/** Lets `inside` stand in for a method within a machine. Does nothing if this version of Node.js has no such method. */
+export function replace(
   owner: object,
   name: string,
   inside: (self: unknown, given: unknown[], original: Method) => unknown,

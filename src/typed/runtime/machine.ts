@@ -16,6 +16,7 @@ import type { CheckedDefinition } from '../format/definition.ts';
 import { Commands } from './commands.ts';
 import { Parts } from './parts.ts';
 import { answerQuery, checkCalls, describe } from './queries.ts';
+import { allowCloningDrafts } from './structured-clone.ts';
 
 const REMEDY = 'call it with machineClient or `scriptorium call`';
 
@@ -29,6 +30,7 @@ export class TypedMachine implements StateMachine {
 
   constructor(definition: CheckedDefinition) {
     guardAmbient();
+    allowCloningDrafts();
     this.#definition = definition;
     this.#parts = new Parts(definition);
     this.#commands = new Commands(definition, this.#parts);
