@@ -1,6 +1,6 @@
 /**
- * `npm run bench -- typed [ROUNDS]`: what a typed state machine costs. Each line compares two figures that were measured
- * in this run. Ends with 1 if one with a target misses it.
+ * `npm run bench -- typed [ROUNDS [PART …]]`: what a typed state machine costs. The parts are counter, timers, map and apply.
+ * Each line compares two figures of this run. Ends with 1 if a line misses its target.
  */
 import assert from 'node:assert/strict';
 import { fileURLToPath } from 'node:url';
@@ -45,10 +45,10 @@ function report(line: string, isMet: boolean): void {
   if (!isMet) process.exitCode = 1;
 }
 
-async function withCluster<T>(module: string, use: (client: Client, cluster: Cluster) => Promise<T>): Promise<T> {
-  return await Cluster.with({ workers: 1, machine: fileURLToPath(new URL(module, import.meta.url)) }, async (cluster) => {
+async function withCluster(module: string, use: (client: Client, cluster: Cluster) => Promise<void>): Promise<void> {
+  await Cluster.with({ workers: 1, machine: fileURLToPath(new URL(module, import.meta.url)) }, async (cluster) => {
     await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
-    return await use(client, cluster);
+    await use(client, cluster);
   });
 }
 
@@ -130,7 +130,16 @@ async function idleTimers(client: Client, cluster: Cluster): Promise<void> {
   report(`idle servers: ${shares} (target: within 1 % of a core)`, pending - without <= 1);
 }
 
-await withCluster('../examples/counter.js', (bytes) => withCluster(TYPED, (typed) => counters(bytes, typed)));
-await withCluster(TYPED, idleTimers);
-await withCluster(TYPED, (small) => withCluster(TYPED, (large) => sizesInCluster(small, large)));
-await sizesInApply();
+const PARTS: Record<string, () => Promise<void>> = {
+  counter: () =>
+    withCluster('../examples/counter.js', (bytes) => withCluster(TYPED, (typed) => counters(bytes, typed))),
+  timers: () => withCluster(TYPED, idleTimers),
+  map: () => withCluster(TYPED, (small) => withCluster(TYPED, (large) => sizesInCluster(small, large))),
+  apply: sizesInApply,
+};
+
+for (const name of process.argv.length > 3 ? process.argv.slice(3) : Object.keys(PARTS)) {
+  const part = PARTS[name];
+  if (part === undefined) throw new Error(`there is no part ${name}; there are ${Object.keys(PARTS).join(', ')}`);
+  await part();
+}

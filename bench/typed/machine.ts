@@ -53,7 +53,10 @@ export default defineMachine({
     fill: command(z.object({ shape, from: z.number(), count: z.number() }), (state, { shape, from, count }) => {
       for (let position = from; position < from + count; position++) SHAPES[shape].add(state, keyOf(position));
     }),
-    change: command(z.object({ shape, key: z.string() }), (state, { shape, key }) => void SHAPES[shape].change(state, key)),
+    change: command(
+      z.object({ shape, key: z.string() }),
+      (state, { shape, key }) => void SHAPES[shape].change(state, key),
+    ),
     setTimers: command(z.number(), (_state, count, context) => {
       for (let done = 0; done < count; done++) context.after(DAY_MILLIS + done, 'add', 1);
     }),

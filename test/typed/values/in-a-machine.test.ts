@@ -18,5 +18,8 @@ test('inside a machine, structuredClone copies a part of the state', () => {
   })(undefined);
   const call = encodeCalls(TYPED_COMMAND.calls, [{ name: 'empty', key: '', input: encodeValue(undefined) }]);
   const result = machine.apply(call, { index: 1, term: 1, timestampMillis: 0, random: () => 0 })!;
-  assert.deepEqual(decodeValue(decodeOutcomes(result, 1)[0]!.value), { items: new Map([['tea', 1]]), since: new Date(5) });
+  assert.deepEqual(decodeValue(decodeOutcomes(result, 1)[0]!.value), {
+    items: new Map([['tea', 1]]),
+    since: new Date(5),
+  });
 });
