@@ -87,6 +87,7 @@ const FILES = {
     'e2e/slow-links',
     'e2e/stopped',
     'e2e/swap',
+    'e2e/typed-machine',
     'e2e/unruly-machine',
     'e2e/unsafe-recovery',
     'e2e/unsteady',

@@ -12,6 +12,9 @@ export type StreamsServer = Pick<HttpPort, 'address' | 'status' | 'close'>;
 export async function startStreamsServer(options: StreamsServerOptions): Promise<StreamsServer> {
   // Another state machine would take the requests for commands of its own.
   if (options.service.hasLogs === false)
-    throw new ScriptoriumError('BAD_OPTION', 'the HTTP port needs a state machine with named logs (scriptorium/logs)');
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      'the HTTP port needs a state machine with named logs (scriptorium/logs, or a typed one)',
+    );
   return await HttpPort.open(options, new StreamsHandler(options.service));
 }

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { KEY_VALUE_STORE } from '../../src/kv/store/module.ts';
 import { hashOfVersion, namingCommand } from '../../src/machine/code.ts';
 import type { StateMachine } from '../../src/machine/contract.ts';
 import { MachineHost } from '../../src/machine/host.ts';
@@ -24,7 +25,7 @@ for (const { name, version, path, create } of MACHINES)
   });
 
 test('a log of another version is refused', async () => {
-  const { name, version, module } = MACHINES[0]!;
+  const { name, version, module } = KEY_VALUE_STORE;
   const host = await MachineHost.start({ name, version, module });
   const swapping = host.swap(namingCommand(name, { file: name, hash: hashOfVersion(version + 1) }), 2);
   await assert.rejects(

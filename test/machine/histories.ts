@@ -17,8 +17,12 @@ import { NAMED_LOGS } from '../../src/logs/module.ts';
 import createNamedLogs from '../../src/logs/state/machine.ts';
 import type { StateMachine } from '../../src/machine/contract.ts';
 import { Entry } from '../../src/machine/entry.ts';
+import { RUNTIME_VERSION } from '../../src/machine/programs/typed-bundle.ts';
 import { Random } from '../../src/tools/stress/random.ts';
+import { type Call, encodeCalls, TYPED_COMMAND } from '../../src/typed/format/calls.ts';
+import { encodeValue } from '../../src/typed/values/index.ts';
 import { ROOT } from '../harness/root.ts';
+import bank from '../typed/runtime/bank.ts';
 
 /** All bytes are in base64. A step is a command and its result, with a space between them. */
 export interface History {
@@ -98,9 +102,26 @@ function logsCommand(random: Random, index: number): Uint8Array {
   return encodeOperation(random.pick(operations));
 }
 
+function typedCommand(random: Random, index: number): Uint8Array {
+  if (index % 10 === 0) return Uint8Array.of(TYPED_COMMAND.fire);
+  if (index % 10 === 5) return logsCommand(random, 3);
+  const call = (): Call => {
+    const input = { account: random.pick(['a', 'b', 'c']), amount: random.pick([1, 5, 20, -1]) };
+    const name = random.pick(['deposit', 'deposit', 'withdraw', 'reserve', 'release', 'refund']);
+    return { name, key: random.pick(['', '', `k${random.integer(0, 9)}`]), input: encodeValue(input) };
+  };
+  return encodeCalls(TYPED_COMMAND.calls, [call(), call()]);
+}
+
 export const MACHINES = [
   { ...KEY_VALUE_STORE, create: (): StateMachine => createKeyValueStore(undefined), command: storeCommand },
   { ...NAMED_LOGS, create: createNamedLogs, command: logsCommand },
+  {
+    name: 'typed runtime',
+    version: RUNTIME_VERSION,
+    create: (): StateMachine => bank(undefined),
+    command: typedCommand,
+  },
 ].map((one) => {
   const path = join(ROOT, 'test', 'golden', 'machines', `${one.name.replaceAll(' ', '-')}-v${one.version}.json`);
   return { ...one, path };

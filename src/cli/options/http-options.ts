@@ -20,5 +20,5 @@ export function checkHttpOptions(settings: Settings<typeof httpOptions> & { read
   if (settings.http === undefined && (settings.httpTokens ?? settings.httpCertificate) !== undefined)
     throw badOption('--http-tokens and --http-certificate need --http');
   if (settings.http !== undefined && settings.machine === undefined)
-    throw badOption('--http serves named logs; it needs --machine scriptorium/logs');
+    throw badOption('--http serves named logs; it needs --machine scriptorium/logs, or a typed machine');
 }

@@ -27,6 +27,13 @@ const CRYPTO = [
   'generatePrimeSync',
 ];
 const DATE_FIELDS = ['FullYear', 'Month', 'Date', 'Day', 'Hours', 'Minutes', 'Seconds', 'Milliseconds'];
+/** What `toUTCString` gives, and how the local texts are made of its parts. */
+const UTC_TEXT = /^(\w+), (\d+) (\w+) (\S+) (\S+) GMT$/;
+const DATE_TEXTS = {
+  toString: '$1 $3 $2 $4 $5 GMT+0000 (Coordinated Universal Time)',
+  toDateString: '$1 $3 $2 $4',
+  toTimeString: '$5 GMT+0000 (Coordinated Universal Time)',
+};
 const ISO_WITHOUT_ZONE = /^[+-]?\d+-\d\d-\d\dT[\d:.]+$/i;
 const ISO_DATE_OR_ZONED = /^[+-]?\d{4,6}(-\d\d){0,2}$|\d\s*Z$|\b(GMT|UTC?|[ECMP][SD]T)\b|:\d\d(\.\d+)?\s*[+-]\d\d/i;
 
@@ -116,7 +123,8 @@ function guardTimeZone(): void {
     for (const verb of ['get', 'set'])
       replace(prototype, verb + field, (self, given) => prototype[`${verb}UTC${field}`]?.apply(self, given));
   replace(prototype, 'getTimezoneOffset', () => 0);
-  forbid(prototype, 'date', ['toString', 'toDateString', 'toTimeString'], 'use date.toISOString()');
+  for (const [name, pattern] of Object.entries(DATE_TEXTS))
+    replace(prototype, name, (self) => (self as Date).toUTCString().replace(UTC_TEXT, pattern));
   const inUtc = ([locale = 'en-US', options]: unknown[]): unknown[] => [
     locale,
     { timeZone: 'UTC', ...Object(options) },
@@ -138,8 +146,9 @@ function guardChance(): void {
 
 function isGuarded(): boolean {
   if (scope !== LOADING) return scope !== null;
-  const [caller] = framesOf(new Error());
-  return caller !== undefined && !caller.isLibrary;
+  const lines = String(new Error().stack).split('\n');
+  const caller = lines.find((line, at) => at > 0 && !line.includes('/programs/ambient.'));
+  return framesOf({ stack: caller ?? '' })[0]?.isLibrary === false;
 }
 
 function entryFor(what: string): EntryContext {

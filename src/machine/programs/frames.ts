@@ -10,7 +10,7 @@ export interface Frame {
 const FRAME = /^ {4}at (?:.*? \()?(?:file:\/\/)?(\/.*\/)([^/]+:\d+):\d+\)?$/gm;
 
 /** The frames that are neither of Node.js nor of this package, the innermost first. */
-export function framesOf({ stack }: Error): Frame[] {
+export function framesOf({ stack }: Pick<Error, 'stack'>): Frame[] {
   const own = new URL('../../', import.meta.url);
   // With source maps, frames name the sources in place of the compiled files.
   const ownDirectories = [own.pathname, fileURLToPath(own)].flatMap((path) => [

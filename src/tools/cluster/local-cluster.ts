@@ -158,7 +158,7 @@ const addressFlags = ({ address, behind, admin }: LocalServer): readonly string[
     ? ['--listen', address, '--admin', admin]
     : ['--listen', behind, '--advertise', address, '--admin', admin];
 
-export interface LocalClusterOptions extends Pick<ServerOptions, 'machine' | 'flags' | 'workerFlags'> {
+export interface LocalClusterOptions extends Pick<ServerOptions, 'machine' | 'hasLogs' | 'flags' | 'workerFlags'> {
   readonly directory: string;
   /** Scribes use ports from `basePort` + 1 on, workers from `basePort` + 20 on. Default 7100 for a new cluster. */
   readonly basePort?: number | undefined;

@@ -4,7 +4,7 @@
  *
  *   calls: for each call its name, its idempotency key as `u8 length` and UTF-8 (empty: none), and its input as a value.
  *   query, check: the same. A query has one call, and no key.
- *   describe: nothing.
+ *   describe, timers: nothing.
  *
  * The answer has an outcome for each call, and one for `describe`: a `u8 status` and a value.
  */
@@ -15,7 +15,7 @@ import { ByteWriter } from '../../wire/byte-writer.ts';
 /** Commands and queries of a lower kind belong to the named logs. */
 export const FIRST_TYPED_KIND = 200;
 export const TYPED_COMMAND = { calls: 200, fire: 201 } as const;
-/** `check` validates the inputs of commands, and runs none. */
+/** `check` validates the inputs of commands, and runs none. `timers` throws if a pending timer could not run. */
 export const TYPED_QUERY = { query: 200, check: 201, describe: 202, timers: 203, watch: 204 } as const;
 
 /** What became of a call. Only `returned` has changed the state. */

@@ -20,6 +20,12 @@ export function unknownName(kind: string, name: string, known: object): Rejectio
   return new Rejection(OUTCOME.unknown, `the state machine has no ${kind} ${name}; it has ${names}`);
 }
 
+export function timerHandler({ timers, commands }: CheckedDefinition, name: string): Handler {
+  const handler = timers[name] ?? commands[name];
+  if (handler === undefined) throw unknownName('timer or command', name, { ...timers, ...commands });
+  return handler;
+}
+
 export class Commands {
   readonly #definition: CheckedDefinition;
   readonly #parts: Parts;
@@ -63,7 +69,7 @@ export class Commands {
   fireDue(entry: EntryContext): void {
     const fire = ({ command, input }: Timer): void => {
       try {
-        this.#run(this.#timerHandler(command), command, decodeValue(input), entry, true);
+        this.#run(timerHandler(this.#definition, command), command, decodeValue(input), entry, true);
       } catch (error) {
         throw error instanceof Rejection ? error : new Error(describeThrown(error));
       }
@@ -137,7 +143,7 @@ export class Commands {
   #after(entry: EntryContext, millis: number, name: string, input: unknown, options: TimerOptions = {}): void {
     const bytes = encodeValue(input, 'input');
     try {
-      validated(this.#timerHandler(name), name, decodeValue(bytes));
+      validated(timerHandler(this.#definition, name), name, decodeValue(bytes));
     } catch (error) {
       // The mistake is the machine's, not that of its caller's input.
       throw error instanceof Rejection ? new TypeError(`after: ${error.message}`) : error;
@@ -145,13 +151,6 @@ export class Commands {
     if (typeof options !== 'object' || Object.keys(options).some((key) => key !== 'id'))
       throw new TypeError('after: the options are { id }');
     this.#parts.timers.after(entry.timestampMillis, millis, name, bytes, options.id);
-  }
-
-  #timerHandler(name: string): Handler {
-    const { timers, commands } = this.#definition;
-    const handler = timers[name] ?? commands[name];
-    if (handler === undefined) throw unknownName('timer or command', name, { ...timers, ...commands });
-    return handler;
   }
 }
 

@@ -4,7 +4,7 @@ import { refusalCount } from '../../machine/programs/ambient.ts';
 import { type Call, type CallOutcome, type MachineDescription, OUTCOME } from '../format/calls.ts';
 import type { CheckedDefinition, Handler } from '../format/definition.ts';
 import { decodeValue } from '../values/index.ts';
-import { unknownName } from './commands.ts';
+import { timerHandler, unknownName } from './commands.ts';
 import { outcomeOf, outcomeOfThrown, returned, validated } from './outcomes.ts';
 import type { Parts } from './parts.ts';
 
@@ -50,8 +50,20 @@ export function checkCalls({ commands }: CheckedDefinition, { keys }: Parts, cal
   });
 }
 
+/** Asked of new code before it is deployed. Throws if a pending timer could not run. */
+export function checkTimers(definition: CheckedDefinition, { timers }: Parts): void {
+  for (const { command, input } of timers.pending()) {
+    try {
+      checkInput(timerHandler(definition, command), command, input);
+    } catch (error) {
+      const remedy = 'keep its handler and schema until such timers have fired';
+      throw new Error(`a pending timer could not run (${(error as Error).message}); ${remedy}`);
+    }
+  }
+}
+
 /** Throws like `validated`, unless the schema needs the clock or chance of an entry. */
-export function checkInput(handler: Handler, name: string, input: Uint8Array): void {
+function checkInput(handler: Handler, name: string, input: Uint8Array): void {
   const refusals = refusalCount();
   try {
     validated(handler, name, decodeValue(input));

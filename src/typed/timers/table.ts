@@ -86,6 +86,11 @@ export class TimerTable {
     }
   }
 
+  /** In the order in which they fire. */
+  pending(): readonly Timer[] {
+    return this.#queue.sorted();
+  }
+
   /** The result of a `FIRE_TIMERS` command. */
   fired(nowMillis: number): Uint8Array {
     return encodeFired({ nowMillis, nextMillis: this.#queue.first?.dueMillis ?? null });

@@ -4,7 +4,7 @@
  */
 import { systemClock } from '../../base/clock.ts';
 import { PeriodicTask, warnIn } from '../../base/periodic-task.ts';
-import type { MachineCode } from '../../core/types.ts';
+import type { Index, MachineCode } from '../../core/types.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
 import { isSameCode, namingCommand, versionOf } from '../../machine/code.ts';
 import type { MachineHost } from '../../machine/host.ts';
@@ -14,7 +14,7 @@ import { HEX_128 } from '../../wire/fields.ts';
 import { onlyByEngine, type RunningWorker } from '../running-worker.ts';
 import type { Snapshots } from '../snapshots/snapshots.ts';
 import { storeBundle } from './bundles.ts';
-import { proveOldCode, tryCode, withReplay } from './trial.ts';
+import { isTypedCode, proveOldCode, tryCode, tryOnLastState, withReplay } from './trial.ts';
 
 const POLL_MILLIS = 500;
 /** A new leader has not heard of all workers yet, so they must agree in this many polls in a row. */
@@ -42,7 +42,7 @@ export class Deploys {
   /** For which of these a trial has shown that the running code passes on its whole state. */
   #proven: string | null = null;
   readonly #unwatch: (() => void) | undefined;
-  /** True while the last entries are replayed by other code. */
+  /** True while other code is tried on the last entries. */
   holdsWrites = false;
   #refusal: { readonly message: string; readonly pauseMillis: number; readonly at: number } | null = null;
 
@@ -170,17 +170,28 @@ export class Deploys {
     const from = { file: host.code.file, hash: host.code.hash };
     await withReplay(this.#worker, this.#snapshots, { from, to }, async (compare) => {
       await this.#store(to);
-      this.holdsWrites = true;
       try {
-        // Batches were on their way when the hold began.
-        for (let compared = 0; compared !== driver.core.tail.index; compared = await compare())
-          if (!this.#isInCharge) throw driver.notLeader();
+        await this.#holdWrites(compare);
         await driver.swap({ from, to, replays: true });
       } finally {
-        this.holdsWrites = false;
-        driver.step({ kind: 'tick' });
+        this.#releaseWrites();
       }
     });
+  }
+
+  /** Resolves when `follow` has reached the end of the log, which then stays there until `releaseWrites`. */
+  async #holdWrites(follow: () => Promise<Index>): Promise<void> {
+    const { driver } = this.#worker;
+    this.holdsWrites = true;
+    // Batches were on their way when the hold began.
+    for (let reached = 0; reached !== driver.core.tail.index; reached = await follow())
+      if (!this.#isInCharge) throw driver.notLeader();
+  }
+
+  #releaseWrites(): void {
+    if (!this.holdsWrites) return;
+    this.holdsWrites = false;
+    this.#worker.driver.step({ kind: 'tick' });
   }
 
   async #nameMachine(): Promise<void> {
@@ -206,7 +217,15 @@ export class Deploys {
 
   async #order(to: MachineCode): Promise<void> {
     const { host, driver } = this.#worker;
-    await driver.swap({ from: { file: host.code.file, hash: host.code.hash }, to });
+    const from = { file: host.code.file, hash: host.code.hash };
+    try {
+      // A migration may throw on what was written since the trial, and the order would then be a poison entry.
+      if (!isSameCode(from, to) && (await isTypedCode(this.#thread, to)))
+        await tryOnLastState(this.#worker, this.#snapshots, to, (follow) => this.#holdWrites(follow)).catch(notOrdered);
+      await driver.swap({ from, to });
+    } finally {
+      this.#releaseWrites();
+    }
     if (isSameCode(host.code, to)) return;
     const message = `another order came first; the state machine is ${host.code.file} now`;
     throw new ScriptoriumError('CHANGE_REFUSED', message);

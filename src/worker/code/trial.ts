@@ -1,8 +1,10 @@
 /** What new code must show before it is ordered. It works only on copies of the state, so a refusal changes nothing. */
 import type { Index, MachineCode, Swap } from '../../core/types.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
-import { differenceOf } from '../../machine/checkpoint.ts';
+import { type Checkpoint, differenceOf } from '../../machine/checkpoint.ts';
 import type { MachineHost } from '../../machine/host.ts';
+import { isTyped } from '../../machine/programs/typed-bundle.ts';
+import { TYPED_QUERY } from '../../typed/format/calls.ts';
 import type { RunningWorker } from '../running-worker.ts';
 import { catchUp } from '../snapshots/catch-up.ts';
 import { NoCopy } from '../snapshots/copies.ts';
@@ -30,7 +32,7 @@ export async function tryCode({ driver }: RunningWorker, snapshots: Snapshots, t
     snapshots.withCopy(async (copy) => {
       const before = await countBlocks(copy.blocks(), Number.POSITIVE_INFINITY);
       return await blameNewCode(to, async () => {
-        await copy.host.replace(to, copy.host.appliedIndex);
+        await takeOver(copy, to);
         if (!(await restoreOwnSnapshot(copy, to, queries, MAX_GROWTH * before + SMALL_SNAPSHOT_BLOCKS))) return false;
         await copy.rehearse(copy.lastCommands());
         return true;
@@ -38,6 +40,45 @@ export async function tryCode({ driver }: RunningWorker, snapshots: Snapshots, t
     });
   // No client may ever ask the empty query, so it is no fault to die of it.
   if (!(await attempt([...driver.live.recentQueries, EMPTY_QUERY]).catch(blameOldCode(to)))) await attempt([]);
+}
+
+/**
+ * Rejects unless `to` takes over the state after the last entry of the log. `holdWrites` is called as late as can be, and
+ * must see that the log ends there.
+ */
+export function tryOnLastState(
+  worker: RunningWorker,
+  snapshots: Snapshots,
+  to: MachineCode,
+  holdWrites: (follow: () => Promise<Index>) => Promise<void>,
+): Promise<void> {
+  return snapshots.withCopy(async (copy) => {
+    const follow = async (): Promise<Index> => (await followLive(worker, copy)).index;
+    await follow();
+    await holdWrites(follow);
+    await blameNewCode(to, () => takeOver(copy, to));
+  });
+}
+
+/** Brings the copy to all that is acknowledged, and resolves with the checkpoint of the state that serves. */
+async function followLive(worker: RunningWorker, copy: Shadow): Promise<Checkpoint> {
+  const unsure = await catchUp(worker);
+  if (unsure !== null) throw unsure;
+  const live = await worker.driver.live.whilePaused(() => (worker.thread as MachineHost).checkpoint());
+  await copy.catchUp(live.index);
+  return live;
+}
+
+export async function isTypedCode({ library }: MachineHost, code: MachineCode): Promise<boolean> {
+  const program = await library.programOf(code);
+  return 'text' in program && isTyped(program.text);
+}
+
+async function takeOver({ host }: Shadow, to: MachineCode): Promise<void> {
+  await host.replace(to, host.appliedIndex);
+  if (!(await isTypedCode(host, to))) return;
+  const [answer] = await host.read([Uint8Array.of(TYPED_QUERY.timers)]);
+  if (answer instanceof Error) throw failed(answer.message);
 }
 
 /**
@@ -50,12 +91,9 @@ export async function withReplay(
   { from, to }: Swap,
   use: (compare: () => Promise<Index>) => Promise<void>,
 ): Promise<void> {
-  const { driver, thread } = worker;
+  const { thread } = worker;
   const compare = async (copy: Shadow): Promise<Index> => {
-    const unsure = await catchUp(worker);
-    if (unsure !== null) throw unsure;
-    const live = await driver.live.whilePaused(() => (thread as MachineHost).checkpoint());
-    await copy.catchUp(live.index);
+    const live = await followLive(worker, copy);
     const difference = differenceOf(live, await copy.host.checkpoint());
     if (difference !== null) throw failed(`it ${difference}`);
     return live.index;

@@ -5,6 +5,7 @@ import { systemClock } from '../../../base/clock.ts';
 import { MAX_SCRIBES } from '../../../core/limits.ts';
 import { isScriptoriumError } from '../../../errors.ts';
 import { Reloader } from '../../../operator/control/reload.ts';
+import { isTypedModule } from '../../../operator/control/typed-module.ts';
 import { awaitLeader, type Replay } from '../../../rpc/status-queries.ts';
 import {
   clusterFileIn,
@@ -151,8 +152,12 @@ export const dev = defineCommand({
   async run(settings) {
     checkEngineOptions(settings);
     const { httpTokens } = settings;
-    if (httpTokens !== undefined && settings.machine !== 'scriptorium/logs')
-      throw badOption('--http-tokens is for the HTTP port of named logs; it needs --machine scriptorium/logs');
+    const { machine } = settings;
+    const hasLogs = machine === 'scriptorium/logs' || (machine !== undefined && (await isTypedModule(machine)));
+    if (httpTokens !== undefined && !hasLogs)
+      throw badOption(
+        '--http-tokens is for the HTTP port of named logs; it needs --machine scriptorium/logs, or a typed machine',
+      );
     const stopped = toldToStop();
     const { dir, scribeCount: scribes, workerCount: workers, basePort, allowBuffered: buffered } = settings;
     const timeout = flag('--election-timeout-millis', settings.electionTimeoutMillis);
@@ -164,7 +169,8 @@ export const dev = defineCommand({
       basePort,
       scribes,
       workers,
-      machine: settings.machine,
+      machine,
+      hasLogs,
       engineFlags: engineFlags(settings),
       allowBuffered: buffered,
       flags: ['--transport', settings.transport, '--log-level', settings.logLevel, ...timeout],
