@@ -1,7 +1,7 @@
 /** A user's project in TypeScript, under node:test and under vitest. Each run must end by itself, and print no log. */
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
-import { mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { promisify } from 'node:util';
@@ -36,7 +36,10 @@ async function run(context: TestContext, files: Record<string, string>, ...args:
     ...files,
   });
   for (const folder of ['node_modules', 'temporary']) mkdirSync(join(cwd, folder));
-  symlinkSync(ROOT, join(cwd, 'node_modules/scriptorium'));
+  // A copy, as if it were installed: vitest would compile a linked package as a part of the project.
+  const installed = join(cwd, 'node_modules/scriptorium');
+  for (const name of ['package.json', 'dist/src']) cpSync(join(ROOT, name), join(installed, name), { recursive: true });
+  for (const name of ['node_modules', 'build']) symlinkSync(join(ROOT, name), join(installed, name));
   for (const name of ['zod', 'vitest']) symlinkSync(join(ROOT, 'node_modules', name), join(cwd, 'node_modules', name));
   const env = { ...process.env, NODE_TEST_CONTEXT: undefined, NO_COLOR: '1', TMPDIR: join(cwd, 'temporary') };
   const { stdout, stderr } = await promisify(execFile)(process.execPath, args, { cwd, env, timeout: 120_000 });
