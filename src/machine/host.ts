@@ -13,7 +13,7 @@ import { asStateDigest, type Checkpoint } from './checkpoint.ts';
 import { describeCode, isSameCode } from './code.ts';
 import { CrashHistory } from './crash-history.ts';
 import { CrashLocation } from './crash-location.ts';
-import { MachineThread } from './machine-thread.ts';
+import { MachineThread, type MachineThreadOptions } from './machine-thread.ts';
 import { MemoryGauge } from './memory/memory-gauge.ts';
 import { type PackedTask, packApply, packRead, unpackResults } from './packing.ts';
 import { CodeLibrary, codeInPlaceOf, type StandIn } from './programs/library.ts';
@@ -71,7 +71,7 @@ export interface MachineOptions {
   readonly version?: number;
 }
 
-export interface MachineHostOptions extends MachineOptions {
+export interface MachineHostOptions extends MachineOptions, Pick<MachineThreadOptions, 'execArgv'> {
   /** True for a state machine that serves nobody: it gets less processor time than others. */
   readonly isBackground?: boolean;
   /** Shared by all threads of a worker. Without it, the module is bundled as it is now. */
@@ -120,7 +120,7 @@ export class MachineHost {
   #appliedIndex = 0;
 
   private constructor(options: MachineHostOptions, library: CodeLibrary, crashes: CrashHistory) {
-    const { resourceLimits, runDeadlineMillis = 10_000 } = options;
+    const { runDeadlineMillis = 10_000 } = options;
     if (!(runDeadlineMillis >= 100 && runDeadlineMillis <= 600_000)) {
       throw new ScriptoriumError('BAD_OPTION', `runDeadlineMillis is ${runDeadlineMillis}; 100 to 600000 is allowed`);
     }
@@ -129,9 +129,9 @@ export class MachineHost {
     this.#loaded = library.own;
     this.#crashes = crashes;
     this.#thread = new MachineThread({
+      ...options,
       gauge: this.#gauge,
       isCopy: options.isBackground === true,
-      ...(resourceLimits === undefined ? {} : { resourceLimits }),
       replied: (reply) => this.#replied(reply),
       died: (cause) => this.#died(cause),
     });

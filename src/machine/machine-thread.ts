@@ -20,6 +20,8 @@ export interface MachineThreadOptions {
   readonly gauge: MemoryGauge;
   readonly isCopy: boolean;
   readonly resourceLimits?: ResourceLimits;
+  /** Flags of Node.js for the thread. Default: those of the process. */
+  readonly execArgv?: readonly string[] | undefined;
   replied(reply: Reply): void;
   /** Called when the thread has died and its state is lost. The thread pool is already starting a new thread. */
   died(cause: unknown): void;
@@ -32,7 +34,7 @@ export class MachineThread {
   #cause: unknown = null;
   #stopping: Promise<void> | null = null;
 
-  constructor({ gauge, isCopy, resourceLimits, replied, died }: MachineThreadOptions) {
+  constructor({ gauge, isCopy, resourceLimits, execArgv, replied, died }: MachineThreadOptions) {
     this.#gauge = gauge;
     if (isCopy) copies.add(this);
     this.#pool = new Piscina({
@@ -41,6 +43,7 @@ export class MachineThread {
       maxThreads: 1,
       atomics: 'disabled', // the thread waits at its mailbox instead
       recordTiming: false,
+      ...(execArgv && { execArgv: [...execArgv] }),
       resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MEBIBYTES, ...resourceLimits },
     });
     const { port1: port, port2 } = new MessageChannel();

@@ -161,7 +161,8 @@ export class Servers {
         machine: { module, name: this.#machineName, options: machineOptions },
         logger,
       },
-      { clock, bundle },
+      // A bundle needs none of a test runner's loaders, and with them each thread would take a second to start.
+      { clock, bundle, execArgv: [] },
     );
     this.#workers.set(port, this.#watched(worker));
   }

@@ -59,6 +59,8 @@ export interface SharedParts {
   readonly clock?: Clock;
   /** The state machine's module, bundled already. */
   readonly bundle?: Bundle;
+  /** Flags of Node.js for the state machine's threads. */
+  readonly execArgv?: readonly string[];
 }
 
 /**
@@ -160,7 +162,10 @@ export class WorkerNode implements LogService {
   static start(options: WorkerNodeOptions): Promise<WorkerNode>;
   /** @internal */
   static start(options: WorkerSettings, shared?: SharedParts): Promise<WorkerNode>;
-  static async start(options: WorkerSettings, { clock = systemClock, bundle }: SharedParts = {}): Promise<WorkerNode> {
+  static async start(
+    options: WorkerSettings,
+    { clock = systemClock, bundle, execArgv }: SharedParts = {},
+  ): Promise<WorkerNode> {
     checkWorkerOptions(options);
     checkServerRuntime();
     const opened = await openServerSecurity(options);
@@ -168,7 +173,9 @@ export class WorkerNode implements LogService {
       opened.security.credentials?.checkServes({ clusterId: options.clusterId, role: 'worker', id: options.workerId });
       const transport = await selectTransport(options.transport ?? 'auto', opened.security);
       const given = options.machine;
-      const machine = isEngine(given) ? given : { ...given, library: await CodeLibrary.open({ ...given, bundle }) };
+      const machine = isEngine(given)
+        ? given
+        : { ...given, execArgv, library: await CodeLibrary.open({ ...given, bundle }) };
       const node = new WorkerNode({ ...options, machine }, transport, opened, clock);
       await node.#live();
       node.#readiness.start();
