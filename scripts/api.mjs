@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 /**
  * Checks the public API of the compiled package: API Extractor's report of each entry point must be the one in
- * docs/reference/api, every type in a signature must be exported, and docstrings must have their tags.
+ * docs/reference/api, every type in a signature must be exported by an entry point, and docstrings must have their tags.
  *
  *   node scripts/api.mjs [--update]      --update rewrites the reports, after a deliberate change
  */
@@ -74,15 +74,25 @@ function* missingTags(items) {
   }
 }
 
+/** The names that users can import, from whichever entry point. */
+function exportedNames(program) {
+  const checker = program.getTypeChecker();
+  const exportsOf = (file) => checker.getExportsOfModule(checker.getSymbolAtLocation(program.getSourceFile(file)));
+  return new Set(files.flatMap(exportsOf).map(({ name }) => name));
+}
+
 try {
   const configs = entryPoints.map(configure);
   const compilerState = CompilerState.create(configs[0], { additionalEntryPoints: files });
+  const exported = exportedNames(compilerState.program);
   for (const config of configs) {
     const { succeeded, apiReportChanged } = Extractor.invoke(config, {
       compilerState,
       localBuild: isUpdate,
       printApiReportDiff: !isUpdate,
       messageCallback(message) {
+        if (message.messageId === 'ae-forgotten-export' && exported.has(/"(\w+)"/.exec(message.text)[1]))
+          message.logLevel = 'none';
         message.handled = message.logLevel === 'info';
       },
     });

@@ -3,7 +3,6 @@
  * @packageDocumentation
  */
 
-export type { Logger } from './base/log.ts';
 export type { Chance } from './testing/check/chance.ts';
 export {
   type CallCounts,
