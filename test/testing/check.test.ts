@@ -104,6 +104,12 @@ test('passes a sound machine with inputs from its schemas, which meet', async ()
   assert.deepEqual([others, snapshots], [{ invalid: 0, failed: 0 }, true]);
 });
 
+test('inputs for a name that the machine lacks are refused, by the compiler too', async () => {
+  const commands = { hodl: [{ seat: 'A1', millis: 1 }] };
+  // @ts-expect-error: there is no such command
+  await assert.rejects(checkMachine(shop, { commands }), /commands\.hodl: the machine has no such name/);
+});
+
 test('the seed decides the steps', async (context) => {
   const module = moduleOf(context, bytes({}));
   const check = (seed: number) => checkMachine(module, { ...BYTE_INPUTS, seed });

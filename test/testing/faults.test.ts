@@ -1,8 +1,11 @@
 /** What a test can do to its cluster: failovers, restarts and deploys. */
 import assert from 'node:assert/strict';
+import { join } from 'node:path';
 import { test } from 'node:test';
+import { pathToFileURL } from 'node:url';
 import { Client } from '../../src/client/client.ts';
 import { testCluster } from '../../src/testing.ts';
+import { writeModules } from '../machine/modules.ts';
 import first from './machines/shop-1.ts';
 import second from './machines/shop-2.ts';
 import broken from './machines/shop-2-broken.ts';
@@ -41,4 +44,10 @@ test('with `realTime`, a timer fires by itself', async (context) => {
   context.after(cluster.close);
   await cluster.client.commands.hold({ seat: 'A1', millis: 50 });
   for await (const held of cluster.client.watch.held()) if (held.length === 0) break;
+});
+
+test('a module that cannot be loaded fails the start', async (context) => {
+  const directory = writeModules(context, { 'bad.ts': "export default () => { throw new Error('no state'); };" });
+  const starting = testCluster(pathToFileURL(join(directory, 'bad.ts')));
+  await assert.rejects(starting, { code: 'STATE_MACHINE_FAILED', message: /no state/ });
 });
