@@ -51,7 +51,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   ],
   'typed/timers': ['core', 'base', 'wire', 'status', 'client'],
   'typed/client': ['base', 'client', 'logs/client', 'typed/format', 'typed/values'],
-  'typed/server': ['logs/server', 'typed/format'],
+  'typed/server': ['base', 'logs/server', 'typed/format'],
   streams: ['base', 'net', 'links', 'status', 'client', 'logs/format', 'logs/client'],
   operator: ['core', 'base', 'wire', 'machine', 'storage', 'tls', 'net', 'status', 'rpc', 'client'],
   bootstrap: ['core', 'base', 'wire', 'storage', 'tls', 'net', 'status', 'rpc', 'client', 'operator'],

@@ -4,12 +4,9 @@
  */
 import { onAbort } from '../../base/abort.ts';
 import type { LogService } from '../../client/log-service.ts';
-import { tryRead, WAIT_MILLIS } from '../../logs/client/follow-reads.ts';
-import { asKey, decodeWatchReply, encodeWatchRequest, NO_HASH, type WatchReply } from '../format/watch.ts';
+import { asKey, NO_HASH, type WatchReply } from '../format/watch.ts';
 import { readFailure } from './outcomes.ts';
-
-/** For the reply, after the wait is over. */
-const REPLY_MILLIS = 5000;
+import { WatchReads } from './watch-reads.ts';
 
 interface Reply extends WatchReply {
   /** Requests are numbered as they are sent: the one that this answers, and the last one before this came. */
@@ -29,13 +26,13 @@ interface Request {
 }
 
 export class Watches {
-  readonly #service: LogService;
+  readonly #reads: WatchReads;
   /** By the hash that their watchers have, and the query. */
   readonly #requests = new Map<string, Request>();
   #lastSent = 0;
 
   constructor(service: LogService) {
-    this.#service = service;
+    this.#reads = new WatchReads(service);
   }
 
   /** Yields the present answer to `query`, and then each that differs from the one before, until `signal` is aborted. */
@@ -50,7 +47,7 @@ export class Watches {
     }
   }
 
-  /** Null if nobody answers at the moment, or once `signal` is aborted. */
+  /** Null if there is nothing to tell yet, or once `signal` is aborted. */
   #ask(query: Uint8Array, knownHash: string, signal: AbortSignal): Promise<Reply | null> {
     const key = knownHash + asKey(query);
     const { watchers, unwanted } = this.#requests.get(key) ?? this.#start(key, query, knownHash);
@@ -85,8 +82,7 @@ export class Watches {
 
   async #send(query: Uint8Array, knownHash: string, signal: AbortSignal): Promise<Reply | null> {
     const request = ++this.#lastSent;
-    const bytes = encodeWatchRequest({ waitMillis: WAIT_MILLIS, knownHash, query });
-    const reply = await tryRead(this.#service, bytes, WAIT_MILLIS + REPLY_MILLIS, signal);
-    return reply === null ? null : { ...decodeWatchReply(reply), request, lastSent: this.#lastSent };
+    const reply = await this.#reads.next(query, knownHash, signal);
+    return reply === null ? null : { ...reply, request, lastSent: this.#lastSent };
   }
 }

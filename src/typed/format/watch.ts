@@ -13,6 +13,9 @@ const HASH_BYTES = 32;
 /** For a caller that has no answer yet. Hashes are handled as Latin-1 text, which compares and serves as a key. */
 export const NO_HASH = '\0'.repeat(HASH_BYTES);
 
+/** In place of a query. Its answer changes whenever the worker has applied commands, and differs between workers. */
+export const ANY_CHANGE = new Uint8Array(0);
+
 export interface WatchRequest {
   /** For how long the worker may wait for another answer than `knownHash`. */
   readonly waitMillis: number;

@@ -3,6 +3,7 @@
  * after commands were applied, and they wake only if its answer differs. Nothing runs while nothing is applied.
  */
 import { createHash } from 'node:crypto';
+import { randomHex } from '../../base/random.ts';
 import type { LogHost } from '../../logs/server/host.ts';
 import { type Caller, Waiters } from '../../logs/server/waiters.ts';
 import { asKey, encodeWatchReply, type WatchRequest } from '../format/watch.ts';
@@ -54,6 +55,9 @@ export class WatchedQueries {
   readonly #waiters = new Waiters();
   /** By the hash of the query. Only those for which a request is open. */
   readonly #queries = new Map<string, SharedQuery>();
+  /** Together the answer to ANY_CHANGE. */
+  readonly #id = randomHex(16);
+  #changes = 0;
 
   constructor(host: Pick<LogHost, 'barrier' | 'readApplied'>) {
     this.#host = host;
@@ -85,6 +89,7 @@ export class WatchedQueries {
 
   /** Called when commands were applied, or other code has taken over. */
   applied(): void {
+    this.#changes++;
     for (const shared of this.#queries.values()) shared.invalidate();
   }
 
@@ -97,7 +102,7 @@ export class WatchedQueries {
     if (shared === undefined) {
       const copy = new Uint8Array(query); // it may outlive the request that has brought it
       shared = new SharedQuery(
-        () => this.#host.readApplied(copy),
+        copy.length === 0 ? async () => Buffer.from(`${this.#id} ${this.#changes}`) : () => this.#host.readApplied(copy),
         () => this.#waiters.changed(key),
       );
       this.#queries.set(key, shared);

@@ -1,6 +1,7 @@
 /** Watched queries, without a cluster. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { MAX_WAITING_READS } from '../../../src/typed/client/watch-reads.ts';
 import { localShop } from './local-shop.ts';
 
 const idle = (): Promise<void> => new Promise(setImmediate);
@@ -65,4 +66,16 @@ test('a signal or `return` ends a watcher that waits, frees all, and leaves the 
   counts.evaluations = 0;
   await commands.tick();
   assert.deepEqual([counts.openReads, counts.evaluations], [0, 0]);
+});
+
+test('watchers of more inputs than may wait alone share one request, and are told all the same', async () => {
+  const { commands, watch, counts } = localShop();
+  const seats = Array.from({ length: MAX_WAITING_READS + 200 }, (_, at) => `seat ${at}`);
+  const watchers = seats.map((seat) => watch.holder(seat));
+  await Promise.all(watchers.map((watcher) => watcher.next()));
+  const next = Promise.all(watchers.map(async (watcher) => (await watcher.next()).value));
+  await idle();
+  assert.equal(counts.openReads, MAX_WAITING_READS + 1);
+  await Promise.all(seats.map((seat) => commands.hold({ seat, user: seat })));
+  assert.deepEqual(await next, seats);
 });
