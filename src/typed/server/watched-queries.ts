@@ -102,7 +102,9 @@ export class WatchedQueries {
     if (shared === undefined) {
       const copy = new Uint8Array(query); // it may outlive the request that has brought it
       shared = new SharedQuery(
-        copy.length === 0 ? async () => Buffer.from(`${this.#id} ${this.#changes}`) : () => this.#host.readApplied(copy),
+        copy.length === 0
+          ? async () => Buffer.from(`${this.#id} ${this.#changes}`)
+          : () => this.#host.readApplied(copy),
         () => this.#waiters.changed(key),
       );
       this.#queries.set(key, shared);
