@@ -13,6 +13,7 @@ import {
   type CallOutcome,
   decodeOutcomes,
   encodeCalls,
+  haveAllPassed,
   OUTCOME,
   TYPED_COMMAND,
   TYPED_QUERY,
@@ -42,6 +43,8 @@ interface Queued {
   /** Ends with the deadline or the signal of the group, as long as nothing is proposed. */
   readonly wait: Wait<void>;
   isChecked: boolean;
+  /** The calls as the check has encoded them, if all have passed. */
+  command?: Uint8Array;
 }
 
 export class CommandSender {
@@ -106,25 +109,20 @@ export class CommandSender {
   async #check(queued: Queued, options: CallOptions): Promise<void> {
     const { group, wait } = queued;
     try {
-      const answer = await this.#service.read(encodeCalls(TYPED_QUERY.check, group.calls), options);
-      const outcomes = decodeOutcomes(answer, group.calls.length);
-      group.calls = group.calls.filter((call, at) => this.#passes(call, outcomes[at] as CallOutcome));
+      const query = encodeCalls(TYPED_QUERY.check, group.calls);
+      const answer = await this.#service.read(query, options);
+      if (haveAllPassed(answer))
+        queued.command = Buffer.concat([Uint8Array.of(TYPED_COMMAND.calls), query.subarray(1)]);
+      else {
+        const outcomes = decodeOutcomes(answer, group.calls.length);
+        group.calls = group.calls.filter((call, at) => passes(call, outcomes[at] as CallOutcome));
+      }
     } catch (error) {
       return wait.reject(notExecuted(readFailure(error)));
     }
+    for (const { name, key, hasInput } of group.calls) if (!hasInput && key === '') this.#needNoInput.add(name);
     queued.isChecked = true;
     this.#proposeChecked();
-  }
-
-  #passes(call: Waiting, outcome: CallOutcome): boolean {
-    try {
-      resultOf(call.name, outcome);
-    } catch (error) {
-      call.reject(notTypedIfUnreadable(error));
-      return false;
-    }
-    if (!call.hasInput && call.key === '') this.#needNoInput.add(call.name);
-    return true;
   }
 
   #proposeChecked(): void {
@@ -135,15 +133,19 @@ export class CommandSender {
       if (wait.settled) continue;
       const deadlineMillis = wait.remainingMillis;
       wait.resolve();
-      if (group.calls.length > 0) void this.#propose(group.calls, { ...group.options, deadlineMillis });
+      if (group.calls.length > 0) void this.#propose(group.calls, { ...group.options, deadlineMillis }, queued.command);
     }
   }
 
-  async #propose(calls: readonly Waiting[], options: ProposeOptions): Promise<void> {
+  async #propose(
+    calls: readonly Waiting[],
+    options: ProposeOptions,
+    command = encodeCalls(TYPED_COMMAND.calls, calls),
+  ): Promise<void> {
     const deadlineAt = systemClock.now() + (options.deadlineMillis ?? DEFAULT_DEADLINE_MILLIS);
     const deferred: Waiting[] = [];
     try {
-      const { result } = await this.#service.propose(encodeCalls(TYPED_COMMAND.calls, calls), options);
+      const { result } = await this.#service.propose(command, options);
       const outcomes = decodeOutcomes(result, calls.length);
       for (const [at, call] of calls.entries()) {
         const outcome = outcomes[at] as CallOutcome;
@@ -158,6 +160,17 @@ export class CommandSender {
     }
     if (deferred.length > 0)
       void this.#propose(deferred, { ...options, deadlineMillis: Math.max(0, deadlineAt - systemClock.now()) });
+  }
+}
+
+/** Rejects the call unless it has passed its check. */
+function passes(call: Waiting, outcome: CallOutcome): boolean {
+  try {
+    resultOf(call.name, outcome);
+    return true;
+  } catch (error) {
+    call.reject(notTypedIfUnreadable(error));
+    return false;
   }
 }
 

@@ -6,7 +6,8 @@
  *   query, check: the same. A query has one call, and no key.
  *   describe, timers: nothing.
  *
- * The answer has an outcome for each call, and one for `describe`: a `u8 status` and a value.
+ * The answer has an outcome for each call, and one for `describe`: a `u8 status` and a value. If all calls pass a check,
+ * the answer is `ALL_PASSED` instead.
  */
 import { ScriptoriumError } from '../../errors.ts';
 import { ByteReader } from '../../wire/byte-reader.ts';
@@ -70,7 +71,9 @@ export interface MachineDescription {
   readonly queries: readonly string[];
 }
 
-const NO_KEY = new Uint8Array(0);
+/** No outcome begins with this byte, and no other kind of state machine is likely to answer so. */
+export const ALL_PASSED: Uint8Array = Buffer.from('\xffpassed', 'latin1');
+export const haveAllPassed = (answer: Uint8Array): boolean => Buffer.compare(answer, ALL_PASSED) === 0;
 
 /** Throws a RangeError if a name or key is too long. */
 export function encodeCalls(kind: number, calls: readonly Call[]): Uint8Array {
@@ -78,10 +81,9 @@ export function encodeCalls(kind: number, calls: readonly Call[]): Uint8Array {
   const writer = new ByteWriter(bytes);
   writer.u8(kind);
   for (const { name, key, input } of calls) {
-    const keyBytes = key === '' ? NO_KEY : Buffer.from(key);
     writer.ascii(name);
-    writer.u8(keyBytes.length);
-    writer.raw(keyBytes);
+    writer.u8(key === '' ? 0 : Buffer.byteLength(key));
+    if (key !== '') writer.raw(Buffer.from(key));
     writer.u32(input.length);
     writer.raw(input);
   }

@@ -5,10 +5,12 @@ import type { EntryContext, StateMachine } from '../../machine/contract.ts';
 import { guardAmbient, within } from '../../machine/programs/ambient.ts';
 import { textOf } from '../../machine/result-writer.ts';
 import {
+  ALL_PASSED,
   type CallOutcome,
   decodeCalls,
   encodeOutcomes,
   FIRST_TYPED_KIND,
+  OUTCOME,
   TYPED_COMMAND,
   TYPED_QUERY,
 } from '../format/calls.ts';
@@ -53,7 +55,9 @@ export class TypedMachine implements StateMachine {
 
   read(query: Uint8Array): Uint8Array {
     if ((query[0] ?? 0) < FIRST_TYPED_KIND) return ofLogs('query', () => this.#logs.read(query));
-    return encodeOutcomes(within('a query', () => this.#answer(query)));
+    const outcomes = within('a query', () => this.#answer(query));
+    const hasPassed = query[0] === TYPED_QUERY.check && outcomes.every(({ status }) => status === OUTCOME.returned);
+    return hasPassed ? ALL_PASSED : encodeOutcomes(outcomes);
   }
 
   snapshot(): Iterable<Uint8Array> {

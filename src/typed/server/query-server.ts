@@ -1,7 +1,7 @@
 /** Answers the queries of a typed state machine that need more, or less, than a linearizable read. It runs on every worker. */
 import type { LogHost } from '../../logs/server/host.ts';
 import type { Caller } from '../../logs/server/waiters.ts';
-import { decodeCalls, decodeOutcomes, OUTCOME, TYPED_QUERY } from '../format/calls.ts';
+import { haveAllPassed, TYPED_QUERY } from '../format/calls.ts';
 import { decodeWatchRequest } from '../format/watch.ts';
 import { WatchedQueries } from './watched-queries.ts';
 
@@ -22,8 +22,7 @@ export class QueryServer {
       // Inputs that pass are checked again when they are applied, so they need no quorum here. A refusal is final, so it
       // must not come from code that a deploy has replaced.
       const answer = await this.#state.readApplied(query);
-      const outcomes = decodeOutcomes(answer, decodeCalls(query).length);
-      if (outcomes.every(({ status }) => status === OUTCOME.returned)) return answer;
+      if (haveAllPassed(answer)) return answer;
     }
     return await this.#state.read(query, caller.timeoutMillis);
   }
