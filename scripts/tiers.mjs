@@ -111,6 +111,7 @@ const FILES = {
     'tools/bench/etcd',
     'tools/stress/running-cluster',
     'transcripts/mutants',
+    'typed/client/cluster',
     'worker/unfit-workers',
   ],
 };
