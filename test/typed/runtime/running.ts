@@ -3,7 +3,14 @@ import { decodeAnswers, encodeOperation, type Operation } from '../../../src/log
 import { decodePage, encodeRead } from '../../../src/logs/format/queries.ts';
 import type { StateMachine, StateMachineFactory } from '../../../src/machine/contract.ts';
 import { Entry } from '../../../src/machine/entry.ts';
-import { decodeOutcomes, encodeCalls, OUTCOME, TYPED_COMMAND, TYPED_QUERY } from '../../../src/typed/format/calls.ts';
+import {
+  decodeOutcomes,
+  encodeCalls,
+  haveAllPassed,
+  OUTCOME,
+  TYPED_COMMAND,
+  TYPED_QUERY,
+} from '../../../src/typed/format/calls.ts';
 import { decodeValue, encodeValue } from '../../../src/typed/values/index.ts';
 
 export type Seen = [status: string, value: unknown];
@@ -41,7 +48,8 @@ export class Running {
   }
 
   check(name: string, input?: unknown): Seen {
-    return seen(this.machine.read(bytesOf(TYPED_QUERY.check, name, input)));
+    const answer = this.machine.read(bytesOf(TYPED_QUERY.check, name, input));
+    return haveAllPassed(answer) ? ['returned', undefined] : seen(answer);
   }
 
   operate(operation: Operation): number {
