@@ -46,7 +46,8 @@ export function drawSteps(sources: Sources, length: number, chance: Chance): Ste
   const steps = Array.from({ length }, (_, position): Step => {
     const index = position + 1;
     let lot = chance.random();
-    if (lot < SHARES.restart && sources.canSnapshot) return { kind: 'restart', text: 'restart from a snapshot' };
+    const restarts = lot < SHARES.restart || position === Math.ceil(length / 2);
+    if (restarts && sources.canSnapshot) return { kind: 'restart', text: 'restart from a snapshot' };
     lot -= SHARES.restart;
     if (lot < SHARES.advance) {
       const millis = chance.pick(ADVANCES_MILLIS);
