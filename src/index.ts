@@ -66,6 +66,7 @@ export type { ServerOptions } from './rpc/server-options.ts';
 export { ScribeNode } from './scribe/node.ts';
 export type { ScribeNodeOptions } from './scribe/options.ts';
 export { type ServeStreamsOptions, type StreamsPort, serveStreams } from './serve-streams.ts';
+export { type StartWorkerOptions, startWorker } from './start-worker.ts';
 export type { Activity, EventKind, HistoryStatus, PastEvent } from './status/event-history.ts';
 export type { GroupFigures, LogFigures, LogsStatus } from './status/logs-status.ts';
 export type { HostStatus } from './status/process-status.ts';
