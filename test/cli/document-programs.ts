@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import { ROOT } from '../harness/root.ts';
@@ -44,10 +44,44 @@ export function linkPackage(folder: string): void {
   writeFileSync(join(folder, 'node_modules', '.bin', 'scriptorium'), command, { mode: 0o755 });
 }
 
-/**
- * Follows a document as its reader does: saves each JavaScript or Python block under the name in its first line, and runs
- * all shell blocks in one shell. Fails unless it prints the lines that the document promises after `# →`.
- */
+/** Makes packages that this checkout has installed those of `folder` too. */
+export function linkDependencies(folder: string, names: readonly string[]): void {
+  for (const name of names) {
+    mkdirSync(dirname(join(folder, 'node_modules', name)), { recursive: true });
+    symlinkSync(join(ROOT, 'node_modules', name), join(folder, 'node_modules', name));
+  }
+}
+
+/** What the reader of a document does next: runs shell commands, or saves a file. */
+export interface Step {
+  readonly file: string | null;
+  readonly text: string;
+}
+
+/** A block that is not for the shell names its file in the first line. A diff changes the file as it was last saved. */
+export function stepsIn(document: string): Step[] {
+  const blocks = readFileSync(join(ROOT, document), 'utf8').matchAll(/^```(sh|js|ts|jsonc|python|diff)\n(.*?)^```$/gms);
+  const steps: Step[] = [];
+  for (const [, language, block = ''] of blocks) {
+    const [heading = '', file = null] = (language !== 'sh' && /^ ?(?:\/\/|#) (\S+)\n/.exec(block)) || [];
+    assert.ok(language === 'sh' || file !== null, `${document} does not say where to save ${block}`);
+    const text = block.slice(heading.length);
+    const saved = steps.findLast((step) => step.file === file)?.text ?? '';
+    steps.push({ file, text: language === 'diff' ? patched(saved, text) : text });
+  }
+  return steps;
+}
+
+function patched(text: string, diff: string): string {
+  const without = (hunk: string, lines: RegExp): string => hunk.replace(lines, '').replace(/^./gm, '');
+  return diff.split(/^@@\n/m).reduce((result, hunk) => {
+    const old = without(hunk, /^\+.*\n/gm);
+    assert.ok(result.includes(old), `the file does not have ${old}`);
+    return result.replace(old, () => without(hunk, /^-.*\n/gm));
+  }, text);
+}
+
+/** Follows a document as its reader does, in one shell. Fails unless it prints the lines that the document promises after `# →`. */
 export async function walkThrough(
   document: string,
   folder: string,
@@ -55,9 +89,10 @@ export async function walkThrough(
   adapt: (script: string) => string,
   environment = process.env,
 ): Promise<void> {
-  for (const program of [...blocksIn(document, 'js'), ...blocksIn(document, 'python')])
-    writeFileSync(join(folder, /^(?:\/\/|#) (\S+)/.exec(program)![1]!), movePorts(program, basePort));
-  const script = adapt(commandsIn(document, basePort).join(''));
+  const steps = stepsIn(document).map(({ file, text }) =>
+    file === null ? text : `cat > ${file} <<'END'\n${text}END\n`,
+  );
+  const script = adapt(movePorts(steps.join(''), basePort));
   const env = { ...environment, SCRIPTORIUM_DEV_BASE_PORT: String(basePort) };
   const shell = spawn('sh', ['-e', '-c', `exec 2>&1\n${script}`], {
     cwd: folder,
@@ -89,8 +124,7 @@ export async function compile(
   programs: Readonly<Record<string, string>>,
 ): Promise<void> {
   linkPackage(folder);
-  mkdirSync(join(folder, 'node_modules', '@types'));
-  symlinkSync(join(ROOT, 'node_modules', '@types', 'node'), join(folder, 'node_modules', '@types', 'node'));
+  linkDependencies(folder, ['@types/node']);
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
   const compilerOptions = { target: 'es2023', module: 'nodenext', strict: true, types: ['node'] };
   writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions }));

@@ -8,7 +8,7 @@ import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { temporaryDirectory } from '../storage/temporary.ts';
 import { run } from './program.ts';
 
-const COUNTER = join(import.meta.dirname, '../../examples/counter.js');
+const COUNTER = join(import.meta.dirname, '../machine/machines/counter.js');
 /** As the counter, but it counts in doubles, and refuses what is negative. */
 const OTHER = `export default () => {
   let total = 0;

@@ -23,11 +23,11 @@ const outputOf = (program: string, ...args: readonly string[]): string =>
 const pack = (directory: string): string =>
   join(directory, outputOf('npm', 'pack', '--silent', '--pack-destination', directory).split('\n').at(-1)!);
 
-/** A directory for the PATH that has only Node.js, npm and a shell. */
+/** A directory for the PATH that has only Node.js, npm, a shell and the tools that the tutorial calls. */
 function makePath(directory: string, node: string): string {
   mkdirSync(directory, { recursive: true });
   symlinkSync(resolve(node), join(directory, 'node'));
-  for (const name of ['npm', 'npx', 'sh']) symlinkSync(outputOf('which', name), join(directory, name));
+  for (const name of ['npm', 'npx', 'sh', 'cat', 'curl', 'grep', 'sleep', 'tail']) symlinkSync(outputOf('which', name), join(directory, name));
   return directory;
 }
 

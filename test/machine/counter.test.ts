@@ -4,8 +4,8 @@ import { MachineHost } from '../../src/machine/host.ts';
 import { encodeEntry } from '../../src/wire/batch/entries.ts';
 import { decodeResults } from '../../src/wire/results.ts';
 
-test('the counter of the examples counts, and refuses what is no amount', async (t) => {
-  const host = await MachineHost.start({ module: new URL('../../examples/counter.js', import.meta.url) });
+test('a counter of bytes counts, and refuses what is no amount', async (t) => {
+  const host = await MachineHost.start({ module: new URL('machines/counter.js', import.meta.url) });
   t.after(() => host.stop());
   const commands = ['40', '2', 'two', '-50'].map((text) => Buffer.from(text));
   const batches = commands.map((command, position) => ({

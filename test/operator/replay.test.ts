@@ -18,7 +18,7 @@ import { SEGMENT_BYTES, TestJournal, temporaryDirectory } from '../storage/tempo
 import { coverStart, sourceOf } from './snapshot-sources.ts';
 
 const MACHINE = KEY_VALUE_STORE;
-const WITHOUT_RESTORE = pathToFileURL(join(import.meta.dirname, '../../examples/counter.js'));
+const WITHOUT_RESTORE = pathToFileURL(join(import.meta.dirname, '../machine/machines/counter.js'));
 const INCREMENTS = 6;
 const COVERED = 4;
 

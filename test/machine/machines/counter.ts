@@ -1,7 +1,4 @@
-/**
- * A whole state machine: a counter. A command is an amount to add, as text; its result, and the answer to any query, is the new
- * total. `npm run dev -- --dir counter --machine dist/examples/counter.js` runs a cluster on it.
- */
+/** A counter without snapshots. A command is an amount to add, as text; its result, and any query's answer, is the total. */
 import type { StateMachine } from 'scriptorium/machine';
 
 export default function createCounter(): StateMachine {
