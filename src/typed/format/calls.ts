@@ -41,7 +41,7 @@ export const OUTCOME = {
 
 /** The name of a command or query. */
 export const CALL_NAME = /^[!-~]{1,200}$/;
-export const MAX_CALLS = 4096;
+const MAX_CALLS = 4096;
 export const MAX_KEY_BYTES = 255;
 
 export interface Call {
