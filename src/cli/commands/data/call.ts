@@ -16,7 +16,7 @@ import { valueToJson } from './value-json.ts';
 const anyText = (placeholder: string) => text({ placeholder, rule: 'not empty', test: (value) => value !== '' });
 
 const options = {
-  name: anyText('name')({ description: 'Name of the command or query.', defaultValue: undefined }),
+  handler: anyText('name')({ description: 'Name of the command or query.', defaultValue: undefined }),
   input: anyText('json')({ description: 'Its input as JSON, if it takes one.', defaultValue: undefined }),
   idempotencyKey: anyText('key')({
     description: 'Of all commands with this key, one takes effect, and the others get its result.',
@@ -41,7 +41,7 @@ function parseInput(json: string | undefined): unknown {
 }
 
 function kindOf(machine: MachineDescription, settings: Settings<typeof options>): 'command' | 'query' {
-  const { name = '', as, watch, idempotencyKey } = settings;
+  const { handler: name = '', as, watch, idempotencyKey } = settings;
   const isCommand = machine.commands.includes(name) && as !== 'query' && !watch;
   const isQuery = machine.queries.includes(name) && as !== 'command' && idempotencyKey === undefined;
   if (isCommand && isQuery) throw badOption(`${name} is a command and a query; give --as command or --as query`);
@@ -58,11 +58,11 @@ export const call = defineCommand({
   name: 'call',
   summary: 'run a command or query of a typed state machine',
   examples: [`hold '{"seat":"A1","user":"ann"}' --idempotency-key order-7`, 'view --watch'],
-  operands: ['name'],
+  operands: ['handler'],
   optionalOperand: 'input',
   options,
   async run(settings) {
-    const [name, input] = [settings.name!, parseInput(settings.input)];
+    const [name, input] = [settings.handler!, parseInput(settings.input)];
     const deadlineMillis = DEADLINE_MILLIS;
     await using client = await connectTo(settings, 'which was not made by defineMachine: nothing was done');
     const kind = kindOf(await describeMachine(client, { deadlineMillis }), settings);
