@@ -46,6 +46,19 @@ export async function bundleModule(module: URL, onPath?: (path: string) => void)
   }
 }
 
+/** A bundle as the body of a CommonJS module. Null if it cannot be one, because it has `await` at the top level. */
+export async function asCommonJs({ text }: Bundle): Promise<string | null> {
+  const esbuild = privateEsbuild();
+  try {
+    return (await esbuild.transform(text, { format: 'cjs', supported: { 'dynamic-import': false } })).code;
+  } catch {
+    return null;
+  } finally {
+    await esbuild.stop();
+    restoreNonBlocking();
+  }
+}
+
 const SETTINGS = {
   bundle: true,
   write: false,

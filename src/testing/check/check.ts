@@ -1,4 +1,5 @@
 /** Looks for a sequence of commands after which workers would differ. It must never pass a machine that it has not run. */
+import { asCommonJs } from '../../machine/bundle.ts';
 import { ANYTHING, integer, optionsCheck } from '../../options.ts';
 import type { InputOf, Machine } from '../../typed/format/definition.ts';
 import { releaseOf } from '../release.ts';
@@ -117,7 +118,7 @@ export async function checkMachine<Of extends Machine = Machine>(
   checkOptions(options);
   const { seed = 1, runs = 10, steps: length = 100, machineOptions } = options;
   const { module, bundle } = await releaseOf(machine);
-  const trials = new Trials({ bundle, home: module.href, machineOptions });
+  const trials = new Trials({ bundle, commonJs: await asCommonJs(bundle), home: module.href, machineOptions });
   try {
     const sources = sourcesOf(await trials.description, options);
     const chance = chanceOf(seed);

@@ -1,6 +1,5 @@
 /** Loads a state machine's module again and again, each time with top-level variables of its own. */
 import { compileFunction } from 'node:vm';
-import { transformSync } from 'esbuild';
 import { HOST_REQUIRE } from '../../machine/code.ts';
 import type { StateMachine } from '../../machine/contract.ts';
 import { loadProgram } from '../../machine/programs/load.ts';
@@ -17,13 +16,8 @@ export const exactLoader =
 
 /** An ECMAScript module is compiled at each load and never freed; a function is not. Needs `loadProgram` to have run. */
 export function quickLoader(setup: Setup): Loader {
-  let code: string;
-  try {
-    ({ code } = transformSync(setup.bundle.text, { format: 'cjs', supported: { 'dynamic-import': false } }));
-  } catch {
-    return exactLoader(setup); // it has `await` at the top level
-  }
-  const run = compileFunction(`'use strict'; { ${code} }`, ['module', 'require']);
+  if (setup.commonJs === null) return exactLoader(setup);
+  const run = compileFunction(`'use strict'; { ${setup.commonJs} }`, ['module', 'require']);
   return async () => {
     const module = { exports: {} as { default?: { default?: unknown } } };
     run(module, Reflect.get(globalThis, HOST_REQUIRE));

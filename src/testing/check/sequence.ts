@@ -15,7 +15,7 @@ export type Inputs<Input> = readonly Input[] | ((chance: Chance) => Input);
 type Section = 'commands' | 'queries';
 
 /** Draws calls of one command or query. */
-export interface Source {
+interface Source {
   readonly name: string;
   draw(chance: Chance): { readonly bytes: Uint8Array; readonly text: string };
 }

@@ -40,6 +40,8 @@ export interface Finding {
 
 export interface Setup {
   readonly bundle: Bundle;
+  /** See `asCommonJs`. */
+  readonly commonJs: string | null;
   readonly home: string;
   readonly machineOptions: unknown;
 }

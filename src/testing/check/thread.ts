@@ -1,7 +1,6 @@
 /** The thread of a check. Loading a state machine replaces globals, which must not happen to the test's own thread. */
 import './host.ts';
 import { parentPort, workerData } from 'node:worker_threads';
-import type { StandardJSONSchemaV1 } from '@standard-schema/spec';
 import type { Handler, Handlers, Machine } from '../../typed/format/definition.ts';
 import { compare } from './compare.ts';
 import type { JsonSchema } from './from-schema.ts';
@@ -13,8 +12,8 @@ function jsonSchemaOf({ schema }: Handler): JsonSchema | 'none' | 'unknown' {
   try {
     // Without this option, zod gives up on a whole schema for one date or bigint in it.
     const options = { target: 'draft-2020-12', libraryOptions: { unrepresentable: 'any' } };
-    const { jsonSchema } = (schema as unknown as StandardJSONSchemaV1)['~standard'];
-    return structuredClone({ ...jsonSchema.input(options) });
+    const { jsonSchema } = schema['~standard'] as { jsonSchema?: { input(options: object): JsonSchema } };
+    return jsonSchema === undefined ? 'unknown' : structuredClone({ ...jsonSchema.input(options) });
   } catch {
     return 'unknown';
   }
