@@ -90,10 +90,3 @@ export class TimerJob {
     this.#hasBacklog = nextMillis !== null && nextMillis < nowMillis;
   }
 }
-
-/** Resolves when all timers have fired that are due now by the leader's clock. For tests that have set that clock forward. */
-export async function fireDueTimers(service: Pick<LogService, 'propose'>): Promise<void> {
-  const fire = async () => decodeFired((await service.propose(FIRE)).result);
-  let { nowMillis, nextMillis } = await fire();
-  while (nextMillis !== null && nextMillis <= nowMillis) ({ nextMillis } = await fire());
-}
