@@ -8,7 +8,7 @@ import { ANYBODY } from '../../rpc/status-queries.ts';
 import { Cluster } from '../cluster/cluster.ts';
 import { FAULTS, type FaultName, MOUNTING_FAULTS, orderOf, whole } from './faults.ts';
 import { Random } from './random.ts';
-import { writeBase, writeMachine, writeRelease } from './releases.ts';
+import { writeBase, writeMachine, writeRelease, writeTypedBase } from './releases.ts';
 import type { Target } from './target.ts';
 
 export interface OwnClusterOptions {
@@ -17,6 +17,8 @@ export interface OwnClusterOptions {
   readonly faults: readonly FaultName[];
   /** The workers run named logs, and not the key-value store. */
   readonly hasLogs?: boolean;
+  /** With `hasLogs`: they are those of a typed state machine. */
+  readonly isTyped?: boolean;
   /** Gets a directory with what the servers print. */
   readonly directory: string;
   /** The `scriptorium` script that the servers run. Default: the one of this package. */
@@ -26,7 +28,8 @@ export interface OwnClusterOptions {
 /** Several packs a second, so that each fault falls into the writing, merging or deleting of one. */
 const SMALL_PACKS = { packBytes: 256 * 1024, packMillis: 500 };
 
-async function startCluster({ directory, program, faults, hasLogs = false }: OwnClusterOptions): Promise<Cluster> {
+async function startCluster(options: OwnClusterOptions): Promise<Cluster> {
+  const { directory, program, faults, hasLogs = false, isTyped = false } = options;
   const logDirectory = join(directory, 'logs');
   mkdirSync(logDirectory, { recursive: true });
   return await Cluster.start({
@@ -36,7 +39,8 @@ async function startCluster({ directory, program, faults, hasLogs = false }: Own
     scribeFlags: ['--allow-buffered'],
     workerNodeFlags: ['--import', join(import.meta.dirname, '..', 'cluster', 'clock-jump.js')],
     machine: (path) => {
-      writeBase(path, hasLogs ? NAMED_LOGS : KEY_VALUE_STORE);
+      if (isTyped) writeTypedBase(path);
+      else writeBase(path, hasLogs ? NAMED_LOGS : KEY_VALUE_STORE);
       writeRelease(path, 1);
       return writeMachine(path, 1);
     },

@@ -1,5 +1,5 @@
 /** The code that a cluster under faults runs: a built-in state machine inside a module, in releases that can be deployed. */
-import { writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Cluster } from '../cluster/cluster.ts';
 import { until } from '../cluster/until.ts';
@@ -33,9 +33,21 @@ export function writeBase(directory: string, { module }: { readonly module: URL 
   writeFileSync(join(directory, 'base.mjs'), `export { default } from '${module}';\n`);
 }
 
+/** Like `writeBase`, for the typed state machine. Each release is a new version of it, with a migration. */
+export function writeTypedBase(directory: string): void {
+  const text = `import * as library from 'scriptorium/machine';
+import { stressMachine } from '${new URL('typed/machine.js', import.meta.url)}';
+import { release } from './release.mjs';
+export default stressMachine(library, release.version);
+`;
+  writeFileSync(join(directory, 'base.mjs'), text);
+}
+
 /** Changes only the file that the modules import. The snapshots of a lossy release forget all keys. */
 export function writeRelease(directory: string, number: number, isLossy = false): void {
-  writeFileSync(join(directory, 'release.mjs'), `export const release = ${JSON.stringify({ number, isLossy })};\n`);
+  const path = join(directory, 'release.mjs');
+  const version = 1 + (existsSync(path) ? Number(/"version":(\d+)/.exec(readFileSync(path, 'utf8'))?.[1]) : 0);
+  writeFileSync(path, `export const release = ${JSON.stringify({ number, version, isLossy })};\n`);
 }
 
 /** Writes a module whose bytes differ from those of all other versions: new code, as far as workers know. */

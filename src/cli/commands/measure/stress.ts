@@ -188,9 +188,10 @@ async function openTarget(
 ): Promise<Target> {
   const { cluster, allowReboot } = settings;
   const faults = namedFaults(settings) ?? [];
-  const hasLogs = logWorkloads(settings).length > 0;
+  const named = logWorkloads(settings);
+  const machine = { hasLogs: named.length > 0, isTyped: named.includes('typed') };
   if (cluster === undefined)
-    return await startOwnCluster({ seed, faults: faults.length === 0 ? DEFAULT_FAULTS : faults, hasLogs, directory });
+    return await startOwnCluster({ seed, faults: faults.length === 0 ? DEFAULT_FAULTS : faults, ...machine, directory });
   if (fleet !== null) await healFleet(fleet);
   const { contacts, tls: certificates } = await reachCluster({ cluster, workers: [], tls: settings.tls });
   const judged = await joinCluster(cluster, contacts, certificates);

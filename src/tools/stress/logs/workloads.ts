@@ -1,10 +1,11 @@
 /** The workloads of named logs, by name. */
 import { ScriptoriumError } from '../../../errors.ts';
+import { openTyped } from '../typed/workload.ts';
 import type { OpenWorkload } from '../workload.ts';
 import { openGroups } from './groups.ts';
 import { watchPacking } from './packing.ts';
 
-export const LOG_WORKLOADS = ['streams', 'groups'] as const;
+export const LOG_WORKLOADS = ['streams', 'groups', 'typed'] as const;
 
 const STOCK_CLIENT = '@durable-streams/client';
 
@@ -22,6 +23,6 @@ async function loadStreams(): Promise<OpenWorkload> {
 
 /** Rejects with BAD_OPTION if one needs a package that is not installed. */
 export async function loadLogWorkloads(names: readonly (typeof LOG_WORKLOADS)[number][]): Promise<OpenWorkload[]> {
-  const named = await Promise.all(names.map((name) => (name === 'streams' ? loadStreams() : openGroups)));
+  const named = await Promise.all(names.map((name) => (name === 'streams' ? loadStreams() : { groups: openGroups, typed: openTyped }[name])));
   return [...named, watchPacking];
 }

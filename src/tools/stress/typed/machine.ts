@@ -1,0 +1,53 @@
+/**
+ * The typed state machine that is tried under faults. It guards against nothing: whatever runs, it numbers and writes to a
+ * named log, so that the judge sees what ran twice or never.
+ */
+import type { StandardSchemaV1 } from '@standard-schema/spec';
+import type * as Library from '../../../machine.ts';
+import { EVENTS, type Happening } from './events.ts';
+
+interface State {
+  /** Each version counts under another name, so the count is lost if a migration is left out or runs twice. */
+  readonly counts: Record<string, number>;
+}
+
+/** The judge's clients are the only ones. */
+const trusted = <Input>(): StandardSchemaV1<Input> => ({
+  '~standard': { version: 1, vendor: 'stress', validate: (value) => ({ value: value as Input }) },
+});
+
+const nameIn = (version: number): string => `v${version}`;
+
+/** `library`: a release imports `scriptorium/machine` like any user's module, which this file cannot do from the inside. */
+export function stressMachine({ defineMachine, Refusal }: typeof Library, version: number) {
+  const count = ({ counts }: State): number => counts[nameIn(version)] ?? Number.NaN;
+  const record = (state: State, context: Pick<Library.CommandContext, 'now' | 'emit'>, what: Happening): number => {
+    const sequence = count(state) + 1;
+    state.counts[nameIn(version)] = sequence;
+    context.emit(EVENTS, { ...what, sequence, version, atMillis: context.now });
+    return sequence;
+  };
+  const migrationTo = (to: number) => [to, (old: State) => ({ counts: { [nameIn(to)]: old.counts[nameIn(to - 1)] } })];
+  return defineMachine({
+    name: 'stress',
+    version,
+    state: (): State => ({ counts: { [nameIn(version)]: 0 } }),
+    migrations: Object.fromEntries(Array.from({ length: version - 1 }, (_, before) => migrationTo(before + 2))),
+    timers: (command) => ({
+      ring: command(trusted<string>(), (state, timer, context) => record(state, context, { kind: 'fired', timer })),
+    }),
+    commands: (command) => ({
+      set: command(trusted<{ call: string; timer: string; millis: number; refuses: boolean }>(), (state, input, context) => {
+        const { call, timer, millis, refuses } = input;
+        context.after(millis, 'ring', timer, { id: timer });
+        const sequence = record(state, context, { kind: 'set', call, timer, millis });
+        if (refuses) throw new Refusal('AS_ASKED');
+        return sequence;
+      }),
+      cancel: command(trusted<{ call: string; timer: string }>(), (state, input, context) =>
+        record(state, context, { kind: 'cancel', ...input, wasPending: context.cancel(input.timer) }),
+      ),
+    }),
+    queries: (query) => ({ count: query((state) => count(state)) }),
+  });
+}

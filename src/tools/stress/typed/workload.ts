@@ -1,0 +1,176 @@
+/**
+ * The workload of a typed state machine. Callers set, replace and cancel timers, and repeat their calls through other
+ * connections. One client follows the events, and others watch their count.
+ */
+import { setTimeout as pause } from 'node:timers/promises';
+import { Client } from '../../../client/client.ts';
+import { NamedLogs } from '../../../logs/client/named-logs.ts';
+import { isRefusal, type MachineClient, machineClient } from '../../../machine.ts';
+import { WrongAnswer } from '../answers.ts';
+import { Clients } from '../logs/clients.ts';
+import type { Random } from '../random.ts';
+import type { Figures, Workload, WorkloadContext } from '../workload.ts';
+import { EVENTS } from './events.ts';
+import { type Answer, TypedJudge } from './judge.ts';
+import type { stressMachine } from './machine.ts';
+
+type StressMachine = ReturnType<typeof stressMachine>;
+type Remote = MachineClient<StressMachine>;
+
+const CONNECTIONS = 3;
+const CALLERS = 8;
+/** Short, so that faults leave calls without an answer. */
+const DEADLINE_MILLIS = 1_500;
+const REST_MILLIS = 40;
+/** The longest delays, of which the last outlasts most faults. */
+const DELAYS_MILLIS = [0, 50, 1_000, 10_000];
+/** Timers that must fire between two faults. */
+const FIRED_BETWEEN = 30;
+/** How far back a caller reaches for a timer to cancel or replace, and for a call to repeat. */
+const RECENT_TIMERS = 50;
+const RECENT_CALLS = 2_000;
+
+interface KeyedCall {
+  readonly key: string;
+  make(remote: Remote): Promise<number>;
+}
+
+export async function openTyped(context: WorkloadContext): Promise<Workload> {
+  const connect = (): Promise<Client> => Client.connect({ workers: context.target.workers });
+  return new TypedWorkload(context, await Promise.all(Array.from({ length: CONNECTIONS }, connect)));
+}
+
+class TypedWorkload implements Workload {
+  readonly #random: Random;
+  readonly #connections: readonly Client[];
+  readonly #remotes: readonly Remote[];
+  readonly #logs: NamedLogs;
+  readonly #clients: Clients;
+  readonly #judge = new TypedJudge(CONNECTIONS);
+  readonly #counts = { calls: 0, repeated: 0, refused: 0, pushed: 0 };
+  readonly #recent: KeyedCall[] = [];
+  #isCalling = true;
+  #callers = CALLERS;
+  #highestAnswer = 0;
+
+  constructor({ random, observe }: WorkloadContext, connections: readonly Client[]) {
+    this.#random = random;
+    this.#connections = connections;
+    this.#remotes = connections.map((client) => machineClient<StressMachine>(client));
+    this.#logs = new NamedLogs(connections[0]!);
+    this.#clients = new Clients(observe);
+  }
+
+  start(): void {
+    for (const random of Array.from({ length: CALLERS }, () => this.#random.fork()))
+      this.#clients.repeat(() => this.#step(random));
+    this.#clients.repeat(() => this.#follow());
+    for (const [watcher, remote] of this.#remotes.entries()) this.#clients.repeat(() => this.#watch(watcher, remote));
+  }
+
+  served(): Promise<void> {
+    const target = this.#judge.counts.fired + FIRED_BETWEEN;
+    return this.#clients.until('timers to fire', () => this.#judge.counts.fired >= target);
+  }
+
+  async closePhase(): Promise<void> {
+    this.#clients.check();
+  }
+
+  /** No call brings the time into the log any more, so the last timers depend on the leader. */
+  async finish(): Promise<void> {
+    const [clients, judge] = [this.#clients, this.#judge];
+    this.#isCalling = false;
+    await clients.until('all calls to be answered', () => this.#callers === 0);
+    await clients
+      .until('timers and watchers', () => judge.counts.events >= this.#highestAnswer && judge.isSettled)
+      .catch(() => clients.check()); // if the cluster still answers, the judge names what is missing
+    judge.finish(await this.#remotes[0]!.queries.count());
+  }
+
+  async readAgain(): Promise<void> {
+    const judge = new TypedJudge(0);
+    for await (const { bytes } of this.#logs.log(EVENTS).read()) judge.event(JSON.parse(Buffer.from(bytes).toString()));
+    judge.finish(this.#judge.counts.events);
+  }
+
+  figures(): Figures {
+    const { calls, repeated, refused, pushed } = this.#counts;
+    const { events, fired, cancelled, replaced, versions, acrossVersions } = this.#judge.counts;
+    return {
+      'typed: calls': calls,
+      'typed: repeated with their key': repeated,
+      'typed: refused and rolled back': refused,
+      'typed: events': events,
+      'typed: timers fired': fired,
+      'typed: fired by a later version': acrossVersions,
+      'typed: timers cancelled or replaced': cancelled + replaced,
+      'typed: answers pushed to watchers': pushed,
+      'typed: versions that ran': versions,
+    };
+  }
+
+  async close(): Promise<void> {
+    await Promise.all([this.#clients.stop(), ...this.#connections.map((client) => client.close())]);
+  }
+
+  async #step(random: Random): Promise<'done' | undefined> {
+    await pause(random.integer(0, REST_MILLIS));
+    if (!this.#isCalling) {
+      this.#callers -= 1;
+      return 'done';
+    }
+    let isRepeated = this.#recent.length > 0 && random.chance(0.2);
+    const call = isRepeated ? random.pick(this.#recent) : this.#newCall(random);
+    for (; !this.#clients.signal.aborted; isRepeated = true) {
+      if (isRepeated) this.#counts.repeated += 1;
+      const ending = await this.#clients.call('write', () => answerOf(call, random.pick(this.#remotes)));
+      if (ending.kind !== 'answered') continue;
+      this.#judge.answered(call.key, ending.value);
+      if (ending.value !== 'refused') this.#highestAnswer = Math.max(this.#highestAnswer, ending.value);
+      break;
+    }
+    return;
+  }
+
+  #newCall(random: Random): KeyedCall {
+    const number = this.#counts.calls++;
+    const key = `c${number}`;
+    const options = { idempotencyKey: key, deadlineMillis: DEADLINE_MILLIS };
+    const earlier = `t${number - random.integer(1, RECENT_TIMERS)}`;
+    let make: KeyedCall['make'] = ({ commands }) => commands.cancel({ call: key, timer: earlier }, options);
+    if (random.chance(0.8)) {
+      const timer = random.chance(0.1) ? earlier : `t${number}`;
+      const [millis, refuses] = [random.integer(0, random.pick(DELAYS_MILLIS) + 1), random.chance(0.1)];
+      if (refuses) this.#counts.refused += 1;
+      make = ({ commands }) => commands.set({ call: key, timer, millis, refuses }, options);
+    }
+    this.#recent[number % RECENT_CALLS] = { key, make };
+    return { key, make };
+  }
+
+  async #follow(): Promise<void> {
+    const options = { from: this.#judge.counts.events + 1, signal: this.#clients.signal };
+    for await (const { bytes } of this.#logs.log(EVENTS).follow(options)) {
+      this.#judge.event(JSON.parse(Buffer.from(bytes).toString()));
+      this.#clients.progressed();
+    }
+  }
+
+  /** One watch for the whole run: it must get over every fault by itself. */
+  async #watch(watcher: number, remote: Remote): Promise<void> {
+    const { signal } = this.#clients;
+    for await (const count of remote.watch.count(undefined, { signal })) {
+      this.#judge.watched(watcher, count);
+      this.#counts.pushed += 1;
+      this.#clients.progressed();
+    }
+    if (!signal.aborted) throw new WrongAnswer(`watcher ${watcher} has ended by itself`);
+  }
+}
+
+const answerOf = (call: KeyedCall, remote: Remote): Promise<Answer> =>
+  call.make(remote).catch((error: unknown) => {
+    if (isRefusal(error)) return 'refused';
+    throw error;
+  });
