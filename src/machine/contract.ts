@@ -4,6 +4,7 @@
  */
 import type { TimerFigures } from '../core/types.ts';
 
+/** What a state machine may know of the log entry that it applies. */
 export interface EntryContext {
   readonly index: number;
   readonly term: number;
@@ -56,6 +57,11 @@ export interface StateMachine {
    * @internal
    */
   timerFigures?(): TimerFigures;
+  /**
+   * Called instead of `apply` for a command that an operator has had skipped.
+   * @internal
+   */
+  skipped?(context: EntryContext): void;
 }
 
 /** The default export of a state machine's module: creates it in its initial state, from `machine.options`. */

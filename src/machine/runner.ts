@@ -188,7 +188,7 @@ export class Runner {
         const start = commandStart(section, offset);
         offset += ENTRY_HEADER_BYTES + entryLength(section, offset);
         if (verdict !== 'apply') continue;
-        if (skipped?.includes(index) === true) this.#results.threw(SKIPPED);
+        if (skipped?.includes(index) === true) this.#skip(new Entry(index, term, timestampMillis));
         else
           this.#apply(
             run,
@@ -209,6 +209,11 @@ export class Runner {
     if (header.session > 0) return this.#sessions.begin(header);
     this.#sessions.open(index, header.key);
     return { firstIndex: index, count: 1, results: NOTHING };
+  }
+
+  #skip(context: EntryContext): void {
+    this.#machine.skipped?.(context);
+    this.#results.threw(SKIPPED);
   }
 
   #apply(run: number, command: Uint8Array, context: EntryContext): void {

@@ -72,7 +72,7 @@ test('the bytes of a snapshot and the digest stay as they are', () => {
   assert.deepEqual(
     [...table.snapshot()].map((piece) => Buffer.from(piece).toString('hex')),
     [
-      '01010000000000000000000000000000000100000000000000',
+      '010100000000000000000000000000000001000000000000000000000000000000',
       '02000000000000000000000000000000020000006300010200000069000100000007',
     ],
   );
@@ -106,6 +106,18 @@ test('a timer that throws is reported once, changes nothing, and holds up no oth
   table.fireDue(2, run, ({ command }) => seen.push(`${command} failed`));
   assert.deepEqual(seen, ['bad failed', 'good ran']);
   assert.deepEqual(table.figures, { pending: 0, nextMillis: null, failed: 1, lastFailure: 'bad: broken' });
+});
+
+test('a timer that ends the state machine is given up after a second skip, and the others fire', () => {
+  let table = new TimerTable();
+  for (const name of ['before', 'poison', 'after', 'later', 'last']) table.after(1, name[0] === 'l' ? 9 : 1, name, INPUT);
+  const failed: string[] = [];
+  const skip = (): void => table.skipped(2, ({ command }) => failed.push(command));
+  skip();
+  table = copyOf(table);
+  assert.deepEqual(fire(table, 2), ['before']);
+  skip();
+  assert.deepEqual([fire(table, 2), fire(table, 10), failed], [['after'], ['later', 'last'], ['poison']]);
 });
 
 test('a delay that is no time is refused', () => {

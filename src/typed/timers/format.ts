@@ -2,7 +2,7 @@
  * The bytes of timers. Numbers are little-endian; a text is a u32 count of bytes and UTF-16LE, which keeps every string as it is.
  *
  *     Fire command:   u8 201. Its result: u64 the entry's timestamp, u64 when the next timer is due (0 without one).
- *     Snapshot head:  u8 version 1, u64 timers ever set, u64 of those failed, u64 of those pending.
+ *     Snapshot head:  u8 version 1, u64 timers ever set, u64 of those failed, u64 of those pending, u64 of those suspected.
  *     Further pieces: pending timers in firing order, each u64 due time, u64 sequence, text command, u8 has an id, [text id],
  *                     u32 length, input.
  */
@@ -24,6 +24,7 @@ export interface Head {
   readonly set: number;
   readonly failed: number;
   readonly pending: number;
+  readonly suspects: number;
 }
 
 export function encodeFired({ nowMillis, nextMillis }: Fired): Uint8Array {
@@ -38,10 +39,10 @@ export function decodeFired(bytes: Uint8Array): Fired {
   return { nowMillis: reader.u64(), nextMillis: reader.u64() || null };
 }
 
-export function encodeHead({ set, failed, pending }: Head): Uint8Array {
-  const writer = new ByteWriter(25);
+export function encodeHead({ set, failed, pending, suspects }: Head): Uint8Array {
+  const writer = new ByteWriter(33);
   writer.u8(VERSION);
-  for (const count of [set, failed, pending]) writer.u64(count);
+  for (const count of [set, failed, pending, suspects]) writer.u64(count);
   return writer.written();
 }
 
@@ -49,7 +50,7 @@ export function decodeHead(bytes: Uint8Array): Head {
   const reader = new ByteReader(bytes);
   const version = reader.u8();
   if (version !== VERSION) throw new Error(`the snapshot has timers of format ${version}; upgrade scriptorium`);
-  return { set: reader.u64(), failed: reader.u64(), pending: reader.u64() };
+  return { set: reader.u64(), failed: reader.u64(), pending: reader.u64(), suspects: reader.u64() };
 }
 
 export function writeTimer(writer: ByteWriter, { dueMillis, sequence, command, id, input }: Timer): void {

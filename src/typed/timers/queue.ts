@@ -36,6 +36,10 @@ export class TimerQueue {
     return this.#heap.toSorted((one, other) => (isBefore(one, other) ? -1 : 1));
   }
 
+  countDue(nowMillis: number): number {
+    return this.#heap.filter(({ dueMillis }) => dueMillis <= nowMillis).length;
+  }
+
   add(timer: QueuedTimer): void {
     this.#settle(timer, this.#heap.length);
   }

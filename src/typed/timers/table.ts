@@ -17,6 +17,8 @@ export class TimerTable {
   readonly #byId = new Map<string, QueuedTimer>();
   #set = 0;
   #failed = 0;
+  /** So many of the next timers fire one to an entry, because an entry that fired several had to be skipped. */
+  #suspects = 0;
   /** Not part of the state: versions of Node.js word their errors differently. */
   #lastFailure: string | null = null;
   /** Of the hashes of all pending timers. */
@@ -69,10 +71,11 @@ export class TimerTable {
    */
   fireDue(nowMillis: number, run: (timer: Timer) => void, failed: (timer: Timer, error: unknown) => void): void {
     const setBefore = this.#set;
-    for (let left = MAX_FIRED_PER_ENTRY; left > 0; left--) {
+    for (let left = this.#suspects > 0 ? 1 : MAX_FIRED_PER_ENTRY; left > 0; left--) {
       const timer = this.#queue.first;
       if (timer === undefined || timer.dueMillis > nowMillis || timer.sequence >= setBefore) return;
       this.#remove(timer);
+      if (this.#suspects > 0) this.#suspects--;
       try {
         run(timer);
         this.commit();
@@ -91,6 +94,15 @@ export class TimerTable {
     return this.#queue.sorted();
   }
 
+  /**
+   * Called for an entry that has ended the state machine, and was skipped. If a timer did that, it would do it again in every
+   * later entry. So the due ones now fire one by one, and one whose entry is skipped too has failed.
+   */
+  skipped(nowMillis: number, failed: (timer: Timer, error: unknown) => void): void {
+    if (this.#suspects > 0) this.fireDue(nowMillis, giveUp, failed);
+    else this.#suspects = Math.min(MAX_FIRED_PER_ENTRY, this.#queue.countDue(nowMillis));
+  }
+
   /** The result of a `FIRE_TIMERS` command. */
   fired(nowMillis: number): Uint8Array {
     return encodeFired({ nowMillis, nextMillis: this.#queue.first?.dueMillis ?? null });
@@ -98,11 +110,11 @@ export class TimerTable {
 
   /** 8 characters. */
   digest(): string {
-    return (mix(mix(this.#sum, this.#set), this.#failed) >>> 0).toString(16).padStart(8, '0');
+    return ([this.#set, this.#failed, this.#suspects].reduce(mix, this.#sum) >>> 0).toString(16).padStart(8, '0');
   }
 
   *snapshot(): Generator<Uint8Array, void> {
-    yield encodeHead({ set: this.#set, failed: this.#failed, pending: this.#queue.size });
+    yield encodeHead({ set: this.#set, failed: this.#failed, pending: this.#queue.size, suspects: this.#suspects });
     let writer = new ByteWriter(1024);
     for (const timer of this.#queue.sorted()) {
       writeTimer(writer, timer);
@@ -120,8 +132,8 @@ export class TimerTable {
       if (done === true) throw new Error('the snapshot ends within its timers');
       return value;
     };
-    const { set, failed, pending } = decodeHead(next());
-    [this.#set, this.#failed] = [set, failed];
+    const { set, failed, pending, suspects } = decodeHead(next());
+    [this.#set, this.#failed, this.#suspects] = [set, failed, suspects];
     while (this.#queue.size < pending)
       for (const reader = new ByteReader(next()); !reader.isAtEnd; ) this.#add(queued(readTimer(reader)));
   }
@@ -137,6 +149,10 @@ export class TimerTable {
     if (timer.id !== null) this.#byId.delete(timer.id);
     this.#sum = (this.#sum - hashOf(timer)) | 0;
   }
+}
+
+function giveUp(): never {
+  throw new Error('it ended the state machine, and an operator had it skipped');
 }
 
 /** Copies the input, which may be a view of a large or reused buffer. */

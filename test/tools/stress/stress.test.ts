@@ -73,7 +73,7 @@ test('streams and consumer groups, while all servers are killed: valid, and reco
     assert.ok(figures[what] > 0, `${what}: ${stdout}`);
 });
 
-for (const workload of ['store', 'streams,groups'])
+for (const workload of ['store', 'streams,groups', 'typed'])
   test(`a soak of ${workload} under all usual faults, and under cuts of the power: valid`, {
     skip: UNLESS_SOAK || (noLazyDisk() ?? false),
   }, async (context) => {
