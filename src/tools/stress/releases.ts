@@ -13,18 +13,18 @@ export const version = ${version};
 export { release };
 export default function create() {
   const store = createStore();
-  return {
-    ...store,
+  const [snapshot, restore] = [store.snapshot.bind(store), store.restore.bind(store)];
+  return Object.assign(store, {
     *snapshot() {
       yield Buffer.from('${SNAPSHOT_MARK.toString('hex')}', 'hex');
-      yield* (release.isLossy ? createStore() : store).snapshot();
+      yield* release.isLossy ? createStore().snapshot() : snapshot();
     },
     restore(pieces) {
       const rest = pieces[Symbol.iterator]();
       rest.next();
-      store.restore({ [Symbol.iterator]: () => rest });
+      restore({ [Symbol.iterator]: () => rest });
     },
-  };
+  });
 }
 `;
 

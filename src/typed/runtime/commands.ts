@@ -8,6 +8,7 @@ import { fingerprintOf } from './keys.ts';
 import { describeThrown, outcomeOf, outcomeOfThrown, Rejection, returned, validated } from './outcomes.ts';
 import type { Parts } from './parts.ts';
 
+const FAILED_TIMERS = 'failed-timers';
 const MAX_OUTCOME_BYTES = 1024 * 1024;
 /** With one more outcome of the largest size, and short ones for all other calls, the result of an entry stays below its bound. */
 const ENOUGH_RESULT_BYTES = 2.5 * 1024 * 1024;
@@ -74,7 +75,26 @@ export class Commands {
         throw error instanceof Rejection ? error : new Error(describeThrown(error));
       }
     };
-    this.#parts.timers.fireDue(entry.timestampMillis, fire, () => {});
+    this.#parts.timers.fireDue(entry.timestampMillis, fire, (timer) => this.#noteFailure(timer, entry));
+  }
+
+  skipped(entry: EntryContext): void {
+    this.#parts.timers.skipped(entry.timestampMillis, (timer) => this.#noteFailure(timer, entry));
+  }
+
+  /** The error is left out: versions of Node.js word theirs differently, and all workers must have the same log. */
+  #noteFailure({ command, id, dueMillis, input }: Timer, entry: EntryContext): void {
+    const { events } = this.#parts;
+    const brief = { name: command, id, dueMillis };
+    for (const event of [{ ...brief, input: decodeValue(input) }, brief]) {
+      try {
+        events.emit(FAILED_TIMERS, event, entry.timestampMillis);
+        break;
+      } catch {
+        // JSON cannot hold the input, or somebody has closed the log. `status` counts the failure in any case.
+      }
+    }
+    events.commit(entry);
   }
 
   #call({ name, key, input }: Call, entry: EntryContext): CallOutcome {

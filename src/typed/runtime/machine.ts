@@ -53,6 +53,11 @@ export class TypedMachine implements StateMachine {
     });
   }
 
+  skipped(entry: EntryContext): void {
+    this.#hasApplied = true;
+    this.#commands.skipped(entry);
+  }
+
   read(query: Uint8Array): Uint8Array {
     if ((query[0] ?? 0) < FIRST_TYPED_KIND) return ofLogs('query', () => this.#logs.read(query));
     const outcomes = within('a query', () => this.#answer(query));
