@@ -146,6 +146,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
     'logs/format',
     'logs/client',
     'operator',
+    '',
     'tools/cluster',
     'tools/fleet',
     'tools/load',
