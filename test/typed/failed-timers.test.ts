@@ -1,12 +1,12 @@
 /** What becomes of timers inside a whole typed state machine. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { z } from 'zod';
 import { QUERY } from '../../src/logs/format/queries.ts';
 import type { StateMachine } from '../../src/machine/contract.ts';
 import { defineMachine } from '../../src/machine.ts';
 import { encodeCalls, TYPED_COMMAND } from '../../src/typed/format/calls.ts';
 import { encodeValue } from '../../src/typed/values/index.ts';
-import { z } from 'zod';
 
 const create = defineMachine({
   name: 'failing',
@@ -17,14 +17,17 @@ const create = defineMachine({
       throw new Error('broken');
     }),
   }),
-  commands: (command) => ({ set: command(z.unknown(), (_state, input, { after }) => after(5, 'broken', input, { id: 'i' })) }),
+  commands: (command) => ({
+    set: command(z.unknown(), (_state, input, { after }) => after(5, 'broken', input, { id: 'i' })),
+  }),
 });
 
 const at = (timestampMillis: number) => ({ index: timestampMillis, term: 1, timestampMillis, random: () => 0 });
 const set = (machine: StateMachine, input: unknown, now: number): unknown =>
   machine.apply(encodeCalls(TYPED_COMMAND.calls, [{ name: 'set', key: '', input: encodeValue(input) }]), at(now));
 const logsOf = (machine: StateMachine): string => Buffer.from(machine.read(Uint8Array.of(QUERY.list, 0, 0))).toString();
-const stateOf = (machine: StateMachine): string => Buffer.concat(Array.from(machine.snapshot?.() ?? [], (it) => Buffer.from(it))).toString();
+const stateOf = (machine: StateMachine): string =>
+  Buffer.concat(Array.from(machine.snapshot?.() ?? [], (it) => Buffer.from(it))).toString();
 
 test('a timer that throws fires before the next command, and leaves nothing but a record in failed-timers', () => {
   const machine = create(undefined);

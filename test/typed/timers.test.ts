@@ -110,7 +110,8 @@ test('a timer that throws is reported once, changes nothing, and holds up no oth
 
 test('a timer that ends the state machine is given up after a second skip, and the others fire', () => {
   let table = new TimerTable();
-  for (const name of ['before', 'poison', 'after', 'later', 'last']) table.after(1, name[0] === 'l' ? 9 : 1, name, INPUT);
+  for (const name of ['before', 'poison', 'after', 'later', 'last'])
+    table.after(1, name[0] === 'l' ? 9 : 1, name, INPUT);
   const failed: string[] = [];
   const skip = (): void => table.skipped(2, ({ command }) => failed.push(command));
   skip();

@@ -14,9 +14,18 @@ const event =
 const set = (timer: string, millis = 0, call = timer): Step => event({ kind: 'set', call, timer, millis });
 const cancel = (timer: string, wasPending: boolean): Step => event({ kind: 'cancel', call: 'c', timer, wasPending });
 const fired = (timer: string, rest = {}): Step => event({ kind: 'fired', timer }, rest);
-const answered = (call: string, answer: Answer): Step => (judge) => judge.answered(call, answer);
-const watched = (count: number): Step => (judge) => judge.watched(0, count);
-const finish = (count: number): Step => (judge) => judge.finish(count);
+const answered =
+  (call: string, answer: Answer): Step =>
+  (judge) =>
+    judge.answered(call, answer);
+const watched =
+  (count: number): Step =>
+  (judge) =>
+    judge.watched(0, count);
+const finish =
+  (count: number): Step =>
+  (judge) =>
+    judge.finish(count);
 
 function run(steps: readonly Step[]): TypedJudge {
   const judge = new TypedJudge(1);
@@ -54,5 +63,8 @@ const WRONG: readonly [RegExp, ...Step[]][] = [
 
 for (const [message, ...steps] of WRONG)
   test(`it finds: ${message.source}`, () => {
-    assert.throws(() => run(steps), (error) => error instanceof WrongAnswer && message.test(error.message));
+    assert.throws(
+      () => run(steps),
+      (error) => error instanceof WrongAnswer && message.test(error.message),
+    );
   });

@@ -191,7 +191,12 @@ async function openTarget(
   const named = logWorkloads(settings);
   const machine = { hasLogs: named.length > 0, isTyped: named.includes('typed') };
   if (cluster === undefined)
-    return await startOwnCluster({ seed, faults: faults.length === 0 ? DEFAULT_FAULTS : faults, ...machine, directory });
+    return await startOwnCluster({
+      seed,
+      faults: faults.length === 0 ? DEFAULT_FAULTS : faults,
+      ...machine,
+      directory,
+    });
   if (fleet !== null) await healFleet(fleet);
   const { contacts, tls: certificates } = await reachCluster({ cluster, workers: [], tls: settings.tls });
   const judged = await joinCluster(cluster, contacts, certificates);

@@ -23,6 +23,8 @@ async function loadStreams(): Promise<OpenWorkload> {
 
 /** Rejects with BAD_OPTION if one needs a package that is not installed. */
 export async function loadLogWorkloads(names: readonly (typeof LOG_WORKLOADS)[number][]): Promise<OpenWorkload[]> {
-  const named = await Promise.all(names.map((name) => (name === 'streams' ? loadStreams() : { groups: openGroups, typed: openTyped }[name])));
+  const named = await Promise.all(
+    names.map((name) => (name === 'streams' ? loadStreams() : { groups: openGroups, typed: openTyped }[name])),
+  );
   return [...named, watchPacking];
 }

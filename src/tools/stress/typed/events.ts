@@ -9,4 +9,8 @@ export type Happening =
   | { readonly kind: 'fired'; readonly timer: string };
 
 /** `sequence` counts from 1. `version`: of the code that ran. */
-export type LoggedEvent = Happening & { readonly sequence: number; readonly version: number; readonly atMillis: number };
+export type LoggedEvent = Happening & {
+  readonly sequence: number;
+  readonly version: number;
+  readonly atMillis: number;
+};

@@ -37,13 +37,16 @@ export function stressMachine({ defineMachine, Refusal }: typeof Library, versio
       ring: command(trusted<string>(), (state, timer, context) => record(state, context, { kind: 'fired', timer })),
     }),
     commands: (command) => ({
-      set: command(trusted<{ call: string; timer: string; millis: number; refuses: boolean }>(), (state, input, context) => {
-        const { call, timer, millis, refuses } = input;
-        context.after(millis, 'ring', timer, { id: timer });
-        const sequence = record(state, context, { kind: 'set', call, timer, millis });
-        if (refuses) throw new Refusal('AS_ASKED');
-        return sequence;
-      }),
+      set: command(
+        trusted<{ call: string; timer: string; millis: number; refuses: boolean }>(),
+        (state, input, context) => {
+          const { call, timer, millis, refuses } = input;
+          context.after(millis, 'ring', timer, { id: timer });
+          const sequence = record(state, context, { kind: 'set', call, timer, millis });
+          if (refuses) throw new Refusal('AS_ASKED');
+          return sequence;
+        },
+      ),
       cancel: command(trusted<{ call: string; timer: string }>(), (state, input, context) =>
         record(state, context, { kind: 'cancel', ...input, wasPending: context.cancel(input.timer) }),
       ),
