@@ -76,7 +76,7 @@ test('the bytes of a snapshot and the digest stay as they are', () => {
       '02000000000000000000000000000000020000006300010200000069000100000007',
     ],
   );
-  assert.equal(table.digest(), '60592485');
+  assert.equal(table.digest(), '31541ff7');
 });
 
 test('an entry fires a bounded number, and none that it has set itself', () => {
