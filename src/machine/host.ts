@@ -321,6 +321,7 @@ export class MachineHost {
     this.#canSnapshot = canSnapshot;
     this.hasLogs = hasLogs;
     this.#loaded = code;
+    if (isFirst) this.#digests = []; // they are of the initial state of other code
   }
 
   /** Resolves with the checkpoint after all earlier `apply` calls. Must not overlap with `swap` and its entry. */

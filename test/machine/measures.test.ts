@@ -69,3 +69,11 @@ test('M14: all workers make their digests after the same entries, however these 
     'while a worker catches up, it makes only some of them',
   );
 });
+
+test('digests from before the log has named its code are forgotten: they stand for the initial state of other code', async () => {
+  const host = await start();
+  await host.checkpoint();
+  assert.equal(host.digests.length, 1);
+  await host.replace(host.library.own, 1, true);
+  assert.deepEqual(host.digests, []);
+});

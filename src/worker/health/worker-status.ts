@@ -48,7 +48,8 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     ...(current?.jobs?.logs && { logs: current.jobs.logs.status }),
     ...(timers && { timers }),
     memory: current?.thread?.memory ?? null,
-    digests: current?.thread?.digests ?? [],
+    // Until the log names its code, each worker has the initial state of the code that it was started with.
+    digests: current?.thread?.isNamed === true ? current.thread.digests : [],
     sessions: current?.thread?.sessions ?? 0,
     snapshots: current?.jobs?.snapshots.status ?? { lastError: null, failures: 0, logBytes: null },
     role: core?.role ?? 'learner',
