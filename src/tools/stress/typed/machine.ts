@@ -2,7 +2,6 @@
  * The typed state machine that is tried under faults. It guards against nothing: whatever runs, it numbers and writes to a
  * named log, so that the judge sees what ran twice or never.
  */
-import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type * as Library from '../../../machine.ts';
 import { EVENTS, type Happening } from './events.ts';
 
@@ -11,9 +10,14 @@ interface State {
   readonly counts: Record<string, number>;
 }
 
-/** The judge's clients are the only ones. */
-const trusted = <Input>(): StandardSchemaV1<Input> => ({
-  '~standard': { version: 1, vendor: 'stress', validate: (value) => ({ value: value as Input }) },
+/** A Standard Schema that passes everything: the judge's clients are the only ones. */
+const trusted = <Input>() => ({
+  '~standard': {
+    version: 1 as const,
+    vendor: 'stress',
+    validate: (value: unknown) => ({ value: value as Input }),
+    types: undefined as { input: Input; output: Input } | undefined,
+  },
 });
 
 const nameIn = (version: number): string => `v${version}`;
