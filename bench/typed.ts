@@ -132,7 +132,7 @@ async function idleTimers(client: Client, cluster: Cluster): Promise<void> {
 
 const PARTS: Record<string, () => Promise<void>> = {
   counter: () =>
-    withCluster('../examples/counter.js', (bytes) => withCluster(TYPED, (typed) => counters(bytes, typed))),
+    withCluster('./typed/byte-counter.js', (bytes) => withCluster(TYPED, (typed) => counters(bytes, typed))),
   timers: () => withCluster(TYPED, idleTimers),
   map: () => withCluster(TYPED, (small) => withCluster(TYPED, (large) => sizesInCluster(small, large))),
   apply: sizesInApply,
