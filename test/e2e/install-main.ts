@@ -27,7 +27,8 @@ const pack = (directory: string): string =>
 function makePath(directory: string, node: string): string {
   mkdirSync(directory, { recursive: true });
   symlinkSync(resolve(node), join(directory, 'node'));
-  for (const name of ['npm', 'npx', 'sh', 'cat', 'curl', 'grep', 'sleep', 'tail']) symlinkSync(outputOf('which', name), join(directory, name));
+  for (const name of ['npm', 'npx', 'sh', 'cat', 'curl', 'grep', 'sleep', 'tail'])
+    symlinkSync(outputOf('which', name), join(directory, name));
   return directory;
 }
 
