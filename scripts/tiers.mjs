@@ -36,6 +36,7 @@ const FILES = {
   system: [
     'addon/memory-holder',
     'cli/tune',
+    'cli/walkthroughs',
     'crash',
     'e2e/disks',
     'e2e/engine',
