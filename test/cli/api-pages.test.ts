@@ -25,13 +25,26 @@ declare const streams: StreamsPort, group: ConsumerGroup, message: Message;
 declare const log: DurableLog, logs: NamedLogs, orders: NamedLog, signal: AbortSignal, error: unknown;
 `;
 
-function docstringExamples(): string[] {
-  const files = readdirSync(join(ROOT, 'src'), { recursive: true, encoding: 'utf8' }).filter((it) =>
-    it.endsWith('.ts'),
+/** And those of typed state machines, in which `cluster` is one for a test. */
+const GIVEN_TYPED = `
+import { after } from 'node:test';
+import { Client } from 'scriptorium';
+import { defineMachine, isRefusal, machineClient, Refusal } from 'scriptorium/machine';
+import { checkMachine, type TestCluster, testCluster } from 'scriptorium/testing';
+import { z } from 'zod';
+import seats, { default as machine, default as version2 } from './seats.js';
+declare const cluster: TestCluster<typeof seats>, state: { seats: Map<string, object> }, seat: string, error: unknown;
+`;
+
+function docstringExamples(ofTyped: boolean): string {
+  const files = readdirSync(join(ROOT, 'src'), { recursive: true, encoding: 'utf8' }).filter(
+    (it) => it.endsWith('.ts') && /^(typed|testing)\b/.test(it) === ofTyped,
   );
-  return files
-    .flatMap((file) => [...readFileSync(join(ROOT, 'src', file), 'utf8').matchAll(/\* @example(.*?)\* @throws/gs)])
-    .map(([, code]) => `async () => {${code!.replace(/^ *\*/gm, '')}};`);
+  const examples = files
+    .flatMap((file) => [...readFileSync(join(ROOT, 'src', file), 'utf8').matchAll(/\* @example(.*?)\*(?: @|\/)/gs)])
+    .map(([, code]) => `async () => {${code!.replace(/^ *\*/gm, '').replace('export default', 'return')}};`);
+  assert.ok(examples.length > 0);
+  return examples.join('\n');
 }
 
 /** What a page says that its program prints, a line each. */
@@ -44,9 +57,12 @@ describe('the API pages', { timeout: 120_000 }, () => {
   after(() => folder.remove());
 
   before(async () => {
-    const examples = docstringExamples();
-    assert.ok(examples.length > 0);
-    const others = { counter: blocksOf('machine')[0]!, examples: GIVEN + examples.join('\n') };
+    const others = {
+      counter: blocksOf('machine')[0]!,
+      seats: readFileSync(join(ROOT, 'examples/seats/seats.ts'), 'utf8'),
+      examples: GIVEN + docstringExamples(false),
+      'typed-examples': GIVEN_TYPED + docstringExamples(true),
+    };
     await compile(folder.path, await reservePortBlock(), { ...programs, ...others });
   });
 

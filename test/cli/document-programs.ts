@@ -124,7 +124,7 @@ export async function compile(
   programs: Readonly<Record<string, string>>,
 ): Promise<void> {
   linkPackage(folder);
-  linkDependencies(folder, ['@types/node']);
+  linkDependencies(folder, ['@types/node', 'zod']);
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
   const compilerOptions = { target: 'es2023', module: 'nodenext', strict: true, types: ['node'] };
   writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
