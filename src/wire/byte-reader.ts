@@ -105,6 +105,11 @@ export class ByteReader {
     return this.#buffer(length);
   }
 
+  /** Returns the offset of the bytes that it has passed. */
+  skip(length: number): number {
+    return this.#advance(length);
+  }
+
   rest(): Uint8Array {
     return this.raw(this.#end - this.#offset);
   }

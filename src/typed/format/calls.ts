@@ -93,13 +93,14 @@ export function encodeCalls(kind: number, calls: readonly Call[]): Uint8Array {
 /** Decodes all calls, so that malformed bytes throw before anything is changed. Inputs are views of `bytes`. */
 export function decodeCalls(bytes: Uint8Array): Call[] {
   const reader = new ByteReader(bytes, 1);
+  const nextValue = valuesOf(reader, bytes);
   const calls: Call[] = [];
   while (!reader.isAtEnd) {
     if (calls.length === MAX_CALLS) throw new Error(`a command has at most ${MAX_CALLS} calls`);
     const name = reader.ascii(CALL_NAME);
     const keyBytes = reader.u8();
     const key = keyBytes === 0 ? '' : Buffer.from(reader.raw(keyBytes)).toString();
-    calls.push({ name, key, input: reader.raw(reader.u32()) });
+    calls.push({ name, key, input: nextValue() });
   }
   return calls;
 }
@@ -117,13 +118,22 @@ export function encodeOutcomes(outcomes: readonly CallOutcome[]): Uint8Array {
 /** Throws BAD_FRAME unless there are `count` outcomes: another state machine may have taken the command. */
 export function decodeOutcomes(answer: Uint8Array, count: number): CallOutcome[] {
   const reader = new ByteReader(answer);
+  const nextValue = valuesOf(reader, answer);
   const outcomes: CallOutcome[] = [];
   try {
-    while (outcomes.length < count) outcomes.push({ status: reader.u8(), value: reader.raw(reader.u32()) });
+    while (outcomes.length < count) outcomes.push({ status: reader.u8(), value: nextValue() });
     reader.end();
   } catch (cause) {
     const message = 'the answer is not that of a state machine made by defineMachine';
     throw new ScriptoriumError('BAD_FRAME', message, { outcome: 'unknown', cause });
   }
   return outcomes;
+}
+
+/** Most values have a few bytes. `reader.raw` makes a Buffer of each, which costs more than to decode it. */
+function valuesOf(reader: ByteReader, { buffer, byteOffset }: Uint8Array): () => Uint8Array {
+  return () => {
+    const length = reader.u32();
+    return new Uint8Array(buffer, byteOffset + reader.skip(length), length);
+  };
 }
