@@ -4,7 +4,7 @@
  *
  *   calls: for each call its name, its idempotency key as `u8 length` and UTF-8 (empty: none), and its input as a value.
  *   query, check: the same. A query has one call, and no key.
- *   describe, timers: nothing.
+ *   describe, fit: nothing.
  *
  * The answer has an outcome for each call, and one for `describe`: a `u8 status` and a value. If all calls pass a check,
  * the answer is `ALL_PASSED` instead.
@@ -16,8 +16,8 @@ import { ByteWriter } from '../../wire/byte-writer.ts';
 /** Commands and queries of a lower kind belong to the named logs. */
 export const FIRST_TYPED_KIND = 200;
 export const TYPED_COMMAND = { calls: 200, fire: 201 } as const;
-/** `check` validates the inputs of commands, and runs none. `timers` throws if a pending timer could not run. */
-export const TYPED_QUERY = { query: 200, check: 201, describe: 202, timers: 203, watch: 204 } as const;
+/** `check` validates the inputs of commands, and runs none. `fit` throws if the code does not fit the state or its timers. */
+export const TYPED_QUERY = { query: 200, check: 201, describe: 202, fit: 203, watch: 204 } as const;
 
 /** What became of a call. Only `returned` has changed the state. */
 export const OUTCOME = {

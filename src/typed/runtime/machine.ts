@@ -17,7 +17,7 @@ import {
 import type { CheckedDefinition } from '../format/definition.ts';
 import { Commands } from './commands.ts';
 import { Parts } from './parts.ts';
-import { answerQuery, checkCalls, checkTimers, describe } from './queries.ts';
+import { answerQuery, checkCalls, checkFields, checkTimers, describe } from './queries.ts';
 import { allowCloningDrafts } from './structured-clone.ts';
 
 const REMEDY = 'call it with machineClient or `scriptorium call`';
@@ -98,8 +98,9 @@ export class TypedMachine implements StateMachine {
       }
       case TYPED_QUERY.check:
         return checkCalls(this.#definition, this.#parts, decodeCalls(query));
-      case TYPED_QUERY.timers:
+      case TYPED_QUERY.fit:
         checkTimers(this.#definition, this.#parts);
+        checkFields(this.#definition, this.#parts);
         return [];
       case TYPED_QUERY.describe:
         return [describe(this.#definition)];

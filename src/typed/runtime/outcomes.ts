@@ -26,7 +26,7 @@ export const outcomeOf = (status: number, value: unknown): CallOutcome => ({ sta
 export function validated({ schema }: Handler, name: string, input: unknown): unknown {
   if (schema === null) {
     if (input === undefined) return undefined;
-    throw invalid(name, [{ message: 'it takes no input' }]);
+    throw invalid(name, [{ message: 'it takes no input; options come second, after `undefined`' }]);
   }
   const result = schema['~standard'].validate(input);
   // zod also answers with a promise when one of its checks has thrown.

@@ -77,7 +77,7 @@ export async function isTypedCode({ library }: MachineHost, code: MachineCode): 
 async function takeOver({ host }: Shadow, to: MachineCode): Promise<void> {
   await host.replace(to, host.appliedIndex);
   if (!(await isTypedCode(host, to))) return;
-  const [answer] = await host.read([Uint8Array.of(TYPED_QUERY.timers)]);
+  const [answer] = await host.read([Uint8Array.of(TYPED_QUERY.fit)]);
   if (answer instanceof Error) throw failed(answer.message);
 }
 

@@ -237,10 +237,22 @@ test('migrations run in order, and code that cannot take the state says why', ()
   const three = ({ count }: { count: number }) => ({ count: count * 100 });
   const migrated = next({ version: 3, migrations: { 3: three, 2: two } });
   assert.deepEqual([migrated.query('all')[1], migrated.records('ledger').length], [{ count: 500 }, 1]);
-  assert.throws(() => migrated.machine.read(Uint8Array.of(TYPED_QUERY.timers)), /pending timer .* refund/);
+  assert.throws(() => migrated.machine.read(Uint8Array.of(TYPED_QUERY.fit)), /pending timer .* refund/);
   assert.throws(() => next({ version: 2 }, migrated), /state has version 3, and this code has version 2/);
   assert.throws(() => next({ name: 'shop' }), /belongs to the machine bank/);
   assert.throws(() => next({ version: 3, migrations: { 3: three } }), /migrations\.2 is missing/);
   assert.throws(() => next({ version: 2, migrations: { 2: () => {} } }), /must return the state/);
   assert.throws(() => next({ version: 2, migrations: { 2: () => ({ at: Date.now() }) } }), /Date\.now.*runtime\.test/);
+});
+
+test('new code does not fit a state that lacks one of its fields', () => {
+  const machine = (fields: object) => defineMachine({ name: 'm', state, commands: () => ({}), ...fields });
+  const old = new Running(machine({}));
+  const deploy = (fields: object) => new Running(machine(fields), old).machine.read(Uint8Array.of(TYPED_QUERY.fit));
+  const grown = () => ({ count: 0, fees: 0 });
+  assert.throws(() => deploy({ state: grown }), /lacks fees.*`version: 2`$/);
+  assert.throws(() => deploy({ state: grown, version: 2, migrations: { 2: state } }), /lacks fees.*migrations\.2/);
+  deploy({ state: grown, version: 2, migrations: { 2: grown } });
+  deploy({ state: () => ({ count: 0, winner: undefined }) });
+  deploy({ state: () => ({}) });
 });
