@@ -8,6 +8,7 @@ export class Entry implements EntryContext {
   readonly term: number;
   readonly timestampMillis: number;
   #state: number | null = null;
+  #stream = 0;
 
   constructor(index: number, term: number, timestampMillis: number) {
     this.index = index;
@@ -17,9 +18,16 @@ export class Entry implements EntryContext {
 
   /** A generator of the kind SplitMix32, seeded by what all workers know of the entry. */
   random(): number {
-    this.#state ??= mixed(mixed(mixed(this.index) ^ (this.index / TWO_32)) ^ this.timestampMillis ^ this.term);
+    this.#state ??=
+      mixed(mixed(mixed(this.index) ^ (this.index / TWO_32)) ^ this.timestampMillis ^ this.term) ^ mixed(this.#stream);
     this.#state = (this.#state + 0x9e3779b9) | 0;
     return (mixed(this.#state) >>> 0) / TWO_32;
+  }
+
+  /** Goes on with other numbers, which do not depend on how many were drawn so far. */
+  reseed(): void {
+    this.#stream++;
+    this.#state = null;
   }
 }
 

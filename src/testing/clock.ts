@@ -1,9 +1,17 @@
 /** The logged time of a test cluster. Timeouts and elections must never follow it. */
 import { type Clock, systemClock } from '../base/clock.ts';
 import type { LogService } from '../client/log-service.ts';
+import { ScriptoriumError } from '../errors.ts';
 import { decodeFired, FIRE_TIMERS } from '../typed/timers/format.ts';
+import { MAX_FIRED_PER_ENTRY } from '../typed/timers/table.ts';
 
 const FIRE = Uint8Array.of(FIRE_TIMERS);
+/** Entries at one instant, beyond those that its backlog needs, after which timers are taken to set each other for ever. */
+const MAX_CHAIN_ENTRIES = 1000;
+
+export interface Timers extends Pick<LogService, 'propose'> {
+  pending(): number;
+}
 
 export class MovableClock {
   readonly #startMillis = systemClock.wallMillis();
@@ -26,10 +34,10 @@ export class MovableClock {
   }
 
   /** Stops at each due time on the way, so that a timer which sets the next one repeats. `timers`: null if there are none. */
-  async advance(millis: number, timers: Pick<LogService, 'propose'> | null): Promise<void> {
+  async advance(millis: number, timers: Timers | null): Promise<void> {
     const end = this.nowMillis + millis;
     while (timers !== null) {
-      const { nextMillis } = decodeFired((await timers.propose(FIRE)).result);
+      const nextMillis = await fireAllDue(timers);
       if (nextMillis === null || nextMillis > end) break;
       this.#moveTo(nextMillis);
     }
@@ -39,4 +47,14 @@ export class MovableClock {
   #moveTo(millis: number): void {
     this.#advancedMillis += Math.max(0, millis - this.nowMillis);
   }
+}
+
+/** Resolves with the next due time. */
+async function fireAllDue(timers: Timers): Promise<number | null> {
+  for (let left = MAX_CHAIN_ENTRIES + timers.pending() / MAX_FIRED_PER_ENTRY; left > 0; left--) {
+    const { nowMillis, nextMillis } = decodeFired((await timers.propose(FIRE)).result);
+    if (nextMillis === null || nextMillis > nowMillis) return nextMillis;
+  }
+  const message = `timers have set each other without delay for ${MAX_CHAIN_ENTRIES} entries, so time cannot pass; end the chain, or give it a delay`;
+  throw new ScriptoriumError('STATE_MACHINE_FAILED', message, { outcome: 'executed' });
 }

@@ -37,7 +37,7 @@ export interface TestClock {
    * Moves the time forward by whole milliseconds, and resolves when all timers that are due by then have fired. Each fires
    * at its own due time, so a timer that sets itself again repeats. That takes a log entry for each due time.
    * @example await cluster.clock.advance(60_000);
-   * @throws BAD_OPTION, CLOSED.
+   * @throws BAD_OPTION, CLOSED; STATE_MACHINE_FAILED if timers set each other without delay for 1,000 entries.
    */
   advance(millis: number): Promise<void>;
 }
@@ -115,7 +115,9 @@ export async function testCluster<Of extends Machine = Machine>(
     throw error;
   });
   // To a state machine of bytes, the command that fires timers would mean something else.
-  const timers = servers.workers.some((worker) => worker.status().timers !== undefined) ? service : null;
+  const hasTimers = servers.workers.some((worker) => worker.status().timers !== undefined);
+  const pending = (): number => Math.max(0, ...servers.workers.map((worker) => worker.status().timers?.pending ?? 0));
+  const timers = hasTimers ? { propose: (command: Uint8Array) => service.propose(command), pending } : null;
   return {
     client: machineClient<Of>(service),
     service,

@@ -8,6 +8,7 @@ import { pathToFileURL } from 'node:url';
 import { testCluster } from '../../src/testing.ts';
 import { writeModules } from '../machine/modules.ts';
 import metronome from './machines/metronome.ts';
+import restless from './machines/restless.ts';
 import { shop } from './machines/shop.ts';
 
 const YEAR_MILLIS = 365 * 86_400_000;
@@ -31,6 +32,16 @@ test('timers fire at their due times, to the millisecond, over years and failove
   await assert.rejects(cluster.clock.advance(-1), { code: 'BAD_OPTION' });
   // @ts-expect-error: the type of the input is inferred from the definition
   await assert.rejects(commands.tick('soon'), { code: 'INVALID_INPUT' });
+});
+
+test('an advance runs a chain of timers without delays to its end, or says that it has none', async (context) => {
+  const cluster = await testCluster(restless);
+  context.after(cluster.close);
+  await cluster.client.commands.step(20);
+  await cluster.clock.advance(1);
+  assert.equal(await cluster.client.queries.steps(), 21);
+  await cluster.client.commands.step(Number.MAX_SAFE_INTEGER);
+  await assert.rejects(cluster.clock.advance(1), { code: 'STATE_MACHINE_FAILED', message: /without delay/ });
 });
 
 test('a state machine of bytes sees the clock and gets no other command; nothing is left', async (context) => {

@@ -69,6 +69,7 @@ test('timers fire like a sorted list, through cancelling, replacing, rolling bac
 test('the bytes of a snapshot and the digest stay as they are', () => {
   const table = new TimerTable();
   table.after(1, 1, 'c', INPUT, 'i');
+  table.commit();
   assert.deepEqual(
     [...table.snapshot()].map((piece) => Buffer.from(piece).toString('hex')),
     [
@@ -82,12 +83,14 @@ test('the bytes of a snapshot and the digest stay as they are', () => {
 test('an entry fires a bounded number, and none that it has set itself', () => {
   const table = new TimerTable();
   for (let count = 0; count < 20_000; count++) table.after(1, 0, 'many', INPUT);
+  table.commit();
   assert.equal(fire(copyOf(table), 1).length, MAX_FIRED_PER_ENTRY);
 
   const chain = new TimerTable();
   let runs = 0;
   const again = (): void => chain.after(1, 0, `${runs++}`, INPUT);
   again();
+  chain.commit();
   chain.fireDue(1, again, () => {});
   assert.equal(runs, 2);
 });
@@ -112,6 +115,7 @@ test('a timer that ends the state machine is given up after a second skip, and t
   let table = new TimerTable();
   for (const name of ['before', 'poison', 'after', 'later', 'last'])
     table.after(1, name[0] === 'l' ? 9 : 1, name, INPUT);
+  table.commit();
   const failed: string[] = [];
   const skip = (): void => table.skipped(2, ({ command }) => failed.push(command));
   skip();
@@ -149,6 +153,7 @@ function leader() {
   const job = new TimerJob(host, clock);
   const set = (millis: number): void => {
     table.after(now(), millis, 'c', INPUT);
+    table.commit();
     job.schedule();
   };
   const pass = async (millis: number): Promise<number[]> => {

@@ -5,6 +5,7 @@
 import crypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 import os from 'node:os';
+import timers from 'node:timers';
 import type { EntryContext } from '../contract.ts';
 import { framesOf } from './frames.ts';
 
@@ -73,6 +74,7 @@ export function guardAmbient(): void {
   guardClock();
   guardTimeZone();
   guardChance();
+  guardDeferring();
   syncBuiltinESMExports();
 }
 
@@ -142,6 +144,16 @@ function guardChance(): void {
   const remedy = 'pass ids and secrets in as input, or use context.random() in a command';
   forbid(crypto, 'crypto', CRYPTO, remedy);
   forbid(Object.getPrototypeOf(crypto.webcrypto), 'crypto', ['randomUUID', 'getRandomValues'], remedy);
+}
+
+/** What runs after its handler has ended is outside the log. It would run again in each replay, and end the thread if it throws. */
+function guardDeferring(): void {
+  const remedy = 'use context.after in a command, or emit an event and do the work outside';
+  const names = ['setTimeout', 'setInterval', 'setImmediate'];
+  for (const name of [...names, 'queueMicrotask', 'fetch'])
+    replace(globalThis, name, () => refuse(`${name}()`, remedy));
+  forbid(timers, 'timers', names, remedy);
+  forbid(timers.promises, 'timers', names, remedy);
 }
 
 function isGuarded(): boolean {

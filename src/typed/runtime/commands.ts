@@ -1,5 +1,6 @@
 /** Runs the commands of a typed state machine. Each changes state, timers and events together, or none of them. */
 import type { EntryContext } from '../../machine/contract.ts';
+import type { Entry } from '../../machine/entry.ts';
 import { type Call, type CallOutcome, OUTCOME } from '../format/calls.ts';
 import type { CheckedDefinition, CommandContext, Handler, TimerOptions } from '../format/definition.ts';
 import type { Timer } from '../timers/queue.ts';
@@ -57,7 +58,7 @@ export class Commands {
     });
   }
 
-  call(calls: readonly Call[], entry: EntryContext): CallOutcome[] {
+  call(calls: readonly Call[], entry: Entry): CallOutcome[] {
     let bytes = 0;
     return calls.map((call) => {
       if (bytes > ENOUGH_RESULT_BYTES) return DEFERRED;
@@ -67,7 +68,7 @@ export class Commands {
     });
   }
 
-  fireDue(entry: EntryContext): void {
+  fireDue(entry: Entry): void {
     const fire = ({ command, input }: Timer): void => {
       try {
         this.#run(timerHandler(this.#definition, command), command, decodeValue(input), entry, true);
@@ -97,7 +98,7 @@ export class Commands {
     events.commit(entry);
   }
 
-  #call({ name, key, input }: Call, entry: EntryContext): CallOutcome {
+  #call({ name, key, input }: Call, entry: Entry): CallOutcome {
     if (key === '') return this.#attempt(name, input, entry);
     const { keys } = this.#parts;
     keys.forgetExpired(entry.timestampMillis);
@@ -118,7 +119,7 @@ export class Commands {
     return outcome;
   }
 
-  #attempt(name: string, input: Uint8Array, entry: EntryContext): CallOutcome {
+  #attempt(name: string, input: Uint8Array, entry: Entry): CallOutcome {
     const { commands } = this.#definition;
     try {
       const handler = commands[name];
@@ -130,7 +131,7 @@ export class Commands {
   }
 
   /** If it throws, nothing has changed. */
-  #run(handler: Handler, name: string, given: unknown, entry: EntryContext, isTimer: boolean): CallOutcome {
+  #run(handler: Handler, name: string, given: unknown, entry: Entry, isTimer: boolean): CallOutcome {
     const { store, timers, events } = this.#parts;
     const input = validated(handler, name, given);
     let outcome: CallOutcome;
@@ -146,11 +147,14 @@ export class Commands {
         // A timer cannot be sent again. The leader's throttle holds back the entries that fire it.
         if (!isTimer && events.mustWait)
           throw new Ended(overloaded('records of named logs wait to be packed; slow down and retry'));
-        return returned(result, MAX_OUTCOME_BYTES);
+        // Nobody gets a timer's result, so it must not fail for it: `(state) => state.free.add(seat)` returns the whole Set.
+        return returned(isTimer && !(result instanceof Promise) ? undefined : result, MAX_OUTCOME_BYTES);
       });
     } catch (error) {
       timers.rollBack();
       events.discard();
+      // How much a handler has drawn before its stack overflowed depends on the host.
+      entry.reseed();
       throw error;
     } finally {
       this.#entry = null;

@@ -2,6 +2,7 @@
 import type { TimerFigures } from '../../core/types.ts';
 import { namedLogsOf } from '../../logs/state/machine.ts';
 import type { EntryContext, StateMachine } from '../../machine/contract.ts';
+import { Entry } from '../../machine/entry.ts';
 import { guardAmbient, within } from '../../machine/programs/ambient.ts';
 import { textOf } from '../../machine/result-writer.ts';
 import {
@@ -39,13 +40,14 @@ export class TypedMachine implements StateMachine {
     this.#logs = namedLogsOf(this.#parts.logs);
   }
 
-  apply(command: Uint8Array, entry: EntryContext): Uint8Array | undefined {
+  apply(command: Uint8Array, context: EntryContext): Uint8Array | undefined {
     const kind = command[0] ?? 0;
-    if (kind < FIRST_TYPED_KIND) return ofLogs('command', () => this.#logs.apply(command, entry));
+    if (kind < FIRST_TYPED_KIND) return ofLogs('command', () => this.#logs.apply(command, context));
     if (kind !== TYPED_COMMAND.calls && kind !== TYPED_COMMAND.fire)
       throw new Error(`a typed state machine has no command of kind ${kind}; ${REMEDY}`);
     const calls = kind === TYPED_COMMAND.calls ? decodeCalls(command) : null;
     this.#hasApplied = true;
+    const entry = new Entry(context.index, context.term, context.timestampMillis);
     return within(entry, () => {
       this.#commands.fireDue(entry);
       if (calls === null) return this.#parts.timers.fired(entry.timestampMillis);

@@ -23,8 +23,12 @@ export class TimerTable {
   #lastFailure: string | null = null;
   /** Of the hashes of all pending timers. */
   #sum = 0;
-  /** Takes back, from last to first, what was changed since `commit`. */
-  readonly #undo: (() => void)[] = [];
+  /**
+   * What the running command has set, or cancelled (null), by id or else by sequence. Only `commit` touches the queue, which
+   * a stack that overflows within the command could leave half sorted.
+   */
+  readonly #changes = new Map<string | number, QueuedTimer | null>();
+  #setByCommand = 0;
 
   get figures(): TimerFigures {
     const nextMillis = this.#queue.first?.dueMillis ?? null;
@@ -37,32 +41,34 @@ export class TimerTable {
       throw new RangeError(`the delay of a timer is ${String(millis)}; give milliseconds, for up to 100 years`);
     if (id !== undefined) this.cancel(id);
     const dueMillis = nowMillis + Math.max(0, Math.ceil(millis));
-    const timer = queued({ id: id ?? null, dueMillis, sequence: this.#set++, command, input });
-    this.#add(timer);
-    this.#undo.push(() => {
-      this.#remove(timer);
-      this.#set--;
-    });
+    const sequence = this.#set + this.#setByCommand++;
+    this.#changes.set(id ?? sequence, queued({ id: id ?? null, dueMillis, sequence, command, input }));
   }
 
   /** Returns whether such a timer was pending. */
   cancel(id: string): boolean {
     if (typeof id !== 'string' || id.length > MAX_ID_LENGTH)
       throw new TypeError(`the id of a timer must be a string of up to ${MAX_ID_LENGTH} characters`);
-    const timer = this.#byId.get(id);
-    if (timer === undefined) return false;
-    this.#remove(timer);
-    this.#undo.push(() => this.#add(timer));
-    return true;
+    const wasPending = this.#changes.has(id) ? this.#changes.get(id) !== null : this.#byId.has(id);
+    if (wasPending) this.#changes.set(id, null);
+    return wasPending;
   }
 
   /** Every command ends with this or `rollBack`. */
   commit(): void {
-    if (this.#undo.length > 0) this.#undo.length = 0;
+    if (this.#changes.size === 0) return;
+    for (const [key, timer] of this.#changes) {
+      const replaced = typeof key === 'string' ? this.#byId.get(key) : undefined;
+      if (replaced !== undefined) this.#remove(replaced);
+      if (timer !== null) this.#add(timer);
+    }
+    this.#set += this.#setByCommand;
+    this.rollBack();
   }
 
   rollBack(): void {
-    while (this.#undo.length > 0) this.#undo.pop()?.();
+    this.#changes.clear();
+    this.#setByCommand = 0;
   }
 
   /**

@@ -147,6 +147,8 @@ export function encodeValue(value: unknown, name = 'value'): Uint8Array {
   } catch (error) {
     throw UnstorableValue.under(name, error);
   }
-  if (encoder.length <= 65_536) idleEncoder = encoder;
-  return encoder.take();
+  // Only an emptied encoder is used again, and `take` may overflow the stack of a command.
+  const bytes = encoder.take();
+  if (bytes.length <= 65_536) idleEncoder = encoder;
+  return bytes;
 }

@@ -136,24 +136,26 @@ export class Table extends Container {
   }
 
   append(key: Primitive, value: Stored): void {
-    this.add(key, value);
+    this.link(this.entryFor(key, value));
     addTerm(this, 1, TERM.holds, key, value);
   }
 
-  /** Links a new entry, but leaves the term of its value to the caller. */
-  add(key: Primitive, value: unknown): Entry {
+  /** A new entry for `link`, which leaves the term of its value to the caller. */
+  entryFor(key: Primitive, value: unknown): Entry {
     const entry = new Entry(key, value);
     if (this.#isOrdered(entry)) entry.previous = this.#last;
     else entry.next = this.first;
-    this.link(entry);
     return entry;
   }
 
-  /** Puts an entry between the neighbours that it names. */
+  /**
+   * Puts an entry between the neighbours that it names. A command's stack may overflow in here, so the deepest calls come
+   * first: a rollback restores the hash in any case, and `linked` tells it whether more was done.
+   */
   link(entry: Entry): void {
+    this.#hashOrder(entry, 1);
     this.#join(entry.previous, entry);
     this.#join(entry, entry.next);
-    this.#hashOrder(entry, 1);
     entry.linked = true;
     this.#size++;
     if (this.#index !== undefined) this.#index.set(entry.key, entry);
@@ -162,8 +164,8 @@ export class Table extends Container {
 
   /** The entry goes on naming its neighbours, for `link` and `after`. */
   unlink(entry: Entry): void {
-    this.#join(entry.previous, entry.next);
     this.#hashOrder(entry, -1);
+    this.#join(entry.previous, entry.next);
     entry.linked = false;
     this.#size--;
     if (this.#index === undefined) return;
@@ -209,7 +211,8 @@ export class Table extends Container {
   }
 
   #buildIndex(): void {
-    this.#index = new Map();
-    for (let entry = this.first; entry !== undefined; entry = entry.next) this.#index.set(entry.key, entry);
+    const index = new Map<unknown, Entry>();
+    for (let entry = this.first; entry !== undefined; entry = entry.next) index.set(entry.key, entry);
+    this.#index = index;
   }
 }

@@ -33,10 +33,11 @@ abstract class TableDraft extends Draft<Table> {
       return;
     }
     if (node.size >= MAX_ENTRIES) throw UnstorableValue.under(this.path, tooMany());
-    const added = node.add(key, admitted);
+    const added = node.entryFor(key, admitted);
     added.open = true;
     this.#opened.push({ entry: added, before: undefined });
-    this.scope.onRollback(() => node.unlink(added));
+    this.scope.onRollback(() => added.linked && node.unlink(added));
+    node.link(added);
   }
 
   remove(key: unknown): boolean {
@@ -44,8 +45,8 @@ abstract class TableDraft extends Draft<Table> {
     const entry = node.find(key);
     if (entry === undefined) return false;
     this.#open(entry);
+    this.scope.onRollback(() => entry.linked || node.link(entry));
     node.unlink(entry);
-    this.scope.onRollback(() => node.link(entry));
     return true;
   }
 

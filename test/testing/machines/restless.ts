@@ -1,0 +1,15 @@
+/** A state machine whose timer sets itself again without delay, as often as it is told. */
+import { defineMachine } from 'scriptorium/machine';
+import { z } from 'zod';
+
+export default defineMachine({
+  name: 'restless',
+  state: () => ({ steps: 0 }),
+  commands: (command) => ({
+    step: command(z.number(), (state, left, context) => {
+      state.steps++;
+      if (left > 0) context.after(0, 'step', left - 1);
+    }),
+  }),
+  queries: (query) => ({ steps: query((state) => state.steps) }),
+});
