@@ -146,14 +146,16 @@ function guardChance(): void {
   forbid(Object.getPrototypeOf(crypto.webcrypto), 'crypto', ['randomUUID', 'getRandomValues'], remedy);
 }
 
-/** What runs after its handler has ended is outside the log. It would run again in each replay, and end the thread if it throws. */
+/** The other ways to leave work for later than those of `forbidLateWork`. A module that is being loaded may wait. */
 function guardDeferring(): void {
   const remedy = 'use context.after in a command, or emit an event and do the work outside';
-  const names = ['setTimeout', 'setInterval', 'setImmediate'];
-  for (const name of [...names, 'queueMicrotask', 'fetch'])
-    replace(globalThis, name, () => refuse(`${name}()`, remedy));
-  forbid(timers, 'timers', names, remedy);
-  forbid(timers.promises, 'timers', names, remedy);
+  const guard = (owner: object, name: string): void =>
+    replace(owner, name, (self, given, original) =>
+      scope === LOADING ? original.apply(self, given) : refuse(`${name}()`, remedy),
+    );
+  guard(globalThis, 'fetch');
+  for (const owner of [timers, timers.promises])
+    for (const name of ['setTimeout', 'setInterval', 'setImmediate']) guard(owner, name);
 }
 
 function isGuarded(): boolean {
