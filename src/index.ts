@@ -13,6 +13,7 @@ export type { MissingEntry, Role } from './core/effects.ts';
 export type { MembershipChange, QuorumChoice } from './core/membership.ts';
 export type { PeerKey } from './core/messages.ts';
 export type {
+  ArchiveSetting,
   Configuration,
   EntryId,
   Index,

@@ -41,7 +41,13 @@ export function checkQuery(query: Uint8Array): void {
     throw new ScriptoriumError('TOO_LARGE', `a query has ${length} bytes, the bound is ${MAX_QUERY_BYTES}`);
 }
 
-const checkChangeNames = optionsCheck({ kind: ANYTHING, scribeId: ANYTHING, member: ANYTHING, quorums: ANYTHING });
+const checkChangeNames = optionsCheck({
+  kind: ANYTHING,
+  scribeId: ANYTHING,
+  member: ANYTHING,
+  quorums: ANYTHING,
+  archive: ANYTHING,
+});
 
 /** Throws BAD_OPTION for a malformed membership change. The leader would close the link on receiving such a change. */
 export function checkChange(change: MembershipChange): void {
@@ -50,7 +56,7 @@ export function checkChange(change: MembershipChange): void {
     decodeRequest(encodeRequest({ kind: 'changeMembers', request: 1, change }));
   } catch (cause) {
     const rule =
-      'a change is { kind: add | remove | replace | quorums } with the scribeId, member or quorums that go with it';
+      'a change is { kind: add | remove | replace | quorums | archive } with the scribeId, member, quorums or archive that go with it';
     throw new ScriptoriumError('BAD_OPTION', `${rule}: ${(cause as Error).message}`, { cause });
   }
 }

@@ -10,7 +10,7 @@
  */
 import { MAX_SCRIBES } from './limits.ts';
 import { membersOf, whyNotQuorums } from './quorum.ts';
-import type { Configuration, Quorums, ScribeId, ScribeMember, StorageUuid, Voters } from './types.ts';
+import type { ArchiveSetting, Configuration, Quorums, ScribeId, ScribeMember, StorageUuid, Voters } from './types.ts';
 
 export type QuorumChoice = Quorums | 'majority';
 
@@ -21,7 +21,11 @@ export type MembershipChange =
   | { readonly kind: 'remove'; readonly scribeId: ScribeId; readonly quorums?: QuorumChoice }
   /** Replace a scribe by one on another disk, perhaps with the same name (R26), or change the scribe's address. */
   | { readonly kind: 'replace'; readonly scribeId: ScribeId; readonly member: ScribeMember }
-  | { readonly kind: 'quorums'; readonly quorums: QuorumChoice };
+  | { readonly kind: 'quorums'; readonly quorums: QuorumChoice }
+  /** Set the archive, or turn it off with null. Afterwards, no server of protocol 16 can take part any more. */
+  | { readonly kind: 'archive'; readonly archive: ArchiveSetting | null };
+
+type VotersChange = Exclude<MembershipChange, { kind: 'archive' }>;
 
 export type Plan =
   | { readonly kind: 'append'; readonly configuration: Configuration }
@@ -43,12 +47,22 @@ const sameQuorums = (left: Quorums | undefined, right: Quorums | undefined): boo
   left?.commit === right?.commit && left?.vote === right?.vote;
 
 export const decidesBy = ({ quorums }: Voters, change: MembershipChange): boolean =>
-  change.kind === 'replace' || change.quorums === undefined || sameQuorums(quorums, numbersOf(change.quorums));
+  !('quorums' in change) || change.quorums === undefined || sameQuorums(quorums, numbersOf(change.quorums));
 
 const numbersOf = (choice: QuorumChoice): Quorums | undefined => (choice === 'majority' ? undefined : choice);
 
 const voters = (scribes: readonly ScribeMember[], quorums: Quorums | undefined): Voters =>
   quorums === undefined ? { scribes } : { scribes, quorums };
+
+/** True if the configuration has this archive, or none for null. */
+export const archivesTo = ({ archive }: Configuration, wanted: ArchiveSetting | null): boolean =>
+  archive?.url === wanted?.url && archive?.keyId === wanted?.keyId && archive?.retentionDays === wanted?.retentionDays;
+
+/** What a change of the voters leaves as it is. */
+const keptOf = ({ archive, hadArchive }: Configuration): Pick<Configuration, 'archive' | 'hadArchive'> => ({
+  ...(archive && { archive }),
+  ...(hadArchive && { hadArchive }),
+});
 
 const refused = (reason: string): Plan => ({ kind: 'refused', reason });
 
@@ -74,6 +88,22 @@ export const moved = (configuration: Configuration, change: MembershipChange): C
 
 /** Plans the first log entry of a membership change. Append it only after the current configuration is committed. */
 export function planChange(configuration: Configuration, change: MembershipChange): Plan {
+  if (change.kind === 'archive') return planArchive(configuration, change.archive);
+  const plan = planVoters(configuration, change);
+  return plan.kind === 'append'
+    ? { ...plan, configuration: { ...plan.configuration, ...keptOf(configuration) } }
+    : plan;
+}
+
+/** The archive does not affect votes, so one entry changes it. */
+function planArchive(configuration: Configuration, archive: ArchiveSetting | null): Plan {
+  if (!isStable(configuration)) return refused('another change of the members is under way');
+  if (archivesTo(configuration, archive)) return { kind: 'same' };
+  const now = voters(configuration.scribes, configuration.quorums);
+  return { kind: 'append', configuration: archive === null ? { ...now, hadArchive: true } : { ...now, archive } };
+}
+
+function planVoters(configuration: Configuration, change: VotersChange): Plan {
   const elsewhere = moved(configuration, change);
   if (elsewhere !== null) return { kind: 'append', configuration: elsewhere };
   const { outgoing, target } = configuration;
@@ -96,14 +126,15 @@ export function planChange(configuration: Configuration, change: MembershipChang
 }
 
 export function nextStep(
-  { scribes, quorums, outgoing, target }: Configuration,
+  configuration: Configuration,
   caughtUp: (storageUuid: StorageUuid) => boolean,
 ): Configuration | null {
+  const { scribes, quorums, outgoing, target } = configuration;
   const now = voters(scribes, quorums);
-  if (outgoing !== undefined) return now;
+  if (outgoing !== undefined) return { ...now, ...keptOf(configuration) };
   if (target === undefined) return null;
   const ready = target.scribes.every(({ storageUuid }) => caughtUp(storageUuid) || holds(scribes, storageUuid));
-  return ready ? joint(now, target) : null;
+  return ready ? { ...joint(now, target), ...keptOf(configuration) } : null;
 }
 
 const joint = (outgoing: Voters, goal: Voters): Configuration => ({ ...goal, outgoing });
@@ -119,7 +150,7 @@ const isJoining = ({ scribes, target }: Configuration, scribeId: ScribeId): bool
   true;
 
 /** True if the cluster already has the requested members. A client may repeat a request whose answer was lost. */
-function isDone(now: Voters, change: MembershipChange): boolean {
+function isDone(now: Voters, change: VotersChange): boolean {
   const { scribes } = now;
   if (!decidesBy(now, change)) return false;
   if (change.kind === 'quorums') return true;
@@ -130,7 +161,7 @@ function isDone(now: Voters, change: MembershipChange): boolean {
   return !scribes.some(({ scribeId }) => scribeId === change.scribeId);
 }
 
-function goalOf(from: Voters, change: MembershipChange): Voters | string {
+function goalOf(from: Voters, change: VotersChange): Voters | string {
   const scribes = change.kind === 'quorums' ? from.scribes : scribesAfter(from.scribes, change);
   if (typeof scribes === 'string') return scribes;
   const said = change.kind === 'replace' ? undefined : change.quorums;
@@ -144,7 +175,7 @@ function goalOf(from: Voters, change: MembershipChange): Voters | string {
 
 function scribesAfter(
   scribes: readonly ScribeMember[],
-  change: Exclude<MembershipChange, { kind: 'quorums' }>,
+  change: Exclude<VotersChange, { kind: 'quorums' }>,
 ): readonly ScribeMember[] | string {
   const leaving = change.kind === 'add' ? null : change.scribeId;
   if (leaving !== null && !scribes.some(({ scribeId }) => scribeId === leaving))

@@ -120,6 +120,20 @@ export interface Configuration extends Voters {
   readonly outgoing?: Voters;
   /** The voters after a membership change. Set only while newly added scribes still copy the log. */
   readonly target?: Voters;
+  /** Where the cluster archives its log; absent if it does not. */
+  readonly archive?: ArchiveSetting;
+  /** Set in place of `archive` once that was turned off: log and snapshots still hold what only protocol 17 reads. */
+  readonly hadArchive?: true;
+}
+
+/** What all servers must agree on about the archive. It never holds a credential or a key. */
+export interface ArchiveSetting {
+  /** `s3://…` or the absolute path of a folder; at most 1024 bytes. */
+  readonly url: string;
+  /** The fingerprint of the key that seals the archive, as 8 to 64 hex digits; absent if it is not sealed. */
+  readonly keyId?: string;
+  /** How far back a restore must be possible, from 1 to 65535 days; absent: nothing is ever removed. */
+  readonly retentionDays?: number;
 }
 
 export interface LoggedConfiguration {

@@ -7,10 +7,10 @@ import {
   answerHello,
   decodeHandshake,
   encodeHandshake,
-  type Hello,
   hello,
   type LinkIdentity,
   refusal,
+  type Welcome,
 } from '../wire/handshake.ts';
 import { CLOSE_POLICY, CLOSE_PROTOCOL_ERROR } from './transport/close-codes.ts';
 import type { Link, LinkHandlers } from './transport/transport.ts';
@@ -34,7 +34,7 @@ export interface HandshakeSide {
   refused(error: ScriptoriumError): void;
 }
 
-type Greeted = Pick<Hello, 'clusterId' | 'identity'>;
+type Greeted = Pick<Welcome, 'clusterId' | 'identity' | 'protocol'>;
 
 export function acceptHandshake(link: Link, side: HandshakeSide): LinkHandlers {
   return new Handshake(link, side, (frame) => {
@@ -43,7 +43,7 @@ export function acceptHandshake(link: Link, side: HandshakeSide): LinkHandlers {
     const answer = answerHello(greeting, side.clusterId, side.identity);
     try {
       if (answer.kind === 'refusal') throw new ScriptoriumError(answer.code, answer.message);
-      const admission = side.admit(link, greeting);
+      const admission = side.admit(link, { ...greeting, protocol: answer.protocol });
       link.send(encodeHandshake(answer));
       return admission;
     } catch (error) {
@@ -53,8 +53,9 @@ export function acceptHandshake(link: Link, side: HandshakeSide): LinkHandlers {
   });
 }
 
-export function dialHandshake(link: Link, side: HandshakeSide): LinkHandlers {
-  const greeting = hello(side.clusterId, side.identity);
+/** `protocolMin`: the oldest protocol to offer. */
+export function dialHandshake(link: Link, side: HandshakeSide, protocolMin: number): LinkHandlers {
+  const greeting = hello(side.clusterId, side.identity, protocolMin);
   link.send(encodeHandshake(greeting));
   return new Handshake(link, side, (frame) => side.admit(link, acceptAnswer(greeting, decodeHandshake(frame))));
 }

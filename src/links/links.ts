@@ -5,7 +5,8 @@ import type { Logger } from '../base/log.ts';
 import type { Peer } from '../core/effects.ts';
 import { MAX_FRAME_BYTES } from '../core/limits.ts';
 import { type Message, type PeerKey, scribeKey, workerKey } from '../core/messages.ts';
-import type { ScribeMember, WorkerIdentity } from '../core/types.ts';
+import { membersOf } from '../core/quorum.ts';
+import type { Configuration, ScribeMember, WorkerIdentity } from '../core/types.ts';
 import { ScriptoriumError } from '../errors.ts';
 import { addressOf, isAnyHost } from '../net/address.ts';
 import { ConnectionLimiter } from '../net/connection-limiter.ts';
@@ -14,10 +15,12 @@ import { checkHost } from '../net/listen.ts';
 import { LOOPBACK_ONLY, type Security } from '../net/security.ts';
 import type { LinkIdentity } from '../wire/handshake.ts';
 import { encodeMessage } from '../wire/message.ts';
+import { PROTOCOL_MIN, protocolOfConfiguration, whyTooNew } from '../wire/protocols.ts';
 import { ClientLimits } from './client-limits.ts';
 import { Dialer, type WantedState } from './dialer.ts';
 import { findDuplicate } from './duplicate-worker.ts';
 import { type Admission, acceptHandshake, dialHandshake, type HandshakeSide } from './handshaking.ts';
+import { type OlderWorker, OlderWorkers } from './older-workers.ts';
 import { PeerLink, SWEEP_MILLIS } from './peer-link.ts';
 import { checkCaller, checkServer, isOutsider, LOG_READER, type PeerRole } from './permission.ts';
 import { RateLimitedLog } from './rate-limited-log.ts';
@@ -43,7 +46,7 @@ export interface LinksHandlers {
   /** Called repeatedly while a large message from a peer arrives, so that requests to this peer do not time out. */
   moving?(key: PeerKey): void;
   /** Called when a client has finished its handshake. Returns handlers for the client, or undefined to refuse it. */
-  client(link: Link, client: LinkIdentity): LinkHandlers | undefined;
+  client(link: Link, client: LinkIdentity, protocol: number): LinkHandlers | undefined;
 }
 
 export interface LinksOptions {
@@ -58,8 +61,11 @@ export interface LinksOptions {
   /** True to copy received log batches. Needed if batches are used after the message handler has returned. */
   readonly copyFrames: boolean;
   readonly handlers: LinksHandlers;
-  /** The scribes of the newest configuration that this node knows. With a certificate, no other scribe may call. */
-  members?(): readonly ScribeMember[];
+  /**
+   * The newest configuration that this node knows. No server may call whose protocol is too old for it, and with a certificate
+   * no scribe that is not in it.
+   */
+  configuration?(): Configuration | undefined;
 }
 
 export interface LinksStatus {
@@ -79,6 +85,8 @@ export interface LinksStatus {
     readonly state: WantedState;
     readonly failure: string | null;
   }[];
+  /** Absent in the status of a server of protocol 16. */
+  readonly olderWorkers?: readonly OlderWorker[];
   /** Number of open links that peers and clients dialled. */
   readonly accepted: number;
   /** Number of failed handshakes, both on dialled and on accepted links. */
@@ -110,6 +118,7 @@ export class Links {
   #cancelSweep: () => void;
   #closed = false;
   readonly #rateLimitedLog: RateLimitedLog;
+  readonly #olderWorkers: OlderWorkers;
   #refusals = 0;
   #violations = 0;
   /** A leader sends the same message to several peers, so the last encoded frame is kept and reused. */
@@ -120,6 +129,7 @@ export class Links {
     this.#options = options;
     this.#identity = options.identity;
     this.#rateLimitedLog = new RateLimitedLog(options.clock);
+    this.#olderWorkers = new OlderWorkers(options.clock);
     this.#cancelSweep = this.#sweepLater();
   }
 
@@ -163,10 +173,16 @@ export class Links {
     }
   }
 
-  /** Sends a message to a peer. Returns false if there is no open link to the peer, or if the send queue is full. */
+  /** Sends a message to a peer. Returns false without an open link, with a full send queue, or if the peer is too old for it. */
   send(to: PeerKey, message: Message): boolean {
     const peer = this.#peers.get(to);
     if (peer === undefined) return false;
+    const tooNew = whyTooNew(peer.protocol, message);
+    if (tooNew !== null) {
+      // The link's own close is reported later, so the caller gets no event in the middle of its step.
+      peer.link.close(CLOSE_POLICY, `${tooNew.code}: ${tooNew.message}`);
+      return false;
+    }
     if (this.#lastMessage !== message) {
       this.#lastFrame = encodeMessage(message);
       this.#lastMessage = message;
@@ -174,7 +190,7 @@ export class Links {
     return peer.link.send(this.#lastFrame);
   }
 
-  /** Like `send`, for a message that is encoded already. */
+  /** Like `send`, for a message that is encoded already, and that every protocol has. */
   sendFrame(to: PeerKey, frame: Uint8Array): boolean {
     return this.#peers.get(to)?.link.send(frame) === true;
   }
@@ -215,6 +231,7 @@ export class Links {
         state,
         failure: lastFailure,
       })),
+      olderWorkers: this.#olderWorkers.all,
       accepted: this.#accepted.size,
       refusals: this.#refusals,
       violations: this.#violations,
@@ -234,7 +251,19 @@ export class Links {
   }
 
   get #members(): readonly ScribeMember[] {
-    return this.#options.members?.() ?? [];
+    const configuration = this.#options.configuration?.();
+    return configuration === undefined ? [] : membersOf(configuration);
+  }
+
+  /** The oldest protocol with which a server can take part. */
+  get #protocolMin(): number {
+    const configuration = this.#options.configuration?.();
+    return configuration === undefined ? PROTOCOL_MIN : protocolOfConfiguration(configuration);
+  }
+
+  #whyTooOld(protocol: number): string | null {
+    const needed = this.#protocolMin;
+    return protocol < needed ? `this cluster uses protocol ${needed}, you speak only ${protocol}: upgrade` : null;
   }
 
   #accept(link: Link): LinkHandlers {
@@ -245,22 +274,24 @@ export class Links {
     this.#accepted.add(link);
     return acceptHandshake(link, {
       ...this.#side(link.remote),
-      admit: (_link, { identity }) => {
-        const admission = this.#admit(link, identity);
+      admit: (_link, { identity, protocol }) => {
+        const admission = this.#admit(link, identity, protocol);
         this.#limiter.admit(link);
         return admission;
       },
     });
   }
 
-  #admit(link: Link, other: LinkIdentity): Admission {
+  #admit(link: Link, other: LinkIdentity, protocol: number): Admission {
     checkCaller(link.certified, other, this.#members);
     const isReader = other.role === 'worker' && other.id === LOG_READER;
     if (isReader && this.#identity.role === 'worker')
       throw new ScriptoriumError('HANDSHAKE_FAILED', 'a worker has no log to read; ask a scribe');
+    const tooOld = other.role === 'client' ? null : this.#whyTooOld(protocol);
+    if (tooOld !== null) throw new ScriptoriumError('WRONG_PROTOCOL', tooOld);
     if (isReader || other.role === 'client') this.#clients.enter(link, other.key, this.#limiter.size);
-    if (other.role !== 'client') return this.#admitPeer(link, other, null);
-    const handlers = this.#options.handlers.client(link, other);
+    if (other.role !== 'client') return this.#admitPeer(link, other, protocol, null);
+    const handlers = this.#options.handlers.client(link, other, protocol);
     if (handlers === undefined) {
       throw new ScriptoriumError('HANDSHAKE_FAILED', `this ${this.#identity.role} serves no clients`);
     }
@@ -275,15 +306,19 @@ export class Links {
       maxOutboxBytes: MAX_OUTBOX_BYTES,
       failed: (reason) => wanted.ended(reason),
       opened: (link) =>
-        dialHandshake(link, {
-          ...this.#side(wanted.address, wanted),
-          admit: (_link, { identity }) => {
-            checkServer(link.certified, identity, this.#members);
-            const admission = this.#admitPeer(link, identity, wanted);
-            peer = admission.handlers;
-            return admission;
+        dialHandshake(
+          link,
+          {
+            ...this.#side(wanted.address, wanted),
+            admit: (_link, { identity, protocol }) => {
+              checkServer(link.certified, identity, this.#members);
+              const admission = this.#admitPeer(link, identity, protocol, wanted);
+              peer = admission.handlers;
+              return admission;
+            },
           },
-        }),
+          this.#protocolMin,
+        ),
     });
     return () => (peer === undefined ? giveUp() : peer.close(CLOSE_NORMAL, 'no longer wanted'));
   }
@@ -309,11 +344,17 @@ export class Links {
     else if (shouldReport) this.#options.log.warn(fields, 'no handshake');
   }
 
-  #admitPeer(link: Link, other: LinkIdentity, wanted: Dialer | null): { readonly handlers: PeerLink; begin(): void } {
+  #admitPeer(
+    link: Link,
+    other: LinkIdentity,
+    protocol: number,
+    wanted: Dialer | null,
+  ): { readonly handlers: PeerLink; begin(): void } {
     const { clock, copyFrames, handlers, log } = this.#options;
     const peer = new PeerLink({
       ...identifyPeer(other),
       link,
+      protocol,
       wanted,
       clock,
       listensAt: other.address,
@@ -346,6 +387,8 @@ export class Links {
     this.#peers.set(peer.key, peer);
     older?.close(CLOSE_REPLACED, 'a newer link took its place');
     this.#warnOfDuplicate(peer.peer);
+    if (peer.peer.role === 'worker' && peer.peer.identity.workerId !== LOG_READER)
+      this.#olderWorkers.came(peer.peer.identity, peer.protocol);
     this.#options.handlers.linkUp(peer.key, peer.peer);
   }
 
@@ -386,6 +429,7 @@ export class Links {
     if (code === CLOSE_REPLACED && this.#peers.has(peer.key)) peer.wanted?.covered(peer.key);
     else peer.wanted?.ended(`closed: ${code} ${reason}`);
     if (!wasCurrent) return;
+    if (peer.peer.role === 'worker') this.#olderWorkers.left(peer.peer.identity);
     for (const wanted of this.#wanted.values()) wanted.peerGone(peer.key);
     this.#options.handlers.linkDown(peer.key);
   }
@@ -393,7 +437,11 @@ export class Links {
   #sweepLater(): () => void {
     return this.#options.clock.setTimer(SWEEP_MILLIS, () => {
       this.#cancelSweep = this.#sweepLater();
-      for (const peer of this.#peers.values()) peer.sweep();
+      for (const peer of this.#peers.values()) {
+        const tooOld = this.#whyTooOld(peer.protocol);
+        if (tooOld === null) peer.sweep();
+        else peer.close(CLOSE_POLICY, `WRONG_PROTOCOL: ${tooOld}`);
+      }
       this.#clients.sweep();
       const members = this.#members;
       for (const link of this.#accepted)

@@ -6,6 +6,7 @@ import type { Append, Message, PeerKey } from '../core/messages.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import { livenessOf, PING, PONG } from '../wire/liveness.ts';
 import { decodeMessage, framesBatches } from '../wire/message.ts';
+import { whyTooNew } from '../wire/protocols.ts';
 import type { Dialer } from './dialer.ts';
 import { kindsBetween, LOG_READER, type PeerRole } from './permission.ts';
 import { TcpStatistics } from './tcp-statistics.ts';
@@ -29,6 +30,7 @@ export interface PeerLinkOptions {
   readonly key: PeerKey;
   readonly peer: Peer;
   readonly link: Link;
+  readonly protocol: number;
   readonly ownRole: PeerRole;
   /** The dialer that opened this link; null if the peer opened it. */
   readonly wanted: Dialer | null;
@@ -48,6 +50,7 @@ export class PeerLink implements LinkHandlers {
   readonly key: PeerKey;
   readonly peer: Peer;
   readonly link: Link;
+  readonly protocol: number;
   readonly wanted: Dialer | null;
   readonly listensAt: string | null;
   readonly line: TcpStatistics;
@@ -69,6 +72,7 @@ export class PeerLink implements LinkHandlers {
     this.key = options.key;
     this.peer = options.peer;
     this.link = options.link;
+    this.protocol = options.protocol;
     this.wanted = options.wanted;
     this.listensAt = options.listensAt;
     this.line = new TcpStatistics(() => options.link.counts?.() ?? null);
@@ -150,6 +154,8 @@ export class PeerLink implements LinkHandlers {
     const message = decodeMessage(
       this.#options.copyFrames && framesBatches(frame) ? keptFrame(this.link, frame) : frame,
     );
+    const tooNew = whyTooNew(this.protocol, message);
+    if (tooNew !== null) throw tooNew;
     if (this.#allowed.has(message.kind)) return message;
     throw new ScriptoriumError('BAD_FRAME', `a ${this.peer.role} does not say ${message.kind} here`);
   }

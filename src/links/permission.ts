@@ -50,6 +50,7 @@ const REQUESTS: Readonly<Record<ClientRequest['kind'], Roles>> = {
   discardObject: OPERATORS,
   writePack: OPERATORS,
   retainPacks: OPERATORS,
+  archived: OPERATORS,
   holdPacks: OPERATORS,
 };
 

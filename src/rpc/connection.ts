@@ -7,9 +7,18 @@ import { checkServer } from '../links/permission.ts';
 import { CLOSE_NORMAL, CLOSE_POLICY, CLOSE_PROTOCOL_ERROR, CLOSE_TRY_LATER } from '../links/transport/close-codes.ts';
 import { keptFrame, type Link, type LinkHandlers, type Transport } from '../links/transport/transport.ts';
 import type { Access } from '../net/security.ts';
-import { type ClientReply, decodeReply, encodeRequest, type Failure } from '../wire/client-protocol.ts';
-import { acceptAnswer, decodeHandshake, encodeHandshake, hello, type LinkIdentity } from '../wire/handshake.ts';
+import { type ClientReply, decodeReply, decodeRequest, encodeRequest, type Failure } from '../wire/client-protocol.ts';
+import { claimedType, FRAME_TYPES } from '../wire/frame.ts';
+import {
+  acceptAnswer,
+  decodeHandshake,
+  encodeHandshake,
+  hello,
+  type LinkIdentity,
+  type Welcome,
+} from '../wire/handshake.ts';
 import { livenessOf, PING } from '../wire/liveness.ts';
+import { PROTOCOL_MAX, whyTooNew } from '../wire/protocols.ts';
 
 /** Maximum bytes of requests that wait to be sent to one worker. Further requests are refused with OVERLOADED. */
 const MAX_QUEUED_BYTES = 64 * 1024 * 1024;
@@ -54,6 +63,8 @@ export class Connection {
   readonly roundTripMillis: number;
   /** True if the worker has another address than the one that was dialled, as behind a load balancer. */
   readonly isIndirect: boolean;
+  /** The newest protocol that both sides speak. */
+  readonly protocol: number;
   readonly #link: Link;
   readonly #waiting = new Map<number, Waiting>();
   /** Callers that wait for any frame from the worker, as proof that it is alive. */
@@ -68,11 +79,12 @@ export class Connection {
   #cancelSweep: (() => void) | null = null;
   readonly #toldOfWorkers: ConnectionOptions['toldOfWorkers'];
 
-  private constructor(options: ConnectionOptions, link: Link, server: LinkIdentity, roundTripMillis: number) {
+  private constructor(options: ConnectionOptions, link: Link, welcome: Welcome, roundTripMillis: number) {
     const { address, responseTimeoutMillis = DEFAULT_RESPONSE_TIMEOUT_MILLIS, toldOfWorkers } = options;
     this.address = address;
     this.roundTripMillis = roundTripMillis;
-    this.isIndirect = server.address !== address;
+    this.isIndirect = welcome.identity.address !== address;
+    this.protocol = welcome.protocol;
     this.#link = link;
     this.#givesUpSweeps = Math.ceil((responseTimeoutMillis + SILENT_ROUND_TRIPS * roundTripMillis) / SWEEP_MILLIS);
     this.#toldOfWorkers = toldOfWorkers;
@@ -101,10 +113,10 @@ export class Connection {
               try {
                 if (connection !== null) connection.#receive(frame);
                 else {
-                  const { identity, clusterId } = acceptAnswer(greeting, decodeHandshake(frame));
-                  checkServer(link.certified, identity);
-                  options.keepTo?.(clusterId);
-                  connection = new Connection(options, link, identity, systemClock.now() - greetedAt);
+                  const welcome = acceptAnswer(greeting, decodeHandshake(frame));
+                  checkServer(link.certified, welcome.identity);
+                  options.keepTo?.(welcome.clusterId);
+                  connection = new Connection(options, link, welcome, systemClock.now() - greetedAt);
                   signal.removeEventListener('abort', giveUp);
                   resolve(connection);
                 }
@@ -133,11 +145,16 @@ export class Connection {
     });
   }
 
-  /** Send a request. The reply may report a failure. Rejects with CONNECTION_LOST if the link ends before the reply. */
+  /**
+   * Send a request. The reply may report a failure. Rejects with CONNECTION_LOST if the link ends before the reply, and with
+   * WRONG_PROTOCOL, before anything is sent, if the server is too old for the request.
+   */
   request(encode: (request: number) => Uint8Array): Promise<ClientReply> {
     if (this.#closed !== null) return Promise.reject(new ScriptoriumError('UNREACHABLE', this.#closed.message));
     const request = this.#nextRequest++;
     const frame = encode(request);
+    const tooNew = this.#whyTooNew(frame);
+    if (tooNew !== null) return Promise.reject(new ScriptoriumError(tooNew.code, `${this.address}: ${tooNew.message}`));
     if (this.#link.outboxBytes + frame.length > MAX_QUEUED_BYTES) {
       const queued = `${this.#link.outboxBytes} bytes are queued to ${this.address}, the bound is ${MAX_QUEUED_BYTES}`;
       return Promise.reject(new ScriptoriumError('OVERLOADED', queued));
@@ -199,6 +216,12 @@ export class Connection {
     this.#fail('the client was closed');
   }
 
+  /** Proposals are large, and every protocol has them, so they are not decoded to find that out. */
+  #whyTooNew(frame: Uint8Array): ScriptoriumError | null {
+    if (this.protocol === PROTOCOL_MAX || claimedType(frame) === FRAME_TYPES.propose) return null;
+    return whyTooNew(this.protocol, decodeRequest(frame));
+  }
+
   #receive(frame: Uint8Array): void {
     this.#silentSweeps = 0;
     this.#received = this.#link.received;
@@ -208,6 +231,8 @@ export class Connection {
     }
     if (livenessOf(frame) !== undefined) return;
     const reply = decodeReply(keptFrame(this.#link, frame));
+    const tooNew = whyTooNew(this.protocol, reply);
+    if (tooNew !== null) throw tooNew;
     if (reply.kind === 'workers') {
       this.#toldOfWorkers?.(reply.addresses);
       return;

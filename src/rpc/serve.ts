@@ -5,10 +5,12 @@ import { CLOSE_PROTOCOL_ERROR } from '../links/transport/close-codes.ts';
 import type { Link, LinkHandlers } from '../links/transport/transport.ts';
 import { type ClientRequest, decodeRequest, encodeReply } from '../wire/client-protocol.ts';
 import { livenessOf, PONG } from '../wire/liveness.ts';
+import { whyTooNew } from '../wire/protocols.ts';
 
 /** `handle` must not use the bytes of a request after it has returned. */
 export const answerRequests = (
   link: Link,
+  protocol: number,
   handle: (request: ClientRequest) => void,
   closed: () => void = () => {},
 ): LinkHandlers => ({
@@ -19,6 +21,8 @@ export const answerRequests = (
     }
     try {
       const request = decodeRequest(frame);
+      const tooNew = whyTooNew(protocol, request);
+      if (tooNew !== null) throw tooNew;
       const refusal = whyForbidden(link.certified, request);
       if (refusal === null) handle(request);
       else link.send(encodeReply(refusal));

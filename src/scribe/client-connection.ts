@@ -12,6 +12,7 @@ import type { Settings } from '../wire/batch/settings.ts';
 import { type ClientReply, type ClientRequest, encodeReply } from '../wire/client-protocol.ts';
 import { isAboutObjects } from '../wire/object-protocol.ts';
 import { isAboutPacks } from '../wire/packs/protocol.ts';
+import { PROTOCOL_MAX, replyIn } from '../wire/protocols.ts';
 import { MAX_BLOCK_REQUESTS, SNAPSHOT_BLOCK_BYTES } from '../wire/snapshot.ts';
 import type { ObjectService } from './objects/service.ts';
 import type { PackService } from './packs/service.ts';
@@ -30,12 +31,12 @@ export interface ScribeBackend {
   override(settings: Settings, leaseMillis: number): Settings;
 }
 
-export function openClientConnection(link: Link, backend: ScribeBackend): LinkHandlers {
+export function openClientConnection(link: Link, backend: ScribeBackend, protocol = PROTOCOL_MAX): LinkHandlers {
   const { objects, packs, status, measureDisk, probeDisk, override } = backend;
   /** Number of unanswered requests that wait for the disk. */
   let outstanding = 0;
 
-  const answer = (reply: ClientReply): void => void link.send(encodeReply(reply));
+  const answer = (reply: ClientReply): void => void link.send(encodeReply(replyIn(protocol, reply)));
   const refuse = (request: number, error: unknown): void => {
     const typed = isScriptoriumError(error)
       ? error
@@ -81,7 +82,7 @@ export function openClientConnection(link: Link, backend: ScribeBackend): LinkHa
     }
   };
 
-  return answerRequests(link, handle, () => {
+  return answerRequests(link, protocol, handle, () => {
     objects.close();
     packs.close();
   });

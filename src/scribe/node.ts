@@ -233,7 +233,7 @@ export class ScribeNode {
         identity: { role: 'scribe', id: scribeId, key: storageUuid, address: reachedAt },
         log,
         clock: systemClock,
-        members: () => (driver === null ? [] : membersOf(driver.core.configuration.configuration)),
+        configuration: () => driver?.core.configuration.configuration,
         copyFrames: false, // no copy is needed here: the journal copies received batches at once
         handlers: {
           linkUp: (from, peer) => {
@@ -256,15 +256,19 @@ export class ScribeNode {
             if (message.kind === 'configurationNotice' && driver?.core.standing === 'unsure') mendSoon();
           },
           moving: (from) => driver?.step({ kind: 'moving', from }),
-          client: (link) =>
-            openClientConnection(link, {
-              objects: new ObjectService(intake, () => mender?.soon(), holds),
-              packs: new PackService(keeper, () => packMender?.soon()),
-              status: () => node?.status() ?? {},
-              measureDisk: () => diskTimer.measure(),
-              probeDisk: () => prober.probe(),
-              override: (...wanted) => settings.override(...wanted),
-            }),
+          client: (link, _client, protocol) =>
+            openClientConnection(
+              link,
+              {
+                objects: new ObjectService(intake, () => mender?.soon(), holds),
+                packs: new PackService(keeper, () => packMender?.soon()),
+                status: () => node?.status() ?? {},
+                measureDisk: () => diskTimer.measure(),
+                probeDisk: () => prober.probe(),
+                override: (...wanted) => settings.override(...wanted),
+              },
+              protocol,
+            ),
         },
       });
       begun = links;

@@ -5,6 +5,7 @@ import { systemClock } from '../base/clock.ts';
 import { VERSION } from '../base/version.ts';
 import { descriptorLimit } from '../net/descriptor-budget.ts';
 import type { Security } from '../net/security.ts';
+import { PROTOCOL_MAX } from '../wire/protocols.ts';
 
 export interface HostStatus {
   /** The name of the machine, the model of its processor, and how many cores this process may use. */
@@ -17,6 +18,8 @@ export interface HostStatus {
   /** The version of Scriptorium, and that of Node. */
   readonly version: string;
   readonly node: string;
+  /** The newest protocol that the server speaks. One of protocol 16 does not say it. */
+  readonly protocol?: number;
   /** The clock of the machine when the server answered, in milliseconds since 1970. */
   readonly wallMillis: number;
   /** File descriptors that the process has open, and how many it may have (`ulimit -n`); null if the system does not tell. */
@@ -50,6 +53,7 @@ export function hostStatus(security: Security | undefined): HostStatus {
   return {
     ...machine,
     version: VERSION,
+    protocol: PROTOCOL_MAX,
     node: process.versions.node,
     wallMillis: systemClock.wallMillis(),
     descriptors: descriptors(),

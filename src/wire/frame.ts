@@ -88,6 +88,7 @@ export const FRAME_TYPES = {
   packsNoted: 95,
   packPiece: 96,
   packList: 97,
+  archived: 98,
 } as const;
 
 /** A received frame whose checksum was correct. `head` reads the fields of the message. */

@@ -8,10 +8,7 @@ import type { ByteWriter } from './byte-writer.ts';
 import { readErrorCode } from './client-protocol.ts';
 import { ADDRESS_PATTERN, ID_PATTERN, readChoice, writeChoice } from './fields.ts';
 import { FRAME_TYPES, finishFrame, openFrame, startFrame } from './frame.ts';
-
-/** Lowest and highest protocol version that this build speaks. Builds without a common version refuse each other. */
-export const PROTOCOL_MIN = 16;
-export const PROTOCOL_MAX = 16;
+import { PROTOCOL_MAX, PROTOCOL_MIN } from './protocols.ts';
 
 export interface ProtocolWindow {
   readonly protocolMin: number;
@@ -64,9 +61,10 @@ const ROLES: readonly LinkRole[] = ['scribe', 'worker', 'client'];
 const MAX_MESSAGE_BYTES = 512;
 const CAPACITY = 512;
 
-export const hello = (clusterId: string, identity: LinkIdentity): Hello => ({
+export const hello = (clusterId: string, identity: LinkIdentity, protocolMin = PROTOCOL_MIN): Hello => ({
   kind: 'hello',
   ...WINDOW,
+  protocolMin,
   clusterId,
   identity,
 });

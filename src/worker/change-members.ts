@@ -1,12 +1,26 @@
-/** A change of the scribes that a client asks for. No scribe is removed while too few others have its packs. */
+/**
+ * A change of the configuration that a client asks for. No scribe is removed while too few others have its packs, and nothing
+ * gets into the log that a server of the cluster could not read.
+ */
 import { type MembershipChange, planChange } from '../core/membership.ts';
+import { membersOf } from '../core/quorum.ts';
+import { ScriptoriumError } from '../errors.ts';
+import type { Links } from '../links/links.ts';
 import type { Access } from '../net/security.ts';
 import { storageOf } from '../rpc/objects.ts';
 import { awaitPassedOn } from '../rpc/pack-lists.ts';
+import { askEach, scribeIn } from '../rpc/status-queries.ts';
+import { whoIsBehind } from '../status/protocols.ts';
+import { protocolOfConfiguration } from '../wire/protocols.ts';
 import type { WorkerDriver } from './driver.ts';
 
 /** Rejects like `WorkerDriver.changeMembers`. A scribe that replaces another sees to the packs itself, before it votes. */
-export async function changeMembers(driver: WorkerDriver, access: Access, change: MembershipChange): Promise<void> {
+export async function changeMembers(
+  driver: WorkerDriver,
+  access: Access,
+  links: Pick<Links, 'status'>,
+  change: MembershipChange,
+): Promise<void> {
   if (change.kind === 'remove' && driver.core.role === 'leader') {
     const { configuration } = driver.core.configuration;
     const leaving = configuration.scribes.find(({ scribeId }) => scribeId === change.scribeId);
@@ -16,5 +30,34 @@ export async function changeMembers(driver: WorkerDriver, access: Access, change
       await awaitPassedOn(access, leaving.address, storageOf(goal));
     }
   }
+  const protocol = protocolNewlyNeeded(driver, change);
+  if (protocol !== null) await checkAllSpeak(protocol, driver, access, links);
   await driver.changeMembers(change);
+}
+
+/** The protocol that all servers must speak after this change; null if that stays the same. */
+function protocolNewlyNeeded({ core }: WorkerDriver, change: MembershipChange): number | null {
+  if (core.role !== 'leader') return null;
+  const { configuration } = core.configuration;
+  const plan = planChange(configuration, change);
+  if (plan.kind !== 'append') return null;
+  const needed = protocolOfConfiguration(plan.configuration);
+  return needed > protocolOfConfiguration(configuration) ? needed : null;
+}
+
+async function checkAllSpeak(
+  protocol: number,
+  driver: WorkerDriver,
+  access: Access,
+  links: Pick<Links, 'status'>,
+): Promise<void> {
+  const addresses = membersOf(driver.core.configuration.configuration).map(({ address }) => address);
+  const scribes = (await askEach(addresses, access)).flatMap((asked) => scribeIn(asked) ?? []);
+  const behind = whoIsBehind(protocol, driver.core.configuration.configuration, scribes, links.status());
+  if (behind.length === 0) return;
+  const remedy = 'upgrade them or bring them back, then ask again';
+  throw new ScriptoriumError(
+    'CHANGE_REFUSED',
+    `all servers must speak protocol ${protocol} for this, but ${behind.join(', ')}: ${remedy}`,
+  );
 }

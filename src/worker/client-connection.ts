@@ -20,6 +20,7 @@ import {
   encodeRequest,
   MAX_RESULTS_BYTES,
 } from '../wire/client-protocol.ts';
+import { PROTOCOL_MAX, replyIn } from '../wire/protocols.ts';
 import { fitResults } from '../wire/results.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
 import { codeOfThrown } from '../wire/thrown-error.ts';
@@ -57,7 +58,7 @@ export interface ClientBackend {
   watchWorkers(tell: (addresses: readonly string[]) => void): () => void;
 }
 
-export function openClientConnection(link: Link, backend: ClientBackend): LinkHandlers {
+export function openClientConnection(link: Link, backend: ClientBackend, protocol = PROTOCOL_MAX): LinkHandlers {
   let outstanding = 0;
   /** How many of the unanswered requests are queries. */
   let queries = 0;
@@ -69,7 +70,7 @@ export function openClientConnection(link: Link, backend: ClientBackend): LinkHa
   const isCrowded = (): boolean => link.outboxBytes > MAX_ANSWERS_BYTES;
   const answer = (reply: ClientReply): void => {
     outstanding--;
-    link.send(encodeReply(reply));
+    link.send(encodeReply(replyIn(protocol, reply)));
   };
   const refuse = (request: number, error: unknown): void => {
     // An unexpected error does not tell whether the command took effect, so report the outcome as unknown.
@@ -196,7 +197,7 @@ export function openClientConnection(link: Link, backend: ClientBackend): LinkHa
     }
   };
 
-  return answerRequests(link, handle, () => {
+  return answerRequests(link, protocol, handle, () => {
     unwatch();
     closing.abort();
   });

@@ -72,14 +72,14 @@ export class WorkerIncarnation {
       identity: { role: 'worker', id: options.workerId, key: incarnation, address },
       log: options.log,
       clock: systemClock,
-      members: () => (this.#driver === null ? [] : membersOf(this.#driver.core.configuration.configuration)),
+      configuration: () => this.#driver?.core.configuration.configuration,
       copyFrames: true, // copy received batches: the worker keeps them, but the receive buffer is reused
       handlers: {
         linkUp: (from, peer) => this.#linkUp(from, peer),
         linkDown: (from) => this.#linkDown(from),
         message: (from, message) => this.#receive(from, message),
         moving: (from) => this.#driver?.step({ kind: 'moving', from }),
-        client: (link) => openClientConnection(link, this.#backend()),
+        client: (link, _client, protocol) => openClientConnection(link, this.#backend(), protocol),
       },
     });
     if (this.thread !== null) this.thread.library.fetch = (code) => fetchBundle(this.#bundlePlace, code);
@@ -315,7 +315,7 @@ export class WorkerIncarnation {
       changeMembers: (change) =>
         this.#driver === null
           ? Promise.reject(this.#notBegun())
-          : changeMembers(this.#driver, this.#options.access, change),
+          : changeMembers(this.#driver, this.#options.access, this.#links, change),
       takeSnapshot: (queries) =>
         this.#withJobs(({ snapshots, scheduler }) => (queries ? snapshots.take(queries) : scheduler.takeNow())),
       skip: (index) => this.#withJobs(({ poisonWatch }) => poisonWatch.skip(index)),

@@ -4,7 +4,7 @@ import { type Clock, systemClock } from '../../src/base/clock.ts';
 import type { Logger } from '../../src/base/log.ts';
 import type { Peer } from '../../src/core/effects.ts';
 import { type Message, type PeerKey, scribeKey, workerKey } from '../../src/core/messages.ts';
-import type { ScribeMember } from '../../src/core/types.ts';
+import type { Configuration, ScribeMember } from '../../src/core/types.ts';
 import { Links, type LinksHandlers } from '../../src/links/links.ts';
 import type { PeerRole } from '../../src/links/permission.ts';
 import type { Transport } from '../../src/links/transport/transport.ts';
@@ -32,6 +32,7 @@ export interface NodeOptions {
   readonly security?: Security;
   readonly clock?: Clock;
   readonly copyFrames?: boolean;
+  readonly configuration?: () => Configuration;
   readonly members?: () => readonly ScribeMember[];
   readonly client?: LinksHandlers['client'];
 }
@@ -65,7 +66,7 @@ export class LinkNode {
       log: this.log,
       clock: options.clock ?? systemClock,
       copyFrames: options.copyFrames ?? true,
-      members: options.members ?? (() => []),
+      configuration: options.configuration ?? (() => ({ scribes: options.members?.() ?? [] })),
       handlers: {
         linkUp: (from, peer) => this.#record({ kind: 'up', key: from, peer }),
         linkDown: (from) => this.#record({ kind: 'down', key: from }),

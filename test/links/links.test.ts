@@ -11,11 +11,10 @@ import {
   encodeHandshake,
   hello,
   type LinkIdentity,
-  PROTOCOL_MAX,
-  PROTOCOL_MIN,
 } from '../../src/wire/handshake.ts';
 import { PING, PONG } from '../../src/wire/liveness.ts';
 import { encodeMessage } from '../../src/wire/message.ts';
+import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../src/wire/protocols.ts';
 import { ManualClock } from '../manual-clock.ts';
 import { MESSAGES, REQUESTS } from '../wire/samples.ts';
 import { dial, type End, Server } from './ends.ts';

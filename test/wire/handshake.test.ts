@@ -12,11 +12,10 @@ import {
   type Hello,
   hello,
   type LinkIdentity,
-  PROTOCOL_MAX,
-  PROTOCOL_MIN,
   type Welcome,
 } from '../../src/wire/handshake.ts';
 import { encodeMessage } from '../../src/wire/message.ts';
+import { PROTOCOL_MAX, PROTOCOL_MIN } from '../../src/wire/protocols.ts';
 import { handshake } from './arbitraries.ts';
 import { forge } from './frames.ts';
 import { HANDSHAKES, MESSAGES } from './samples.ts';

@@ -51,6 +51,8 @@ const commands = entries('SET a 1', '', 'INCR a');
 
 const SHOP = { file: 'shop-2.js', hash: '00112233445566778899aabbccddeeff' };
 
+const archive = { url: 's3://bucket/prefix', keyId: '0123456789abcdef', retentionDays: 30 };
+
 /** One batch of each kind. */
 export const BATCHES = {
   noop: encodeNoopBatch(place(7, 41)),
@@ -62,6 +64,13 @@ export const BATCHES = {
   'configuration-target': encodeConfigurationBatch(place(9, 46), { ...configuration, target: { scribes: changed } }),
   'configuration-joint': encodeConfigurationBatch(place(9, 47), { scribes: changed, outgoing: configuration }),
   'configuration-quorums': encodeConfigurationBatch(place(9, 48), { ...configuration, quorums }),
+  'configuration-archive': encodeConfigurationBatch(place(9, 51), { ...configuration, archive }),
+  'configuration-archive-joint': encodeConfigurationBatch(place(9, 52), {
+    scribes: changed,
+    outgoing: { ...configuration, quorums },
+    archive: { url: '/var/archive' },
+  }),
+  'configuration-archive-off': encodeConfigurationBatch(place(9, 53), { ...configuration, hadArchive: true }),
   'configuration-quorums-joint': encodeConfigurationBatch(place(9, 49), {
     scribes: changed,
     outgoing: { ...configuration, quorums },
@@ -198,6 +207,7 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
   writePack: { kind: 'writePack', request: 6, pack: 41, piece: PIECE },
   readPack: { kind: 'readPack', request: 6, pack: 41, block: 2, blocks: 64 },
   retainPacks: { kind: 'retainPacks', request: 6, catalog: CATALOG },
+  archived: { kind: 'archived', request: 6, report: { url: archive.url, index: 77, packs: [40, 41] } },
   listPacks: { kind: 'listPacks', request: 6 },
   holdPacks: { kind: 'holdPacks', request: 6 },
   takeSnapshot: { kind: 'takeSnapshot', request: 9 },
@@ -211,6 +221,8 @@ const CHANGES: Readonly<Record<string, MembershipChange>> = {
   'changeMembers-add': { kind: 'add', member: nonVoter },
   'changeMembers-add-quorums': { kind: 'add', member: nonVoter, quorums: { commit: 2, vote: 3 } },
   'changeMembers-remove': { kind: 'remove', scribeId: 'scribe-3', quorums: 'majority' },
+  'changeMembers-archive': { kind: 'archive', archive },
+  'changeMembers-archive-off': { kind: 'archive', archive: null },
   'changeMembers-quorums': { kind: 'quorums', quorums },
 };
 

@@ -2,7 +2,7 @@
 
 import { pause, systemClock } from '../../base/clock.ts';
 import { Client } from '../../client/client.ts';
-import { decidesBy, isStable, type MembershipChange, withAddress } from '../../core/membership.ts';
+import { archivesTo, decidesBy, isStable, type MembershipChange, withAddress } from '../../core/membership.ts';
 import { isMember, isVoter, membersOf } from '../../core/quorum.ts';
 import type { ScribeMember, StorageUuid } from '../../core/types.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../errors.ts';
@@ -174,6 +174,7 @@ function isOver(
   leavingUuid: string | undefined,
   configuration: IndexedConfiguration,
 ): boolean {
+  if (change.kind === 'archive') return archivesTo(configuration, change.archive);
   const has = (storageUuid: StorageUuid | undefined): boolean =>
     configuration.scribes.some((member) => member.storageUuid === storageUuid);
   const isMove = change.kind === 'replace' && change.member.storageUuid === leavingUuid;

@@ -2,7 +2,7 @@
 import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import { checkPiece, type Piece } from '../../wire/packs/pack.ts';
-import type { PackAnswer, PackCall } from '../../wire/packs/protocol.ts';
+import type { ArchiveReport, PackAnswer, PackCall } from '../../wire/packs/protocol.ts';
 import type { PackKeeper } from './keeper.ts';
 
 /** A writer that sends nothing for this long has given up. */
@@ -55,10 +55,12 @@ class Upload {
 export class PackService {
   readonly #keeper: PackKeeper;
   readonly #missed: () => void;
+  readonly #archived: (report: ArchiveReport) => void;
   readonly #uploads = new Map<number, Upload>();
 
-  /** `missed` is called when other scribes may have got something that this one has not. */
-  constructor(keeper: PackKeeper, missed: () => void) {
+  /** `missed` is called when other scribes may have got something that this one has not, `archived` with each report of the archive. */
+  constructor(keeper: PackKeeper, missed: () => void, archived: (report: ArchiveReport) => void = () => {}) {
+    this.#archived = archived;
     this.#keeper = keeper;
     this.#missed = missed;
   }
@@ -78,6 +80,9 @@ export class PackService {
         return { kind: 'packPiece', piece: await files.read(call.pack, call.block, call.blocks), hasHeadroom: true };
       case 'retainPacks':
         if (keeper.hear(call.catalog) && call.catalog.live.some((id) => files.find(id) === undefined)) this.#missed();
+        return NOTED;
+      case 'archived':
+        this.#archived(call.report);
         return NOTED;
       case 'holdPacks':
         keeper.hold(this);

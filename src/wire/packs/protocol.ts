@@ -1,5 +1,6 @@
 /** The requests with which packs are stored on a scribe and read from it, and their replies. See pack.ts. */
 import { type ByteReader, badFrame } from '../byte-reader.ts';
+import { readArchiveUrl, writeArchiveUrl } from '../configuration.ts';
 import { FRAME_HEADER_BYTES, FRAME_TYPES, finishFrame, finishFrameBefore, startFrame } from '../frame.ts';
 import { MAX_PIECE_BLOCKS, type PackCatalog, readCatalog, readPerPack, writeCatalog } from './pack.ts';
 
@@ -12,11 +13,19 @@ export interface ListedPack {
   readonly isDamaged: boolean;
 }
 
+/** What a worker tells the scribes of the archive at `url`: it is whole through log entry `index`, and has these packs. */
+export interface ArchiveReport {
+  readonly url: string;
+  readonly index: number;
+  readonly packs: readonly number[];
+}
+
 export type PackCall =
   /** The pieces of a pack come in order on one link. The last one is answered when the pack is durable. */
   | { readonly kind: 'writePack'; readonly pack: number; readonly piece: Uint8Array }
   | { readonly kind: 'readPack'; readonly pack: number; readonly block: number; readonly blocks: number }
   | { readonly kind: 'retainPacks'; readonly catalog: PackCatalog }
+  | { readonly kind: 'archived'; readonly report: ArchiveReport }
   | { readonly kind: 'listPacks' }
   /** The scribe deletes no pack for a minute, unless this link ends or its disk is full. */
   | { readonly kind: 'holdPacks' };
@@ -35,6 +44,7 @@ const KINDS: ReadonlySet<string> = new Set<(PackCall | PackAnswer)['kind']>([
   'writePack',
   'readPack',
   'retainPacks',
+  'archived',
   'listPacks',
   'holdPacks',
   'packsNoted',
@@ -57,6 +67,11 @@ export function encodePackMessage(message: PackRequest | PackReply): Uint8Array 
   if (message.kind === 'readPack') {
     writer.u32(message.block);
     writer.u32(message.blocks);
+  } else if (message.kind === 'archived') {
+    writeArchiveUrl(writer, message.report.url);
+    writer.u64(message.report.index);
+    writer.u32(message.report.packs.length);
+    for (const id of message.report.packs) writer.u64(id);
   } else if (message.kind === 'packList') {
     writer.u32(message.packs.length);
     for (const { id, size, isDamaged } of message.packs) {
@@ -80,6 +95,10 @@ export function readPackCall(type: number, head: ByteReader): PackCall {
     }
     case FRAME_TYPES.retainPacks:
       return { kind: 'retainPacks', catalog: readCatalog(head) };
+    case FRAME_TYPES.archived: {
+      const report = { url: readArchiveUrl(head), index: head.u64(), packs: readPerPack(head, () => head.u64()) };
+      return { kind: 'archived', report };
+    }
     case FRAME_TYPES.listPacks:
       return { kind: 'listPacks' };
     case FRAME_TYPES.holdPacks:
