@@ -216,6 +216,18 @@ export const ERRORS = {
     'The named log was deleted under its reader; read it anew if it is made again.',
   ),
   BEYOND_TAIL: row('not-executed', true, 'The entries asked for do not exist yet.'),
+
+  // Errors of the archive
+  STORE_FAILED: row(
+    'not-executed',
+    true,
+    'The bucket or folder of the archive refused or did not answer; the message says why. Check the URL and the credentials.',
+  ),
+  WRONG_KEY: row(
+    'not-executed',
+    false,
+    'The archive was written with another key, or with none; give the one that is named.',
+  ),
 } as const satisfies Record<string, ErrorEntry>;
 
 /** The `code` of a `ScriptoriumError`. */

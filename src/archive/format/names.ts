@@ -1,0 +1,79 @@
+/**
+ * The names of objects below a cluster's folder. They say enough to plan a restore from a listing alone. Numbers have 16
+ * digits, so names sort like them. Times are those of log entries, in milliseconds since 1970.
+ */
+
+export const FOLDERS = {
+  segments: 'log/',
+  snapshots: 'snapshots/',
+  parts: 'parts/',
+  bundles: 'bundles/',
+  packs: 'packs/',
+} as const;
+
+/** Consecutive committed batches. */
+export interface SegmentName {
+  readonly firstIndex: number;
+  readonly lastIndex: number;
+  readonly firstMillis: number;
+  readonly lastMillis: number;
+}
+
+export interface SnapshotName {
+  /** The last entry that it replaces, and the time of that entry. */
+  readonly index: number;
+  readonly millis: number;
+  /** 16 hex digits of its id. Two workers may save one state as different bytes. */
+  readonly tag: string;
+  /** How many objects hold its blocks. */
+  readonly parts: number;
+}
+
+const digits = (number: number): string => String(number).padStart(16, '0');
+
+/** The last index comes first, so that a listing can begin with the segment that holds a given entry. */
+export const segmentKey = ({ firstIndex, lastIndex, firstMillis, lastMillis }: SegmentName): string =>
+  FOLDERS.segments + [lastIndex, firstIndex, lastMillis, firstMillis].map(digits).join('-');
+
+/** Sorts after the segments that end before `index`, and before all others. */
+export const beforeSegmentsWith = (index: number): string => FOLDERS.segments + digits(index);
+
+/** What a snapshot and its parts have in common. */
+export const uploadOf = ({ index, tag }: Pick<SnapshotName, 'index' | 'tag'>): string => `${digits(index)}-${tag}`;
+
+export const snapshotKey = (name: SnapshotName): string =>
+  `${FOLDERS.snapshots}${uploadOf(name)}-${digits(name.millis)}-${digits(name.parts)}`;
+
+export const partKey = (upload: string, part: number): string => `${FOLDERS.parts}${upload}-${digits(part)}`;
+export const bundleKey = (hash: string): string => FOLDERS.bundles + hash;
+export const packKey = (id: number): string => FOLDERS.packs + digits(id);
+
+// Each parser returns null for a key that this version would not have made.
+
+export function parseSegmentKey(key: string): SegmentName | null {
+  const numbers = /^log\/(\d{16})-(\d{16})-(\d{16})-(\d{16})$/.exec(key)?.slice(1).map(Number);
+  if (!numbers?.every(Number.isSafeInteger)) return null;
+  const [lastIndex = 0, firstIndex = 0, lastMillis = 0, firstMillis = 0] = numbers;
+  return firstIndex >= 1 && firstIndex <= lastIndex ? { firstIndex, lastIndex, firstMillis, lastMillis } : null;
+}
+
+export function parseSnapshotKey(key: string): SnapshotName | null {
+  const found = /^snapshots\/(\d{16})-([0-9a-f]{16})-(\d{16})-(\d{16})$/.exec(key);
+  if (found === null) return null;
+  const [index, millis, parts] = [Number(found[1]), Number(found[3]), Number(found[4])];
+  return index >= 1 && [index, millis, parts].every(Number.isSafeInteger)
+    ? { index, millis, tag: found[2]!, parts }
+    : null;
+}
+
+export function parsePartKey(key: string): { upload: string; part: number } | null {
+  const found = /^parts\/(\d{16}-[0-9a-f]{16})-(\d{16})$/.exec(key);
+  return found && { upload: found[1]!, part: Number(found[2]) };
+}
+
+export const parseBundleKey = (key: string): string | null => /^bundles\/([0-9a-f]{32})$/.exec(key)?.[1] ?? null;
+
+export function parsePackKey(key: string): number | null {
+  const id = Number(/^packs\/(\d{16})$/.exec(key)?.[1]);
+  return Number.isSafeInteger(id) ? id : null;
+}

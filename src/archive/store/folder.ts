@@ -1,0 +1,109 @@
+/** A folder as a store. An object gets its name only when it is whole and fsynced. */
+import { mkdir, open, readdir, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { randomHex } from '../../base/random.ts';
+import { Requests } from './requests.ts';
+import { type ByteRange, type Store, type StoredObject, type StoreOptions, UNFINISHED } from './store.ts';
+
+const PAGE_KEYS = 256;
+
+export class FolderStore implements Store {
+  readonly url: string;
+  readonly #requests: Requests;
+  /** Directories whose own names are known to be durable. */
+  readonly #durable = new Set<string>();
+
+  constructor(path: string, options: StoreOptions) {
+    this.url = path;
+    this.#requests = new Requests(path, options);
+  }
+
+  put(key: string, parts: readonly Uint8Array[], signal?: AbortSignal): Promise<void> {
+    return this.#requests.run('write', key, signal, async (deadline) => {
+      const bytes = parts.length === 1 ? parts[0]! : Buffer.concat(parts);
+      deadline.allow(bytes.length);
+      const path = join(this.url, key);
+      const beside = `${path}.${randomHex(8)}${UNFINISHED}`;
+      await this.#makeDirectory(dirname(path));
+      try {
+        await writeFile(beside, bytes, { flag: 'wx', flush: true, signal: deadline.signal });
+        await rename(beside, path);
+      } catch (error) {
+        await rm(beside, { force: true }).catch(() => {});
+        throw error;
+      }
+      await syncDirectory(dirname(path));
+    });
+  }
+
+  get(key: string, { offset, length }: ByteRange, signal?: AbortSignal): Promise<Uint8Array | null> {
+    return this.#requests.run('read', key, signal, async (deadline) => {
+      await using file = await open(join(this.url, key)).catch(nullIfMissing);
+      if (file === null) return null;
+      const bytes = Buffer.allocUnsafe(Math.max(0, Math.min(length, (await file.stat()).size - offset)));
+      deadline.allow(bytes.length);
+      let end = 0;
+      while (end < bytes.length) {
+        const { bytesRead } = await file.read(bytes, end, bytes.length - end, offset + end);
+        if (bytesRead === 0) break;
+        end += bytesRead;
+      }
+      return bytes.subarray(0, end);
+    });
+  }
+
+  async *list(folder: string, startAfter = '', signal?: AbortSignal): AsyncGenerator<StoredObject, void> {
+    const names = await this.#requests.run('list', folder, signal, () =>
+      readdir(join(this.url, folder)).catch(nullIfMissing),
+    );
+    const keys = (names ?? []).map((name) => folder + name).filter((key) => key > startAfter);
+    keys.sort();
+    for (let start = 0; start < keys.length; start += PAGE_KEYS) {
+      const page = keys.slice(start, start + PAGE_KEYS);
+      const found = await this.#requests.run('list', folder, signal, () =>
+        Promise.all(page.map((key) => stat(join(this.url, key)).catch(nullIfMissing))),
+      );
+      for (const [position, file] of found.entries())
+        if (file?.isFile()) yield { key: page[position]!, bytes: file.size, writtenMillis: Math.floor(file.mtimeMs) };
+    }
+  }
+
+  folders(signal?: AbortSignal): Promise<string[]> {
+    return this.#requests.run('list', '', signal, async () => {
+      const entries = (await readdir(this.url, { withFileTypes: true }).catch(nullIfMissing)) ?? [];
+      return entries.flatMap((entry) => (entry.isFile() ? [] : [entry.name])).sort();
+    });
+  }
+
+  async delete(keys: readonly string[], signal?: AbortSignal): Promise<void> {
+    await this.#requests.deleteEach(keys, signal, (key) => rm(join(this.url, key), { force: true }));
+    // Callers delete in steps, and a crash must not undo an earlier step while it keeps a later one.
+    await this.#requests.deleteEach([...new Set(keys.map((key) => dirname(key)))], signal, (folder) =>
+      syncDirectory(join(this.url, folder)).catch(nullIfMissing),
+    );
+  }
+
+  close(): void {
+    this.#requests.close();
+  }
+
+  /** Another writer may have made the directories and not yet synced their names, so each writer syncs them once. */
+  async #makeDirectory(path: string): Promise<void> {
+    const firstMade = await mkdir(path, { recursive: true });
+    if (firstMade === undefined && this.#durable.has(path)) return;
+    const top = firstMade !== undefined && firstMade.length <= this.url.length ? dirname(firstMade) : this.url;
+    for (let directory = path; directory.length > top.length; directory = dirname(directory))
+      await syncDirectory(dirname(directory));
+    this.#durable.add(path);
+  }
+}
+
+async function syncDirectory(path: string): Promise<void> {
+  await using directory = await open(path);
+  await directory.sync();
+}
+
+function nullIfMissing(error: NodeJS.ErrnoException): null {
+  if (error.code === 'ENOENT') return null;
+  throw error;
+}
