@@ -23,7 +23,12 @@ export type MembershipChange =
   | { readonly kind: 'replace'; readonly scribeId: ScribeId; readonly member: ScribeMember }
   | { readonly kind: 'quorums'; readonly quorums: QuorumChoice }
   /** Set the archive, or turn it off with null. Afterwards, no server of protocol 16 can take part any more. */
-  | { readonly kind: 'archive'; readonly archive: ArchiveSetting | null };
+  | {
+      readonly kind: 'archive';
+      readonly archive: ArchiveSetting | null;
+      /** @internal Only the leader gives it: in place of a change, `archive` is said to have the packs up to this id. */
+      readonly coldThrough?: number;
+    };
 
 type VotersChange = Exclude<MembershipChange, { kind: 'archive' }>;
 
@@ -58,9 +63,14 @@ const voters = (scribes: readonly ScribeMember[], quorums: Quorums | undefined):
 export const archivesTo = ({ archive }: Configuration, wanted: ArchiveSetting | null): boolean =>
   archive?.url === wanted?.url && archive?.keyId === wanted?.keyId && archive?.retentionDays === wanted?.retentionDays;
 
+/** True if what the configuration's archive holds can be read by this setting too. */
+export const keepsStore = ({ archive }: Configuration, wanted: ArchiveSetting | null): boolean =>
+  archive !== undefined && archive.url === wanted?.url && archive.keyId === wanted.keyId;
+
 /** What a change of the voters leaves as it is. */
-const keptOf = ({ archive, hadArchive }: Configuration): Pick<Configuration, 'archive' | 'hadArchive'> => ({
+const keptOf = ({ archive, coldThrough, hadArchive }: Configuration): Partial<Configuration> => ({
   ...(archive && { archive }),
+  ...(coldThrough !== undefined && { coldThrough }),
   ...(hadArchive && { hadArchive }),
 });
 
@@ -88,7 +98,10 @@ export const moved = (configuration: Configuration, change: MembershipChange): C
 
 /** Plans the first log entry of a membership change. Append it only after the current configuration is committed. */
 export function planChange(configuration: Configuration, change: MembershipChange): Plan {
-  if (change.kind === 'archive') return planArchive(configuration, change.archive);
+  if (change.kind === 'archive')
+    return change.coldThrough === undefined
+      ? planArchive(configuration, change.archive)
+      : planEviction(configuration, change.archive, change.coldThrough);
   const plan = planVoters(configuration, change);
   return plan.kind === 'append'
     ? { ...plan, configuration: { ...plan.configuration, ...keptOf(configuration) } }
@@ -100,8 +113,21 @@ function planArchive(configuration: Configuration, archive: ArchiveSetting | nul
   if (!isStable(configuration)) return refused('another change of the members is under way');
   if (archivesTo(configuration, archive)) return { kind: 'same' };
   const now = voters(configuration.scribes, configuration.quorums);
-  return { kind: 'append', configuration: archive === null ? { ...now, hadArchive: true } : { ...now, archive } };
+  if (archive === null) return { kind: 'append', configuration: { ...now, hadArchive: true } };
+  const kept = keepsStore(configuration, archive) && keptOf(configuration);
+  return { kind: 'append', configuration: { ...now, ...kept, archive } };
 }
+
+/** It goes on during a change of the voters, which may take hours, or the disks would fill meanwhile. */
+function planEviction(configuration: Configuration, archive: ArchiveSetting | null, coldThrough: number): Plan {
+  if (!keepsStore(configuration, archive)) return refused('the cluster has another archive now');
+  if (coldThrough <= (configuration.coldThrough ?? 0)) return { kind: 'same' };
+  return { kind: 'append', configuration: { ...configuration, coldThrough } };
+}
+
+/** True for a change that is complete with its one entry, even while the voters are being changed. */
+export const isAside = (configuration: Configuration, change: MembershipChange): boolean =>
+  change.kind === 'archive' ? change.coldThrough !== undefined : moved(configuration, change) !== null;
 
 function planVoters(configuration: Configuration, change: VotersChange): Plan {
   const elsewhere = moved(configuration, change);

@@ -33,6 +33,10 @@ export const listPacks = (holders: readonly ObjectHolder<PackCall>[], enough: nu
 export const newestCatalog = (lists: readonly Pick<PackList, 'catalog'>[]): PackCatalog =>
   lists.reduce((newest, { catalog }) => (catalog.index > newest.index ? catalog : newest), NO_CATALOG);
 
+/** The newest catalog of the scribes that answer soon. */
+export const catalogOnScribes = (access: Access, scribes: readonly string[]): Promise<PackCatalog> =>
+  withLinks(access, scribes, undefined, async (links) => newestCatalog((await listPacks(links, 1)).answers));
+
 /** The packs on any of the lists that are not dead by `catalog`, by id; and the ids of the live ones that are on none. */
 export function findPacks(
   lists: readonly PackList[],

@@ -32,6 +32,7 @@ import { Intake } from './objects/intake.ts';
 import { Mender } from './objects/mender.ts';
 import { ObjectService } from './objects/service.ts';
 import { checkScribeOptions, type ScribeNodeOptions } from './options.ts';
+import { coldByLog } from './packs/cold.ts';
 import { PackKeeper } from './packs/keeper.ts';
 import { PackMender } from './packs/mender.ts';
 import { PackService } from './packs/service.ts';
@@ -251,6 +252,7 @@ export class ScribeNode {
           message: (from, message) => {
             driver?.step({ kind: 'message', from, message });
             if (driver !== null) metrics.heard(driver.core);
+            packs?.heardLog();
             if (message.kind === 'read') holds.reads(from, message.prev.index);
             if (message.kind === 'readReply' && message.outcome === 'gone') mender?.soon();
             if (message.kind === 'configurationNotice' && driver?.core.standing === 'unsure') mendSoon();
@@ -302,7 +304,8 @@ export class ScribeNode {
         failed: (error) => fail(error),
         repaired: (from, to) => log.info({ from, to }, 'a damaged batch was repaired from another scribe'),
       });
-      logStart = new LogStart({ journal, log: logStore, store, driver, metrics, holds, clock: systemClock });
+      const packBytes = (): number => packs?.wantedBytes ?? 0;
+      logStart = new LogStart({ journal, log: logStore, store, driver, metrics, holds, clock: systemClock, packBytes });
       logStart.moveUp();
       const { core } = driver;
       const intake: Intake = new Intake({ store, core, logStart, history: metrics.history });
@@ -324,6 +327,7 @@ export class ScribeNode {
         log,
         mayStore: () => core.mayStore,
         reached: () => Math.min(core.commit.index, core.durableTail.index),
+        ...coldByLog(core),
         spareBytes: async () => start.spareForPacks((await freeBytes(options.directory)) ?? Number.POSITIVE_INFINITY),
       });
       packs = keeper;
@@ -355,7 +359,10 @@ export class ScribeNode {
         advertise,
         opened,
       });
-      void metrics.start(core, () => logStart?.moveUp());
+      void metrics.start(core, () => {
+        start.moveUp();
+        keeper.measured(start.spareForPacks(metrics.freeBytes ?? Number.POSITIVE_INFINITY));
+      });
       const { durabilityWarning } = journal.stats();
       if (durabilityWarning !== null)
         log.warn({ durabilityWarning }, 'a power cut may take from this disk what was acknowledged');

@@ -27,8 +27,14 @@ export interface LogsStatus {
   readonly count: number;
   /** Of the records of all logs, in memory or on disks. */
   readonly bytes: number;
-  /** Where the records are: bytes in the memory of each worker, and the packs that each scribe keeps. */
-  readonly storage?: { readonly tailBytes: number; readonly packs: number; readonly packBytes: number };
+  /** Where the records are: bytes in the memory of each worker, and the packs. */
+  readonly storage?: {
+    readonly tailBytes: number;
+    readonly packs: number;
+    readonly packBytes: number;
+    /** The part of `packBytes` that is only in the archive, if any. Each scribe keeps the rest. */
+    readonly coldBytes?: number;
+  };
   /** Only at a leader that fails to pack records or to free their space: why. If that lasts, appends are refused. */
   readonly packingError?: string;
   /** Up to ten logs each, the largest or busiest first. Among very many busy logs, `busiest` comes from a sample. */

@@ -45,6 +45,8 @@ export interface ObjectsStatus {
 export interface PacksStatus {
   readonly held: number;
   readonly bytes: number;
+  /** How many bytes of packs fit beside the log, `bytes` included. Absent until it is measured, and in older versions. */
+  readonly spaceBytes?: number | undefined;
   /** Number of packs that this scribe lacks, and of those that it cannot read whole. It gets both from the other scribes. */
   readonly missing: number;
   readonly damaged: number;

@@ -7,7 +7,7 @@
  *    version 2, during a membership change:   u8 2; a set; u8 1 = outgoing, 2 = target; second set
  *    version 3, with explicit quorum sizes:   u8 3; a set; u8 commit, u8 vote, both 0 = majorities;
  *               u8 0 = no change, 1 = outgoing, 2 = target; unless 0, second set and its two quorum sizes
- *    version 4, once there has been an archive:  u8 4; as version 3; an archive
+ *    version 4, once there has been an archive:  u8 4; as version 3; an archive; unless none, u64 last cold pack, 0 = none
  *    archive: u8 0 = none; or u8 1; u16 length, URL; u8 0, or 1 and u8 length, fingerprint of the key; u16 days, 0 = for ever
  *
  * The writer uses the lowest version that fits. Readers reject a set that lists a scribe id or disk twice (R26), and
@@ -51,6 +51,7 @@ export function writeConfiguration(writer: ByteWriter, configuration: Configurat
     writer.u8(which);
     if (second !== undefined) writeVoters(writer, second);
     if (version === ARCHIVE_VERSION) writeArchive(writer, configuration.archive ?? null);
+    if (configuration.archive !== undefined) writer.u64(configuration.coldThrough ?? 0);
     return;
   }
   writeSet(writer, configuration.scribes);
@@ -186,7 +187,9 @@ function readBothVoters(reader: ByteReader): Configuration {
 function readWithArchive(reader: ByteReader): Configuration {
   const voters = readBothVoters(reader);
   const archive = readArchive(reader);
-  return archive === null ? { ...voters, hadArchive: true } : { ...voters, archive };
+  if (archive === null) return { ...voters, hadArchive: true };
+  const coldThrough = reader.u64();
+  return { ...voters, archive, ...(coldThrough > 0 && { coldThrough }) };
 }
 
 function readWithQuorums(reader: ByteReader): Configuration {

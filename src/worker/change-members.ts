@@ -1,16 +1,18 @@
 /**
- * A change of the configuration that a client asks for. No scribe is removed while too few others have its packs, and nothing
- * gets into the log that a server of the cluster could not read.
+ * A change of the configuration that a client asks for. No scribe or archive is given up while it has packs that are short
+ * elsewhere, and nothing gets into the log that a server of the cluster could not read.
  */
-import { type MembershipChange, planChange } from '../core/membership.ts';
+import { keepsStore, type MembershipChange, planChange } from '../core/membership.ts';
 import { membersOf } from '../core/quorum.ts';
+import type { ArchiveSetting, Configuration } from '../core/types.ts';
 import { ScriptoriumError } from '../errors.ts';
 import type { Links } from '../links/links.ts';
 import type { Access } from '../net/security.ts';
 import { storageOf } from '../rpc/objects.ts';
-import { awaitPassedOn } from '../rpc/pack-lists.ts';
+import { awaitPassedOn, catalogOnScribes } from '../rpc/pack-lists.ts';
 import { askEach, scribeIn } from '../rpc/status-queries.ts';
 import { whoIsBehind } from '../status/protocols.ts';
+import { NO_CATALOG, type PackCatalog } from '../wire/packs/pack.ts';
 import { protocolOfConfiguration } from '../wire/protocols.ts';
 import type { WorkerDriver } from './driver.ts';
 
@@ -32,7 +34,27 @@ export async function changeMembers(
   }
   const protocol = protocolNewlyNeeded(driver, change);
   if (protocol !== null) await checkAllSpeak(protocol, driver, access, links);
+  if (change.kind === 'archive' && driver.core.role === 'leader') {
+    const current = () => driver.core.configuration.configuration;
+    const catalog = strands(current(), change.archive)
+      ? await catalogOnScribes(access, driver.voterAddresses)
+      : NO_CATALOG;
+    // More may have been evicted meanwhile, so nothing is awaited between this check and the change.
+    if (strands(current(), change.archive)) refuseIfCold(current(), catalog);
+  }
   await driver.changeMembers(change);
+}
+
+const strands = (configuration: Configuration, archive: ArchiveSetting | null): boolean =>
+  configuration.coldThrough !== undefined && !keepsStore(configuration, archive);
+
+/** Any committed catalog can prove that the cold packs are all dead: what is dead stays dead. */
+function refuseIfCold({ archive, coldThrough = 0 }: Configuration, { through, live }: PackCatalog): void {
+  if (through >= coldThrough && live.every((id) => id > coldThrough)) return;
+  throw new ScriptoriumError(
+    'CHANGE_REFUSED',
+    `old records of named logs are only in the archive ${archive?.url}, so its place and key must stay; trim or delete those logs first, or make a new cluster with \`init --from ${archive?.url} --archive NEW\``,
+  );
 }
 
 /** The protocol that all servers must speak after this change; null if that stays the same. */

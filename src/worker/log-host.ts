@@ -3,10 +3,12 @@ import { systemClock } from '../base/clock.ts';
 import { Sender } from '../logs/client/sender.ts';
 import type { LogHost } from '../logs/server/host.ts';
 import { packingOf } from '../logs/server/tiers/packing.ts';
+import { TieredPacks } from '../logs/server/tiers/tiered-packs.ts';
 import { storageOf } from '../rpc/objects.ts';
 import { openPackStore } from '../rpc/packs.ts';
 import type { StateReader } from '../typed/server/query-server.ts';
 import { BARRIER } from './apply/applier.ts';
+import { packSpaceOf } from './pack-space.ts';
 import type { RunningWorker } from './running-worker.ts';
 
 const LOCAL_READ_MILLIS = 10_000;
@@ -20,16 +22,23 @@ export const stateReader = (driver: RunningWorker['driver']): StateReader => ({
     ),
 });
 
-export const logHost = ({ options, driver, signal }: RunningWorker): LogHost => ({
-  ...stateReader(driver),
-  sender: new Sender(options.service, {}),
-  leads: () => driver.core.role === 'leader',
-  loggedMillis: () => options.loggedClock.now(),
-  packs: openPackStore(options.access, () => ({
+export function logHost(worker: RunningWorker): LogHost {
+  const { options, driver, signal } = worker;
+  const onScribes = openPackStore(options.access, () => ({
     ...storageOf(driver.core.configuration.configuration),
     scribes: driver.voterAddresses,
-  })),
-  packing: packingOf('options' in options.machine ? options.machine.options : undefined),
-  log: options.log,
-  signal,
-});
+  }));
+  const cold = (): null => null;
+  return {
+    ...stateReader(driver),
+    sender: new Sender(options.service, {}),
+    leads: () => driver.core.role === 'leader',
+    loggedMillis: () => options.loggedClock.now(),
+    packs: new TieredPacks(onScribes, cold),
+    cold,
+    packSpace: packSpaceOf(worker),
+    packing: packingOf('options' in options.machine ? options.machine.options : undefined),
+    log: options.log,
+    signal,
+  };
+}

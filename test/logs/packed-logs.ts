@@ -9,6 +9,7 @@ import { Sender } from '../../src/logs/client/sender.ts';
 import { decodeCatalog, encodeCatalogQuery } from '../../src/logs/format/catalog.ts';
 import { decodeRead, QUERY } from '../../src/logs/format/queries.ts';
 import { PageReader } from '../../src/logs/server/page-reader.ts';
+import type { ColdTier } from '../../src/logs/server/tiers/cold-tier.ts';
 import { Packer } from '../../src/logs/server/tiers/packer.ts';
 import createNamedLogs from '../../src/logs/state/machine.ts';
 import { Entry } from '../../src/machine/entry.ts';
@@ -21,6 +22,7 @@ export class PackedLogs {
   readonly logs: NamedLogs;
   readonly sender: Sender;
   packer: Packer;
+  cold: ColdTier | null = null;
   #machine = createNamedLogs();
   #pages = this.#newReader();
   readonly #packBytes: number;
@@ -96,6 +98,7 @@ export class PackedLogs {
     const { sender, packs, ask: readApplied } = this;
     const packing = { packBytes: this.#packBytes, packMillis: 1000 };
     const loggedMillis = () => this.now;
-    return new Packer({ sender, packs, packing, readApplied, loggedMillis, leads: () => true, log: silentLogger });
+    const host = { sender, packs, packing, readApplied, loggedMillis, leads: () => true, log: silentLogger };
+    return new Packer({ ...host, cold: () => this.cold });
   }
 }

@@ -3,7 +3,7 @@
  * step before is committed. It starts only after it has committed an entry of its own term: otherwise two leaders could
  * change different configurations. A new leader completes a change that it finds unfinished in its log.
  */
-import { isStable, type MembershipChange, moved, nextStep, planChange } from '../membership.ts';
+import { isAside, isStable, type MembershipChange, nextStep, planChange } from '../membership.ts';
 import type { Configuration, Index, StorageUuid } from '../types.ts';
 import type { WorkerState } from './state.ts';
 
@@ -11,7 +11,7 @@ export class Reconfiguration {
   readonly #state: WorkerState;
   readonly #firstOfTerm: Index;
   #waiting: number[] = [];
-  /** Requests that only change a scribe's address. They are answered once the newest configuration is committed. */
+  /** Requests that only change a scribe's address, or evict packs. They are answered once the newest configuration is committed. */
   #waitingForMove: number[] = [];
   /** Commit index at the last timer event. A new scribe that has this entry is up to date and may vote. */
   #keepsUpAt = Number.POSITIVE_INFINITY;
@@ -27,7 +27,7 @@ export class Reconfiguration {
       this.#state.answerChange({ request, outcome: 'not-leader', reason: 'the leader has only just been elected' });
       return null;
     }
-    const isMove = moved(configuration.configuration, change) !== null;
+    const isMove = isAside(configuration.configuration, change);
     const plan = planChange(configuration.configuration, change);
     if (plan.kind === 'refused' || (plan.kind === 'append' && configuration.id.index > commit)) {
       const reason = plan.kind === 'refused' ? plan.reason : 'another change of the members is under way';

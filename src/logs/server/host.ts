@@ -2,6 +2,7 @@
 import type { Logger } from '../../base/log.ts';
 import type { PackStore } from '../../rpc/packs.ts';
 import type { Sender } from '../client/sender.ts';
+import type { ColdTier } from './tiers/cold-tier.ts';
 import type { Packing } from './tiers/packing.ts';
 
 export type Ask = (query: Uint8Array) => Promise<Uint8Array>;
@@ -20,6 +21,10 @@ export interface LogHost {
   loggedMillis(): number;
   /** The server closes it. */
   readonly packs: PackStore;
+  /** The archive that the log names now, if any. */
+  cold(): ColdTier | null;
+  /** Asks the scribes how many bytes of packs they can hold in all, and returns the lowest answer. */
+  packSpace(): Promise<number>;
   readonly packing: Packing;
   readonly log: Logger;
   /** Aborted when the incarnation ends. */

@@ -11,6 +11,7 @@ import { groupSummary } from './group-summary.ts';
 import type { LogHost } from './host.ts';
 import { PageReader } from './page-reader.ts';
 import { LogSummary } from './summary.ts';
+import { Evictor } from './tiers/evictor.ts';
 import { storageFigures } from './tiers/figures.ts';
 import { Packer } from './tiers/packer.ts';
 import type { Throttle } from './tiers/throttle.ts';
@@ -22,6 +23,7 @@ export class LogServer {
   readonly #host: LogHost;
   readonly #pages: PageReader;
   readonly #packer: Packer;
+  readonly #evictor: Evictor;
   readonly #waiters = new Waiters();
   readonly #reads: WaitingPages;
   readonly #consumers: WaitingConsumers;
@@ -33,19 +35,18 @@ export class LogServer {
     this.#host = host;
     this.#pages = new PageReader(host.packs, host.barrier);
     this.#packer = new Packer(host);
+    this.#evictor = new Evictor(host);
     this.#consumers = new WaitingConsumers(host, this.#waiters, clock);
     this.#expiry = new Expiry(host);
-    this.#summary = new LogSummary(host.readApplied, [
-      groupSummary(host.readApplied),
-      () => storageFigures(host.readApplied),
-    ]);
+    this.#summary = new LogSummary(host.readApplied, [groupSummary(host.readApplied), () => storageFigures(host)]);
     this.#reads = new WaitingPages(host, this.#pages, this.#waiters);
     this.#feed = new ChangeFeed(host, this.#waiters);
   }
 
   get status(): LogsStatus {
-    const packingError = this.#packer.error;
-    return packingError === null ? this.#summary.status : { ...this.#summary.status, packingError };
+    const evicting = this.#evictor.error === null ? null : `evicting: ${this.#evictor.error}`;
+    const packingError = [this.#packer.error, evicting].filter((error) => error !== null).join('; ');
+    return packingError === '' ? this.#summary.status : { ...this.#summary.status, packingError };
   }
 
   /** Every command that may append must pass it before it is proposed. */
@@ -71,6 +72,7 @@ export class LogServer {
   /** Called when commands were applied. `names`: the logs that they have changed, with spaces between them. */
   applied(names: string): void {
     this.#packer.applied();
+    this.#evictor.changed();
     this.#summary.applied(names);
     this.#expiry.schedule();
     if (this.#waiters.size === 0 && this.#reads.isIdle && this.#consumers.isIdle && this.#feed.isIdle) return;
@@ -85,11 +87,13 @@ export class LogServer {
   /** Called when this worker may have begun or ceased to lead. */
   roleChanged(): void {
     this.#packer.roleChanged();
+    this.#evictor.changed();
     this.#expiry.schedule();
   }
 
   stop(): void {
     this.#packer.stop();
+    this.#evictor.stop();
     this.#host.packs.close();
     this.#summary.stop();
     this.#waiters.stop();

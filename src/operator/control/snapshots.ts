@@ -42,7 +42,8 @@ export async function findSnapshots(contacts: Contacts): Promise<readonly Asked[
 
 /**
  * Writes the newest snapshot on any scribe to a new file, with its packs. If packs may have been deleted since, it has a new one
- * taken. Rejects like `findSnapshots`, `takeSnapshot` and `writeSnapshotFile`, and with SNAPSHOT_REFUSED if no scribe has one.
+ * taken. Rejects like `findSnapshots`, `takeSnapshot` and `writeSnapshotFile`, and with SNAPSHOT_REFUSED if no scribe has one,
+ * or packs are only in the archive.
  */
 export async function exportSnapshot(
   contacts: Contacts,
@@ -51,7 +52,7 @@ export async function exportSnapshot(
 ): Promise<Snapshot & { readonly packBytes: number }> {
   const configuration = await configurationOf(contacts);
   const scribes = membersOf(configuration).map(({ address }) => address);
-  return await withHeldPacks(contacts, storageOf(configuration), async (packsAt) => {
+  return await withHeldPacks(contacts, { ...configuration, ...storageOf(configuration) }, async (packsAt) => {
     let snapshot = (await listSnapshots(contacts, scribes))[0]?.snapshot;
     if (snapshot === undefined)
       throw new ScriptoriumError('SNAPSHOT_REFUSED', 'no scribe has a snapshot yet; `snapshot take` makes one');

@@ -8,8 +8,11 @@ import type { WorkerStatus } from '../../status/status.ts';
 export const logsAmong = (workers: readonly WorkerStatus[]): LogsStatus | null =>
   (leaderAmong(workers) ?? workers.find(({ logs }) => logs !== undefined))?.logs ?? null;
 
-export const describePacks = ({ packs, packBytes, tailBytes }: NonNullable<LogsStatus['storage']>): string =>
-  `${formatBytes(tailBytes)} in memory, ${formatBytes(packBytes)} in ${formatCounted(packs, 'pack')}`;
+export function describePacks({ packs, packBytes, tailBytes, coldBytes }: NonNullable<LogsStatus['storage']>): string {
+  const all = `${formatBytes(tailBytes)} in memory, ${formatBytes(packBytes)} in ${formatCounted(packs, 'pack')}`;
+  if (coldBytes === undefined) return all;
+  return `${all} (${formatBytes(packBytes - coldBytes)} on the scribes, ${formatBytes(coldBytes)} only in the archive)`;
+}
 
 export function describeLogs(logs: LogsStatus): string {
   const { count, bytes, storage, packingError } = logs;

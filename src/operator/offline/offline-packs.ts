@@ -33,13 +33,16 @@ export interface SurvivingPacks {
   readonly packs: readonly PackSource[];
   /** Number of packs that the log is known to need and that none of the disks has. Those that are newer may be lost too. */
   readonly lost: number;
+  /** Number of further packs that none of the disks has, because they were left to the archive. */
+  readonly cold: number;
 }
 
-/** The packs that a log which ends at `index` may need. */
+/** The packs that a log which ends at `index` may need. Its configuration has `coldThrough`. */
 export async function survivingPacks(
   directories: readonly string[],
   clusterId: string,
   index: number,
+  coldThrough = 0,
 ): Promise<SurvivingPacks> {
   const lists = await Promise.all(
     directories.map(async (directory) => {
@@ -51,5 +54,6 @@ export async function survivingPacks(
   const packs = found.map(({ id, size, sources }) => {
     return { clusterId, id, size, pieces: () => salvagePack(sources, { clusterId, id }, size) };
   });
-  return { packs, lost: lost.length };
+  const cold = findPacks(lists, newestCatalog(lists)).lost.filter((id) => id <= coldThrough);
+  return { packs, lost: lost.filter((id) => id > coldThrough).length, cold: cold.length };
 }

@@ -67,7 +67,12 @@ export interface RecoveryPlan {
   /** Scribes that the recovery treats as lost, because the operator did not specify their data directories. */
   readonly lost: readonly ScribeMember[];
   /** Numbers of packs that are copied, and of those that are known to be needed and are on none of the disks. */
-  readonly packs: { readonly found: number; readonly lost: number };
+  readonly packs: {
+    readonly found: number;
+    readonly lost: number;
+    /** Further packs that are only in the archive, if any. They are not copied. */
+    readonly cold?: number;
+  };
   /** Hash of all other fields of this plan. The operator confirms the hash, so a changed plan is never carried out. */
   readonly confirmation: string;
 }
@@ -109,8 +114,12 @@ export async function planRecovery(directories: readonly string[], allowBuffered
     const address = voterAddress(chosen, numbers);
     await refuseRunning(membersOf(numbers), clusterId);
     const lost = membersOf(numbers).filter(({ storageUuid }) => !isHere(storageUuid));
-    const surviving = await survivingPacks(directories, clusterId, through.index);
-    const packs = { found: surviving.packs.length, lost: surviving.lost };
+    const surviving = await survivingPacks(directories, clusterId, through.index, numbers.coldThrough);
+    const packs = {
+      found: surviving.packs.length,
+      lost: surviving.lost,
+      ...(surviving.cold > 0 && { cold: surviving.cold }),
+    };
     const found = { survivors, chosen, missing, snapshot, through, configuration, address, lost, packs };
     const confirmation = createHash('sha256').update(JSON.stringify(found)).digest('hex').slice(0, 12);
     return { ...found, confirmation };

@@ -1,4 +1,4 @@
-/** Decides which packs a scribe takes, and when it deletes those that are dead. */
+/** Decides which packs a scribe takes, and when it deletes those that are dead or cold. */
 import { systemClock } from '../../base/clock.ts';
 import type { Logger } from '../../base/log.ts';
 import { ScriptoriumError } from '../../errors.ts';
@@ -17,6 +17,10 @@ export interface KeeperOptions {
   mayStore(): boolean;
   /** The index up to which the log on this disk is durable and known to be committed. */
   reached(): number;
+  /** The packs up to this id are left to the archive, by the newest configuration that this scribe has heard of. */
+  coldThrough(): number;
+  /** The same by the log on this disk; null while its newest configuration is not known to be committed. */
+  committedColdThrough(): number | null;
   /** Measures how many bytes packs may still take. Negative if the journal is short of space. */
   spareBytes(): Promise<number>;
 }
@@ -36,6 +40,9 @@ export class PackKeeper {
   #cancelRetry = (): void => {};
   #isStopped = false;
   #isFull = false;
+  #evictsThrough = 0;
+  #lastSize = 0;
+  #spaceBytes: number | undefined;
 
   constructor(options: KeeperOptions) {
     this.files = options.files;
@@ -55,13 +62,39 @@ export class PackKeeper {
     return this.#isFull;
   }
 
+  /** How many bytes of packs fit in all, as last measured. */
+  get spaceBytes(): number | undefined {
+    return this.#spaceBytes;
+  }
+
+  /** Free space without which the next packs would be refused. */
+  get wantedBytes(): number {
+    return 2 * this.#lastSize;
+  }
+
+  /** Call this when the free space was just measured. */
+  measured(spareBytes: number): void {
+    const spaceBytes = this.files.all.reduce((sum, { size }) => sum + size, spareBytes);
+    this.#spaceBytes = Number.isFinite(spaceBytes) ? Math.max(0, spaceBytes) : undefined;
+    this.heardLog();
+    if (this.#evictsThrough > 0) this.#prune();
+  }
+
+  /** Call this when a configuration may have been committed. It only compares. */
+  heardLog(): void {
+    const through = this.#options.committedColdThrough();
+    if (through === null || through === this.#evictsThrough) return;
+    this.#evictsThrough = through;
+    this.#prune();
+  }
+
   isArriving(id: number): boolean {
     return this.#arriving.has(id);
   }
 
-  /** False for a pack that is dead. */
+  /** False for a pack that is dead or cold. */
   wants(id: number): boolean {
-    return !this.#isDead(id);
+    return !this.#isDead(id) && id > this.#options.coldThrough();
   }
 
   /** Any committed catalog is safe, however old: what is dead stays dead. Returns whether this one tells something new. */
@@ -85,6 +118,7 @@ export class PackKeeper {
   /** Like `PackFiles.store`. Also rejects with NO_SPACE before the journal's headroom is touched, and with SNAPSHOT_REFUSED. */
   async store(id: number, size: number, pieces: AsyncIterable<Piece>): Promise<void> {
     this.#checkMember();
+    this.#lastSize = size;
     const stored = this.#store(id, size, pieces);
     this.#arriving.set(id, stored);
     try {
@@ -134,9 +168,22 @@ export class PackKeeper {
       throw new ScriptoriumError('SNAPSHOT_REFUSED', 'this disk belongs to no member of the cluster');
   }
 
+  get #isHeld(): boolean {
+    return [...this.#holds.values()].some((until) => until > systemClock.now());
+  }
+
+  async #evict(): Promise<void> {
+    if (this.#isStopped || this.#evictsThrough === 0 || (this.#isHeld && !this.#isFull)) return;
+    const before = this.files.count;
+    // A scribe that catches up passes configurations that are no longer true, such as those from before a restore.
+    await this.files.evict(Math.min(this.#evictsThrough, this.#options.coldThrough()));
+    this.#isFull &&= this.files.count >= before;
+  }
+
   #prune(): void {
     this.#pruning = this.#pruning
       .then(() => this.#pruneIfDue())
+      .then(() => this.#evict())
       .catch((error: unknown) => this.#options.log.warn({ error: String(error) }, 'packs could not be deleted'));
   }
 
@@ -148,8 +195,7 @@ export class PackKeeper {
     this.#cancelRetry();
     if (this.#isStopped) return;
     const catalog = this.#newest;
-    const isHeld = [...this.#holds.values()].some((until) => until > systemClock.now());
-    const mustWait = catalog !== this.files.catalog && (isHeld || this.#options.reached() < catalog.index);
+    const mustWait = catalog !== this.files.catalog && (this.#isHeld || this.#options.reached() < catalog.index);
     if (mustWait && !this.#isFull && (await this.#options.spareBytes()) >= 0) {
       if (!this.#isStopped) this.#cancelRetry = systemClock.setTimer(RETRY_MILLIS, () => this.#prune());
       return;

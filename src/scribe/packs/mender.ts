@@ -74,6 +74,7 @@ export class PackMender {
     return {
       held: all.length,
       bytes: all.reduce((sum, { size }) => sum + size, 0),
+      spaceBytes: keeper.spaceBytes,
       missing: this.#missing.filter((id) => keeper.files.find(id) === undefined && keeper.wants(id)).length,
       damaged: all.filter(({ isDamaged }) => isDamaged).length,
       repaired: this.#repaired,

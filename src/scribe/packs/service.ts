@@ -79,7 +79,11 @@ export class PackService {
       case 'readPack':
         return { kind: 'packPiece', piece: await files.read(call.pack, call.block, call.blocks), hasHeadroom: true };
       case 'retainPacks':
-        if (keeper.hear(call.catalog) && call.catalog.live.some((id) => files.find(id) === undefined)) this.#missed();
+        if (
+          keeper.hear(call.catalog) &&
+          call.catalog.live.some((id) => keeper.wants(id) && files.find(id) === undefined)
+        )
+          this.#missed();
         return NOTED;
       case 'archived':
         this.#archived(call.report);

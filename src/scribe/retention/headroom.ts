@@ -16,11 +16,17 @@ export interface DiskFacts {
   /** Size of the newest snapshot, and of the log after it. */
   readonly snapshotBytes: number;
   readonly logBytes: number;
+  /** What the next packs need, if named logs store any. */
+  readonly packBytes?: number;
 }
 
 /** True if a snapshot may not fit, should the state have grown by all of the log. History is then given up. */
-export const isShortOfSpace = ({ freeBytes, segmentBytes, isFull, snapshotBytes, logBytes }: DiskFacts): boolean =>
-  isFull || freeBytes < snapshotBytes + logBytes + segmentBytes;
+export function isShortOfSpace(disk: DiskFacts): boolean {
+  const { freeBytes, segmentBytes, isFull, snapshotBytes, logBytes, packBytes = 0 } = disk;
+  // Once packs are refused, appends stop. The log would then never grow to where it gives way by itself.
+  const crowdsOutPacks = packBytes > 0 && freeBytes < reserveOf(disk) + packBytes;
+  return isFull || crowdsOutPacks || freeBytes < snapshotBytes + logBytes + segmentBytes;
+}
 
 /** True if a snapshot should be taken before the log has reached its bound. */
 export const wantsSnapshot = (disk: DiskFacts): boolean =>

@@ -28,6 +28,8 @@ export interface LogStartParts {
   readonly metrics: ScribeMetrics;
   readonly holds: Holds;
   readonly clock: Pick<Clock, 'wallMillis'>;
+  /** Free space that the next packs need. */
+  packBytes(): number;
 }
 
 interface Kept extends KeptSnapshot {
@@ -111,6 +113,7 @@ export class LogStart {
       isFull: shortage === 'NO_SPACE',
       snapshotBytes: newest?.bytes ?? 0,
       logBytes: log.sizes.after(newest?.id.index ?? 0),
+      packBytes: this.#parts.packBytes(),
     };
   }
 

@@ -141,11 +141,20 @@ export class PackFiles {
         () => false,
       ));
     this.#catalog = catalog;
-    for (const id of [...this.#packs.keys()].filter(deadBy(catalog))) {
+    await this.#delete(deadBy(catalog));
+    if (!isNoted) await this.#note(catalog);
+  }
+
+  /** Deletes the packs up to `through`, as far as the catalog knows of them: whoever lists the packs here can tell what is absent. */
+  evict(through: number): Promise<void> {
+    return this.#delete((id) => id <= Math.min(through, this.#catalog.through));
+  }
+
+  async #delete(goes: (id: number) => boolean): Promise<void> {
+    for (const id of [...this.#packs.keys()].filter(goes)) {
       this.#packs.delete(id);
       await rm(this.#pathOf(id), { force: true });
     }
-    if (!isNoted) await this.#note(catalog);
   }
 
   async #load(): Promise<void> {

@@ -3,7 +3,7 @@
  * the new set of scribes (P27). If too few of them are reachable, the cluster stops, and the change cannot be undone.
  * The protocol allows such a change because it loses no data. This check refuses it.
  */
-import { type MembershipChange, moved, planChange } from '../../core/membership.ts';
+import { isAside, type MembershipChange, planChange } from '../../core/membership.ts';
 import { isCommitQuorum, quorumsOf, votersOf } from '../../core/quorum.ts';
 import type { Configuration, StorageUuid } from '../../core/types.ts';
 
@@ -13,7 +13,7 @@ export function whyNotNow(
   isReached: (storageUuid: StorageUuid) => boolean,
 ): string | null {
   const plan = planChange(configuration, change);
-  if (plan.kind !== 'append' || moved(configuration, change) !== null) return null;
+  if (plan.kind !== 'append' || isAside(configuration, change)) return null;
   const { outgoing, target, ...next } = plan.configuration;
   const goal = target ?? next;
   // A new scribe may be down now: it gets a vote only after it has caught up, which proves that it is reachable.

@@ -1,4 +1,5 @@
 /** `unsafe-recover`: makes a new cluster after a quorum is lost for ever. The user must first confirm the plan. */
+import { ScriptoriumError } from '../../../errors.ts';
 import { planRecovery, type RecoveryPlan, recover } from '../../../operator/offline/unsafe-recovery.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
@@ -8,6 +9,7 @@ import {
   directoryPath,
   directoryPaths,
   planConfirmation,
+  toggle,
 } from '../../options/options.ts';
 import { allowBuffered, json } from '../../options/shared.ts';
 import { formatTable, print, printJson } from '../../output.ts';
@@ -28,6 +30,9 @@ const options = {
   confirmPlan: planConfirmation({
     description: 'Second confirmation: the number that is printed with what would be done.',
     defaultValue: undefined,
+  }),
+  withoutColdRecords: toggle({
+    description: 'Go on although old records of named logs are only in the archive. The new cluster cannot read them.',
   }),
   allowBuffered,
   json,
@@ -66,9 +71,18 @@ function printPlan({ survivors, chosen, missing, snapshot, through, lost, packs,
     print(`entries ${commit.index + 1} to ${through.index} are kept; whether they were committed is not known here`);
   if (packs.found > 0) print(`${packs.found} packs would be copied; a block that no disk can read stays unreadable`);
   if (packs.lost > 0) print(`${packs.lost} packs are on none of the disks: reads of their records would fail`);
+  if (packs.cold !== undefined) print(`${packs.cold} packs are only in the archive: reads of their records would fail`);
   print('whatever was acknowledged after that and is on lost scribes alone would be lost for ever');
   print('to do it: --into DIR, and as confirmations');
   print(`  --confirm-cluster ${identity.clusterId} --confirm-plan ${confirmation}`);
+}
+
+function onlyInArchive({ packs, configuration }: RecoveryPlan): ScriptoriumError {
+  const url = configuration.configuration.archive?.url;
+  return new ScriptoriumError(
+    'CHANGE_REFUSED',
+    `${packs.cold} packs of named logs are only in the archive ${url}: restore with \`init --from ${url}\`; if the archive is lost too, add --without-cold-records`,
+  );
 }
 
 export const unsafeRecover = defineCommand({
@@ -76,11 +90,12 @@ export const unsafeRecover = defineCommand({
   summary: 'go on with one scribe when a quorum is lost for ever; acknowledged entries may be lost',
   examples: ['--from data/a'],
   options,
-  async run({ from, into, confirmCluster, confirmPlan, allowBuffered: buffered, json: asJson }) {
+  async run({ from, into, confirmCluster, confirmPlan, withoutColdRecords, allowBuffered: buffered, json: asJson }) {
     if (from.length === 0) throw badOption('--from is needed, once for each scribe that is left');
     const given = [into, confirmCluster, confirmPlan].filter((it) => it !== undefined).length;
     if (given > 0 && given < 3) throw badOption('--into, --confirm-cluster and --confirm-plan go together');
     const plan = await planRecovery(from, buffered);
+    if (plan.packs.cold !== undefined && !withoutColdRecords) throw onlyInArchive(plan);
     if (into === undefined) {
       if (asJson) printJson(plan);
       else printPlan(plan);

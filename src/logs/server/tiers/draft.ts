@@ -42,6 +42,12 @@ export class Draft {
     return Math.max(0, this.#host.packing.packBytes - this.#bytes);
   }
 
+  /** Whether carrying it out reads any pack up to this id. */
+  readsThrough(id: number): boolean {
+    const read = [...this.#repacks.flatMap(({ extents }) => extents), ...this.#trims.map(({ extent }) => extent)];
+    return read.some((extent) => extent !== null && extent.pack <= id);
+  }
+
   add({ flushes, repacks, trims }: Plan): void {
     this.#flushes.push(...flushes);
     this.#repacks.push(...repacks);
@@ -57,12 +63,19 @@ export class Draft {
     }
   }
 
-  /** Does all that can be done, and then throws the first error. Trims come first: they need no space, and make some. */
-  async carryOut(): Promise<void> {
-    const trimError = await this.#trim();
-    const repackError = await this.#loadRepacks();
+  /**
+   * Does all that can be done, and then throws the first error. Trims come first: they need no space, and make some.
+   * `meanwhile` may commit other packs while old ones are read.
+   */
+  async carryOut(meanwhile?: (reading: Promise<unknown>) => Promise<void>): Promise<void> {
+    const reading = this.#trim().then(async (trimError) => {
+      const repackError = await this.#loadRepacks();
+      return trimError ?? repackError;
+    });
+    await meanwhile?.(reading);
+    const error = await reading;
     await this.#commit();
-    if ((trimError ?? repackError) !== undefined) throw trimError ?? repackError;
+    if (error !== undefined) throw error;
   }
 
   async #trim(): Promise<unknown> {

@@ -12,7 +12,7 @@ import { extentBytesOf, maxTailBytesOf, tickMillisOf } from './packing.ts';
 import { Throttle } from './throttle.ts';
 import { Victims } from './victims.ts';
 
-export type PackerHost = DraftHost & Pick<LogHost, 'readApplied' | 'leads' | 'loggedMillis' | 'log'>;
+export type PackerHost = DraftHost & Pick<LogHost, 'readApplied' | 'leads' | 'loggedMillis' | 'cold' | 'log'>;
 
 type Job = 'reading the catalog' | 'packing' | 'tidying' | 'telling the scribes';
 
@@ -52,6 +52,8 @@ export class Packer {
   /** Stands for the catalog that the scribes have heard. */
   #told = '';
   #timer: { readonly at: number; cancel(): void } | null = null;
+  /** Ends the wait of `#flushDuring`. */
+  #interrupt = (): void => {};
   #isRunning = false;
   #isStopped = false;
   #led = false;
@@ -74,6 +76,7 @@ export class Packer {
   /** Called when commands were applied. */
   applied(): void {
     this.#hasChanged = true;
+    if (this.#isRunning && this.#isFlushUrgent) this.#interrupt();
     if (!this.#led || this.#isRunning) return;
     this.#wakeIn(this.#isFlushUrgent ? 0 : tickMillisOf(this.#host.packing));
   }
@@ -130,19 +133,42 @@ export class Packer {
   }
 
   async #round(): Promise<void> {
-    const { packing } = this.#host;
-    let catalog = await this.#catalog();
+    const catalog = await this.#flushIfDue();
     if (!this.#leads) return;
-    // An attempt that failed, here or at another leader, has left it. Closing it lets the scribes delete what they got.
-    if (catalog.open !== 0) await send(this.#host, { kind: TIER_OPERATION.commitPack, pack: catalog.open, moves: [] });
-    if (catalog.tailBytes >= packing.packBytes || systemClock.now() >= this.#flushAt) {
-      await this.#flush();
-      catalog = await this.#catalog();
-    }
     this.#beginTidyingIfDue(catalog);
     for (let left = TIDY_PACKS_PER_ROUND; left > 0 && this.#tidying.next !== null && this.#leads; left--) {
       await this.#tidy();
       await this.#catalog();
+    }
+  }
+
+  /** Resolves with the catalog as it is afterwards. */
+  async #flushIfDue(): Promise<Catalog> {
+    const catalog = await this.#catalog();
+    if (!this.#leads) return catalog;
+    // An attempt that failed, here or at another leader, has left it. Closing it lets the scribes delete what they got.
+    if (catalog.open !== 0) await send(this.#host, { kind: TIER_OPERATION.commitPack, pack: catalog.open, moves: [] });
+    if (catalog.tailBytes < this.#host.packing.packBytes && systemClock.now() < this.#flushAt) return catalog;
+    await this.#flush();
+    return await this.#catalog();
+  }
+
+  /** Tidying may read from the archive, which may be slow or away. Appends do not wait for that. */
+  async #flushDuring(reading: Promise<unknown>): Promise<void> {
+    let isRead = false;
+    const end = (): void => {
+      isRead = true;
+      this.#interrupt();
+    };
+    reading.then(end, end);
+    while (!isRead && this.#leads) {
+      let cancel = (): void => {};
+      await new Promise<void>((resolve) => {
+        this.#interrupt = resolve;
+        cancel = systemClock.setTimer(this.#isFlushUrgent ? 0 : tickMillisOf(this.#host.packing), resolve);
+      });
+      cancel();
+      if (!isRead) await this.#flushIfDue();
     }
   }
 
@@ -162,7 +188,7 @@ export class Packer {
     if (next !== null || systemClock.now() < this.#tidyAt) return;
     if (!this.#hasChanged && !hasFailed && this.#host.loggedMillis() < dueMillis) return;
     this.#hasChanged = false;
-    this.#tidying = newSweep(false, this.#victims.choose(packs));
+    this.#tidying = newSweep(false, this.#victims.choose(packs, this.#host.cold()?.through ?? 0));
   }
 
   /** The sweep goes on after a failure, so that one pack that cannot be read holds up no other log. */
@@ -189,7 +215,8 @@ export class Packer {
       sweep.next = plan.next;
       if (plan.dueMillis < Number.MAX_SAFE_INTEGER) sweep.dueMillis = Math.min(sweep.dueMillis, plan.dueMillis);
     }
-    if (this.#leads) await draft.carryOut();
+    const readsArchive = draft.readsThrough(this.#host.cold()?.through ?? 0);
+    if (this.#leads) await draft.carryOut(readsArchive ? (reading) => this.#flushDuring(reading) : undefined);
   }
 
   /** Reads the catalog, and passes on what it says to the throttle and to the scribes. */
