@@ -86,6 +86,7 @@ export type {
 export type { WriteOptions } from './storage/journal-types.ts';
 export type { Settings } from './wire/batch/settings.ts';
 export type { Snapshot } from './wire/snapshot.ts';
+export type { ArchiveOptions } from './worker/archive/open.ts';
 export { WorkerNode } from './worker/node.ts';
 export type { SnapshotOptions, WorkerNodeOptions } from './worker/options.ts';
 export type { BatchLimits } from './worker/proposals/batch-limits.ts';

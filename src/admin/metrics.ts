@@ -204,6 +204,24 @@ function groupMetrics({ logs }: WorkerStatus): readonly Metric[] {
   ];
 }
 
+function archiveMetrics({ archive }: WorkerStatus): readonly Metric[] {
+  const progress = archive?.progress;
+  return [
+    gauge('scriptorium_archive_index', 'The last log entry that the archive can restore.', progress?.index ?? []),
+    gauge(
+      'scriptorium_archive_lag_seconds',
+      'Age of the oldest committed entry that is not archived.',
+      progress === undefined ? [] : progress.lagMillis / 1000,
+    ),
+    gauge(
+      'scriptorium_archive_failing',
+      '1 if the last attempt at some part of archiving has failed, else 0.',
+      progress === undefined ? [] : Number(progress.lastError !== null),
+    ),
+    gauge('scriptorium_archive_gaps', 'Ranges of entries that the archive lacks.', progress?.gaps.length ?? []),
+  ];
+}
+
 export function workerMetrics(
   status: WorkerStatus,
   metrics: WorkerMetrics,
@@ -278,6 +296,7 @@ export function workerMetrics(
     ),
     gauge('scriptorium_worker_sessions', 'Sessions of clients in the state.', status.sessions),
     ...groupMetrics(status),
+    ...archiveMetrics(status),
     gauge('scriptorium_worker_logs', 'Named logs that exist.', status.logs?.count ?? []),
     gauge('scriptorium_worker_logs_bytes', 'Size of the records of all named logs.', status.logs?.bytes ?? []),
     gauge(

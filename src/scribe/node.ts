@@ -36,6 +36,7 @@ import { coldByLog } from './packs/cold.ts';
 import { PackKeeper } from './packs/keeper.ts';
 import { PackMender } from './packs/mender.ts';
 import { PackService } from './packs/service.ts';
+import { ArchiveMark } from './retention/archive-mark.ts';
 import { Holds } from './retention/holds.ts';
 import { LogStart } from './retention/log-start.ts';
 import { WorkerSearch } from './worker-search.ts';
@@ -159,6 +160,7 @@ export class ScribeNode {
     let logStart: LogStart | null = null;
     const metrics = new ScribeMetrics(options.directory, systemClock, log);
     const holds = new Holds(systemClock);
+    const archive = new ArchiveMark(() => driver?.core.configuration.configuration, options.maxUnarchivedBytes);
     const diskTimer = new DiskTimer(options.directory);
     const journalOptions: JournalOptions = {
       // Under full load, one snapshot frees about this many segments. A reused one needs no second flush and no zeros.
@@ -263,7 +265,7 @@ export class ScribeNode {
               link,
               {
                 objects: new ObjectService(intake, () => mender?.soon(), holds),
-                packs: new PackService(keeper, () => packMender?.soon()),
+                packs: new PackService(keeper, () => packMender?.soon(), archive.hear),
                 status: () => node?.status() ?? {},
                 measureDisk: () => diskTimer.measure(),
                 probeDisk: () => prober.probe(),
@@ -305,7 +307,17 @@ export class ScribeNode {
         repaired: (from, to) => log.info({ from, to }, 'a damaged batch was repaired from another scribe'),
       });
       const packBytes = (): number => packs?.wantedBytes ?? 0;
-      logStart = new LogStart({ journal, log: logStore, store, driver, metrics, holds, clock: systemClock, packBytes });
+      logStart = new LogStart({
+        journal,
+        log: logStore,
+        store,
+        driver,
+        metrics,
+        holds,
+        archive,
+        clock: systemClock,
+        packBytes,
+      });
       logStart.moveUp();
       const { core } = driver;
       const intake: Intake = new Intake({ store, core, logStart, history: metrics.history });
@@ -324,6 +336,7 @@ export class ScribeNode {
       const start = logStart;
       const keeper: PackKeeper = new PackKeeper({
         files: packFiles,
+        archive,
         log,
         mayStore: () => core.mayStore,
         reached: () => Math.min(core.commit.index, core.durableTail.index),

@@ -36,6 +36,12 @@ export interface ScribeNodeOptions extends ServerOptions {
    * @defaultValue 0 ms
    */
   readonly maxLeaseMillis?: number;
+  /**
+   * Bytes of log, and as many of dead packs, that this scribe keeps while the archive lacks them. Beyond that, or when its disk
+   * runs short, it drops them: the archive then has a gap, and begins again at a snapshot.
+   * @defaultValue 16 GiB
+   */
+  readonly maxUnarchivedBytes?: number;
 }
 
 export const checkScribeOptions = optionsCheck<ScribeNodeOptions>({
@@ -47,4 +53,5 @@ export const checkScribeOptions = optionsCheck<ScribeNodeOptions>({
   writing: nested(optionsCheck<WriteOptions>(WRITE_RULES)),
   electionTimeoutMillis: NUMBER,
   maxLeaseMillis: NUMBER,
+  maxUnarchivedBytes: integer(0),
 });

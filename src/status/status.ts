@@ -5,6 +5,7 @@ import type { Configuration, EntryId, MemoryUse, Standing, StateDigest, TimerFig
 import type { LinksStatus } from '../links/links.ts';
 import type { Settings } from '../wire/batch/settings.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
+import type { ArchiveStatus } from './archive-status.ts';
 import type { HistoryStatus } from './event-history.ts';
 import type { LogsStatus } from './logs-status.ts';
 import type { HostStatus } from './process-status.ts';
@@ -90,6 +91,8 @@ export interface ScribeStatus extends SettingsStatus {
   readonly logBytesSinceSnapshot: number;
   /** True if this disk runs short of space, and has enough log for a snapshot to free it. */
   readonly isShortOfSpace: boolean;
+  /** With an archive: it keeps what follows this entry, within a bound. 0 until a leader has reported. */
+  readonly archivedIndex?: number;
   /** Free space in the file system of this disk; null if the system did not tell yet. */
   readonly freeBytes: number | null;
   readonly commitIndex: number;
@@ -188,6 +191,8 @@ export interface WorkerStatus extends SettingsStatus {
   readonly logs?: LogsStatus;
   /** Absent unless the state machine is a typed one. */
   readonly timers?: TimersStatus;
+  /** Absent unless the log names an archive, or this worker was started with one. */
+  readonly archive?: ArchiveStatus;
   /** How much memory the state needs, as last measured; null until garbage was collected for the first time. */
   readonly memory: MemoryUse | null;
   /** The newest checksums of all results, the oldest first, each followed by the state machine's `digest` if it has one. */

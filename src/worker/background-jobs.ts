@@ -7,6 +7,7 @@ import { QueryServer } from '../typed/server/query-server.ts';
 import type { TimerJob } from '../typed/timers/job.ts';
 import { PoisonWatch } from './apply/poison-watch.ts';
 import { startTimerJob } from './apply/timers.ts';
+import { Archiver } from './archive/archiver.ts';
 import { Deploys } from './code/deploys.ts';
 import { EngineComparison } from './health/engine-comparison.ts';
 import { MemoryWatch } from './health/memory-watch.ts';
@@ -20,6 +21,7 @@ export class BackgroundJobs {
   readonly snapshots: Snapshots;
   readonly scheduler: SnapshotScheduler;
   readonly deploys: Deploys;
+  readonly archiver: Archiver;
   readonly poisonWatch: PoisonWatch;
   /** Null if an engine holds the state. */
   readonly timers: TimerJob | null = null;
@@ -38,9 +40,10 @@ export class BackgroundJobs {
     this.snapshots = new Snapshots(worker);
     this.scheduler = new SnapshotScheduler(worker, this.snapshots);
     this.deploys = new Deploys(worker, this.snapshots);
+    this.archiver = new Archiver(worker, () => this.scheduler.takeNow());
     this.poisonWatch = new PoisonWatch(worker);
     this.typedQueries = new QueryServer(stateReader(driver));
-    this.#jobs = [this.typedQueries, this.deploys, this.poisonWatch, this.scheduler];
+    this.#jobs = [this.typedQueries, this.deploys, this.poisonWatch, this.scheduler, this.archiver];
     if (engine !== null) this.#jobs.push(new EngineComparison(worker, engine, this.snapshots));
     if (thread === null) return;
     thread.logsChanged = (names) => {

@@ -182,6 +182,7 @@ export class WorkerIncarnation {
 
   /** Transfer leadership before a planned stop, so that the other workers need not detect a failure. */
   async transferLeadership(): Promise<void> {
+    await this.#jobs?.archiver.flush();
     await this.#driver?.transferLeadership();
   }
 
@@ -279,6 +280,7 @@ export class WorkerIncarnation {
         systemClock.afterThis(() => {
           this.engine?.changed();
           this.#jobs?.deploys.changed();
+          this.#jobs?.archiver.changed();
           this.#jobs?.logs?.roleChanged();
         }),
     });
@@ -291,6 +293,7 @@ export class WorkerIncarnation {
       thread: this.thread,
       engine: this.engine,
       followers: () => this.#followers,
+      changeMembers: this.#backend().changeMembers,
       restart: (cause, needs) => void this.#end(cause, needs),
     });
   }

@@ -28,6 +28,7 @@ import type { ObjectId } from '../wire/objects.ts';
 import type { Snapshot } from '../wire/snapshot.ts';
 import { isEngine } from './apply/engine.ts';
 import { PoisonEntries } from './apply/poison-entries.ts';
+import { type OwnArchive, readArchiveOptions } from './archive/open.ts';
 import { unavailableView } from './health/cluster-view.ts';
 import { WorkerMetrics } from './health/metrics.ts';
 import { Readiness } from './health/readiness.ts';
@@ -72,7 +73,7 @@ export class WorkerNode implements LogService {
   readonly address: string;
   /** Resolves with the cause when the state machine cannot be kept alive. End the process then. */
   readonly failed: Promise<unknown>;
-  readonly #options: WorkerSettings;
+  readonly #options: WorkerSettings & { readonly ownArchive: OwnArchive };
   readonly #access: Required<Omit<Access, 'keepTo'>>;
   /** @internal */
   readonly security: Security;
@@ -117,7 +118,7 @@ export class WorkerNode implements LogService {
   #needs: Index = 0;
 
   private constructor(
-    options: WorkerSettings,
+    options: WorkerSettings & { readonly ownArchive: OwnArchive },
     transport: Transport,
     { security, release }: OpenedSecurity,
     clock: Clock,
@@ -168,6 +169,7 @@ export class WorkerNode implements LogService {
   ): Promise<WorkerNode> {
     checkWorkerOptions(options);
     checkServerRuntime();
+    const ownArchive = await readArchiveOptions(options.archive);
     const opened = await openServerSecurity(options);
     try {
       opened.security.credentials?.checkServes({ clusterId: options.clusterId, role: 'worker', id: options.workerId });
@@ -176,7 +178,7 @@ export class WorkerNode implements LogService {
       const machine = isEngine(given)
         ? given
         : { ...given, execArgv, library: await CodeLibrary.open({ ...given, bundle }) };
-      const node = new WorkerNode({ ...options, machine }, transport, opened, clock);
+      const node = new WorkerNode({ ...options, machine, ownArchive }, transport, opened, clock);
       await node.#live();
       node.#readiness.start();
       node.metrics.start();

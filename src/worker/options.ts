@@ -15,6 +15,7 @@ import type { SettingsLease } from '../rpc/settings.ts';
 import type { ObjectId } from '../wire/objects.ts';
 import { type Engine, isEngine } from './apply/engine.ts';
 import type { PoisonEntries } from './apply/poison-entries.ts';
+import { type ArchiveOptions, checkArchiveOptions, type OwnArchive } from './archive/open.ts';
 import type { WorkerMetrics } from './health/metrics.ts';
 import type { Readiness } from './health/readiness.ts';
 import type { BatchLimits } from './proposals/batch-limits.ts';
@@ -66,6 +67,12 @@ export interface WorkerNodeOptions extends ServerOptions, BatchLimits {
    * @defaultValue 0 ms
    */
   readonly leaseMillis?: number;
+  /**
+   * A copy of the cluster's history in an S3 bucket or a folder, which the leader keeps up to date about once a second.
+   * @example { url: 's3://backups/orders', keyFile: '/secret/archive.key', retentionDays: 30 }
+   * @defaultValue none, unless the log names one
+   */
+  readonly archive?: ArchiveOptions | undefined;
 }
 
 /** Inside this package, an engine may hold the state in place of a state machine. */
@@ -78,6 +85,7 @@ export interface WorkerIncarnationOptions extends Omit<WorkerSettings, 'transpor
   readonly transport: Transport;
   readonly access: Access;
   readonly log: Logger;
+  readonly ownArchive: OwnArchive;
   /** May change while the worker runs. */
   readonly proposals: ProposalLimits;
   readonly settings: SettingsLease;
@@ -158,6 +166,7 @@ const checkEach = optionsCheck<WorkerNodeOptions>({
   electionTimeoutMillis: NUMBER,
   heartbeatMillis: NUMBER,
   leaseMillis: NUMBER,
+  archive: nested(checkArchiveOptions),
 });
 
 /** Throws BAD_OPTION. Raft uses its timing only once a scribe has answered, which is too late to refuse it. */

@@ -1,4 +1,5 @@
 /** What the background jobs of an incarnation work with. They never call the incarnation or the node. */
+import type { MembershipChange } from '../core/membership.ts';
 import type { Index } from '../core/types.ts';
 import { ScriptoriumError } from '../errors.ts';
 import type { MachineHost } from '../machine/host.ts';
@@ -19,6 +20,8 @@ export interface RunningWorker {
   readonly signal: AbortSignal;
   /** Addresses of the other workers; none while this one does not lead. */
   followers(): readonly string[];
+  /** As if a client had asked for it. */
+  changeMembers(change: MembershipChange): Promise<void>;
   /** Ends the incarnation. The next one starts from a snapshot that covers `needs`. */
   restart(cause: unknown, needs: Index): void;
 }

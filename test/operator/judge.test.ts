@@ -9,6 +9,7 @@ import type { Facts } from '../../src/operator/health/facts.ts';
 import { FINDINGS } from '../../src/operator/health/findings.ts';
 import { healthOf, judge } from '../../src/operator/health/judge.ts';
 import type { BrokenLink, ClusterStatus } from '../../src/operator/monitor/cluster-status.ts';
+import type { ArchiveProgress } from '../../src/status/archive-status.ts';
 import type { HostStatus } from '../../src/status/process-status.ts';
 import type { DiskTimes, ScribeStatus, WorkerStatus } from '../../src/status/status.ts';
 import { listItemsOf } from '../harness/list-items.ts';
@@ -128,6 +129,13 @@ const HARMLESS: Readonly<Record<string, Planted>> = {
 };
 
 /** What is planted, and what must be found: its code, where, and something of what is said. */
+const ARCHIVE = { setting: { url: '/a' }, wanted: { url: '/a' }, key: 'none' } as const;
+const archiving = (more: Partial<ArchiveProgress>): Planted => ({
+  w1: {
+    archive: { ...ARCHIVE, progress: { index: 9, lagMillis: 0, snapshotIndex: 0, gaps: [], lastError: null, ...more } },
+  },
+});
+
 const FAULTS: readonly (readonly [string, Planted, keyof typeof FINDINGS, string, RegExp])[] = [
   [
     'a slow disk',
@@ -347,6 +355,17 @@ const FAULTS: readonly (readonly [string, Planted, keyof typeof FINDINGS, string
     'late-timers',
     'the cluster',
     /a timer is late by 12/,
+  ],
+  ['an archive that lags', archiving({ lagMillis: 12_000 }), 'late-archive', 'the cluster', /lags by 12/],
+  ['an archive that fails', archiving({ lastError: 'quoted' }), 'failing-archive', 'the cluster', /fails$/],
+  ['a gap in the archive', archiving({ gaps: [{ from: 5, to: 9 }] }), 'archive-gap', 'the cluster', /5 to 9/],
+  ['a missing key', { w2: { archive: { ...ARCHIVE, key: 'missing' } } }, 'no-archive-key', 'worker w2', /key/],
+  [
+    'another archive',
+    { w2: { archive: { ...ARCHIVE, wanted: { url: '/b' } } } },
+    'other-archive',
+    'worker w2',
+    /another/,
   ],
   [
     'snapshots that fail',

@@ -178,6 +178,31 @@ export const FINDINGS = {
     costs: 'the old code goes on serving',
     remedy: 'mend what the error names, or start the workers with the old code',
   },
+  'late-archive': {
+    severity: 'warning',
+    costs: 'so much is lost with the site; scribes keep it up to a bound, beyond which the archive gets a gap',
+    remedy: 'mend what the error names; without one, the store or the way to it is too slow for the writes',
+  },
+  'failing-archive': {
+    severity: 'warning',
+    costs: 'if it stays, the archive falls behind, or lacks snapshots, or is not pruned',
+    remedy: 'mend what the error names',
+  },
+  'archive-gap': {
+    severity: 'warning',
+    costs: 'no restore can end within these entries; those before and after them can be had',
+    remedy: 'give the scribes more disk and a larger --max-unarchived-mib; the finding ends after a day',
+  },
+  'no-archive-key': {
+    severity: 'warning',
+    costs: 'while it leads, nothing is archived',
+    remedy: 'start it with the right --archive-key',
+  },
+  'other-archive': {
+    severity: 'warning',
+    costs: 'it follows the log, and not its own options',
+    remedy: 'change its options, or the archive with `archive set`',
+  },
   'missing-pack': {
     severity: 'warning',
     costs: 'old records of named logs are on fewer disks than they should be',

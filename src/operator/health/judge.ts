@@ -2,6 +2,7 @@
  * The one judge of a cluster's health: statuses in, findings out. `status`, `check`, the dashboard and the metrics only show
  * what it finds. It must never do I/O or read a clock.
  */
+import { checkArchive } from './archive.ts';
 import { checkDisks } from './disks.ts';
 import type { Facts } from './facts.ts';
 import { explain, type Finding, type Severity } from './findings.ts';
@@ -14,7 +15,16 @@ import { checkTimers } from './timers.ts';
 
 export type Health = 'good' | Severity;
 
-const RULES = [checkService, checkNetwork, checkScribes, checkSnapshots, checkTimers, checkDisks, checkHosts];
+const RULES = [
+  checkService,
+  checkNetwork,
+  checkScribes,
+  checkSnapshots,
+  checkTimers,
+  checkArchive,
+  checkDisks,
+  checkHosts,
+];
 
 /** Returns the worst first. */
 export function judge(facts: Facts): readonly Finding[] {

@@ -4,6 +4,8 @@ import type { Logger } from '../../base/log.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import type { PackFiles } from '../../storage/packs/pack-files.ts';
 import { deadBy, MAX_PACKS, type PackCatalog, type Piece } from '../../wire/packs/pack.ts';
+import type { Unarchived } from '../retention/plan.ts';
+import { WaitingCatalogs } from './waiting-catalogs.ts';
 
 /** A backup that has not renewed its hold for this long is taken for dead, even if its link stays. */
 const HOLD_MILLIS = 60_000;
@@ -13,6 +15,7 @@ const RETRY_MILLIS = 250;
 export interface KeeperOptions {
   readonly files: PackFiles;
   readonly log: Logger;
+  readonly archive: Unarchived;
   /** False for a disk that is no member's. */
   mayStore(): boolean;
   /** The index up to which the log on this disk is durable and known to be committed. */
@@ -34,6 +37,7 @@ export class PackKeeper {
   readonly #arriving = new Map<number, Promise<void>>();
   /** Space that was promised to them and is not written yet. */
   #promisedBytes = 0;
+  readonly #waiting = new WaitingCatalogs();
   #newest: PackCatalog;
   #isDead: (id: number) => boolean;
   #pruning: Promise<void> = Promise.resolve();
@@ -52,7 +56,7 @@ export class PackKeeper {
     this.#prune();
   }
 
-  /** The newest catalog that this scribe has heard of. It may not have deleted by it yet. */
+  /** The newest catalog that has taken effect on this scribe. It may not have deleted by it yet. */
   get catalog(): PackCatalog {
     return this.#newest;
   }
@@ -101,8 +105,8 @@ export class PackKeeper {
   hear(catalog: PackCatalog): boolean {
     this.#checkMember();
     if (catalog.index <= this.#newest.index || isSame(catalog, this.#newest)) return false;
-    this.#newest = catalog;
-    this.#isDead = deadBy(catalog);
+    if (catalog.index <= this.#options.archive.archived) this.#heed(catalog);
+    else if (!this.#waiting.add(catalog)) return false;
     this.#prune();
     return true;
   }
@@ -180,6 +184,27 @@ export class PackKeeper {
     this.#isFull &&= this.files.count >= before;
   }
 
+  #heed(catalog: PackCatalog | null): void {
+    if (catalog === null || catalog.index <= this.#newest.index) return;
+    this.#newest = catalog;
+    this.#isDead = deadBy(catalog);
+  }
+
+  async #heedWaiting(): Promise<void> {
+    const { newest } = this.#waiting;
+    if (newest === null) return;
+    const isShortOfSpace = this.#isFull || (await this.#options.spareBytes()) < 0;
+    const isDead = deadBy(newest);
+    const deadBytes = this.files.all.reduce((sum, { id, size }) => (isDead(id) ? sum + size : sum), 0);
+    const { archived, maxUnarchivedBytes } = this.#options.archive;
+    this.#heed(this.#waiting.takeDue({ archived, maxUnarchivedBytes, deadBytes, isShortOfSpace }));
+  }
+
+  #pruneLater(): void {
+    this.#cancelRetry();
+    if (!this.#isStopped) this.#cancelRetry = systemClock.setTimer(RETRY_MILLIS, () => this.#prune());
+  }
+
   #prune(): void {
     this.#pruning = this.#pruning
       .then(() => this.#pruneIfDue())
@@ -194,10 +219,12 @@ export class PackKeeper {
   async #pruneIfDue(): Promise<void> {
     this.#cancelRetry();
     if (this.#isStopped) return;
+    await this.#heedWaiting();
+    if (this.#waiting.newest !== null) this.#pruneLater();
     const catalog = this.#newest;
     const mustWait = catalog !== this.files.catalog && (this.#isHeld || this.#options.reached() < catalog.index);
     if (mustWait && !this.#isFull && (await this.#options.spareBytes()) >= 0) {
-      if (!this.#isStopped) this.#cancelRetry = systemClock.setTimer(RETRY_MILLIS, () => this.#prune());
+      this.#pruneLater();
       return;
     }
     const before = this.files.count;

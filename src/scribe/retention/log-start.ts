@@ -4,6 +4,7 @@
  */
 import type { Clock } from '../../base/clock.ts';
 import type { EntryId, Index } from '../../core/types.ts';
+import type { ScribeStatus } from '../../status/status.ts';
 import type { Journal } from '../../storage/journal.ts';
 import { CLUSTER_GROUP, type GroupState } from '../../storage/journal-types.ts';
 import type { ObjectStore, ProvenSnapshot } from '../../storage/objects/object-store.ts';
@@ -12,7 +13,7 @@ import type { JournalStore } from '../log-store.ts';
 import type { ScribeMetrics } from '../metrics.ts';
 import { type DiskFacts, headroomOf, isShortOfSpace, reserveOf, wantsSnapshot } from './headroom.ts';
 import type { Holds } from './holds.ts';
-import { type KeptSnapshot, needless, nextStart, type RetentionFacts } from './plan.ts';
+import { type KeptSnapshot, needless, nextStart, type RetentionFacts, type Unarchived } from './plan.ts';
 
 /** The log may grow by so much before the plan is made again, and before the free space is read again. */
 const PLAN_SEGMENTS = 1 / 256;
@@ -27,6 +28,7 @@ export interface LogStartParts {
   readonly driver: ScribeDriver;
   readonly metrics: ScribeMetrics;
   readonly holds: Holds;
+  readonly archive: Unarchived;
   readonly clock: Pick<Clock, 'wallMillis'>;
   /** Free space that the next packs need. */
   packBytes(): number;
@@ -51,9 +53,14 @@ export class LogStart {
     this.#segmentBytes = parts.journal.stats().segmentBytes;
   }
 
-  get status(): { readonly logBytesSinceSnapshot: number; readonly isShortOfSpace: boolean } {
+  get status(): Pick<ScribeStatus, 'logBytesSinceSnapshot' | 'isShortOfSpace' | 'archivedIndex'> {
     const disk = this.#disk();
-    return { logBytesSinceSnapshot: disk.logBytes, isShortOfSpace: wantsSnapshot(disk) };
+    const { archived } = this.#parts.archive;
+    return {
+      logBytesSinceSnapshot: disk.logBytes,
+      isShortOfSpace: wantsSnapshot(disk),
+      ...(Number.isFinite(archived) && { archivedIndex: archived }),
+    };
   }
 
   /** False if an object of this size cannot fit. The journal counts on half of each segment; objects fill them. */
@@ -118,7 +125,7 @@ export class LogStart {
   }
 
   #facts(disk: DiskFacts): RetentionFacts<Kept> {
-    const { journal, log, store, driver, holds, clock } = this.#parts;
+    const { journal, log, store, driver, holds, archive, clock } = this.#parts;
     const group = journal.group(CLUSTER_GROUP);
     const logStart = group.logStart.index;
     const snapshots = store.proven.map((proven): Kept => {
@@ -136,7 +143,17 @@ export class LogStart {
       };
     });
     const firstDamaged = Math.min(...driver.core.damaged.map(({ from }) => from));
-    return { logStart, snapshots, holds: holds.indexes, firstDamaged, isShortOfSpace: isShortOfSpace(disk) };
+    const { archived, maxUnarchivedBytes } = archive;
+    return {
+      logStart,
+      snapshots,
+      holds: holds.indexes,
+      archived,
+      maxUnarchivedBytes,
+      unarchivedBytes: log.sizes.after(archived),
+      firstDamaged,
+      isShortOfSpace: isShortOfSpace(disk),
+    };
   }
 }
 

@@ -26,7 +26,17 @@ export interface KeptSnapshot {
   readonly isReached: boolean;
 }
 
-export interface RetentionFacts<Kept extends KeptSnapshot> {
+/** What a scribe keeps for the archive. */
+export interface Unarchived {
+  /** The archive needs nothing up to this entry. Infinite if there is no archive. */
+  readonly archived: Index;
+  /** So much log is kept for it at most, and so much of dead packs. */
+  readonly maxUnarchivedBytes: number;
+}
+
+export interface RetentionFacts<Kept extends KeptSnapshot> extends Unarchived {
+  /** Size of the log on this disk after the entry `archived`. */
+  readonly unarchivedBytes: number;
   readonly logStart: Index;
   /** Oldest first. */
   readonly snapshots: readonly Kept[];
@@ -41,8 +51,11 @@ export interface RetentionFacts<Kept extends KeptSnapshot> {
 export function nextStart<Kept extends KeptSnapshot>(facts: RetentionFacts<Kept>): Kept | null {
   const { logStart, snapshots, holds, firstDamaged, isShortOfSpace } = facts;
   const later = snapshots.filter(({ index, isWhole }) => isWhole && index > logStart);
+  const awaited = facts.unarchivedBytes > facts.maxUnarchivedBytes ? Number.POSITIVE_INFINITY : facts.archived;
   const isDue = ({ index, bytes, retention, ageMillis, logBytes, isReached }: Kept): boolean => {
-    if (isShortOfSpace || !isReached || (retention.bytes === 0 && retention.millis === 0)) return true;
+    if (isShortOfSpace || !isReached) return true;
+    if (index > awaited) return false;
+    if (retention.bytes === 0 && retention.millis === 0) return true;
     const isHeld = holds.some((hold) => logStart <= hold && hold < index);
     if (isHeld) return logBytes >= Math.max(HOLD_FACTOR * retention.bytes, HOLD_SHARE * bytes);
     return logBytes >= retention.bytes || ageMillis >= retention.millis;

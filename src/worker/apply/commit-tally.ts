@@ -6,6 +6,8 @@ export class CommitTally {
   commandBytes = 0;
   /** No later entry has changed the state. */
   lastChange: Index;
+  /** Sees each batch in the middle of the driver's step. It must copy the bytes that it keeps. */
+  watch: (batch: Batch) => void = () => {};
 
   /** `start`: the last entry that the state had at the start. */
   constructor(start: Index) {
@@ -17,5 +19,6 @@ export class CommitTally {
     this.bytes += bytes.length;
     if (kind === 'command') this.commandBytes += bytes.length;
     if (kind !== 'filler' && kind !== 'noop' && kind !== 'configuration') this.lastChange = lastIndex(batch);
+    this.watch(batch);
   }
 }

@@ -25,6 +25,7 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
   const leader = driver?.clusterView.leader ?? null;
   const core = driver?.core;
   const timers = current?.jobs?.timers?.status;
+  const archive = current?.jobs?.archiver.status;
   const { heartbeatMillis, electionTimeoutMinMillis, leaseMillis } = workerTiming(options);
   return {
     workerId: options.workerId,
@@ -47,6 +48,7 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     }),
     ...(current?.jobs?.logs && { logs: current.jobs.logs.status }),
     ...(timers && { timers }),
+    ...(archive && { archive }),
     memory: current?.thread?.memory ?? null,
     // Until the log names its code, each worker has the initial state of the code that it was started with.
     digests: current?.thread?.isNamed === true ? current.thread.digests : [],

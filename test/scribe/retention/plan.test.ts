@@ -23,6 +23,9 @@ const facts = (snapshots: KeptSnapshot[], more: Facts): RetentionFacts<KeptSnaps
   logStart: 10,
   snapshots,
   holds: [],
+  archived: Number.POSITIVE_INFINITY,
+  unarchivedBytes: 0,
+  maxUnarchivedBytes: 5000,
   firstDamaged: Number.POSITIVE_INFINITY,
   isShortOfSpace: false,
   ...more,
@@ -53,6 +56,16 @@ test('history is given up when asked to, on a disk that is short, behind or dama
   assert.equal(startOf([at(20), at(30), at(40)], { firstDamaged: 21 }), 30);
   assert.equal(startOf([at(20)], { firstDamaged: 21 }), null);
   assert.equal(nextStart(facts([at(10, { isWhole: false }), at(20), at(30)], {}))?.index, 20);
+});
+
+test('log that is not archived stays, up to a bound and while the disk has space', () => {
+  const due = [at(20, { logBytes: 900 }), at(30, { retention: { bytes: 0, millis: 0 } })];
+  assert.equal(startOf(due, { archived: 0 }), null);
+  assert.equal(startOf(due, { archived: 19, unarchivedBytes: 5000 }), null);
+  assert.equal(startOf(due, { archived: 29 }), 20);
+  assert.equal(startOf(due, { archived: 30 }), 30);
+  assert.equal(startOf(due, { archived: 19, unarchivedBytes: 5001 }), 30);
+  assert.equal(startOf(due, { archived: 19, isShortOfSpace: true }), 30);
 });
 
 test('the start, the next start and the newest snapshot stay, and those that are being read', () => {

@@ -1,6 +1,13 @@
 /** Starts, stops and asks the servers of a simulated cluster, by the same calls as a program would. */
 import { pathToFileURL } from 'node:url';
-import type { Client, ClusterFile, ScribeNode, WorkerNode, WorkerNodeOptions } from '../../../src/index.ts';
+import type {
+  Client,
+  ClusterFile,
+  ScribeNode,
+  ScribeNodeOptions,
+  WorkerNode,
+  WorkerNodeOptions,
+} from '../../../src/index.ts';
 import type { Contacts } from '../../../src/operator/control/members.ts';
 import type { Disk } from './edges/disk.ts';
 import { Process } from './edges/process.ts';
@@ -43,6 +50,7 @@ export class Cluster {
   /** The code with which workers are started from now on. */
   image: Traits;
   workerOptions: Partial<WorkerNodeOptions> = {};
+  scribeOptions: Partial<ScribeNodeOptions> = {};
 
   constructor(world: World, image: Traits, workers: number) {
     this.world = world;
@@ -87,7 +95,7 @@ export class Cluster {
   startScribe(scribe: Scribe): void {
     const directory = this.directoryOf(scribe);
     this.#start(scribe, (process) =>
-      process.load('index.js').ScribeNode.start({ ...this.#common(scribe, process), directory }),
+      process.load('index.js').ScribeNode.start({ ...this.#common(scribe, process), directory, ...this.scribeOptions }),
     );
   }
 

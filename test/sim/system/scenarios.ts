@@ -1,5 +1,6 @@
 /** What happens to a simulated cluster. Each scenario ends with the judgement of the promise, and some demand more. */
 import { demand } from '../violation.ts';
+import { archive, archivedPacks, archiveGaps } from './archive-scenarios.ts';
 import { Process } from './edges/process.ts';
 import { lostPacks, namedLogs } from './log-scenarios.ts';
 import { packs } from './pack-scenario.ts';
@@ -308,5 +309,8 @@ export const SCENARIOS = {
   mixed,
   namedLogs,
   lostPacks,
+  archive,
+  archiveGaps,
+  archivedPacks,
 };
 export type ScenarioName = keyof typeof SCENARIOS;

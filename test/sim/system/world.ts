@@ -9,6 +9,7 @@ import type { Shipped } from './edges/code.ts';
 import type { Disk } from './edges/disk.ts';
 import { Files } from './edges/files.ts';
 import { Network } from './edges/network.ts';
+import { Bucket } from './edges/store.ts';
 
 const MAX_MILLIS = 3_600_000;
 const MAX_EVENTS = 3_000_000;
@@ -21,6 +22,7 @@ export class World {
   readonly shipped: Shipped;
   readonly network: Network;
   readonly files = new Files();
+  readonly bucket = new Bucket();
   /** By the directory of their journal. */
   readonly disks = new Map<string, Disk>();
   /** What the scenario did and what the servers logged. */

@@ -14,9 +14,11 @@ import {
   openLocalCluster,
 } from '../../../tools/cluster/local-cluster.ts';
 import { startFailure } from '../../../tools/cluster/server-process.ts';
+import { readArchiveOptions } from '../../../worker/archive/open.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { toldToStop } from '../../lifetime.ts';
+import { archiveIn, archiveOptions } from '../../options/archive-options.ts';
 import { checkEngineOptions, engineFlags, engineOptions } from '../../options/engine-options.ts';
 import { httpOptions } from '../../options/http-options.ts';
 import { machineOption } from '../../options/machine-option.ts';
@@ -56,6 +58,7 @@ const options = {
     maximum: 1024 * 1024,
     unit: 'MiB',
   }),
+  ...archiveOptions,
   electionTimeoutMillis,
   heartbeatMillis,
   transport,
@@ -158,6 +161,7 @@ export const dev = defineCommand({
       throw badOption(
         '--http-tokens is for the HTTP port of named logs; it needs --machine scriptorium/logs, or a typed machine',
       );
+    const { wanted } = await readArchiveOptions(archiveIn(settings));
     const stopped = toldToStop();
     const { dir, scribeCount: scribes, workerCount: workers, basePort, allowBuffered: buffered } = settings;
     const timeout = flag('--election-timeout-millis', settings.electionTimeoutMillis);
@@ -177,6 +181,9 @@ export const dev = defineCommand({
       workerFlags: [
         ...flag('--heartbeat-millis', settings.heartbeatMillis),
         ...flag('--http-tokens', httpTokens),
+        ...flag('--archive', wanted?.url),
+        ...flag('--archive-key', settings.archiveKey),
+        ...flag('--archive-days', settings.archiveDays),
         ...snapshots,
       ],
     });

@@ -19,7 +19,15 @@ import { EXIT } from '../../exit-codes.ts';
 import { announce, orStop, serve } from '../../lifetime.ts';
 import { createLogger } from '../../logger.ts';
 import { lease } from '../../options/lease-option.ts';
-import { address, badOption, directoryPath, filePath, identifier, type Settings } from '../../options/options.ts';
+import {
+  address,
+  badOption,
+  directoryPath,
+  filePath,
+  identifier,
+  integer,
+  type Settings,
+} from '../../options/options.ts';
 import { peerOptions, peersIn } from '../../options/peer-options.ts';
 import { securityOf, securityOptions } from '../../options/security-options.ts';
 import { allowBuffered, json, logLevel, reservedDescriptors, transport } from '../../options/shared.ts';
@@ -58,6 +66,13 @@ const options = {
   ...writeOptions,
   electionTimeoutMillis,
   maxLeaseMillis: lease('Longest lease promised to a leader'),
+  maxUnarchivedMib: integer({
+    description: 'Log that is kept while the archive lacks it, and as much of dead packs; less if the disk runs short.',
+    defaultValue: 16 * 1024,
+    minimum: 0,
+    maximum: 1024 ** 3,
+    unit: 'MiB',
+  }),
   logLevel,
   json,
 };
@@ -160,6 +175,7 @@ export const scribe = defineCommand({
       writing: writing(settings),
       electionTimeoutMillis: settings.electionTimeoutMillis,
       maxLeaseMillis: settings.maxLeaseMillis,
+      maxUnarchivedBytes: settings.maxUnarchivedMib * 1024 * 1024,
       logger: log,
     };
     const node = await startNode(nodeOptions, nonVoter);

@@ -20,6 +20,7 @@ import { EXIT } from '../../exit-codes.ts';
 import { followFile } from '../../follow-file.ts';
 import { announce, orStop, serve } from '../../lifetime.ts';
 import { createLogger } from '../../logger.ts';
+import { archiveIn, archiveOptions } from '../../options/archive-options.ts';
 import { checkEngineOptions, engineOptions, SENTINEL_NAME } from '../../options/engine-options.ts';
 import { checkHttpOptions, httpOptions } from '../../options/http-options.ts';
 import { lease } from '../../options/lease-option.ts';
@@ -105,6 +106,7 @@ const options = {
     maximum: 100_000,
     unit: 'hours',
   }),
+  ...archiveOptions,
   maxBatchBytes: integer({
     description:
       'Largest batch of waiting commands when it leads; without it 128 KiB, and up to 1 MiB under a heavy load.',
@@ -224,6 +226,7 @@ export const worker = defineCommand({
       snapshotLogBytes: settings.snapshotLogMib * 1024 * 1024,
       retainLogBytes: settings.retainLogMib === undefined ? undefined : settings.retainLogMib * 1024 * 1024,
       retainLogMillis: settings.retainLogHours * 60 * 60 * 1000,
+      archive: archiveIn(settings),
       maxBatchBytes: settings.maxBatchBytes,
       maxBatchesInFlight: settings.maxBatchesInFlight,
       electionTimeoutMillis: settings.electionTimeoutMillis,

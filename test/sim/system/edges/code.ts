@@ -46,6 +46,7 @@ const CALLED: readonly (keyof Modules)[] = [
 /** The only files of src/ that do not run. A process gets others in their place, by these names. */
 const REPLACED = [
   'addon/binary.js',
+  'archive/store/open.js',
   'links/transport/select.js',
   'machine/bundle.js',
   'machine/mailbox.js',

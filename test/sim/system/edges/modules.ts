@@ -26,6 +26,10 @@ export function modulesFor(owner: Process): (name: string) => unknown {
         bootMillis: () => world.schedule.now,
       }),
     }),
+    'simulated:archive/store/open.js': () => ({
+      checkStoreUrl: (url: string) => url,
+      openStore: () => world.bucket.storeOf(owner),
+    }),
     'simulated:links/transport/select.js': () => ({
       selectTransport: async () => world.network.transportOf(owner),
     }),

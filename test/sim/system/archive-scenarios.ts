@@ -1,0 +1,212 @@
+/** A simulated cluster archives while servers and the store fail. The archive is judged by what the store holds, and nothing else. */
+import { Archive } from '../../../src/archive/archive.ts';
+import { coverAfter, holesOf, spansOf } from '../../../src/archive/plan/spans.ts';
+import { type Batch, lastIndex } from '../../../src/core/types.ts';
+import { decodeCatalog, encodeCatalogQuery } from '../../../src/logs/format/catalog.ts';
+import createNamedLogs from '../../../src/logs/state/machine.ts';
+import { CrashLocation } from '../../../src/machine/crash-location.ts';
+import { Runner } from '../../../src/machine/runner.ts';
+import { machineBatch } from '../../../src/machine/tasks.ts';
+import { demand } from '../violation.ts';
+import { Cluster, SNAPSHOT_LOG_BYTES } from './cluster.ts';
+import { LogWitness } from './log-witness.ts';
+import { begin, disturb, dropLog, PROGRESS, ROUND, type Scene, snapshot } from './stage.ts';
+import { commandOf, Witness } from './witness.ts';
+import type { World } from './world.ts';
+
+const ARCHIVE = { url: '/simulated/archive' };
+const LEDGER = { version: 1, hasDigest: false, ballastBytes: 0, flaw: 'none', flawFrom: 0 } as const;
+
+const archiveOf = ({ world, cluster }: Scene): Archive => new Archive(world.bucket.direct, cluster.file.clusterId);
+const leaderOf = ({ workers }: Cluster) =>
+  workers.map(({ node }) => node?.status()).find((it) => it?.role === 'leader');
+const endOf = async (scene: Scene): Promise<number> => spansOf(await archiveOf(scene).list()).at(-1)?.last.index ?? 0;
+
+async function start(world: World, prepare: (cluster: Cluster) => void = () => {}): Promise<Scene> {
+  const random = world.random.fork();
+  const cluster = new Cluster(world, LEDGER, random.integer(1, 4));
+  cluster.workerOptions = { archive: ARCHIVE };
+  prepare(cluster);
+  await cluster.format();
+  cluster.startAll();
+  return { world, random, cluster };
+}
+
+/** From now on, the site may be lost after any put. */
+function demandNoHoles(scene: Scene): void {
+  scene.world.bucket.stored = (key) =>
+    scene.world.spawn(async () => {
+      const holes = holesOf(await archiveOf(scene).list());
+      demand(holes.length === 0, 'hole-in-archive', () => `after ${key}: ${JSON.stringify(holes)}`);
+    });
+}
+
+/** The store is away, slow or unreliable while `meanwhile` runs. */
+async function withSickStore({ world, random }: Scene, failing: number, meanwhile: () => Promise<void>): Promise<void> {
+  const { bucket } = world;
+  const { maxDelayMillis } = bucket;
+  Object.assign(bucket, { failing, maxDelayMillis: random.pick([40, 3000]) });
+  world.note(`fault: the store fails ${failing} of its requests, within ${bucket.maxDelayMillis} ms`);
+  await meanwhile();
+  Object.assign(bucket, { failing: 0, maxDelayMillis });
+  world.note('the store is cured');
+}
+
+async function demandLevel(scene: Scene): Promise<void> {
+  const { world, cluster } = scene;
+  const isLevel = await world.until(60_000, async () => {
+    const { archive, commitIndex } = leaderOf(cluster) ?? {};
+    const newest = Math.max(...cluster.scribes.map(({ node }) => node?.status().snapshot?.index ?? 0));
+    const { lastError, lagMillis, snapshotIndex = -1 } = archive?.progress ?? {};
+    return lastError === null && lagMillis === 0 && snapshotIndex >= newest && (await endOf(scene)) === commitIndex;
+  });
+  demand(isLevel, 'archive-stalls', () => JSON.stringify(leaderOf(cluster)?.archive));
+}
+
+/** The batches after an entry, each with the packs that its segment names. */
+async function* batchesAfter(archive: Archive, index: number): AsyncGenerator<[Batch, readonly number[]], void> {
+  let last = index;
+  for (const name of coverAfter((await archive.list()).segments, index)) {
+    const { batches, packs } = await archive.getSegment(name);
+    for (const batch of batches) {
+      if (batch.firstIndex <= last) continue;
+      last = lastIndex(batch);
+      yield [batch, packs];
+    }
+  }
+}
+
+/** Every acknowledged command after the entry `index` is there, at its place; and so are snapshots and code. */
+async function demandCommands(scene: Scene, { told }: Witness, index: number): Promise<void> {
+  const archive = archiveOf(scene);
+  const batches: Batch[] = [];
+  for await (const [batch] of batchesAfter(archive, index)) batches.push(batch);
+  for (const one of told.filter((it) => it.index > index)) {
+    const { bytes = [] } = batches.find((batch) => lastIndex(batch) >= one.index) ?? {};
+    demand(Buffer.from(bytes).includes(commandOf(one.command)), 'not-archived', () => `entry ${one.index}`);
+  }
+  const { snapshots, bundles } = await archive.list();
+  const codes = batches.flatMap(({ swap }) => swap?.to ?? []);
+  for (const name of snapshots) {
+    const { snapshot, blocks } = await archive.getSnapshot(name);
+    for await (const _ of blocks());
+    codes.push(snapshot.code!);
+  }
+  for (const { hash } of codes) demand(bundles.has(hash), 'not-archived', () => `the code ${hash}`);
+}
+
+/** Scribes keep what the store lacks, through their own restarts, and every leader goes on where the last one stopped. */
+export async function archive(world: World): Promise<void> {
+  const scene = await start(world);
+  const { random, cluster } = scene;
+  const witness = new Witness(cluster);
+  demandNoHoles(scene);
+  witness.write();
+  await witness.demandWrites(20, PROGRESS);
+  const { index } = witness.told.at(-1)!;
+  await world.sleep(2000);
+  demand((await endOf(scene)) >= index, 'archive-lags', () => `entry ${index} is not there after 2 s`);
+  await withSickStore(scene, 1, async () => {
+    await witness.demandWrites(2 * ROUND, 'store-hinders', 20_000);
+    await disturb(scene);
+    await witness.demandWrites(ROUND / 2, PROGRESS);
+    const isTold = await world.until(15_000, async () => (await cluster.findings()).includes('late-archive'));
+    demand(isTold, 'healthy-while-archive-fails', () => 'no finding');
+  });
+  await withSickStore(scene, random.pick([0, 0.1]), async () => {
+    for (let round = 0; round < 2; round++) await disturb(scene);
+  });
+  await witness.rest();
+  await demandLevel(scene);
+  await demandCommands(scene, witness, 0);
+  await dropLog({ ...scene, witness });
+  await demandLevel(scene);
+  const { puts } = world.bucket;
+  await world.sleep(10_000);
+  demand(world.bucket.puts === puts, 'idle-uploads', () => `${world.bucket.puts - puts} puts`);
+}
+
+/** The archive is turned on late. Then the store is away for longer than the scribes can wait. */
+export async function archiveGaps(world: World): Promise<void> {
+  const stage = await begin(world, { ballastBytes: 0 });
+  const { cluster, witness, random } = stage;
+  await dropLog(stage);
+  const isDiskSmall = random.chance(0.5);
+  cluster.workerOptions = { archive: ARCHIVE };
+  if (!isDiskSmall) cluster.scribeOptions = { maxUnarchivedBytes: SNAPSHOT_LOG_BYTES };
+  for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
+  cluster.startAll();
+  await witness.demandWrites(20, PROGRESS);
+  demand(await world.until(20_000, async () => (await endOf(stage)) > 0), 'archive-stalls', () => 'it never begins');
+  await withSickStore(stage, 1, async () => {
+    const end = await endOf(stage);
+    for (const disk of isDiskSmall ? cluster.scribes.map((it) => cluster.diskOf(it)) : [])
+      disk.capacityBytes = disk.usedBytes + 4 * SNAPSHOT_LOG_BYTES;
+    const isDropped = () => cluster.scribes.every(({ node }) => (node?.status().logStart.index ?? 0) > end + ROUND);
+    demand(await world.until(120_000, isDropped), 'log-unbounded', () => 'the scribes wait for the archive');
+    // The leader has it all in memory still.
+    for (const worker of cluster.workers) cluster.kill(worker);
+    cluster.startAll();
+    await witness.demandWrites(20, 'store-hinders');
+  });
+  await witness.rest();
+  await demandLevel(stage);
+  const spans = spansOf(await archiveOf(stage).list());
+  await demandCommands(stage, witness, spans.at(-1)!.first.index);
+  await witness.judge();
+  const gaps = () => JSON.stringify(leaderOf(cluster)?.archive?.progress?.gaps);
+  const expected = JSON.stringify([{ from: spans[0]!.last.index + 1, to: (spans[1]?.first.index ?? 0) - 1 }]);
+  demand(await world.until(20_000, () => gaps() === expected), 'gap-not-told', () => `${gaps()}, not ${expected}`);
+  demand((await cluster.findings()).includes('archive-gap'), 'gap-not-told', () => 'no finding');
+}
+
+/** Packs are merged and trimmed away while the store cannot take them. A restore to any entry still finds all that it needs. */
+export async function archivedPacks(world: World): Promise<void> {
+  const scene = await start(world, (cluster) => {
+    const options = { packing: { packBytes: 64 * 1024, packMillis: 500 } };
+    cluster.workerOptions = { archive: ARCHIVE, machine: { ...cluster.operator.load('logs.js').NAMED_LOGS, options } };
+  });
+  const { cluster } = scene;
+  const witness = new LogWitness(cluster);
+  demandNoHoles(scene);
+  await witness.write();
+  await witness.demandWrites(200 * 1024, PROGRESS);
+  for (const failing of [1, 0.1])
+    await withSickStore(scene, failing, async () => {
+      await witness.demandWrites(300 * 1024, 'store-hinders');
+      await snapshot(scene);
+      await disturb(scene);
+    });
+  await witness.rest();
+  await world.sleep(3000);
+  await demandLevel(scene);
+  const live = await demandPacks(archiveOf(scene));
+  const held = () => cluster.scribes.map(({ node }) => node?.status().packs.held ?? 0);
+  const isTidy = await world.until(30_000, () => held().every((count) => count <= live));
+  demand(isTidy, 'packs-unbounded', () => `${held()} packs are held, ${live} are live`);
+}
+
+/** Replays the archive, and asks the state which packs it needs after each batch. Resolves with their number at the end. */
+async function demandPacks(archive: Archive): Promise<number> {
+  const { snapshots, packs: stored } = await archive.list();
+  const machine = createNamedLogs();
+  const runner = new Runner(machine, new CrashLocation());
+  let [run, before] = [0, [] as readonly number[]];
+  for await (const [batch, named] of batchesAfter(archive, 0)) {
+    const { section, ...place } = machineBatch(batch, false);
+    const batches = [{ ...place, sectionBytes: section?.length ?? null }];
+    runner.apply({ kind: 'apply', run: ++run, batches, bytes: section ?? new Uint8Array(0) });
+    const { live } = decodeCatalog(machine.read(encodeCatalogQuery()));
+    const demandAmong = (ids: readonly number[], listed: readonly number[]): void => {
+      const lacking = [...ids.filter((id) => !listed.includes(id)), ...listed.filter((id) => !stored.has(id))];
+      demand(lacking.length === 0, 'not-archived', () => `packs ${lacking} at entry ${lastIndex(batch)}`);
+    };
+    const added = live.filter((id) => !before.includes(id));
+    demandAmong(added, named);
+    for (const name of snapshots.filter(({ index }) => index === lastIndex(batch)))
+      demandAmong(live, (await archive.getSnapshot(name)).packs.live);
+    before = live;
+  }
+  demand(stored.size > before.length, 'not-archived', () => 'no pack has died, so this run shows nothing');
+  return before.length;
+}

@@ -1,0 +1,62 @@
+/** An archive's store in memory. Requests take time, and a put that fails, or whose writer dies, may still arrive. */
+import type { Store } from '../../../../src/archive/store/store.ts';
+import { ScriptoriumError } from '../../../../src/errors.ts';
+import type { Process } from './process.ts';
+
+export class Bucket {
+  readonly objects = new Map<string, Buffer>();
+  maxDelayMillis = 40;
+  /** The share of requests that fail. */
+  failing = 0;
+  puts = 0;
+  /** Called when an object has become visible. */
+  stored: (key: string) => void = () => {};
+
+  /** For the judge: it takes no time, and never fails. */
+  readonly direct: Store = this.#store(async (work) => work());
+
+  storeOf(owner: Process): Store {
+    const { world, random } = owner;
+    return this.#store(
+      <T>(work: () => T, signal?: AbortSignal) =>
+        new Promise<T>((resolve, reject) => {
+          const fail = (): void => reject(new ScriptoriumError('STORE_FAILED', 'the simulated store fails'));
+          if (signal?.aborted === true) return fail();
+          const fails = random.chance(this.failing);
+          const arrives = !fails || (this.failing < 1 && random.chance(0.5));
+          world.schedule.after(random.integer(1, this.maxDelayMillis), () => {
+            const result = arrives ? work() : undefined;
+            void owner.later(1, () => (fails || signal?.aborted === true ? fail() : resolve(result as T)));
+          });
+        }),
+    );
+  }
+
+  #store(request: <T>(work: () => T, signal?: AbortSignal) => Promise<T>): Store {
+    const { objects } = this;
+    return {
+      url: '/simulated/archive',
+      put: (key, parts, signal) => {
+        const bytes = Buffer.concat(parts);
+        return request(() => {
+          this.puts++;
+          objects.set(key, bytes);
+          this.stored(key);
+        }, signal);
+      },
+      get: (key, { offset, length }, signal) =>
+        request(() => objects.get(key)?.subarray(offset, offset + length) ?? null, signal),
+      async *list(folder, startAfter = '', signal) {
+        const find = () => [...objects].filter(([key]) => key.startsWith(folder) && key > startAfter);
+        const found = (await request(find, signal)).sort(([one], [other]) => (one < other ? -1 : 1));
+        for (const [key, { length }] of found) yield { key, bytes: length, writtenMillis: Number.MAX_SAFE_INTEGER };
+      },
+      folders: async () => [...new Set([...objects.keys()].map((key) => key.split('/')[0]!))],
+      delete: (keys, signal) =>
+        request(() => {
+          for (const key of keys) objects.delete(key);
+        }, signal),
+      close() {},
+    };
+  }
+}
