@@ -35,7 +35,7 @@ export interface ClusterFile {
   readonly quorums?: Quorums;
   /** Set if an unsafe recovery made this cluster. Acknowledged entries of the old cluster may be missing. */
   readonly recovered?: RecoveredFrom;
-  /** Set if the cluster began with a snapshot of another one. Each initial scribe needs this snapshot. */
+  /** Set if the cluster began with a snapshot or the archive of another one. Each initial scribe needs the same. */
   readonly restored?: RestoredFrom;
   /** Latest known scribe addresses, recorded by membership commands. `scribes` keeps the original addresses. */
   readonly contacts?: readonly string[];
@@ -48,11 +48,14 @@ export interface RecoveredFrom {
   readonly tail: EntryId;
 }
 
-/** The snapshot that this cluster began with: the old cluster's id, the last entry that it covers, and its digest. */
+/** The history that this cluster began with: the old cluster's id, and the last entry that was taken over. */
 export interface RestoredFrom {
   readonly clusterId: string;
   readonly id: EntryId;
-  readonly digest: string;
+  /** Digest of the snapshot, if the history came from a snapshot file. Absent if it came from an archive. */
+  readonly digest?: string;
+  /** Entries up to `id` that the old cluster ordered to be skipped only after `id`. */
+  readonly skipped?: readonly number[];
   /** Index of the first entry of this cluster. It is above all that the old one can have reached. */
   readonly firstIndex: number;
 }
@@ -177,7 +180,9 @@ export async function formatScribe(
   if (file.restored !== undefined)
     throw new ScriptoriumError(
       'BAD_OPTION',
-      'the cluster began with a snapshot, and each of its first scribes needs it: run `scriptorium init --snapshot`',
+      file.restored.digest === undefined
+        ? 'the cluster began with an archive, and each of its first scribes needs it: run `scriptorium init --from`'
+        : 'the cluster began with a snapshot, and each of its first scribes needs it: run `scriptorium init --snapshot`',
     );
   const member = memberOf(file, scribeId);
   makeDirectory(directory);
@@ -262,12 +267,24 @@ function parseRecovered(value: unknown, bad: (rule: string) => ScriptoriumError)
 }
 
 function parseRestored(value: unknown, bad: (rule: string) => ScriptoriumError): RestoredFrom {
-  const { clusterId, digest, firstIndex, ...rest } = (value ?? {}) as Partial<Record<keyof RestoredFrom, unknown>>;
+  const { clusterId, digest, skipped, firstIndex, ...rest } = (value ?? {}) as Partial<
+    Record<keyof RestoredFrom, unknown>
+  >;
   const id = parseEntryId(rest.id);
   const isAfter = id !== null && Number.isSafeInteger(firstIndex) && (firstIndex as number) > id.index;
-  if (isHex(clusterId) && typeof digest === 'string' && isAfter)
-    return { clusterId, id, digest, firstIndex: firstIndex as number };
-  throw bad('restored must have clusterId, digest, id with index and term, and a higher firstIndex');
+  if (!isHex(clusterId) || !isAfter)
+    throw bad('restored must have clusterId, id with index and term, and a higher firstIndex');
+  if (digest !== undefined && typeof digest !== 'string') throw bad('restored.digest must be text');
+  const isEntry = (index: number): boolean => Number.isSafeInteger(index) && index > 0 && index <= id.index;
+  if (skipped !== undefined && !(Array.isArray(skipped) && skipped.every(isEntry)))
+    throw bad('restored.skipped must be a list of indexes up to that of id');
+  return {
+    clusterId,
+    id,
+    ...(digest !== undefined && { digest }),
+    ...(skipped !== undefined && { skipped }),
+    firstIndex: firstIndex as number,
+  };
 }
 
 function parseQuorums(value: unknown, scribes: number, bad: (rule: string) => ScriptoriumError): Quorums {

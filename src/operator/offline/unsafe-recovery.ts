@@ -25,18 +25,15 @@ import { askEach, scribeIn } from '../../rpc/status-queries.ts';
 import { Journal } from '../../storage/journal.ts';
 import type { JournalIdentity } from '../../storage/journal-types.ts';
 import { CLUSTER_GROUP } from '../../storage/journal-types.ts';
-import { decodeBatches, encodeConfigurationBatch, encodeNoopBatch } from '../../wire/batch/batch.ts';
+import { decodeBatches, encodeConfigurationBatch } from '../../wire/batch/batch.ts';
 import type { PackProgress } from '../../wire/packs/pack.ts';
 import { type ClusterFile, writeClusterFile } from '../files/cluster-file.ts';
 import { makeDirectory } from '../files/directories.ts';
-import { indexLeap } from './index-leap.ts';
+import { indexLeap, leapBatches } from './index-leap.ts';
 import { OfflineJournal } from './offline-journal.ts';
 import { copyPacks, survivingPacks } from './offline-packs.ts';
 import { StoppedScribe } from './stopped-scribe.ts';
 import { SurvivingLog, type SurvivingSnapshot } from './surviving-log.ts';
-
-/** The most entries that one batch can count. */
-const MAX_COUNT = 2 ** 32 - 1;
 
 /** What the directory of a stopped scribe contains. */
 interface Survivor {
@@ -228,10 +225,8 @@ async function copy(log: SurvivingLog, plan: RecoveryPlan, target: OfflineJourna
   const batch = encodeConfigurationBatch(place, { scribes: file.scribes });
   let ticket = target.journal.append(batch.bytes);
   const end = place.firstIndex + indexLeap(writtenMillis, file.createdMillis);
-  for (let last = place.firstIndex; last < end; last += MAX_COUNT)
-    ticket = target.journal.append(
-      encodeNoopBatch({ ...place, firstIndex: last + 1 }, Math.min(MAX_COUNT, end - last)).bytes,
-    );
+  for (const { bytes } of leapBatches({ ...place, firstIndex: place.firstIndex + 1 }, end))
+    ticket = target.journal.append(bytes);
   await target.durable(ticket);
 }
 
