@@ -21,6 +21,7 @@ import { CLUSTER_GROUP, type JournalOptions } from '../storage/journal-types.ts'
 import { ObjectStore } from '../storage/objects/object-store.ts';
 import { PackFiles } from '../storage/packs/pack-files.ts';
 import { retry } from '../storage/retry.ts';
+import { assertFinished } from '../storage/unfinished-restore.ts';
 import { openClientConnection } from './client-connection.ts';
 import { DiskProber } from './disk-prober.ts';
 import { DiskTimer } from './disk-timer.ts';
@@ -210,6 +211,7 @@ export class ScribeNode {
         fail(error);
       },
     };
+    assertFinished(options.directory);
     const journal: Journal = await retry(() => Journal.open(journalOptions));
     let node: ScribeNode | null = null;
     let begun: Links | null = null;

@@ -33,7 +33,7 @@ export function parseOption<T>(option: Option<T>, given: unknown, named: string)
   }
 }
 
-interface Wording<T> {
+export interface Wording<T> {
   readonly description: string;
   readonly defaultValue: T;
 }
@@ -217,7 +217,7 @@ export const cutPlace = text(CUT);
 export const planConfirmation = text(PLAN);
 export const certificateHolder = text(HOLDER);
 export const hosts = list(HOST);
-export const directoryPaths = list(pathOf('directory'));
+export const directoryPaths = list({ ...pathOf('directory'), placeholder: 'source' });
 export const addresses = list(ADDRESS);
 export const scribeList = list(SCRIBE);
 

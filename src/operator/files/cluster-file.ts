@@ -10,6 +10,7 @@ import { MAX_SCRIBES } from '../../core/limits.ts';
 import { whyNotQuorums } from '../../core/quorum.ts';
 import {
   type Batch,
+  type Configuration,
   type EntryId,
   FIRST_TERM,
   type Quorums,
@@ -204,16 +205,19 @@ export function memberOf({ scribes }: ClusterFile, scribeId: ScribeId): ScribeMe
 }
 
 /**
- * The first entry in the log of the cluster, which holds its members. After a restore, it lies far beyond those of the old
+ * The entry at which the log ends before the cluster has started. After a restore, it lies far beyond those of the old
  * cluster: state machines may rely on indexes that never come again.
  */
 export const firstEntry = ({ restored }: ClusterFile): EntryId =>
   restored === undefined ? { index: 1, term: FIRST_TERM } : { index: restored.firstIndex, term: restored.id.term + 1 };
 
-const genesis = ({ createdMillis, scribes, quorums }: ClusterFile): Batch =>
+export const firstMembers = ({ scribes, quorums }: ClusterFile): Configuration =>
+  quorums === undefined ? { scribes } : { scribes, quorums };
+
+const genesis = (file: ClusterFile): Batch =>
   encodeConfigurationBatch(
-    { term: FIRST_TERM, firstIndex: 1, timestampMillis: createdMillis },
-    quorums === undefined ? { scribes } : { scribes, quorums },
+    { term: FIRST_TERM, firstIndex: 1, timestampMillis: file.createdMillis },
+    firstMembers(file),
   );
 
 function parseCluster(value: unknown, source: string): ClusterFile {

@@ -21,7 +21,10 @@ export const indexLeap = (writtenMillis: number, nowMillis: number): number =>
 const MAX_COUNT = 2 ** 32 - 1;
 
 /** No-ops that use up the indexes from `place` through `end`. */
-export function* leapBatches(place: Pick<Batch, 'term' | 'firstIndex' | 'timestampMillis'>, end: Index): Generator<Batch, void> {
+export function* leapBatches(
+  place: Pick<Batch, 'term' | 'firstIndex' | 'timestampMillis'>,
+  end: Index,
+): Generator<Batch, void> {
   for (let { firstIndex } = place; firstIndex <= end; firstIndex += MAX_COUNT)
     yield encodeNoopBatch({ ...place, firstIndex }, Math.min(MAX_COUNT, end - firstIndex + 1));
 }

@@ -16,7 +16,8 @@ export function cutBatch(batch: Batch, index: Index): Batch {
   let end = 0;
   for (let left = count; left > 0; left--) {
     const call = sessionHeaderAt(body, end);
-    if (call !== null && call.count > left) writeSessionHeader(body, end + ENTRY_HEADER_BYTES, { ...call, count: left });
+    if (call !== null && call.count > left)
+      writeSessionHeader(body, end + ENTRY_HEADER_BYTES, { ...call, count: left });
     end += ENTRY_HEADER_BYTES + entryLength(body, end);
   }
   return encodeBatch({ ...batch, count, body: body.subarray(0, end) });

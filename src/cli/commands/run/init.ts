@@ -1,6 +1,10 @@
 /** `init`: creates the files of a new cluster, or only those of one of its scribes. Never overwrites data. */
 import { join } from 'node:path';
+import type { Archive } from '../../../archive/archive.ts';
 import { isLoopback, splitAddress } from '../../../net/address.ts';
+import { withArchive } from '../../../operator/archive/open.ts';
+import { type Restored, type RestoreOptions, restoreFromArchive } from '../../../operator/archive/restore.ts';
+import { describePoint } from '../../../operator/archive/wording.ts';
 import {
   type ClusterFile,
   createCluster,
@@ -10,11 +14,13 @@ import {
 } from '../../../operator/files/cluster-file.ts';
 import { readSnapshotFile, type SnapshotFile } from '../../../operator/files/snapshot-file.ts';
 import { assertNotStarted } from '../../../operator/offline/first-start.ts';
-import { makeCluster } from '../../../operator/offline/new-cluster.ts';
+import { makeCluster, restoreCluster } from '../../../operator/offline/new-cluster.ts';
 import { formatFromSnapshot, restoredFrom } from '../../../operator/offline/restored-cluster.ts';
 import { certifyCluster } from '../../../operator/pki/certificates.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
+import { abortedWhenToldToStop } from '../../lifetime.ts';
+import { archiveKey, archiveSource } from '../../options/archive-source.ts';
 import {
   badOption,
   directoryPath,
@@ -28,11 +34,14 @@ import {
 } from '../../options/options.ts';
 import { chosenNumbers, quorumNumbers } from '../../options/quorum-options.ts';
 import { allowBuffered, findCertificates, json, readAccess, tls } from '../../options/shared.ts';
+import { until } from '../../options/until-option.ts';
 import { note, print, printJson } from '../../output.ts';
 import { packProgress } from '../../pack-progress.ts';
+import { stepProgress } from '../../step-progress.ts';
 import { describeCertified } from '../change/certificate.ts';
 
 const MEBIBYTE = 1024 * 1024;
+const NOT_ARCHIVED = 'the new cluster is not archived until its workers are started with --archive';
 
 const options = {
   dir: directoryPath({ description: 'Directory to make the cluster (or the one scribe) in.', defaultValue: './data' }),
@@ -42,6 +51,12 @@ const options = {
     description: 'Begin with the state in this file, which `snapshot export` has made.',
     defaultValue: undefined,
   }),
+  from: archiveSource({
+    description: 'Begin with the history in this archive: s3://BUCKET/PREFIX or a folder.',
+    defaultValue: undefined,
+  }),
+  until,
+  archiveKey,
   ...quorumNumbers,
   only: identifier({ description: 'Format only this scribe of --cluster, in --dir itself.', defaultValue: undefined }),
   segmentMebibytes: integer({
@@ -85,35 +100,99 @@ async function certificatesFor(
   }
 }
 
-async function createAll(settings: Settings<typeof options>, backup: SnapshotFile | null): Promise<ClusterFile> {
-  if (settings.scribe.length === 0)
-    throw badOption('init needs --scribe id=host:port at least once, or --cluster with --only');
-  const created = createCluster(settings.scribe.map(parseScribe), chosenNumbers(settings));
-  const cluster = backup === null ? created : restoredFrom(created, backup);
-  await makeCluster(settings.dir, cluster, formatOptions(settings), backup, packProgress('restored'));
-  return cluster;
+interface Made {
+  readonly cluster: ClusterFile;
+  readonly backup?: SnapshotFile | null;
+  readonly restored?: Restored;
 }
 
-async function formatOne(
+const readBackup = async ({ snapshot }: Settings<typeof options>): Promise<SnapshotFile | null> =>
+  snapshot === undefined ? null : await readSnapshotFile(snapshot, packProgress('checked'));
+
+async function fromArchive(
   settings: Settings<typeof options>,
-  backup: SnapshotFile | null,
-  { file, only }: { readonly file: string; readonly only: string },
-): Promise<ClusterFile> {
+  { url, clusterId }: { readonly url: string; readonly clusterId?: string },
+  restore: (archive: Archive, how: RestoreOptions) => Promise<Restored>,
+): Promise<Made> {
+  const restored = await withArchive({ url, clusterId, keyFile: settings.archiveKey }, (archive) =>
+    restore(archive, {
+      until: settings.until,
+      format: formatOptions(settings),
+      progress: stepProgress(),
+      signal: abortedWhenToldToStop(),
+    }),
+  );
+  return { cluster: restored.cluster, restored };
+}
+
+async function createAll(settings: Settings<typeof options>): Promise<Made> {
+  const { scribe, from: url, dir } = settings;
+  if (scribe.length === 0) throw badOption('init needs --scribe id=host:port at least once, or --cluster with --only');
+  const created = createCluster(scribe.map(parseScribe), chosenNumbers(settings));
+  if (url !== undefined)
+    return await fromArchive(settings, { url }, (archive, how) => restoreCluster(dir, created, archive, how));
+  const backup = await readBackup(settings);
+  const cluster = backup === null ? created : restoredFrom(created, backup);
+  await makeCluster(dir, cluster, formatOptions(settings), backup, packProgress('restored'));
+  return { cluster, backup };
+}
+
+async function formatOne(settings: Settings<typeof options>, file: string, only: string): Promise<Made> {
+  const { from: url, dir } = settings;
   if (settings.scribe.length > 0) throw badOption('--scribe makes a new cluster; it does not go with --cluster');
   if (chosenNumbers(settings) !== null)
     throw badOption('--commit-quorum and --vote-quorum make a new cluster; `members quorums` changes one');
   if (settings.certificates)
     throw badOption('--certificates makes a new cluster; `certificate init` makes certificates for one');
+  if (settings.until !== undefined)
+    throw badOption('--until makes a new cluster; with --only, the cluster file says where the old log ends');
   const cluster = await readClusterFile(file);
   memberOf(cluster, only);
   await assertNotStarted(
     cluster,
     only,
-    await readAccess({ cluster: file, tls: findCertificates(settings.tls, settings.dir) ?? undefined }),
+    await readAccess({ cluster: file, tls: findCertificates(settings.tls, dir) ?? undefined }),
   );
-  if (backup === null) await formatScribe(cluster, only, settings.dir, formatOptions(settings));
-  else await formatFromSnapshot(cluster, only, settings.dir, backup, formatOptions(settings), packProgress('restored'));
-  return cluster;
+  if (url !== undefined) {
+    const { restored } = cluster;
+    if (restored === undefined || restored.digest !== undefined)
+      throw badOption('the cluster did not begin with an archive');
+    return await fromArchive(settings, { url, clusterId: restored.clusterId }, (archive, how) =>
+      restoreFromArchive(archive, cluster, [{ scribeId: only, directory: dir }], how),
+    );
+  }
+  const backup = await readBackup(settings);
+  if (backup === null) await formatScribe(cluster, only, dir, formatOptions(settings));
+  else await formatFromSnapshot(cluster, only, dir, backup, formatOptions(settings), packProgress('restored'));
+  return { cluster, backup };
+}
+
+function checkTogether(settings: Settings<typeof options>): void {
+  const { cluster, only, from } = settings;
+  if ((cluster === undefined) !== (only === undefined)) throw badOption('--cluster and --only go together');
+  if (settings.tls !== undefined && only === undefined)
+    throw badOption('--tls goes with --only; --certificates makes new ones');
+  if (settings.certificates && settings.insecure) throw badOption('--certificates and --insecure exclude each other');
+  if (from !== undefined && settings.snapshot !== undefined)
+    throw badOption('--from and --snapshot exclude each other');
+  if (from === undefined && (settings.until ?? settings.archiveKey) !== undefined)
+    throw badOption('--until and --archive-key go with --from');
+}
+
+const figuresOf = ({ cluster, reached, snapshotIndex, warnings }: Restored) => ({
+  clusterId: cluster.restored?.clusterId,
+  index: reached.index,
+  timestampMillis: reached.millis,
+  snapshotIndex,
+  warnings,
+});
+
+function describeRestored({ cluster, reached, snapshotIndex, codes }: Restored): void {
+  const start = snapshotIndex === 0 ? 'the log from entry 1' : `the snapshot up to entry ${snapshotIndex}`;
+  print(`restored cluster ${cluster.restored?.clusterId} up to ${describePoint(reached)}, beginning with ${start}`);
+  const code = codes.at(-1);
+  if (code !== undefined)
+    print(`its state machine was then ${code.file} (${code.hash}); start the workers with that code`);
 }
 
 export const init = defineCommand({
@@ -122,33 +201,35 @@ export const init = defineCommand({
   examples: [
     '--dir data --scribe a=10.0.0.1:7101,b=10.0.0.2:7101,c=10.0.0.3:7101',
     '--cluster cluster.json --only b --dir /var/lib/scriptorium/b',
+    '--dir restored --scribe a=127.0.0.1:7101 --from s3://backups/orders --until 2026-03-01T14:05:00Z',
   ],
   options,
   async run(settings) {
     const { cluster: file, only } = settings;
-    if ((file === undefined) !== (only === undefined)) throw badOption('--cluster and --only go together');
-    if (settings.tls !== undefined && only === undefined)
-      throw badOption('--tls goes with --only; --certificates makes new ones');
-    if (settings.certificates && settings.insecure) throw badOption('--certificates and --insecure exclude each other');
-    const backup =
-      settings.snapshot === undefined ? null : await readSnapshotFile(settings.snapshot, packProgress('checked'));
-    const cluster =
-      file === undefined || only === undefined
-        ? await createAll(settings, backup)
-        : await formatOne(settings, backup, { file, only });
+    checkTogether(settings);
+    const { cluster, backup, restored } =
+      file === undefined || only === undefined ? await createAll(settings) : await formatOne(settings, file, only);
+    for (const warning of restored?.warnings ?? []) note(`warning: ${warning}`);
     const certificates = only === undefined ? await certificatesFor(cluster, settings) : [];
     const formatted = cluster.scribes.filter(({ scribeId }) => only === undefined || scribeId === only);
     if (settings.json) {
-      printJson({ clusterId: cluster.clusterId, formatted: formatted.map(({ scribeId }) => scribeId), certificates });
+      printJson({
+        clusterId: cluster.clusterId,
+        formatted: formatted.map(({ scribeId }) => scribeId),
+        certificates,
+        ...(restored && { restored: figuresOf(restored) }),
+      });
+      if (restored !== undefined) note(NOT_ARCHIVED);
       return EXIT.done;
     }
     for (const { scribeId, address } of formatted)
       print(`formatted scribe ${scribeId} of cluster ${cluster.clusterId}, to listen on ${address}`);
-    if (backup !== null)
-      print(`the cluster begins with the state of ${backup.snapshot.machine} in ${settings.snapshot}`);
+    if (backup) print(`the cluster begins with the state of ${backup.snapshot.machine} in ${settings.snapshot}`);
+    if (restored !== undefined) describeRestored(restored);
     if (certificates.length > 0) describeCertified(certificates, authorityIn(settings.dir));
     else if (only === undefined && !isLocal(cluster))
       note('there are no certificates: start every server with --insecure, and let nobody else reach their ports');
+    if (restored !== undefined) print(NOT_ARCHIVED);
     return EXIT.done;
   },
 });

@@ -1,0 +1,28 @@
+/** Marks the directory of a scribe while a log is copied into it. A copy that was killed halfway must never pass for the whole. */
+import { existsSync } from 'node:fs';
+import { rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { ScriptoriumError } from '../errors.ts';
+import { cannotMake } from './file-errors.ts';
+import { syncFolder } from './packs/new-file.ts';
+
+const MARK = 'restore-unfinished';
+
+export async function markUnfinished(directory: string, isUnfinished: boolean): Promise<void> {
+  const path = join(directory, MARK);
+  try {
+    await (isUnfinished ? writeFile(path, '') : rm(path));
+    await syncFolder(directory);
+  } catch (cause) {
+    throw cannotMake(path, cause);
+  }
+}
+
+/** Throws NOT_FORMATTED if the directory is marked. */
+export function assertFinished(directory: string): void {
+  if (!existsSync(join(directory, MARK))) return;
+  throw new ScriptoriumError(
+    'NOT_FORMATTED',
+    `the restore into ${directory} has not finished; if it no longer runs, empty the directory and run \`init\` again`,
+  );
+}
