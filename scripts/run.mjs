@@ -27,7 +27,7 @@ const PROGRAMS = {
     ['fleet', 'test/e2e/fleet/main.js', 'fleet, bench, tune and stress on three hosts in namespaces (as root)'],
     ['fleet-hosts', 'test/e2e/fleet/hosts-main.js', 'three fresh hosts with sshd, to try by hand (as root)'],
     ['pods', 'test/e2e/pods/main.js', 'the Helm chart in namespaces, started 50 times with wiped volumes (as root)'],
-    ['upgrade', 'test/e2e/upgrade-main.js', 'a running cluster, from another version to this one and back'],
+    ['upgrade', 'test/e2e/upgrade/main.js', 'a running cluster, from another version to this one and back'],
     ['install', 'test/e2e/install-main.js', 'the package, from an empty folder to the first durable append'],
     ['sentinel-clients', 'test/e2e/engine/sentinel-clients/main.js', 'Redis clients at real Sentinels, and at ours'],
     ['big-logs', 'test/e2e/big-logs-main.js', 'named logs far larger than the memory of the workers'],

@@ -32,6 +32,7 @@ const FILES = {
     'worker/node',
     'worker/snapshots',
     'worker/state-comparison',
+    'worker/upgrade',
   ],
   system: [
     'addon/memory-holder',

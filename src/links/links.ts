@@ -15,7 +15,7 @@ import { checkHost } from '../net/listen.ts';
 import { LOOPBACK_ONLY, type Security } from '../net/security.ts';
 import type { LinkIdentity } from '../wire/handshake.ts';
 import { encodeMessage } from '../wire/message.ts';
-import { PROTOCOL_MIN, protocolOfConfiguration, whyTooNew } from '../wire/protocols.ts';
+import { entriesIn, PROTOCOL_MIN, protocolOfConfiguration, whyTooNew } from '../wire/protocols.ts';
 import { ClientLimits } from './client-limits.ts';
 import { Dialer, type WantedState } from './dialer.ts';
 import { findDuplicate } from './duplicate-worker.ts';
@@ -174,9 +174,10 @@ export class Links {
   }
 
   /** Sends a message to a peer. Returns false without an open link, with a full send queue, or if the peer is too old for it. */
-  send(to: PeerKey, message: Message): boolean {
+  send(to: PeerKey, wanted: Message): boolean {
     const peer = this.#peers.get(to);
     if (peer === undefined) return false;
+    const message = peer.isReader && wanted.kind === 'readReply' ? entriesIn(peer.protocol, wanted) : wanted;
     const tooNew = whyTooNew(peer.protocol, message);
     if (tooNew !== null) {
       // The link's own close is reported later, so the caller gets no event in the middle of its step.
@@ -287,7 +288,7 @@ export class Links {
     const isReader = other.role === 'worker' && other.id === LOG_READER;
     if (isReader && this.#identity.role === 'worker')
       throw new ScriptoriumError('HANDSHAKE_FAILED', 'a worker has no log to read; ask a scribe');
-    const tooOld = other.role === 'client' ? null : this.#whyTooOld(protocol);
+    const tooOld = isReader || other.role === 'client' ? null : this.#whyTooOld(protocol);
     if (tooOld !== null) throw new ScriptoriumError('WRONG_PROTOCOL', tooOld);
     if (isReader || other.role === 'client') this.#clients.enter(link, other.key, this.#limiter.size);
     if (other.role !== 'client') return this.#admitPeer(link, other, protocol, null);
@@ -387,8 +388,7 @@ export class Links {
     this.#peers.set(peer.key, peer);
     older?.close(CLOSE_REPLACED, 'a newer link took its place');
     this.#warnOfDuplicate(peer.peer);
-    if (peer.peer.role === 'worker' && peer.peer.identity.workerId !== LOG_READER)
-      this.#olderWorkers.came(peer.peer.identity, peer.protocol);
+    if (peer.peer.role === 'worker' && !peer.isReader) this.#olderWorkers.came(peer.peer.identity, peer.protocol);
     this.#options.handlers.linkUp(peer.key, peer.peer);
   }
 
@@ -438,7 +438,7 @@ export class Links {
     return this.#options.clock.setTimer(SWEEP_MILLIS, () => {
       this.#cancelSweep = this.#sweepLater();
       for (const peer of this.#peers.values()) {
-        const tooOld = this.#whyTooOld(peer.protocol);
+        const tooOld = peer.isReader ? null : this.#whyTooOld(peer.protocol);
         if (tooOld === null) peer.sweep();
         else peer.close(CLOSE_POLICY, `WRONG_PROTOCOL: ${tooOld}`);
       }

@@ -51,6 +51,8 @@ export class PeerLink implements LinkHandlers {
   readonly peer: Peer;
   readonly link: Link;
   readonly protocol: number;
+  /** True if the peer only reads the log, and is no server. */
+  readonly isReader: boolean;
   readonly wanted: Dialer | null;
   readonly listensAt: string | null;
   readonly line: TcpStatistics;
@@ -78,8 +80,8 @@ export class PeerLink implements LinkHandlers {
     this.line = new TcpStatistics(() => options.link.counts?.() ?? null);
     this.#options = options;
     const { peer, ownRole } = options;
-    const isReader = peer.role === 'worker' && peer.identity.workerId === LOG_READER;
-    this.#allowed = kindsBetween(isReader ? 'reader' : peer.role, ownRole);
+    this.isReader = peer.role === 'worker' && peer.identity.workerId === LOG_READER;
+    this.#allowed = kindsBetween(this.isReader ? 'reader' : peer.role, ownRole);
   }
 
   message(frame: Uint8Array): void {

@@ -8,6 +8,7 @@ import {
   type SnapshotBase,
   type Term,
 } from '../core/types.ts';
+import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import type { Journal } from '../storage/journal.ts';
 import { CLUSTER_GROUP } from '../storage/journal-types.ts';
 import { decodeBatches } from '../wire/batch/batch.ts';
@@ -115,6 +116,11 @@ async function readConfiguration(journal: Journal, index: Index): Promise<FoundC
     const [batch] = decodeBatches(await journal.read(CLUSTER_GROUP, index, 1));
     return batch?.configuration ?? null;
   } catch (error) {
+    // The journal has verified the checksum, so these bytes are what was written.
+    if (isScriptoriumError(error) && error.code === 'BAD_BATCH') {
+      const why = `a newer version has written the configuration at entry ${index}; start that version on this directory`;
+      throw new ScriptoriumError('UNSUPPORTED_FORMAT', why, { cause: error });
+    }
     if (!new JournalStore(journal).damage().some(({ from, to }) => from <= index && index <= to)) throw error;
     return null;
   }

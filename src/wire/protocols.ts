@@ -3,9 +3,10 @@
  * sides speak. Nothing newer is sent on it or accepted from it. CONTRIBUTING.md says how to add a protocol.
  */
 import type { MembershipChange } from '../core/membership.ts';
-import type { Message } from '../core/messages.ts';
+import type { Message, ReadReply } from '../core/messages.ts';
 import type { Configuration } from '../core/types.ts';
 import { type ErrorCode, ScriptoriumError } from '../errors.ts';
+import { encodeConfigurationBatch } from './batch/batch.ts';
 import type { ClientReply, ClientRequest } from './client-protocol.ts';
 import { configurationVersion } from './configuration.ts';
 import type { FRAME_TYPES } from './frame.ts';
@@ -28,7 +29,7 @@ export const SINCE: {
   frames: { archived: 17 },
   changes: { archive: 17 },
   configurationVersions: { 4: 17 },
-  errors: {},
+  errors: { STORE_FAILED: 17, WRONG_KEY: 17 },
 };
 
 /** The oldest protocol with which a server can take part in a cluster that has this configuration. */
@@ -77,6 +78,22 @@ export function whyTooNew(protocol: number, message: Message | ClientRequest | C
   if (needed <= protocol) return null;
   const why = `this ${message.kind} needs protocol ${needed}, the link has ${protocol}: upgrade the older side`;
   return new ScriptoriumError('WRONG_PROTOCOL', why);
+}
+
+/**
+ * The entries as a reader of the log gets them, such as a change feed. It wants only the members of a configuration, so an older
+ * one gets them without the rest. Never for a server: its log must be the same as that of the others.
+ */
+export function entriesIn(protocol: number, reply: ReadReply): ReadReply {
+  if (whyTooNew(protocol, reply) === null) return reply;
+  const batches = reply.batches.map((batch) => {
+    if (batch.configuration === undefined) return batch;
+    const { scribes, quorums, outgoing, target } = batch.configuration;
+    const voters = { scribes, ...(quorums && { quorums }), ...(outgoing && { outgoing }), ...(target && { target }) };
+    const { term, firstIndex, timestampMillis } = batch;
+    return encodeConfigurationBatch({ term, firstIndex, timestampMillis }, voters);
+  });
+  return { ...reply, batches };
 }
 
 /** The reply, or a failure that a client of this protocol can read in its place. Either tells the true outcome. */

@@ -3,18 +3,15 @@
  * elsewhere, and nothing gets into the log that a server of the cluster could not read.
  */
 import { keepsStore, type MembershipChange, planChange } from '../core/membership.ts';
-import { membersOf } from '../core/quorum.ts';
 import type { ArchiveSetting, Configuration } from '../core/types.ts';
 import { ScriptoriumError } from '../errors.ts';
 import type { Links } from '../links/links.ts';
 import type { Access } from '../net/security.ts';
 import { storageOf } from '../rpc/objects.ts';
 import { awaitPassedOn, catalogOnScribes } from '../rpc/pack-lists.ts';
-import { askEach, scribeIn } from '../rpc/status-queries.ts';
-import { whoIsBehind } from '../status/protocols.ts';
 import { NO_CATALOG, type PackCatalog } from '../wire/packs/pack.ts';
-import { protocolOfConfiguration } from '../wire/protocols.ts';
 import type { WorkerDriver } from './driver.ts';
+import { checkAllSpeak, checkNewEnough, protocolNewlyNeeded } from './proposals/protocol-precheck.ts';
 
 /** Rejects like `WorkerDriver.changeMembers`. A scribe that replaces another sees to the packs itself, before it votes. */
 export async function changeMembers(
@@ -32,6 +29,7 @@ export async function changeMembers(
       await awaitPassedOn(access, leaving.address, storageOf(goal));
     }
   }
+  if ('member' in change) await checkNewEnough(change.member, driver, access);
   const protocol = protocolNewlyNeeded(driver, change);
   if (protocol !== null) await checkAllSpeak(protocol, driver, access, links);
   if (change.kind === 'archive' && driver.core.role === 'leader') {
@@ -54,32 +52,5 @@ function refuseIfCold({ archive, coldThrough = 0 }: Configuration, { through, li
   throw new ScriptoriumError(
     'CHANGE_REFUSED',
     `old records of named logs are only in the archive ${archive?.url}, so its place and key must stay; trim or delete those logs first, or make a new cluster with \`init --from ${archive?.url} --archive NEW\``,
-  );
-}
-
-/** The protocol that all servers must speak after this change; null if that stays the same. */
-function protocolNewlyNeeded({ core }: WorkerDriver, change: MembershipChange): number | null {
-  if (core.role !== 'leader') return null;
-  const { configuration } = core.configuration;
-  const plan = planChange(configuration, change);
-  if (plan.kind !== 'append') return null;
-  const needed = protocolOfConfiguration(plan.configuration);
-  return needed > protocolOfConfiguration(configuration) ? needed : null;
-}
-
-async function checkAllSpeak(
-  protocol: number,
-  driver: WorkerDriver,
-  access: Access,
-  links: Pick<Links, 'status'>,
-): Promise<void> {
-  const addresses = membersOf(driver.core.configuration.configuration).map(({ address }) => address);
-  const scribes = (await askEach(addresses, access)).flatMap((asked) => scribeIn(asked) ?? []);
-  const behind = whoIsBehind(protocol, driver.core.configuration.configuration, scribes, links.status());
-  if (behind.length === 0) return;
-  const remedy = 'upgrade them or bring them back, then ask again';
-  throw new ScriptoriumError(
-    'CHANGE_REFUSED',
-    `all servers must speak protocol ${protocol} for this, but ${behind.join(', ')}: ${remedy}`,
   );
 }

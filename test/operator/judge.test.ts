@@ -207,6 +207,13 @@ const FAULTS: readonly (readonly [string, Planted, keyof typeof FINDINGS, string
     /1 h ahead/,
   ],
   ['an old version', { w2: host({ version: '1.1.9' }) }, 'old-version', 'worker w2', /1\.1\.9, not 1\.2\.0/],
+  [
+    'an upgrade that is half done',
+    { w2: host({ protocol: 17 }) },
+    'mixed-protocols',
+    'the cluster',
+    /a 16, b 16, c 16, w1 16.*back to protocol 16 is possible/,
+  ],
   ['a wrong address of a scribe', silentB('b:2'), 'wrong-address', 'scribe b', /is at b:2, but looked for at b:1/],
   [
     'a wrong address of a worker',

@@ -113,6 +113,11 @@ export const FINDINGS = {
     costs: 'it lacks corrections, and may refuse links from newer servers',
     remedy: 'install the version of the others, and restart one server after the other',
   },
+  'mixed-protocols': {
+    severity: 'warning',
+    costs: 'what only the newer protocol has is refused',
+    remedy: 'finish the upgrade, or take it back while that is possible',
+  },
   'few-descriptors': {
     severity: 'warning',
     costs: 'clients are refused, and a scribe without descriptors stores nothing new',

@@ -8,6 +8,7 @@ import type { Facts } from './facts.ts';
 import { explain, type Finding, type Severity } from './findings.ts';
 import { checkHosts } from './hosts.ts';
 import { checkNetwork } from './network.ts';
+import { checkProtocols } from './protocols.ts';
 import { checkScribes } from './scribes.ts';
 import { checkService } from './service.ts';
 import { checkSnapshots } from './snapshots.ts';
@@ -24,6 +25,7 @@ const RULES = [
   checkArchive,
   checkDisks,
   checkHosts,
+  checkProtocols,
 ];
 
 /** Returns the worst first. */

@@ -6,6 +6,7 @@ import { describeTransport } from '../../../links/links.ts';
 import { titleOf } from '../../../operator/health/facts.ts';
 import type { Finding, FindingCode } from '../../../operator/health/findings.ts';
 import { findingsAbout, healthOf, judge, stateOf } from '../../../operator/health/judge.ts';
+import { describeVersions } from '../../../operator/health/protocols.ts';
 import { describeArchive } from '../../../operator/monitor/archive-text.ts';
 import {
   answered,
@@ -158,6 +159,7 @@ function printStatus(status: ClusterStatus, findings: readonly Finding[]): void 
   for (const line of describeTimers(status.workers)) print(printable(line));
   for (const line of describeArchive(status.workers)) print(printable(line));
   for (const line of brokenLines(status.brokenLinks)) print(printable(line));
+  for (const line of describeVersions({ cluster: status })) print(printable(line));
   for (const line of describeLinks(status)) print(line);
   for (const line of describeOverrides(status)) print(line);
   for (const line of describeCertificates(status)) print(line);

@@ -1,0 +1,116 @@
+/**
+ * `npm run e2e -- upgrade [VERSION] [kv|logs]`: the previous version and this one serve together under load from clients of both.
+ * The cluster is upgraded server by server, taken back, and upgraded again; then it begins to use the new protocol. VERSION is a
+ * tag, a commit, or the folder of a built checkout. Ends with 1 if a call fails, is lost or takes effect twice.
+ */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { Cluster, type ClusterOptions } from '../../../src/tools/cluster/cluster.ts';
+import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
+import { type Caller, counter, type Library, Load, namedLogs, type Workload } from './loads.ts';
+import { buildPrevious } from './previous.ts';
+import { Rolling, type Version } from './rolling.ts';
+
+/** The last commit that speaks only the previous protocol. */
+const PREVIOUS = '54481cbb';
+
+const SMALL_PACKS = JSON.stringify({ packing: { packBytes: 64 * 1024, packMillis: 1000 } });
+const MACHINES: Readonly<Record<string, { options: ClusterOptions; workload(): Workload }>> = {
+  kv: { options: {}, workload: counter },
+  logs: {
+    options: { machine: 'scriptorium/logs', workerFlags: ['--machine-options', SMALL_PACKS] },
+    workload: namedLogs,
+  },
+};
+
+interface Build extends Version, Library {}
+
+async function load(name: string, compiled: string): Promise<Build> {
+  const importOf = (file: string) => import(pathToFileURL(join(compiled, file)).href);
+  const program = join(compiled, 'cli', 'main.js');
+  return { name, program, main: await importOf('index.js'), logs: await importOf('logs.js') };
+}
+
+/** A worker and a scribe of the previous version turn up too late. They are refused, and the cluster goes on. */
+async function latecomers(cluster: Cluster, rolling: Rolling, previous: Build, current: Build): Promise<void> {
+  await cluster.process('w1').stop();
+  await rolling.start('w1', previous);
+  const told = await until(
+    'the old worker to be told',
+    () => /this cluster uses protocol[^"]*/.exec(cluster.process('w1').output)?.[0],
+  );
+  console.log(`  an old worker is told: ${told}`);
+  await rolling.restart('w1', current);
+  for (const holding of ['the log', 'a snapshot']) {
+    await cluster.process('a').stop();
+    await assert.rejects(rolling.start('a', previous), (error: Error) => {
+      console.log(
+        `  an old scribe on a disk with ${holding} of the new protocol ends: ${error.message.split('\n')[0]}`,
+      );
+      return /(another|a newer) version/.test(error.message);
+    });
+    await rolling.restart('a', current);
+    const { damaged, repaired, state } = (await cluster.scribeStatus('a'))!;
+    assert.deepEqual({ damaged, repaired, state }, { damaged: [], repaired: 0, state: 'ok' });
+    assert.equal((await rolling.run(current, 'snapshot', 'take', '--compact')).code, 0);
+  }
+}
+
+async function rehearse(machine: string, previous: Build, current: Build): Promise<void> {
+  const { options, workload: make } = MACHINES[machine]!;
+  await Cluster.with({ ...options, workers: 2, program: previous.program }, async (cluster) => {
+    const workers = cluster.workers.map(({ address }) => address);
+    await using oldClient = await previous.main.Client.connect({ workers });
+    await using operator = await current.main.Client.connect({ workers });
+    const callers: Caller[] = [
+      { ...previous, client: oldClient },
+      { ...current, client: operator },
+    ];
+    const workload = make();
+    const load = new Load(workload, callers);
+    const rolling = new Rolling({ cluster, load, previous, current, operator, hasPacks: machine === 'logs' });
+    const say = (what: string): void =>
+      console.log(`${machine}, ${Math.round(performance.now() / 1000)} s, ${load.answers} writes: ${what}`);
+    const change = async (version: Build, ...ids: string[]): Promise<void> => {
+      for (const id of ids) await rolling.restart(id, version);
+    };
+    await load.more();
+    await change(current, 'a', 'w2');
+    await rolling.bothLead('w1', 'w2');
+    say('leaders of both versions have served scribes of both; an archive is refused');
+    await change(current, 'b', 'w1');
+    await rolling.archiveIsRefused(/scribe c speaks/);
+    await cluster.process('c').stop();
+    await rolling.archiveIsRefused(/scribe c at \S+ does not answer/);
+    await change(current, 'c');
+    await rolling.lead('w1', current, { id: 'w2', version: current });
+    say('upgraded');
+    await change(previous, 'w1', 'w2', 'a', 'b', 'c');
+    await load.more();
+    say('taken back');
+    await change(current, 'a', 'b', 'c', 'w1', 'w2');
+    await rolling.setArchive();
+    await load.more();
+    assert.match((await rolling.run(current, 'status')).stdout, /no going back/);
+    say('upgraded again, and the archive is on');
+    await latecomers(cluster, rolling, previous, current);
+    await load.stop();
+    for (const caller of callers) await workload.verify(caller);
+    say('clients of both versions read just what was acknowledged');
+  });
+}
+
+const words = process.argv.slice(2);
+const machines = words.filter((word) => word in MACHINES);
+const reference = words.find((word) => !(word in MACHINES)) ?? PREVIOUS;
+const scratch = scratchDirectory();
+try {
+  const previous = await load(reference, join(buildPrevious(reference, scratch.path), 'dist', 'src'));
+  const current = await load('this version', join(import.meta.dirname, '..', '..', '..', 'src'));
+  for (const machine of machines.length > 0 ? machines : Object.keys(MACHINES))
+    await rehearse(machine, previous, current);
+} finally {
+  scratch.remove();
+}

@@ -1,0 +1,90 @@
+/**
+ * The previous protocol stays as it was released. test/golden/protocol-16.json has the SHA-256 of each golden vector of that time,
+ * and the error codes that it knew. Nothing in that file is ever changed.
+ */
+import assert from 'node:assert/strict';
+import { createHash } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { describe, it } from 'node:test';
+import { ERRORS, type ErrorCode } from '../../src/errors.ts';
+import type { Link } from '../../src/links/transport/transport.ts';
+import { answerRequests } from '../../src/rpc/serve.ts';
+import { type ClientReply, encodeRequest } from '../../src/wire/client-protocol.ts';
+import {
+  entriesIn,
+  PROTOCOL_MAX,
+  PROTOCOL_MIN,
+  protocolOf,
+  protocolOfConfiguration,
+  replyIn,
+  SINCE,
+} from '../../src/wire/protocols.ts';
+import { currentVectors } from './golden-files.ts';
+import { BATCHES, MESSAGES, REPLIES, REQUESTS, SAMPLES, SNAPSHOT } from './samples.ts';
+
+const PREVIOUS: { vectors: Record<string, string>; errors: ErrorCode[] } = JSON.parse(
+  readFileSync(new URL(`../../../test/golden/protocol-${PROTOCOL_MIN}.json`, import.meta.url), 'utf8'),
+);
+const HANDSHAKE = ['hello', 'welcome', 'refusal'];
+const NEWER = BATCHES['configuration-archive'];
+const NEWER_SNAPSHOT = {
+  ...SNAPSHOT,
+  configuration: { ...SNAPSHOT.configuration, configuration: NEWER.configuration! },
+};
+
+describe('P39: the previous protocol', () => {
+  it('is still written byte for byte', () => {
+    const now = new Map(
+      currentVectors().map(({ name, bytes }) => [name, createHash('sha256').update(bytes).digest('hex')]),
+    );
+    for (const [name, hash] of Object.entries(PREVIOUS.vectors)) assert.equal(now.get(name), hash, name);
+  });
+
+  it('has just the messages and configurations that the table gives it', () => {
+    const since = [
+      ...SAMPLES.filter(({ name }) => !HANDSHAKE.includes(name)).map(
+        ({ name, value }) => [name, protocolOf(value as ClientReply)] as const,
+      ),
+      ...Object.entries(BATCHES).map(
+        ([name, batch]) => [`batch-${name}`, protocolOf({ ...MESSAGES.append, batches: [batch] })] as const,
+      ),
+    ];
+    for (const [name, protocol] of since) assert.equal(protocol === PROTOCOL_MIN, name in PREVIOUS.vectors, name);
+  });
+
+  it('has just the error codes that the table gives it', () => {
+    const old = (Object.keys(ERRORS) as ErrorCode[]).filter((code) => SINCE.errors[code] === undefined);
+    assert.deepEqual(old.toSorted(), PREVIOUS.errors, 'a new code needs a row in SINCE.errors');
+  });
+
+  it('gets each failure with a code that it knows, and with the true outcome', () => {
+    for (const code of Object.keys(ERRORS) as ErrorCode[]) {
+      const reply = replyIn(PROTOCOL_MIN, { ...REPLIES.failure, code, outcome: 'unknown' });
+      assert.ok(reply.kind === 'failure' && PREVIOUS.errors.includes(reply.code) && reply.outcome === 'unknown', code);
+    }
+  });
+
+  it('gets a failure in place of a snapshot that it cannot read', () => {
+    const taken = { kind: 'snapshotDescription', request: 3, snapshot: NEWER_SNAPSHOT } as const;
+    assert.equal(replyIn(PROTOCOL_MAX, taken), taken);
+    const reply = replyIn(PROTOCOL_MIN, taken);
+    assert.ok(reply.kind === 'failure');
+    assert.deepEqual([reply.request, reply.code, reply.outcome], [3, 'WRONG_PROTOCOL', 'executed']);
+  });
+
+  it('reads the log with the members of a newer configuration, at its place', () => {
+    const [batch] = entriesIn(PROTOCOL_MIN, { ...MESSAGES.readReply, batches: [NEWER] }).batches;
+    assert.equal(protocolOfConfiguration(batch!.configuration!), PROTOCOL_MIN);
+    assert.deepEqual(
+      [batch!.term, batch!.firstIndex, batch!.configuration!.scribes],
+      [NEWER.term, NEWER.firstIndex, NEWER.configuration!.scribes],
+    );
+  });
+
+  it('loses its link if it sends what is newer', () => {
+    const reasons: string[] = [];
+    const link = { close: (_code: number, reason: string) => void reasons.push(reason) } as Link;
+    answerRequests(link, PROTOCOL_MIN, () => assert.fail('it was served')).message(encodeRequest(REQUESTS.archived));
+    assert.match(reasons.join(), /archived needs protocol 17/);
+  });
+});
