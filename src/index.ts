@@ -83,6 +83,7 @@ export type {
   TimersStatus,
   WorkerStatus,
 } from './status/status.ts';
+export type { SpareState, SparesStatus } from './status/zones.ts';
 export type { WriteOptions } from './storage/journal-types.ts';
 export type { Settings } from './wire/batch/settings.ts';
 export type { Snapshot } from './wire/snapshot.ts';

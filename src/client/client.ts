@@ -9,7 +9,7 @@ import type { Transport } from '../links/transport/transport.ts';
 import { type Access, openSecurity, type SharingSecurity, TLS } from '../net/security.ts';
 import { BOOLEAN, optionsCheck, required, rule } from '../options.ts';
 import { type Answer, type Connection, DEFAULT_RESPONSE_TIMEOUT_MILLIS } from '../rpc/connection.ts';
-import { ADDRESSES, CLUSTER_ID } from '../rpc/option-rules.ts';
+import { ADDRESSES, CLUSTER_ID, ZONE } from '../rpc/option-rules.ts';
 import { firstCluster } from '../rpc/status-queries.ts';
 import type { WorkerStatus } from '../status/status.ts';
 import { EntryWriter } from '../wire/batch/entries.ts';
@@ -29,6 +29,7 @@ import {
   type LogService,
   type ProposeOptions,
 } from './log-service.ts';
+import { NearWorker } from './near-worker.ts';
 import { Proposer } from './proposer.ts';
 import type { Proposed } from './results.ts';
 
@@ -57,6 +58,12 @@ export interface ClientOptions {
    * @defaultValue none: no TLS
    */
   readonly tls?: string | undefined;
+  /**
+   * Zone of this client. Reads, followers of logs and watched queries go to a ready worker in it, once one is found.
+   * They stay linearizable.
+   * @defaultValue none: any worker serves them
+   */
+  readonly zone?: string | undefined;
 }
 
 /** The commands of one call. They are kept until the call ends, so that refused commands can be sent again. */
@@ -82,6 +89,7 @@ const checkOptions = optionsCheck<ClientOptions>({
   ),
   clusterId: CLUSTER_ID,
   tls: TLS,
+  zone: ZONE,
 });
 
 /**
@@ -102,6 +110,7 @@ export class Client implements LogService {
     'filler',
   );
   readonly #finder: LeaderFinder;
+  readonly #near: NearWorker | null;
   readonly #releaseSecurity: () => void;
   readonly #backoff = new Backoff();
   #gathering: Outgoing[] = [];
@@ -114,11 +123,14 @@ export class Client implements LogService {
     release: () => void,
   ) {
     this.#releaseSecurity = release;
+    const { zone, responseTimeoutMillis = DEFAULT_RESPONSE_TIMEOUT_MILLIS } = options;
+    const addresses = (): readonly string[] => this.#finder.addresses;
+    this.#near = zone === undefined ? null : new NearWorker({ zone, access, responseTimeoutMillis, addresses });
     this.#finder = new LeaderFinder(options.workers, {
       transport,
       access,
       discover: options.discover ?? true,
-      responseTimeoutMillis: options.responseTimeoutMillis ?? DEFAULT_RESPONSE_TIMEOUT_MILLIS,
+      responseTimeoutMillis,
       identity: { role: 'client', id: 'client', key: callerKey(access.security), address: null },
     });
   }
@@ -187,12 +199,9 @@ export class Client implements LogService {
 
   async read(query: Uint8Array, options: CallOptions = {}): Promise<Uint8Array> {
     checkQuery(query);
-    const answer = await this.#ask(options, 'at-will', (request, deadlineMillis) => ({
-      kind: 'query',
-      request,
-      deadlineMillis,
-      query,
-    }));
+    const build = (request: number, deadlineMillis: number) =>
+      ({ kind: 'query', request, deadlineMillis, query }) as const;
+    const answer = await this.#ask(options, 'at-will', build, this.#near);
     if (answer.kind !== 'queryReply') throw mismatch('a query', answer);
     return answer.result;
   }
@@ -234,6 +243,7 @@ export class Client implements LogService {
     this.#proposer.flush();
     this.#filler.flush();
     this.#calls.rejectAll('the client was closed');
+    this.#near?.close();
     await this.#finder.close();
     this.#releaseSecurity();
   }
@@ -310,13 +320,14 @@ export class Client implements LogService {
     options: CallOptions,
     repeats: 'at-will' | 'once',
     build: (request: number, deadlineMillis: number) => ClientRequest,
+    near: NearWorker | null = null,
   ): Promise<Answer> {
     this.#checkOpen();
     return await this.#calls.start<Answer>(options, (call) => {
       const attempt = async (): Promise<void> => {
         if (call.settled) return;
         try {
-          const connection = await this.#finder.connection();
+          const connection = near?.connection() ?? (await this.#finder.connection());
           if (call.settled) return;
           const sent = repeats === 'once' ? [{ call }] : [];
           call.resolve(await this.#exchange(connection, (request) => build(request, call.remainingMillis), sent));
@@ -342,6 +353,7 @@ export class Client implements LogService {
     }
     if (reply.outcome === 'not-executed') for (const { call } of frame) call.sent = false;
     const asksWrongOne = ASKS_WRONG_ONE.has(reply.code);
+    if (asksWrongOne) this.#near?.leave(connection);
     if (asksWrongOne && this.#finder.moveOn(connection, reply.leader)) this.#backoff.redirected();
     throw new ScriptoriumError(reply.code, reply.message, {
       outcome: reply.outcome,

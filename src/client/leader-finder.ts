@@ -54,6 +54,10 @@ export class LeaderFinder {
     this.#target = contacts[0] as string;
   }
 
+  get addresses(): readonly string[] {
+    return this.#known.addresses;
+  }
+
   /** Returns a connection to the presumed leader. After an UNREACHABLE error, the next call tries another worker. */
   connection(): Promise<Connection> {
     if (this.#closed) return Promise.reject(new ScriptoriumError('UNREACHABLE', 'the client asks nobody any more'));

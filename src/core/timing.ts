@@ -105,3 +105,6 @@ const BOUNDS = {
   maxFedLearners: 3,
   maxUnappliedBytes: 64 * MEBIBYTE,
 };
+
+/** For how long a scribe must be dead before a spare replaces it. The default outlasts the restart of a machine. */
+export const REPLACE_AFTER_MILLIS = { min: 5000, default: 10 * 60_000 };

@@ -6,7 +6,7 @@ import { badFrame } from '../wire/byte-reader.ts';
 import { encodeObjectMessage, type ObjectAnswer, type ObjectCall } from '../wire/object-protocol.ts';
 import type { PackAnswer, PackCall } from '../wire/packs/protocol.ts';
 import type { Connection } from './connection.ts';
-import { connectTo } from './status-queries.ts';
+import { connectTo, statusOver } from './status-queries.ts';
 
 /** How long a scribe's disk may take for one block. A process with a stalled disk still answers pings. */
 const TIMEOUT_MILLIS = 60_000;
@@ -15,12 +15,17 @@ const SILENCE_MILLIS = 5000;
 /** How long the other scribes are waited for once enough have answered. A healthy one then need not catch up later. */
 const GRACE_MILLIS = 200;
 
+/** A scribe is asked for its zone again after this time: it may have been away, or another may have its address. */
+const ZONE_MILLIS = 30_000;
+
 type Answer = ObjectAnswer | PackAnswer;
 
 /** Whoever answers requests for objects or packs: a scribe over a link, or a scribe's own disk. */
 export interface ObjectHolder<Call = ObjectCall> {
   readonly address: string;
   call(call: Call): Promise<Answer>;
+  /** True if it is known to be in the caller's zone. */
+  isNear?(): boolean;
 }
 
 export class ObjectLink implements ObjectHolder<ObjectCall | PackCall> {
@@ -28,6 +33,8 @@ export class ObjectLink implements ObjectHolder<ObjectCall | PackCall> {
   readonly #access: Access;
   readonly #closing = new AbortController();
   #connection: Promise<Connection> | null = null;
+  #isNear = false;
+  #askZoneAt = 0;
 
   constructor(access: Access, address: string) {
     this.#access = access;
@@ -43,6 +50,21 @@ export class ObjectLink implements ObjectHolder<ObjectCall | PackCall> {
     const reply = await connection.request((request) => encodeObjectMessage({ ...call, request })).finally(cancel);
     if (reply.kind !== 'failure') return reply as Answer;
     throw new ScriptoriumError(reply.code, reply.message, { outcome: reply.outcome });
+  }
+
+  /** Never waits: the first call asks the scribe, and later ones have its answer. */
+  isNear(): boolean {
+    const { zone } = this.#access;
+    if (zone === undefined || this.#closing.signal.aborted || systemClock.now() < this.#askZoneAt) return this.#isNear;
+    this.#askZoneAt = systemClock.now() + ZONE_MILLIS;
+    this.#connection ??= this.#connect();
+    void this.#connection
+      .then(statusOver)
+      .catch(() => null)
+      .then((status) => {
+        this.#isNear = status?.zone === zone;
+      });
+    return this.#isNear;
   }
 
   close(): void {

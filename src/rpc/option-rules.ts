@@ -6,6 +6,8 @@ import { ADDRESS_PATTERN, HEX_128, ID_PATTERN } from '../wire/fields.ts';
 export const ADDRESS = matching('host:port', ADDRESS_PATTERN);
 export const CLUSTER_ID = matching('a cluster id of 32 lower-case hex digits', HEX_128);
 
+export const ZONE = matching(`a name that matches ${ID_PATTERN.source}`, ID_PATTERN);
+
 export const ADDRESSES = rule(
   'an array of at least one host:port',
   (value) => Array.isArray(value) && value.length > 0 && value.every(ADDRESS.accepts),

@@ -3,7 +3,7 @@ import type { Logger } from '../base/log.ts';
 import type { TransportChoice } from '../links/transport/select.ts';
 import { type OpenedSecurity, openSecurity, type SharingSecurity, TLS } from '../net/security.ts';
 import { BOOLEAN, LOGGER, oneOf, type Rules, required, TEXT } from '../options.ts';
-import { ADDRESS } from './option-rules.ts';
+import { ADDRESS, ZONE } from './option-rules.ts';
 
 /** Where a scribe or a worker listens, who may connect, and where it logs. */
 export interface ServerOptions {
@@ -14,6 +14,11 @@ export interface ServerOptions {
    * @defaultValue `host` and `port`
    */
   readonly advertise?: string | undefined;
+  /**
+   * Label of the servers that can fail together with this one, such as a rack: letters, digits, `.`, `_`, `-`.
+   * @defaultValue none
+   */
+  readonly zone?: string | undefined;
   /**
    * Directory with this server's `tls.key`, `tls.crt` and `ca.crt`, as `scriptorium certificate` makes it.
    * @defaultValue none: no TLS
@@ -39,6 +44,7 @@ export interface ServerOptions {
 export const SERVER_RULES: Rules<ServerOptions> = {
   host: required(TEXT),
   advertise: ADDRESS,
+  zone: ZONE,
   tls: TLS,
   insecure: BOOLEAN,
   transport: oneOf('auto', 'uws', 'ws'),

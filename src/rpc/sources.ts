@@ -1,8 +1,11 @@
-/** Asks the scribe that is expected to answer first. If that one fails or takes long, the next is asked. */
+/**
+ * Asks a scribe of the caller's zone, or else the one that is expected to answer first. If that one fails or takes long, the
+ * next is asked.
+ */
 import { systemClock } from '../base/clock.ts';
 import { isScriptoriumError } from '../errors.ts';
 import { MAX_BLOCK_REQUESTS } from '../wire/snapshot.ts';
-import { type Failed, failure } from './object-links.ts';
+import { type Failed, failure, type ObjectHolder } from './object-links.ts';
 
 /** A second scribe is asked after this time, or after WAIT_FACTOR times as long as the fastest one takes. */
 const MIN_WAIT_MILLIS = 250;
@@ -35,9 +38,14 @@ export class Source<Holder> {
     return this.#asked.length >= MAX_BLOCK_REQUESTS / 2;
   }
 
-  get expectedMillis(): number {
+  /** How long an answer takes, by the last one and by those that are due. */
+  get latencyMillis(): number {
     const now = systemClock.now();
-    return Math.max(FAST_MILLIS, this.millis, now - (this.#asked[0] ?? now)) * (this.#asked.length + 1);
+    return Math.max(FAST_MILLIS, this.millis, now - (this.#asked[0] ?? now));
+  }
+
+  get expectedMillis(): number {
+    return this.latencyMillis * (this.#asked.length + 1);
   }
 
   async time<T>(act: (holder: Holder) => Promise<T>): Promise<T> {
@@ -58,8 +66,13 @@ export class Source<Holder> {
   }
 }
 
+type Scribe = Pick<ObjectHolder, 'address' | 'isNear'>;
+
+const isPreferred = ({ holder, latencyMillis }: Source<Scribe>): boolean =>
+  holder.isNear?.() === true && latencyMillis < MIN_WAIT_MILLIS;
+
 /** Resolves with the first success of `act`. Begins with `atOnce` sources, and tries each source once. */
-export function fromAny<Holder extends { readonly address: string }, T>(
+export function fromAny<Holder extends Scribe, T>(
   sources: readonly Source<Holder>[],
   what: string,
   atOnce: number,
@@ -73,9 +86,10 @@ export function fromAny<Holder extends { readonly address: string }, T>(
       cancel();
       if (failed.length === sources.length) reject(failure(`no scribe delivers ${what}`, failed, 'not-executed'));
       const isUnderWay = untried.size + failed.length < sources.length;
-      const [source] = [...untried]
+      const able = [...untried]
         .filter(({ isBusy }) => !isBusy || !isUnderWay)
         .sort((one, other) => one.expectedMillis - other.expectedMillis);
+      const source = able.find(isPreferred) ?? able[0];
       if (source !== undefined) start(source);
       if (untried.size === 0) return;
       const fastest = Math.min(...sources.map(({ millis }) => millis));

@@ -47,6 +47,7 @@ export class ScribeNode {
   /** `host:port` on which this scribe listens. */
   readonly address: string;
   readonly #reachedAt: string;
+  readonly #zone: string | undefined;
   /** What recovery found in the directory. */
   readonly report: RecoveryReport;
   /** @internal */
@@ -85,6 +86,7 @@ export class ScribeNode {
     failed: Promise<unknown>;
     timing: Pick<ScribeStatus, 'electionTimeoutMillis' | 'maxLeaseMillis'>;
     advertise: string | undefined;
+    zone: string | undefined;
     opened: OpenedSecurity;
   }) {
     this.#journal = parts.journal;
@@ -106,6 +108,7 @@ export class ScribeNode {
     this.#reachedAt = parts.advertise ?? this.address;
     const { clusterId, storageUuid } = parts.journal.identity;
     this.#opened = parts.opened;
+    this.#zone = parts.zone;
     this.#search = new WorkerSearch({
       access: { clusterId, security: parts.opened.security },
       storageUuid,
@@ -354,7 +357,7 @@ export class ScribeNode {
         wantLinks();
       };
       const timing = { electionTimeoutMillis, maxLeaseMillis };
-      const { advertise } = options;
+      const { advertise, zone } = options;
       node = new ScribeNode({
         directory: options.directory,
         journal,
@@ -372,6 +375,7 @@ export class ScribeNode {
         failed,
         timing,
         advertise,
+        zone,
         opened,
       });
       void metrics.start(core, () => {
@@ -416,6 +420,7 @@ export class ScribeNode {
       scribeId,
       storageUuid,
       address: this.#reachedAt,
+      ...(this.#zone !== undefined && { zone: this.#zone }),
       term: hardState.term,
       leader: leader === null ? null : { workerId: leader.workerId, address: leader.address },
       workers: this.#links.workers.map(({ workerId, address }) => ({ workerId, address })),

@@ -9,6 +9,7 @@ import type { ArchiveStatus } from './archive-status.ts';
 import type { HistoryStatus } from './event-history.ts';
 import type { LogsStatus } from './logs-status.ts';
 import type { HostStatus } from './process-status.ts';
+import type { SparesStatus } from './zones.ts';
 
 /** What a worker reports of the timers of its state machine. */
 export interface TimersStatus extends TimerFigures {
@@ -76,6 +77,8 @@ export interface ScribeStatus extends SettingsStatus {
   readonly scribeId: string;
   readonly storageUuid: string;
   readonly address: string;
+  /** Absent if the scribe has no zone. */
+  readonly zone?: string;
   readonly term: number;
   /** Worker id and client address of the leader whose entries this scribe accepts; null if there is none. */
   readonly leader: { readonly workerId: string; readonly address: string } | null;
@@ -164,6 +167,13 @@ export interface WorkerStatus extends SettingsStatus {
   readonly workerId: string;
   readonly incarnation: string;
   readonly clusterId: string;
+  /** The zone of this worker, and the one in which it wants the leader. Absent if not set. */
+  readonly zone?: string;
+  readonly leaderZone?: string;
+  /** The zones that scribes have last told, by storage uuid. Absent if this worker has neither a zone nor spares. */
+  readonly scribeZones?: Readonly<Record<string, string | null>>;
+  /** Absent if this worker has no spares. */
+  readonly spares?: SparesStatus;
   readonly machine: string;
   /** The hash of the code that runs, which the log names. For a state machine of this package, its version. */
   readonly code: string;

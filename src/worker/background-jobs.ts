@@ -1,5 +1,6 @@
 /** Starts and stops all that an incarnation does besides serving calls. */
 
+import { isMisplaced } from '../core/worker/leader-zone.ts';
 import { ScriptoriumError } from '../errors.ts';
 import { LogServer } from '../logs/server/server.ts';
 import { PeerStatus } from '../rpc/peer-status.ts';
@@ -13,6 +14,8 @@ import { EngineComparison } from './health/engine-comparison.ts';
 import { MemoryWatch } from './health/memory-watch.ts';
 import { StateComparison } from './health/state-comparison.ts';
 import { logHost, stateReader } from './log-host.ts';
+import { watchLeaderZone } from './placement/leader-watch.ts';
+import { ScribeWatch } from './placement/scribe-watch.ts';
 import type { RunningWorker } from './running-worker.ts';
 import { SnapshotScheduler } from './snapshots/scheduler.ts';
 import { Snapshots } from './snapshots/snapshots.ts';
@@ -26,6 +29,8 @@ export class BackgroundJobs {
   /** Null if an engine holds the state. */
   readonly timers: TimerJob | null = null;
   readonly typedQueries: QueryServer;
+  /** Null if this worker has neither a zone nor spares. */
+  readonly scribeWatch: ScribeWatch | null;
   readonly #jobs: { stop(): void }[];
   readonly #worker: RunningWorker;
   #logs: LogServer | null = null;
@@ -44,6 +49,9 @@ export class BackgroundJobs {
     this.poisonWatch = new PoisonWatch(worker);
     this.typedQueries = new QueryServer(stateReader(driver));
     this.#jobs = [this.typedQueries, this.deploys, this.poisonWatch, this.scheduler, this.archiver];
+    this.scribeWatch = options.zone === undefined && options.spares === undefined ? null : new ScribeWatch(worker);
+    if (this.scribeWatch !== null) this.#jobs.push(this.scribeWatch);
+    if (isMisplaced(options)) this.#jobs.push(watchLeaderZone(worker));
     if (engine !== null) this.#jobs.push(new EngineComparison(worker, engine, this.snapshots));
     if (thread === null) return;
     thread.logsChanged = (names) => {

@@ -126,6 +126,7 @@ export class WorkerDriver {
     | 'commit'
     | 'durableOn'
     | 'isFenced'
+    | 'linked'
   > {
     return this.#core;
   }
@@ -141,7 +142,6 @@ export class WorkerDriver {
   get committedBytes(): number {
     return this.tally.bytes;
   }
-  /** The state as it serves. */
   get live(): LiveState {
     const applier = this.applier;
     return {

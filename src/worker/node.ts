@@ -124,7 +124,7 @@ export class WorkerNode implements LogService {
     clock: Clock,
   ) {
     this.#options = options;
-    this.#access = { clusterId: options.clusterId, security };
+    this.#access = { clusterId: options.clusterId, security, zone: options.zone };
     this.security = security;
     this.#releaseSecurity = release;
     this.#contacts = options.scribes;

@@ -2,14 +2,14 @@
 import type { Logger } from '../base/log.ts';
 import type { LoggedClock } from '../base/logged-clock.ts';
 import type { LogService } from '../client/log-service.ts';
-import { workerTiming } from '../core/timing.ts';
+import { REPLACE_AFTER_MILLIS, workerTiming } from '../core/timing.ts';
 import type { Index } from '../core/types.ts';
 import type { Transport } from '../links/transport/transport.ts';
 import type { CrashHistory } from '../machine/crash-history.ts';
 import type { MachineHostOptions, MachineOptions } from '../machine/host.ts';
 import type { Access, SharingSecurity } from '../net/security.ts';
 import { ANYTHING, BOOLEAN, integer, NUMBER, nested, OBJECT, optionsCheck, required, rule, TEXT } from '../options.ts';
-import { ADDRESSES, CLUSTER_ID, WORKER_ID } from '../rpc/option-rules.ts';
+import { ADDRESSES, CLUSTER_ID, WORKER_ID, ZONE } from '../rpc/option-rules.ts';
 import { SERVER_RULES, type ServerOptions } from '../rpc/server-options.ts';
 import type { SettingsLease } from '../rpc/settings.ts';
 import type { ObjectId } from '../wire/objects.ts';
@@ -73,6 +73,21 @@ export interface WorkerNodeOptions extends ServerOptions, BatchLimits {
    * @defaultValue none, unless the log names one
    */
   readonly archive?: ArchiveOptions | undefined;
+  /**
+   * Zone in which the leader should be. If this worker leads elsewhere, it transfers leadership to a ready worker there.
+   * @defaultValue none
+   */
+  readonly leaderZone?: string | undefined;
+  /**
+   * Blank scribes, as `host:port`. While this worker leads, one of them replaces a dead scribe, if all others are well.
+   * @defaultValue none
+   */
+  readonly spares?: readonly string[] | undefined;
+  /**
+   * Milliseconds for which a scribe must be dead before a spare replaces it: at least 5000.
+   * @defaultValue 10 minutes
+   */
+  readonly replaceAfterMillis?: number | undefined;
 }
 
 /** Inside this package, an engine may hold the state in place of a state machine. */
@@ -167,6 +182,9 @@ const checkEach = optionsCheck<WorkerNodeOptions>({
   heartbeatMillis: NUMBER,
   leaseMillis: NUMBER,
   archive: nested(checkArchiveOptions),
+  leaderZone: ZONE,
+  spares: ADDRESSES,
+  replaceAfterMillis: integer(REPLACE_AFTER_MILLIS.min),
 });
 
 /** Throws BAD_OPTION. Raft uses its timing only once a scribe has answered, which is too late to refuse it. */

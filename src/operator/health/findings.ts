@@ -208,6 +208,41 @@ export const FINDINGS = {
     costs: 'it follows the log, and not its own options',
     remedy: 'change its options, or the archive with `archive set`',
   },
+  'zone-holds-entries': {
+    severity: 'warning',
+    costs: 'the loss of that zone stops the cluster, and can lose acknowledged writes',
+    remedy: 'spread the scribes over three zones or more with `members replace`',
+  },
+  'zone-holds-quorum': {
+    severity: 'warning',
+    costs: 'the loss of that zone stops the cluster, at the latest when the leader changes',
+    remedy: 'spread the scribes over three zones or more, or choose other quorums',
+  },
+  'zone-holds-workers': {
+    severity: 'warning',
+    costs: 'after the loss of that zone nobody serves until a worker is started',
+    remedy: 'start a worker in another zone',
+  },
+  'no-zone': {
+    severity: 'warning',
+    costs: 'it is not known what the loss of a zone does',
+    remedy: 'start every server with --zone',
+  },
+  'leader-zone': {
+    severity: 'warning',
+    costs: 'the leader may stay far from its clients',
+    remedy: 'give all workers the same --leader-zone, and start one in that zone',
+  },
+  'no-spare': {
+    severity: 'warning',
+    costs: 'a dead scribe is not replaced unasked',
+    remedy: 'give all workers the same --spares, and start a scribe on a blank directory at one of them',
+  },
+  'pending-replacement': {
+    severity: 'warning',
+    costs: 'until then, the cluster survives fewer further failures',
+    remedy: 'wait, or mend what is named; `members replace` does not wait',
+  },
   'missing-pack': {
     severity: 'warning',
     costs: 'old records of named logs are on fewer disks than they should be',

@@ -13,6 +13,7 @@ import { checkScribes } from './scribes.ts';
 import { checkService } from './service.ts';
 import { checkSnapshots } from './snapshots.ts';
 import { checkTimers } from './timers.ts';
+import { checkZones } from './zones.ts';
 
 export type Health = 'good' | Severity;
 
@@ -26,6 +27,7 @@ const RULES = [
   checkDisks,
   checkHosts,
   checkProtocols,
+  checkZones,
 ];
 
 /** Returns the worst first. */

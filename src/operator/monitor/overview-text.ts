@@ -1,4 +1,5 @@
 /** The figures of an overview as texts, so that the dashboard and `top` say the same in the same words. */
+
 import { formatBytes, formatCount, formatMicros, formatSpan } from '../../base/format.ts';
 import type { GroupFigures, LogFigures, LogsStatus } from '../../status/logs-status.ts';
 import { CLUSTER } from '../health/facts.ts';
@@ -8,6 +9,7 @@ import type { Charts } from './charts.ts';
 import { describePacks } from './logs-text.ts';
 import type { Overview } from './overview.ts';
 import { describeChange, type TimelineEvent } from './timeline.ts';
+import { zoneColumn } from './zones-text.ts';
 
 interface Figure {
   readonly label: string;
@@ -157,6 +159,7 @@ function problemOf(finding: Finding): string {
 
 export function describeOverview(overview: Overview): OverviewText {
   const { clusterId, health, findings, scribes, workers, charts, events } = overview;
+  const withZone = zoneColumn([...scribes, ...workers].map(({ zone }) => zone));
   return {
     clusterId,
     health,
@@ -172,51 +175,60 @@ export function describeOverview(overview: Overview): OverviewText {
     tables: [
       {
         title: 'Scribes',
-        head: [
-          'scribe',
-          'state',
-          'tail',
-          'behind',
-          'confirms in',
-          'disk p50',
-          'disk p99',
-          'log',
-          'free',
-          'snapshot',
-          'address',
-        ],
+        head: withZone(
+          [
+            'scribe',
+            'state',
+            'tail',
+            'behind',
+            'confirms in',
+            'disk p50',
+            'disk p99',
+            'log',
+            'free',
+            'snapshot',
+            'address',
+          ],
+          'zone',
+        ),
         rows: scribes.map((it) => ({
           health: it.health,
           why: it.why,
-          cells: [
-            it.id,
-            it.state,
-            orNone(it.tailIndex, formatCount),
-            orNone(it.behindEntries, formatCount),
-            orNone(it.delayMicros, formatMicros),
-            orNone(it.p50Micros, formatMicros),
-            orNone(it.p99Micros, formatMicros),
-            orNone(it.logBytes, formatBytes),
-            orNone(it.freeBytes, formatBytes),
-            orNone(it.snapshotIndex, formatCount),
-            it.address,
-          ],
+          cells: withZone(
+            [
+              it.id,
+              it.state,
+              orNone(it.tailIndex, formatCount),
+              orNone(it.behindEntries, formatCount),
+              orNone(it.delayMicros, formatMicros),
+              orNone(it.p50Micros, formatMicros),
+              orNone(it.p99Micros, formatMicros),
+              orNone(it.logBytes, formatBytes),
+              orNone(it.freeBytes, formatBytes),
+              orNone(it.snapshotIndex, formatCount),
+              it.address,
+            ],
+            it.zone,
+          ),
         })),
       },
       {
         title: 'Workers',
-        head: ['worker', 'role', 'state', 'applied', 'behind', 'memory'],
+        head: withZone(['worker', 'role', 'state', 'applied', 'behind', 'memory'], 'zone'),
         rows: workers.map((it) => ({
           health: it.health,
           why: it.why,
-          cells: [
-            it.id,
-            it.role,
-            it.state,
-            orNone(it.appliedIndex, formatCount),
-            orNone(it.behindEntries, formatCount),
-            it.memory || NONE,
-          ],
+          cells: withZone(
+            [
+              it.id,
+              it.role,
+              it.state,
+              orNone(it.appliedIndex, formatCount),
+              orNone(it.behindEntries, formatCount),
+              it.memory || NONE,
+            ],
+            it.zone,
+          ),
         })),
       },
       ...(overview.logs === null ? [] : logTables(overview.logs)),

@@ -2,12 +2,14 @@
  * What an operator asks first about a running cluster: who leads since when, which scribe is slow, when was the last
  * failover. Made from the statuses of all servers, for the dashboard and for `top`.
  */
+
 import { formatShare } from '../../base/format.ts';
 import { median } from '../../base/median.ts';
 import { leaderAmong } from '../../rpc/status-queries.ts';
 import type { Activity } from '../../status/event-history.ts';
 import type { LogsStatus } from '../../status/logs-status.ts';
 import type { ScribeStatus, WorkerStatus } from '../../status/status.ts';
+import { zoneOf } from '../../status/zones.ts';
 import { titleOf } from '../health/facts.ts';
 import { describe, type Finding } from '../health/findings.ts';
 import { findingsAbout, type Health, healthOf, judge, stateOf } from '../health/judge.ts';
@@ -20,6 +22,7 @@ import { type LeaderChange, leaderChanges, type TimelineEvent, timelineOf } from
 
 interface ScribeRow {
   readonly id: string;
+  readonly zone: string | null;
   readonly address: string;
   readonly health: Health;
   /** `ok`, or what is wrong, in a few words. */
@@ -41,6 +44,7 @@ interface ScribeRow {
 
 interface WorkerRow {
   readonly id: string;
+  readonly zone: string | null;
   readonly health: Health;
   readonly role: string;
   readonly state: string;
@@ -106,6 +110,7 @@ function scribeRow(it: ScribeReport, findings: readonly Finding[], leader: Worke
   if (!answered(it))
     return {
       id: it.scribeId ?? '?',
+      zone: null,
       address: it.address,
       ...judged(findings, `scribe ${it.scribeId ?? '?'}`),
       tailIndex: null,
@@ -120,6 +125,7 @@ function scribeRow(it: ScribeReport, findings: readonly Finding[], leader: Worke
   const { p50Micros, p99Micros } = it.history.activity;
   return {
     id: it.scribeId,
+    zone: zoneOf(it),
     address: it.address,
     ...judged(findings, titleOf(it)),
     tailIndex: it.tail.index,
@@ -135,6 +141,7 @@ function scribeRow(it: ScribeReport, findings: readonly Finding[], leader: Worke
 
 const workerRow = (it: WorkerStatus, findings: readonly Finding[], leader: WorkerStatus | null): WorkerRow => ({
   id: it.workerId,
+  zone: zoneOf(it),
   ...judged(findings, titleOf(it)),
   role: it === leader ? 'leader' : it.role === 'leader' ? 'former leader' : it.role,
   appliedIndex: it.appliedIndex,

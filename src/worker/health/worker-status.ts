@@ -31,6 +31,9 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
     workerId: options.workerId,
     incarnation: current?.identity.incarnation ?? '',
     clusterId: options.clusterId,
+    ...(options.zone !== undefined && { zone: options.zone }),
+    ...(options.leaderZone !== undefined && { leaderZone: options.leaderZone }),
+    ...current?.jobs?.scribeWatch?.status,
     machine:
       current?.host.machineName ??
       (isEngine(machine) ? machine.name : (machine.name ?? basename(machine.module.pathname))),

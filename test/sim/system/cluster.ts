@@ -26,6 +26,8 @@ export interface Server<Node> {
   process: Process | null;
   /** Null until it has started. */
   node: Node | null;
+  /** Its own, besides those of all servers. */
+  options?: Pick<WorkerNodeOptions, 'zone' | 'leaderZone'>;
 }
 
 export type Scribe = Server<ScribeNode>;
@@ -42,8 +44,8 @@ const addressOf = ({ port }: Server<unknown>): string => `${HOST}:${port}`;
 
 export class Cluster {
   readonly world: World;
-  readonly scribes = servers<ScribeNode>('s', 7101, 3);
-  readonly workers: readonly Worker[];
+  readonly scribes: Scribe[];
+  readonly workers: Worker[];
   /** The process from which the scenario acts. */
   readonly operator: Process;
   file: ClusterFile;
@@ -52,9 +54,10 @@ export class Cluster {
   workerOptions: Partial<WorkerNodeOptions> = {};
   scribeOptions: Partial<ScribeNodeOptions> = {};
 
-  constructor(world: World, image: Traits, workers: number) {
+  constructor(world: World, image: Traits, workers: number, scribes = 3) {
     this.world = world;
     this.image = image;
+    this.scribes = servers<ScribeNode>('s', 7101, scribes);
     this.workers = servers<WorkerNode>('w', 7201, workers);
     this.operator = new Process(world, 'operator');
     this.file = this.newFile();
@@ -147,8 +150,8 @@ export class Cluster {
     return findings;
   }
 
-  #common({ port }: Server<unknown>, { logger }: Process) {
-    return { host: HOST, port, logger, electionTimeoutMillis: ELECTION_TIMEOUT_MILLIS };
+  #common({ port, options }: Server<unknown>, { logger }: Process) {
+    return { host: HOST, port, logger, electionTimeoutMillis: ELECTION_TIMEOUT_MILLIS, ...options };
   }
 
   /** A server that gives up is started again, as a supervisor would do it. */

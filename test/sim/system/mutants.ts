@@ -1,6 +1,8 @@
 /** Bugs that are put into the shipped code around the log, one at least for each part of the promise. */
+
 import type { Patch } from '../mutants/patched-core.ts';
 import type { ScenarioName } from './scenarios.ts';
+import { ZONE_MUTANTS } from './zone-mutants.ts';
 
 export interface SystemMutant {
   readonly name: string;
@@ -13,6 +15,7 @@ export interface SystemMutant {
 }
 
 export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
+  ...ZONE_MUTANTS,
   {
     name: 'a worker replays the log with its own code, whichever the log names',
     scenario: 'deploys',

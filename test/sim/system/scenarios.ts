@@ -1,4 +1,5 @@
 /** What happens to a simulated cluster. Each scenario ends with the judgement of the promise, and some demand more. */
+
 import { demand } from '../violation.ts';
 import { archive, archivedPacks, archiveGaps } from './archive-scenarios.ts';
 import { Process } from './edges/process.ts';
@@ -20,6 +21,7 @@ import {
 } from './stage.ts';
 import { commandOf } from './witness.ts';
 import type { World } from './world.ts';
+import { spares, zoneLoss } from './zone-scenarios.ts';
 
 const MEBIBYTE = 1024 * 1024;
 
@@ -305,6 +307,8 @@ export const SCENARIOS = {
   smallDisks,
   restore,
   members,
+  zoneLoss,
+  spares,
   packs,
   mixed,
   namedLogs,

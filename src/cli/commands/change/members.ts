@@ -6,6 +6,7 @@ import { membersOf, quorumsOf } from '../../../core/quorum.ts';
 import type { Voters } from '../../../core/types.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../errors.ts';
 import type { Access } from '../../../net/security.ts';
+import { whyWorseLayout } from '../../../operator/control/layout.ts';
 import {
   type Contacts,
   describeMembers,
@@ -30,6 +31,7 @@ import {
   parseScribe,
   type Settings,
   scribeList,
+  toggle,
 } from '../../options/options.ts';
 import { chosenQuorums, quorumChoice } from '../../options/quorum-options.ts';
 import { json, readContacts, tls, workers } from '../../options/shared.ts';
@@ -51,6 +53,9 @@ const waitSeconds = integer({
   minimum: 1,
   maximum: 600,
   unit: 's',
+});
+const allowZoneRisk = toggle({
+  description: 'Make the change even if the loss of one zone does more harm afterwards.',
 });
 /** Scribes that have all moved look for the workers first. */
 const ELECTION_TIMEOUT_MILLIS = 30_000;
@@ -115,12 +120,23 @@ async function show(access: Access, { status }: Leader, asJson: boolean): Promis
 }
 
 async function carryOut(
-  settings: Settings<typeof whom> & { readonly waitSeconds: number; readonly json: boolean },
+  settings: Settings<typeof whom> & {
+    readonly allowZoneRisk: boolean;
+    readonly waitSeconds: number;
+    readonly json: boolean;
+  },
   choose: (configuration: IndexedConfiguration, access: Access) => Promise<MembershipChange>,
 ): Promise<number> {
   const known = await contacts(settings);
   const leader = await findLeader(known);
   const change = await choose(leader.status.configuration, known);
+  const risk = await whyWorseLayout(known, leader.status, change);
+  if (risk !== null && !settings.allowZoneRisk)
+    throw new ScriptoriumError(
+      'CHANGE_REFUSED',
+      `after this change, ${risk}; choose another zone, or give --allow-zone-risk, as for one step of several`,
+    );
+  if (risk !== null) note(`after this change, ${risk}`);
   const over = await seeThrough(known, { leader, change, deadlineMillis: settings.waitSeconds * 1000 });
   await noteContacts(settings.cluster, over.status.configuration);
   await show(known, over, settings.json);
@@ -177,6 +193,7 @@ const addMember = defineCommand({
     ...whom,
     nonVoter: address({ description: `${nonVoter}.`, defaultValue: undefined }),
     ...quorumChoice,
+    allowZoneRisk,
     waitSeconds,
     json,
   },
@@ -202,6 +219,7 @@ const removeMember = defineCommand({
     ...whom,
     id: identifier({ description: 'The scribe that leaves.', defaultValue: undefined }),
     ...quorumChoice,
+    allowZoneRisk,
     waitSeconds,
     json,
   },
@@ -229,6 +247,7 @@ const replaceMember = defineCommand({
       description: `${nonVoter}; without it where the old one did.`,
       defaultValue: undefined,
     }),
+    allowZoneRisk,
     waitSeconds,
     json,
   },
@@ -285,7 +304,7 @@ const setQuorums = defineCommand({
   name: 'quorums',
   summary: 'say how many scribes commit and how many elect, or let majorities decide',
   examples: ['--cluster data/cluster.json --commit-quorum 2 --vote-quorum 4'],
-  options: { ...whom, ...quorumChoice, waitSeconds, json },
+  options: { ...whom, ...quorumChoice, allowZoneRisk, waitSeconds, json },
   async run(settings) {
     const quorums = chosenQuorums(settings);
     if (quorums === null) throw badOption('--commit-quorum with --vote-quorum is needed, or --majorities');

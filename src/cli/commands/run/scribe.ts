@@ -33,6 +33,7 @@ import { securityOf, securityOptions } from '../../options/security-options.ts';
 import { allowBuffered, json, logLevel, reservedDescriptors, transport } from '../../options/shared.ts';
 import { electionTimeoutMillis } from '../../options/timing-options.ts';
 import { writeOptions, writing } from '../../options/write-options.ts';
+import { zone } from '../../options/zone-options.ts';
 
 const options = {
   dir: directoryPath({
@@ -58,6 +59,7 @@ const options = {
     description: 'Address for the dashboard, /metrics, /status, /livez and /readyz; none without it.',
     defaultValue: undefined,
   }),
+  zone,
   ...peerOptions,
   ...securityOptions,
   reservedDescriptors,
@@ -170,6 +172,7 @@ export const scribe = defineCommand({
     const nodeOptions = {
       directory: dir,
       ...own,
+      zone: settings.zone,
       transport: settings.transport,
       allowBuffered: settings.allowBuffered,
       writing: writing(settings),

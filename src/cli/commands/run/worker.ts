@@ -40,6 +40,7 @@ import { peerOptions, peersIn } from '../../options/peer-options.ts';
 import { securityOf, securityOptions } from '../../options/security-options.ts';
 import { json, logLevel, reservedDescriptors, transport } from '../../options/shared.ts';
 import { electionTimeoutMillis, heartbeatMillis } from '../../options/timing-options.ts';
+import { placementOptions } from '../../options/zone-options.ts';
 
 const options = {
   id: identifier({
@@ -124,6 +125,7 @@ const options = {
   electionTimeoutMillis,
   heartbeatMillis,
   leaseMillis: lease('Lease asked of the scribes when it leads'),
+  ...placementOptions,
   ...peerOptions,
   ...securityOptions,
   reservedDescriptors,
@@ -232,6 +234,10 @@ export const worker = defineCommand({
       electionTimeoutMillis: settings.electionTimeoutMillis,
       heartbeatMillis: settings.heartbeatMillis,
       leaseMillis: settings.leaseMillis,
+      zone: settings.zone,
+      leaderZone: settings.leaderZone,
+      spares: settings.spares.length === 0 ? undefined : settings.spares,
+      replaceAfterMillis: settings.replaceAfterSeconds * 1000,
       transport: settings.transport,
       tls: security,
       logger: log,

@@ -18,7 +18,9 @@ import {
 import { describeGroups } from '../../../operator/monitor/groups-text.ts';
 import { describeLogs, logsAmong } from '../../../operator/monitor/logs-text.ts';
 import { describeTimers } from '../../../operator/monitor/timers-text.ts';
+import { describeSpares, zoneColumn } from '../../../operator/monitor/zones-text.ts';
 import type { WorkerStatus } from '../../../status/status.ts';
+import { zoneOf } from '../../../status/zones.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { findingLines } from '../../finding-lines.ts';
@@ -112,6 +114,7 @@ function printStatus(status: ClusterStatus, findings: readonly Finding[]): void 
   print(
     `cluster ${status.clusterId ?? 'unknown'}: term ${status.term}, leader ${status.leader ?? 'none'}, commit ${status.commitIndex}${applied}`,
   );
+  const withZone = zoneColumn([...status.scribes.filter(answered), ...status.workers].map(zoneOf));
   const scribeRow = (it: ScribeReport): (string | number)[] =>
     answered(it)
       ? [
@@ -129,8 +132,11 @@ function printStatus(status: ClusterStatus, findings: readonly Finding[]): void 
       : [it.scribeId ?? '?', it.address, it.state];
   print(
     formatTable([
-      ['scribe', 'address', 'state', 'term', 'tail', 'durable', 'commit', 'log', 'snapshot', 'lease ms'],
-      ...status.scribes.map(scribeRow),
+      withZone(
+        ['scribe', 'address', 'state', 'term', 'tail', 'durable', 'commit', 'log', 'snapshot', 'lease ms'],
+        'zone',
+      ),
+      ...status.scribes.map((it) => withZone(scribeRow(it), answered(it) ? zoneOf(it) : null)),
     ]),
   );
   const workerRow = (it: WorkerStatus): (string | number)[] => [
@@ -146,11 +152,17 @@ function printStatus(status: ClusterStatus, findings: readonly Finding[]): void 
     it.machine,
     it.code.slice(0, 6),
   ];
-  const rows = [...status.workers.map(workerRow), ...status.unreachableWorkers.map((at) => [at, 'unreachable'])];
+  const rows = [
+    ...status.workers.map((it) => withZone(workerRow(it), zoneOf(it))),
+    ...status.unreachableWorkers.map((at) => withZone([at, 'unreachable'], null)),
+  ];
   if (rows.length > 0)
     print(
       formatTable([
-        ['worker', 'role', 'state', 'term', 'tail', 'commit', 'applied', 'lease', 'memory', 'machine', 'code'],
+        withZone(
+          ['worker', 'role', 'state', 'term', 'tail', 'commit', 'applied', 'lease', 'memory', 'machine', 'code'],
+          'zone',
+        ),
         ...rows,
       ]),
     );
@@ -158,6 +170,7 @@ function printStatus(status: ClusterStatus, findings: readonly Finding[]): void 
   if (logs !== null) for (const line of [describeLogs(logs), ...describeGroups(logs)]) print(printable(line));
   for (const line of describeTimers(status.workers)) print(printable(line));
   for (const line of describeArchive(status.workers)) print(printable(line));
+  for (const line of describeSpares(status.workers)) print(printable(line));
   for (const line of brokenLines(status.brokenLinks)) print(printable(line));
   for (const line of describeVersions({ cluster: status })) print(printable(line));
   for (const line of describeLinks(status)) print(line);

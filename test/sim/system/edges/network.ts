@@ -27,6 +27,7 @@ export class Network {
   readonly schedule: Schedule;
   readonly #random: Random;
   readonly #ports = new Map<string, Port>();
+  readonly #parted = new Set<string>();
 
   constructor(schedule: Schedule, random: Random) {
     this.schedule = schedule;
@@ -35,6 +36,19 @@ export class Network {
 
   delay(): number {
     return this.#random.skewed(0.1, 2);
+  }
+
+  /** No frame passes between the processes of these names, until `heal`. */
+  part(one: string, other: string): void {
+    this.#parted.add(`${one} ${other}`).add(`${other} ${one}`);
+  }
+
+  heal(): void {
+    this.#parted.clear();
+  }
+
+  areParted(one: Process, other: Process): boolean {
+    return this.#parted.size > 0 && this.#parted.has(`${one.name} ${other.name}`);
   }
 
   transportOf(owner: Process): Transport {
@@ -66,7 +80,8 @@ export class Network {
       if (isCancelled) return;
       const port = this.#ports.get(options.address);
       if (port === undefined || !port.owner.isAlive) options.failed('connect ECONNREFUSED');
-      else if (owner.isCutOff || port.owner.isCutOff) owner.after(RESEND_MILLIS, connect);
+      else if (owner.isCutOff || port.owner.isCutOff || this.areParted(owner, port.owner))
+        owner.after(RESEND_MILLIS, connect);
       else accept(port);
     };
     const accept = (port: Port): void => {
@@ -178,7 +193,8 @@ class LinkEnd implements Link {
   readonly #deliver = (): void => {
     const receiver = this.other.#owner;
     if (!receiver.isAlive) return;
-    if (receiver.isCutOff || (this.#owner.isCutOff && this.#owner.isAlive))
+    const isParted = this.#network.areParted(this.#owner, receiver);
+    if (isParted || receiver.isCutOff || (this.#owner.isCutOff && this.#owner.isAlive))
       this.#network.schedule.after(RESEND_MILLIS, this.#deliver);
     else receiver.handle(() => this.#sent.shift()?.());
   };

@@ -1,0 +1,61 @@
+/**
+ * What the loss of one zone does to the scribes. A zone is a label for servers that can fail together. No quorum counts
+ * zones: they only decide which layouts are refused, reported or chosen.
+ */
+import { type MembershipChange, planChange } from './membership.ts';
+import { quorumsOf } from './quorum.ts';
+import type { Configuration, ScribeId, StorageUuid, Voters } from './types.ts';
+
+/** Null: the scribe has no label. Undefined: it has not been asked in time. Either counts as a zone of its own. */
+export type ZoneOf = (storageUuid: StorageUuid) => string | null | undefined;
+
+/** A zone without which no leader can be elected. */
+export interface ZoneRisk {
+  readonly zone: string;
+  readonly scribes: readonly ScribeId[];
+  /** How many scribes too few are left for a vote quorum, which is never smaller than a commit quorum. */
+  readonly shortfall: number;
+  /** True if the zone has a commit quorum, so that an acknowledged entry may be nowhere else. */
+  readonly commitsAlone: boolean;
+}
+
+/** The worst first. */
+export function risksOf(voters: Voters, zoneOf: ZoneOf): ZoneRisk[] {
+  const { commit, vote } = quorumsOf(voters);
+  const zones = new Set(voters.scribes.flatMap(({ storageUuid }) => zoneOf(storageUuid) ?? []));
+  return [...zones]
+    .map((zone) => {
+      const scribes = voters.scribes.filter(({ storageUuid }) => zoneOf(storageUuid) === zone).map((it) => it.scribeId);
+      const shortfall = vote - (voters.scribes.length - scribes.length);
+      return { zone, scribes, shortfall, commitsAlone: scribes.length >= commit };
+    })
+    .filter(({ shortfall }) => shortfall > 0)
+    .sort((one, other) => other.shortfall - one.shortfall);
+}
+
+export function describeRisk(voters: Voters, { zone, scribes, commitsAlone }: ZoneRisk): string {
+  const { commit, vote } = quorumsOf(voters);
+  const left = voters.scribes.length - scribes.length;
+  const stops = `it takes ${commit} to commit and ${vote} to elect`;
+  const loses = commitsAlone ? ', and acknowledged entries may be in that zone only' : '';
+  return `without zone ${zone} (${scribes.join(', ')}), ${left} of ${voters.scribes.length} scribes are left: ${stops}${loses}`;
+}
+
+/**
+ * Says how a change makes the loss of a zone worse than it is now. Null if it does not, so that a bad layout can be
+ * mended step by step, and if the change is refused or done anyway.
+ */
+export function whyWorse(configuration: Configuration, change: MembershipChange, zoneOf: ZoneOf): string | null {
+  const plan = planChange(configuration, change);
+  if (plan.kind !== 'append') return null;
+  const goal = plan.configuration.target ?? plan.configuration;
+  const [[before], [after]] = [risksOf(configuration, zoneOf), risksOf(goal, zoneOf)];
+  const isWorse =
+    after !== undefined &&
+    (before === undefined || after.shortfall > before.shortfall || (after.commitsAlone && !before.commitsAlone));
+  if (isWorse) return describeRisk(goal, after);
+  const zones = configuration.scribes.map(({ storageUuid }) => zoneOf(storageUuid));
+  const isLabelled = !zones.includes(null) && zones.some((zone) => zone !== undefined);
+  if (!isLabelled || !('member' in change) || zoneOf(change.member.storageUuid) !== null) return null;
+  return `scribe ${change.member.scribeId} has no zone, so it may share one with any other`;
+}

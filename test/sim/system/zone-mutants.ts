@@ -1,0 +1,42 @@
+/** Each rule for spares and for the leader's zone is left out once. */
+import type { SystemMutant } from './mutants.ts';
+
+const without = (find: string, replace: string, file = 'core/worker/replacement.js') => [{ file, find, replace }];
+
+export const ZONE_MUTANTS: readonly SystemMutant[] = [
+  {
+    name: 'a spare of any zone replaces a scribe',
+    scenario: 'spares',
+    caughtBy: 'zone-loss-stops-service',
+    seed: 1,
+    patches: without('whyWorse(configuration, change, seen.zoneOf)', 'null'),
+  },
+  {
+    name: 'a leader takes a scribe for dead that other workers reach',
+    scenario: 'spares',
+    caughtBy: 'living-scribe-replaced',
+    seed: 1,
+    patches: without('reaches(status, uuid)', 'false', 'worker/placement/scribe-watch.js'),
+  },
+  {
+    name: 'a scribe is replaced while others are unwell',
+    scenario: 'spares',
+    caughtBy: 'replaced-in-a-partition',
+    seed: 1,
+    patches: without('if (unwell.length > 0)', 'if (false)'),
+  },
+  {
+    name: 'a change waits for ever for a spare that has died',
+    scenario: 'spares',
+    caughtBy: 'change-never-ends',
+    seed: 1,
+    patches: without('if (lost !== undefined)', 'if (false)'),
+  },
+  {
+    name: 'leadership goes to a worker that wants it elsewhere',
+    scenario: 'zoneLoss',
+    caughtBy: 'leadership-flaps',
+    seed: 1,
+    patches: without(' && !isMisplaced(it)', '', 'core/worker/leader-zone.js'),
+  },
+];
