@@ -94,6 +94,7 @@ const FILES = {
     'e2e/unsafe-recovery',
     'e2e/unsteady',
     'e2e/write-gap',
+    'e2e/zones',
     'model',
     'operator/unsafe-recovery',
     'sim/election-times',

@@ -26,6 +26,8 @@ export interface ObjectHolder<Call = ObjectCall> {
   call(call: Call): Promise<Answer>;
   /** True if it is known to be in the caller's zone. */
   isNear?(): boolean;
+  /** Resolves when it has told its zone, or cannot. */
+  locate?(): Promise<void>;
 }
 
 export class ObjectLink implements ObjectHolder<ObjectCall | PackCall> {
@@ -35,6 +37,7 @@ export class ObjectLink implements ObjectHolder<ObjectCall | PackCall> {
   #connection: Promise<Connection> | null = null;
   #isNear = false;
   #askZoneAt = 0;
+  #located = Promise.resolve();
 
   constructor(access: Access, address: string) {
     this.#access = access;
@@ -54,17 +57,20 @@ export class ObjectLink implements ObjectHolder<ObjectCall | PackCall> {
 
   /** Never waits: the first call asks the scribe, and later ones have its answer. */
   isNear(): boolean {
+    void this.locate();
+    return this.#isNear;
+  }
+
+  locate(): Promise<void> {
     const { zone } = this.#access;
-    if (zone === undefined || this.#closing.signal.aborted || systemClock.now() < this.#askZoneAt) return this.#isNear;
+    if (zone === undefined || this.#closing.signal.aborted || systemClock.now() < this.#askZoneAt) return this.#located;
     this.#askZoneAt = systemClock.now() + ZONE_MILLIS;
     this.#connection ??= this.#connect();
-    void this.#connection
-      .then(statusOver)
-      .catch(() => null)
-      .then((status) => {
-        this.#isNear = status?.zone === zone;
-      });
-    return this.#isNear;
+    const told = this.#connection.then(statusOver).catch(() => null);
+    this.#located = told.then((status) => {
+      this.#isNear = status?.zone === zone;
+    });
+    return this.#located;
   }
 
   close(): void {

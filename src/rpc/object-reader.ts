@@ -4,7 +4,7 @@
  */
 import { ScriptoriumError } from '../errors.ts';
 import { CHECKSUM_BYTES, type Descriptor, idOf, type ObjectId, pageOf, partsOf, sha256 } from '../wire/objects.ts';
-import { ask, type ObjectHolder } from './object-links.ts';
+import { ask, gather, type ObjectHolder } from './object-links.ts';
 import { FAST_MILLIS, fromAny, Source } from './sources.ts';
 
 /** Number of blocks that are read ahead. More would make slow links ask a second scribe for more of them. */
@@ -41,6 +41,7 @@ export class ObjectReader {
       if (idOf(descriptor) !== id) throw wrong();
       return descriptor;
     });
+    await gather(holders, 1, async (holder) => await holder.locate?.()); // or the first blocks would come from afar
     const table = await fromAny(sources, `the checksums of object ${id}`, 1, async (holder) => {
       const pages: Uint8Array[] = [];
       for (let block = descriptor.blocks; block < partsOf(descriptor); block++)

@@ -90,6 +90,15 @@ const silentB = (answersAt: string | null, ...brokenLinks: readonly BrokenLink[]
   ],
   brokenLinks: [refused(null, 'b:1'), ...brokenLinks],
 });
+/** One letter for each scribe, and for the two workers. */
+const zoned = (letters: string, first = 'x', second = 'y'): Planted => ({
+  scribes: [...letters].map((zone, at) => scribe('abc'.charAt(at), { zone })),
+  w1: { zone: first },
+  w2: { zone: second },
+});
+const SPARES = { afterMillis: 600_000, spares: [], waiting: null, last: null };
+const SILENT_SPARE = { address: 'd:1', scribeId: null, zone: null, state: 'unreachable' } as const;
+const ALL_ELECT = { ...madeUpCluster({}).configuration!, quorums: { commit: 3, vote: 3 } };
 const unlinked = { w1: { links: null }, w2: { links: null } };
 const digest = (text: string) => [{ index: 4, digest: text }];
 
@@ -404,6 +413,20 @@ const FAULTS: readonly (readonly [string, Planted, keyof typeof FINDINGS, string
   ],
   ['a damaged pack', { b: packs({ damaged: 1 }) }, 'damaged-pack', 'scribe b', /all of 1 pack$/],
   ['missing packs', { b: packs({ missing: 2 }) }, 'missing-pack', 'scribe b', /lacks 2 packs/],
+  ['two of three in a zone', zoned('xxy'), 'zone-holds-entries', 'the cluster', /zone x \(a, b\)/],
+  [
+    'a zone that quorums need',
+    { ...zoned('xyz'), configuration: ALL_ELECT },
+    'zone-holds-quorum',
+    'the cluster',
+    /3 to elect$/,
+  ],
+  ['workers in one zone', zoned('xyz', 'x', 'x'), 'zone-holds-workers', 'the cluster', /zone x/],
+  ['a missing label', { ...zoned('xyz'), w2: {} }, 'no-zone', 'the cluster', /for w2$/],
+  ['workers that disagree', { w2: { leaderZone: 'y' } }, 'leader-zone', 'the cluster', /w1: none, w2: y/],
+  ['a leader without spares', { w2: { spares: SPARES } }, 'no-spare', 'worker w1', /not given/],
+  ['a silent spare', { w1: { spares: { ...SPARES, spares: [SILENT_SPARE] } } }, 'no-spare', 'the cluster', /d:1/],
+  ['a replacement', { w1: { spares: { ...SPARES, waiting: 'why' } } }, 'pending-replacement', 'the cluster', /why/],
   ['no room for packs', { b: packs({ isFull: true }) }, 'full-of-packs', 'scribe b', /no room/],
   [
     'a refused deploy',

@@ -2,12 +2,19 @@
  * `npm run sim -- --seed N [--seeds K] [--kind faults|members|…] [--engine real] [--leave-out 1,2] [--verbose]`:
  * run seeds N, N+1, …, with the real engine on the scribes' disks or without,
  * without the faults of those numbers; exit 1 at the first violation.
+ * `npm run sim -- system …` runs the simulation of the whole system instead.
  */
 import { parseArgs } from 'node:util';
 import { realCores } from './cores.ts';
 import { engineDisks } from './engine-disk.ts';
 import { reportFailure } from './report.ts';
 import { RUN_KINDS, replaySeed, runSeed } from './run.ts';
+
+if (process.argv[2] === 'system') {
+  process.argv.splice(2, 1);
+  await import('./system/main.ts');
+  process.exit();
+}
 
 const { values } = parseArgs({
   options: {

@@ -9,7 +9,8 @@ function checkLayout(facts: Facts): readonly Found[] {
   const { configuration, workers, unreachableWorkers } = facts.cluster;
   const unlabelled = serversIn(facts).filter((it) => zoneOf(it) === null);
   if (configuration === null || unlabelled.length === serversIn(facts).length) return [];
-  const found = risksOf(configuration, zonesAmong(scribesIn(facts), workers)).map(
+  const risks = risksOf(configuration, zonesAmong(scribesIn(facts), workers));
+  const found = risks.slice(0, 1).map(
     (risk): Found => ({
       code: risk.commitsAlone ? 'zone-holds-entries' : 'zone-holds-quorum',
       where: CLUSTER,

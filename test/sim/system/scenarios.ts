@@ -21,7 +21,7 @@ import {
 } from './stage.ts';
 import { commandOf } from './witness.ts';
 import type { World } from './world.ts';
-import { spares, zoneLoss } from './zone-scenarios.ts';
+import { nearReads, spares, zoneLoss } from './zone-scenarios.ts';
 
 const MEBIBYTE = 1024 * 1024;
 
@@ -309,6 +309,7 @@ export const SCENARIOS = {
   members,
   zoneLoss,
   spares,
+  nearReads,
   packs,
   mixed,
   namedLogs,

@@ -7,7 +7,18 @@ import { runSystem } from './run.ts';
 import { SCENARIOS, type ScenarioName } from './scenarios.ts';
 
 const SEEDS = budget(1, 20);
-const EVERY_RUN: readonly ScenarioName[] = ['lossy', 'deploys', 'rot', 'feed', 'sick', 'restore', 'packs', 'namedLogs'];
+const EVERY_RUN: readonly ScenarioName[] = [
+  'lossy',
+  'deploys',
+  'rot',
+  'feed',
+  'sick',
+  'restore',
+  'packs',
+  'zoneLoss',
+  'spares',
+  'namedLogs',
+];
 
 const shipped = await loadShipped();
 

@@ -1,4 +1,4 @@
-/** Each rule for spares and for the leader's zone is left out once. */
+/** Each rule for spares and zones is left out once. */
 import type { SystemMutant } from './mutants.ts';
 
 const without = (find: string, replace: string, file = 'core/worker/replacement.js') => [{ file, find, replace }];
@@ -8,7 +8,7 @@ export const ZONE_MUTANTS: readonly SystemMutant[] = [
     name: 'a spare of any zone replaces a scribe',
     scenario: 'spares',
     caughtBy: 'zone-loss-stops-service',
-    seed: 1,
+    seed: 10,
     patches: without('whyWorse(configuration, change, seen.zoneOf)', 'null'),
   },
   {
@@ -22,21 +22,28 @@ export const ZONE_MUTANTS: readonly SystemMutant[] = [
     name: 'a scribe is replaced while others are unwell',
     scenario: 'spares',
     caughtBy: 'replaced-in-a-partition',
-    seed: 1,
+    seed: 2,
     patches: without('if (unwell.length > 0)', 'if (false)'),
   },
   {
     name: 'a change waits for ever for a spare that has died',
     scenario: 'spares',
     caughtBy: 'change-never-ends',
-    seed: 1,
+    seed: 14,
     patches: without('if (lost !== undefined)', 'if (false)'),
   },
   {
     name: 'leadership goes to a worker that wants it elsewhere',
     scenario: 'zoneLoss',
     caughtBy: 'leadership-flaps',
-    seed: 1,
+    seed: 4,
     patches: without(' && !isMisplaced(it)', '', 'core/worker/leader-zone.js'),
+  },
+  {
+    name: 'a worker reads its snapshot from any zone',
+    scenario: 'nearReads',
+    caughtBy: 'read-from-afar',
+    seed: 1,
+    patches: without('able.find(isPreferred) ?? ', '', 'rpc/sources.js'),
   },
 ];

@@ -1,14 +1,18 @@
 /** A cluster in three zones: one of them is lost, and spares stand by while the network falls apart. */
+
 import { isStable } from '../../../src/core/membership.ts';
 import { membersOf } from '../../../src/core/quorum.ts';
 import type { WorkerStatus } from '../../../src/index.ts';
 import { demand } from '../violation.ts';
-import { Cluster, type Scribe, type Server } from './cluster.ts';
+import { Cluster, type Scribe, type Server, type Worker } from './cluster.ts';
+import { Process } from './edges/process.ts';
+import type { Line } from './ledger.ts';
 import { disturb, PROGRESS, type Stage, snapshot } from './stage.ts';
 import { Witness } from './witness.ts';
 import type { World } from './world.ts';
 
 const ZONES = ['x', 'y', 'z'];
+const BALLAST_BYTES = 4_000_000;
 const AFTER_MILLIS = 8000;
 /** Time enough for an election, for links to be given up, and for the wait before a replacement. */
 const LONG_MILLIS = 3 * AFTER_MILLIS;
@@ -20,9 +24,14 @@ interface Zoned extends Stage {
 }
 
 /** Scribes and workers go round the zones. The spares are among the cluster's scribes, so faults hit them too. */
-async function beginZoned(world: World, spareZones: readonly string[], leaderZones: readonly string[] = []) {
+async function beginZoned(
+  world: World,
+  spareZones: readonly string[],
+  leaderZones: readonly string[] = [],
+  ballastBytes = 0,
+) {
   const random = world.random.fork();
-  const image = { version: 1, hasDigest: true, ballastBytes: 0, flaw: 'none', flawFrom: 0 } as const;
+  const image = { version: 1, hasDigest: true, ballastBytes, flaw: 'none', flawFrom: 0 } as const;
   const cluster = new Cluster(world, image, 3, random.pick([3, 5]));
   const voters = [...cluster.scribes];
   for (const servers of [voters, cluster.workers])
@@ -200,4 +209,49 @@ export async function spares(world: World): Promise<void> {
   await witness.demandWrites(40, PROGRESS);
   demand(await world.until(60_000, () => isSettled(stage)), 'change-never-ends', () => 'all servers are back');
   await loseZone(stage, random.pick(['x', 'y', 'y', 'z']));
+}
+
+/** A new worker reads its snapshot in its own zone, and so does a client its queries, until that worker fails. */
+export async function nearReads(world: World): Promise<void> {
+  const stage = await beginZoned(world, [], ['x', 'x', 'x'], BALLAST_BYTES);
+  const { cluster, witness, random } = stage;
+  await world.until(30_000, () => leaderOf(stage)?.zone === 'x');
+  demand(await snapshot(stage), PROGRESS, () => 'a healthy cluster takes no snapshot');
+  await world.sleep(2000);
+  const worker = cluster.workers[random.integer(1, 3)] as Worker;
+  const zone = zoneOf(worker);
+  cluster.kill(worker);
+  world.network.carried.clear();
+  cluster.startWorker(worker);
+  await world.until(30_000, () => worker.node?.whyNotReady() === null);
+  const nearBytes = cluster.scribes
+    .filter((scribe) => zoneOf(scribe) === zone)
+    .reduce((sum, { name }) => sum + (world.network.carried.get(`${name} ${worker.name}`) ?? 0), 0);
+  demand(nearBytes > 0.9 * BALLAST_BYTES, 'read-from-afar', () => `${nearBytes} bytes of the snapshot were near`);
+
+  const { Client } = new Process(world, 'reader').load('index.js');
+  const client = await Client.connect({ workers: [`127.0.0.1:${cluster.workers[0]?.port}`], zone });
+  const read = async (times: number): Promise<void> => {
+    for (let count = 0; count < times; count++) {
+      const last = witness.told.at(-1)?.command;
+      const lines: Line[] = JSON.parse(Buffer.from(await client.read(Buffer.of(0))).toString());
+      demand(
+        lines.some(([command]) => command === last),
+        'stale-read',
+        () => `command ${last} is missing`,
+      );
+      await world.sleep(200);
+    }
+  };
+  await read(10);
+  const before = worker.node?.metrics.reads ?? 0;
+  await read(10);
+  const served = (worker.node?.metrics.reads ?? 0) - before;
+  demand(served >= 10, 'read-from-afar', () => `${worker.name} has served ${served} of 10 reads`);
+  if (random.chance(0.5)) destroy(stage, [worker]);
+  else partition(stage, [worker], [...cluster.scribes, ...cluster.workers]);
+  await read(10);
+  await client.close();
+  world.network.heal();
+  await witness.judge();
 }

@@ -25,6 +25,8 @@ interface Port {
 
 export class Network {
   readonly schedule: Schedule;
+  /** Bytes that were sent, by the names of sender and receiver. */
+  readonly carried = new Map<string, number>();
   readonly #random: Random;
   readonly #ports = new Map<string, Port>();
   readonly #parted = new Set<string>();
@@ -184,7 +186,9 @@ class LinkEnd implements Link {
   }
 
   #transmit(bytes: number, arrive: () => void): void {
-    const { schedule } = this.#network;
+    const { schedule, carried } = this.#network;
+    const route = `${this.#owner.name} ${this.other.#owner.name}`;
+    carried.set(route, (carried.get(route) ?? 0) + bytes);
     this.#sent.push(arrive);
     this.#lastArrival = Math.max(this.#lastArrival, schedule.now + this.#network.delay()) + bytes / BYTES_PER_MILLI;
     schedule.at(this.#lastArrival, this.#deliver);
