@@ -85,7 +85,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'restore',
     caughtBy: 'another-history',
     seed: 1,
-    patches: [{ file: 'rpc/connection.js', find: 'options.keepTo?.(clusterId);', replace: '' }],
+    patches: [{ file: 'rpc/connection.js', find: 'options.keepTo?.(welcome.clusterId);', replace: '' }],
   },
   {
     name: 'a restored cluster gives out indexes a second time',
