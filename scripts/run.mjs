@@ -13,6 +13,7 @@ const PROGRAMS = {
   bench: [
     ['failover', 'bench/failover.js', 'how long writes stop when the leader is killed or frozen'],
     ['tls', 'bench/tls.js', 'what TLS costs of the throughput'],
+    ['archive', 'bench/archive.js', 'what an archive costs of the throughput'],
     ['redis', 'bench/redis.js', 'Redis behind the log, beside a plain Redis that fsyncs every write'],
     ['streams', 'bench/streams.js', 'appends to named logs, beside the reference server and plain propose'],
     ['sick-scribe', 'bench/sick-scribe.js', 'what a stalled or full scribe costs, beside a dead one (as root)'],

@@ -61,6 +61,7 @@ const FILES = {
     'cli/readback',
     'client/far-away',
     'client/first-to-answer',
+    'e2e/archiving',
     'e2e/certificates',
     'e2e/costly-commands',
     'e2e/crowds',

@@ -208,7 +208,7 @@ export const REQUESTS: { readonly [K in ClientRequest['kind']]: Extract<ClientRe
   writePack: { kind: 'writePack', request: 6, pack: 41, piece: PIECE },
   readPack: { kind: 'readPack', request: 6, pack: 41, block: 2, blocks: 64 },
   retainPacks: { kind: 'retainPacks', request: 6, catalog: CATALOG },
-  archived: { kind: 'archived', request: 6, report: { url: archive.url, index: 77, packs: [40, 41] } },
+  archived: { kind: 'archived', request: 6, report: { url: archive.url, index: 77 } },
   listPacks: { kind: 'listPacks', request: 6 },
   holdPacks: { kind: 'holdPacks', request: 6 },
   takeSnapshot: { kind: 'takeSnapshot', request: 9 },

@@ -72,7 +72,7 @@ test('P39: an archive waits for the last older server, and then older servers ar
     assert.rejects(setArchive(), { code: 'CHANGE_REFUSED', outcome: 'not-executed', message });
   await isRefused(/scribe b speaks 16, worker w2 speaks 16/);
   const toOlder = await connectTo(addressOf('b'), contacts);
-  const report = { ...archive, index: 1, packs: [] };
+  const report = { ...archive, index: 1 };
   await assert.rejects(
     toOlder.request((request) => encodeRequest({ kind: 'archived', request, report })),
     { code: 'WRONG_PROTOCOL', outcome: 'not-executed' },

@@ -37,7 +37,7 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, () => Promise<
   'Change:': {
     members: async () => (await import('./change/members.ts')).MEMBERS_COMMANDS,
     snapshot: async () => (await import('./change/snapshot.ts')).SNAPSHOT_COMMANDS,
-    archive: async () => [(await import('./watch/verify-archive.ts')).verifyArchiveCommand],
+    archive: async () => (await import('./change/archive.ts')).ARCHIVE_COMMANDS,
     redis: async () => (await import('./change/redis.ts')).REDIS_COMMANDS,
     certificate: async () => (await import('./change/certificate.ts')).CERTIFICATE_COMMANDS,
     token: async () => (await import('./change/token.ts')).TOKEN_COMMANDS,

@@ -13,11 +13,10 @@ export interface ListedPack {
   readonly isDamaged: boolean;
 }
 
-/** What a worker tells the scribes of the archive at `url`: it is whole through log entry `index`, and has these packs. */
+/** What a worker tells the scribes of the archive at `url`: it is whole through log entry `index`, with the packs that these entries need. */
 export interface ArchiveReport {
   readonly url: string;
   readonly index: number;
-  readonly packs: readonly number[];
 }
 
 export type PackCall =
@@ -70,8 +69,6 @@ export function encodePackMessage(message: PackRequest | PackReply): Uint8Array 
   } else if (message.kind === 'archived') {
     writeArchiveUrl(writer, message.report.url);
     writer.u64(message.report.index);
-    writer.u32(message.report.packs.length);
-    for (const id of message.report.packs) writer.u64(id);
   } else if (message.kind === 'packList') {
     writer.u32(message.packs.length);
     for (const { id, size, isDamaged } of message.packs) {
@@ -96,7 +93,7 @@ export function readPackCall(type: number, head: ByteReader): PackCall {
     case FRAME_TYPES.retainPacks:
       return { kind: 'retainPacks', catalog: readCatalog(head) };
     case FRAME_TYPES.archived: {
-      const report = { url: readArchiveUrl(head), index: head.u64(), packs: readPerPack(head, () => head.u64()) };
+      const report = { url: readArchiveUrl(head), index: head.u64() };
       return { kind: 'archived', report };
     }
     case FRAME_TYPES.listPacks:

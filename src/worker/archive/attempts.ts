@@ -46,6 +46,11 @@ export class Attempts {
     return this.#errors.size === 0 ? null : Array.from(this.#errors, ([job, why]) => `${job}: ${why}`).join('; ');
   }
 
+  /** The jobs begin anew, and some may have nothing to do that would show them to succeed. */
+  forget(): void {
+    this.#errors.clear();
+  }
+
   /** Notes how `work` ends, and ends like it. */
   async once<T>(job: Job, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
     try {

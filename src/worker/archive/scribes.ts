@@ -39,7 +39,7 @@ export class Scribes {
       if (this.#busy.has(holder)) continue;
       this.#busy.add(holder);
       const done = (): boolean => this.#busy.delete(holder);
-      ask(holder, { kind: 'archived', report: { url, index, packs: [] } }, 'packsNoted').then(done, done);
+      ask(holder, { kind: 'archived', report: { url, index } }, 'packsNoted').then(done, done);
     }
   }
 
@@ -57,11 +57,13 @@ export class Scribes {
     return batches;
   }
 
-  /** The proven snapshots, oldest first. */
+  /** The proven snapshots, oldest first; one for each index. */
   async snapshots(): Promise<readonly Snapshot[]> {
     const { answers } = await listObjects(this.#voters.map(({ holder }) => holder));
     const proven = answers.flatMap(({ objects }) => objects.flatMap((object) => object.proven?.snapshot ?? []));
-    return proven.sort((one, other) => one.id.index - other.id.index);
+    return [...new Map(proven.map((snapshot) => [snapshot.id.index, snapshot])).values()].sort(
+      (one, other) => one.id.index - other.id.index,
+    );
   }
 
   blocks(snapshot: Snapshot, signal: AbortSignal): AsyncIterable<Uint8Array> {

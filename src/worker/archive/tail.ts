@@ -13,6 +13,8 @@ const DUE_BYTES = 2 * 1024 * 1024;
 /** Segments grow up to this size while the store is busy with the one before. */
 export const SEGMENT_BYTES = 16 * 1024 * 1024;
 const MAX_BYTES = 4 * SEGMENT_BYTES;
+/** Each takes some heap, however small it is. */
+const MAX_BATCHES = 100_000;
 const SLAB_BYTES = 1024 * 1024;
 
 export class Tail {
@@ -38,8 +40,8 @@ export class Tail {
   add(batch: Batch): void {
     const { length } = batch.bytes;
     const before = this.#waiting.at(-1);
-    if (this.#slabBytes > MAX_BYTES || (before !== undefined && lastIndex(before) + 1 !== batch.firstIndex))
-      this.#forget();
+    const isFull = this.#slabBytes > MAX_BYTES || this.#waiting.length >= MAX_BATCHES;
+    if (isFull || (before !== undefined && lastIndex(before) + 1 !== batch.firstIndex)) this.#forget();
     const slab = this.#slabFor(length);
     slab.buffer.set(batch.bytes, slab.used);
     this.#waiting.push({ ...batch, bytes: slab.buffer.subarray(slab.used, slab.used + length) });

@@ -51,6 +51,9 @@ export class Uploader {
   #oldestMillis: number | null = null;
   #gaps: readonly Gap[] = [];
   #orderAt = 0;
+  /** Timestamps of the last archived entry, and of the newest snapshot or else of some early entry. */
+  #lastMillis = 0;
+  #snapshotMillis: number | null = null;
   #pruneAt = systemClock.now() + PRUNE_MILLIS.first;
   #advanced: () => void = () => {};
 
@@ -110,6 +113,7 @@ export class Uploader {
       stopping.addEventListener('abort', end);
       try {
         const [run, after] = await this.#attempts.repeat('opening', ending.signal, () => this.#open(ending.signal));
+        this.#attempts.forget();
         this.#uploadSnapshots(run).catch(() => {}); // it ends with the run, as do these
         this.#report(run).catch(() => {});
         await this.#uploadLog(run, after);
@@ -129,6 +133,7 @@ export class Uploader {
     if (end.id.index > worker.driver.core.tail.index) throw otherHistory(end.id.index);
     this.#tail.skipThrough(end.id);
     this.#snapshotIndex = end.listing.snapshots.at(-1)?.index ?? 0;
+    this.#snapshotMillis = end.listing.snapshots.at(-1)?.millis ?? end.listing.segments[0]?.firstMillis ?? null;
     this.#index = end.id.index;
     // Another leader may have come further since the loss was noticed.
     if (end.id.index <= this.#lostAfter) return await this.#beginAtSnapshot(archive, end, signal);
@@ -223,6 +228,8 @@ export class Uploader {
     const isLevel = index >= this.#worker.driver.core.commit;
     this.#oldestMillis = isLevel ? null : first?.firstIndex === index + 1 ? first.timestampMillis : millis;
     this.#index = index;
+    this.#lastMillis = millis;
+    this.#snapshotMillis ??= millis;
     this.#tail.release(index);
     this.#advanced();
   }
@@ -236,10 +243,12 @@ export class Uploader {
   async #uploadSnapshots(run: Run): Promise<never> {
     const { signal } = run;
     const upload = async (): Promise<void> => {
-      for (const snapshot of await this.#scribes.snapshots()) {
-        const { index } = snapshot.id;
-        if (index > this.#snapshotIndex && index <= (this.#index ?? 0)) await this.#putSnapshot(run, snapshot);
-      }
+      const isDue = ({ id }: Snapshot): boolean => id.index > this.#snapshotIndex && id.index <= (this.#index ?? 0);
+      const due = (await this.#scribes.snapshots()).filter(isDue);
+      // One that cannot be read, or was dropped meanwhile, must not keep the newest out.
+      for (const older of due.slice(0, -1)) await this.#putSnapshot(run, older).catch(() => {});
+      if (due.length > 0) await this.#putSnapshot(run, due.at(-1)!);
+      await this.#snapshotDaily();
     };
     for (;;) {
       await sleep(POLL_MILLIS, signal);
@@ -249,10 +258,20 @@ export class Uploader {
     }
   }
 
+  /** A log that grows slowly has few snapshots. Retention needs one to delete anything, and a restore reads each segment after it. */
+  async #snapshotDaily(): Promise<void> {
+    const { options, host } = this.#worker;
+    const isDue = this.#lastMillis - (this.#snapshotMillis ?? this.#lastMillis) >= DAY_MILLIS;
+    if (!isDue || !host.canSnapshot || options.snapshotLogBytes === 0) return;
+    this.#snapshotMillis = this.#lastMillis;
+    await this.#takeSnapshot();
+  }
+
   async #putSnapshot({ archive, prerequisites, signal }: Run, snapshot: Snapshot): Promise<void> {
     const packs = await prerequisites.ofSnapshot(snapshot);
     await archive.putSnapshot({ snapshot, packs }, this.#scribes.blocks(snapshot, signal), signal);
     this.#snapshotIndex = snapshot.id.index;
+    this.#snapshotMillis = snapshot.timestampMillis;
     prerequisites.forgetBefore(snapshot.id.index);
   }
 

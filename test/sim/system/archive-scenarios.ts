@@ -1,5 +1,6 @@
 /** A simulated cluster archives while servers and the store fail. The archive is judged by what the store holds, and nothing else. */
 import { Archive } from '../../../src/archive/archive.ts';
+import { DAY_MILLIS } from '../../../src/archive/plan/retention.ts';
 import { coverAfter, holesOf, spansOf } from '../../../src/archive/plan/spans.ts';
 import { type Batch, lastIndex } from '../../../src/core/types.ts';
 import { decodeCatalog, encodeCatalogQuery } from '../../../src/logs/format/catalog.ts';
@@ -77,13 +78,17 @@ async function* batchesAfter(archive: Archive, index: number): AsyncGenerator<[B
 }
 
 /** Every acknowledged command after the entry `index` is there, at its place; and so are snapshots and code. */
-async function demandCommands(scene: Scene, { told }: Witness, index: number): Promise<void> {
+async function demandCommands(scene: Scene, { told, commandBytes }: Witness, index: number): Promise<void> {
   const archive = archiveOf(scene);
   const batches: Batch[] = [];
   for await (const [batch] of batchesAfter(archive, index)) batches.push(batch);
   for (const one of told.filter((it) => it.index > index)) {
     const { bytes = [] } = batches.find((batch) => lastIndex(batch) >= one.index) ?? {};
-    demand(Buffer.from(bytes).includes(commandOf(one.command)), 'not-archived', () => `entry ${one.index}`);
+    demand(
+      Buffer.from(bytes).includes(commandOf(one.command, commandBytes)),
+      'not-archived',
+      () => `entry ${one.index}`,
+    );
   }
   const { snapshots, bundles } = await archive.list();
   const codes = batches.flatMap(({ swap }) => swap?.to ?? []);
@@ -158,6 +163,33 @@ export async function archiveGaps(world: World): Promise<void> {
   const expected = JSON.stringify([{ from: spans[0]!.last.index + 1, to: (spans[1]?.first.index ?? 0) - 1 }]);
   demand(await world.until(20_000, () => gaps() === expected), 'gap-not-told', () => `${gaps()}, not ${expected}`);
   demand((await cluster.findings()).includes('archive-gap'), 'gap-not-told', () => 'no finding');
+}
+
+/** A cluster that writes little runs for a minute on each of five days, and keeps two. Nobody asks for a snapshot. */
+export async function archiveRetention(world: World): Promise<void> {
+  const scene = await start(world, (cluster) => {
+    cluster.workerOptions = { archive: { ...ARCHIVE, retentionDays: 2 } };
+  });
+  const { cluster } = scene;
+  const witness = new Witness(cluster);
+  witness.commandBytes = 100;
+  const firstOfDay: number[] = [];
+  for (let day = 0; day < 5; day++) {
+    witness.write();
+    await witness.demandWrites(10, PROGRESS);
+    firstOfDay.push(witness.told.at(-10)!.index);
+    await witness.rest();
+    await world.sleep(70_000);
+    await demandLevel(scene);
+    for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
+    world.leaptMillis += DAY_MILLIS;
+    if (day < 4) cluster.startAll();
+  }
+  const spans = spansOf(await archiveOf(scene).list());
+  const { index } = spans[0]!.first;
+  demand(spans.length === 1 && index < firstOfDay[3]!, 'not-archived', () => JSON.stringify(spans));
+  demand(index >= firstOfDay[1]! - 1, 'archive-unbounded', () => `it begins at ${index}; days began at ${firstOfDay}`);
+  await demandCommands(scene, witness, index);
 }
 
 /** Packs are merged and trimmed away while the store cannot take them. A restore to any entry still finds all that it needs. */

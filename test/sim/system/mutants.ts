@@ -120,4 +120,58 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     seed: 1,
     patches: [{ file: 'storage/packs/new-file.js', find: 'await this.#file?.datasync();', replace: '' }],
   },
+  {
+    name: 'a scribe drops log that is not archived',
+    scenario: 'archive',
+    caughtBy: 'hole-in-archive',
+    seed: 1,
+    patches: [{ file: 'scribe/retention/plan.js', find: 'if (index > awaited)', replace: 'if (false)' }],
+  },
+  {
+    name: 'a scribe that has restarted takes everything for archived',
+    scenario: 'archive',
+    caughtBy: 'hole-in-archive',
+    seed: 1,
+    patches: [
+      {
+        file: 'scribe/retention/archive-mark.js',
+        find: 'this.#report.index : 0',
+        replace: 'this.#report.index : Infinity',
+      },
+    ],
+  },
+  {
+    name: 'a scribe waits for the archive without a bound',
+    scenario: 'archiveGaps',
+    caughtBy: 'log-unbounded',
+    seed: 1,
+    patches: [
+      { file: 'scribe/retention/plan.js', find: 'facts.unarchivedBytes > facts.maxUnarchivedBytes', replace: 'false' },
+    ],
+  },
+  {
+    name: 'a scribe deletes packs that are not archived',
+    scenario: 'archivedPacks',
+    caughtBy: 'hole-in-archive',
+    seed: 1,
+    patches: [
+      { file: 'scribe/packs/keeper.js', find: 'catalog.index <= this.#options.archive.archived', replace: 'true' },
+    ],
+  },
+  {
+    name: 'the archiver takes only the packs that are live when it looks',
+    scenario: 'archivedPacks',
+    caughtBy: 'not-archived',
+    seed: 1,
+    patches: [
+      { file: 'worker/archive/prerequisites.js', find: '[...found, ...catalog.live', replace: '[...catalog.live' },
+    ],
+  },
+  {
+    name: 'a snapshot is archived before the log has reached it',
+    scenario: 'archive',
+    caughtBy: 'hole-in-archive',
+    seed: 1,
+    patches: [{ file: 'worker/archive/uploader.js', find: ' && id.index <= (this.#index ?? 0)', replace: '' }],
+  },
 ];

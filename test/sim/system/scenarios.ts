@@ -1,7 +1,7 @@
 /** What happens to a simulated cluster. Each scenario ends with the judgement of the promise, and some demand more. */
 
 import { demand } from '../violation.ts';
-import { archive, archivedPacks, archiveGaps } from './archive-scenarios.ts';
+import { archive, archivedPacks, archiveGaps, archiveRetention } from './archive-scenarios.ts';
 import { Process } from './edges/process.ts';
 import { lostPacks, namedLogs } from './log-scenarios.ts';
 import { packs } from './pack-scenario.ts';
@@ -316,6 +316,7 @@ export const SCENARIOS = {
   lostPacks,
   archive,
   archiveGaps,
+  archiveRetention,
   archivedPacks,
 };
 export type ScenarioName = keyof typeof SCENARIOS;

@@ -18,6 +18,7 @@ const EVERY_RUN: readonly ScenarioName[] = [
   'zoneLoss',
   'spares',
   'namedLogs',
+  'archive',
 ];
 
 const shipped = await loadShipped();

@@ -28,6 +28,8 @@ export class World {
   /** What the scenario did and what the servers logged. */
   readonly trace: string[] = [];
   events = 0;
+  /** Added to all wall clocks. */
+  leaptMillis = 0;
   #ticks: (() => void)[] = [];
   #end: (failure: unknown) => void = () => {};
 

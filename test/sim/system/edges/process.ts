@@ -58,7 +58,7 @@ export class Process {
       clearInterval: clear,
       clearImmediate: clear,
       simulatedRandom: () => this.random.next(),
-      simulatedNow: () => WALL_MILLIS_AT_START + Math.floor(world.schedule.now),
+      simulatedNow: () => WALL_MILLIS_AT_START + world.leaptMillis + Math.floor(world.schedule.now),
     });
   }
 

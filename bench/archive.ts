@@ -1,0 +1,98 @@
+/**
+ * `npm run bench -- archive [ROUNDS] [URL] [KEY_FILE]`: what an archive costs of the throughput with 1,000 writes in flight. Two
+ * clusters of three scribes and a worker are measured in turn, one of them with an archive: at URL, or in a temporary folder.
+ * Ends with 1 if it costs more than 10 %, or if the archive has not kept up.
+ */
+import assert from 'node:assert/strict';
+import { median } from '../src/base/median.ts';
+import { Client } from '../src/client/client.ts';
+import { Cluster } from '../src/tools/cluster/cluster.ts';
+import { scratchDirectory } from '../src/tools/cluster/scratch.ts';
+import { until } from '../src/tools/cluster/until.ts';
+import { commandTarget } from '../src/tools/load/command-target.ts';
+import { totalCpuSeconds } from '../src/tools/load/cpu.ts';
+import { runLoad } from '../src/tools/load/load.ts';
+import { keyValueWorkload } from '../src/tools/load/workload.ts';
+
+const MAX_COST = 0.1;
+const MAX_LAG_MILLIS = 2000;
+const VALUE_BYTES = 256;
+const LOAD = { outstanding: 1000, rate: null, batch: 1, seconds: 3, warmupSeconds: 0.5 };
+
+const [given = '9', url, keyFile] = process.argv.slice(2);
+const rounds = Number(given);
+if (!Number.isSafeInteger(rounds) || rounds < 1) throw new Error('the number of rounds is a whole number from 1');
+
+interface Round {
+  readonly throughput: number;
+  /** Processor time of the cluster and the client for each write. That of an S3 server is not in it. */
+  readonly cpuMicros: number;
+  /** Of the archive, when the load ends. */
+  readonly lagMillis: number;
+}
+
+interface Subject {
+  readonly cluster: Cluster;
+  readonly client: Client;
+  readonly rounds: Round[];
+}
+
+async function start(workerFlags: readonly string[]): Promise<Subject> {
+  const cluster = await Cluster.start({ workers: 1, workerFlags });
+  const client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
+  return { cluster, client, rounds: [] };
+}
+
+async function measure({ cluster, client }: Subject): Promise<Round> {
+  const pids = [process.pid, ...[...cluster.scribes, ...cluster.workers].map(({ id }) => cluster.process(id).pid)];
+  let before = 0;
+  const onStart = (): void => {
+    before = totalCpuSeconds(pids);
+  };
+  const target = commandTarget({ service: client, command: keyValueWorkload(VALUE_BYTES), batch: 1 });
+  const { throughput, acknowledged, errors } = await runLoad(target, { ...LOAD, onStart });
+  const cpuMicros = ((totalCpuSeconds(pids) - before) * 1e6) / acknowledged;
+  assert.deepEqual(errors, {});
+  const lagOf = async (): Promise<number> => {
+    const { archive } = await client.status();
+    assert.equal(archive === undefined ? null : archive.progress?.lastError, null);
+    return archive?.progress?.lagMillis ?? 0;
+  };
+  const lagMillis = await lagOf();
+  // What is left must not slow down the other cluster.
+  await until('the archive has caught up', async () => (await lagOf()) === 0 || undefined);
+  return { throughput: Math.round(throughput), cpuMicros, lagMillis };
+}
+
+function describe(name: string, { rounds: all }: Subject): string {
+  const throughputs = all.map(({ throughput }) => throughput);
+  const cpu = `${median(all.map(({ cpuMicros }) => cpuMicros))?.toFixed(2)} µs of CPU each`;
+  return `${name}: median ${median(throughputs)} writes/s, ${cpu}, of ${throughputs.join(', ')}`;
+}
+
+const scratch = scratchDirectory();
+const subjects: Subject[] = [];
+try {
+  subjects.push(await start([]));
+  subjects.push(await start(['--archive', url ?? scratch.path, ...(keyFile ? ['--archive-key', keyFile] : [])]));
+  for (const subject of subjects) await measure(subject); // until the code is compiled
+  for (let round = 0; round < rounds; round += 1)
+    for (const subject of round % 2 === 0 ? subjects : subjects.toReversed())
+      subject.rounds.push(await measure(subject));
+  const [plain, archived] = subjects as [Subject, Subject];
+  // Each round is compared with its neighbour in time.
+  const cost =
+    1 - median(archived.rounds.map(({ throughput }, round) => throughput / plain.rounds[round]!.throughput))!;
+  const lagMillis = Math.max(...archived.rounds.map((round) => round.lagMillis));
+  console.log(describe('without an archive', plain));
+  console.log(describe(`with ${url ?? 'a folder'}${keyFile ? ', encrypted' : ''}`, archived));
+  console.log(`the archive costs ${(100 * cost).toFixed(1)} % (target: ${100 * MAX_COST} % at most)`);
+  console.log(`at the end of a round it lagged by ${lagMillis} ms at most (target: ${MAX_LAG_MILLIS} ms)`);
+  if (cost > MAX_COST || lagMillis > MAX_LAG_MILLIS) process.exitCode = 1;
+} finally {
+  for (const { client, cluster } of subjects) {
+    await client.close();
+    await cluster.end();
+  }
+  scratch.remove();
+}

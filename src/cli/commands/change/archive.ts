@@ -1,0 +1,108 @@
+/** `archive`: changes where a running cluster archives, and makes keys. */
+import { createKeyFile } from '../../../archive/key-file.ts';
+import { pause, systemClock } from '../../../base/clock.ts';
+import type { ArchiveSetting } from '../../../core/types.ts';
+import { type Contacts, findLeader, type Leader, seeThrough } from '../../../operator/control/members.ts';
+import { describeArchive } from '../../../operator/monitor/archive-text.ts';
+import type { WorkerStatus } from '../../../status/status.ts';
+import { readArchiveOptions } from '../../../worker/archive/open.ts';
+import { defineCommand } from '../../command.ts';
+import { EXIT } from '../../exit-codes.ts';
+import { archiveIn, archiveOptions } from '../../options/archive-options.ts';
+import { badOption, filePath, url } from '../../options/options.ts';
+import { cluster, json, readContacts, tls, workers } from '../../options/shared.ts';
+import { note, print, printable, printJson } from '../../output.ts';
+import { ARCHIVE_GROUP, verifyArchiveCommand } from '../watch/verify-archive.ts';
+
+const CHANGE_MILLIS = 30_000;
+/** So long the first upload is waited for. A large snapshot takes longer, and `status` tells of it. */
+const FIRST_UPLOAD_MILLIS = 5000;
+const POLL_MILLIS = 100;
+
+const change = (contacts: Contacts, leader: Leader, archive: ArchiveSetting | null): Promise<Leader> =>
+  seeThrough(contacts, { leader, change: { kind: 'archive', archive }, deadlineMillis: CHANGE_MILLIS });
+
+/** An option that was forgotten must not turn encryption off, and one place must not get objects under two keys. */
+function withKey(wanted: ArchiveSetting, { configuration: { archive: now }, archive }: WorkerStatus): ArchiveSetting {
+  const keyId = wanted.keyId ?? (now ?? archive?.wanted)?.keyId;
+  if (now?.url === wanted.url && now.keyId !== keyId)
+    throw badOption(`${now.url} is written with ${now.keyId ? 'another key' : 'no key'}; a new key needs a new URL`);
+  return { ...wanted, ...(keyId !== undefined && { keyId }) };
+}
+
+async function firstUpload(contacts: Contacts, { configuration }: WorkerStatus): Promise<WorkerStatus> {
+  for (const end = systemClock.now() + FIRST_UPLOAD_MILLIS; ; await pause(POLL_MILLIS)) {
+    const { status } = await findLeader(contacts);
+    if ((status.archive?.progress?.index ?? 0) >= configuration.index || systemClock.now() >= end) return status;
+  }
+}
+
+const set = defineCommand({
+  group: ARCHIVE_GROUP,
+  name: 'set',
+  summary: 'archive to this URL from now on, or change its days; exit 5 if the leader cannot write there',
+  examples: ['s3://backups/orders --cluster data/cluster.json --archive-days 30'],
+  options: {
+    ...archiveOptions,
+    archive: url({ description: 's3://BUCKET/PREFIX, or a folder of all workers.', defaultValue: undefined }),
+    archiveKey: filePath({
+      description: 'File with a new key, which all workers need too; without it the key stays.',
+      defaultValue: undefined,
+    }),
+    cluster,
+    workers,
+    tls,
+    json,
+  },
+  operands: ['archive'],
+  async run(settings) {
+    const { wanted } = await readArchiveOptions(archiveIn(settings));
+    if (wanted === null) throw badOption('a URL is needed');
+    // As a URL it would name a folder.
+    if (settings.archive === 'off') throw badOption('`archive off` turns the archive off; write ./off for a folder');
+    const contacts = await readContacts(settings, settings.workers);
+    const leader = await findLeader(contacts);
+    const changed = await change(contacts, leader, withKey(wanted, leader.status));
+    const status = await firstUpload(contacts, changed.status);
+    if (settings.json) printJson(status.archive ?? {});
+    else for (const line of describeArchive([status])) print(printable(line));
+    if ((status.archive?.progress?.lastError ?? null) === null) return EXIT.done;
+    note('the archive is set, but the leader cannot write it yet; it keeps trying');
+    return EXIT.foundWrong;
+  },
+});
+
+const off = defineCommand({
+  group: ARCHIVE_GROUP,
+  name: 'off',
+  summary: 'stop archiving; what is in the store stays there',
+  examples: ['--cluster data/cluster.json'],
+  options: { cluster, workers, tls, json },
+  async run(settings) {
+    const contacts = await readContacts(settings, settings.workers);
+    const leader = await findLeader(contacts);
+    const before = leader.status.configuration.archive?.url ?? null;
+    await change(contacts, leader, null);
+    if (settings.json) printJson({ url: before });
+    else print(before === null ? 'this cluster has no archive' : printable(`nothing more is archived to ${before}`));
+    return EXIT.done;
+  },
+});
+
+const key = defineCommand({
+  group: ARCHIVE_GROUP,
+  name: 'key',
+  summary: 'write a new key for --archive-key into a new file',
+  examples: ['archive.key'],
+  options: { file: filePath({ description: 'The file to make.', defaultValue: undefined }), json },
+  operands: ['file'],
+  async run({ file, json: asJson }) {
+    if (file === undefined) throw badOption('a file is needed');
+    const { id } = await createKeyFile(file);
+    if (asJson) printJson({ file, keyId: id });
+    else print(`${file} has the key ${id}; keep a copy away from the cluster: nothing can be restored without it`);
+    return EXIT.done;
+  },
+});
+
+export const ARCHIVE_COMMANDS = [set, off, key, verifyArchiveCommand];
