@@ -57,6 +57,7 @@ const FILES = {
     'worker/small-state',
   ],
   soak: [
+    'archive/s3',
     'cli/interrupted',
     'cli/readback',
     'client/far-away',

@@ -112,12 +112,9 @@ export class Archive {
     let [part, held] = [0, [] as Uint8Array[]];
     const putPart = (): Promise<void> => this.#put('part', partKey(uploadOf(name), part++), encodePart(held), signal);
     for await (const block of checkedBlocks(head.snapshot, 'the snapshot for the archive', blocks)) {
-      // A full part waits for the next block, so that the last is written only when all have been checked.
-      if (held.length === PART_BLOCKS) {
-        await putPart();
-        held = [];
-      }
-      held.push(block);
+      if (held.push(block) < PART_BLOCKS) continue;
+      await putPart();
+      held = [];
     }
     if (held.length > 0) await putPart();
     await this.#put('snapshot', snapshotKey(name), encodeSnapshotHead(head), signal);

@@ -9,6 +9,7 @@ import {
   parsePartKey,
   parseSegmentKey,
   parseSnapshotKey,
+  partKey,
   type SegmentName,
   type SnapshotName,
   uploadOf,
@@ -52,7 +53,11 @@ export async function readListing(list: List, isSealed: boolean, options: ListOp
     upload.writtenMillis = Math.max(upload.writtenMillis, writtenMillis);
     uploads.set(name.upload, upload);
   }
-  const isComplete = (name: SnapshotName): boolean => (uploads.get(uploadOf(name))?.keys.length ?? 0) >= name.parts;
+  const isComplete = (name: SnapshotName): boolean => {
+    const { keys = [] } = uploads.get(uploadOf(name)) ?? {};
+    // Keys are sorted, so none is missing if the last that is needed is in its place.
+    return name.parts === 0 || keys[name.parts - 1] === partKey(uploadOf(name), name.parts - 1);
+  };
   const snapshots = heads.filter(isComplete);
 
   const { fromIndex = 0, untilIndex = Number.POSITIVE_INFINITY } = options;

@@ -1,6 +1,5 @@
 /** Which store a URL means. A URL goes into the log, the status and messages, so it must never hold a secret. */
 import { resolve } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { ScriptoriumError } from '../../errors.ts';
 import { FolderStore } from './folder.ts';
 import { S3Store } from './s3.ts';
@@ -15,7 +14,7 @@ const S3_URL = /^s3:\/\/[a-z0-9][a-z0-9._-]{1,62}(\/(?!\.\.?(\/|$))[\w!.*'()=+-]
 export function checkStoreUrl(url: string): string {
   if (url === '' || /\p{Cc}/u.test(url)) throw refused('is empty or has control characters');
   if (!/^[a-z][a-z0-9+.-]*:/i.test(url)) return resolve(url);
-  if (url.startsWith('file:///')) return resolve(fileURLToPath(url));
+  if (/^file:\/\/\/[^%?#]*$/.test(url)) return resolve(url.slice('file://'.length));
   if (/[@?#]/.test(url))
     throw refused('must hold no credentials or parameters; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY');
   const trimmed = url.replace(/\/$/, '');

@@ -16,7 +16,7 @@ export interface Deadline {
   allow(bytes: number): void;
 }
 
-type Verb = 'write' | 'read' | 'list' | 'delete';
+export type Verb = 'write' | 'read' | 'list' | 'delete';
 
 export class Requests {
   readonly #url: string;

@@ -1,16 +1,24 @@
 /** A bucket as a store. It uses only the four requests that every S3 server has: put, get, list and delete of one object. */
 import type { Readable } from 'node:stream';
 import type * as Sdk from '@aws-sdk/client-s3';
-import { type Deadline, Requests } from './requests.ts';
+import { pause } from '../../base/clock.ts';
+import { random } from '../../base/random.ts';
+import { type Deadline, Requests, type Verb } from './requests.ts';
 import type { ByteRange, Store, StoredObject, StoreOptions } from './store.ts';
 
 const DEFAULT_REGION = 'us-east-1';
+const MAX_RETRIES = 6;
+const FIRST_PAUSE_MILLIS = 20;
+const UNAUTHORIZED = 401;
+const FORBIDDEN = 403;
 const RANGE_NOT_SATISFIABLE = 416;
 
 interface Connection {
   readonly sdk: typeof Sdk;
   readonly client: Sdk.S3Client;
 }
+
+type Attempt<T> = (connection: Connection, deadline: Deadline) => Promise<T>;
 
 export class S3Store implements Store {
   readonly url: string;
@@ -31,18 +39,18 @@ export class S3Store implements Store {
   }
 
   put(key: string, parts: readonly Uint8Array[], signal?: AbortSignal): Promise<void> {
-    return this.#requests.run('write', key, signal, async (deadline) => {
-      const body = parts.length === 1 ? parts[0]! : Buffer.concat(parts);
+    const body = parts.length === 1 ? parts[0]! : Buffer.concat(parts);
+    return this.#ask('write', key, signal, async ({ sdk, client }, deadline) => {
       deadline.allow(body.length);
-      const { sdk, client } = await this.#connect();
       const command = new sdk.PutObjectCommand({ ...this.#address(key), Body: body });
-      await client.send(command, { abortSignal: deadline.signal });
+      const { ETag } = await client.send(command, { abortSignal: deadline.signal });
+      // The client takes any status 200 for success, also that of a web server which is no store.
+      if (ETag === undefined) throw new Error('the answer is not that of an S3 server');
     });
   }
 
   get(key: string, range: ByteRange, signal?: AbortSignal): Promise<Uint8Array | null> {
-    return this.#requests.run('read', key, signal, async (deadline) => {
-      const { sdk, client } = await this.#connect();
+    return this.#ask('read', key, signal, async ({ sdk, client }, deadline) => {
       const Range = `bytes=${range.offset}-${range.offset + range.length - 1}`;
       try {
         const command = new sdk.GetObjectCommand({ ...this.#address(key), Range });
@@ -50,8 +58,7 @@ export class S3Store implements Store {
       } catch (error) {
         // Not every 404: that of a missing bucket, or of a proxy, says nothing about the object.
         if (error instanceof sdk.NoSuchKey) return null;
-        if ((error as Partial<Sdk.S3ServiceException>).$metadata?.httpStatusCode === RANGE_NOT_SATISFIABLE)
-          return new Uint8Array(0);
+        if (statusOf(error) === RANGE_NOT_SATISFIABLE) return new Uint8Array(0);
         throw error;
       }
     });
@@ -74,10 +81,11 @@ export class S3Store implements Store {
   }
 
   delete(keys: readonly string[], signal?: AbortSignal): Promise<void> {
-    return this.#requests.deleteEach(keys, signal, async (key, deadline) => {
-      const { sdk, client } = await this.#connect();
-      await client.send(new sdk.DeleteObjectCommand(this.#address(key)), { abortSignal: deadline.signal });
-    });
+    return this.#requests.deleteEach(keys, signal, (key, deadline) =>
+      this.#withRetries(deadline, ({ sdk, client }) =>
+        client.send(new sdk.DeleteObjectCommand(this.#address(key)), { abortSignal: deadline.signal }),
+      ),
+    );
   }
 
   close(): void {
@@ -89,11 +97,10 @@ export class S3Store implements Store {
   }
 
   async *#pages(folder: string, startAfter: string, signal?: AbortSignal) {
-    const tokens = new Set<string>();
+    const tokens = new Set(['']);
     let token: string | undefined;
     do {
-      const page = await this.#requests.run('list', folder, signal, async (deadline) => {
-        const { sdk, client } = await this.#connect();
+      const page = await this.#ask('list', folder, signal, async ({ sdk, client }, deadline) => {
         const command = new sdk.ListObjectsV2Command({
           Bucket: this.#bucket,
           Prefix: this.#prefix + folder,
@@ -104,10 +111,11 @@ export class S3Store implements Store {
         const answer = await client.send(command, { abortSignal: deadline.signal });
         // The client takes any answer with status 200, also an empty one, for a listing without objects.
         if (answer.IsTruncated === undefined) throw new Error('the answer is no listing');
-        token = answer.IsTruncated ? (answer.NextContinuationToken ?? '') : undefined;
-        if (token === '' || tokens.has(token ?? '')) throw new Error('the listing does not go on');
+        if (answer.IsTruncated && tokens.has(answer.NextContinuationToken ?? ''))
+          throw new Error('the listing does not go on');
         return answer;
       });
+      token = page.IsTruncated ? page.NextContinuationToken : undefined;
       if (token !== undefined) tokens.add(token);
       yield page;
     } while (token !== undefined);
@@ -117,18 +125,44 @@ export class S3Store implements Store {
     return { Bucket: this.#bucket, Key: this.#prefix + key };
   }
 
-  #connect(): Promise<Connection> {
+  #ask<T>(verb: Verb, key: string, signal: AbortSignal | undefined, attempt: Attempt<T>): Promise<T> {
+    return this.#requests.run(verb, key, signal, (deadline) => this.#withRetries(deadline, attempt));
+  }
+
+  /** The client's own retries end when an answer begins, so they would not cover a body that is cut. */
+  async #withRetries<T>(deadline: Deadline, attempt: Attempt<T>): Promise<T> {
     this.#connection ??= connect(this.#endpoint);
-    return this.#connection;
+    const connection = await this.#connection;
+    for (let retries = 0; ; retries++) {
+      try {
+        return await attempt(connection, deadline);
+      } catch (error) {
+        if (retries === MAX_RETRIES || isRefusal(error) || deadline.signal.aborted) throw error;
+      }
+      await pause(FIRST_PAUSE_MILLIS * 2 ** retries * (0.5 + random()));
+    }
   }
 }
 
+const metadataOf = (error: unknown): { httpStatusCode?: number; clockSkewCorrected?: true } =>
+  Object(error).$metadata ?? {};
+
+const statusOf = (error: unknown): number => metadataOf(error).httpStatusCode ?? 0;
+
+/** True if asking again would get the same answer. */
+const isRefusal = (error: unknown): boolean =>
+  ['NoSuchBucket', 'CredentialsProviderError'].includes(Object(error).name) ||
+  ([UNAUTHORIZED, FORBIDDEN].includes(statusOf(error)) && metadataOf(error).clockSkewCorrected !== true);
+
 /** The client takes long to load and much memory, so only a process that uses a bucket loads it. */
 async function connect(endpoint: string | undefined): Promise<Connection> {
+  // It warns of what its later versions will need, but this package fixes its version.
+  process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true';
   const sdk = await import('@aws-sdk/client-s3');
   const region = await new sdk.S3Client().config.region().catch(() => process.env.AWS_DEFAULT_REGION || DEFAULT_REGION);
   const client = new sdk.S3Client({
     region,
+    maxAttempts: 1,
     followRegionRedirects: true,
     // Servers other than Amazon's seldom have a host name for each bucket.
     ...(endpoint !== undefined && { endpoint, forcePathStyle: true }),
@@ -144,8 +178,8 @@ async function readBody(answer: Sdk.GetObjectCommandOutput, range: ByteRange, de
   const destroy = (): void => void body.destroy();
   deadline.signal.addEventListener('abort', destroy);
   try {
-    const offset = Number(/^bytes (\d+)-/.exec(answer.ContentRange ?? '')?.[1] ?? 0);
-    if (offset !== range.offset) throw new Error('the server has answered with another range of bytes');
+    const offset = Number(/^bytes (\d+)-/.exec(answer.ContentRange ?? '')?.[1]);
+    if (offset !== range.offset) throw new Error('the answer is not the range of bytes that was asked for');
     const chunks: Buffer[] = [];
     let length = 0;
     for await (const chunk of body as AsyncIterable<Buffer>) {
