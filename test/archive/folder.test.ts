@@ -1,10 +1,12 @@
 /** A folder as a store, and which URLs are taken. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { closeSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
+import { stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { after, test } from 'node:test';
+import { setTimeout as pause } from 'node:timers/promises';
 import { checkStoreUrl, openStore } from '../../src/archive/store/open.ts';
 import { ALL, checkContract } from './store-contract.ts';
 
@@ -19,6 +21,19 @@ test('a folder that cannot be used is not taken for an empty one', async () => {
   await assert.rejects(store.put('a/b', []), { code: 'STORE_FAILED', message: /file\/a\/b: ENOTDIR/ });
   await assert.rejects(store.get('a/b', ALL), { code: 'STORE_FAILED', outcome: 'not-executed' });
   await assert.rejects(store.folders(), { code: 'STORE_FAILED' });
+});
+
+test('calls to a folder that hangs end by their deadline, and leave threads for the rest of the process', async () => {
+  const pipe = join(folder, 'hangs');
+  execFileSync('mkfifo', [pipe]); // opening it waits for a writer
+  const store = openStore(folder, { timeoutMillis: 20 });
+  const hung = { code: 'STORE_FAILED', message: /not done after/ };
+  await Promise.all(Array.from({ length: 8 }, () => assert.rejects(store.get('hangs', ALL), hung)));
+  const isServed = await Promise.race([stat(folder).then(() => true), pause(10_000, false, { ref: false })]);
+  const writer = openSync(pipe, 'r+');
+  assert.equal(await openStore(folder).get('missing', ALL), null);
+  closeSync(writer);
+  assert.ok(isServed);
 });
 
 test('a URL has one spelling, and one with a secret is refused without repeating it', () => {

@@ -2,7 +2,8 @@
 import { mkdir, open, readdir, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { randomHex } from '../../base/random.ts';
-import { Requests } from './requests.ts';
+import { Lanes } from './lanes.ts';
+import { type Deadline, Requests, type Verb } from './requests.ts';
 import { type ByteRange, type Store, type StoredObject, type StoreOptions, UNFINISHED } from './store.ts';
 
 const PAGE_KEYS = 256;
@@ -19,7 +20,7 @@ export class FolderStore implements Store {
   }
 
   put(key: string, parts: readonly Uint8Array[], signal?: AbortSignal): Promise<void> {
-    return this.#requests.run('write', key, signal, async (deadline) => {
+    return this.#run('write', key, signal, async (deadline) => {
       const bytes = parts.length === 1 ? parts[0]! : Buffer.concat(parts);
       deadline.allow(bytes.length);
       const path = join(this.url, key);
@@ -37,7 +38,7 @@ export class FolderStore implements Store {
   }
 
   get(key: string, { offset, length }: ByteRange, signal?: AbortSignal): Promise<Uint8Array | null> {
-    return this.#requests.run('read', key, signal, async (deadline) => {
+    return this.#run('read', key, signal, async (deadline) => {
       await using file = await open(join(this.url, key)).catch(nullIfMissing);
       if (file === null) return null;
       const bytes = Buffer.allocUnsafe(Math.max(0, Math.min(length, (await file.stat()).size - offset)));
@@ -53,38 +54,43 @@ export class FolderStore implements Store {
   }
 
   async *list(folder: string, startAfter = '', signal?: AbortSignal): AsyncGenerator<StoredObject, void> {
-    const names = await this.#requests.run('list', folder, signal, () =>
-      readdir(join(this.url, folder)).catch(nullIfMissing),
-    );
+    const names = await this.#run('list', folder, signal, () => readdir(join(this.url, folder)).catch(nullIfMissing));
     const keys = (names ?? []).map((name) => folder + name).filter((key) => key > startAfter);
     keys.sort();
     for (let start = 0; start < keys.length; start += PAGE_KEYS) {
-      const page = keys.slice(start, start + PAGE_KEYS);
-      const found = await this.#requests.run('list', folder, signal, () =>
-        Promise.all(page.map((key) => stat(join(this.url, key)).catch(nullIfMissing))),
-      );
-      for (const [position, file] of found.entries())
-        if (file?.isFile()) yield { key: page[position]!, bytes: file.size, writtenMillis: Math.floor(file.mtimeMs) };
+      yield* await this.#run('list', folder, signal, async () => {
+        const page: StoredObject[] = [];
+        for (const key of keys.slice(start, start + PAGE_KEYS)) {
+          const file = await stat(join(this.url, key)).catch(nullIfMissing);
+          if (file?.isFile()) page.push({ key, bytes: file.size, writtenMillis: Math.floor(file.mtimeMs) });
+        }
+        return page;
+      });
     }
   }
 
   folders(signal?: AbortSignal): Promise<string[]> {
-    return this.#requests.run('list', '', signal, async () => {
+    return this.#run('list', '', signal, async () => {
       const entries = (await readdir(this.url, { withFileTypes: true }).catch(nullIfMissing)) ?? [];
       return entries.flatMap((entry) => (entry.isFile() ? [] : [entry.name])).sort();
     });
   }
 
   async delete(keys: readonly string[], signal?: AbortSignal): Promise<void> {
-    await this.#requests.deleteEach(keys, signal, (key) => rm(join(this.url, key), { force: true }));
+    for (const key of keys) await this.#run('delete', key, signal, () => rm(join(this.url, key), { force: true }));
     // Callers delete in steps, and a crash must not undo an earlier step while it keeps a later one.
-    await this.#requests.deleteEach([...new Set(keys.map((key) => dirname(key)))], signal, (folder) =>
-      syncDirectory(join(this.url, folder)).catch(nullIfMissing),
-    );
+    for (const folder of new Set(keys.map((key) => dirname(key))))
+      await this.#run('delete', folder, signal, () => syncDirectory(join(this.url, folder)).catch(nullIfMissing));
   }
 
   close(): void {
     this.#requests.close();
+  }
+
+  #run<T>(verb: Verb, key: string, signal: AbortSignal | undefined, work: (deadline: Deadline) => Promise<T>) {
+    return this.#requests.run(verb, key, signal, (deadline) =>
+      Lanes.of(this.url).run(deadline.signal, () => work(deadline)),
+    );
   }
 
   /** Another writer may have made the directories and not yet synced their names, so each writer syncs them once. */

@@ -7,7 +7,6 @@ import type { StoreOptions } from './store.ts';
 const DEFAULT_TIMEOUT_MILLIS = 10_000;
 const MIN_BYTES_PER_MILLI = (256 * 1024) / 1000;
 const MAX_REASON_LENGTH = 300;
-const DELETES_AT_ONCE = 16;
 
 export interface Deadline {
   /** Aborted when the caller no longer waits. */
@@ -61,18 +60,6 @@ export class Requests {
     return promise.finally(() => {
       for (const cancel of cancels) cancel();
     });
-  }
-
-  /** Runs one request for each key, a few at a time. */
-  async deleteEach(
-    keys: readonly string[],
-    signal: AbortSignal | undefined,
-    work: (key: string, deadline: Deadline) => Promise<unknown>,
-  ): Promise<void> {
-    for (let start = 0; start < keys.length; start += DELETES_AT_ONCE) {
-      const some = keys.slice(start, start + DELETES_AT_ONCE);
-      await Promise.all(some.map((key) => this.run('delete', key, signal, (deadline) => work(key, deadline))));
-    }
   }
 
   close(): void {

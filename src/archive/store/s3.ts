@@ -7,6 +7,7 @@ import { type Deadline, Requests, type Verb } from './requests.ts';
 import type { ByteRange, Store, StoredObject, StoreOptions } from './store.ts';
 
 const DEFAULT_REGION = 'us-east-1';
+const DELETES_AT_ONCE = 16;
 const MAX_RETRIES = 6;
 const FIRST_PAUSE_MILLIS = 20;
 const UNAUTHORIZED = 401;
@@ -80,12 +81,13 @@ export class S3Store implements Store {
     return names.sort();
   }
 
-  delete(keys: readonly string[], signal?: AbortSignal): Promise<void> {
-    return this.#requests.deleteEach(keys, signal, (key, deadline) =>
-      this.#withRetries(deadline, ({ sdk, client }) =>
+  async delete(keys: readonly string[], signal?: AbortSignal): Promise<void> {
+    const remove = (key: string): Promise<unknown> =>
+      this.#ask('delete', key, signal, ({ sdk, client }, deadline) =>
         client.send(new sdk.DeleteObjectCommand(this.#address(key)), { abortSignal: deadline.signal }),
-      ),
-    );
+      );
+    for (let start = 0; start < keys.length; start += DELETES_AT_ONCE)
+      await Promise.all(keys.slice(start, start + DELETES_AT_ONCE).map(remove));
   }
 
   close(): void {
