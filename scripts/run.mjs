@@ -31,6 +31,7 @@ const PROGRAMS = {
     ['upgrade', 'test/e2e/upgrade/main.js', 'a running cluster, from another version to this one and back'],
     ['install', 'test/e2e/install-main.js', 'the package, from an empty folder to the first durable append'],
     ['sentinel-clients', 'test/e2e/engine/sentinel-clients/main.js', 'Redis clients at real Sentinels, and at ours'],
+    ['archive', 'test/e2e/archive/main.js', 'a store that fails, the loss of all servers, and restores to any index'],
     ['big-logs', 'test/e2e/big-logs-main.js', 'named logs far larger than the memory of the workers'],
     ['sidekiq', 'test/e2e/engine/sidekiq-main.js', 'jobs of Sidekiq through rolling restarts of all workers'],
     ['redis-differential', 'test/e2e/engine/differential/main.js', 'random Redis commands, replayed late and compared'],
