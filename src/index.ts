@@ -43,6 +43,7 @@ export {
 } from './errors.ts';
 export type { WantedState } from './links/dialer.ts';
 export type { LinksStatus } from './links/links.ts';
+export type { OlderWorker } from './links/older-workers.ts';
 export type { TcpStatus } from './links/tcp-statistics.ts';
 export type { TransportChoice } from './links/transport/select.ts';
 export type { EntryContext, StateMachine, StateMachineFactory } from './machine/contract.ts';

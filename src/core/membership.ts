@@ -74,6 +74,13 @@ const keptOf = ({ archive, coldThrough, hadArchive }: Configuration): Partial<Co
   ...(hadArchive && { hadArchive }),
 });
 
+/** The configuration as if the cluster had never had an archive. */
+export const withoutArchive = ({ scribes, quorums, outgoing, target }: Configuration): Configuration => ({
+  ...voters(scribes, quorums),
+  ...(outgoing && { outgoing }),
+  ...(target && { target }),
+});
+
 const refused = (reason: string): Plan => ({ kind: 'refused', reason });
 
 export function withAddress<Known extends Configuration>(configuration: Known, member: ScribeMember): Known | null {

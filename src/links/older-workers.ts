@@ -10,6 +10,7 @@ import { PROTOCOL_MAX } from '../wire/protocols.ts';
 export const REMEMBERED_MILLIS = 10 * 60_000;
 const MAX_REMEMBERED = 64;
 
+/** A worker whose newest protocol is older than that of the server which tells of it. */
 export interface OlderWorker {
   readonly workerId: string;
   readonly address: string;

@@ -2,9 +2,9 @@
  * Which protocols this build speaks, and since which of them each thing exists. A link has one protocol, the newest that both
  * sides speak. Nothing newer is sent on it or accepted from it. CONTRIBUTING.md says how to add a protocol.
  */
-import type { MembershipChange } from '../core/membership.ts';
+import { type MembershipChange, withoutArchive } from '../core/membership.ts';
 import type { Message, ReadReply } from '../core/messages.ts';
-import type { Configuration } from '../core/types.ts';
+import type { Batch, Configuration } from '../core/types.ts';
 import { type ErrorCode, ScriptoriumError } from '../errors.ts';
 import { encodeConfigurationBatch } from './batch/batch.ts';
 import type { ClientReply, ClientRequest } from './client-protocol.ts';
@@ -85,15 +85,14 @@ export function whyTooNew(protocol: number, message: Message | ClientRequest | C
  * one gets them without the rest. Never for a server: its log must be the same as that of the others.
  */
 export function entriesIn(protocol: number, reply: ReadReply): ReadReply {
-  if (whyTooNew(protocol, reply) === null) return reply;
-  const batches = reply.batches.map((batch) => {
-    if (batch.configuration === undefined) return batch;
-    const { scribes, quorums, outgoing, target } = batch.configuration;
-    const voters = { scribes, ...(quorums && { quorums }), ...(outgoing && { outgoing }), ...(target && { target }) };
-    const { term, firstIndex, timestampMillis } = batch;
-    return encodeConfigurationBatch({ term, firstIndex, timestampMillis }, voters);
-  });
-  return { ...reply, batches };
+  return whyTooNew(protocol, reply) === null ? reply : { ...reply, batches: reply.batches.map(inOldestProtocol) };
+}
+
+/** The same entries, without what a configuration has gained since the oldest protocol. */
+export function inOldestProtocol(batch: Batch): Batch {
+  const { term, firstIndex, timestampMillis, configuration } = batch;
+  if (configuration === undefined) return batch;
+  return encodeConfigurationBatch({ term, firstIndex, timestampMillis }, withoutArchive(configuration));
 }
 
 /** The reply, or a failure that a client of this protocol can read in its place. Either tells the true outcome. */

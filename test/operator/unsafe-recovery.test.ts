@@ -17,7 +17,7 @@ import { StoppedScribe } from '../../src/operator/offline/stopped-scribe.ts';
 import { planRecovery, recover } from '../../src/operator/offline/unsafe-recovery.ts';
 import { inspectDirectory } from '../../src/storage/journal.ts';
 import { CLUSTER_GROUP } from '../../src/storage/journal-types.ts';
-import { encodeConfigurationBatch } from '../../src/wire/batch/batch.ts';
+import { decodeBatch, encodeConfigurationBatch } from '../../src/wire/batch/batch.ts';
 import { run, start } from '../cli/program.ts';
 import { alter } from '../e2e/inspection.ts';
 import { mountMemory } from '../harness/mount.ts';
@@ -231,6 +231,18 @@ test('P31: in the middle of a change the log of a scribe that was to leave is go
     made.map(({ scribeId, address }) => [scribeId, address]),
     [['a', '127.0.0.1:1']],
   );
+});
+
+test('P31: a recovered log has no archive in it, and so needs no newer protocol than its members say', async () => {
+  const lost = await twoOfFive();
+  const { scribes } = lost.file;
+  await appendMembers(lost.directoryOf('a'), { scribes, archive: { url: '/archive' } });
+  const into = temporaryDirectory();
+  await recover(await planRecovery([lost.directoryOf('a')], false), into, false);
+  const { journal } = await TestJournal.open(join(into, 'a'));
+  const { configuration } = decodeBatch(await journal.read(0, ENTRIES + 1, 1));
+  await journal.close();
+  assert.deepEqual(configuration, { scribes });
 });
 
 test('P31: the log of a scribe that was removed is refused before anything is confirmed', async () => {

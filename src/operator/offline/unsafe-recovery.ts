@@ -4,12 +4,14 @@
  * gone. The new cluster has a new id, so that no old server can join (R26), and a higher term than all survivors (R1).
  * Its log ends before the first unreadable entry (R31).
  */
+
 import { createHash } from 'node:crypto';
 import { rm } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { systemClock } from '../../base/clock.ts';
 import { randomHex } from '../../base/random.ts';
 import type { MissingEntry } from '../../core/effects.ts';
+import { withoutArchive } from '../../core/membership.ts';
 import { isCommitQuorum, isVoteQuorum, membersOf, votersOf } from '../../core/quorum.ts';
 import {
   type Configuration,
@@ -27,6 +29,7 @@ import type { JournalIdentity } from '../../storage/journal-types.ts';
 import { CLUSTER_GROUP } from '../../storage/journal-types.ts';
 import { decodeBatches, encodeConfigurationBatch } from '../../wire/batch/batch.ts';
 import type { PackProgress } from '../../wire/packs/pack.ts';
+import { inOldestProtocol } from '../../wire/protocols.ts';
 import { type ClusterFile, writeClusterFile } from '../files/cluster-file.ts';
 import { makeDirectory } from '../files/directories.ts';
 import { indexLeap, leapBatches } from './index-leap.ts';
@@ -200,20 +203,24 @@ export async function recover(
 
 /**
  * Copies the snapshot and the old log. Then appends a configuration that makes the new scribe the only member, and no-ops that
- * use up the indexes of all entries that may be lost.
+ * use up the indexes of all entries that may be lost. The new cluster has no archive, so nothing in it names one.
  */
 async function copy(log: SurvivingLog, plan: RecoveryPlan, target: OfflineJournal, file: ClusterFile): Promise<void> {
   const { snapshot, through, survivors } = plan;
   const source = snapshot && log.source(snapshot);
   if (source === undefined) throw refusal(`${snapshot?.directory} has changed since it was looked at`);
-  if (source !== null) await target.beginWith(source);
+  if (source !== null) {
+    const { id, configuration } = source.snapshot.configuration;
+    const kept = { id, configuration: withoutArchive(configuration) };
+    await target.beginWith({ ...source, snapshot: { ...source.snapshot, configuration: kept } });
+  }
   const start = source?.snapshot ?? { id: ORIGIN, timestampMillis: 0 };
   let writtenMillis = start.timestampMillis;
   for (let index = start.id.index + 1; index <= through.index; ) {
     let ticket = 0;
     for (const batch of decodeBatches(await log.read(index))) {
       if (batch.firstIndex > through.index) break;
-      ticket = target.journal.append(batch.bytes);
+      ticket = target.journal.append(inOldestProtocol(batch).bytes);
       index = batch.firstIndex + batch.count;
       writtenMillis = batch.timestampMillis;
     }

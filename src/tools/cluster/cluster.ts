@@ -7,7 +7,7 @@ import { join, relative } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { readClusterFile } from '../../operator/files/cluster-file.ts';
 import type { ScribeStatus, WorkerStatus } from '../../status/status.ts';
-import { scriptorium } from './command.ts';
+import { runCommand, scriptorium } from './command.ts';
 import { type DiskCondition, LazyDisk, NORMAL_SYNC_MILLIS } from './lazy-disk.ts';
 import {
   clusterFileIn,
@@ -21,7 +21,7 @@ import {
 import { freePorts } from './ports.ts';
 import { type Cut, Relay } from './relay.ts';
 import { scratchDirectory } from './scratch.ts';
-import type { ServerProcess } from './server-process.ts';
+import { PROGRAM, type ServerProcess } from './server-process.ts';
 import { ownersOf } from './socket-owners.ts';
 import { until } from './until.ts';
 import type { LinkSpeed } from './wire.ts';
@@ -99,7 +99,14 @@ export class Cluster extends LocalCluster {
     const disk = lazyDisk ? await LazyDisk.mount(directory, join(scratch.path, 'synced')) : null;
     const scribes = layout.scribes.flatMap(({ id, address }) => ['--scribe', `${id}=${address}`]);
     const flags = [...scribes, ...(tls ? ['--certificates'] : []), ...initFlags];
-    const { code, stderr } = await scriptorium('init', '--dir', directory, ...flags);
+    const { code, stderr } = await runCommand(
+      process.execPath,
+      options.program ?? PROGRAM,
+      'init',
+      '--dir',
+      directory,
+      ...flags,
+    );
     if (code !== 0) throw new Error(`init: ${stderr}`);
     const { clusterId } = await readClusterFile(clusterFileIn(directory));
     const cluster = new Cluster({ clusterId, ...layout }, options, scratch, disk);

@@ -96,9 +96,12 @@ async function rehearse(machine: string, previous: Build, current: Build): Promi
     assert.match((await rolling.run(current, 'status')).stdout, /no going back/);
     say('upgraded again, and the archive is on');
     await latecomers(cluster, rolling, previous, current);
+    say('latecomers were refused');
     await load.stop();
     for (const caller of callers) await workload.verify(caller);
-    say('clients of both versions read just what was acknowledged');
+    const verified = await rolling.run(current, 'archive', 'verify');
+    assert.equal(verified.code, 0, verified.stdout + verified.stderr);
+    say('the archive is whole; clients of both versions read just what was acknowledged');
   });
 }
 
