@@ -63,6 +63,7 @@ const FILES = {
     'client/far-away',
     'client/first-to-answer',
     'e2e/archiving',
+    'e2e/archive-restore',
     'e2e/certificates',
     'e2e/costly-commands',
     'e2e/crowds',

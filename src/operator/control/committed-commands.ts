@@ -3,6 +3,7 @@
  * is in the log twice. The table of sessions tells which of them took effect, as it does for state machines.
  */
 
+import type { Archive } from '../../archive/archive.ts';
 import { pause } from '../../base/clock.ts';
 import { type Batch, type EntryId, type Index, lastIndex, ORIGIN } from '../../core/types.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
@@ -10,7 +11,7 @@ import { CrashLocation } from '../../machine/crash-location.ts';
 import { machinePieces, Runner } from '../../machine/runner.ts';
 import { machineBatch } from '../../machine/tasks.ts';
 import { type Access, openSecurity, TLS } from '../../net/security.ts';
-import { BOOLEAN, FUNCTION, INDEX, optionsCheck, required, SIGNAL, TIME } from '../../options.ts';
+import { BOOLEAN, FUNCTION, INDEX, optionsCheck, required, SIGNAL, TEXT, TIME } from '../../options.ts';
 import { isRefusal } from '../../rpc/connection.ts';
 import { readClusterLog } from '../../rpc/log-reader.ts';
 import { ADDRESSES, CLUSTER_ID } from '../../rpc/option-rules.ts';
@@ -18,6 +19,8 @@ import { ScribeSurvey, type SurveyedScribe } from '../../rpc/scribe-survey.ts';
 import { listSnapshots, readSnapshot } from '../../rpc/snapshots.ts';
 import { askEach, workerIn } from '../../rpc/status-queries.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
+import { historyFrom } from '../archive/history.ts';
+import { openArchive } from '../archive/open.ts';
 
 /** A command that took effect, and its place in the log. */
 export interface CommittedCommand {
@@ -65,11 +68,17 @@ export interface CommittedOptions {
    */
   readonly live?: boolean;
   /**
-   * Called, and awaited, if commands that are wanted have been dropped: at the start, or after the reader has fallen far
-   * behind. Replace your copy by this state; the commands after it follow. The whole snapshot is in memory meanwhile.
+   * Called, and awaited, if commands that are wanted have been dropped and no archive gives them: at the start, or after
+   * the reader has fallen far behind.
+   * Replace your copy by this state; the commands after it follow. The whole snapshot is in memory meanwhile.
    * @defaultValue none: RANGE_GONE is thrown
    */
   readonly onSnapshot?: (snapshot: CommittedSnapshot) => void | Promise<void>;
+  /**
+   * File with the key of the cluster's archive, from which commands are read that the scribes have dropped.
+   * @defaultValue none: the archive is not encrypted
+   */
+  readonly archiveKeyFile?: string | undefined;
   /**
    * Ends the iteration, without an error.
    * @defaultValue none
@@ -85,6 +94,7 @@ const checkOptions = optionsCheck<CommittedOptions>({
   since: TIME,
   live: BOOLEAN,
   onSnapshot: FUNCTION,
+  archiveKeyFile: TEXT,
   signal: SIGNAL,
 });
 
@@ -94,7 +104,8 @@ const ATTEMPTS = 3;
 
 /**
  * Yields each command that took effect, once and in order, also one that an operator had skipped. It reads from the
- * scribes, so it costs the workers nothing. To go on later, remember the last index and ask from the next one.
+ * scribes, and from the cluster's archive what they have dropped, so it costs the workers nothing.
+ * To go on later, remember the last index and ask from the next one.
  * @example
  *   const where = { clusterId: cluster.clusterId, scribes: ['127.0.0.1:7101'] };
  *   for await (const { index, command } of committedCommands({ ...where, from: 100 })) console.log(index, command);
@@ -120,6 +131,8 @@ export async function* committedCommands(options: CommittedOptions): AsyncGenera
 interface Beginning {
   readonly reader: CommandReader;
   readonly replacement: CommittedSnapshot | null;
+  /** What comes before the scribes' log. */
+  readonly archived?: AsyncIterable<Batch>;
 }
 
 class Feed {
@@ -129,6 +142,9 @@ class Feed {
   /** The first entry that is still wanted; undefined: the first that is there. */
   #from: Index | undefined;
   #end: Index | undefined;
+  #archive: Archive | null = null;
+  /** Why the archive does not give the next command. */
+  #archiveFault: string | null = null;
 
   constructor(access: Access, options: CommittedOptions) {
     this.#access = access;
@@ -140,6 +156,7 @@ class Feed {
 
   close(): void {
     this.#survey.close();
+    this.#archive?.close();
   }
 
   get #isOver(): boolean {
@@ -147,7 +164,7 @@ class Feed {
   }
 
   async *commands(): AsyncGenerator<CommittedCommand, void> {
-    const { signal, onSnapshot } = this.#options;
+    const { onSnapshot } = this.#options;
     for (let fruitless = 1; ; fruitless++) {
       const beginning = await this.#beginWithRetries();
       if (beginning === null) return;
@@ -156,18 +173,53 @@ class Feed {
       // A replaced copy needs all that follows, also if the scribes that answer have only an older snapshot.
       this.#from = Math.max(replacement === null ? (this.#from ?? 0) : 0, reader.last.index + 1);
       if (replacement !== null) await onSnapshot?.(replacement);
-      const end = { until: this.#end ?? 0, signal };
       try {
-        for await (const batch of readClusterLog(this.#access, this.#survey.addresses, reader.last, end)) {
+        for await (const batch of this.#batches(beginning)) {
           if (batch.configuration !== undefined) this.#survey.learn(batch.firstIndex, batch.configuration);
           for (const command of reader.apply(batch, this.#from)) if (!this.#isOver) yield command;
-          if (lastIndex(batch) >= this.#from) [this.#from, fruitless] = [lastIndex(batch) + 1, 0];
+          if (lastIndex(batch) >= this.#from)
+            [this.#from, this.#archiveFault, fruitless] = [lastIndex(batch) + 1, null, 0];
         }
         return;
       } catch (error) {
         const mayBeginAgain = onSnapshot !== undefined || fruitless < ATTEMPTS;
         if (!isScriptoriumError(error) || error.code !== 'RANGE_GONE' || !mayBeginAgain) throw error;
       }
+    }
+  }
+
+  async *#batches({ reader, archived }: Beginning): AsyncGenerator<Batch, void> {
+    try {
+      for await (const batch of archived ?? []) {
+        if (this.#isOver) return;
+        yield batch;
+      }
+    } catch (error) {
+      if (this.#isOver) return;
+      if (!isScriptoriumError(error)) throw error;
+      this.#archiveFault = error.message;
+      throw new ScriptoriumError('RANGE_GONE', `the archive fails after entry ${reader.last.index}: ${error.message}`);
+    }
+    const end = { until: this.#end ?? 0, signal: this.#options.signal };
+    yield* readClusterLog(this.#access, this.#survey.addresses, reader.last, end);
+  }
+
+  /** Null if the archive does not have the entry `from`, or cannot be read. */
+  async #beginInArchive(url: string, from: Index): Promise<Beginning | null> {
+    const { since, signal, archiveKeyFile: keyFile, clusterId } = this.#options;
+    const sinceMillis = Number(since ?? 0);
+    try {
+      this.#archive ??= await openArchive({ url, keyFile, clusterId });
+      const isBefore = ({ index, millis }: { index: Index; millis: number }) => index < from || millis < sinceMillis;
+      const { start, batches, lastIndex: last } = await historyFrom(this.#archive, isBefore, signal);
+      if (last < from) throw new ScriptoriumError('RANGE_GONE', `it lacks entry ${last + 1}`);
+      const reader = new CommandReader(sinceMillis);
+      if (start !== null) await reader.restore(start.snapshot, start.blocks(), false);
+      return { reader, replacement: null, archived: batches() };
+    } catch (error) {
+      if (!isScriptoriumError(error)) throw error;
+      this.#archiveFault = error.message;
+      return null;
     }
   }
 
@@ -209,11 +261,22 @@ class Feed {
       ({ id, timestampMillis }) => id.index >= earliest && (id.index < from || timestampMillis < Number(since ?? 0)),
     );
     if (before === undefined && earliest === 0) return { reader, replacement: null };
+    const url = furthest.status.configuration.archive?.url;
+    // Who names no place wants a copy of the state, and a snapshot is the short way to that.
+    const wantsCommands = from > 1 || this.#options.from !== undefined || since !== undefined;
+    if (before === undefined && url !== undefined && wantsCommands && this.#archiveFault === null) {
+      const archived = await this.#beginInArchive(url, from);
+      if (archived !== null) return archived;
+    }
     const snapshot = before ?? (onSnapshot === undefined ? undefined : snapshots[0]);
     if (snapshot === undefined) {
       const wanted = since === undefined ? `entry ${from}` : `commands since ${new Date(since).toISOString()}`;
       const remedy = 'pass `onSnapshot` to begin again from a snapshot';
-      throw new ScriptoriumError('RANGE_GONE', `the log starts after entry ${earliest}, without ${wanted}; ${remedy}`);
+      const archive = this.#archiveFault === null ? '' : `, and the archive does not help (${this.#archiveFault})`;
+      throw new ScriptoriumError(
+        'RANGE_GONE',
+        `the log starts after entry ${earliest}, without ${wanted}${archive}; ${remedy}`,
+      );
     }
     const blocks = await reader.restore(snapshot, readSnapshot(this.#access, scribes, snapshot, signal), !before);
     const { id, timestampMillis } = snapshot;

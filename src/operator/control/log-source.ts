@@ -1,13 +1,16 @@
 /** Reads what has happened in a cluster: its log, and the snapshot that stands for the start of the log if that was dropped. */
 
-import type { Batch } from '../../core/types.ts';
-import { ScriptoriumError } from '../../errors.ts';
+import type { Archive } from '../../archive/archive.ts';
+import { type Batch, lastIndex, ORIGIN } from '../../core/types.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
 import type { Access } from '../../net/security.ts';
 import { readClusterLog } from '../../rpc/log-reader.ts';
 import { listSnapshots, readSnapshot } from '../../rpc/snapshots.ts';
 import { furthestScribe } from '../../rpc/status-queries.ts';
 import { decodeBatches } from '../../wire/batch/batch.ts';
 import type { SnapshotSource } from '../../wire/checked-blocks.ts';
+import { type ArchivedHistory, historyOfOneCode } from '../archive/history.ts';
+import { openArchive } from '../archive/open.ts';
 import { OfflineJournal } from '../offline/offline-journal.ts';
 import { StoppedScribe } from '../offline/stopped-scribe.ts';
 
@@ -47,22 +50,68 @@ async function* readEntries(scribe: StoppedScribe, after: number): AsyncGenerato
     }
 }
 
+/** How to read a running cluster's archive, if it has one. */
+export interface ArchiveReading {
+  readonly keyFile?: string | undefined;
+  readonly progress?: (step: string, share: number) => void;
+  /** Told why the history begins with what the scribes have, although there is an archive. */
+  readonly unused?: (why: string) => void;
+}
+
 /**
- * Passes the committed history of a running cluster to `use`, read from the scribe that knows most of it. If the scribe drops
+ * Passes the committed history of a running cluster to `use`. What the scribes have dropped comes from the archive. If they drop
  * what was not read yet, reading fails with RANGE_GONE. Rejects with UNREACHABLE if no scribe answers at `addresses`.
  */
 export async function withClusterHistory<T>(
   access: Access,
   addresses: readonly string[],
   use: (history: History) => Promise<T>,
+  { keyFile, progress, unused }: ArchiveReading = {},
 ): Promise<T> {
   const { address, status } = await furthestScribe(access, addresses);
   if (status.logStart.index === 0) return await use({ start: null, batches: () => readClusterLog(access, addresses) });
-  const oldest = (await listSnapshots(access, addresses)).findLast(
-    ({ snapshot }) => snapshot.id.index >= status.logStart.index,
-  );
+  const url = status.configuration.archive?.url;
+  let archive: Archive | undefined;
+  const archived = async (): Promise<History | null> => {
+    if (url === undefined) return null;
+    archive = await openArchive({ url, keyFile, clusterId: access.clusterId });
+    const found = await historyOfOneCode(archive, undefined, progress);
+    if (found.lastIndex >= status.logStart.index) return continued(found, access, addresses);
+    throw new ScriptoriumError('RANGE_GONE', `it ends at entry ${found.lastIndex}, before the scribes' log begins`);
+  };
+  try {
+    const history = await archived().catch((error: unknown) => {
+      if (!isScriptoriumError(error)) throw error;
+      unused?.(error.message);
+      return null;
+    });
+    return await use(history ?? (await keptHistory(access, addresses, address, status.logStart.index)));
+  } finally {
+    archive?.close();
+  }
+}
+
+const continued = ({ start, batches }: ArchivedHistory, access: Access, addresses: readonly string[]): History => ({
+  start,
+  async *batches() {
+    let last = start?.snapshot.id ?? ORIGIN;
+    for await (const batch of batches()) {
+      yield batch;
+      last = { index: lastIndex(batch), term: batch.term };
+    }
+    yield* readClusterLog(access, addresses, last);
+  },
+});
+
+async function keptHistory(
+  access: Access,
+  addresses: readonly string[],
+  address: string,
+  logStart: number,
+): Promise<History> {
+  const oldest = (await listSnapshots(access, addresses)).findLast(({ snapshot }) => snapshot.id.index >= logStart);
   if (oldest === undefined) throw new ScriptoriumError('CORRUPT', `the scribe at ${address} has lost its snapshot`);
   const { snapshot } = oldest;
   const start = { snapshot, blocks: () => readSnapshot(access, addresses, snapshot) };
-  return await use({ start, batches: () => readClusterLog(access, addresses, snapshot.id) });
+  return { start, batches: () => readClusterLog(access, addresses, snapshot.id) };
 }

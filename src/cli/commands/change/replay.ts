@@ -1,15 +1,20 @@
 /** `replay`: applies the log of a cluster to a state machine, to check new code before it is deployed. */
 import { basename } from 'node:path';
+import { historyOfOneCode } from '../../../operator/archive/history.ts';
+import { withArchive } from '../../../operator/archive/open.ts';
 import { type History, withClusterHistory, withDirectoryHistory } from '../../../operator/control/log-source.ts';
 import { newestConfiguration } from '../../../operator/control/members.ts';
 import { type Replay, replay as replayHistory } from '../../../operator/control/replay.ts';
 import { contactsOf, readClusterFile } from '../../../operator/files/cluster-file.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
+import { archiveKey, archiveSource } from '../../options/archive-source.ts';
 import { machineAt } from '../../options/machine-option.ts';
-import { badOption, directoryPath, filePath } from '../../options/options.ts';
-import { allowBuffered, type ClusterAccess, json, readAccess, tls } from '../../options/shared.ts';
-import { formatCount, print, printJson } from '../../output.ts';
+import { badOption, directoryPath, filePath, type Settings } from '../../options/options.ts';
+import { allowBuffered, json, readAccess, tls } from '../../options/shared.ts';
+import { until } from '../../options/until-option.ts';
+import { formatCount, note, print, printJson } from '../../output.ts';
+import { stepProgress } from '../../step-progress.ts';
 
 const options = {
   machine: filePath({ description: 'State-machine module to check.', defaultValue: undefined }),
@@ -22,9 +27,12 @@ const options = {
     defaultValue: undefined,
   }),
   cluster: filePath({
-    description: "A running cluster's file: the log is read from a scribe.",
+    description: "A running cluster's file: the log is read from its archive and its scribes.",
     defaultValue: undefined,
   }),
+  from: archiveSource({ description: 'An archive alone: s3://BUCKET/PREFIX or a folder.', defaultValue: undefined }),
+  until,
+  archiveKey,
   tls,
   allowBuffered,
   json,
@@ -46,30 +54,44 @@ function describe({ restoredIndex, entries, commands, ...found }: Replay, name: 
 export const replay = defineCommand({
   name: 'replay',
   summary: 'apply the log to new state-machine code, and compare its answers',
-  examples: ['--cluster data/cluster.json --machine counter-2.js --baseline counter.js'],
+  examples: [
+    '--cluster data/cluster.json --machine counter-2.js --baseline counter.js',
+    '--from s3://backups/orders --machine counter-2.js',
+  ],
   options,
-  async run({ machine, baseline, dir, cluster, tls: directory, allowBuffered: buffered, json: asJson }) {
+  async run(settings) {
+    const { machine, baseline, dir, cluster, from, json: asJson } = settings;
     if (machine === undefined) throw badOption('--machine is needed');
-    if ((dir === undefined) === (cluster === undefined)) throw badOption('either --dir or --cluster is needed');
+    if ([dir, cluster, from].filter((one) => one !== undefined).length !== 1)
+      throw badOption('either --dir or --cluster or --from is needed');
+    if (settings.until !== undefined && from === undefined) throw badOption('--until goes with --from');
     const modules = [
       machineAt('--machine', machine),
       baseline === undefined ? null : machineAt('--baseline', baseline),
     ] as const;
     const use = (history: History): Promise<Replay> => replayHistory(history, ...modules);
-    const found =
-      dir === undefined
-        ? await onCluster({ cluster: cluster as string, tls: directory }, use)
-        : await withDirectoryHistory(dir, buffered, use);
+    const found = await withHistory(settings, use);
     if (asJson) printJson(found);
     else print(describe(found, basename(machine)));
     return found.firstDifference === null ? EXIT.done : EXIT.foundWrong;
   },
 });
 
-async function onCluster(settings: ClusterAccess, use: (history: History) => Promise<Replay>): Promise<Replay> {
-  const cluster = await readClusterFile(settings.cluster);
-  const access = await readAccess(settings);
+async function withHistory(
+  settings: Settings<typeof options>,
+  use: (history: History) => Promise<Replay>,
+): Promise<Replay> {
+  const { dir, from: url, archiveKey: keyFile } = settings;
+  const progress = stepProgress();
+  if (dir !== undefined) return await withDirectoryHistory(dir, settings.allowBuffered, use);
+  if (url !== undefined)
+    return await withArchive({ url, keyFile }, async (archive) =>
+      use(await historyOfOneCode(archive, settings.until, progress)),
+    );
+  const cluster = await readClusterFile(settings.cluster!);
+  const access = await readAccess({ cluster: settings.cluster!, tls: settings.tls });
   const { scribes } = (await newestConfiguration(contactsOf(cluster), access)) ?? cluster;
   const addresses = scribes.map(({ address }) => address);
-  return await withClusterHistory(access, addresses, use);
+  const unused = (why: string): void => note(`warning: only the scribes' log is replayed, not the archive: ${why}`);
+  return await withClusterHistory(access, addresses, use, { keyFile, progress, unused });
 }
