@@ -99,6 +99,7 @@ const FILES = {
     'e2e/write-gap',
     'e2e/zones',
     'model',
+    'operator/archive/readers',
     'operator/unsafe-recovery',
     'sim/election-times',
     'sim/kept-seeds',

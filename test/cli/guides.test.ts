@@ -2,6 +2,8 @@
 
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import { rmSync } from 'node:fs';
+import { until } from '../../src/tools/cluster/until.ts';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
@@ -53,8 +55,9 @@ for (const [name, directory, machine] of [
 test('the guide to backups brings back what was there, and not what came later', { timeout: 120_000 }, async () => {
   const port = await reservePortBlock();
   const data = join(folder.path, 'data');
-  const [takeAndExport = '', restore = '', again = ''] = commandsIn('docs/guides/back-up-and-restore.md', port);
-  const dev = start('dev', '--dir', data, '--base-port', String(port), '--scribe-count', '1', '--worker-count', '1');
+  const [verify = '', fromArchive = '', again = '', , takeAndExport = '', restore = ''] = commandsIn('docs/guides/back-up-and-restore.md', port);
+  const flags = ['--scribe-count', '1', '--worker-count', '1', '--archive', join(folder.path, 'archive')];
+  const dev = start('dev', '--dir', data, '--base-port', String(port), ...flags);
   try {
     await firstLine(dev);
     const redis = await RedisClient.connect(`127.0.0.1:${port + 21}`);
@@ -62,6 +65,9 @@ test('the guide to backups brings back what was there, and not what came later',
     await runShell(folder.path, takeAndExport);
     assert.equal(await redis.call('SET', 'greeting', 'too late'), 'OK');
     redis.close();
+    await until('the archive', () => runShell(folder.path, verify).catch(() => undefined));
+    assert.match(await runShell(folder.path, fromArchive), /restored cluster \w+ up to entry/);
+    rmSync(join(folder.path, 'restored'), { recursive: true });
     await runShell(folder.path, restore);
   } finally {
     dev.kill('SIGTERM');

@@ -51,13 +51,14 @@ async function choose(store: Store, found: readonly string[], wanted: string | u
   }
   if (found.length === 1) return found[0]!;
   if (found.length === 0) throw new ScriptoriumError('BAD_OPTION', `there is no archive at ${store.url}`);
-  const lines = [`${store.url} has the archives of ${found.length} clusters; give one of these in its place:`];
+  const choices: string[] = [];
   for (const clusterId of found) {
     const archive = new Archive(store, clusterId);
     const spans = spansOf(await archive.list());
-    lines.push(`  ${archive.url}  ${spans.map(describeSpan).join('; ') || 'nothing to restore'}`);
+    choices.push(`${archive.url} (${spans.map(describeSpan).join(' and ') || 'nothing to restore'})`);
   }
-  throw new ScriptoriumError('BAD_OPTION', lines.join('\n'));
+  const several = `${store.url} has the archives of ${found.length} clusters`;
+  throw new ScriptoriumError('BAD_OPTION', `${several}; give one of these in its place: ${choices.join('; ')}`);
 }
 
 /** `folders` is the first request, and is not repeated: a wrong URL or credential is reported at once. */

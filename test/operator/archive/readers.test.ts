@@ -44,8 +44,9 @@ test('readers of a cluster that has dropped its log', async (context) => {
       ['abc', 'bc', 'abc'],
     );
     assert.equal(await read({}), 'c');
-    assert.deepEqual(await withClusterHistory(where, where.scribes, replayed), [0, 3]);
-    assert.deepEqual(await replayed(await historyOfOneCode(archive, { index: a })), [0, 1]);
+    // The entry that opens the session counts too.
+    assert.deepEqual(await withClusterHistory(where, where.scribes, replayed), [0, 4]);
+    assert.deepEqual(await replayed(await historyOfOneCode(archive, { index: a })), [0, 2]);
   });
 
   await context.test('never pass over damage or a hole in it', async () => {

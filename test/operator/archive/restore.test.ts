@@ -187,8 +187,13 @@ test('restoring', async (context) => {
     const shared = join(copy().url, '..');
     await new Archive(openStore(shared), 'ab'.repeat(16)).putSegment({ batches: [last], packs: [] });
     const idAt = (at: string) => withArchive({ url: at }, async ({ clusterId }) => clusterId);
-    await assert.rejects(idAt(shared), { message: new RegExp(`${archive.clusterId} +from entry 1 `) });
+    await assert.rejects(idAt(shared), { message: new RegExp(`${archive.clusterId} \\(from entry 1 `) });
     assert.equal(await idAt(join(shared, archive.clusterId)), archive.clusterId);
+  });
+
+  await context.test('leaves blank directories if it is aborted', async () => {
+    const stop = new AbortController();
+    assert.equal((await refusal(archive, { signal: stop.signal, progress: () => stop.abort() })).code, 'ABORTED');
   });
 
   await context.test('leaves nothing that a scribe starts on if it is killed halfway', async () => {

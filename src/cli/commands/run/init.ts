@@ -42,6 +42,9 @@ import { describeCertified } from '../change/certificate.ts';
 
 const MEBIBYTE = 1024 * 1024;
 const NOT_ARCHIVED = 'the new cluster is not archived until its workers are started with --archive';
+const OLD_SIGNATURES =
+  'warning: the code changed within the restored log, and workers with TLS run none that the old cluster has signed; unless ' +
+  'every version lies beside their module, restore with --insecure, take a snapshot, and then run `certificate init`';
 
 const options = {
   dir: directoryPath({ description: 'Directory to make the cluster (or the one scribe) in.', defaultValue: './data' }),
@@ -211,6 +214,7 @@ export const init = defineCommand({
       file === undefined || only === undefined ? await createAll(settings) : await formatOne(settings, file, only);
     for (const warning of restored?.warnings ?? []) note(`warning: ${warning}`);
     const certificates = only === undefined ? await certificatesFor(cluster, settings) : [];
+    if (certificates.length > 0 && (restored?.codes.length ?? 0) > 1) note(OLD_SIGNATURES);
     const formatted = cluster.scribes.filter(({ scribeId }) => only === undefined || scribeId === only);
     if (settings.json) {
       printJson({
