@@ -5,7 +5,7 @@ import type { Until } from '../../archive/plan/restore.ts';
 import { type Listing, type Point, type Span, spansOf } from '../../archive/plan/spans.ts';
 import { type Batch, isNamingCommand, lastIndex, ORIGIN } from '../../core/types.ts';
 import { ScriptoriumError } from '../../errors.ts';
-import type { History } from '../control/log-source.ts';
+import type { History } from '../control/history.ts';
 import { Route } from './route.ts';
 import { describeSpan } from './wording.ts';
 

@@ -8,20 +8,13 @@ import { readClusterLog } from '../../rpc/log-reader.ts';
 import { listSnapshots, readSnapshot } from '../../rpc/snapshots.ts';
 import { furthestScribe } from '../../rpc/status-queries.ts';
 import { decodeBatches } from '../../wire/batch/batch.ts';
-import type { SnapshotSource } from '../../wire/checked-blocks.ts';
+import type { History } from './history.ts';
 import { type ArchivedHistory, historyOfOneCode } from '../archive/history.ts';
 import { openArchive } from '../archive/open.ts';
 import { OfflineJournal } from '../offline/offline-journal.ts';
 import { StoppedScribe } from '../offline/stopped-scribe.ts';
 
 const READ_BYTES = 1024 * 1024;
-
-export interface History {
-  /** Null if the log has its first entry. */
-  readonly start: SnapshotSource | null;
-  /** Reads the log entries after `start`, in order. */
-  batches(): AsyncIterable<Batch>;
-}
 
 /**
  * Passes the history of a scribe that is not running to `use`. The last entries may not have been committed. Rejects with

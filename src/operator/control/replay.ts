@@ -9,7 +9,7 @@ import { MachineHost, type MachineOptions } from '../../machine/host.ts';
 import { machineBatch } from '../../machine/tasks.ts';
 import { type CommandResult, decodeResults } from '../../wire/results.ts';
 import { codeOfThrown, decodeThrown } from '../../wire/thrown-error.ts';
-import type { History } from './log-source.ts';
+import type { History } from './history.ts';
 
 export interface Replay {
   /** The state machines were restored from a snapshot of the state after this entry. 0: they began with the first entry. */

@@ -2,7 +2,8 @@
 import { basename } from 'node:path';
 import { historyOfOneCode } from '../../../operator/archive/history.ts';
 import { withArchive } from '../../../operator/archive/open.ts';
-import { type History, withClusterHistory, withDirectoryHistory } from '../../../operator/control/log-source.ts';
+import type { History } from '../../../operator/control/history.ts';
+import { withClusterHistory, withDirectoryHistory } from '../../../operator/control/log-source.ts';
 import { newestConfiguration } from '../../../operator/control/members.ts';
 import { type Replay, replay as replayHistory } from '../../../operator/control/replay.ts';
 import { contactsOf, readClusterFile } from '../../../operator/files/cluster-file.ts';
