@@ -68,7 +68,12 @@ test('the guide to backups brings back what was there, and not what came later',
     await runShell(folder.path, takeAndExport);
     assert.equal(await redis.call('SET', 'greeting', 'too late'), 'OK');
     redis.close();
-    await until('the archive', () => runShell(folder.path, verify).then(() => true, () => undefined));
+    await until('the archive', () =>
+      runShell(folder.path, verify).then(
+        () => true,
+        () => undefined,
+      ),
+    );
     await runShell(folder.path, fromArchive);
     rmSync(join(folder.path, 'restored'), { recursive: true });
     await runShell(folder.path, restore);

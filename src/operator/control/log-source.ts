@@ -8,11 +8,11 @@ import { readClusterLog } from '../../rpc/log-reader.ts';
 import { listSnapshots, readSnapshot } from '../../rpc/snapshots.ts';
 import { furthestScribe } from '../../rpc/status-queries.ts';
 import { decodeBatches } from '../../wire/batch/batch.ts';
-import type { History } from './history.ts';
 import { type ArchivedHistory, historyOfOneCode } from '../archive/history.ts';
 import { openArchive } from '../archive/open.ts';
 import { OfflineJournal } from '../offline/offline-journal.ts';
 import { StoppedScribe } from '../offline/stopped-scribe.ts';
+import type { History } from './history.ts';
 
 const READ_BYTES = 1024 * 1024;
 
