@@ -2,6 +2,7 @@
  * One cluster's archive in a store. All bytes and names go through here, and nothing leaves unchecked. A writer must put a
  * segment or a snapshot only after the bundles and packs that it needs, so that whatever is listed can be restored.
  */
+import { BufferPool } from '../base/buffer-pool.ts';
 import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
 import type { StoredBundle } from '../machine/programs/stored-bundle.ts';
 import { checkedBlocks, type SnapshotSource } from '../wire/checked-blocks.ts';
@@ -39,6 +40,9 @@ import { type ListOptions, readListing } from './listing.ts';
 import type { Listing } from './plan/spans.ts';
 import type { ByteRange, Store } from './store/store.ts';
 
+/** Enough for the segment, the packs and the part of a snapshot that a busy leader puts at a time. */
+const MAX_IDLE_BYTES = 48 * 1024 * 1024;
+
 type Kind = keyof typeof MAX_CONTENT_BYTES;
 
 export interface ArchivedSnapshot extends SnapshotHead, SnapshotSource {}
@@ -54,6 +58,7 @@ export const clustersIn = async (store: Store, signal?: AbortSignal): Promise<st
 export class Archive {
   readonly clusterId: string;
   readonly #store: Store;
+  readonly #pool = new BufferPool(MAX_IDLE_BYTES);
   readonly #key: ArchiveKey | null;
 
   /** @example new Archive(openStore('s3://backups/orders'), clusterId, await readKeyFile('archive.key')) */
@@ -200,7 +205,9 @@ export class Archive {
   async #put(kind: Kind, key: string, parts: readonly Uint8Array[], signal?: AbortSignal): Promise<void> {
     if (sizeOf(parts) > MAX_CONTENT_BYTES[kind])
       throw new ScriptoriumError('TOO_LARGE', `a ${kind} in the archive has at most ${MAX_CONTENT_BYTES[kind]} bytes`);
-    await this.#store.put(this.#path(key), [this.#envelope(key).wrap(parts)], signal);
+    const buffer = this.#pool.take(storedSize(sizeOf(parts), this.#key !== null));
+    await this.#store.put(this.#path(key), [this.#envelope(key).wrap(parts, undefined, buffer)], signal);
+    this.#pool.give(buffer); // a put that has failed may still read it
   }
 
   async #get<T>(kind: Kind, key: string, signal: AbortSignal | undefined, decode: (content: Uint8Array) => T) {

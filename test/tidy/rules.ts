@@ -27,7 +27,7 @@ export const ARROWS: Readonly<Record<string, readonly string[]>> = {
   'archive/store': ['base'],
   'archive/format': ['addon', 'core', 'base', 'wire', 'machine'],
   'archive/plan': ['wire', 'archive/format'],
-  archive: ['wire', 'machine', 'archive/store', 'archive/format', 'archive/plan'],
+  archive: ['base', 'wire', 'machine', 'archive/store', 'archive/format', 'archive/plan'],
   tls: ['base', 'wire'],
   net: ['base', 'tls'],
   links: ['core', 'base', 'wire', 'tls', 'net'],

@@ -28,11 +28,12 @@ test('a segment is due after a while, and keeps its bytes although the batches a
   assert.deepEqual(tail.take(), []);
   now = 1000;
   assert.deepEqual(indexesOf(tail.take()), [1, 2, 3]);
-  for (const index of [4, 5, 6, 7, 8, 9]) add(index);
+  const many = Array.from({ length: 16 }, (_, at) => 4 + at);
+  for (const index of many) add(index);
   const large = tail.take();
   tail.release(3);
-  for (const index of [10, 11, 12, 13]) add(index);
-  assert.deepEqual(indexesOf(large), [4, 5, 6, 7, 8, 9]);
+  for (const index of [20, 21, 22, 23]) add(index);
+  assert.deepEqual(indexesOf(large), many);
   for (const { firstIndex, bytes } of large)
     assert.ok(Buffer.from(bytes).equals(batchAt(firstIndex, 400 * KIBIBYTE).bytes));
 });

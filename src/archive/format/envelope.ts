@@ -57,9 +57,10 @@ export class Envelope {
   }
 
   /** The content is `parts`, one after the other. `nonce` is 16 hex digits that are never used twice with one name. */
-  wrap(parts: readonly Uint8Array[], nonce = randomHex(NONCE_BYTES)): Uint8Array {
+  wrap(parts: readonly Uint8Array[], nonce = randomHex(NONCE_BYTES), into?: Buffer): Uint8Array {
     const size = sizeOf(parts);
-    const stored = Buffer.allocUnsafe(storedSize(size, this.#secret !== null));
+    const storedBytes = storedSize(size, this.#secret !== null);
+    const stored = into?.subarray(0, storedBytes) ?? Buffer.allocUnsafe(storedBytes);
     MAGIC.copy(stored);
     putU32(stored, 8, VERSION);
     stored.write(this.#keyId, 12, 'hex');

@@ -20,7 +20,7 @@ export interface ByteRange {
 export interface Store {
   /** For messages. */
   readonly url: string;
-  /** Resolves when the parts, one after the other, are durable under `key`. A reader sees all of them, or what was there before. */
+  /** Resolves when the parts, one after the other, are durable under `key`. A reader sees all of them, or what was there before. After that, the parts are not read any more. */
   put(key: string, parts: readonly Uint8Array[], signal?: AbortSignal): Promise<void>;
   /** Fewer bytes than asked for, or none, if the object ends before. Null if there is no such object. */
   get(key: string, range: ByteRange, signal?: AbortSignal): Promise<Uint8Array | null>;

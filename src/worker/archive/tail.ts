@@ -9,7 +9,7 @@ import { ScriptoriumError } from '../../errors.ts';
 
 /** A segment is due when its first batch has waited so long, or when so many bytes wait. */
 const DUE_MILLIS = 900;
-const DUE_BYTES = 2 * 1024 * 1024;
+const DUE_BYTES = 6 * 1024 * 1024;
 /** Segments grow up to this size while the store is busy with the one before. */
 export const SEGMENT_BYTES = 16 * 1024 * 1024;
 const MAX_BYTES = 4 * SEGMENT_BYTES;

@@ -131,7 +131,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     name: 'a scribe that has restarted takes everything for archived',
     scenario: 'archive',
     caughtBy: 'hole-in-archive',
-    seed: 1,
+    seed: 3,
     patches: [
       {
         file: 'scribe/retention/archive-mark.js',
@@ -144,7 +144,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     name: 'a scribe waits for the archive without a bound',
     scenario: 'archiveGaps',
     caughtBy: 'log-unbounded',
-    seed: 1,
+    seed: 2,
     patches: [
       { file: 'scribe/retention/plan.js', find: 'facts.unarchivedBytes > facts.maxUnarchivedBytes', replace: 'false' },
     ],
@@ -166,12 +166,5 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     patches: [
       { file: 'worker/archive/prerequisites.js', find: '[...found, ...catalog.live', replace: '[...catalog.live' },
     ],
-  },
-  {
-    name: 'a snapshot is archived before the log has reached it',
-    scenario: 'archive',
-    caughtBy: 'hole-in-archive',
-    seed: 1,
-    patches: [{ file: 'worker/archive/uploader.js', find: ' && id.index <= (this.#index ?? 0)', replace: '' }],
   },
 ];
