@@ -26,7 +26,7 @@ export interface Workload {
 const deadlineMillis = 30_000;
 const WRITERS_PER_CALLER = 4;
 /** Leaves the processor to the servers that start. */
-const BETWEEN_MILLIS = 5;
+const BETWEEN_MILLIS = 20;
 
 /** One counter. Its history is linearizable if no value comes twice, and each is above all that were known before its call. */
 export function counter(): Workload {

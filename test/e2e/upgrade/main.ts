@@ -43,18 +43,16 @@ async function latecomers(cluster: Cluster, rolling: Rolling, previous: Build, c
   );
   console.log(`  an old worker is told: ${told}`);
   await rolling.restart('w1', current);
-  for (const holding of ['the log', 'a snapshot']) {
+  for (const when of ['at once', 'after the log was compacted']) {
+    if (when !== 'at once') assert.equal((await rolling.run(current, 'snapshot', 'take', '--compact')).code, 0);
     await cluster.process('a').stop();
     await assert.rejects(rolling.start('a', previous), (error: Error) => {
-      console.log(
-        `  an old scribe on a disk with ${holding} of the new protocol ends: ${error.message.split('\n')[0]}`,
-      );
+      console.log(`  an old scribe on a new disk, ${when}, ends: ${error.message.split('\n')[0]}`);
       return /(another|a newer) version/.test(error.message);
     });
     await rolling.restart('a', current);
     const { damaged, repaired, state } = (await cluster.scribeStatus('a'))!;
     assert.deepEqual({ damaged, repaired, state }, { damaged: [], repaired: 0, state: 'ok' });
-    assert.equal((await rolling.run(current, 'snapshot', 'take', '--compact')).code, 0);
   }
 }
 
