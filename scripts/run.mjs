@@ -33,6 +33,7 @@ const PROGRAMS = {
     ['sentinel-clients', 'test/e2e/engine/sentinel-clients/main.js', 'Redis clients at real Sentinels, and at ours'],
     ['archive', 'test/e2e/archive/main.js', 'a store that fails, the loss of all servers, and restores to any index'],
     ['big-logs', 'test/e2e/big-logs-main.js', 'named logs far larger than the memory of the workers'],
+    ['cold-logs', 'test/e2e/cold-logs-main.js', "named logs far larger than the scribes' disks, with an archive"],
     ['sidekiq', 'test/e2e/engine/sidekiq-main.js', 'jobs of Sidekiq through rolling restarts of all workers'],
     ['redis-differential', 'test/e2e/engine/differential/main.js', 'random Redis commands, replayed late and compared'],
     ['redis-suite', 'test/e2e/engine/suite-main.js', "Redis' own tests against a cluster"],

@@ -300,6 +300,11 @@ export function workerMetrics(
     gauge('scriptorium_worker_logs', 'Named logs that exist.', status.logs?.count ?? []),
     gauge('scriptorium_worker_logs_bytes', 'Size of the records of all named logs.', status.logs?.bytes ?? []),
     gauge(
+      'scriptorium_worker_logs_cold_bytes',
+      'Size of the packs that are only in the archive.',
+      status.logs === undefined ? [] : (status.logs.storage?.coldBytes ?? 0),
+    ),
+    gauge(
       'scriptorium_worker_largest_log_bytes',
       'Size of the records of the largest named log.',
       status.logs === undefined ? [] : (status.logs.largest[0]?.bytes ?? 0),

@@ -171,7 +171,7 @@ export const FINDINGS = {
   'full-of-packs': {
     severity: 'bad',
     costs: 'without a quorum that has room, records stay in memory until appends are refused',
-    remedy: 'trim or delete named logs, or give the disk more room',
+    remedy: 'trim or delete named logs, give the disk more room, or let an archive take the old records',
   },
   'damaged-object': {
     severity: 'bad',

@@ -158,7 +158,7 @@ export class PackKeeper {
     }
     this.#promisedBytes += size;
     try {
-      if ((await this.#options.spareBytes()) < this.#promisedBytes || this.files.count >= MAX_PACKS)
+      if ((await this.#options.spareBytes()) < this.#promisedBytes || this.#count >= MAX_PACKS)
         throw new ScriptoriumError('NO_SPACE', `this disk has no room for a pack of ${size} bytes beside its log`);
       await this.files.store(id, counted());
     } finally {
@@ -170,6 +170,11 @@ export class PackKeeper {
     if (this.#isStopped) throw new ScriptoriumError('UNREACHABLE', 'this scribe is stopping');
     if (!this.#options.mayStore())
       throw new ScriptoriumError('SNAPSHOT_REFUSED', 'this disk belongs to no member of the cluster');
+  }
+
+  /** Cold packs take no space here, but a catalog must be able to list them. */
+  get #count(): number {
+    return this.#newest.live.reduce((sum, id) => sum + Number(this.files.find(id) === undefined), this.files.count);
   }
 
   get #isHeld(): boolean {
