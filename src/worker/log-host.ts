@@ -8,6 +8,7 @@ import { storageOf } from '../rpc/objects.ts';
 import { openPackStore } from '../rpc/packs.ts';
 import type { StateReader } from '../typed/server/query-server.ts';
 import { BARRIER } from './apply/applier.ts';
+import { coldTierOf } from './archive/cold-tier.ts';
 import { packSpaceOf } from './pack-space.ts';
 import type { RunningWorker } from './running-worker.ts';
 
@@ -28,7 +29,7 @@ export function logHost(worker: RunningWorker): LogHost {
     ...storageOf(driver.core.configuration.configuration),
     scribes: driver.voterAddresses,
   }));
-  const cold = (): null => null;
+  const cold = coldTierOf(worker);
   return {
     ...stateReader(driver),
     sender: new Sender(options.service, {}),

@@ -1,5 +1,6 @@
 /** Opens the archive that an operator names, to read it. */
 import { Archive, clustersIn } from '../../archive/archive.ts';
+import type { ArchiveKey } from '../../archive/format/key.ts';
 import { readKeyFile } from '../../archive/key-file.ts';
 import { spansOf } from '../../archive/plan/spans.ts';
 import { checkStoreUrl, openStore } from '../../archive/store/open.ts';
@@ -39,6 +40,10 @@ export async function openArchive({ url, keyFile, clusterId }: ArchivePlace): Pr
   }
 }
 
+/** The archive of a cluster that is being restored, to put packs there. Close the result. */
+export const openOwnArchive = (url: string, clusterId: string, key: ArchiveKey | null): Archive =>
+  new Archive(withRetries(openStore(url)), clusterId, key);
+
 export async function withArchive<T>(place: ArchivePlace, use: (archive: Archive) => Promise<T>): Promise<T> {
   const archive = await openArchive(place);
   return await use(archive).finally(() => archive.close());
@@ -65,7 +70,15 @@ async function choose(store: Store, found: readonly string[], wanted: string | u
 function withRetries(store: Store): Store {
   return {
     url: store.url,
-    put: (...given) => store.put(...given),
+    async put(...given) {
+      for (let attempt = 0; ; attempt++) {
+        try {
+          return await store.put(...given);
+        } catch (error) {
+          await pauseOrThrow(error, attempt);
+        }
+      }
+    },
     delete: (...given) => store.delete(...given),
     folders: (...given) => store.folders(...given),
     close: () => store.close(),

@@ -6,7 +6,14 @@ import type { Archive } from '../../archive/archive.ts';
 import type { SnapshotName } from '../../archive/format/names.ts';
 import type { Until } from '../../archive/plan/restore.ts';
 import { endOf, type Listing, type Point } from '../../archive/plan/spans.ts';
-import { type Batch, type EntryId, lastIndex, type MachineCode, ORIGIN } from '../../core/types.ts';
+import {
+  type ArchiveSetting,
+  type Batch,
+  type EntryId,
+  lastIndex,
+  type MachineCode,
+  ORIGIN,
+} from '../../core/types.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
 import { encodeConfigurationBatch, encodeSkipBatch } from '../../wire/batch/batch.ts';
 import { checkPiece, deadBy, piecesOf } from '../../wire/packs/pack.ts';
@@ -20,6 +27,7 @@ import {
 import { indexLeap, leapBatches } from '../offline/index-leap.ts';
 import { type Home, NewScribes } from '../offline/new-scribes.ts';
 import { lateSkips } from './late-skips.ts';
+import { goCold } from './pack-homes.ts';
 import { checkedBundle, hasBundle, isFault, orFault } from './reading.ts';
 import { Route } from './route.ts';
 
@@ -27,6 +35,8 @@ export interface RestoreOptions {
   /** Default: the end of the archive. If the cluster file says where its history ends, that holds. */
   readonly until?: Until | undefined;
   readonly format?: FormatOptions;
+  /** The archive that the new cluster begins with. It takes the packs if the disks are too small. Only for the first host. */
+  readonly own?: { readonly setting: ArchiveSetting; readonly archive: Archive } | undefined;
   /** Told what is being done, and which share of that is done. */
   readonly progress?: (step: string, share: number) => void;
   readonly signal?: AbortSignal;
@@ -60,7 +70,7 @@ export async function restoreFromArchive(
   for (;;) {
     const { snapshot } = route.plan();
     const outcome = await NewScribes.make(cluster, homes, format, (scribes) =>
-      new Copy({ archive, listing, route, cluster, scribes, options }).run(snapshot),
+      new Copy({ archive, listing, route, cluster, homes, scribes, options }).run(snapshot),
     ).catch((error: unknown) => (error instanceof BadStart ? error : Promise.reject(error)));
     if (!(outcome instanceof BadStart)) return outcome;
     route.avoid(snapshot!, outcome.fault);
@@ -82,6 +92,7 @@ interface Parts {
   readonly listing: Listing;
   readonly route: Route;
   readonly cluster: ClusterFile;
+  readonly homes: readonly Home[];
   readonly scribes: NewScribes;
   readonly options: RestoreOptions;
 }
@@ -93,6 +104,7 @@ class Copy {
   readonly #codes = new Map<string, MachineCode>();
   readonly #warnings: string[] = [];
   #isDead = (_id: number): boolean => false;
+  #isCold = false;
   #last: EntryId = ORIGIN;
   #millis = 0;
 
@@ -102,7 +114,8 @@ class Copy {
 
   async run(start: SnapshotName | null): Promise<Restored> {
     const { route, scribes } = this.#parts;
-    if (start !== null)
+    if (start === null) await this.#placePacks();
+    else
       await this.#copySnapshot(start).catch((error: unknown) => {
         // With a wrong key, older snapshots would only hide the reason.
         throw isFault(error) && error.code !== 'WRONG_KEY' ? new BadStart(error) : error;
@@ -123,6 +136,8 @@ class Copy {
   async #copySnapshot(name: SnapshotName): Promise<void> {
     const { archive, cluster, scribes, options } = this.#parts;
     const { snapshot, packs, blocks } = await archive.getSnapshot(name, options.signal);
+    this.#isDead = deadBy({ index: name.index, ...packs });
+    await this.#placePacks();
     async function* counted(): AsyncGenerator<Uint8Array, void> {
       let done = 0;
       for await (const block of blocks()) {
@@ -138,7 +153,6 @@ class Copy {
       options.progress?.('restoring the packs of named logs', (position + 1) / packs.live.length);
     }
     await this.#copyBundle(snapshot.code);
-    this.#isDead = deadBy({ index: name.index, ...packs });
     [this.#last, this.#millis] = [snapshot.id, snapshot.timestampMillis];
   }
 
@@ -156,6 +170,17 @@ class Copy {
     }
   }
 
+  /** The first host decides for all. A pack's id is the index of the entry that opened it. */
+  async #placePacks(): Promise<void> {
+    const { listing, route, cluster, homes, options } = this.#parts;
+    const { snapshot, segments } = route.plan();
+    const end = segments.at(-1)?.lastIndex ?? snapshot?.index ?? 0;
+    let bytes = 0;
+    for (const [id, size] of listing.packs) if (id <= end && !this.#isDead(id)) bytes += size;
+    this.#isCold =
+      cluster.restored?.coldThrough !== undefined || (await goCold(bytes, homes, options.own !== undefined));
+  }
+
   async #copyPacks(ids: readonly number[]): Promise<ScriptoriumError | null> {
     for (const id of ids) {
       const fault = await orFault(this.#copyPack(id));
@@ -167,12 +192,14 @@ class Copy {
   async #copyPack(id: number): Promise<undefined> {
     if (this.#packs.has(id) || this.#isDead(id)) return;
     const { archive, cluster, scribes, options } = this.#parts;
+    if (this.#isCold && options.own === undefined) return; // the first host has done it
     const bytes = await archive.getPack(id, options.signal);
     const name = { clusterId: cluster.clusterId, id };
     async function* pieces() {
       for (const piece of piecesOf(name, [bytes])) yield checkPiece(name, piece);
     }
-    await scribes.storePack({ ...name, size: bytes.length, pieces });
+    if (this.#isCold) await options.own?.archive.putPack(id, [bytes], options.signal);
+    else await scribes.storePack({ ...name, size: bytes.length, pieces });
     this.#packs.add(id);
   }
 
@@ -207,7 +234,11 @@ class Copy {
     ];
     const leapt = known.map(({ index, millis }) => index + indexLeap(millis, cluster.createdMillis));
     const firstIndex = Math.max(...leapt) + 1;
-    return { clusterId: archive.clusterId, id, ...(skipped.length > 0 && { skipped }), firstIndex };
+    const own = {
+      ...(options.own && { archive: options.own.setting }),
+      ...(this.#isCold && { coldThrough: id.index }),
+    };
+    return { clusterId: archive.clusterId, id, ...(skipped.length > 0 && { skipped }), ...own, firstIndex };
   }
 }
 
@@ -217,11 +248,12 @@ const withMembers = (batch: Batch, cluster: ClusterFile): Batch =>
 
 /** The entries that the new cluster adds before it starts. They depend on nothing but its file and the old log. */
 function* opening(cluster: ClusterFile & { restored: RestoredFrom }, lastMillis: number): Generator<Batch, void> {
-  const { id, skipped = [] } = cluster.restored;
+  const { id, skipped = [], archive, coldThrough } = cluster.restored;
   const { index, term } = firstEntry(cluster);
   let firstIndex = id.index + 1;
   const next = () => ({ term, firstIndex: firstIndex++, timestampMillis: Math.max(cluster.createdMillis, lastMillis) });
-  yield encodeConfigurationBatch(next(), firstMembers(cluster));
+  const own = { ...(archive && { archive }), ...(coldThrough && { coldThrough }) };
+  yield encodeConfigurationBatch(next(), { ...firstMembers(cluster), ...own });
   for (const entry of skipped) yield encodeSkipBatch(next(), entry);
   yield* leapBatches(next(), index);
 }

@@ -9,6 +9,7 @@ import { randomHex } from '../../base/random.ts';
 import { MAX_SCRIBES } from '../../core/limits.ts';
 import { whyNotQuorums } from '../../core/quorum.ts';
 import {
+  type ArchiveSetting,
   type Batch,
   type Configuration,
   type EntryId,
@@ -57,6 +58,10 @@ export interface RestoredFrom {
   readonly digest?: string;
   /** Entries up to `id` that the old cluster ordered to be skipped only after `id`. */
   readonly skipped?: readonly number[];
+  /** The new cluster's own archive, if it began with one. */
+  readonly archive?: ArchiveSetting;
+  /** The packs up to this id went to that archive, and not to the scribes. */
+  readonly coldThrough?: number;
   /** Index of the first entry of this cluster. It is above all that the old one can have reached. */
   readonly firstIndex: number;
 }
@@ -287,7 +292,23 @@ function parseRestored(value: unknown, bad: (rule: string) => ScriptoriumError):
     id,
     ...(digest !== undefined && { digest }),
     ...(skipped !== undefined && { skipped }),
+    ...parseOwnArchive(rest, bad),
     firstIndex: firstIndex as number,
+  };
+}
+
+function parseOwnArchive(
+  { archive, coldThrough }: { readonly archive?: unknown; readonly coldThrough?: unknown },
+  bad: (rule: string) => ScriptoriumError,
+): Pick<RestoredFrom, 'archive' | 'coldThrough'> {
+  if (archive === undefined && coldThrough === undefined) return {};
+  const { url, keyId, retentionDays } = (archive ?? {}) as Partial<ArchiveSetting>;
+  const isCount = (it: unknown): boolean => it === undefined || (Number.isSafeInteger(it) && (it as number) > 0);
+  if (typeof url !== 'string' || typeof (keyId ?? '') !== 'string' || !isCount(retentionDays) || !isCount(coldThrough))
+    throw bad('restored.archive must have a url; its retentionDays and restored.coldThrough must be positive integers');
+  return {
+    archive: { url, ...(keyId && { keyId }), ...(retentionDays && { retentionDays }) },
+    ...(coldThrough !== undefined && { coldThrough: coldThrough as number }),
   };
 }
 

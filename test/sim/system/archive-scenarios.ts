@@ -15,15 +15,15 @@ import { begin, disturb, dropLog, PROGRESS, ROUND, type Scene, snapshot } from '
 import { commandOf, Witness } from './witness.ts';
 import type { World } from './world.ts';
 
-const ARCHIVE = { url: '/simulated/archive' };
+export const ARCHIVE = { url: '/simulated/archive' };
 const LEDGER = { version: 1, hasDigest: false, ballastBytes: 0, flaw: 'none', flawFrom: 0 } as const;
 
 const archiveOf = ({ world, cluster }: Scene): Archive => new Archive(world.bucket.direct, cluster.file.clusterId);
-const leaderOf = ({ workers }: Cluster) =>
+export const leaderOf = ({ workers }: Cluster) =>
   workers.map(({ node }) => node?.status()).find((it) => it?.role === 'leader');
 const endOf = async (scene: Scene): Promise<number> => spansOf(await archiveOf(scene).list()).at(-1)?.last.index ?? 0;
 
-async function start(world: World, prepare: (cluster: Cluster) => void = () => {}): Promise<Scene> {
+export async function start(world: World, prepare: (cluster: Cluster) => void = () => {}): Promise<Scene> {
   const random = world.random.fork();
   const cluster = new Cluster(world, LEDGER, random.integer(1, 4));
   cluster.workerOptions = { archive: ARCHIVE };
@@ -43,7 +43,11 @@ function demandNoHoles(scene: Scene): void {
 }
 
 /** The store is away, slow or unreliable while `meanwhile` runs. */
-async function withSickStore({ world, random }: Scene, failing: number, meanwhile: () => Promise<void>): Promise<void> {
+export async function withSickStore(
+  { world, random }: Scene,
+  failing: number,
+  meanwhile: () => Promise<void>,
+): Promise<void> {
   const { bucket } = world;
   const { maxDelayMillis } = bucket;
   Object.assign(bucket, { failing, maxDelayMillis: random.pick([40, 3000]) });

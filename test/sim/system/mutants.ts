@@ -167,4 +167,17 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
       { file: 'worker/archive/prerequisites.js', find: '[...found, ...catalog.live', replace: '[...catalog.live' },
     ],
   },
+  {
+    name: 'a pack leaves the scribes before the archive has it',
+    scenario: 'coldPacks',
+    caughtBy: 'record-lost',
+    seed: 1,
+    patches: [
+      {
+        file: 'logs/server/tiers/evictor.js',
+        find: 'await archivedOf(cold, due.slice(0, MAX_STEP_PACKS))',
+        replace: 'due',
+      },
+    ],
+  },
 ];

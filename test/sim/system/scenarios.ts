@@ -2,6 +2,7 @@
 
 import { demand } from '../violation.ts';
 import { archive, archivedPacks, archiveGaps, archiveRetention } from './archive-scenarios.ts';
+import { coldPacks } from './cold-scenario.ts';
 import { Process } from './edges/process.ts';
 import { lostPacks, namedLogs } from './log-scenarios.ts';
 import { packs } from './pack-scenario.ts';
@@ -318,5 +319,6 @@ export const SCENARIOS = {
   archiveGaps,
   archiveRetention,
   archivedPacks,
+  coldPacks,
 };
 export type ScenarioName = keyof typeof SCENARIOS;

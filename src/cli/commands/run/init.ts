@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import type { Archive } from '../../../archive/archive.ts';
 import { isLoopback, splitAddress } from '../../../net/address.ts';
-import { withArchive } from '../../../operator/archive/open.ts';
+import { openOwnArchive, withArchive } from '../../../operator/archive/open.ts';
 import { type Restored, type RestoreOptions, restoreFromArchive } from '../../../operator/archive/restore.ts';
 import { describePoint } from '../../../operator/archive/wording.ts';
 import {
@@ -17,9 +17,11 @@ import { assertNotStarted } from '../../../operator/offline/first-start.ts';
 import { makeCluster, restoreCluster } from '../../../operator/offline/new-cluster.ts';
 import { formatFromSnapshot, restoredFrom } from '../../../operator/offline/restored-cluster.ts';
 import { certifyCluster } from '../../../operator/pki/certificates.ts';
+import { readArchiveOptions } from '../../../worker/archive/open.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
+import { archiveIn, archiveOptions } from '../../options/archive-options.ts';
 import { archiveKey, archiveSource } from '../../options/archive-source.ts';
 import {
   badOption,
@@ -60,6 +62,11 @@ const options = {
   }),
   until,
   archiveKey,
+  archive: archiveSource({
+    description: "With --from: the new cluster's own archive, with the same key. It takes logs that its disks cannot.",
+    defaultValue: undefined,
+  }),
+  archiveDays: archiveOptions.archiveDays,
   ...quorumNumbers,
   only: identifier({ description: 'Format only this scribe of --cluster, in --dir itself.', defaultValue: undefined }),
   segmentMebibytes: integer({
@@ -132,8 +139,14 @@ async function createAll(settings: Settings<typeof options>): Promise<Made> {
   const { scribe, from: url, dir } = settings;
   if (scribe.length === 0) throw badOption('init needs --scribe id=host:port at least once, or --cluster with --only');
   const created = createCluster(scribe.map(parseScribe), chosenNumbers(settings));
-  if (url !== undefined)
-    return await fromArchive(settings, { url }, (archive, how) => restoreCluster(dir, created, archive, how));
+  if (url !== undefined) {
+    const { wanted: setting, key } = await readArchiveOptions(archiveIn(settings));
+    const own =
+      setting === null ? undefined : { setting, archive: openOwnArchive(setting.url, created.clusterId, key) };
+    return await fromArchive(settings, { url }, (archive, how) =>
+      restoreCluster(dir, created, archive, { ...how, own }),
+    ).finally(() => own?.archive.close());
+  }
   const backup = await readBackup(settings);
   const cluster = backup === null ? created : restoredFrom(created, backup);
   await makeCluster(dir, cluster, formatOptions(settings), backup, packProgress('restored'));
@@ -180,6 +193,8 @@ function checkTogether(settings: Settings<typeof options>): void {
     throw badOption('--from and --snapshot exclude each other');
   if (from === undefined && (settings.until ?? settings.archiveKey) !== undefined)
     throw badOption('--until and --archive-key go with --from');
+  if ((settings.archive ?? settings.archiveDays) !== undefined && (from === undefined || only !== undefined))
+    throw badOption('init takes --archive only with --from, and not with --only; otherwise give it to the workers');
 }
 
 const figuresOf = ({ cluster, reached, snapshotIndex, warnings }: Restored) => ({
@@ -193,6 +208,8 @@ const figuresOf = ({ cluster, reached, snapshotIndex, warnings }: Restored) => (
 function describeRestored({ cluster, reached, snapshotIndex, codes }: Restored): void {
   const start = snapshotIndex === 0 ? 'the log from entry 1' : `the snapshot up to entry ${snapshotIndex}`;
   print(`restored cluster ${cluster.restored?.clusterId} up to ${describePoint(reached)}, beginning with ${start}`);
+  if (cluster.restored?.coldThrough !== undefined)
+    print(`the old records of its named logs are only in its own archive, ${cluster.restored.archive?.url}`);
   const code = codes.at(-1);
   if (code !== undefined)
     print(`its state machine was then ${code.file} (${code.hash}); start the workers with that code`);
@@ -216,6 +233,7 @@ export const init = defineCommand({
     const certificates = only === undefined ? await certificatesFor(cluster, settings) : [];
     if (certificates.length > 0 && (restored?.codes.length ?? 0) > 1) note(OLD_SIGNATURES);
     const formatted = cluster.scribes.filter(({ scribeId }) => only === undefined || scribeId === only);
+    const isUnarchived = restored !== undefined && cluster.restored?.archive === undefined;
     if (settings.json) {
       printJson({
         clusterId: cluster.clusterId,
@@ -223,7 +241,7 @@ export const init = defineCommand({
         certificates,
         ...(restored && { restored: figuresOf(restored) }),
       });
-      if (restored !== undefined) note(NOT_ARCHIVED);
+      if (isUnarchived) note(NOT_ARCHIVED);
       return EXIT.done;
     }
     for (const { scribeId, address } of formatted)
@@ -233,7 +251,7 @@ export const init = defineCommand({
     if (certificates.length > 0) describeCertified(certificates, authorityIn(settings.dir));
     else if (only === undefined && !isLocal(cluster))
       note('there are no certificates: start every server with --insecure, and let nobody else reach their ports');
-    if (restored !== undefined) print(NOT_ARCHIVED);
+    if (isUnarchived) print(NOT_ARCHIVED);
     return EXIT.done;
   },
 });

@@ -1,0 +1,36 @@
+/** Lends the archive that the log names to the named logs, on every worker. */
+import type { Archive } from '../../archive/archive.ts';
+import { keepsStore } from '../../core/membership.ts';
+import type { ArchiveSetting } from '../../core/types.ts';
+import type { ColdTier } from '../../logs/server/tiers/cold-tier.ts';
+import type { RunningWorker } from '../running-worker.ts';
+import { isGone } from './attempts.ts';
+import { openArchive } from './open.ts';
+
+/** The store is opened when it is first read. */
+export function coldTierOf({ options, driver, signal }: RunningWorker): () => ColdTier | null {
+  let opened: { readonly setting: ArchiveSetting; readonly archive: Archive } | null = null;
+  signal.addEventListener('abort', () => opened?.archive.close());
+  return () => {
+    const { configuration } = driver.core.configuration;
+    const { archive: setting, coldThrough = 0 } = configuration;
+    if (setting === undefined) return null;
+    const open = (): Archive => {
+      signal.throwIfAborted();
+      if (opened !== null && keepsStore(configuration, opened.setting)) return opened.archive;
+      const archive = openArchive(setting, options);
+      opened?.archive.close();
+      opened = { setting, archive };
+      return archive;
+    };
+    return {
+      url: setting.url,
+      through: coldThrough,
+      read: async (id, offset, length) =>
+        await open()
+          .readPack(id, offset, length)
+          .catch((error: unknown) => (isGone(error) ? null : Promise.reject(error))),
+      evict: (through) => driver.changeMembers({ kind: 'archive', archive: setting, coldThrough: through }),
+    };
+  };
+}

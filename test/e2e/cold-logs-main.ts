@@ -1,0 +1,174 @@
+/**
+ * `npm run e2e -- cold-logs [folder|minio] [MiB of each disk]`: named logs hold four times what the scribes' disks do (256 MiB,
+ * each a file system of its own, which takes root). Prints its figures, and exits with 1 if one misses its bar.
+ */
+import assert from 'node:assert/strict';
+import { mkdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { Client } from '../../src/client/client.ts';
+import { NamedLogs } from '../../src/logs/client/named-logs.ts';
+import { readClusterFile } from '../../src/operator/files/cluster-file.ts';
+import { askStatus, isScribe } from '../../src/rpc/status-queries.ts';
+import type { WorkerStatus } from '../../src/status/status.ts';
+import { scriptorium } from '../../src/tools/cluster/command.ts';
+import { clusterFileIn, LocalCluster } from '../../src/tools/cluster/local-cluster.ts';
+import { freePorts } from '../../src/tools/cluster/ports.ts';
+import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
+import { until } from '../../src/tools/cluster/until.ts';
+import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
+import { BUCKET, startS3Server, useEndpoint } from '../harness/s3-server.ts';
+
+const MIB = 2 ** 20;
+const [store = 'folder', mebibytes = '256'] = process.argv.slice(2);
+const DISK_MIB = Number(mebibytes);
+const [LOGS, BATCH, RECORD_BYTES] = [16, 16, 16_384];
+/** Of each log. */
+const RECORDS = BATCH * Math.ceil((4 * DISK_MIB * MIB) / LOGS / BATCH / RECORD_BYTES);
+const TOTAL = LOGS * RECORDS * RECORD_BYTES;
+/** The defaults are for disks of many GiB: the log between two snapshots alone would be larger than these. */
+const IN_PROPORTION = [
+  ...['--snapshot-log-mib', `${Math.floor(DISK_MIB / 16)}`],
+  ...['--machine-options', JSON.stringify({ packing: { packBytes: 2 * MIB, packMillis: 2000 } })],
+];
+const SCRIBES = ['a', 'b', 'c'];
+assert.ok(['folder', 'minio'].includes(store) && DISK_MIB >= 160, 'usage: cold-logs [folder|minio] [MiB, 160 or more]');
+assert.equal(noLoopDisks(), false);
+
+const mib = (bytes: number): string => `${Math.round(bytes / MIB)} MiB`;
+const recordOf = (log: number, index: number): Buffer => Buffer.alloc(RECORD_BYTES, `${log}:${index};`);
+
+function bar(isMet: boolean, figures: string): void {
+  console.log(`${isMet ? 'ok    ' : 'MISSED'} ${figures}`);
+  if (!isMet) process.exitCode = 1;
+}
+
+/** Mounts a disk for each scribe, and lets `use` make a cluster on them. All of it is gone afterwards. */
+async function onSmallDisks(directory: string, use: (site: Site) => Promise<void>): Promise<void> {
+  mkdirSync(directory);
+  const site = new Site(directory, await freePorts(12));
+  const disks: LoopDisk[] = [];
+  try {
+    for (const id of SCRIBES) disks.push(LoopDisk.create(join(directory, id), DISK_MIB));
+    await use(site);
+  } catch (error) {
+    for (const server of site.cluster?.processes.values() ?? []) console.error(server.output.slice(-3000));
+    throw error;
+  } finally {
+    await Promise.all([...(site.cluster?.processes.values() ?? [])].map((server) => server.killHard()));
+    for (const disk of disks) disk.remove();
+    rmSync(directory, { recursive: true });
+  }
+}
+
+class Site {
+  cluster: LocalCluster | null = null;
+  readonly #layout;
+
+  constructor(directory: string, ports: number[]) {
+    const addresses = () => ({ address: `127.0.0.1:${ports.pop()}`, admin: `127.0.0.1:${ports.pop()}` });
+    const scribes = SCRIBES.map((id) => ({ id, ...addresses(), directory: join(directory, id) }));
+    const workers = ['w1', 'w2'].map((id) => ({ id, ...addresses(), redis: '', http: '' }));
+    this.#layout = { directory, scribes, workers };
+  }
+
+  init(...flags: string[]): ReturnType<typeof scriptorium> {
+    const { directory, scribes } = this.#layout;
+    const members = scribes.flatMap(({ id, address }) => ['--scribe', `${id}=${address}`]);
+    return scriptorium('init', '--dir', directory, '--segment-mebibytes', '16', ...members, ...flags);
+  }
+
+  /** Starts the scribes and the first worker. */
+  async start(...flags: string[]): Promise<LocalCluster> {
+    const { clusterId } = await readClusterFile(clusterFileIn(this.#layout.directory));
+    const workerFlags = [...IN_PROPORTION, ...flags];
+    const options = { machine: 'scriptorium/logs', hasLogs: false, workerFlags };
+    this.cluster = new LocalCluster({ clusterId, ...this.#layout }, options);
+    await this.cluster.startAll(this.cluster.workers.slice(0, 1));
+    return this.cluster;
+  }
+}
+
+/** Runs `work` for all logs at once, through one worker. Returns the seconds. */
+async function eachLog(
+  { workers }: LocalCluster,
+  worker: number,
+  work: (log: ReturnType<NamedLogs['log']>, number: number) => Promise<void>,
+): Promise<number> {
+  await using client = await Client.connect({ workers: [workers[worker]!.address] });
+  const logs = new NamedLogs(client, { deadlineMillis: 60_000 });
+  const start = performance.now();
+  await Promise.all(Array.from({ length: LOGS }, (_, number) => work(logs.log(`log-${number}`), number)));
+  return (performance.now() - start) / 1000;
+}
+
+const write = (cluster: LocalCluster, first: number, last: number): Promise<number> =>
+  eachLog(cluster, 0, async (log, number) => {
+    for (let at = first; at <= last; at += BATCH) {
+      const records = Array.from({ length: BATCH }, (_, position) => recordOf(number, at + position));
+      await log.appendBatch(records, { at });
+      if (number === 0 && at > first && (at - 1) % (32 * BATCH) === 0)
+        console.log(`       wrote ${mib(LOGS * at * RECORD_BYTES)}`);
+    }
+  });
+
+async function readAll(cluster: LocalCluster, worker: number, records: number, what: string): Promise<void> {
+  const seconds = await eachLog(cluster, worker, async (log, number) => {
+    let next = 1;
+    for await (const { index, bytes } of log.read())
+      assert.ok(index === next++ && recordOf(number, index).equals(bytes), `record ${index} of log ${number}`);
+    assert.equal(next, records + 1);
+  });
+  bar(true, `all is read back ${what}: ${mib((LOGS * records * RECORD_BYTES) / seconds)}/s`);
+}
+
+/** Waits until the archive is level, and the summary of the logs is too. */
+const settled = ({ clusterId, workers }: LocalCluster, bytes: number): Promise<WorkerStatus> =>
+  until('the archive to have all', async () => {
+    const status = await askStatus(workers[0]!.address, { clusterId });
+    const isLevel = !isScribe(status) && status.archive?.progress?.lagMillis === 0;
+    return isLevel && (status.logs?.bytes ?? 0) >= bytes ? status : undefined;
+  });
+
+async function fill(site: Site, archive: string): Promise<void> {
+  assert.equal((await site.init()).code, 0);
+  const cluster = await site.start('--archive', archive);
+  const seconds = await write(cluster, 1, RECORDS);
+  const { packBytes = 0, coldBytes = 0 } = (await settled(cluster, TOTAL)).logs?.storage ?? {};
+  const where = `${mib(packBytes - coldBytes)} on the scribes, ${mib(coldBytes)} only in the archive`;
+  bar(coldBytes >= 3 * DISK_MIB * MIB - 16 * MIB, `${mib(TOTAL)} on disks of ${DISK_MIB} MiB: ${where}`);
+  console.log(`       written at ${mib(TOTAL / seconds)}/s`);
+  await readAll(cluster, 0, RECORDS, 'from the leader');
+  await cluster.startWorker('w2');
+  await readAll(cluster, 1, RECORDS, 'from a fresh worker');
+  await settled(cluster, TOTAL);
+  await Promise.all([...cluster.processes.values()].map((server) => server.killHard()));
+  const rescue = await scriptorium('unsafe-recover', '--from', cluster.scribes[0]!.directory);
+  bar(rescue.code !== 0 && rescue.stderr.includes('init --from'), 'a recovery from one disk is refused');
+}
+
+async function restore(site: Site, from: string, archive: string): Promise<void> {
+  const refused = await site.init('--from', from);
+  bar(refused.code !== 0 && refused.stderr.includes('--archive'), 'a restore without an archive of its own is refused');
+  const start = performance.now();
+  const { code, stderr } = await site.init('--from', from, '--archive', archive);
+  assert.equal(code, 0, stderr);
+  console.log(`       restored in ${((performance.now() - start) / 1000).toFixed(1)} s`);
+  if (store === 'folder') rmSync(from, { recursive: true });
+  const cluster = await site.start();
+  await write(cluster, RECORDS + 1, RECORDS + 4 * BATCH);
+  await readAll(cluster, 0, RECORDS + 4 * BATCH, 'after the restore and more writes');
+  await settled(cluster, TOTAL);
+  const verified = await scriptorium('archive', 'verify', archive);
+  bar(verified.code === 0, `the new cluster's archive is whole ${verified.code === 0 ? '' : verified.stderr}`);
+}
+
+const scratch = scratchDirectory();
+try {
+  await using server = store === 'minio' ? await startS3Server('minio') : null;
+  if (server !== null) useEndpoint(server.endpoint);
+  const archiveAt = (name: string): string => (server === null ? join(scratch.path, name) : `s3://${BUCKET}/${name}`);
+  await onSmallDisks(join(scratch.path, 'first'), (site) => fill(site, archiveAt('old')));
+  await onSmallDisks(join(scratch.path, 'second'), (site) => restore(site, archiveAt('old'), archiveAt('new')));
+} finally {
+  scratch.remove();
+}

@@ -1,0 +1,113 @@
+/** Named logs outgrow the disks of a simulated cluster, while servers and the archive's store fail. */
+import type { ScriptoriumError } from '../../../src/index.ts';
+import { idOfFile } from '../../../src/storage/packs/pack-format.ts';
+import { demand } from '../violation.ts';
+import { ARCHIVE, leaderOf, start, withSickStore } from './archive-scenarios.ts';
+import { LogWitness } from './log-witness.ts';
+import { disturb, PROGRESS, replaceScribe, type Scene } from './stage.ts';
+import type { World } from './world.ts';
+
+const KIBIBYTE = 1024;
+const DISK_BYTES = 6 * KIBIBYTE * KIBIBYTE;
+const RECORD_BYTES = 32 * KIBIBYTE;
+const recordOf = (index: number): Buffer => Buffer.alloc(RECORD_BYTES, `bulk ${index};`);
+
+const codeOf = (call: Promise<unknown>): Promise<string | null> =>
+  call.then(
+    () => null,
+    ({ code }: ScriptoriumError) => code,
+  );
+
+/** No pack is ever deleted on a scribe as cold unless the store has it. */
+function demandArchived({ world, cluster }: Scene): void {
+  const stored = new Set([...world.bucket.objects.keys()].map((key) => Number(/\/packs\/(\d+)/.exec(key)?.[1])));
+  const through = leaderOf(cluster)?.configuration.coldThrough ?? 0;
+  demand(through === 0 || stored.has(through), 'record-lost', () => `pack ${through} is cold, and not in the store`);
+}
+
+export async function coldPacks(world: World): Promise<void> {
+  const scene = await start(world, (cluster) => {
+    const options = { packing: { packBytes: 128 * KIBIBYTE, packMillis: 500 } };
+    cluster.workerOptions = { archive: ARCHIVE, machine: { ...cluster.operator.load('logs.js').NAMED_LOGS, options } };
+  });
+  const { cluster, random } = scene;
+  const shrinkDisks = (): void => {
+    for (const scribe of cluster.scribes) cluster.diskOf(scribe).capacityBytes = DISK_BYTES;
+  };
+  shrinkDisks();
+  const witness = new LogWitness(cluster);
+  await witness.write();
+  const bulk = (await witness.connect('bulk')).log('bulk');
+  let count = 0;
+  const append = async (): Promise<string | null> => {
+    const code = await codeOf(bulk.append(recordOf(count + 1), { at: count + 1 }));
+    if (code !== null && code !== 'INDEX_TAKEN') return code;
+    count++;
+    return null;
+  };
+  const write = async (bytes: number): Promise<void> => {
+    for (const goal = count + bytes / RECORD_BYTES, end = world.schedule.now + 120_000; count < goal; ) {
+      const code = await append();
+      demand(world.schedule.now < end, PROGRESS, () => `${code} at ${count}: ${leaderOf(cluster)?.logs?.packingError}`);
+      await world.sleep(code === null ? 20 : 250);
+    }
+  };
+  const read = async (limit: number): Promise<void> => {
+    let index = 0;
+    for await (const { bytes } of bulk.read({ limit }))
+      demand(recordOf(++index).equals(bytes), 'record-changed', () => `bulk#${index}`);
+    demand(index === limit, 'record-lost', () => `bulk ends at ${index} of ${limit}`);
+  };
+
+  await write(DISK_BYTES / 2);
+  await disturb(scene);
+  await withSickStore(scene, 1, async () => {
+    let refusal: string | null = null;
+    while (refusal === null) {
+      refusal = await append();
+      demandArchived(scene);
+      await world.sleep(10);
+    }
+    world.note(`the disks are full: ${refusal}`);
+    demand(
+      ['OVERLOADED', 'DEADLINE_BEFORE_SEND'].includes(refusal),
+      'no-way-out',
+      () => `full disks answer ${refusal}`,
+    );
+    // A worker that has just started has nothing in its cache.
+    for (const worker of cluster.workers) cluster.kill(worker);
+    cluster.startAll();
+    const code = await codeOf(read(count));
+    demand(code !== 'CORRUPT' && code !== 'RANGE_GONE', 'record-lost', () => `without the store, a read is ${code}`);
+  });
+  await write(DISK_BYTES / 2);
+  await replaceScribe(scene, random.integer(0, cluster.scribes.length), () => write(DISK_BYTES / 8));
+  shrinkDisks();
+  await disturb(scene);
+  await write(DISK_BYTES / 2);
+
+  const client = await cluster.connect('admin');
+  const turnOff = () => codeOf(client.changeMembers({ kind: 'archive', archive: null }));
+  const move = () => codeOf(client.changeMembers({ kind: 'archive', archive: { url: '/simulated/other' } }));
+  await witness.rest();
+  await world.sleep(15_000);
+  for (const change of [turnOff, move])
+    demand((await change()) === 'CHANGE_REFUSED', 'record-lost', () => 'the only copy of cold packs was given up');
+  const { exportSnapshot } = cluster.operator.load('operator/control/snapshots.js');
+  const exported = await codeOf(exportSnapshot(cluster.contacts, '/simulated/backup'));
+  demand(exported === 'SNAPSHOT_REFUSED', 'record-lost', () => `a backup without the cold packs: ${exported}`);
+  const findings = await cluster.findings();
+  demand(!findings.some((code) => code.includes('pack')), 'cold-packs-missed', () => `${findings}`);
+  await witness.judge();
+  await read(count);
+
+  await witness.deleteAll();
+  await bulk.delete();
+  const held = () => cluster.scribes.flatMap((it) => [...cluster.diskOf(it).packs.files.keys()].filter(idOfFile));
+  demand(await world.until(60_000, () => held().length === 0), 'packs-never-deleted', () => `${held()}`);
+  demand(
+    await world.until(10_000, async () => (await turnOff()) === null),
+    'no-way-out',
+    () => 'the archive must stay',
+  );
+}
