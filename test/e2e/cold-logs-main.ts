@@ -1,5 +1,5 @@
 /**
- * `npm run e2e -- cold-logs [folder|minio] [MiB of each disk]`: named logs hold four times what the scribes' disks do (256 MiB,
+ * `npm run e2e -- cold-logs [folder|minio] [MiB of each disk]`: named logs hold four times what the scribes' disks do (160 MiB,
  * each a file system of its own, which takes root). Prints its figures, and exits with 1 if one misses its bar.
  */
 import assert from 'node:assert/strict';
@@ -19,7 +19,7 @@ import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { BUCKET, startS3Server, useEndpoint } from '../harness/s3-server.ts';
 
 const MIB = 2 ** 20;
-const [store = 'folder', mebibytes = '256'] = process.argv.slice(2);
+const [store = 'folder', mebibytes = '160'] = process.argv.slice(2);
 const DISK_MIB = Number(mebibytes);
 const [LOGS, BATCH, RECORD_BYTES] = [16, 16, 16_384];
 /** Of each log. */
@@ -135,7 +135,7 @@ async function fill(site: Site, archive: string): Promise<void> {
   const seconds = await write(cluster, 1, RECORDS);
   const { packBytes = 0, coldBytes = 0 } = (await settled(cluster, TOTAL)).logs?.storage ?? {};
   const where = `${mib(packBytes - coldBytes)} on the scribes, ${mib(coldBytes)} only in the archive`;
-  bar(coldBytes >= 3 * DISK_MIB * MIB - 16 * MIB, `${mib(TOTAL)} on disks of ${DISK_MIB} MiB: ${where}`);
+  bar(coldBytes >= 3 * DISK_MIB * MIB, `${mib(TOTAL)} on disks of ${DISK_MIB} MiB: ${where}`);
   console.log(`       written at ${mib(TOTAL / seconds)}/s`);
   await readAll(cluster, 0, RECORDS, 'from the leader');
   await cluster.startWorker('w2');

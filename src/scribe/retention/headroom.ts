@@ -21,16 +21,16 @@ export interface DiskFacts {
 }
 
 /** True if a snapshot may not fit, should the state have grown by all of the log. History is then given up. */
-export function isShortOfSpace(disk: DiskFacts): boolean {
-  const { freeBytes, segmentBytes, isFull, snapshotBytes, logBytes, packBytes = 0 } = disk;
-  // Once packs are refused, appends stop. The log would then never grow to where it gives way by itself.
-  const crowdsOutPacks = packBytes > 0 && freeBytes < reserveOf(disk) + packBytes;
-  return isFull || crowdsOutPacks || freeBytes < snapshotBytes + logBytes + segmentBytes;
-}
+export const isShortOfSpace = ({ freeBytes, segmentBytes, isFull, snapshotBytes, logBytes }: DiskFacts): boolean =>
+  isFull || freeBytes < snapshotBytes + logBytes + segmentBytes;
+
+/** True if the next packs may be refused. Appends would stop then, and the log would never grow until it is short of space. */
+export const crowdsOutPacks = (disk: DiskFacts): boolean =>
+  (disk.packBytes ?? 0) > 0 && disk.freeBytes < reserveOf(disk) + (disk.packBytes ?? 0);
 
 /** True if a snapshot should be taken before the log has reached its bound. */
 export const wantsSnapshot = (disk: DiskFacts): boolean =>
-  isShortOfSpace(disk) &&
+  (isShortOfSpace(disk) || crowdsOutPacks(disk)) &&
   disk.logBytes >= Math.max(MIN_LOG_SEGMENTS * disk.segmentBytes, disk.isFull ? 0 : disk.snapshotBytes / 2);
 
 /** What commands must leave free, as bytes for `Journal.admits`, which takes that space from the file system. */

@@ -11,7 +11,7 @@ import type { ObjectStore, ProvenSnapshot } from '../../storage/objects/object-s
 import type { ScribeDriver } from '../driver.ts';
 import type { JournalStore } from '../log-store.ts';
 import type { ScribeMetrics } from '../metrics.ts';
-import { type DiskFacts, headroomOf, isShortOfSpace, reserveOf, wantsSnapshot } from './headroom.ts';
+import { crowdsOutPacks, type DiskFacts, headroomOf, isShortOfSpace, reserveOf, wantsSnapshot } from './headroom.ts';
 import type { Holds } from './holds.ts';
 import { type KeptSnapshot, needless, nextStart, type RetentionFacts, type Unarchived } from './plan.ts';
 
@@ -153,6 +153,7 @@ export class LogStart {
       unarchivedBytes: log.sizes.after(archived),
       firstDamaged,
       isShortOfSpace: isShortOfSpace(disk),
+      crowdsOutPacks: crowdsOutPacks(disk),
     };
   }
 }

@@ -45,6 +45,8 @@ export interface RetentionFacts<Kept extends KeptSnapshot> extends Unarchived {
   /** The first entry that the disk cannot read; infinite if there is none. */
   readonly firstDamaged: Index;
   readonly isShortOfSpace: boolean;
+  /** History for readers is then given up, but not what the archive lacks. */
+  readonly crowdsOutPacks?: boolean;
 }
 
 /** The snapshot at which the log is to start from now on; null if it stays where it is. */
@@ -55,7 +57,7 @@ export function nextStart<Kept extends KeptSnapshot>(facts: RetentionFacts<Kept>
   const isDue = ({ index, bytes, retention, ageMillis, logBytes, isReached }: Kept): boolean => {
     if (isShortOfSpace || !isReached) return true;
     if (index > awaited) return false;
-    if (retention.bytes === 0 && retention.millis === 0) return true;
+    if (facts.crowdsOutPacks === true || (retention.bytes === 0 && retention.millis === 0)) return true;
     const isHeld = holds.some((hold) => logStart <= hold && hold < index);
     if (isHeld) return logBytes >= Math.max(HOLD_FACTOR * retention.bytes, HOLD_SHARE * bytes);
     return logBytes >= retention.bytes || ageMillis >= retention.millis;
