@@ -33,6 +33,7 @@ import {
   type Settings,
   scribeList,
   toggle,
+  url,
 } from '../../options/options.ts';
 import { chosenNumbers, quorumNumbers } from '../../options/quorum-options.ts';
 import { allowBuffered, findCertificates, json, readAccess, tls } from '../../options/shared.ts';
@@ -62,7 +63,7 @@ const options = {
   }),
   until,
   archiveKey,
-  archive: archiveSource({
+  archive: url({
     description: "With --from: the new cluster's own archive, with the same key. It takes logs that its disks cannot.",
     defaultValue: undefined,
   }),
