@@ -1,5 +1,5 @@
 /**
- * `npm run e2e -- cold-logs [folder|minio] [MiB of each disk]`: named logs hold four times what the scribes' disks do (160 MiB,
+ * `npm run e2e -- cold-logs [folder|minio] [MiB of each disk]`: named logs hold four times what the scribes' disks do (256 MiB,
  * each a file system of its own, which takes root). Prints its figures, and exits with 1 if one misses its bar.
  */
 import assert from 'node:assert/strict';
@@ -19,7 +19,7 @@ import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { BUCKET, startS3Server, useEndpoint } from '../harness/s3-server.ts';
 
 const MIB = 2 ** 20;
-const [store = 'folder', mebibytes = '160'] = process.argv.slice(2);
+const [store = 'folder', mebibytes = '256'] = process.argv.slice(2);
 const DISK_MIB = Number(mebibytes);
 const [LOGS, BATCH, RECORD_BYTES] = [16, 16, 16_384];
 /** Of each log. */
@@ -31,7 +31,7 @@ const IN_PROPORTION = [
   ...['--machine-options', JSON.stringify({ packing: { packBytes: 2 * MIB, packMillis: 2000 } })],
 ];
 const SCRIBES = ['a', 'b', 'c'];
-assert.ok(['folder', 'minio'].includes(store) && DISK_MIB >= 160, 'usage: cold-logs [folder|minio] [MiB, 160 or more]');
+assert.ok(['folder', 'minio'].includes(store) && DISK_MIB >= 192, 'usage: cold-logs [folder|minio] [MiB, 192 or more]');
 assert.equal(noLoopDisks(), false);
 
 const mib = (bytes: number): string => `${Math.round(bytes / MIB)} MiB`;
