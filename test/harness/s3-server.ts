@@ -11,6 +11,8 @@ import { until } from '../../src/tools/cluster/until.ts';
 export const S3_KINDS = ['minio', 'seaweedfs'] as const;
 export type S3Kind = (typeof S3_KINDS)[number];
 
+process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED = 'true';
+
 export const BUCKET = 'archives';
 const PROGRAMS = { minio: 'minio', seaweedfs: 'weed' };
 const credentials = { accessKeyId: 'scriptorium', secretAccessKey: 'only-for-tests' };
