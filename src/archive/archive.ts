@@ -92,7 +92,7 @@ export class Archive {
     });
   }
 
-  /** The batches must be committed, and have at most MAX_SEGMENT_BYTES. They are copied before this returns. */
+  /** The batches must be committed, and have at most 64 MiB. They are copied before this returns. */
   async putSegment(segment: Segment, signal?: AbortSignal): Promise<SegmentName> {
     const name = nameOfSegment(segment.batches);
     await this.#put('segment', segmentKey(name), encodeSegment(segment), signal);

@@ -1,7 +1,7 @@
 /** A folder as a store, and which URLs are taken. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { closeSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
+import { closeSync, existsSync, mkdtempSync, openSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -21,6 +21,18 @@ test('a folder that cannot be used is not taken for an empty one', async () => {
   await assert.rejects(store.put('a/b', []), { code: 'STORE_FAILED', message: /file\/a\/b: ENOTDIR/ });
   await assert.rejects(store.get('a/b', ALL), { code: 'STORE_FAILED', outcome: 'not-executed' });
   await assert.rejects(store.folders(), { code: 'STORE_FAILED' });
+});
+
+test('a folder that vanishes, as an unmounted share does, is away until it is back', async () => {
+  const path = join(folder, 'share');
+  const store = openStore(path);
+  await store.put('a/1', []);
+  renameSync(path, `${path}.away`);
+  for (const key of ['a/2', 'b/2'])
+    await assert.rejects(store.put(key, []), { code: 'STORE_FAILED', message: /ENOENT/ });
+  assert.equal(existsSync(path), false);
+  renameSync(`${path}.away`, path);
+  for (const key of ['a/2', 'b/2']) await store.put(key, []);
 });
 
 test('calls to a folder that hangs end by their deadline, and leave threads for the rest of the process', async () => {

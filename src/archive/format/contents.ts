@@ -19,7 +19,7 @@ import { decodeSnapshot, encodeSnapshot, SNAPSHOT_BLOCK_BYTES, type Snapshot } f
 import type { SegmentName, SnapshotName } from './names.ts';
 
 /** The batches of one segment have at most so many bytes together. */
-export const MAX_SEGMENT_BYTES = 16 * MAX_BATCH_BYTES;
+const MAX_SEGMENT_BYTES = 16 * MAX_BATCH_BYTES;
 export const PART_BLOCKS = 32;
 const MAX_PACK_LIST_BYTES = 4 + 8 * MAX_PACKS;
 

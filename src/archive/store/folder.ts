@@ -95,8 +95,11 @@ export class FolderStore implements Store {
 
   /** Another writer may have made the directories and not yet synced their names, so each writer syncs them once. */
   async #makeDirectory(path: string): Promise<void> {
+    // What was there is never made again: the share is unmounted then, and objects would go to the disk below it.
+    if (this.#durable.has(path)) return;
+    const [known] = this.#durable;
+    if (known !== undefined) await stat(known);
     const firstMade = await mkdir(path, { recursive: true });
-    if (firstMade === undefined && this.#durable.has(path)) return;
     const top = firstMade !== undefined && firstMade.length <= this.url.length ? dirname(firstMade) : this.url;
     for (let directory = path; directory.length > top.length; directory = dirname(directory))
       await syncDirectory(dirname(directory));
