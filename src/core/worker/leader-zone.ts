@@ -5,7 +5,7 @@
 import type { Incarnation } from '../types.ts';
 
 /** How long a worker must have been fit before it is asked to lead. */
-export const FIT_MILLIS = 5000;
+const FIT_MILLIS = 5000;
 /** The wait doubles with each transfer, up to this: a worker that fails whenever it leads must not get it at once again. */
 const MAX_FIT_MILLIS = 10 * 60_000;
 /** A transfer so long ago no longer lengthens the wait. */
