@@ -20,7 +20,7 @@ const IDLE_TICKS = 30;
 export type EvictorHost = Pick<LogHost, 'readApplied' | 'leads' | 'cold' | 'packSpace' | 'packing' | 'log'>;
 
 /** The oldest of the packs on the scribes, as many as should leave them. */
-export function toEvict(warm: readonly PackUsage[], spaceBytes: number): readonly PackUsage[] {
+function toEvict(warm: readonly PackUsage[], spaceBytes: number): readonly PackUsage[] {
   let bytes = warm.reduce((sum, pack) => sum + pack.bytes, 0);
   if (bytes <= EVICT_ABOVE * spaceBytes) return [];
   let count = 0;
