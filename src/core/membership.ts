@@ -98,7 +98,7 @@ export function withAddress<Known extends Configuration>(configuration: Known, m
 }
 
 /** An address does not affect votes, so it may change without a joint configuration, even during another change. */
-export const moved = (configuration: Configuration, change: MembershipChange): Configuration | null =>
+const moved = (configuration: Configuration, change: MembershipChange): Configuration | null =>
   change.kind === 'replace' && change.scribeId === change.member.scribeId
     ? withAddress(configuration, change.member)
     : null;
