@@ -69,6 +69,7 @@ export { ScribeNode } from './scribe/node.ts';
 export type { ScribeNodeOptions } from './scribe/options.ts';
 export { type ServeStreamsOptions, type StreamsPort, serveStreams } from './serve-streams.ts';
 export { type StartWorkerOptions, startWorker } from './start-worker.ts';
+export type { ArchiveProgress, ArchiveStatus } from './status/archive-status.ts';
 export type { Activity, EventKind, HistoryStatus, PastEvent } from './status/event-history.ts';
 export type { GroupFigures, LogFigures, LogsStatus } from './status/logs-status.ts';
 export type { HostStatus } from './status/process-status.ts';

@@ -5,7 +5,7 @@ import { ScriptoriumError } from '../../errors.ts';
 
 const LAST_DATE_MILLIS = 8.64e15;
 
-export const describeTime = (millis: number): string => new Date(Math.min(millis, LAST_DATE_MILLIS)).toISOString();
+const describeTime = (millis: number): string => new Date(Math.min(millis, LAST_DATE_MILLIS)).toISOString();
 
 export const describePoint = ({ index, millis }: Point): string => `entry ${index} of ${describeTime(millis)}`;
 
