@@ -13,7 +13,7 @@ const hashFor = ({ publicKey }: X509Certificate): string | null =>
   publicKey.asymmetricKeyType?.startsWith('ed') ? null : 'sha256';
 
 /** Returns text: the signature in base64 on the first line, then the certificates of the signer. */
-export function signCode({ settings }: Credentials, content: Uint8Array): string {
+export function signCode({ settings }: Pick<Credentials, 'settings'>, content: Uint8Array): string {
   const [own] = certificatesIn(String(settings.cert));
   const signature = sign(hashFor(own as X509Certificate), signed(content), String(settings.key));
   return `${signature.toString('base64')}\n${settings.cert}`;

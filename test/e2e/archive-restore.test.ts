@@ -1,6 +1,6 @@
 /** `init --from` brings back each kind of state machine as it was before a wrong command, from what real workers have archived. */
 import assert from 'node:assert/strict';
-import { readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Archive } from '../../src/archive/archive.ts';
@@ -48,11 +48,16 @@ const restoring = (options: ClusterOptions, url: string, index: number): Cluster
 });
 
 async function withClient<T>(cluster: Cluster, use: (client: Client) => Promise<T>): Promise<T> {
-  const client = await Client.connect({ clusterId: cluster.clusterId, workers: [cluster.workers[0]!.address] });
+  const tls = join(cluster.directory, 'tls');
+  const client = await Client.connect({
+    clusterId: cluster.clusterId,
+    workers: [cluster.workers[0]!.address],
+    ...(existsSync(tls) && { tls }),
+  });
   return await use(client).finally(() => client.close());
 }
 
-test('a state machine, across a change of its code, and with one scribe restored on another host', async () => {
+test('a state machine with TLS, across a change of its code, and with one scribe restored on another host', async () => {
   const writeTill = (price: number) => (directory: string) => {
     const path = join(directory, 'till.mjs');
     writeFileSync(
@@ -65,7 +70,7 @@ test('a state machine, across a change of its code, and with one scribe restored
   };
   const buy = (cluster: Cluster) => withClient(cluster, (client) => client.propose(Buffer.from('one')));
   let index = 0;
-  const url = await archiveOf({ ...SMALL, machine: writeTill(1) }, async (cluster) => {
+  const url = await archiveOf({ ...SMALL, tls: true, machine: writeTill(1) }, async (cluster) => {
     await buy(cluster);
     const swap = await scriptorium(
       'swap',
@@ -81,9 +86,13 @@ test('a state machine, across a change of its code, and with one scribe restored
   // Without snapshots, the first command needs the first code, which only the archive has.
   const folder = join(url, readdirSync(url)[0]!);
   rmSync(join(folder, 'snapshots'), { recursive: true, force: true });
-  const cluster = await Cluster.create(restoring({ scribes: 3, workers: 1, machine: writeTill(10) }, url, index));
+  const cluster = await Cluster.create(
+    restoring({ scribes: 3, workers: 1, tls: true, machine: writeTill(10) }, url, index),
+  );
   try {
     const { directory } = cluster.scribes[1]!;
+    const [tls, aside] = [join(directory, 'tls'), join(cluster.directory, 'aside')];
+    renameSync(tls, aside);
     rmSync(directory, { recursive: true });
     const again = await scriptorium(
       'init',
@@ -97,6 +106,7 @@ test('a state machine, across a change of its code, and with one scribe restored
       url,
     );
     assert.match(again.stdout, new RegExp(`up to entry ${index} of .*not archived until`, 's'), again.stderr);
+    renameSync(aside, tls);
     await cluster.startAll();
     assert.equal(Buffer.from((await buy(cluster)).result).toString(), '21');
     assert.deepEqual(readdirSync(url).length, 1);

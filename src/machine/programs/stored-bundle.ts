@@ -17,6 +17,11 @@ export function encodeBundle({ hash, text, map, packages }: Bundle, sign: (bytes
   return { meta: Buffer.concat([Buffer.from(hash, 'hex'), Buffer.from(sign(bytes))]), bytes };
 }
 
+export const withSignature = ({ meta, bytes }: StoredBundle, signature: string): StoredBundle => ({
+  meta: Buffer.concat([meta.subarray(0, HASH_BYTES), Buffer.from(signature)]),
+  bytes,
+});
+
 export const signatureOf = ({ meta }: StoredBundle): string => Buffer.from(meta.subarray(HASH_BYTES)).toString();
 
 /** Null unless the bytes are a bundle with this hash. Says nothing about who made it. */

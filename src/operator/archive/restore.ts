@@ -15,6 +15,7 @@ import {
   ORIGIN,
 } from '../../core/types.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
+import { withSignature } from '../../machine/programs/stored-bundle.ts';
 import { encodeConfigurationBatch, encodeSkipBatch } from '../../wire/batch/batch.ts';
 import { checkPiece, deadBy, piecesOf } from '../../wire/packs/pack.ts';
 import {
@@ -37,6 +38,11 @@ export interface RestoreOptions {
   readonly format?: FormatOptions;
   /** The archive that the new cluster begins with. It takes the packs if the disks are too small. Only for the first host. */
   readonly own?: { readonly setting: ArchiveSetting; readonly archive: Archive } | undefined;
+  /**
+   * Signs the bytes of a bundle for the new cluster, whose workers trust no signature of the old one. Only for the first host:
+   * the others find the signatures in the cluster file.
+   */
+  readonly vouch?: ((code: Uint8Array) => Promise<string>) | undefined;
   /** Told what is being done, and which share of that is done. */
   readonly progress?: (step: string, share: number) => void;
   readonly signal?: AbortSignal;
@@ -102,6 +108,7 @@ class Copy {
   readonly #parts: Parts;
   readonly #packs = new Set<number>();
   readonly #codes = new Map<string, MachineCode>();
+  readonly #signatures = new Map<string, string>();
   readonly #warnings: string[] = [];
   #isDead = (_id: number): boolean => false;
   #isCold = false;
@@ -206,11 +213,16 @@ class Copy {
   /** Without its bundle the history is still whole, and a worker can bring the code. */
   async #copyBundle(code: MachineCode | null | undefined): Promise<void> {
     if (!hasBundle(code) || this.#codes.has(code.hash)) return;
-    const { archive, scribes, options } = this.#parts;
+    const { archive, cluster, scribes, options } = this.#parts;
     this.#codes.set(code.hash, { file: code.file, hash: code.hash });
     const bundle = await orFault(checkedBundle(archive, code.hash, options.signal));
-    if (!isScriptoriumError(bundle)) return await scribes.storeBundle(bundle);
-    this.#warnings.push(`${bundle.message}; start a worker with that version of ${code.file}`);
+    if (isScriptoriumError(bundle)) {
+      this.#warnings.push(`${bundle.message}; start a worker with that version of ${code.file}`);
+      return;
+    }
+    const signature = cluster.restored?.signatures?.[code.hash] ?? (await options.vouch?.(bundle.bytes));
+    if (signature !== undefined) this.#signatures.set(code.hash, signature);
+    await scribes.storeBundle(signature === undefined ? bundle : withSignature(bundle, signature));
   }
 
   /** The first host decides where the history ends. The others check that they have come to the same. */
@@ -237,6 +249,7 @@ class Copy {
     const own = {
       ...(options.own && { archive: options.own.setting }),
       ...(this.#isCold && { coldThrough: id.index }),
+      ...(this.#signatures.size > 0 && { signatures: Object.fromEntries(this.#signatures) }),
     };
     return { clusterId: archive.clusterId, id, ...(skipped.length > 0 && { skipped }), ...own, firstIndex };
   }

@@ -62,6 +62,8 @@ export interface RestoredFrom {
   readonly archive?: ArchiveSetting;
   /** The packs up to this id went to that archive, and not to the scribes. */
   readonly coldThrough?: number;
+  /** By the hash of each version of the code in that history: its signature under this cluster's authority. */
+  readonly signatures?: Readonly<Record<string, string>>;
   /** Index of the first entry of this cluster. It is above all that the old one can have reached. */
   readonly firstIndex: number;
 }
@@ -276,7 +278,7 @@ function parseRecovered(value: unknown, bad: (rule: string) => ScriptoriumError)
 }
 
 function parseRestored(value: unknown, bad: (rule: string) => ScriptoriumError): RestoredFrom {
-  const { clusterId, digest, skipped, firstIndex, ...rest } = (value ?? {}) as Partial<
+  const { clusterId, digest, skipped, signatures, firstIndex, ...rest } = (value ?? {}) as Partial<
     Record<keyof RestoredFrom, unknown>
   >;
   const id = parseEntryId(rest.id);
@@ -287,15 +289,20 @@ function parseRestored(value: unknown, bad: (rule: string) => ScriptoriumError):
   const isEntry = (index: number): boolean => Number.isSafeInteger(index) && index > 0 && index <= id.index;
   if (skipped !== undefined && !(Array.isArray(skipped) && skipped.every(isEntry)))
     throw bad('restored.skipped must be a list of indexes up to that of id');
+  if (signatures !== undefined && !isTexts(signatures)) throw bad('restored.signatures must have a text for each hash');
   return {
     clusterId,
     id,
     ...(digest !== undefined && { digest }),
     ...(skipped !== undefined && { skipped }),
     ...parseOwnArchive(rest, bad),
+    ...(signatures !== undefined && { signatures }),
     firstIndex: firstIndex as number,
   };
 }
+
+const isTexts = (value: unknown): value is Record<string, string> =>
+  OBJECT.accepts(value) && Object.values(value as object).every((one) => typeof one === 'string');
 
 function parseOwnArchive(
   { archive, coldThrough }: { readonly archive?: unknown; readonly coldThrough?: unknown },

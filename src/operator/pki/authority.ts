@@ -1,6 +1,6 @@
 /**
  * The certificate authority of a cluster: a directory with `ca.key`, the bundle `ca.crt`, the serial numbers in
- * `revoked`, and every certificate that was made, in `issued.crt`. While a cluster changes over to certificates, there is a
+ * `revoked`, and every certificate that has a holder, in `issued.crt`. While a cluster changes over to certificates, there is a
  * file `optional`. Servers need copies of the bundle, of `revoked` and of `optional`.
  */
 import { createPrivateKey, type X509Certificate } from 'node:crypto';
@@ -11,6 +11,7 @@ import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import { cannotMake } from '../../storage/file-errors.ts';
 import { type CertifiedName, nameIn } from '../../tls/certified-name.ts';
+import { signCode } from '../../tls/code-signature.ts';
 import type { CertificateRequest, CertificateWithKey } from '../../tls/issue.ts';
 import { certificatesIn, isSignedBy, serialOf, serialsIn } from '../../tls/signatures.ts';
 import { createDirectory, OWNER_ONLY, replaceFile } from '../files/directories.ts';
@@ -50,6 +51,22 @@ export async function createAuthorityDirectory(
     };
   });
   return await Authority.open(directory);
+}
+
+/** Opens the authority, or makes it. One that was made for `use` is removed again if that fails. */
+export async function withAuthority<T>(
+  directory: string,
+  clusterId: string,
+  use: (authority: Authority) => Promise<T>,
+): Promise<T> {
+  if (hasAuthority(directory)) return await use(await Authority.open(directory));
+  const authority = await createAuthorityDirectory(directory, clusterId, false);
+  try {
+    return await use(authority);
+  } catch (error) {
+    await rm(directory, { recursive: true, force: true });
+    throw error;
+  }
 }
 
 export class Authority {
@@ -117,6 +134,14 @@ export class Authority {
     const made = await issueCertificate({ certificate: this.#own.toString(), key: this.#key }, request);
     await appendSynced(join(this.directory, 'issued.crt'), made.certificate);
     return made;
+  }
+
+  /** Signs code as a worker of the cluster would. The key is stored nowhere, so there is no holder to list, renew or withdraw. */
+  async vouchFor(clusterId: string, code: Uint8Array): Promise<string> {
+    const { issueCertificate } = await import('../../tls/issue.ts');
+    const request = { name: { clusterId, role: 'worker', id: 'restore' } as const, hosts: [], days: 0 };
+    const { certificate, key } = await issueCertificate({ certificate: this.#own.toString(), key: this.#key }, request);
+    return signCode({ settings: { cert: certificate, key } }, code);
   }
 
   /** Whether this authority has signed the certificate, before or after its key was replaced. */

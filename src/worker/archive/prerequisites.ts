@@ -108,7 +108,8 @@ export class Prerequisites {
     const { worker, archive, scribes, signal } = this.#parts;
     if (versionOf(code) !== null || this.#bundles.has(code.hash)) return;
     const bundle = await scribes.bundle(code.hash, signal);
-    if (bundle === null) return worker.options.log.warn(code, 'no scribe has this code, so the archive lacks it too');
+    if (bundle === null)
+      return worker.options.log.warn(code, 'no scribe has a trusted copy of this code, so the archive lacks it too');
     await archive.putBundle(code.hash, bundle, signal);
     this.#bundles.add(code.hash);
   }

@@ -11,6 +11,7 @@ import { readSnapshot } from '../../rpc/snapshots.ts';
 import { Source } from '../../rpc/sources.ts';
 import type { PackCatalog } from '../../wire/packs/pack.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
+import { whyDistrusted } from '../code/bundles.ts';
 import type { RunningWorker } from '../running-worker.ts';
 
 export class Scribes {
@@ -70,11 +71,11 @@ export class Scribes {
     return readSnapshot(this.#worker.options.access, this.#worker.driver.memberAddresses, snapshot, signal);
   }
 
-  /** Null if the scribes have lost it. */
+  /** Null if the scribes have none that this worker would run: a restore vouches for what is archived. */
   async bundle(hash: string, signal: AbortSignal): Promise<StoredBundle | null> {
     const { options, driver } = this.#worker;
     for await (const stored of readBundles(options.access, driver.memberAddresses, hash, MAX_BUNDLE_BYTES, signal))
-      if (decodeBundle(stored, hash) !== null) return stored;
+      if (whyDistrusted(options.access, stored) === null && decodeBundle(stored, hash) !== null) return stored;
     return null;
   }
 

@@ -21,13 +21,18 @@ export interface BundlePlace {
   readonly signal: AbortSignal;
 }
 
+/** Null if this worker may run the bundle. */
+export function whyDistrusted({ security }: Access, stored: StoredBundle): string | null {
+  const credentials = security?.credentials ?? null;
+  if (credentials === null || credentials.isOptional) return null;
+  return whyNotSigned(credentials, stored.bytes, signatureOf(stored));
+}
+
 /** Rejects with CODE_MISSING if the scribes have no such bundle that can be trusted, and with their errors if they do not tell. */
 export async function fetchBundle(place: BundlePlace, code: MachineCode): Promise<Bundle> {
-  const credentials = place.access.security?.credentials ?? null;
   let why = 'no scribe has its bundle';
   for await (const stored of candidates(place, code.hash)) {
-    const isOpen = credentials === null || credentials.isOptional;
-    const distrust = isOpen ? null : whyNotSigned(credentials, stored.bytes, signatureOf(stored));
+    const distrust = whyDistrusted(place.access, stored);
     const bundle = distrust === null ? decodeBundle(stored, code.hash) : null;
     if (bundle !== null) return bundle;
     why = `its bundle on the scribes is not trusted: ${distrust ?? 'it has another hash'}`;

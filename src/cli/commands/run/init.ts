@@ -12,10 +12,12 @@ import {
   memberOf,
   readClusterFile,
 } from '../../../operator/files/cluster-file.ts';
+import { makeDirectory } from '../../../operator/files/directories.ts';
 import { readSnapshotFile, type SnapshotFile } from '../../../operator/files/snapshot-file.ts';
 import { assertNotStarted } from '../../../operator/offline/first-start.ts';
 import { makeCluster, restoreCluster } from '../../../operator/offline/new-cluster.ts';
 import { formatFromSnapshot, restoredFrom } from '../../../operator/offline/restored-cluster.ts';
+import { withAuthority } from '../../../operator/pki/authority.ts';
 import { certifyCluster } from '../../../operator/pki/certificates.ts';
 import { readArchiveOptions } from '../../../worker/archive/open.ts';
 import { defineCommand } from '../../command.ts';
@@ -45,9 +47,6 @@ import { describeCertified } from '../change/certificate.ts';
 
 const MEBIBYTE = 1024 * 1024;
 const NOT_ARCHIVED = 'the new cluster is not archived until its workers are started with --archive';
-const OLD_SIGNATURES =
-  'warning: the code changed within the restored log, and workers with TLS run none that the old cluster has signed; unless ' +
-  'every version lies beside their module, restore with --insecure, take a snapshot, and then run `certificate init`';
 
 const options = {
   dir: directoryPath({ description: 'Directory to make the cluster (or the one scribe) in.', defaultValue: './data' }),
@@ -96,12 +95,13 @@ const isLocal = ({ scribes }: ClusterFile): boolean =>
 
 const authorityIn = (directory: string): string => join(directory, 'ca');
 
+const hasCertificates = (cluster: ClusterFile, { certificates, insecure }: Settings<typeof options>): boolean =>
+  certificates || !(insecure || isLocal(cluster));
+
 /** Returns the directories of the certificates that it has made. */
-async function certificatesFor(
-  cluster: ClusterFile,
-  { dir, certificates, insecure }: Settings<typeof options>,
-): Promise<readonly string[]> {
-  if (!certificates && (insecure || isLocal(cluster))) return [];
+async function certificatesFor(cluster: ClusterFile, settings: Settings<typeof options>): Promise<readonly string[]> {
+  if (!hasCertificates(cluster, settings)) return [];
+  const { dir } = settings;
   try {
     return await certifyCluster(cluster, dir, authorityIn(dir));
   } catch (error) {
@@ -144,9 +144,16 @@ async function createAll(settings: Settings<typeof options>): Promise<Made> {
     const { wanted: setting, key } = await readArchiveOptions(archiveIn(settings));
     const own =
       setting === null ? undefined : { setting, archive: openOwnArchive(setting.url, created.clusterId, key) };
-    return await fromArchive(settings, { url }, (archive, how) =>
-      restoreCluster(dir, created, archive, { ...how, own }),
-    ).finally(() => own?.archive.close());
+    return await fromArchive(settings, { url }, (archive, how) => {
+      const restore = (vouch?: RestoreOptions['vouch']) =>
+        restoreCluster(dir, created, archive, { ...how, own, vouch });
+      if (!hasCertificates(created, settings)) return restore();
+      const { clusterId } = created;
+      makeDirectory(dir);
+      return withAuthority(authorityIn(dir), clusterId, (authority) =>
+        restore((code) => authority.vouchFor(clusterId, code)),
+      );
+    }).finally(() => own?.archive.close());
   }
   const backup = await readBackup(settings);
   const cluster = backup === null ? created : restoredFrom(created, backup);
@@ -211,6 +218,8 @@ function describeRestored({ cluster, reached, snapshotIndex, codes }: Restored):
   print(`restored cluster ${cluster.restored?.clusterId} up to ${describePoint(reached)}, beginning with ${start}`);
   if (cluster.restored?.coldThrough !== undefined)
     print(`the old records of its named logs are only in its own archive, ${cluster.restored.archive?.url}`);
+  for (const { file, hash } of codes)
+    if (cluster.restored?.signatures?.[hash] !== undefined) print(`the new authority vouches for ${file} (${hash})`);
   const code = codes.at(-1);
   if (code !== undefined)
     print(`its state machine was then ${code.file} (${code.hash}); start the workers with that code`);
@@ -232,7 +241,6 @@ export const init = defineCommand({
       file === undefined || only === undefined ? await createAll(settings) : await formatOne(settings, file, only);
     for (const warning of restored?.warnings ?? []) note(`warning: ${warning}`);
     const certificates = only === undefined ? await certificatesFor(cluster, settings) : [];
-    if (certificates.length > 0 && (restored?.codes.length ?? 0) > 1) note(OLD_SIGNATURES);
     const formatted = cluster.scribes.filter(({ scribeId }) => only === undefined || scribeId === only);
     const isUnarchived = restored !== undefined && cluster.restored?.archive === undefined;
     if (settings.json) {
