@@ -28,6 +28,7 @@ import { BLOCK_BYTES, damaged, Envelope, HEAD_BYTES, storedSize } from './format
 import type { ArchiveKey } from './format/key.ts';
 import {
   bundleKey,
+  markKey,
   packKey,
   partKey,
   type SegmentName,
@@ -172,6 +173,16 @@ export class Archive {
       await this.#checkHead(key, signal); // only the head tells a wrong key from damage
       throw error;
     }
+  }
+
+  /** One request. It reads nothing that would need a check. */
+  async has(key: string, signal?: AbortSignal): Promise<boolean> {
+    return (await this.#store.get(this.#path(key), { offset: 0, length: 1 }, signal)) !== null;
+  }
+
+  /** Leaves an object without content, by which other workers can tell that they see the same store. */
+  putMark(incarnation: string, signal?: AbortSignal): Promise<void> {
+    return this.#store.put(this.#path(markKey(incarnation)), [new Uint8Array(0)], signal);
   }
 
   /** For `prune`, which knows what may go. */

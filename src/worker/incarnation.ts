@@ -290,6 +290,7 @@ export class WorkerIncarnation {
       options: this.#options,
       driver: this.#driver,
       host: this.host,
+      incarnation: this.identity.incarnation,
       thread: this.thread,
       engine: this.engine,
       followers: () => this.#followers,

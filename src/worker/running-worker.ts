@@ -1,6 +1,6 @@
 /** What the background jobs of an incarnation work with. They never call the incarnation or the node. */
 import type { MembershipChange } from '../core/membership.ts';
-import type { Index } from '../core/types.ts';
+import type { Incarnation, Index } from '../core/types.ts';
 import { ScriptoriumError } from '../errors.ts';
 import type { MachineHost } from '../machine/host.ts';
 import type { PeerStatus } from '../rpc/peer-status.ts';
@@ -10,6 +10,7 @@ import type { WorkerIncarnationOptions } from './options.ts';
 
 export interface RunningWorker {
   readonly options: WorkerIncarnationOptions;
+  readonly incarnation: Incarnation;
   readonly driver: WorkerDriver;
   /** What holds the state: it is either `thread` or `engine`, and the other one is null. */
   readonly host: StateHost;

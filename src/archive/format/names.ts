@@ -46,6 +46,8 @@ export const snapshotKey = (name: SnapshotName): string =>
 
 export const partKey = (upload: string, part: number): string => `${FOLDERS.parts}${upload}-${digits(part)}`;
 export const bundleKey = (hash: string): string => FOLDERS.bundles + hash;
+export const markKey = (incarnation: string): string => `workers/${incarnation}`;
+
 export const packKey = (id: number): string => FOLDERS.packs + digits(id);
 
 // Each parser returns null for a key that this version would not have made.

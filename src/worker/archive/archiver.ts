@@ -5,6 +5,7 @@ import type { ArchiveStatus } from '../../status/archive-status.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { RunningWorker } from '../running-worker.ts';
 import { keyState } from './open.ts';
+import { SharedFolder } from './shared-folder.ts';
 import { Uploader } from './uploader.ts';
 
 const RETRY_MILLIS = 250;
@@ -14,6 +15,7 @@ const FLUSH_MILLIS = 2000;
 export class Archiver {
   readonly #worker: RunningWorker;
   readonly #takeSnapshot: () => Promise<Snapshot>;
+  readonly #folder: SharedFolder;
   #uploader: Uploader | null = null;
   #isNaming = false;
   #refusal: string | null = null;
@@ -22,6 +24,7 @@ export class Archiver {
   constructor(worker: RunningWorker, takeSnapshot: () => Promise<Snapshot>) {
     this.#worker = worker;
     this.#takeSnapshot = takeSnapshot;
+    this.#folder = new SharedFolder(worker);
     worker.driver.tally.watch = (batch) => this.#committed(batch);
   }
 
@@ -29,12 +32,13 @@ export class Archiver {
     const { ownArchive } = this.#worker.options;
     const [setting, { wanted }] = [this.#setting, ownArchive];
     if (setting === undefined && wanted === null) return undefined;
+    const progress = this.#uploader?.progress;
     return {
       setting: setting ?? null,
       wanted,
       key: setting === undefined ? 'none' : keyState(setting, ownArchive),
       ...(setting === undefined && this.#refusal !== null && { refusal: this.#refusal }),
-      ...(this.#uploader !== null && { progress: this.#uploader.progress }),
+      ...(progress && { progress: { ...progress, lastError: progress.lastError ?? this.#folder.error } }),
     };
   }
 
@@ -63,6 +67,7 @@ export class Archiver {
   /** Call this after the worker's signal was aborted. */
   stop(): void {
     this.#cancelRetry();
+    this.#folder.stop();
     this.changed();
   }
 

@@ -11,6 +11,7 @@ export type Job =
   | 'packs and code'
   | 'snapshots'
   | 'looking for gaps'
+  | 'looking for losses'
   | 'retention';
 
 /** The pause doubles. It stays short, since the archive should go on soon after the store is back. */

@@ -2,13 +2,16 @@
 import type { Archive } from '../../archive/archive.ts';
 import { keepsStore } from '../../core/membership.ts';
 import type { ArchiveSetting } from '../../core/types.ts';
+import { ScriptoriumError } from '../../errors.ts';
 import type { ColdTier } from '../../logs/server/tiers/cold-tier.ts';
 import type { RunningWorker } from '../running-worker.ts';
 import { isGone } from './attempts.ts';
 import { openArchive } from './open.ts';
+import { whyNotShared } from './shared-folder.ts';
 
 /** The store is opened when it is first read. */
-export function coldTierOf({ options, driver, signal }: RunningWorker): () => ColdTier | null {
+export function coldTierOf(worker: RunningWorker): () => ColdTier | null {
+  const { options, driver, signal } = worker;
   let opened: { readonly setting: ArchiveSetting; readonly archive: Archive } | null = null;
   signal.addEventListener('abort', () => opened?.archive.close());
   return () => {
@@ -30,7 +33,12 @@ export function coldTierOf({ options, driver, signal }: RunningWorker): () => Co
         await open()
           .readPack(id, offset, length)
           .catch((error: unknown) => (isGone(error) ? null : Promise.reject(error))),
-      evict: (through) => driver.changeMembers({ kind: 'archive', archive: setting, coldThrough: through }),
+      evict: async (through) => {
+        // The only copy of acknowledged records must not be on this host's own disk.
+        const why = await whyNotShared(worker, setting, open());
+        if (why !== null) throw new ScriptoriumError('STORE_FAILED', why);
+        await driver.changeMembers({ kind: 'archive', archive: setting, coldThrough: through });
+      },
     };
   };
 }

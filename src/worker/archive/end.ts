@@ -1,6 +1,6 @@
 /** Finds where an archive ends, and where it has gaps. */
 import type { Archive } from '../../archive/archive.ts';
-import type { SegmentName, SnapshotName } from '../../archive/format/names.ts';
+import { type SegmentName, type SnapshotName, segmentKey, snapshotKey } from '../../archive/format/names.ts';
 import { coverAfter, type Listing, type Restorable, spansOf } from '../../archive/plan/spans.ts';
 import { type EntryId, type Index, lastIndex, ORIGIN } from '../../core/types.ts';
 import { isScriptoriumError } from '../../errors.ts';
@@ -17,6 +17,8 @@ export interface End {
   readonly id: EntryId;
   /** It has all snapshots, bundles and packs, but only the last segments. */
   readonly listing: Listing;
+  /** The keys of the objects that a restore to the end begins and ends with; null if there is nothing to restore. */
+  readonly keys: { readonly first: string; readonly last: string } | null;
 }
 
 /**
@@ -28,9 +30,17 @@ export async function findEnd(archive: Archive, known: Index, signal: AbortSigna
   let { segments, snapshots } = listing;
   for (;;) {
     const last = lastObject({ segments, snapshots }, known);
-    if (last === null) return known > 0 ? await findEnd(archive, 0, signal) : { id: ORIGIN, listing };
+    const first =
+      last && (snapshots.at(-1) ?? (known > 0 ? await openingOf(archive, signal) : segments.find(isOpening)));
+    // What an earlier leader has found may be gone, or in a folder that only it can see.
+    if (last === null || first == null)
+      return known > 0 ? await findEnd(archive, 0, signal) : { id: ORIGIN, listing, keys: null };
     try {
-      return { id: await lastEntryOf(archive, last, signal), listing };
+      return {
+        id: await lastEntryOf(archive, last, signal),
+        listing,
+        keys: { first: keyOf(first), last: keyOf(last) },
+      };
     } catch (error) {
       if (!isScriptoriumError(error) || error.code !== 'CORRUPT') throw error;
       segments = segments.filter((name) => name !== last);
@@ -38,6 +48,12 @@ export async function findEnd(archive: Archive, known: Index, signal: AbortSigna
     }
   }
 }
+
+const keyOf = (name: SegmentName | SnapshotName): string => ('index' in name ? snapshotKey(name) : segmentKey(name));
+const isOpening = ({ firstIndex }: SegmentName): boolean => firstIndex === 1;
+
+const openingOf = async (archive: Archive, signal: AbortSignal): Promise<SegmentName | undefined> =>
+  (await archive.list({ untilIndex: 0, signal })).segments.find(isOpening);
 
 function lastObject({ segments, snapshots }: Restorable, known: Index): SegmentName | SnapshotName | null {
   const newest = snapshots.reduce<SnapshotName | null>(

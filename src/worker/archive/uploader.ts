@@ -3,6 +3,7 @@
  * store has. Segments are put in order, and a snapshot only when the log has reached it, so the archive is whole at all times.
  */
 import type { Archive } from '../../archive/archive.ts';
+import { segmentKey, snapshotKey } from '../../archive/format/names.ts';
 import { DAY_MILLIS } from '../../archive/plan/retention.ts';
 import { prune } from '../../archive/prune.ts';
 import { systemClock } from '../../base/clock.ts';
@@ -13,6 +14,7 @@ import type { Snapshot } from '../../wire/snapshot.ts';
 import type { RunningWorker } from '../running-worker.ts';
 import { Attempts, isGone, sleep } from './attempts.ts';
 import { type End, findEnd, findGaps, type Gap } from './end.ts';
+import { Landmarks } from './landmarks.ts';
 import { openArchive } from './open.ts';
 import { Prerequisites } from './prerequisites.ts';
 import { Scribes } from './scribes.ts';
@@ -24,11 +26,13 @@ const ORDER_MILLIS = 30_000;
 /** Leaders may change more often than every hour, so each prunes soon after its start. */
 const PRUNE_MILLIS = { first: 60_000, next: 3_600_000 };
 const MAX_GAPS = 16;
+const WATCH_MILLIS = 5000;
 
 /** From an end of the archive until the scribes turn out to lack what follows. */
 interface Run {
   readonly archive: Archive;
   readonly prerequisites: Prerequisites;
+  readonly landmarks: Landmarks;
   readonly signal: AbortSignal;
 }
 
@@ -111,15 +115,25 @@ export class Uploader {
       const ending = new AbortController();
       const end = (): void => ending.abort(stopping.reason);
       stopping.addEventListener('abort', end);
+      let hasLost = false;
       try {
         const [run, after] = await this.#attempts.repeat('opening', ending.signal, () => this.#open(ending.signal));
         this.#attempts.forget();
         this.#uploadSnapshots(run).catch(() => {}); // it ends with the run, as do these
         this.#report(run).catch(() => {});
+        this.#untilLoss(run).then(
+          () => {
+            hasLost = true;
+            end();
+            this.#tail.hurry();
+          },
+          () => {},
+        );
         await this.#uploadLog(run, after);
       } catch (error) {
         if (isGone(error)) this.#lostAfter = this.#index ?? 0;
       }
+      if (hasLost) [this.#index, this.#lostAfter] = [0, -1];
       stopping.removeEventListener('abort', end);
       end();
     }
@@ -147,10 +161,10 @@ export class Uploader {
     return [run, end.id];
   }
 
-  #newRun(archive: Archive, { listing }: End, start: Index, signal: AbortSignal): Run {
+  #newRun(archive: Archive, { listing, keys }: End, start: Index, signal: AbortSignal): Run {
     const since = (): Index => Math.max(start, this.#index ?? 0);
     const parts = { worker: this.#worker, archive, scribes: this.#scribes, signal, since };
-    return { archive, signal, prerequisites: new Prerequisites(parts, listing) };
+    return { archive, signal, prerequisites: new Prerequisites(parts, listing), landmarks: new Landmarks(keys) };
   }
 
   /** The newest snapshot will do, unless the scribes have deleted packs that it needs. */
@@ -185,7 +199,7 @@ export class Uploader {
 
   /** While one segment is put, the next is gathered, and what it needs is uploaded. Ends with RANGE_GONE or the signal. */
   async #uploadLog(run: Run, start: EntryId): Promise<never> {
-    const { archive, prerequisites, signal } = run;
+    const { archive, prerequisites, landmarks, signal } = run;
     let putting: Promise<unknown> = Promise.resolve();
     try {
       for (let after = start; ; ) {
@@ -202,6 +216,7 @@ export class Uploader {
         await putting;
         putting = this.#attempts
           .repeat('log', signal, () => archive.putSegment({ batches, packs }, signal))
+          .then((name) => landmarks.putSegment(segmentKey(name)))
           .then(() => this.#advance(lastIndex(last), last.timestampMillis));
         putting.catch(() => {}); // reported when it is awaited
         after = { index: lastIndex(last), term: last.term };
@@ -239,6 +254,16 @@ export class Uploader {
     for (; ; await sleep(POLL_MILLIS, signal)) this.#scribes.report(this.setting.url, this.#index ?? 0);
   }
 
+  /** Resolves when the store has lost objects. Puts may still succeed then, but what they add cannot be restored. */
+  async #untilLoss({ archive, landmarks, signal }: Run): Promise<void> {
+    for (;;) {
+      await sleep(WATCH_MILLIS, signal);
+      const key = await this.#attempts.repeat('looking for losses', signal, () => landmarks.missing(archive, signal));
+      if (key !== null)
+        return this.#worker.options.log.error({ key }, 'the archive has lost objects; it is filled again');
+    }
+  }
+
   /** Any worker may prove a snapshot, so the scribes are asked for them. Retention takes turns with this. */
   async #uploadSnapshots(run: Run): Promise<never> {
     const { signal } = run;
@@ -267,9 +292,10 @@ export class Uploader {
     await this.#takeSnapshot();
   }
 
-  async #putSnapshot({ archive, prerequisites, signal }: Run, snapshot: Snapshot): Promise<void> {
+  async #putSnapshot({ archive, prerequisites, landmarks, signal }: Run, snapshot: Snapshot): Promise<void> {
     const packs = await prerequisites.ofSnapshot(snapshot);
-    await archive.putSnapshot({ snapshot, packs }, this.#scribes.blocks(snapshot, signal), signal);
+    const name = await archive.putSnapshot({ snapshot, packs }, this.#scribes.blocks(snapshot, signal), signal);
+    landmarks.putSnapshot(snapshotKey(name), name.index >= (this.#index ?? 0));
     this.#snapshotIndex = snapshot.id.index;
     this.#snapshotMillis = snapshot.timestampMillis;
     prerequisites.forgetBefore(snapshot.id.index);

@@ -23,9 +23,13 @@ export const leaderOf = ({ workers }: Cluster) =>
   workers.map(({ node }) => node?.status()).find((it) => it?.role === 'leader');
 const endOf = async (scene: Scene): Promise<number> => spansOf(await archiveOf(scene).list()).at(-1)?.last.index ?? 0;
 
-export async function start(world: World, prepare: (cluster: Cluster) => void = () => {}): Promise<Scene> {
+export async function start(
+  world: World,
+  prepare: (cluster: Cluster) => void = () => {},
+  minWorkers = 1,
+): Promise<Scene> {
   const random = world.random.fork();
-  const cluster = new Cluster(world, LEDGER, random.integer(1, 4));
+  const cluster = new Cluster(world, LEDGER, random.integer(minWorkers, 4));
   cluster.workerOptions = { archive: ARCHIVE };
   prepare(cluster);
   await cluster.format();
@@ -167,6 +171,34 @@ export async function archiveGaps(world: World): Promise<void> {
   const expected = JSON.stringify([{ from: spans[0]!.last.index + 1, to: (spans[1]?.first.index ?? 0) - 1 }]);
   demand(await world.until(20_000, () => gaps() === expected), 'gap-not-told', () => `${gaps()}, not ${expected}`);
   demand((await cluster.findings()).includes('archive-gap'), 'gap-not-told', () => 'no finding');
+}
+
+/** The store is put back to an older copy, and then emptied. Puts go on to succeed, so only looking shows it. */
+export async function archiveLosses(world: World): Promise<void> {
+  const scene = await start(world);
+  const { random, cluster } = scene;
+  const { objects } = world.bucket;
+  const witness = new Witness(cluster);
+  witness.commandBytes = 100;
+  const write = async (): Promise<void> => {
+    witness.write();
+    await witness.demandWrites(10, PROGRESS);
+    await witness.rest();
+    await world.sleep(15_000);
+    await demandLevel(scene);
+  };
+  await write();
+  for (const copy of [new Map(objects), new Map<string, Buffer>()]) {
+    await write();
+    objects.clear();
+    for (const [key, bytes] of copy) objects.set(key, bytes);
+    if (random.chance(0.5)) {
+      for (const worker of cluster.workers) cluster.kill(worker);
+      cluster.startAll();
+    }
+    await write();
+    await demandCommands(scene, witness, 0);
+  }
 }
 
 /** A cluster that writes little runs for a minute on each of five days, and keeps two. Nobody asks for a snapshot. */

@@ -111,3 +111,34 @@ export async function coldPacks(world: World): Promise<void> {
     () => 'the archive must stay',
   );
 }
+
+/** The archive's path is a local folder on each worker. It must never get the only copy of a record. */
+export async function unsharedFolder(world: World): Promise<void> {
+  world.bucket.isApart = true;
+  const { cluster } = await start(
+    world,
+    (cluster) => {
+      const options = { packing: { packBytes: 128 * KIBIBYTE, packMillis: 500 } };
+      cluster.workerOptions = {
+        archive: ARCHIVE,
+        machine: { ...cluster.operator.load('logs.js').NAMED_LOGS, options },
+      };
+    },
+    2,
+  );
+  for (const scribe of cluster.scribes) cluster.diskOf(scribe).capacityBytes = DISK_BYTES;
+  const bulk = (await new LogWitness(cluster).connect('bulk')).log('bulk');
+  const isRefused = () => leaderOf(cluster)?.logs?.packingError?.includes('another folder') === true;
+  for (let count = 1; !isRefused(); count++) {
+    await codeOf(bulk.append(recordOf(count)));
+    await world.sleep(100);
+    demand(
+      leaderOf(cluster)?.configuration.coldThrough === undefined,
+      'record-lost',
+      () => 'packs are on one disk only',
+    );
+    demand(count < 1000, PROGRESS, () => 'no pack is due to leave');
+  }
+  const isTold = await world.until(20_000, async () => (await cluster.findings()).includes('failing-archive'));
+  demand(isTold, 'healthy-while-archive-fails', () => 'no finding');
+}

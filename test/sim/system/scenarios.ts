@@ -1,8 +1,8 @@
 /** What happens to a simulated cluster. Each scenario ends with the judgement of the promise, and some demand more. */
 
 import { demand } from '../violation.ts';
-import { archive, archivedPacks, archiveGaps, archiveRetention } from './archive-scenarios.ts';
-import { coldPacks } from './cold-scenario.ts';
+import { archive, archivedPacks, archiveGaps, archiveLosses, archiveRetention } from './archive-scenarios.ts';
+import { coldPacks, unsharedFolder } from './cold-scenario.ts';
 import { Process } from './edges/process.ts';
 import { lostPacks, namedLogs } from './log-scenarios.ts';
 import { packs } from './pack-scenario.ts';
@@ -317,8 +317,10 @@ export const SCENARIOS = {
   lostPacks,
   archive,
   archiveGaps,
+  archiveLosses,
   archiveRetention,
   archivedPacks,
   coldPacks,
+  unsharedFolder,
 };
 export type ScenarioName = keyof typeof SCENARIOS;

@@ -9,6 +9,9 @@ export class Bucket {
   /** The share of requests that fail. */
   failing = 0;
   puts = 0;
+  /** True if each process that opens the store finds a folder of its own there. */
+  isApart = false;
+  readonly #own = new Map<Process, Map<string, Buffer>>();
   /** Called when an object has become visible. */
   stored: (key: string) => void = () => {};
 
@@ -17,6 +20,7 @@ export class Bucket {
 
   storeOf(owner: Process): Store {
     const { world, random } = owner;
+    if (this.isApart && !this.#own.has(owner)) this.#own.set(owner, new Map());
     return this.#store(
       <T>(work: () => T, signal?: AbortSignal) =>
         new Promise<T>((resolve, reject) => {
@@ -29,11 +33,11 @@ export class Bucket {
             void owner.later(1, () => (fails || signal?.aborted === true ? fail() : resolve(result as T)));
           });
         }),
+      this.#own.get(owner),
     );
   }
 
-  #store(request: <T>(work: () => T, signal?: AbortSignal) => Promise<T>): Store {
-    const { objects } = this;
+  #store(request: <T>(work: () => T, signal?: AbortSignal) => Promise<T>, objects = this.objects): Store {
     return {
       url: '/simulated/archive',
       put: (key, parts, signal) => {
