@@ -13,7 +13,7 @@ import { openArchive } from './open.ts';
 
 const POLL_MILLIS = 2000;
 /** A worker that has just started, or has just led, needs a moment for its mark. */
-const PATIENCE_POLLS = 3;
+const GRACE_POLLS = 3;
 
 const isFolder = ({ url }: ArchiveSetting): boolean => url.startsWith('/');
 
@@ -46,7 +46,7 @@ export class SharedFolder {
 
   /** At the leader: why the folder is not shared, if that has lasted. */
   get error(): string | null {
-    return this.#polls >= PATIENCE_POLLS ? this.#why : null;
+    return this.#polls >= GRACE_POLLS ? this.#why : null;
   }
 
   stop(): void {
@@ -56,11 +56,11 @@ export class SharedFolder {
 
   async #poll(): Promise<void> {
     // A store that fails is the uploader's to report, and a mark that cannot be put is missed by the leader.
-    this.#why = await this.#look().catch(() => null);
+    this.#why = await this.#markOrCheck().catch(() => null);
     this.#polls = this.#why === null ? 0 : this.#polls + 1;
   }
 
-  async #look(): Promise<string | null> {
+  async #markOrCheck(): Promise<string | null> {
     const { options, driver, incarnation, signal } = this.#worker;
     const { configuration } = driver.core.configuration;
     const setting = configuration.archive;

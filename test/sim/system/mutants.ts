@@ -180,4 +180,18 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
       },
     ],
   },
+  {
+    name: 'packs leave the scribes for a folder that only the leader sees',
+    scenario: 'unsharedFolder',
+    caughtBy: 'record-lost',
+    seed: 1,
+    patches: [{ file: 'worker/archive/cold-tier.js', find: 'if (why !== null)', replace: 'if (false)' }],
+  },
+  {
+    name: 'the archiver believes that the store keeps what was put',
+    scenario: 'archiveLosses',
+    caughtBy: 'archive-stalls',
+    seed: 1,
+    patches: [{ file: 'worker/archive/uploader.js', find: 'if (key !== null)', replace: 'if (false)' }],
+  },
 ];
