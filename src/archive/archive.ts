@@ -62,7 +62,6 @@ export class Archive {
   readonly #pool = new BufferPool(MAX_IDLE_BYTES);
   readonly #key: ArchiveKey | null;
 
-  /** @example new Archive(openStore('s3://backups/orders'), clusterId, await readKeyFile('archive.key')) */
   constructor(store: Store, clusterId: string, key: ArchiveKey | null = null) {
     this.#store = store;
     this.clusterId = clusterId;

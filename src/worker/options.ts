@@ -69,7 +69,7 @@ export interface WorkerNodeOptions extends ServerOptions, BatchLimits {
   readonly leaseMillis?: number;
   /**
    * A copy of the cluster's history in an S3 bucket or a folder, which the leader keeps up to date about once a second.
-   * @example { url: 's3://backups/orders', keyFile: '/secret/archive.key', retentionDays: 30 }
+   * @example const archive = { url: 's3://backups/orders', keyFile: '/secret/archive.key', retentionDays: 30 };
    * @defaultValue none, unless the log names one
    */
   readonly archive?: ArchiveOptions | undefined;
