@@ -8,7 +8,9 @@ import { openSecurity } from '../../src/net/security.ts';
 import { writeObject } from '../../src/rpc/objects.ts';
 import { connectTo } from '../../src/rpc/status-queries.ts';
 import { encodeRequest } from '../../src/wire/client-protocol.ts';
+import { Scribes } from '../../src/worker/archive/scribes.ts';
 import { fetchBundle } from '../../src/worker/code/bundles.ts';
+import type { RunningWorker } from '../../src/worker/running-worker.ts';
 import { buy, deployed, release, SAVING, startCluster } from './releases.ts';
 
 test('new code takes over at one entry, also when no old worker and no old file is left', async (context) => {
@@ -22,7 +24,7 @@ test('new code takes over at one entry, also when no old worker and no old file 
   assert.equal(worker.status().deploy, null);
 });
 
-test('with TLS, a bundle on the scribes that no worker has signed is not run', async (context) => {
+test('with TLS, a bundle on the scribes that no worker has signed is neither run nor archived', async (context) => {
   const { contacts, tlsOf } = await startCluster(context, { hasTls: true });
   const { security, release: close } = await openSecurity((await tlsOf('worker', 'w0')).tls);
   context.after(close);
@@ -32,6 +34,11 @@ test('with TLS, a bundle on the scribes that no worker has signed is not run', a
   await writeObject(place.access, place.scribes, 1, 'bundle', [bytes], meta);
   const fetching = fetchBundle(place, { file: 'till.mjs', hash: bundle.hash });
   await assert.rejects(fetching, { code: 'CODE_MISSING', message: /not trusted: it is not signed/ });
+  const worker = {
+    options: { access: place.access },
+    driver: { memberAddresses: place.scribes },
+  } as unknown as RunningWorker;
+  assert.equal(await new Scribes(worker, context.signal).bundle(bundle.hash, context.signal), null);
 });
 
 test('an order that no leader has tried does not pass the state through a snapshot that loses it', async (context) => {
