@@ -31,6 +31,7 @@ const BY_CODE: Partial<Record<ErrorCode, number>> = {
   READ_ONLY: EXIT.environment,
   IO_ERROR: EXIT.environment,
   UNREACHABLE: EXIT.environment,
+  STORE_FAILED: EXIT.environment,
   NO_LEADER: EXIT.environment,
   NO_QUORUM: EXIT.environment,
   HALTED: EXIT.environment,

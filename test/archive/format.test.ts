@@ -131,7 +131,7 @@ test('a wrong key, a missing key and a needless key are named as such by every r
   const other = new ArchiveKey('f'.repeat(64));
   for (const [written, given, message] of [
     [KEY, other, `with the key ${KEY.id}, but the key ${other.id} was given`],
-    [KEY, null, `with the key ${KEY.id}, but no key was given`],
+    [KEY, null, `with the key ${KEY.id}, but no key was given; .* --archive-key`],
     [null, KEY, 'is not encrypted'],
   ] as const) {
     using made = temporaryArchive(written);

@@ -23,7 +23,10 @@ async function checkRefusals(): Promise<void> {
   missing.close();
   process.env.AWS_SECRET_ACCESS_KEY = 'wrong';
   const forbidden = openStore(`s3://${BUCKET}`);
-  await assert.rejects(forbidden.get('a/b', ALL), { code: 'STORE_FAILED', message: /SignatureDoesNotMatch/ });
+  await assert.rejects(forbidden.get('a/b', ALL), {
+    code: 'STORE_FAILED',
+    message: /SignatureDoesNotMatch.*AWS_SECRET_ACCESS_KEY/,
+  });
   forbidden.close();
 }
 

@@ -104,7 +104,8 @@ export class Envelope {
     // With a key, a plain object is refused: whoever can write to the store could have made it.
     const has = keyId === NO_KEY ? 'is not encrypted' : `is encrypted with the key ${keyId}`;
     const given = this.#keyId === NO_KEY ? 'no key was given' : `the key ${this.#keyId} was given`;
-    throw new ScriptoriumError('WRONG_KEY', `${this.#name} in the archive ${has}, but ${given}`);
+    const remedy = keyId === NO_KEY ? '' : '; name the file of the right key with --archive-key';
+    throw new ScriptoriumError('WRONG_KEY', `${this.#name} in the archive ${has}, but ${given}${remedy}`);
   }
 
   /** Where the blocks with this part of the content are stored, and the number of the first. */

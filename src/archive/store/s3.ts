@@ -139,7 +139,7 @@ export class S3Store implements Store {
       try {
         return await attempt(connection, deadline);
       } catch (error) {
-        if (retries === MAX_RETRIES || isRefusal(error) || deadline.signal.aborted) throw error;
+        if (retries === MAX_RETRIES || isRefusal(error) || deadline.signal.aborted) throw withRemedy(error);
       }
       await pause(FIRST_PAUSE_MILLIS * 2 ** retries * (0.5 + random()));
     }
@@ -155,6 +155,14 @@ const statusOf = (error: unknown): number => metadataOf(error).httpStatusCode ??
 const isRefusal = (error: unknown): boolean =>
   ['NoSuchBucket', 'CredentialsProviderError'].includes(Object(error).name) ||
   ([UNAUTHORIZED, FORBIDDEN].includes(statusOf(error)) && metadataOf(error).clockSkewCorrected !== true);
+
+/** A server's "check your key" would be taken to mean the key of the archive. */
+function withRemedy(error: unknown): unknown {
+  const { name } = Object(error);
+  if (!['CredentialsProviderError', 'InvalidAccessKeyId', 'SignatureDoesNotMatch'].includes(name)) return error;
+  const variables = "AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and, if the server is not Amazon's, AWS_ENDPOINT_URL";
+  return new Error(`${name}: the credentials are missing or wrong; check ${variables}`, { cause: error });
+}
 
 /** The client takes long to load and much memory, so only a process that uses a bucket loads it. */
 async function connect(endpoint: string | undefined): Promise<Connection> {

@@ -14,6 +14,8 @@ export const describeSpan = ({ first, last }: Span): string => `from ${describeP
 export const describeHole = ({ firstIndex, lastIndex }: Hole): string =>
   `the archive has a hole: entries ${firstIndex} to ${lastIndex} are missing`;
 
+const NOTHING_BEFORE = 'nothing before that can be had';
+
 const describeUntil = (until: Until): string =>
   'index' in until ? `entry ${until.index}` : describeTime(until.millis);
 
@@ -26,7 +28,7 @@ export function notRestorable(
 ): ScriptoriumError {
   const offer = (which: string, point: Point | null): string =>
     point === null || point.index === 0
-      ? 'nothing before that can be had'
+      ? NOTHING_BEFORE
       : `the ${which} moment that can be had is ${describePoint(point)}: ` +
         `run the same command with \`--from ${url} --until ${point.index}\``;
   const reasons = faults.map(({ message }) => message);
@@ -37,7 +39,9 @@ export function notRestorable(
   const remedy =
     why.kind === 'tooEarly' ? offer('first', why.first) : offer('last', why.kind === 'empty' ? null : why.last);
   const code = faults[0]?.code ?? (why.kind === 'hole' ? 'RANGE_GONE' : 'BAD_OPTION');
-  return new ScriptoriumError(code, `${describeUntil(until)} cannot be had: ${[...reasons, remedy].join('; ')}`, {
+  // A wrong key loses nothing, and its message has the remedy.
+  if (code !== 'WRONG_KEY' || remedy !== NOTHING_BEFORE) reasons.push(remedy);
+  return new ScriptoriumError(code, `${describeUntil(until)} cannot be had: ${reasons.join('; ')}`, {
     outcome: 'not-executed',
   });
 }
