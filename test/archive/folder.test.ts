@@ -1,7 +1,8 @@
 /** A folder as a store, and which URLs are taken. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { closeSync, existsSync, mkdtempSync, openSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { randomBytes } from 'node:crypto';
+import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
@@ -14,6 +15,13 @@ const folder = mkdtempSync(join(tmpdir(), 'scriptorium-store-'));
 after(() => rmSync(folder, { recursive: true, force: true, maxRetries: 5 }));
 
 test('a folder keeps the contract', (context) => checkContract(context, join(folder, 'new', 'archive'), 300));
+
+test('large objects that are written at once are whole, whether or not they end with a block', async () => {
+  const store = openStore(join(folder, 'large'));
+  const objects = [2 ** 18 - 1, 2 ** 18, 2 ** 21, 2 ** 21 + 1, 5_000_003].map((size) => randomBytes(size));
+  await Promise.all(objects.map((bytes) => store.put(`a/${bytes.length}`, [bytes])));
+  for (const bytes of objects) assert.ok(readFileSync(join(folder, 'large', `a/${bytes.length}`)).equals(bytes));
+});
 
 test('a folder that cannot be used is not taken for an empty one', async () => {
   writeFileSync(join(folder, 'file'), '');

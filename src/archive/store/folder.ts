@@ -1,7 +1,8 @@
 /** A folder as a store. An object gets its name only when it is whole and fsynced. */
-import { mkdir, open, readdir, rename, rm, stat, writeFile } from 'node:fs/promises';
+import { mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { randomHex } from '../../base/random.ts';
+import { FileWriter } from './file-writer.ts';
 import { Lanes } from './lanes.ts';
 import { type Deadline, Requests, type Verb } from './requests.ts';
 import { type ByteRange, type Store, type StoredObject, type StoreOptions, UNFINISHED } from './store.ts';
@@ -11,6 +12,7 @@ const PAGE_KEYS = 256;
 export class FolderStore implements Store {
   readonly url: string;
   readonly #requests: Requests;
+  readonly #files = new FileWriter();
   /** Directories whose own names are known to be durable. */
   readonly #durable = new Set<string>();
 
@@ -27,7 +29,7 @@ export class FolderStore implements Store {
       const beside = `${path}.${randomHex(8)}${UNFINISHED}`;
       await this.#makeDirectory(dirname(path));
       try {
-        await writeFile(beside, bytes, { flag: 'wx', flush: true, signal: deadline.signal });
+        await this.#files.write(beside, bytes, deadline.signal);
         await rename(beside, path);
       } catch (error) {
         await rm(beside, { force: true }).catch(() => {});
