@@ -4,7 +4,6 @@
  * Ends with 1 if it costs more than 10 %, or if the archive has not kept up.
  */
 import assert from 'node:assert/strict';
-import { median } from '../src/base/median.ts';
 import { Client } from '../src/client/client.ts';
 import { Cluster } from '../src/tools/cluster/cluster.ts';
 import { scratchDirectory } from '../src/tools/cluster/scratch.ts';
@@ -64,10 +63,14 @@ async function measure({ cluster, client }: Subject): Promise<Round> {
   return { throughput: Math.round(throughput), cpuMicros, lagMillis };
 }
 
-function describe(name: string, { rounds: all }: Subject): string {
-  const throughputs = all.map(({ throughput }) => throughput);
-  const cpu = `${median(all.map(({ cpuMicros }) => cpuMicros))?.toFixed(2)} µs of CPU each`;
-  return `${name}: median ${median(throughputs)} writes/s, ${cpu}, of ${throughputs.join(', ')}`;
+/** Snapshots slow some rounds and not others, and they are part of the cost. A median would count all of them or none. */
+const meanOf = ({ rounds: all }: Subject, figure: keyof Round): number =>
+  all.reduce((sum, round) => sum + round[figure], 0) / all.length;
+
+function describe(name: string, subject: Subject): string {
+  const each = subject.rounds.map(({ throughput }) => throughput).join(', ');
+  const cpu = `${meanOf(subject, 'cpuMicros').toFixed(2)} µs of CPU each`;
+  return `${name}: mean ${Math.round(meanOf(subject, 'throughput'))} writes/s, ${cpu}, of ${each}`;
 }
 
 const scratch = scratchDirectory();
@@ -80,9 +83,7 @@ try {
     for (const subject of round % 2 === 0 ? subjects : subjects.toReversed())
       subject.rounds.push(await measure(subject));
   const [plain, archived] = subjects as [Subject, Subject];
-  // Each round is compared with its neighbour in time.
-  const cost =
-    1 - median(archived.rounds.map(({ throughput }, round) => throughput / plain.rounds[round]!.throughput))!;
+  const cost = 1 - meanOf(archived, 'throughput') / meanOf(plain, 'throughput');
   const lagMillis = Math.max(...archived.rounds.map((round) => round.lagMillis));
   console.log(describe('without an archive', plain));
   console.log(describe(`with ${url ?? 'a folder'}${keyFile ? ', encrypted' : ''}`, archived));
