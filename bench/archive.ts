@@ -8,15 +8,11 @@ import { Client } from '../src/client/client.ts';
 import { Cluster } from '../src/tools/cluster/cluster.ts';
 import { scratchDirectory } from '../src/tools/cluster/scratch.ts';
 import { until } from '../src/tools/cluster/until.ts';
-import { commandTarget } from '../src/tools/load/command-target.ts';
-import { totalCpuSeconds } from '../src/tools/load/cpu.ts';
-import { runLoad } from '../src/tools/load/load.ts';
-import { keyValueWorkload } from '../src/tools/load/workload.ts';
+import { measureWrites } from './measure-writes.ts';
 
 const MAX_COST = 0.1;
 const MAX_LAG_MILLIS = 2000;
-const VALUE_BYTES = 256;
-const LOAD = { outstanding: 1000, rate: null, batch: 1, seconds: 3, warmupSeconds: 0.5 };
+const ROUND_SECONDS = 3;
 
 const [given = '9', url, keyFile] = process.argv.slice(2);
 const rounds = Number(given);
@@ -43,15 +39,7 @@ async function start(workerFlags: readonly string[]): Promise<Subject> {
 }
 
 async function measure({ cluster, client }: Subject): Promise<Round> {
-  const pids = [process.pid, ...[...cluster.scribes, ...cluster.workers].map(({ id }) => cluster.process(id).pid)];
-  let before = 0;
-  const onStart = (): void => {
-    before = totalCpuSeconds(pids);
-  };
-  const target = commandTarget({ service: client, command: keyValueWorkload(VALUE_BYTES), batch: 1 });
-  const { throughput, acknowledged, errors } = await runLoad(target, { ...LOAD, onStart });
-  const cpuMicros = ((totalCpuSeconds(pids) - before) * 1e6) / acknowledged;
-  assert.deepEqual(errors, {});
+  const { throughput, cpuMicros } = await measureWrites({ cluster, client }, ROUND_SECONDS);
   const lagOf = async (): Promise<number> => {
     const { archive } = await client.status();
     assert.equal(archive === undefined ? null : archive.progress?.lastError, null);

@@ -3,19 +3,14 @@
  * worker are measured in turn: without certificates, the same with `ws`, and with certificates. The second tells what the library
  * costs from what encryption does. Ends with 1 if TLS costs more than 15 %.
  */
-import assert from 'node:assert/strict';
 import { median } from '../src/base/median.ts';
 import { Client } from '../src/client/client.ts';
 import { describeTransport } from '../src/links/links.ts';
 import { Cluster, type ClusterOptions } from '../src/tools/cluster/cluster.ts';
-import { commandTarget } from '../src/tools/load/command-target.ts';
-import { totalCpuSeconds } from '../src/tools/load/cpu.ts';
-import { runLoad } from '../src/tools/load/load.ts';
-import { keyValueWorkload } from '../src/tools/load/workload.ts';
+import { measureWrites } from './measure-writes.ts';
 
 const MAX_COST = 0.15;
-const VALUE_BYTES = 256;
-const LOAD = { outstanding: 1000, rate: null, batch: 1, seconds: 2, warmupSeconds: 0.5 };
+const ROUND_SECONDS = 2;
 const WS = ['--transport', 'ws'];
 const KINDS: readonly ClusterOptions[] = [{}, { workerFlags: WS, scribeFlags: WS }, { tls: true }];
 
@@ -37,18 +32,6 @@ async function start(options: ClusterOptions): Promise<Subject> {
   return { cluster, client, throughputs: [], cpuMicros: [] };
 }
 
-async function measure({ cluster, client }: Subject): Promise<{ throughput: number; cpuMicros: number }> {
-  const pids = [process.pid, ...[...cluster.scribes, ...cluster.workers].map(({ id }) => cluster.process(id).pid)];
-  let before = 0;
-  const onStart = (): void => {
-    before = totalCpuSeconds(pids);
-  };
-  const target = commandTarget({ service: client, command: keyValueWorkload(VALUE_BYTES), batch: 1 });
-  const { throughput, acknowledged, errors } = await runLoad(target, { ...LOAD, onStart });
-  assert.deepEqual(errors, {});
-  return { throughput, cpuMicros: ((totalCpuSeconds(pids) - before) * 1e6) / acknowledged };
-}
-
 /** The median of the rounds, each compared with its neighbour in time. */
 const costOf = (subject: Subject, base: Subject): number =>
   1 - median(subject.throughputs.map((throughput, round) => throughput / base.throughputs[round]!))!;
@@ -57,10 +40,10 @@ const percent = (share: number): string => `${(100 * share).toFixed(1)} %`;
 const subjects: Subject[] = [];
 try {
   for (const options of KINDS) subjects.push(await start(options));
-  for (const subject of subjects) await measure(subject); // until the code is compiled
+  for (const subject of subjects) await measureWrites(subject, ROUND_SECONDS); // until the code is compiled
   for (let round = 0; round < rounds; round += 1)
     for (const subject of round % 2 === 0 ? subjects : subjects.toReversed()) {
-      const { throughput, cpuMicros } = await measure(subject);
+      const { throughput, cpuMicros } = await measureWrites(subject, ROUND_SECONDS);
       subject.throughputs.push(Math.round(throughput));
       subject.cpuMicros.push(cpuMicros);
     }

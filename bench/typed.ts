@@ -132,7 +132,9 @@ async function idleTimers(client: Client, cluster: Cluster): Promise<void> {
 
 const PARTS: Record<string, () => Promise<void>> = {
   counter: () =>
-    withCluster('./typed/byte-counter.js', (bytes) => withCluster(TYPED, (typed) => counters(bytes, typed))),
+    withCluster('../test/machine/machines/counter.js', (bytes) =>
+      withCluster(TYPED, (typed) => counters(bytes, typed)),
+    ),
   timers: () => withCluster(TYPED, idleTimers),
   map: () => withCluster(TYPED, (small) => withCluster(TYPED, (large) => sizesInCluster(small, large))),
   apply: sizesInApply,
