@@ -1,7 +1,9 @@
 /** The servers of a test cluster: real ones, in this process. It must leave no directory, port or thread behind. */
+
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
+import { allEnded } from '../base/all-ended.ts';
 import { type Clock, pause, systemClock } from '../base/clock.ts';
 import type { Logger } from '../base/log.ts';
 import { ScriptoriumError } from '../errors.ts';
@@ -142,8 +144,7 @@ export class Servers {
     const place = { host: HOST, port: this.#scribePort, transport: 'ws' } as const;
     this.#scribe = this.#watched(await ScribeNode.start({ ...place, directory, allowBuffered: true, logger }));
     // A worker that is still starting when another fails could not be stopped.
-    const started = await Promise.allSettled(this.#workerPorts.map((port) => this.#startWorker(port)));
-    for (const one of started) if (one.status === 'rejected') throw one.reason;
+    await allEnded(this.#workerPorts.map((port) => this.#startWorker(port)));
     await this.leader();
   }
 

@@ -70,27 +70,11 @@ async function choose(store: Store, found: readonly string[], wanted: string | u
 function withRetries(store: Store): Store {
   return {
     url: store.url,
-    async put(...given) {
-      for (let attempt = 0; ; attempt++) {
-        try {
-          return await store.put(...given);
-        } catch (error) {
-          await pauseOrThrow(error, attempt);
-        }
-      }
-    },
+    put: (...given) => retried(() => store.put(...given)),
     delete: (...given) => store.delete(...given),
     folders: (...given) => store.folders(...given),
     close: () => store.close(),
-    async get(...given) {
-      for (let attempt = 0; ; attempt++) {
-        try {
-          return await store.get(...given);
-        } catch (error) {
-          await pauseOrThrow(error, attempt);
-        }
-      }
-    },
+    get: (...given) => retried(() => store.get(...given)),
     async *list(folder, startAfter, signal) {
       for (let attempt = 0, last = startAfter; ; attempt++) {
         try {
@@ -105,6 +89,16 @@ function withRetries(store: Store): Store {
       }
     },
   };
+}
+
+async function retried<T>(request: () => Promise<T>): Promise<T> {
+  for (let attempt = 0; ; attempt++) {
+    try {
+      return await request();
+    } catch (error) {
+      await pauseOrThrow(error, attempt);
+    }
+  }
 }
 
 async function pauseOrThrow(error: unknown, attempt: number): Promise<void> {

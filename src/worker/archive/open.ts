@@ -7,8 +7,9 @@ import type { ArchiveSetting } from '../../core/types.ts';
 import { ScriptoriumError } from '../../errors.ts';
 import { integer, optionsCheck, TEXT } from '../../options.ts';
 import type { ArchiveStatus } from '../../status/archive-status.ts';
+import { MAX_RETENTION_DAYS, MAX_URL_BYTES } from '../../wire/configuration.ts';
 
-export const MAX_RETENTION_DAYS = 65_535;
+export { MAX_RETENTION_DAYS };
 
 /** The option `archive` of a worker. */
 export interface ArchiveOptions {
@@ -41,8 +42,6 @@ export interface OwnArchive {
   readonly wanted: ArchiveSetting | null;
   readonly key: ArchiveKey | null;
 }
-
-const MAX_URL_BYTES = 1024;
 
 /** Rejects with BAD_OPTION. */
 export async function readArchiveOptions({ url, keyFile, retentionDays }: ArchiveOptions = {}): Promise<OwnArchive> {

@@ -1,7 +1,9 @@
 /** Uploads the packs and bundles that a segment or a snapshot needs. Neither may be put before this has resolved for it. */
+
 import type { Archive } from '../../archive/archive.ts';
 import type { SnapshotPacks } from '../../archive/format/contents.ts';
 import type { Listing } from '../../archive/plan/spans.ts';
+import { allEnded } from '../../base/all-ended.ts';
 import { systemClock } from '../../base/clock.ts';
 import { type Batch, type Index, lastIndex, type MachineCode } from '../../core/types.ts';
 import { decodeCatalog, encodeCatalogQuery } from '../../logs/format/catalog.ts';
@@ -99,8 +101,7 @@ export class Prerequisites {
         this.#packs.add(id);
       }
     };
-    for (const ended of await Promise.allSettled(Array.from({ length: PACKS_AT_ONCE }, lane)))
-      if (ended.status === 'rejected') throw ended.reason;
+    await allEnded(Array.from({ length: PACKS_AT_ONCE }, lane));
   }
 
   /** If the scribes have lost a bundle, the archive is still good for workers that are started with that code. */
