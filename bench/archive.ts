@@ -4,7 +4,7 @@
  * Ends with 1 if it costs more than 10 %, or if the archive has not kept up.
  */
 import assert from 'node:assert/strict';
-import { Client } from '../src/client/client.ts';
+import { Client } from '../src/node/client/client.ts';
 import { Cluster } from '../src/tools/cluster/cluster.ts';
 import { scratchDirectory } from '../src/tools/cluster/scratch.ts';
 import { until } from '../src/tools/cluster/until.ts';

@@ -3,9 +3,10 @@
  * five workers. The leader sends the log to three others; the last reads it from a scribe. Writer and follower share this
  * process and its clock, but no connection. A negative delay means that the follower was first.
  */
+
+import { NamedLogs } from '../src/apps/logs/client/named-logs.ts';
 import { pause } from '../src/base/clock.ts';
-import { Client } from '../src/client/client.ts';
-import { NamedLogs } from '../src/logs/client/named-logs.ts';
+import { Client } from '../src/node/client/client.ts';
 import { Cluster } from '../src/tools/cluster/cluster.ts';
 
 /** A phase ends after so many rounds or so much time, whichever comes first: on a busy machine a round takes 50 ms. */

@@ -1,6 +1,6 @@
 /** One round of key-value writes against a cluster of this machine, for benchmarks that compare clusters in turn. */
 import assert from 'node:assert/strict';
-import type { Client } from '../src/client/client.ts';
+import type { Client } from '../src/node/client/client.ts';
 import type { Cluster } from '../src/tools/cluster/cluster.ts';
 import { commandTarget } from '../src/tools/load/command-target.ts';
 import { totalCpuSeconds } from '../src/tools/load/cpu.ts';

@@ -3,7 +3,7 @@
  * promises of appends. Use it to find out why a larger benchmark changed; alone, these figures mean little.
  */
 import { Bench } from 'tinybench';
-import { crc32c } from '../src/addon/addon.ts';
+import { crc32c } from '../src/base/addon/addon.ts';
 import { PendingAppends } from '../src/storage/pending-appends.ts';
 import { decodeBatch, encodeBatch } from '../src/wire/batch/batch.ts';
 import { BatchCursor } from '../src/wire/batch/batch-cursor.ts';

@@ -5,9 +5,9 @@
 import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { median } from '../src/base/median.ts';
+import { freePorts } from '../src/net/free-ports.ts';
 import { Cluster } from '../src/tools/cluster/cluster.ts';
 import { runCommand } from '../src/tools/cluster/command.ts';
-import { freePorts } from '../src/tools/cluster/ports.ts';
 import { until } from '../src/tools/cluster/until.ts';
 import { portOf, roles, sameState, startPlainServer, withEngine } from '../test/e2e/engine/servers.ts';
 import { RedisClient } from '../test/harness/redis-client.ts';

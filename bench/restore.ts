@@ -5,12 +5,12 @@
 import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { encodeCommand } from '../src/apps/kv/store/entry-codec.ts';
 import { pause } from '../src/base/clock.ts';
 import { median } from '../src/base/median.ts';
-import { Client } from '../src/client/client.ts';
-import { encodeCommand } from '../src/kv/store/entry-codec.ts';
-import { requestSnapshot } from '../src/rpc/snapshots.ts';
-import { ANYBODY, connectTo, statusOver } from '../src/rpc/status-queries.ts';
+import { requestSnapshot } from '../src/net/rpc/snapshots.ts';
+import { ANYBODY, connectTo, statusOver } from '../src/net/rpc/status-queries.ts';
+import { Client } from '../src/node/client/client.ts';
 import { Cluster, type ClusterOptions } from '../src/tools/cluster/cluster.ts';
 import { sha256 } from '../src/wire/objects.ts';
 import { SNAPSHOT_BLOCK_BYTES, type Snapshot } from '../src/wire/snapshot.ts';

@@ -4,8 +4,8 @@
  */
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { Client } from '../src/client/client.ts';
-import { encodeCommand } from '../src/kv/store/entry-codec.ts';
+import { encodeCommand } from '../src/apps/kv/store/entry-codec.ts';
+import { Client } from '../src/node/client/client.ts';
 import { Cluster } from '../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../src/tools/cluster/command.ts';
 import { LoopDisk } from '../test/harness/loop-disk.ts';

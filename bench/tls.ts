@@ -4,8 +4,8 @@
  * costs from what encryption does. Ends with 1 if TLS costs more than 15 %.
  */
 import { median } from '../src/base/median.ts';
-import { Client } from '../src/client/client.ts';
-import { describeTransport } from '../src/links/links.ts';
+import { describeTransport } from '../src/net/links/links.ts';
+import { Client } from '../src/node/client/client.ts';
 import { Cluster, type ClusterOptions } from '../src/tools/cluster/cluster.ts';
 import { measureWrites } from './measure-writes.ts';
 

@@ -4,15 +4,15 @@
  */
 import assert from 'node:assert/strict';
 import { fileURLToPath } from 'node:url';
+import { decodeOutcomes, encodeCalls, OUTCOME, TYPED_COMMAND } from '../src/apps/typed/format/calls.ts';
+import { encodeValue } from '../src/apps/typed/values/index.ts';
 import { pause } from '../src/base/clock.ts';
 import { median } from '../src/base/median.ts';
-import { Client } from '../src/client/client.ts';
 import { machineClient } from '../src/machine.ts';
+import { Client } from '../src/node/client/client.ts';
 import { Cluster } from '../src/tools/cluster/cluster.ts';
 import { totalCpuSeconds } from '../src/tools/load/cpu.ts';
 import { runLoad } from '../src/tools/load/load.ts';
-import { decodeOutcomes, encodeCalls, OUTCOME, TYPED_COMMAND } from '../src/typed/format/calls.ts';
-import { encodeValue } from '../src/typed/values/index.ts';
 import machine, { keyOf, SHAPES, type Shape } from './typed/machine.ts';
 
 const LOAD = { outstanding: 1000, rate: null, batch: 1, seconds: 1.5, warmupSeconds: 0.5 };
@@ -132,7 +132,7 @@ async function idleTimers(client: Client, cluster: Cluster): Promise<void> {
 
 const PARTS: Record<string, () => Promise<void>> = {
   counter: () =>
-    withCluster('../test/machine/machines/counter.js', (bytes) =>
+    withCluster('../test/node/machine/machines/counter.js', (bytes) =>
       withCluster(TYPED, (typed) => counters(bytes, typed)),
     ),
   timers: () => withCluster(TYPED, idleTimers),

@@ -15,7 +15,7 @@ const PREBUILDS = join(ROOT, 'prebuilds');
 const GET_ZIG = 'install Zig (https://ziglang.org/download), and put it on the PATH or set ZIG to its path';
 
 /**
- * The addon loader (src/addon/binary.ts) finds a binary by the name of its system. The CRC instruction must be allowed
+ * The addon loader (src/base/addon/binary.ts) finds a binary by the name of its system. The CRC instruction must be allowed
  * here, although old processors do not have it: crc32c.cc asks the processor before it uses this instruction.
  */
 const SYSTEMS = new Map([

@@ -163,7 +163,7 @@ async function compileTypeScript(toRun) {
 
 /** Puts the pages' style beside their compiled scripts. A current copy is left alone: a server may be reading it. */
 function copyStyle() {
-  const [source, copy] = [ROOT, join(ROOT, 'dist')].map((root) => join(root, 'src', 'web', 'browser', 'style.css'));
+  const [source, copy] = [ROOT, join(ROOT, 'dist')].map((root) => join(root, 'src/ops/web/browser/style.css'));
   const style = readFileSync(source);
   if (!existsSync(copy) || !style.equals(readFileSync(copy))) writeFileSync(copy, style);
 }

@@ -3,12 +3,18 @@
  * @packageDocumentation
  */
 
-export type { JournalIdentity, RecoveryReport } from './addon/values.ts';
-export type { AdminServer } from './admin/admin-server.ts';
-export { type ServeAdminOptions, serveAdmin } from './admin/serve-admin.ts';
+export { type ServeStreamsOptions, type StreamsPort, serveStreams } from './apps/streams/serve-streams.ts';
+export type { JournalIdentity, RecoveryReport } from './base/addon/values.ts';
+export {
+  ERRORS,
+  type ErrorCode,
+  type ErrorEntry,
+  type InputIssue,
+  isScriptoriumError,
+  type Outcome,
+  ScriptoriumError,
+} from './base/errors.ts';
 export type { Logger } from './base/log.ts';
-export { Client, type ClientOptions } from './client/client.ts';
-export type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from './client/log-service.ts';
 export type { MissingEntry, Role } from './core/effects.ts';
 export type { MembershipChange, QuorumChoice } from './core/membership.ts';
 export type { PeerKey } from './core/messages.ts';
@@ -32,47 +38,16 @@ export type {
   TimerFigures,
   Voters,
 } from './core/types.ts';
-export {
-  ERRORS,
-  type ErrorCode,
-  type ErrorEntry,
-  type InputIssue,
-  isScriptoriumError,
-  type Outcome,
-  ScriptoriumError,
-} from './errors.ts';
-export type { WantedState } from './links/dialer.ts';
-export type { LinksStatus } from './links/links.ts';
-export type { OlderWorker } from './links/older-workers.ts';
-export type { TcpStatus } from './links/tcp-statistics.ts';
-export type { TransportChoice } from './links/transport/select.ts';
-export type { EntryContext, StateMachine, StateMachineFactory } from './machine/contract.ts';
-export type { MachineOptions } from './machine/host.ts';
-export {
-  type CommittedCommand,
-  type CommittedOptions,
-  type CommittedSnapshot,
-  committedCommands,
-} from './operator/control/committed-commands.ts';
-export {
-  type ClusterFile,
-  createCluster,
-  type FormatOptions,
-  formatScribe,
-  type RecoveredFrom,
-  type RestoredFrom,
-  readClusterFile,
-  writeClusterFile,
-} from './operator/files/cluster-file.ts';
-export type { ServerOptions } from './rpc/server-options.ts';
-export { ScribeNode } from './scribe/node.ts';
-export type { ScribeNodeOptions } from './scribe/options.ts';
-export { type ServeStreamsOptions, type StreamsPort, serveStreams } from './serve-streams.ts';
-export { type StartWorkerOptions, startWorker } from './start-worker.ts';
-export type { ArchiveProgress, ArchiveStatus } from './status/archive-status.ts';
-export type { Activity, EventKind, HistoryStatus, PastEvent } from './status/event-history.ts';
-export type { GroupFigures, LogFigures, LogsStatus } from './status/logs-status.ts';
-export type { HostStatus } from './status/process-status.ts';
+export type { WantedState } from './net/links/dialer.ts';
+export type { LinksStatus } from './net/links/links.ts';
+export type { OlderWorker } from './net/links/older-workers.ts';
+export type { TcpStatus } from './net/links/tcp-statistics.ts';
+export type { TransportChoice } from './net/links/transport/select.ts';
+export type { ServerOptions } from './net/rpc/server-options.ts';
+export type { ArchiveProgress, ArchiveStatus } from './net/status/archive-status.ts';
+export type { Activity, EventKind, HistoryStatus, PastEvent } from './net/status/event-history.ts';
+export type { GroupFigures, LogFigures, LogsStatus } from './net/status/logs-status.ts';
+export type { HostStatus } from './net/status/process-status.ts';
 export type {
   FollowingScribe,
   IncompleteObject,
@@ -84,12 +59,37 @@ export type {
   SnapshotsStatus,
   TimersStatus,
   WorkerStatus,
-} from './status/status.ts';
-export type { SpareState, SparesStatus } from './status/zones.ts';
+} from './net/status/status.ts';
+export type { SpareState, SparesStatus } from './net/status/zones.ts';
+export { Client, type ClientOptions } from './node/client/client.ts';
+export type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from './node/client/log-service.ts';
+export type { EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
+export type { MachineOptions } from './node/machine/host.ts';
+export { ScribeNode } from './node/scribe/node.ts';
+export type { ScribeNodeOptions } from './node/scribe/options.ts';
+export { WorkerNode } from './node/worker/node.ts';
+export type { SnapshotOptions, WorkerNodeOptions } from './node/worker/options.ts';
+export type { BatchLimits } from './node/worker/proposals/batch-limits.ts';
+export type { AdminServer } from './ops/admin/admin-server.ts';
+export { type ServeAdminOptions, serveAdmin } from './ops/admin/serve-admin.ts';
+export type { ArchiveOptions } from './ops/archive/service/open.ts';
+export {
+  type CommittedCommand,
+  type CommittedOptions,
+  type CommittedSnapshot,
+  committedCommands,
+} from './ops/operator/control/committed-commands.ts';
+export {
+  type ClusterFile,
+  createCluster,
+  type FormatOptions,
+  formatScribe,
+  type RecoveredFrom,
+  type RestoredFrom,
+  readClusterFile,
+  writeClusterFile,
+} from './ops/operator/files/cluster-file.ts';
+export { type StartWorkerOptions, startWorker } from './ops/start-worker.ts';
 export type { WriteOptions } from './storage/journal-types.ts';
 export type { Settings } from './wire/batch/settings.ts';
 export type { Snapshot } from './wire/snapshot.ts';
-export type { ArchiveOptions } from './worker/archive/open.ts';
-export { WorkerNode } from './worker/node.ts';
-export type { SnapshotOptions, WorkerNodeOptions } from './worker/options.ts';
-export type { BatchLimits } from './worker/proposals/batch-limits.ts';

@@ -14,7 +14,7 @@ export type {
   JournalStats,
   RecoveryReport,
   Repaired,
-} from './addon/values.ts';
+} from './base/addon/values.ts';
 export {
   ERRORS,
   type ErrorCode,
@@ -22,7 +22,7 @@ export {
   isScriptoriumError,
   type Outcome,
   ScriptoriumError,
-} from './errors.ts';
+} from './base/errors.ts';
 export { DurableLog, type DurableLogStats } from './storage/durable-log.ts';
 export { type InspectReport, inspectDirectory } from './storage/journal-inspect.ts';
 export { planRepair, type RepairPlan, repairDirectory } from './storage/journal-repair.ts';

@@ -2,7 +2,7 @@
  * State machines: `defineMachine` for those of plain data and functions, and the byte contract that lies beneath it.
  * @packageDocumentation
  */
-export type { EntryContext, StateMachine, StateMachineFactory } from './machine/contract.ts';
+
 export {
   type CallArguments,
   type CommandOptions,
@@ -10,7 +10,7 @@ export {
   type MachineType,
   machineClient,
   type WatchOptions,
-} from './typed/client/machine-client.ts';
+} from './apps/typed/client/machine-client.ts';
 export type {
   CheckedDefinition,
   CommandBuilder,
@@ -25,6 +25,7 @@ export type {
   ResultOf,
   Synchronous,
   TimerOptions,
-} from './typed/format/definition.ts';
-export { isRefusal, Refusal } from './typed/format/refusal.ts';
-export { defineMachine } from './typed/runtime/define-machine.ts';
+} from './apps/typed/format/definition.ts';
+export { isRefusal, Refusal } from './apps/typed/format/refusal.ts';
+export { defineMachine } from './apps/typed/runtime/define-machine.ts';
+export type { EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';

@@ -3,7 +3,7 @@
  * @packageDocumentation
  */
 
-export type { Chance } from './testing/check/chance.ts';
+export type { Chance } from './apps/testing/check/chance.ts';
 export {
   type CallCounts,
   type CheckOptions,
@@ -11,7 +11,7 @@ export {
   checkMachine,
   type InputsOf,
   MachineCheckError,
-} from './testing/check/check.ts';
-export type { Inputs } from './testing/check/sequence.ts';
-export type { CheckFailure } from './testing/check/steps.ts';
-export { type TestClock, type TestCluster, type TestClusterOptions, testCluster } from './testing/cluster.ts';
+} from './apps/testing/check/check.ts';
+export type { Inputs } from './apps/testing/check/sequence.ts';
+export type { CheckFailure } from './apps/testing/check/steps.ts';
+export { type TestClock, type TestCluster, type TestClusterOptions, testCluster } from './apps/testing/cluster.ts';

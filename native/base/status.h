@@ -1,4 +1,4 @@
-// Results of storage engine calls, which throw no exceptions. Codes map one to one to the table in src/errors.ts. A
+// Results of storage engine calls, which throw no exceptions. Codes map one to one to the table in src/base/errors.ts. A
 // message is one line, names the file and any offset, and never contains log data.
 #ifndef SCRIPTORIUM_STATUS_H_
 #define SCRIPTORIUM_STATUS_H_

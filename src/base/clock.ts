@@ -1,5 +1,5 @@
 /** The only file that reads a clock. Most other code is given a `Clock`, so that tests can control time. */
-import { bootMillis } from '../addon/addon.ts';
+import { bootMillis } from './addon/addon.ts';
 
 export interface Clock {
   /** Milliseconds since boot, with fractions. Suspended time counts, because leases rely on that (R22). */

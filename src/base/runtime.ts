@@ -1,6 +1,6 @@
 /** What this code may do in the program that runs it. */
-import { addon, RUNTIME } from '../addon/addon.ts';
-import { ScriptoriumError } from '../errors.ts';
+import { addon, RUNTIME } from './addon/addon.ts';
+import { ScriptoriumError } from './errors.ts';
 
 export { RUNTIME };
 

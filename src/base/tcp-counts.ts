@@ -1,6 +1,6 @@
 /** Asks the kernel about the TCP connection under a socket. */
 import type { Socket } from 'node:net';
-import { type TcpCounts, tcpCounts } from '../addon/addon.ts';
+import { type TcpCounts, tcpCounts } from './addon/addon.ts';
 
 export type { TcpCounts };
 

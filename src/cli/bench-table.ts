@@ -1,9 +1,10 @@
 /** Prints the result of a benchmark in a few lines that fit a terminal. */
+
+import type { Table } from '../ops/web/report-page.ts';
 import { foundOf, lateCallsOf, limitOf, nameOf, unseenOf } from '../tools/bench/findings.ts';
 import { allowedOf, bandwidthOf, hostsLegend, hostsTable } from '../tools/bench/hosts/hosts-table.ts';
 import type { BenchRun } from '../tools/bench/run.ts';
 import { environmentOf, figuresTable, headingOf, legendOf, ratiosOf, stagesTable } from '../tools/bench/run-table.ts';
-import type { Table } from '../web/report-page.ts';
 import { formatFailures, formatFigures, formatTable, printable } from './output.ts';
 
 export const describeTable = ({ head, rows }: Table): string =>

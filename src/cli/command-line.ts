@@ -1,5 +1,5 @@
 /** Runs a `scriptorium` command. An error without a code is a bug in scriptorium, so its stack trace is printed. */
-import { isScriptoriumError } from '../errors.ts';
+import { isScriptoriumError } from '../base/errors.ts';
 import { loadCommands } from './commands/index.ts';
 import { EXIT, exitCodeOf } from './exit-codes.ts';
 import { allowHeapGrowth } from './heap-growth.ts';

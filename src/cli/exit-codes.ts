@@ -1,5 +1,5 @@
 /** Exit codes of the process; documented in docs/reference/cli.md and in `scriptorium --help`. */
-import type { ErrorCode } from '../errors.ts';
+import type { ErrorCode } from '../base/errors.ts';
 
 export const EXIT = {
   done: 0,

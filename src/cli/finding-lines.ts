@@ -1,5 +1,5 @@
 /** Findings as lines of text, for `status` and `check`. */
-import { describe, type Finding } from '../operator/health/findings.ts';
+import { describe, type Finding } from '../ops/operator/health/findings.ts';
 import { printable } from './output.ts';
 
 /** One line for all servers that have the same. */

@@ -1,6 +1,6 @@
 /** Draws the figures of a cluster for a terminal. */
-import type { Health } from '../operator/health/judge.ts';
-import type { OverviewText, TextTable } from '../operator/monitor/overview-text.ts';
+import type { Health } from '../ops/operator/health/judge.ts';
+import type { OverviewText, TextTable } from '../ops/operator/monitor/overview-text.ts';
 import { formatTable, printable } from './output.ts';
 
 export interface Screen {

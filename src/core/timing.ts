@@ -1,6 +1,6 @@
 /** Timing options of scribes and workers. The defaults suit one data centre and were measured on loopback. */
 
-import { ScriptoriumError } from '../errors.ts';
+import { ScriptoriumError } from '../base/errors.ts';
 import type { ScribeOptions, WorkerOptions } from './effects.ts';
 import { MAX_LEADER_TIMEOUT_MILLIS } from './limits.ts';
 import { FIRST_TERM, type Term } from './types.ts';

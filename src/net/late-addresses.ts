@@ -1,8 +1,8 @@
 /** Waits for addresses that are not there yet: at boot, a server may start before DHCP or DNS are ready. */
 import { createServer } from 'node:net';
 import { type Clock, systemClock } from '../base/clock.ts';
+import { isScriptoriumError } from '../base/errors.ts';
 import type { Logger } from '../base/log.ts';
-import { isScriptoriumError } from '../errors.ts';
 import { splitAddress } from './address.ts';
 import { listen } from './listen.ts';
 

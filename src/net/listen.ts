@@ -1,6 +1,6 @@
 /** Says who may connect to a port, and starts to listen. */
 import type { AddressInfo, Server } from 'node:net';
-import { type ErrorCode, ScriptoriumError } from '../errors.ts';
+import { type ErrorCode, ScriptoriumError } from '../base/errors.ts';
 import { addressOf, isLoopback } from './address.ts';
 import type { Security } from './security.ts';
 

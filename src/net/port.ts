@@ -1,16 +1,16 @@
 /** A port with a limited number of connections, and with TLS if the server has credentials. */
 import { createServer, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:tls';
+import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
 import { type Logger, silentLogger } from '../base/log.ts';
-import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
-import type { CertifiedName } from '../tls/certified-name.ts';
-import type { Credentials } from '../tls/credentials.ts';
-import { explainTls } from '../tls/explain.ts';
 import { addressOf } from './address.ts';
 import { enterSocket, socketLimiter } from './connection-limiter.ts';
 import { endGently } from './lingering-close.ts';
 import { listen } from './listen.ts';
 import type { Security } from './security.ts';
+import type { CertifiedName } from './tls/certified-name.ts';
+import type { Credentials } from './tls/credentials.ts';
+import { explainTls } from './tls/explain.ts';
 
 export interface PortOptions {
   readonly host: string;

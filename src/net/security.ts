@@ -1,8 +1,8 @@
 /** How servers and clients protect their connections. */
 
 import { type Logger, silentLogger } from '../base/log.ts';
-import { OBJECT, rule, TEXT } from '../options.ts';
-import { Credentials } from '../tls/credentials.ts';
+import { OBJECT, rule, TEXT } from '../base/options.ts';
+import { Credentials } from './tls/credentials.ts';
 
 export interface Security {
   /** Null: connections are neither encrypted nor authenticated. */

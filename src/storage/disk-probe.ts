@@ -1,6 +1,6 @@
 /** Measures the speed of durable disk writes. The result helps to choose the write mode and the batch size. */
 import { rmSync } from 'node:fs';
-import { addon, type NativeDiskProbe } from '../addon/addon.ts';
+import { addon, type NativeDiskProbe } from '../base/addon/addon.ts';
 import { promising } from './journal-errors.ts';
 import { makeScratchDirectory } from './scratch-directory.ts';
 

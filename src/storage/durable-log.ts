@@ -1,6 +1,6 @@
 /** Opens and closes the journal that the numbered logs of one directory share. */
-import { isScriptoriumError, ScriptoriumError } from '../errors.ts';
-import { BOOLEAN, checkArgument, FUNCTION, integer, NUMBER, optionsCheck, required, TEXT } from '../options.ts';
+import { isScriptoriumError, ScriptoriumError } from '../base/errors.ts';
+import { BOOLEAN, checkArgument, FUNCTION, integer, NUMBER, optionsCheck, required, TEXT } from '../base/options.ts';
 import { Journal } from './journal.ts';
 import {
   type DurableLogOptions,

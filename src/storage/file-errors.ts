@@ -1,5 +1,5 @@
 /** Converts errors of the file system to a ScriptoriumError that tells the user what is wrong. */
-import { type ErrorCode, ScriptoriumError } from '../errors.ts';
+import { type ErrorCode, ScriptoriumError } from '../base/errors.ts';
 
 const MEANINGS: Readonly<Record<string, readonly [ErrorCode, string]>> = {
   ENOENT: ['BAD_OPTION', 'the directory it is to be in does not exist'],

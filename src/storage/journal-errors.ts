@@ -1,5 +1,5 @@
 /** Converts the plain errors of the native addon to ScriptoriumError. */
-import { ERRORS, type ErrorCode, ScriptoriumError } from '../errors.ts';
+import { ERRORS, type ErrorCode, ScriptoriumError } from '../base/errors.ts';
 
 /** Converts an error to a ScriptoriumError if errors.ts lists its `code`. Other errors are bugs and stay unchanged. */
 export function toScriptoriumError(error: unknown): unknown {

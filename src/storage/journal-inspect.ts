@@ -1,6 +1,6 @@
 /** Inspects a journal directory without changing it, and tells whether the directory can be opened. */
-import { addon, type NativeInspection } from '../addon/addon.ts';
-import type { ScriptoriumError } from '../errors.ts';
+import { addon, type NativeInspection } from '../base/addon/addon.ts';
+import type { ScriptoriumError } from '../base/errors.ts';
 import { promising, toScriptoriumError } from './journal-errors.ts';
 import type {
   DamagedRange,

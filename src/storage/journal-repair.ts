@@ -1,11 +1,11 @@
 /** Repairs the journal directory of a stopped process. The log is cut off only if the caller asks for the cut. */
-import { addon } from '../addon/addon.ts';
-import type { Cut, CutPlace, Repaired } from '../addon/values.ts';
+import { addon } from '../base/addon/addon.ts';
+import type { Cut, CutPlace, Repaired } from '../base/addon/values.ts';
 import { promising } from './journal-errors.ts';
 import { type InspectReport, toReport } from './journal-inspect.ts';
 import { afterLateWrites } from './late-writes.ts';
 
-export type { Cut, CutPlace, Repaired } from '../addon/values.ts';
+export type { Cut, CutPlace, Repaired } from '../base/addon/values.ts';
 
 /** What a repair would do to a directory. */
 export interface RepairPlan extends InspectReport {

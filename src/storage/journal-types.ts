@@ -1,8 +1,8 @@
 /** Options and results of the journal. Numbers are below 2^53. Cluster ids and storage uuids have 32 hex digits. */
 
-import type { DamagedRange, JournalIdentity } from '../addon/values.ts';
-import type { ScriptoriumError } from '../errors.ts';
-import { NUMBER, oneOf, type Rules } from '../options.ts';
+import type { DamagedRange, JournalIdentity } from '../base/addon/values.ts';
+import type { ScriptoriumError } from '../base/errors.ts';
+import { NUMBER, oneOf, type Rules } from '../base/options.ts';
 
 export type {
   DamagedRange,
@@ -15,7 +15,7 @@ export type {
   JournalIdentity,
   JournalStats,
   RecoveryReport,
-} from '../addon/values.ts';
+} from '../base/addon/values.ts';
 
 /** Number of the cluster's replicated log. A journal can hold several logs, called groups, each with a number. */
 export const CLUSTER_GROUP = 0;

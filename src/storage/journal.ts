@@ -2,8 +2,8 @@
  * Durable storage of all logs in one directory. An append returns a record number, the ticket. Acknowledge a record
  * only when `onDurable` reports its ticket or a higher one. After a write or fsync error, every append throws (R30).
  */
-import { addon, type BlockLimits, type NativeJournal, RUNTIME } from '../addon/addon.ts';
-import { ScriptoriumError } from '../errors.ts';
+import { addon, type BlockLimits, type NativeJournal, RUNTIME } from '../base/addon/addon.ts';
+import { ScriptoriumError } from '../base/errors.ts';
 import { calling, promising, toScriptoriumError } from './journal-errors.ts';
 import type {
   DamagedRange,

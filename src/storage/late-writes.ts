@@ -2,7 +2,7 @@
  * A killed process may leave unfinished disk writes in the kernel. They could overwrite data of the next process
  * (native/recovery/late_writes.h). So the native code refuses to open the directory, and this module tries again.
  */
-import { ScriptoriumError } from '../errors.ts';
+import { ScriptoriumError } from '../base/errors.ts';
 
 /** An attempt to open the directory fails after 0.1 s if disk writes of a killed process are still unfinished. */
 const ATTEMPTS_IN_A_SECOND = 10;

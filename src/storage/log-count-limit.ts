@@ -3,7 +3,7 @@
  * log still counts, because the directory must remember its next index. The limit is checked before an append joins a
  * shared disk write, so only the append to the new log fails.
  */
-import { ScriptoriumError } from '../errors.ts';
+import { ScriptoriumError } from '../base/errors.ts';
 
 /** Maximum number of logs in one directory; must equal `kMaxGroups` in native/index/log_index.h. */
 const MAX_LOGS = 65_536;

@@ -1,8 +1,8 @@
 /** Appends to one numbered log of a directory, and reads it. */
 import { types } from 'node:util';
+import { ScriptoriumError } from '../base/errors.ts';
+import { checkArgument, INDEX, integer, optionsCheck, SIGNAL } from '../base/options.ts';
 import { MAX_BATCH_BYTES, MAX_ENTRY_BYTES } from '../core/limits.ts';
-import { ScriptoriumError } from '../errors.ts';
-import { checkArgument, INDEX, integer, optionsCheck, SIGNAL } from '../options.ts';
 import { BATCH_HEADER_BYTES } from '../wire/batch/batch.ts';
 import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
 import { checkPackedSize, countPacked } from '../wire/batch/packed.ts';

@@ -1,5 +1,5 @@
 /** Reads durable entries in chunks, which grow: one entry is read quickly, and so is a whole log. */
-import type { ScriptoriumError } from '../errors.ts';
+import type { ScriptoriumError } from '../base/errors.ts';
 import { BatchCursor } from '../wire/batch/batch-cursor.ts';
 
 /** What `read` and `follow` yield. */

@@ -1,6 +1,6 @@
 /** Retries calls that lacked descriptors, memory or threads. They changed nothing, and the shortage often ends soon. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { isScriptoriumError } from '../errors.ts';
+import { isScriptoriumError } from '../base/errors.ts';
 
 const FIRST_PAUSE_MILLIS = 100;
 const LAST_PAUSE_MILLIS = 1600;

@@ -2,8 +2,9 @@
  * Collects the appends to all logs of a directory and passes them to the journal together, so that they share disk
  * writes. This happens at the end of each event loop tick, or earlier when 32 KiB are collected.
  */
+
+import { ScriptoriumError } from '../base/errors.ts';
 import { MAX_BATCH_BYTES } from '../core/limits.ts';
-import { ScriptoriumError } from '../errors.ts';
 import { BatchStage } from '../wire/batch/batch-stage.ts';
 import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
 import type { Journal } from './journal.ts';

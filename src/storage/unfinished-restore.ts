@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ScriptoriumError } from '../errors.ts';
+import { ScriptoriumError } from '../base/errors.ts';
 import { cannotMake } from './file-errors.ts';
 import { syncFolder } from './packs/new-file.ts';
 

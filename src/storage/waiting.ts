@@ -1,5 +1,5 @@
 /** Helpers for calls that wait for a log. An abort signal ends the wait, but does not undo an append. */
-import { ScriptoriumError } from '../errors.ts';
+import { ScriptoriumError } from '../base/errors.ts';
 
 export class WaitingReaders {
   readonly #wakers = new Set<() => void>();

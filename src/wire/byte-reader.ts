@@ -1,6 +1,7 @@
 /** Reads little-endian fields that a peer has sent. Throws BAD_FRAME for an invalid value and a read past the end. */
+
+import { ScriptoriumError } from '../base/errors.ts';
 import { keepShape } from '../base/keep-shape.ts';
-import { ScriptoriumError } from '../errors.ts';
 
 const TWO_32 = 2 ** 32;
 const MAX_HIGH_WORD = 2 ** 21;

@@ -1,6 +1,6 @@
 /** Writes little-endian fields. A value that does not fit is a bug of this process and throws a RangeError. */
 
-import { crc32c } from '../addon/addon.ts';
+import { crc32c } from '../base/addon/addon.ts';
 import { keepShape } from '../base/keep-shape.ts';
 
 const TWO_32 = 2 ** 32;

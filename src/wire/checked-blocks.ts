@@ -1,5 +1,5 @@
 /** Adds up the blocks of an object, and checks that those of a snapshot are the ones that its manifest describes. */
-import { ScriptoriumError } from '../errors.ts';
+import { ScriptoriumError } from '../base/errors.ts';
 import { CHECKSUM_BYTES, isSameContent, MAX_BLOCKS, sha256, type Totals } from './objects.ts';
 import { SNAPSHOT_BLOCK_BYTES, type Snapshot } from './snapshot.ts';
 

@@ -2,10 +2,11 @@
  * Messages between clients and servers. Commands are sent as log entries, so the leader need not encode them. Scribes
  * serve only the status and objects (object-protocol.ts); workers serve everything except objects.
  */
+
+import { ERRORS, type ErrorCode, type Outcome } from '../base/errors.ts';
 import { MAX_FRAME_BYTES } from '../core/limits.ts';
 import type { MembershipChange } from '../core/membership.ts';
 import type { Index, MachineCode } from '../core/types.ts';
-import { ERRORS, type ErrorCode, type Outcome } from '../errors.ts';
 import { MAX_BODY_BYTES } from './batch/batch.ts';
 import { countEntries } from './batch/entries.ts';
 import { readCode, readSwapStep, SWAP_STEPS, type SwapStep, writeCode } from './batch/machine-code.ts';
@@ -102,7 +103,7 @@ interface OverrideRequest {
   readonly settings: Settings;
 }
 
-/** Reply with the status of a server, as JSON. status/status.ts describes the fields for each role. */
+/** Reply with the status of a server, as JSON. net/status/status.ts describes the fields for each role. */
 interface StatusReply {
   readonly kind: 'statusReply';
   readonly request: number;

@@ -10,7 +10,7 @@
  *   16 u64 group = 0
  *   24 head, up to headBytes; then batches, up to frameBytes
  */
-import { crc32c } from '../addon/addon.ts';
+import { crc32c } from '../base/addon/addon.ts';
 import { MAX_FRAME_BYTES } from '../core/limits.ts';
 import { ByteReader, badFrame, u32At } from './byte-reader.ts';
 import { ByteWriter } from './byte-writer.ts';

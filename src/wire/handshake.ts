@@ -2,7 +2,7 @@
  * Handshake of a link: one side sends Hello, the other answers Welcome or Refusal. It checks the cluster, the identity
  * and the protocol version (N06). The layout of these three frames never changes.
  */
-import { type ErrorCode, ScriptoriumError } from '../errors.ts';
+import { type ErrorCode, ScriptoriumError } from '../base/errors.ts';
 import { type ByteReader, badFrame } from './byte-reader.ts';
 import type { ByteWriter } from './byte-writer.ts';
 import { readErrorCode } from './client-protocol.ts';

@@ -2,7 +2,7 @@
  * Reads the appends of one leader and writes the replies to it, at fixed offsets and without building messages. The
  * layouts are those of frame.ts, replication-codec.ts and batch/batch.ts.
  */
-import { crc32c } from '../addon/addon.ts';
+import { crc32c } from '../base/addon/addon.ts';
 import { MAX_FRAME_BYTES, MAX_INTEGER } from '../core/limits.ts';
 import { type EntryId, type Index, ORIGIN, type Term } from '../core/types.ts';
 import { BATCH_HEADER_BYTES } from './batch/batch.ts';

@@ -2,10 +2,11 @@
  * Which protocols this build speaks, and since which of them each thing exists. A link has one protocol, the newest that both
  * sides speak. Nothing newer is sent on it or accepted from it. CONTRIBUTING.md says how to add a protocol.
  */
+
+import { type ErrorCode, ScriptoriumError } from '../base/errors.ts';
 import { type MembershipChange, withoutArchive } from '../core/membership.ts';
 import type { Message, ReadReply } from '../core/messages.ts';
 import type { Batch, Configuration } from '../core/types.ts';
-import { type ErrorCode, ScriptoriumError } from '../errors.ts';
 import { encodeConfigurationBatch } from './batch/batch.ts';
 import type { ClientReply, ClientRequest } from './client-protocol.ts';
 import { configurationVersion } from './configuration.ts';

@@ -2,7 +2,7 @@
  * What a state machine threw, as its caller gets it: the text in UTF-8, and if the error has a `code`, the byte 0xff and
  * that code in JSON. It must be the same on every worker, so it never has a stack or a path.
  */
-import { ScriptoriumError } from '../errors.ts';
+import { ScriptoriumError } from '../base/errors.ts';
 
 export type ThrownCode = string | number;
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '../../src/base/log.ts';
 import { LoggedClock } from '../../src/base/logged-clock.ts';
-import { ManualClock } from '../manual-clock.ts';
+import { ManualClock } from '../harness/manual-clock.ts';
 
 const SECOND = 1000;
 const DAY = 86_400 * SECOND;

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
+import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { ROOT } from '../harness/root.ts';
 import { compile, programsIn, runProgram } from './document-programs.ts';
 import { temporary } from './program.ts';

@@ -1,4 +1,4 @@
-/** `certificate` and the certificates that `init` makes. What they do to files is in test/operator/certificates.test.ts. */
+/** `certificate` and the certificates that `init` makes. What they do to files is in test/ops/operator/certificates.test.ts. */
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -8,11 +8,11 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Redis } from 'ioredis';
-import { Client } from '../../src/client/client.ts';
-import { KEY_VALUE_STORE } from '../../src/kv/store/module.ts';
-import type { OverviewText } from '../../src/operator/monitor/overview-text.ts';
-import { awaitLeader } from '../../src/rpc/status-queries.ts';
-import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
+import { KEY_VALUE_STORE } from '../../src/apps/kv/store/module.ts';
+import { reservePortBlock } from '../../src/net/free-ports.ts';
+import { awaitLeader } from '../../src/net/rpc/status-queries.ts';
+import { Client } from '../../src/node/client/client.ts';
+import type { OverviewText } from '../../src/ops/operator/monitor/overview-text.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { firstLine, run, start, startWith, temporary } from './program.ts';
 

@@ -6,8 +6,8 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFi
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
-import { certified, newAuthority } from '../tls/certified.ts';
+import { reservePortBlock } from '../../src/net/free-ports.ts';
+import { certified, newAuthority } from '../net/tls/certified.ts';
 import { firstLine, run, start, temporary } from './program.ts';
 
 describe('directories', () => {

@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
+import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { RedisClient } from '../harness/redis-client.ts';
 import { commandsIn, compile, programsIn, runProgram, runShell, startShell } from './document-programs.ts';

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { PassThrough, Readable, Writable } from 'node:stream';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
+import { ScriptoriumError } from '../../src/base/errors.ts';
 import { appendInput } from '../../src/cli/commands/data/append-input.ts';
 import { printAll } from '../../src/cli/commands/data/print-all.ts';
 import { encodeRecord, FORMATS } from '../../src/cli/commands/data/record-formats.ts';
-import { ScriptoriumError } from '../../src/errors.ts';
-import { LocalLogs } from '../logs/local-logs.ts';
+import { LocalLogs } from '../apps/logs/local-logs.ts';
 
 async function stored({ logs }: LocalLogs): Promise<Buffer[]> {
   const records: Buffer[] = [];

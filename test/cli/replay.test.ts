@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { Client } from '../../src/client/client.ts';
+import { Client } from '../../src/node/client/client.ts';
 import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { temporaryDirectory } from '../storage/temporary.ts';
 import { run } from './program.ts';
 
-const COUNTER = join(import.meta.dirname, '../machine/machines/counter.js');
+const COUNTER = join(import.meta.dirname, '../node/machine/machines/counter.js');
 /** As the counter, but it counts in doubles, and refuses what is negative. */
 const OTHER = `export default () => {
   let total = 0;

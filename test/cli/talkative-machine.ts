@@ -1,5 +1,5 @@
 /** A state machine that prints more than any pipe holds. */
-import type { StateMachine } from '../../src/machine/contract.ts';
+import type { StateMachine } from '../../src/node/machine/contract.ts';
 
 export default function createTalkativeMachine(): StateMachine {
   let count = 0;

@@ -7,8 +7,8 @@ import { closeSync, constants, createReadStream, openSync, writeSync } from 'nod
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { LineOutput } from '../../src/base/line-output.ts';
-import { Client } from '../../src/client/client.ts';
-import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
+import { reservePortBlock } from '../../src/net/free-ports.ts';
+import { Client } from '../../src/node/client/client.ts';
 import { environment } from '../../src/tools/cluster/server-process.ts';
 import { PROGRAM, run, temporary } from './program.ts';
 

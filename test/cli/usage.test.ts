@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe, test } from 'node:test';
+import { isScriptoriumError } from '../../src/base/errors.ts';
 import { loadCommands } from '../../src/cli/commands/index.ts';
 import { parseCommandLine } from '../../src/cli/program.ts';
-import { isScriptoriumError } from '../../src/errors.ts';
 import { run, temporary } from './program.ts';
 
 const commands = await loadCommands();

@@ -2,7 +2,7 @@
 import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
+import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { linkDependencies, linkPackage, walkThrough } from './document-programs.ts';
 import { temporary } from './program.ts';
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { MAX_LEASE_MILLIS, scribeTiming, type WorkerTiming, workerTiming } from '../../src/core/timing.ts';
-import { createCluster, formatScribe } from '../../src/operator/files/cluster-file.ts';
+import { createCluster, formatScribe } from '../../src/ops/operator/files/cluster-file.ts';
 import { Journal } from '../../src/storage/journal.ts';
 import { CLUSTER_GROUP } from '../../src/storage/journal-types.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';

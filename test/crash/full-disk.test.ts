@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { mkdirSync, rmSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { isScriptoriumError, type ScriptoriumError } from '../../src/errors.ts';
+import { isScriptoriumError, type ScriptoriumError } from '../../src/base/errors.ts';
 import { DurableLog } from '../../src/journal.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { SEGMENT_BYTES } from '../storage/temporary.ts';

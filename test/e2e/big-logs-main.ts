@@ -7,11 +7,11 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { Client } from '../../src/client/client.ts';
-import type { NamedLog } from '../../src/logs/client/named-log.ts';
-import { NamedLogs } from '../../src/logs/client/named-logs.ts';
+import type { NamedLog } from '../../src/apps/logs/client/named-log.ts';
+import { NamedLogs } from '../../src/apps/logs/client/named-logs.ts';
+import { Client } from '../../src/node/client/client.ts';
+import { DEFAULT_SNAPSHOT_LOG_BYTES } from '../../src/node/worker/options.ts';
 import { Cluster } from '../../src/tools/cluster/cluster.ts';
-import { DEFAULT_SNAPSHOT_LOG_BYTES } from '../../src/worker/options.ts';
 import { MemoryLimit } from '../harness/memory-limit.ts';
 
 const MIB = 2 ** 20;

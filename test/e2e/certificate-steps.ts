@@ -1,6 +1,6 @@
 /** The steps of docs/operating/certificates.md, carried out in a cluster while clients write. */
 import assert from 'node:assert/strict';
-import { Client } from '../../src/client/client.ts';
+import { Client } from '../../src/node/client/client.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';

@@ -1,9 +1,9 @@
 /** A consumer group in a real cluster, whose leader dies while consumers work and wait. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Client } from '../../src/client/client.ts';
-import { NamedLogs } from '../../src/logs/client/named-logs.ts';
-import { parseDeadLetter } from '../../src/logs/format/dead-letter.ts';
+import { NamedLogs } from '../../src/apps/logs/client/named-logs.ts';
+import { parseDeadLetter } from '../../src/apps/logs/format/dead-letter.ts';
+import { Client } from '../../src/node/client/client.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { withCluster } from '../harness/cluster.ts';
 

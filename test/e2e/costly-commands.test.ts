@@ -5,8 +5,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Client } from '../../src/client/client.ts';
-import { ENTRY, QUERY } from '../../src/kv/store/entry-codec.ts';
+import { ENTRY, QUERY } from '../../src/apps/kv/store/entry-codec.ts';
+import { Client } from '../../src/node/client/client.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { RedisClient } from '../harness/redis-client.ts';

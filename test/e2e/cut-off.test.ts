@@ -5,8 +5,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Client } from '../../src/client/client.ts';
-import { encodeCommand, encodeQuery } from '../../src/kv/store/entry-codec.ts';
+import { encodeCommand, encodeQuery } from '../../src/apps/kv/store/entry-codec.ts';
+import { Client } from '../../src/node/client/client.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { checkHistory } from '../../src/tools/stress/linearizability/check.ts';

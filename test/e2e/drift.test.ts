@@ -3,12 +3,12 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { Client } from '../../src/client/client.ts';
+import { Client } from '../../src/node/client/client.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { withCluster } from '../harness/cluster.ts';
 
-const machine = join(import.meta.dirname, '..', 'machine', 'machines', 'keeper.js');
+const machine = join(import.meta.dirname, '../node/machine/machines/keeper.js');
 
 test('M14: `status` and the log of the leader say that states differ, after which entry and on which workers', () =>
   withCluster({ scribes: 1, workers: 2, machine }, async (cluster) => {

@@ -1,4 +1,4 @@
-import { isScriptoriumError } from '../../src/errors.ts';
+import { isScriptoriumError } from '../../src/base/errors.ts';
 
 /** How a call ended: `done`, or the outcome that its error claims. */
 export async function ending(call: Promise<unknown>): Promise<string> {

@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Client } from '../../src/client/client.ts';
-import { NamedLogs } from '../../src/logs/client/named-logs.ts';
-import { encodeRead } from '../../src/logs/format/queries.ts';
+import { NamedLogs } from '../../src/apps/logs/client/named-logs.ts';
+import { encodeRead } from '../../src/apps/logs/format/queries.ts';
+import { Client } from '../../src/node/client/client.ts';
 import { withCluster } from '../harness/cluster.ts';
 
 const deadlineMillis = 60_000;

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { Client } from '../../src/client/client.ts';
-import type { ScriptoriumError } from '../../src/errors.ts';
+import type { ScriptoriumError } from '../../src/base/errors.ts';
+import { Client } from '../../src/node/client/client.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { createCluster } from '../harness/cluster.ts';
 import { assertRefused } from './refusals.ts';
@@ -21,7 +21,7 @@ test('M15: a leader refuses commands before its heap is full, reads go on, and t
   const cluster = await createCluster({
     scribes: 1,
     workers: 2,
-    machine: join(import.meta.dirname, '..', 'machine', 'machines', 'keeper.js'),
+    machine: join(import.meta.dirname, '../node/machine/machines/keeper.js'),
   });
   try {
     await cluster.startScribe('a');

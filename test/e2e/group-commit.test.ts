@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { Client } from '../../src/client/client.ts';
+import { Client } from '../../src/node/client/client.ts';
 import { missing } from '../../src/tools/cluster/command.ts';
 import { withCluster } from '../harness/cluster.ts';
 

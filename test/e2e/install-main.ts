@@ -7,7 +7,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, symlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { reservePortBlock } from '../../src/tools/cluster/ports.ts';
+import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { walkThrough } from '../cli/document-programs.ts';
 import { ROOT } from '../harness/root.ts';

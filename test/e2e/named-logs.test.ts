@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Client } from '../../src/client/client.ts';
-import { isScriptoriumError } from '../../src/errors.ts';
-import { NamedLogs } from '../../src/logs/client/named-logs.ts';
+import { NamedLogs } from '../../src/apps/logs/client/named-logs.ts';
+import { isScriptoriumError } from '../../src/base/errors.ts';
+import { Client } from '../../src/node/client/client.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { withCluster } from '../harness/cluster.ts';
 

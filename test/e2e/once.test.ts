@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Client } from '../../src/client/client.ts';
-import { encodeCommand, encodeQuery } from '../../src/kv/store/entry-codec.ts';
-import { type CommittedCommand, committedCommands } from '../../src/operator/control/committed-commands.ts';
-import { takeSnapshot } from '../../src/operator/control/snapshots.ts';
-import { compactLog } from '../../src/rpc/snapshots.ts';
+import { encodeCommand, encodeQuery } from '../../src/apps/kv/store/entry-codec.ts';
+import { compactLog } from '../../src/net/rpc/snapshots.ts';
+import { Client } from '../../src/node/client/client.ts';
+import { type CommittedCommand, committedCommands } from '../../src/ops/operator/control/committed-commands.ts';
+import { takeSnapshot } from '../../src/ops/operator/control/snapshots.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { withCluster } from '../harness/cluster.ts';
 

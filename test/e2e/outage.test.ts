@@ -5,8 +5,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Client } from '../../src/client/client.ts';
-import { encodeCommand } from '../../src/kv/store/entry-codec.ts';
+import { encodeCommand } from '../../src/apps/kv/store/entry-codec.ts';
+import { Client } from '../../src/node/client/client.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import type { ServerProcess } from '../../src/tools/cluster/server-process.ts';

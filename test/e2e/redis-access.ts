@@ -1,6 +1,6 @@
 /** The key-value store over Redis' protocol, as a client of the checker's model sees it. */
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Reply } from '../../src/resp/reply-parser.ts';
+import type { Reply } from '../../src/apps/resp/reply-parser.ts';
 import type { Action } from '../../src/tools/stress/linearizability/history.ts';
 import { interpret, type Said, type StoreAccess, wordsOf } from '../../src/tools/stress/store-access.ts';
 import { RedisClient } from '../harness/redis-client.ts';

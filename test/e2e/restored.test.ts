@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { cpSync, rmSync } from 'node:fs';
 import { test } from 'node:test';
-import type { RecoveryPlan } from '../../src/operator/offline/unsafe-recovery.ts';
+import type { RecoveryPlan } from '../../src/ops/operator/offline/unsafe-recovery.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { withCluster } from '../harness/cluster.ts';

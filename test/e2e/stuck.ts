@@ -1,5 +1,5 @@
 /** Workers that have stopped before a log entry that their state machines cannot apply. */
-import { workerStatus } from '../../src/rpc/status-queries.ts';
+import { workerStatus } from '../../src/net/rpc/status-queries.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 

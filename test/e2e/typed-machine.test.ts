@@ -4,21 +4,21 @@ import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { NamedLogs } from '../../src/apps/logs/client/named-logs.ts';
+import { startStreamsServer } from '../../src/apps/streams/server.ts';
+import { TYPED_COMMAND, TYPED_QUERY } from '../../src/apps/typed/format/calls.ts';
 import { pause } from '../../src/base/clock.ts';
 import { silentLogger } from '../../src/base/log.ts';
-import { Client } from '../../src/client/client.ts';
-import { NamedLogs } from '../../src/logs/client/named-logs.ts';
-import { bundleModule } from '../../src/machine/bundle.ts';
+import { connectTo } from '../../src/net/rpc/status-queries.ts';
 import { openSecurity } from '../../src/net/security.ts';
-import { connectTo } from '../../src/rpc/status-queries.ts';
-import { startStreamsServer } from '../../src/streams/server.ts';
+import { Client } from '../../src/node/client/client.ts';
+import { bundleModule } from '../../src/node/machine/bundle.ts';
+import type { WorkerNode } from '../../src/node/worker/node.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { TYPED_COMMAND, TYPED_QUERY } from '../../src/typed/format/calls.ts';
 import { encodeRequest } from '../../src/wire/client-protocol.ts';
-import type { WorkerNode } from '../../src/worker/node.ts';
-import { writeModules } from '../machine/modules.ts';
-import { bytesOf, seen } from '../typed/runtime/running.ts';
-import { LONG, startCluster, text } from '../worker/releases.ts';
+import { bytesOf, seen } from '../apps/typed/runtime/running.ts';
+import { writeModules } from '../node/machine/modules.ts';
+import { LONG, startCluster, text } from '../node/worker/releases.ts';
 
 /** A till that emits each sale. In version 2, `migration` makes its state. */
 function release(context: TestContext, migration?: string): URL {

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { Client } from '../../src/client/client.ts';
-import { isScriptoriumError, type ScriptoriumError } from '../../src/errors.ts';
+import { isScriptoriumError, type ScriptoriumError } from '../../src/base/errors.ts';
+import { Client } from '../../src/node/client/client.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { createCluster, withCluster } from '../harness/cluster.ts';

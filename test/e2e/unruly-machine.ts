@@ -1,5 +1,5 @@
 /** A state machine that keeps a list of texts, and does on command what none should. */
-import type { StateMachine } from '../../src/machine/contract.ts';
+import type { StateMachine } from '../../src/node/machine/contract.ts';
 
 export default function createUnrulyMachine(): StateMachine {
   const texts: string[] = [];

@@ -4,9 +4,9 @@
  * client does; nobody tells it.
  */
 
+import { encodeCommand } from '../../src/apps/kv/store/entry-codec.ts';
 import { median } from '../../src/base/median.ts';
-import { Client } from '../../src/client/client.ts';
-import { encodeCommand } from '../../src/kv/store/entry-codec.ts';
+import { Client } from '../../src/node/client/client.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 

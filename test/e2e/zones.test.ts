@@ -1,8 +1,8 @@
 /** Zones and a spare on real processes with certificates, from the command line and under load. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { freePorts } from '../../src/net/free-ports.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
-import { freePorts } from '../../src/tools/cluster/ports.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { checkHistory } from '../../src/tools/stress/linearizability/check.ts';
 import { Load } from '../../src/tools/stress/load.ts';

@@ -1,9 +1,9 @@
 /** Statuses of servers that do not run, for tests of what reads them. */
 
-import type { ClusterStatus } from '../../src/operator/monitor/cluster-status.ts';
-import type { HistoryStatus } from '../../src/status/event-history.ts';
-import { hostStatus } from '../../src/status/process-status.ts';
-import type { ScribeStatus, WorkerStatus } from '../../src/status/status.ts';
+import type { HistoryStatus } from '../../src/net/status/event-history.ts';
+import { hostStatus } from '../../src/net/status/process-status.ts';
+import type { ScribeStatus, WorkerStatus } from '../../src/net/status/status.ts';
+import type { ClusterStatus } from '../../src/ops/operator/monitor/cluster-status.ts';
 
 const QUIET: HistoryStatus = {
   runsMillis: 60_000,

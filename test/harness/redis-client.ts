@@ -3,8 +3,8 @@
  * rejection when the connection ends. Tests must know exactly what was sent.
  */
 import { connect, type Socket } from 'node:net';
-import { command } from '../../src/resp/encode-command.ts';
-import { type Reply, replyParser } from '../../src/resp/reply-parser.ts';
+import { command } from '../../src/apps/resp/encode-command.ts';
+import { type Reply, replyParser } from '../../src/apps/resp/reply-parser.ts';
 
 export class RedisClient {
   readonly #socket: Socket;

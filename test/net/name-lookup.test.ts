@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { fullNames, listedIn, resolveDirectly } from '../../src/net/direct-lookup.ts';
 import { HEAD_START_MILLIS, NameLookup } from '../../src/net/name-lookup.ts';
-import { ManualClock } from '../manual-clock.ts';
+import { ManualClock } from '../harness/manual-clock.ts';
 
 const at = (address: string): LookupAddress[] => [{ address, family: 4 }];
 const failure = (code: string): Error => Object.assign(new Error(code), { code });

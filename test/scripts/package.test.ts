@@ -62,7 +62,7 @@ describe('the npm package', () => {
 
   test('has the scripts and the style of its pages', () => {
     for (const name of ['dashboard.js', 'report.js', 'plots.js', 'style.css'])
-      assert.ok(files.has(`dist/src/web/browser/${name}`), name);
+      assert.ok(files.has(`dist/src/ops/web/browser/${name}`), name);
   });
 
   test('has every source that the addon is compiled from', () => {

@@ -4,8 +4,8 @@
  */
 import { ScribeCore } from '../../src/core/scribe/core.ts';
 import { WorkerCore } from '../../src/core/worker/core.ts';
-import { ScribeDriver } from '../../src/scribe/driver.ts';
-import { WorkerDriver } from '../../src/worker/driver.ts';
+import { ScribeDriver } from '../../src/node/scribe/driver.ts';
+import { WorkerDriver } from '../../src/node/worker/driver.ts';
 import type { Image, ScribeDisk } from './disk.ts';
 import type { LogTree } from './log-tree.ts';
 

@@ -7,7 +7,7 @@
  */
 import type { Persist, ScribeStart } from '../../src/core/effects.ts';
 import { type Batch, type EntryId, type FoundConfiguration, type HardState, sameId } from '../../src/core/types.ts';
-import type { FreeSpace } from '../../src/scribe/space-queue.ts';
+import type { FreeSpace } from '../../src/node/scribe/space-queue.ts';
 import type { Random } from '../../src/tools/stress/random.ts';
 import { covering, describeId, idOf, type LogNode } from './log-tree.ts';
 import type { Snapshot } from './snapshots.ts';

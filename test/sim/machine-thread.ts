@@ -2,15 +2,16 @@
  * The thread of a state machine in virtual time. It runs the shipped code that applies log entries and that decides which orders
  * to swap the state machine are obeyed. The answer to a query is the index up to which everything is applied.
  */
+
+import { ScriptoriumError } from '../../src/base/errors.ts';
 import type { MachineCode, Swap } from '../../src/core/types.ts';
-import { ScriptoriumError } from '../../src/errors.ts';
-import { isSameCode } from '../../src/machine/code.ts';
-import type { CrashHistory } from '../../src/machine/crash-history.ts';
-import { CrashLocation } from '../../src/machine/crash-location.ts';
-import { Runner } from '../../src/machine/runner.ts';
-import { RunningCode } from '../../src/machine/running-code.ts';
-import type { MachineBatch } from '../../src/machine/tasks.ts';
-import type { ApplyTarget } from '../../src/worker/apply/applier.ts';
+import { isSameCode } from '../../src/node/machine/code.ts';
+import type { CrashHistory } from '../../src/node/machine/crash-history.ts';
+import { CrashLocation } from '../../src/node/machine/crash-location.ts';
+import { Runner } from '../../src/node/machine/runner.ts';
+import { RunningCode } from '../../src/node/machine/running-code.ts';
+import type { MachineBatch } from '../../src/node/machine/tasks.ts';
+import type { ApplyTarget } from '../../src/node/worker/apply/applier.ts';
 import { codeOf, type LoggedCode, versionIn } from './logged-code.ts';
 import { answerOf, encodeNumber, SimulatedMachine } from './versions.ts';
 import { demand, Violation } from './violation.ts';

@@ -5,7 +5,7 @@
  */
 import type { Peer } from '../../src/core/effects.ts';
 import type { Message, PeerKey } from '../../src/core/messages.ts';
-import { kindsBetween } from '../../src/links/permission.ts';
+import { kindsBetween } from '../../src/net/links/permission.ts';
 import type { Random } from '../../src/tools/stress/random.ts';
 import type { Schedule } from './schedule.ts';
 import { demand } from './violation.ts';

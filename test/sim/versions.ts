@@ -2,7 +2,7 @@
  * The simulated state machine in its versions. Each keeps a fingerprint of all commands that it has applied. The first answers with
  * the command itself, later ones add their number, so an answer tells which code gave it.
  */
-import type { EntryContext, StateMachine } from '../../src/machine/contract.ts';
+import type { EntryContext, StateMachine } from '../../src/node/machine/contract.ts';
 import { NUMBERED } from './log-tree.ts';
 import { demand } from './violation.ts';
 

@@ -2,6 +2,8 @@
  * A worker's process: the shipped driver, with simulated links, time and state machine thread. Clients' operations go
  * through the driver as commands and queries. Everything in the process dies with it.
  */
+
+import { isScriptoriumError, ScriptoriumError } from '../../src/base/errors.ts';
 import { silentLogger } from '../../src/base/log.ts';
 import { LoggedClock } from '../../src/base/logged-clock.ts';
 import type { Alarm, ChangeAnswer, TransferAnswer, WorkerEffects, WorkerEvent } from '../../src/core/effects.ts';
@@ -9,16 +11,15 @@ import type { MembershipChange } from '../../src/core/membership.ts';
 import type { Message, PeerKey } from '../../src/core/messages.ts';
 import type { Batch, LoggedConfiguration } from '../../src/core/types.ts';
 import type { WorkerCore } from '../../src/core/worker/core.ts';
-import { isScriptoriumError, ScriptoriumError } from '../../src/errors.ts';
-import { CrashHistory } from '../../src/machine/crash-history.ts';
+import { CrashHistory } from '../../src/node/machine/crash-history.ts';
+import { PoisonEntries } from '../../src/node/worker/apply/poison-entries.ts';
+import type { WorkerDriver } from '../../src/node/worker/driver.ts';
+import { WorkerMetrics } from '../../src/node/worker/health/metrics.ts';
+import type { Settlement } from '../../src/node/worker/proposals/proposals.ts';
 import { batchBody } from '../../src/wire/batch/batch.ts';
 import { type EntryWriter, iterateEntries } from '../../src/wire/batch/entries.ts';
 import { SESSION_HEADER_BYTES, type SessionHeader } from '../../src/wire/batch/session-header.ts';
 import { decodeResults } from '../../src/wire/results.ts';
-import { PoisonEntries } from '../../src/worker/apply/poison-entries.ts';
-import type { WorkerDriver } from '../../src/worker/driver.ts';
-import { WorkerMetrics } from '../../src/worker/health/metrics.ts';
-import type { Settlement } from '../../src/worker/proposals/proposals.ts';
 import { commits } from './agreement.ts';
 import { ElectionChecks } from './election-checks.ts';
 import { HaltChecks } from './halt-checks.ts';

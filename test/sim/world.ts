@@ -2,12 +2,13 @@
  * Everything one seed's run consists of: virtual time, the network, the scribes with their disks, the workers, what is known
  * to be committed, and what clients were told. Phases and faults act on it from outside.
  */
+
+import { isScriptoriumError, type ScriptoriumError } from '../../src/base/errors.ts';
 import type { Message, PeerKey } from '../../src/core/messages.ts';
 import type { Configuration, LoggedConfiguration } from '../../src/core/types.ts';
-import { isScriptoriumError, type ScriptoriumError } from '../../src/errors.ts';
+import { decideRestart } from '../../src/node/worker/restart-policy.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { encodeConfigurationBatch } from '../../src/wire/batch/batch.ts';
-import { decideRestart } from '../../src/worker/restart-policy.ts';
 import { includes } from './agreement.ts';
 import type { Cores } from './cores.ts';
 import { Disk, Image, type ScribeDisk } from './disk.ts';

@@ -18,7 +18,7 @@ import {
   writeSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { ScriptoriumError } from '../../src/errors.ts';
+import { ScriptoriumError } from '../../src/base/errors.ts';
 import { inspectDirectory } from '../../src/storage/journal.ts';
 import { freshJournal, makeBatch, TestJournal } from './temporary.ts';
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { crc32c } from '../../src/addon/addon.ts';
+import { crc32c } from '../../src/base/addon/addon.ts';
 import { inspectDirectory, Journal } from '../../src/storage/journal.ts';
 import { freshJournal, IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal, temporaryDirectory } from './temporary.ts';
 

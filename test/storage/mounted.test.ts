@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { type TestContext, test } from 'node:test';
-import type { ScriptoriumError } from '../../src/errors.ts';
+import type { ScriptoriumError } from '../../src/base/errors.ts';
 import { DurableLog } from '../../src/storage/durable-log.ts';
 import { inspectDirectory, Journal } from '../../src/storage/journal.ts';
 import { mount, mountMemory } from '../harness/mount.ts';

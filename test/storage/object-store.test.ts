@@ -1,7 +1,7 @@
 /** Objects in the journal of a scribe: only what is complete and durable is one, and only a proven snapshot is offered. */
 import assert from 'node:assert/strict';
 import { describe, type TestContext, test } from 'node:test';
-import { ScriptoriumError } from '../../src/errors.ts';
+import { ScriptoriumError } from '../../src/base/errors.ts';
 import { Journal, type JournalOptions } from '../../src/storage/journal.ts';
 import { ObjectStore } from '../../src/storage/objects/object-store.ts';
 import { descriptorOf, idOfSnapshot, type ObjectId, type Proof } from '../../src/wire/objects.ts';

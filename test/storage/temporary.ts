@@ -1,7 +1,7 @@
 /** Directories for journals, on a disk and gone afterwards; batches to put into them. */
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { crc32c } from '../../src/addon/addon.ts';
+import { crc32c } from '../../src/base/addon/addon.ts';
 import { Journal, type JournalIdentity, type JournalOptions } from '../../src/storage/journal.ts';
 
 /** The smallest segments there are: tests make many. */

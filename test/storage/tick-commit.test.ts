@@ -1,7 +1,7 @@
 /** What becomes of appends when the journal refuses or fails: the journal is played, so that it can be made to. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ScriptoriumError } from '../../src/errors.ts';
+import { ScriptoriumError } from '../../src/base/errors.ts';
 import type { Journal } from '../../src/storage/journal.ts';
 import { type Appender, TickCommit } from '../../src/storage/tick-commit.ts';
 

@@ -1,7 +1,7 @@
 /** Every way of making blocks durable keeps the same promise, on the real disk. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { isScriptoriumError } from '../../src/errors.ts';
+import { isScriptoriumError } from '../../src/base/errors.ts';
 import { Journal, type JournalOptions } from '../../src/storage/journal.ts';
 import { freshJournal, IDENTITY, makeBatch, SEGMENT_BYTES, TestJournal, temporaryDirectory } from './temporary.ts';
 

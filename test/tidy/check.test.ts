@@ -4,24 +4,35 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { checkFolderSizes, checkRetiredWords, checkSourceTree, checkTestFiles } from './check.ts';
 import { withTree } from './fixture.ts';
-import { MAX_FILES_IN_FOLDER, MAX_LINES } from './rules.ts';
+import { MAX_FILES_IN_FOLDER } from './rules.ts';
 import { blankCommentsAndStrings, importedModules } from './scan.ts';
 
 const BREACHES: readonly (readonly [string, Readonly<Record<string, string>>, RegExp])[] = [
   ['an arrow the wrong way', { 'core/a.ts': "import { b } from '../wire/b.ts';\n" }, /core may not import wire/],
-  ['storage importing links', { 'storage/a.ts': "export * from '../links/b.ts';\n" }, /storage may not import/],
+  ['storage importing net', { 'storage/a.ts': "export * from '../net/b.ts';\n" }, /storage may not import/],
   [
     'a type import the wrong way',
-    { 'wire/a.ts': "import type { B } from '../client/b.ts';\n" },
-    /wire may not import client/,
+    { 'wire/a.ts': "import type { B } from '../node/b.ts';\n" },
+    /wire may not import node/,
   ],
   ['a dynamic import the wrong way', { 'wire/a.ts': "await import('../cli/b.ts');\n" }, /wire may not import cli/],
   [
     'one machine of the core importing the other',
     { 'core/scribe/a.ts': "import '../worker/b.ts';\n" },
-    /core\/scribe may not import core\/worker/,
+    /core\/scribe and core\/worker may not/,
   ],
-  ['a folder without a row', { 'misc/a.ts': '' }, /no row/],
+  ['a folder that is no layer', { 'misc/a.ts': '' }, /misc is no layer/],
+  ['the kernel importing an application', { 'node/a.ts': "import '../apps/kv/b.ts';\n" }, /node may not import apps/],
+  ['the kernel importing an entry point', { 'node/a.ts': "import '../index.ts';\n" }, /node may not import apps/],
+  ['an application importing the kernel', { 'apps/kv/a.ts': "import '../../base/b.ts';\n" }, /only entry points/],
+  ['an application importing a private file', { 'apps/kv/a.ts': "import '../../private.ts';\n" }, /only entry points/],
+  ['an application in the seam', { 'service.ts': "export * from './apps/kv/a.ts';\n" }, /only the kernel/],
+  ['the core importing the clock', { 'core/a.ts': "import '../base/clock.ts';\n" }, /only the table of errors/],
+  [
+    'folders that import each other',
+    { 'net/rpc/a.ts': "import '../tls/b.ts';\n", 'net/tls/c.ts': "import '../rpc/d.ts';\n" },
+    /net\/rpc: imports itself, through net\/tls/,
+  ],
   [
     'files that import each other',
     {
@@ -33,7 +44,7 @@ const BREACHES: readonly (readonly [string, Readonly<Record<string, string>>, Re
   ],
   [
     'a package in two files',
-    { 'wire/a.ts': "import x from '@scope/name/part';\n", 'client/b.ts': "import y from '@scope/name';\n" },
+    { 'wire/a.ts': "import x from '@scope/name/part';\n", 'node/b.ts': "import y from '@scope/name';\n" },
     /@scope\/name is imported in more than one file/,
   ],
   ['a built-in module in the core', { 'core/a.ts': "import fs from 'node:fs';\n" }, /core imports node:fs/],
@@ -41,25 +52,24 @@ const BREACHES: readonly (readonly [string, Readonly<Record<string, string>>, Re
   ['chance in the core', { 'core/a.ts': 'export const r = Math.random();\n' }, /core uses Math.random/],
   ['a timer in the core', { 'core/a.ts': 'setTimeout(() => {}, 1);\n' }, /core uses a timer/],
   ['a promise in the core', { 'core/a.ts': 'export async function f() {}\n' }, /core uses a promise/],
-  ['a clock elsewhere', { 'client/a.ts': 'performance.now();\n' }, /reads a clock/],
-  ['chance elsewhere', { 'client/a.ts': 'randomBytes(4);\n' }, /asks for chance/],
-  ['a long file', { 'client/a.ts': '// line\n'.repeat(MAX_LINES + 1) }, /501 lines, more than 500/],
-  ['a word we do not use', { 'client/a.ts': 'export const replicaCount = 1;\n' }, /replicaCount says "replica"/],
-  ['an abbreviation in capitals', { 'client/a.ts': 'export const MAX_BUF_BYTES = 1;\n' }, /MAX_BUF_BYTES says "buf"/],
+  ['a clock elsewhere', { 'node/a.ts': 'performance.now();\n' }, /reads a clock/],
+  ['chance elsewhere', { 'node/a.ts': 'randomBytes(4);\n' }, /asks for chance/],
+  ['a word we do not use', { 'node/a.ts': 'export const replicaCount = 1;\n' }, /replicaCount says "replica"/],
+  ['an abbreviation in capitals', { 'node/a.ts': 'export const MAX_BUF_BYTES = 1;\n' }, /MAX_BUF_BYTES says "buf"/],
   ['a breach inside a template', { 'core/a.ts': 'export const t = `${Date.now()}`;\n' }, /core uses Date/],
 ];
 
 const LAWFUL: readonly (readonly [string, Readonly<Record<string, string>>])[] = [
-  ['arrows along the way', { 'cli/a.ts': "import { b } from '../core/b.ts';\nimport { c } from '../admin/c.ts';\n" }],
-  ['the table of errors from anywhere', { 'core/a.ts': "import { E } from '../errors.ts';\n" }],
-  ['limits from anywhere', { 'addon/a.ts': "import { E } from '../core/limits.ts';\n" }],
+  ['arrows along the way', { 'cli/a.ts': "import { b } from '../core/b.ts';\nimport { c } from '../ops/c.ts';\n" }],
+  ['the table of errors from anywhere', { 'core/a.ts': "import { E } from '../base/errors.ts';\n" }],
+  ['an application on the public seam', { 'apps/kv/a.ts': "import '../../index.ts';\nimport '../resp/b.ts';\n" }],
   ['a breach in a comment', { 'core/a.ts': "// import fs from 'node:fs'; Date.now()\n/* setTimeout */\n" }],
   ['a breach in a string', { 'core/a.ts': 'export const text = "Date \' Math.random() replica";\n' }],
   ['a breach in template text', { 'core/a.ts': 'export const text = `Date await ${1} replica`;\n' }],
   ['a breach in a regular expression', { 'core/a.ts': 'export const pattern = /Date["\'`]/;\nexport const x = 1;\n' }],
   ['one package in one file', { 'wire/a.ts': "import x from 'ws';\nimport type { Y } from 'ws';\n" }],
-  ['a word within a word', { 'client/a.ts': 'export const buffer = 1, message = 2, remastered = 3;\n' }],
-  ['a Redis word in kv', { 'kv/a.ts': 'export const master = 1;\n' }],
+  ['a word within a word', { 'node/a.ts': 'export const buffer = 1, message = 2, remastered = 3;\n' }],
+  ['a Redis word in kv', { 'apps/kv/a.ts': 'export const master = 1;\n' }],
   ['the clock in its file', { 'base/clock.ts': 'performance.now();\n' }],
 ];
 

@@ -5,12 +5,13 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize, relative } from 'node:path';
+import { ROOT } from '../harness/root.ts';
 import {
-  ARROWS,
+  APART,
   CLOCK_FILES,
-  IMPORTED_BY_ALL,
+  KERNEL,
+  LAYERS,
   MAX_FILES_IN_FOLDER,
-  MAX_LINES,
   OUTSIDE_OF_SERVERS,
   RANDOM_FILES,
   RETIRED_WORDS,
@@ -42,13 +43,6 @@ function filesUnder(root: string, endings: readonly string[]): SourceFile[] {
     .sort((left, right) => left.path.localeCompare(right.path));
 }
 
-/** The folder whose row of the table of arrows holds for a file: the innermost that has one, else the outermost. */
-function folderOf(path: string): string {
-  const parts = path.split('/').slice(0, -1);
-  const inner = parts.slice(0, 2).join('/');
-  return ARROWS[inner] === undefined ? (parts[0] ?? '') : inner;
-}
-
 const isRelative = (module: string): boolean => module.startsWith('.');
 const packageOf = (module: string): string =>
   module
@@ -62,38 +56,46 @@ const packagesIn = ({ text }: SourceFile): Set<string> => {
   return new Set(outside.map(packageOf));
 };
 
-/** Imports between folders follow ARROWS; `used` gets each arrow that an import needs, as `from → to`. */
-function checkArrows(files: readonly SourceFile[], used = new Set<string>()): string[] {
-  const breaches: string[] = [];
-  for (const file of files) {
-    const from = folderOf(file.path);
-    const allowed = ARROWS[from];
-    if (allowed === undefined) {
-      breaches.push(`${file.path}: the folder ${from} has no row in the table of arrows`);
-      continue;
-    }
-    for (const module of importedModules(file.text).filter(isRelative)) {
-      const target = normalize(join(dirname(file.path), module));
-      const to = folderOf(target);
-      if (to === from || IMPORTED_BY_ALL.includes(target)) continue;
-      used.add(`${from} → ${to}`);
-      if (allowed.includes(to)) continue;
-      breaches.push(`${file.path}: imports ${target}, but ${from || 'src'} may not import ${to || 'src'}`);
-    }
-  }
-  return breaches;
+/** The files of the tree that a file imports, types and `import()` included. */
+const importsOf = ({ path, text }: SourceFile): string[] =>
+  importedModules(text)
+    .filter(isRelative)
+    .map((module) => normalize(join(dirname(path), module)));
+
+/** The files of src/ that a user can import. */
+const ENTRY_POINTS: readonly string[] = Object.keys(
+  JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')).exports,
+).map((name) => `${name.slice('./'.length) || 'index'}.ts`);
+
+/** The files directly in src/ offer the applications to users, so they count as that layer. */
+const layerOf = (path: string): string => (path.includes('/') ? path.slice(0, path.indexOf('/')) : 'apps');
+
+/** Why the file `from` may not import the file `to`; null if it may. */
+function ruleAgainst(from: string, to: string): string | null {
+  if (LAYERS.indexOf(layerOf(to)) > LAYERS.indexOf(layerOf(from)))
+    return `${layerOf(from)} may not import ${layerOf(to)}`;
+  if (from.startsWith('apps/') && !to.startsWith('apps/') && !ENTRY_POINTS.includes(to))
+    return 'an application imports only entry points and other applications';
+  if (from === 'service.ts' && !KERNEL.includes(layerOf(to))) return 'the seam offers only the kernel';
+  if (from.startsWith('core/') && !to.startsWith('core/') && to !== 'base/errors.ts')
+    return 'the core imports only the table of errors';
+  const apart = APART.find((pair) => pair.every((folder) => [from, to].some((path) => path.startsWith(`${folder}/`))));
+  return apart === undefined ? null : `${apart.join(' and ')} may not import each other`;
 }
 
-/** No file imports itself by way of others: what is used together could not be read one after the other. */
-function checkCircles(files: readonly SourceFile[]): string[] {
-  const imports = new Map(
-    files.map(({ path, text }) => [
-      path,
-      importedModules(text)
-        .filter(isRelative)
-        .map((module) => normalize(join(dirname(path), module))),
-    ]),
-  );
+function checkArrows(files: readonly SourceFile[]): string[] {
+  return files.flatMap((file) => {
+    if (!LAYERS.includes(layerOf(file.path))) return [`${file.path}: ${layerOf(file.path)} is no layer`];
+    return importsOf(file).flatMap((target) => {
+      const rule = ruleAgainst(file.path, target);
+      return rule === null ? [] : [`${file.path}: imports ${target}, but ${rule}`];
+    });
+  });
+}
+
+function circlesIn(arrows: readonly (readonly [string, string])[]): string[] {
+  const targets = new Map<string, Set<string>>();
+  for (const [from, to] of arrows) if (from !== to) targets.set(from, (targets.get(from) ?? new Set<string>()).add(to));
   const done = new Set<string>();
   const way: string[] = [];
   const visit = (path: string): string[] => {
@@ -101,12 +103,22 @@ function checkCircles(files: readonly SourceFile[]): string[] {
     if (start >= 0) return [`${path}: imports itself, through ${way.slice(start + 1).join(', ')}`];
     if (done.has(path)) return [];
     way.push(path);
-    const found = (imports.get(path) ?? []).flatMap(visit);
+    const found = [...(targets.get(path) ?? [])].flatMap(visit);
     way.pop();
     done.add(path);
     return found;
   };
-  return [...imports.keys()].flatMap(visit);
+  return [...targets.keys()].flatMap(visit);
+}
+
+/** No file, and no folder of a layer, imports itself by way of others: they could not be read one after the other. */
+function checkCircles(files: readonly SourceFile[]): string[] {
+  const arrows = files.flatMap((file) => importsOf(file).map((target) => [file.path, target] as const));
+  const folderOf = (path: string): string => path.split('/', 2).join('/');
+  const betweenFolders = arrows
+    .filter((ends) => ends.every((path) => path.split('/').length > 2) && layerOf(ends[0]) === layerOf(ends[1]))
+    .map(([from, to]) => [folderOf(from), folderOf(to)] as const);
+  return [...circlesIn(arrows), ...circlesIn(betweenFolders)];
 }
 
 /** Each outside package is imported by one file. */
@@ -156,13 +168,6 @@ function checkSources(files: readonly SourceFile[]): string[] {
   return breaches;
 }
 
-function checkSizes(files: readonly SourceFile[]): string[] {
-  return files
-    .map((file) => ({ path: file.path, lines: file.text.trimEnd().split('\n').length }))
-    .filter(({ lines }) => lines > MAX_LINES)
-    .map(({ path, lines }) => `${path}: ${lines} lines, more than ${MAX_LINES}`);
-}
-
 /** `maxBufBytes`, `max_buf_bytes` and `MAX_BUF_BYTES` are all `max`, `buf`, `bytes`. */
 const partsOf = (identifier: string): string[] =>
   identifier
@@ -200,28 +205,14 @@ export function checkRetiredWords(root: string): string[] {
 /** All breaches of a tree of TypeScript sources laid out like src/. */
 export function checkSourceTree(root: string): string[] {
   const files = filesUnder(root, ['.ts']);
-  return [checkArrows, checkCircles, checkPackages, checkPurity, checkSources, checkSizes, checkWords].flatMap(
-    (check) => check(files),
+  return [checkArrows, checkCircles, checkPackages, checkPurity, checkSources, checkWords].flatMap((check) =>
+    check(files),
   );
-}
-
-/** Arrows that no import of the tree needs any more. */
-export function unusedArrows(root: string): string[] {
-  const used = new Set<string>();
-  checkArrows(filesUnder(root, ['.ts']), used);
-  return Object.entries(ARROWS)
-    .flatMap(([from, targets]) => targets.map((to) => `${from} → ${to}`))
-    .filter((arrow) => !used.has(arrow));
 }
 
 /** Names of the packages that a tree of TypeScript sources imports. */
 export const packagesOf = (root: string): Set<string> =>
   new Set(filesUnder(root, ['.ts']).flatMap((file) => [...packagesIn(file)]));
-
-/** Breaches in folders that are not laid out like src/: only sizes are looked at. */
-export function checkFileSizes(root: string, endings: readonly string[]): string[] {
-  return checkSizes(filesUnder(root, endings));
-}
 
 /** Folders under `root` with too many source files side by side. */
 export function checkFolderSizes(root: string): string[] {

@@ -5,7 +5,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { ROOT } from '../harness/root.ts';
-import { ARROWS } from './rules.ts';
+import { LAYERS } from './rules.ts';
 
 const INDEX = 'docs/README.md';
 const DOCS = readdirSync(join(ROOT, 'docs'), { recursive: true, encoding: 'utf8' }).map((name) => join('docs', name));
@@ -58,12 +58,10 @@ test('the index reaches every page', () => {
   );
 });
 
-test('the code map lists each folder of src/ below those that it may import', () => {
-  const rows = proseOf('docs/internals/code-map.md').matchAll(/^\| `src\/(\S+)`/gm);
-  const listed = [...rows].map(([, folder = '']) => folder);
-  assert.deepEqual(listed.toSorted(), Object.keys(ARROWS).filter(Boolean).sort());
+test('the code map lists the layers in their order', () => {
+  const rows = proseOf('docs/internals/code-map.md').matchAll(/^\| `src\/(\w+)`/gm);
   assert.deepEqual(
-    listed.filter((folder, at) => ARROWS[folder]?.some((imported) => listed.indexOf(imported) > at)),
-    [],
+    [...rows].map(([, folder]) => folder),
+    LAYERS,
   );
 });

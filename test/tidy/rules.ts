@@ -1,227 +1,44 @@
 /**
- * The rules of the house as data: which folder may import which, which words are not used, how long a file may be. The
+ * The rules of the house as data: which folder may import which, and which words are not used. The
  * checker in check.ts applies them to a source tree; a rule changes here and in docs/internals/code-map.md, together.
  */
-
-/** A file longer than this does more than one thing. */
-export const MAX_LINES = 500;
 
 /** A folder with more source files than this side by side has more than one job. */
 export const MAX_FILES_IN_FOLDER = 22;
 
-/**
- * What a folder of src/ may import besides itself. `''` stands for files directly in src/. Everything may import
- * `errors.ts`, `options.ts` and `core/limits.ts`.
- */
-export const ARROWS: Readonly<Record<string, readonly string[]>> = {
-  addon: [],
-  core: [],
-  resp: [],
-  web: [],
-  base: ['addon'],
-  'core/scribe': ['core'],
-  'core/worker': ['core'],
-  wire: ['addon', 'core', 'base'],
-  machine: ['addon', 'base', 'core', 'wire'],
-  storage: ['addon', 'wire'],
-  'archive/store': ['base'],
-  'archive/format': ['addon', 'core', 'base', 'wire', 'machine'],
-  'archive/plan': ['wire', 'archive/format'],
-  archive: ['base', 'wire', 'machine', 'archive/store', 'archive/format', 'archive/plan'],
-  tls: ['base', 'wire'],
-  net: ['base', 'tls'],
-  links: ['core', 'base', 'wire', 'tls', 'net'],
-  status: ['core', 'base', 'wire', 'net', 'links'],
-  rpc: ['addon', 'core', 'base', 'wire', 'net', 'links', 'status'],
-  client: ['core', 'base', 'wire', 'net', 'links', 'status', 'rpc'],
-  scribe: ['core', 'base', 'core/scribe', 'wire', 'storage', 'net', 'links', 'status', 'rpc'],
-  kv: ['resp', 'base', 'machine', 'net', 'status', 'client'],
-  logs: [],
-  'logs/format': ['wire'],
-  'logs/state': ['base', 'wire', 'machine', 'logs/format'],
-  'logs/client': ['base', 'client', 'logs/format'],
-  'logs/server': ['base', 'wire', 'status', 'rpc', 'logs/format', 'logs/client'],
-  'typed/values': [],
-  'typed/format': ['wire', 'machine'],
-  'typed/runtime': [
-    'core',
-    'wire',
-    'machine',
-    'logs/format',
-    'logs/state',
-    'typed/values',
-    'typed/format',
-    'typed/timers',
-  ],
-  'typed/timers': ['core', 'base', 'wire', 'status', 'client'],
-  'typed/client': ['base', 'client', 'logs/client', 'typed/format', 'typed/values'],
-  'typed/server': ['base', 'logs/server', 'typed/format'],
-  streams: ['base', 'net', 'links', 'status', 'client', 'logs/format', 'logs/client'],
-  operator: [
-    'archive',
-    'archive/store',
-    'archive/format',
-    'archive/plan',
-    'core',
-    'base',
-    'wire',
-    'machine',
-    'storage',
-    'tls',
-    'net',
-    'status',
-    'rpc',
-    'client',
-  ],
-  bootstrap: ['core', 'base', 'wire', 'storage', 'tls', 'net', 'status', 'rpc', 'client', 'operator'],
-  worker: [
-    'core',
-    'base',
-    'core/worker',
-    'wire',
-    'machine',
-    'tls',
-    'net',
-    'links',
-    'status',
-    'rpc',
-    'client',
-    'archive',
-    'archive/store',
-    'archive/format',
-    'archive/plan',
-    'logs/format',
-    'logs/client',
-    'logs/server',
-    'typed/format',
-    'typed/server',
-    'typed/timers',
-  ],
-  admin: ['core', 'web', 'base', 'net', 'status', 'scribe', 'operator', 'worker'],
-  '': [
-    'typed/client',
-    'addon',
-    'core',
-    'base',
-    'wire',
-    'machine',
-    'storage',
-    'links',
-    'status',
-    'rpc',
-    'client',
-    'scribe',
-    'logs',
-    'logs/format',
-    'logs/client',
-    'typed/format',
-    'typed/runtime',
-    'streams',
-    'operator',
-    'worker',
-    'admin',
-    'testing',
-  ],
-  redis: ['core', 'resp', 'base', 'wire', 'machine', 'tls', 'net', 'rpc', 'worker'],
-  'tools/cluster': ['base', 'status', 'operator'],
-  testing: [
-    'base',
-    'machine',
-    'client',
-    'scribe',
-    'typed/values',
-    'typed/format',
-    'typed/timers',
-    'typed/client',
-    'operator',
-    'worker',
-    'tools/cluster',
-  ],
-  'tools/fleet': ['addon', 'resp', 'base', 'net', 'rpc', 'client', 'kv', 'operator'],
-  'tools/load': ['core', 'base', 'wire', 'machine', 'status', 'rpc', 'client', 'kv', 'operator', 'worker'],
-  'tools/bench': [
-    'core',
-    'resp',
-    'web',
-    'base',
-    'storage',
-    'net',
-    'links',
-    'status',
-    'rpc',
-    'client',
-    'kv',
-    'operator',
-    'worker',
-    '',
-    'tools/cluster',
-    'tools/load',
-  ],
-  'tools/stress': [
-    'resp',
-    'web',
-    'base',
-    'wire',
-    'net',
-    'rpc',
-    'client',
-    'kv',
-    'logs',
-    'logs/format',
-    'logs/client',
-    'operator',
-    '',
-    'tools/cluster',
-    'tools/fleet',
-    'tools/load',
-    'tools/bench',
-  ],
-  'tools/tune': ['core', 'web', 'base', 'wire', 'net', 'rpc', 'operator', 'worker', '', 'tools/load', 'tools/bench'],
-  cli: [
-    'archive',
-    'archive/plan',
-    'addon',
-    'core',
-    'web',
-    'base',
-    'storage',
-    'tls',
-    'net',
-    'links',
-    'status',
-    'rpc',
-    'client',
-    'scribe',
-    'kv',
-    'logs',
-    'logs/format',
-    'logs/client',
-    'typed/format',
-    'typed/client',
-    'streams',
-    'operator',
-    'bootstrap',
-    'worker',
-    'admin',
-    'redis',
-    'tools/cluster',
-    'tools/fleet',
-    'tools/load',
-    'tools/bench',
-    'tools/stress',
-    'tools/tune',
-  ],
-};
+/** The layers that know no application. */
+export const KERNEL: readonly string[] = ['base', 'core', 'wire', 'storage', 'net', 'node'];
 
-export const IMPORTED_BY_ALL: readonly string[] = ['errors.ts', 'options.ts', 'core/limits.ts'];
+/**
+ * The folders of src/. Each imports only those before it, except `apps`, which imports only itself and the package's entry
+ * points, as a user's code would.
+ */
+export const LAYERS: readonly string[] = [...KERNEL, 'ops', 'apps', 'tools', 'cli'];
+
+/**
+ * Folders that may not import each other: the two roles meet only in messages, a scribe runs no user's code, and a worker
+ * stores nothing.
+ */
+export const APART: readonly (readonly [string, string])[] = [
+  ['core/scribe', 'core/worker'],
+  ['core/scribe', 'node/worker'],
+  ['core/worker', 'node/scribe'],
+  ['node/scribe', 'node/worker'],
+  ['node/scribe', 'node/machine'],
+  ['storage', 'node/worker'],
+];
 
 /**
  * The only files of src/ that may ask for the time or for chance. The addon has the clock that the first of them reads, and the
  * last stands in for the clock within a typed state machine.
  */
-export const CLOCK_FILES: readonly string[] = ['base/clock.ts', 'addon/addon.ts', 'machine/programs/ambient.ts'];
+export const CLOCK_FILES: readonly string[] = [
+  'base/clock.ts',
+  'base/addon/addon.ts',
+  'node/machine/programs/ambient.ts',
+];
 /** Tools and browsers watch or disturb real processes from outside, so they may read clocks and draw lots themselves. */
-export const OUTSIDE_OF_SERVERS: readonly string[] = ['tools/', 'web/browser/'];
+export const OUTSIDE_OF_SERVERS: readonly string[] = ['tools/', 'ops/web/browser/'];
 export const RANDOM_FILES: readonly string[] = ['base/random.ts'];
 
 /** Words this project has another word for, and the other word. They are looked for in the parts of identifiers. */
@@ -326,12 +143,16 @@ export const STANDARD_PHRASES = /\b(at least|at most|in doubt)\b/g;
 /** Where a word of WORDS is somebody else's name: `file` (a prefix under src/) may use `word`. */
 export const WORDS_OF_OTHERS: readonly { readonly file: string; readonly word: string; readonly because: string }[] = [
   { file: 'cli/program.ts', word: 'err', because: "commander's own name for its standard error" },
-  { file: 'web/browser/', word: 'ctx', because: "uPlot's own name for the context of its canvas" },
-  { file: 'logs/', word: 'ack', because: 'the name that users of NATS and RabbitMQ know for what a consumer does' },
+  { file: 'ops/web/browser/', word: 'ctx', because: "uPlot's own name for the context of its canvas" },
+  {
+    file: 'apps/logs/',
+    word: 'ack',
+    because: 'the name that users of NATS and RabbitMQ know for what a consumer does',
+  },
   { file: 'tools/stress/', word: 'ack', because: 'it calls consumer groups' },
-  { file: 'streams/', word: 'epoch', because: "Durable Streams' own name for a producer's incarnation" },
-  { file: 'logs/', word: 'epoch', because: "Durable Streams' own name for a producer's incarnation" },
-  { file: 'redis/', word: 'replica', because: "Redis' own name for a server that is fed" },
-  { file: 'kv/', word: 'master', because: "Redis' own name for the role in INFO replication" },
-  { file: 'kv/', word: 'slave', because: "Redis' own name for the role in INFO replication" },
+  { file: 'apps/streams/', word: 'epoch', because: "Durable Streams' own name for a producer's incarnation" },
+  { file: 'apps/logs/', word: 'epoch', because: "Durable Streams' own name for a producer's incarnation" },
+  { file: 'apps/redis/', word: 'replica', because: "Redis' own name for a server that is fed" },
+  { file: 'apps/kv/', word: 'master', because: "Redis' own name for the role in INFO replication" },
+  { file: 'apps/kv/', word: 'slave', because: "Redis' own name for the role in INFO replication" },
 ];

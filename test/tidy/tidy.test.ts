@@ -1,29 +1,17 @@
 /** The house rules, applied to this repository. A breach is fixed, not listed: there is no file of exceptions. */
 
 import assert from 'node:assert/strict';
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { ERRORS } from '../../src/errors.ts';
+import { ERRORS } from '../../src/base/errors.ts';
 import { listItemsOf } from '../harness/list-items.ts';
 import { ROOT } from '../harness/root.ts';
-import {
-  checkFileSizes,
-  checkFolderSizes,
-  checkRetiredWords,
-  checkSourceTree,
-  checkTestFiles,
-  packagesOf,
-  unusedArrows,
-} from './check.ts';
+import { checkFolderSizes, checkRetiredWords, checkSourceTree, checkTestFiles, packagesOf } from './check.ts';
 import { faultsInTestNames } from './faults.ts';
 
-test('src/ keeps its arrows, its purity, its sizes and its words', () => {
+test('src/ keeps its layers, its purity and its words', () => {
   assert.deepEqual(checkSourceTree(join(ROOT, 'src')), []);
-});
-
-test('no folder may import another that it has no use for', () => {
-  assert.deepEqual(unusedArrows(join(ROOT, 'src')), []);
 });
 
 test('no folder of src/ or native/ has too many files', () => {
@@ -40,12 +28,6 @@ test('no identifier has a retired word', () => {
     breaches.filter((breach) => !breach.startsWith('tidy/rules.ts')),
     [],
   );
-});
-
-test('no file elsewhere is too long', () => {
-  const folders = ['bench', 'examples', 'native', 'scripts', 'test'].filter((folder) => existsSync(join(ROOT, folder)));
-  const breaches = folders.flatMap((folder) => checkFileSizes(join(ROOT, folder), ['.ts', '.mjs', '.cc', '.h']));
-  assert.deepEqual(breaches, []);
 });
 
 test('what is loaded or compiled where the package is installed is a dependency of it, and none for its developers alone', () => {

@@ -1,11 +1,11 @@
 /** Generators of everything that crosses a link: any value an honest peer could send, limits included. */
 
 import fc from 'fast-check';
+import { ERRORS, type ErrorCode } from '../../src/base/errors.ts';
 import type { MembershipChange, QuorumChoice } from '../../src/core/membership.ts';
 import type { Message, ProbeReply } from '../../src/core/messages.ts';
 import { majority } from '../../src/core/quorum.ts';
 import type { Batch, Configuration, EntryId, Quorums, Voters, WorkerIdentity } from '../../src/core/types.ts';
-import { ERRORS, type ErrorCode } from '../../src/errors.ts';
 import { encodeBatch, encodeConfigurationBatch, encodeNoopBatch } from '../../src/wire/batch/batch.ts';
 import { EntryWriter } from '../../src/wire/batch/entries.ts';
 import { SWAP_STEPS } from '../../src/wire/batch/machine-code.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { crc32c } from '../../src/addon/addon.ts';
+import { crc32c } from '../../src/base/addon/addon.ts';
 import type { Batch } from '../../src/core/types.ts';
 import { batchBody, decodeBatches } from '../../src/wire/batch/batch.ts';
 import { BatchCursor } from '../../src/wire/batch/batch-cursor.ts';

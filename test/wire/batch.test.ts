@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { crc32c } from '../../src/addon/addon.ts';
+import { crc32c } from '../../src/base/addon/addon.ts';
 import { MAX_BATCH_BYTES, MAX_ENTRY_BYTES, MAX_INTEGER, MAX_SCRIBES } from '../../src/core/limits.ts';
 import {
   BATCH_HEADER_BYTES,

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { isScriptoriumError } from '../../src/errors.ts';
+import { isScriptoriumError } from '../../src/base/errors.ts';
 import { decodeReply, decodeRequest, encodeReply, encodeRequest } from '../../src/wire/client-protocol.ts';
 import { FRAME_TYPES, finishFrame, startFrame } from '../../src/wire/frame.ts';
 import { decodeMessage, encodeMessage } from '../../src/wire/message.ts';

@@ -1,5 +1,5 @@
 /** Forging frames: what a test changes inside a frame is checksummed again, so that only the check under test can object. */
-import { crc32c } from '../../src/addon/addon.ts';
+import { crc32c } from '../../src/base/addon/addon.ts';
 import { ByteReader } from '../../src/wire/byte-reader.ts';
 
 /** A copy of a frame with bytes of its header or head replaced and the head's checksum made to match. */

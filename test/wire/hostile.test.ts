@@ -5,8 +5,8 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { crc32c } from '../../src/addon/addon.ts';
-import { isScriptoriumError } from '../../src/errors.ts';
+import { crc32c } from '../../src/base/addon/addon.ts';
+import { isScriptoriumError } from '../../src/base/errors.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { FRAME_HEADER_BYTES } from '../../src/wire/frame.ts';
 import { budget } from '../harness/tier.ts';

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
+import { isScriptoriumError } from '../../src/base/errors.ts';
 import { MAX_FRAME_BYTES, MAX_INTEGER } from '../../src/core/limits.ts';
 import type { Append, Message } from '../../src/core/messages.ts';
 import type { Configuration } from '../../src/core/types.ts';
-import { isScriptoriumError } from '../../src/errors.ts';
 import { encodeNoopBatch } from '../../src/wire/batch/batch.ts';
 import { FRAME_HEADER_BYTES, FRAME_TYPES, finishFrame, startFrame } from '../../src/wire/frame.ts';
 import { decodeMessage, encodeMessage, framesBatches } from '../../src/wire/message.ts';

@@ -6,9 +6,9 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { describe, it } from 'node:test';
-import { ERRORS, type ErrorCode } from '../../src/errors.ts';
-import type { Link } from '../../src/links/transport/transport.ts';
-import { answerRequests } from '../../src/rpc/serve.ts';
+import { ERRORS, type ErrorCode } from '../../src/base/errors.ts';
+import type { Link } from '../../src/net/links/transport/transport.ts';
+import { answerRequests } from '../../src/net/rpc/serve.ts';
 import { type ClientReply, encodeRequest } from '../../src/wire/client-protocol.ts';
 import {
   entriesIn,

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { isScriptoriumError } from '../../src/errors.ts';
+import { isScriptoriumError } from '../../src/base/errors.ts';
 import { decodeSnapshot, encodeSnapshot, SNAPSHOT_BLOCK_BYTES } from '../../src/wire/snapshot.ts';
 import { snapshot } from './arbitraries.ts';
 import { bitFlips, prefixes } from './frames.ts';

@@ -1,5 +1,5 @@
 /** The options that say where a cluster's archive is. */
-import { type ArchiveOptions, MAX_RETENTION_DAYS } from '../../worker/archive/open.ts';
+import { type ArchiveOptions, MAX_RETENTION_DAYS } from '../../ops/archive/service/open.ts';
 import { filePath, integer, type Settings, url } from './options.ts';
 
 export const archiveOptions = {

@@ -1,5 +1,5 @@
 /** `--days`, for the commands that make a certificate. */
-import { DEFAULT_DAYS } from '../../operator/pki/certificates.ts';
+import { DEFAULT_DAYS } from '../../ops/operator/pki/certificates.ts';
 import { integer } from './options.ts';
 
 export const certificateDays = integer({

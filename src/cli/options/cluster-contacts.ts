@@ -2,17 +2,17 @@
 
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { ScriptoriumError } from '../../errors.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
+import { ANYBODY, firstCluster } from '../../net/rpc/status-queries.ts';
 import { openSecurity } from '../../net/security.ts';
-import type { Contacts } from '../../operator/control/members.ts';
-import { type ClusterFile, contactsOf, readClusterFile } from '../../operator/files/cluster-file.ts';
+import type { Contacts } from '../../ops/operator/control/members.ts';
+import { type ClusterFile, contactsOf, readClusterFile } from '../../ops/operator/files/cluster-file.ts';
 import {
   answered,
   type ClusterContacts,
   type ClusterStatus,
   ClusterWatch,
-} from '../../operator/monitor/cluster-status.ts';
-import { ANYBODY, firstCluster } from '../../rpc/status-queries.ts';
+} from '../../ops/operator/monitor/cluster-status.ts';
 import { addresses, filePath, type Settings } from './options.ts';
 import { findCertificates, readAccess, tls } from './shared.ts';
 

@@ -1,7 +1,7 @@
 /** The option `--machine`: a file with a state machine, or the name of one that comes with this program. */
 import { existsSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
-import { NAMED_LOGS } from '../../logs/module.ts';
+import { NAMED_LOGS } from '../../apps/logs/module.ts';
 import { badOption, filePath } from './options.ts';
 
 /** The name by which programs import what belongs to the state machine. */

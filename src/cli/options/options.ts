@@ -1,7 +1,7 @@
 /** Command line options. Flag, environment variable, settings file key and help text come from one declaration. */
 import { isIP } from 'node:net';
+import { ScriptoriumError } from '../../base/errors.ts';
 import { MAX_ID_LENGTH } from '../../core/limits.ts';
-import { ScriptoriumError } from '../../errors.ts';
 
 export interface Option<T> {
   readonly kind: 'switch' | 'single' | 'list';

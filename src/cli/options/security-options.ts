@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Logger } from '../../base/log.ts';
 import { openSecurity, type Security } from '../../net/security.ts';
-import { keepOwnCertificate } from '../../operator/pki/own-certificate.ts';
+import { keepOwnCertificate } from '../../ops/operator/pki/own-certificate.ts';
 import { badOption, type Settings, toggle } from './options.ts';
 import { findCertificates, tls } from './shared.ts';
 

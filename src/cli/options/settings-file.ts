@@ -1,7 +1,7 @@
 /** Reads the settings file: TOML with one table per command. Unknown names are errors, to reveal misspelt ones. */
 import { readFileSync } from 'node:fs';
 import { parse, TomlError } from 'smol-toml';
-import { nearest } from '../../options.ts';
+import { nearest } from '../../base/options.ts';
 import { badOption } from './options.ts';
 
 const isTable = (value: unknown): value is Record<string, unknown> =>

@@ -2,8 +2,8 @@
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type Access, openSecurity } from '../../net/security.ts';
-import type { Contacts } from '../../operator/control/members.ts';
-import { contactsOf, readClusterFile } from '../../operator/files/cluster-file.ts';
+import type { Contacts } from '../../ops/operator/control/members.ts';
+import { contactsOf, readClusterFile } from '../../ops/operator/files/cluster-file.ts';
 import { addresses, choice, directoryPath, filePath, integer, toggle } from './options.ts';
 
 export const transport = choice({

@@ -1,5 +1,5 @@
 /** `--until`: a moment in an archive, as the index of an entry or as a time. */
-import type { Until } from '../../archive/plan/restore.ts';
+import type { Until } from '../../ops/archive/plan/restore.ts';
 import { type Option, refuse } from './options.ts';
 
 /** A time without a zone is refused: hosts differ in theirs, and hours of writes would be lost or kept by mistake. */

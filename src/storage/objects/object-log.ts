@@ -3,7 +3,7 @@
  * one by one; an emptied log is used again. Its entries are the blocks, the pages of the checksum table, and labels. The
  * last label counts. A log without a label is an unfinished upload.
  */
-import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { encodeBatch } from '../../wire/batch/batch.ts';
 import { BatchCursor } from '../../wire/batch/batch-cursor.ts';
 import { BatchStage } from '../../wire/batch/batch-stage.ts';

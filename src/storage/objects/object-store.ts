@@ -2,7 +2,7 @@
  * The objects on one scribe's disk. An object counts once its label is durable, and a snapshot is offered only once its
  * proof is. Snapshots that are never proven are dropped here; when to drop a proven one is for the owner to decide.
  */
-import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { BlockSums } from '../../wire/checked-blocks.ts';
 import {
   blocksOf,

@@ -1,7 +1,7 @@
 /** The packs on one disk: a file for each in the folder `packs` beside the journal, whose lock covers them too. */
 import { type FileHandle, mkdir, open, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import {
   blankPiece,
   blocksIn,

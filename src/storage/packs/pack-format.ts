@@ -1,6 +1,6 @@
 /** The bytes of the files in a scribe's folder `packs`. docs/internals/disk-format.md describes them. */
-import { crc32c } from '../../addon/addon.ts';
-import { ScriptoriumError } from '../../errors.ts';
+import { crc32c } from '../../base/addon/addon.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
 import { ByteReader, u32At } from '../../wire/byte-reader.ts';
 import { ByteWriter } from '../../wire/byte-writer.ts';
 import {

@@ -3,10 +3,10 @@
  * looks for every acknowledged entry on the scribes' disks. All printed figures come from the same run.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { Client } from '../../client/client.ts';
-import { ScriptoriumError } from '../../errors.ts';
-import { readClusterFile } from '../../operator/files/cluster-file.ts';
-import { awaitLeader } from '../../rpc/status-queries.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
+import { awaitLeader } from '../../net/rpc/status-queries.ts';
+import { Client } from '../../node/client/client.ts';
+import { readClusterFile } from '../../ops/operator/files/cluster-file.ts';
 import type { LocalCluster } from '../cluster/local-cluster.ts';
 import { commandTarget } from '../load/command-target.ts';
 import { runLoad } from '../load/load.ts';

@@ -1,7 +1,7 @@
 /** Says in sentences what a run has found: how fast, compared with the disk, what limits it, and what would help. */
 import { formatCount, formatCounted, formatFailures, formatMicros, formatShare } from '../../base/format.ts';
 import { median } from '../../base/median.ts';
-import { formatClock } from '../../web/browser/data.ts';
+import { formatClock } from '../../ops/web/browser/data.ts';
 import type { ReadBack } from '../load/readback.ts';
 import { allowedOf, bandwidthOf } from './hosts/hosts-table.ts';
 import { limitOfStep } from './limit.ts';

@@ -1,6 +1,6 @@
 /** Draws latency against throughput, with a line for each size of call. */
 import { formatCount } from '../../base/format.ts';
-import type { Chart } from '../../web/browser/data.ts';
+import type { Chart } from '../../ops/web/browser/data.ts';
 
 export interface CurvePoint {
   /** The name of its line. */

@@ -3,7 +3,7 @@
  * its last entry. One reader follows all loads of a run, because a new one would first have to read the log so far.
  */
 import { EventEmitter, once } from 'node:events';
-import { isScriptoriumError } from '../../errors.ts';
+import { isScriptoriumError } from '../../base/errors.ts';
 import { type Latencies, LatencyHistogram } from '../load/latencies.ts';
 import type { Target } from '../load/load.ts';
 import type { Calls, Follow } from '../load/subject.ts';

@@ -1,8 +1,8 @@
 /** A client of the Redis protocol that never retries and never connects again: one request out, its replies in. */
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { ScriptoriumError } from '../../errors.ts';
-import { type Reply, replyParser } from '../../resp/reply-parser.ts';
+import { type Reply, replyParser } from '../../apps/resp/reply-parser.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
 
 const CONNECT_MILLIS = 4000;
 

@@ -1,8 +1,8 @@
 /** Draws a run as one HTML page: the answers, the charts, and the figures. */
 import { formatBytes, formatCount, formatCounted, formatFailures, formatMicros } from '../../base/format.ts';
-import { type Chart, type ChartEvent, formatClock, type Line } from '../../web/browser/data.ts';
-import { pageOf, type Table, timeAxis } from '../../web/report-page.ts';
-import { STAGES } from '../../worker/health/stages.ts';
+import { STAGES } from '../../node/worker/health/stages.ts';
+import { type Chart, type ChartEvent, formatClock, type Line } from '../../ops/web/browser/data.ts';
+import { pageOf, type Table, timeAxis } from '../../ops/web/report-page.ts';
 import type { Latencies } from '../load/latencies.ts';
 import { findingsOf, lateCallsOf, nameOf, unseenOf } from './findings.ts';
 import { hostsTable, onHosts } from './hosts/hosts-table.ts';

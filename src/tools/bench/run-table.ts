@@ -1,7 +1,7 @@
 /** Puts the figures of a run into a table: each load below the disk alone, which was measured right before it. */
 import { formatCount, formatCounted, formatMicros } from '../../base/format.ts';
-import type { Table } from '../../web/report-page.ts';
-import { STAGES } from '../../worker/health/stages.ts';
+import { STAGES } from '../../node/worker/health/stages.ts';
+import type { Table } from '../../ops/web/report-page.ts';
 import { nameOf, timesAsMuch } from './findings.ts';
 import type { BenchReport, WorkloadName } from './report.ts';
 import type { BenchRun } from './run.ts';

@@ -1,5 +1,5 @@
 /** Measures several loads in turn on the same system, each right after the disk alone. */
-import { isScriptoriumError } from '../../errors.ts';
+import { isScriptoriumError } from '../../base/errors.ts';
 import type { ReadBack } from '../load/readback.ts';
 import type { Recorder } from '../load/recorder.ts';
 import type { Subject } from '../load/subject.ts';

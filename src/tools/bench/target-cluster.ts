@@ -5,18 +5,18 @@
 
 import { rm } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
-import { Client } from '../../client/client.ts';
-import type { LogService } from '../../client/log-service.ts';
-import { ScriptoriumError } from '../../errors.ts';
-import { KEY_VALUE_STORE } from '../../kv/store/module.ts';
-import { describeTransport } from '../../links/links.ts';
+import { KEY_VALUE_STORE } from '../../apps/kv/store/module.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
+import { describeTransport } from '../../net/links/links.ts';
+import { awaitLeader, scribeStatus } from '../../net/rpc/status-queries.ts';
 import type { Access } from '../../net/security.ts';
-import { type Contacts, findLeader } from '../../operator/control/members.ts';
-import { type TimelineEvent, timelineOf } from '../../operator/monitor/timeline.ts';
-import { awaitLeader, scribeStatus } from '../../rpc/status-queries.ts';
-import type { ScribeStatus, WorkerStatus } from '../../status/status.ts';
+import type { ScribeStatus, WorkerStatus } from '../../net/status/status.ts';
+import { Client } from '../../node/client/client.ts';
+import type { LogService } from '../../node/client/log-service.ts';
+import { WorkerNode } from '../../node/worker/node.ts';
+import { type Contacts, findLeader } from '../../ops/operator/control/members.ts';
+import { type TimelineEvent, timelineOf } from '../../ops/operator/monitor/timeline.ts';
 import { makeScratchDirectory } from '../../storage/scratch-directory.ts';
-import { WorkerNode } from '../../worker/node.ts';
 import { type LocalCluster, startLocalCluster } from '../cluster/local-cluster.ts';
 import type { MeasuredSystem } from '../load/subject.ts';
 

@@ -1,6 +1,6 @@
 /** The answers at the top of the page of a run. The large figures are all those of one load, the best. */
 import { formatCount, formatCounted, formatMicros } from '../../base/format.ts';
-import { phraseTile, type Tile } from '../../web/report-page.ts';
+import { phraseTile, type Tile } from '../../ops/web/report-page.ts';
 import { foundOf, isComplete, limitOf, nameOf, timesAsMuch } from './findings.ts';
 import { allowedOf } from './hosts/hosts-table.ts';
 import { type BenchReport, failedCalls, type Limit } from './report.ts';

@@ -5,8 +5,9 @@
 import { rmSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { readClusterFile } from '../../operator/files/cluster-file.ts';
-import type { ScribeStatus, WorkerStatus } from '../../status/status.ts';
+import { freePorts } from '../../net/free-ports.ts';
+import type { ScribeStatus, WorkerStatus } from '../../net/status/status.ts';
+import { readClusterFile } from '../../ops/operator/files/cluster-file.ts';
 import { runCommand, scriptorium } from './command.ts';
 import { type DiskCondition, LazyDisk, NORMAL_SYNC_MILLIS } from './lazy-disk.ts';
 import {
@@ -18,7 +19,6 @@ import {
   type ServerOptions,
   scribeName,
 } from './local-cluster.ts';
-import { freePorts } from './ports.ts';
 import { type Cut, Relay } from './relay.ts';
 import { scratchDirectory } from './scratch.ts';
 import { PROGRAM, type ServerProcess } from './server-process.ts';

@@ -5,11 +5,11 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { allEnded } from '../../base/all-ended.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
 import { MAX_SCRIBES } from '../../core/limits.ts';
-import { ScriptoriumError } from '../../errors.ts';
-import { type ClusterFile, createCluster, readClusterFile } from '../../operator/files/cluster-file.ts';
-import { makeDirectory } from '../../operator/files/directories.ts';
-import { makeCluster } from '../../operator/offline/new-cluster.ts';
+import { type ClusterFile, createCluster, readClusterFile } from '../../ops/operator/files/cluster-file.ts';
+import { makeDirectory } from '../../ops/operator/files/directories.ts';
+import { makeCluster } from '../../ops/operator/offline/new-cluster.ts';
 import { type ProcessOptions, ServerProcess } from './server-process.ts';
 
 /** What stays of a server when its process is killed and started again. */

@@ -7,7 +7,7 @@ import { randomUUID } from 'node:crypto';
 import { closeSync, fstatSync, openSync, readSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { ERRORS, type ErrorCode, ScriptoriumError } from '../../errors.ts';
+import { ERRORS, type ErrorCode, ScriptoriumError } from '../../base/errors.ts';
 
 /** The `scriptorium` script of this package. */
 export const PROGRAM = join(import.meta.dirname, '..', '..', 'cli', 'main.js');

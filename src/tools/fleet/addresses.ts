@@ -1,5 +1,5 @@
 /** Finds the address at which each host is reached by all others, by trying the ports that the servers will have. */
-import { ScriptoriumError } from '../../errors.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
 import { addressOf } from '../../net/address.ts';
 import { ask, type Target } from './agent.ts';
 import type { Fleet } from './fleet.ts';

@@ -2,7 +2,7 @@
  * Asks questions on a host, because this machine may not reach the cluster's ports. The program in agent-main.ts answers,
  * and may be of another version: add questions, and change none.
  */
-import { ScriptoriumError } from '../../errors.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
 import { type Host, outputOf, type ProgramOptions } from './host.ts';
 
 export interface Target {

@@ -1,12 +1,12 @@
 /** What the agent on a host finds out about the running cluster. The current directory is the fleet's folder there. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { KEY_VALUE_STORE } from '../../kv/store/module.ts';
+import { KEY_VALUE_STORE } from '../../apps/kv/store/module.ts';
+import { askStatus } from '../../net/rpc/status-queries.ts';
 import { openSecurity } from '../../net/security.ts';
-import { type Contacts, findLeader } from '../../operator/control/members.ts';
-import { contactsOf, readClusterFile } from '../../operator/files/cluster-file.ts';
-import { judge } from '../../operator/health/judge.ts';
-import { ClusterWatch } from '../../operator/monitor/cluster-status.ts';
-import { askStatus } from '../../rpc/status-queries.ts';
+import { type Contacts, findLeader } from '../../ops/operator/control/members.ts';
+import { contactsOf, readClusterFile } from '../../ops/operator/files/cluster-file.ts';
+import { judge } from '../../ops/operator/health/judge.ts';
+import { ClusterWatch } from '../../ops/operator/monitor/cluster-status.ts';
 import { foreignData } from './foreign-data.ts';
 
 const POLL_MILLIS = 400;

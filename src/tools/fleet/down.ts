@@ -1,7 +1,7 @@
 /** Removes a fleet. It must never remove a folder without the fleet's marker, or end a process without its mark. */
 import { rm, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { ask } from './agent.ts';
 import type { Fleet } from './fleet.ts';
 import { fleetFileIn } from './fleet-file.ts';

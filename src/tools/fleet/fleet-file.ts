@@ -1,8 +1,8 @@
 /** `fleet.json`: what `fleet up` has made, and where. It is written before any host is changed. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ScriptoriumError } from '../../errors.ts';
-import { createFile, replaceFile } from '../../operator/files/directories.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
+import { createFile, replaceFile } from '../../ops/operator/files/directories.ts';
 
 /**
  * `preparing`: no server has ever been started. Only then may a scribe be formatted: later it would have forgotten its

@@ -1,8 +1,9 @@
 /** Tells whether a key-value store holds what somebody would miss. Filler entries never reach the store. */
-import { Client } from '../../client/client.ts';
-import { DATABASES } from '../../kv/store/databases.ts';
-import { decodeAnswer, encodeQuery } from '../../kv/store/entry-codec.ts';
-import { type Reply, replyParser } from '../../resp/reply-parser.ts';
+
+import { DATABASES } from '../../apps/kv/store/databases.ts';
+import { decodeAnswer, encodeQuery } from '../../apps/kv/store/entry-codec.ts';
+import { type Reply, replyParser } from '../../apps/resp/reply-parser.ts';
+import { Client } from '../../node/client/client.ts';
 
 /** Any run of `stress` writes such keys: a kind of value, and its prefix. Only a valid run removes them. */
 const KEY_OF_STRESS = /^[a-z]+:stress-[0-9a-f]{16}:/;

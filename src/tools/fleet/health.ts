@@ -1,6 +1,6 @@
 /** Looks at the servers of a fleet, and waits until the cluster is healthy. */
 import { basename } from 'node:path';
-import { ScriptoriumError } from '../../errors.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
 import { ask } from './agent.ts';
 import { type Fleet, filesOf, type Server } from './fleet.ts';
 import { type Host, lastLines, onEach, type Progress } from './host.ts';

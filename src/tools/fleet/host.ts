@@ -1,6 +1,6 @@
 /** One host of a fleet, and the one folder that the fleet has there. */
 import { posix } from 'node:path';
-import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../errors.ts';
+import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { FleetFile, HostEntry } from './fleet-file.ts';
 import { sh } from './shell.ts';
 import { type Finished, type SessionOptions, SSH_FAILED, Ssh } from './ssh.ts';

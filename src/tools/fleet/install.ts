@@ -9,7 +9,7 @@ import { packedNode, type Release } from './release.ts';
 import { putFile, putLink, sh } from './shell.ts';
 import { scriptOf, unitNameOf, unitOf, unitPathOf } from './supervision.ts';
 
-const LOAD_ADDON = `import("./dist/src/addon/addon.js").then((it) => it.addon()).catch((error) => {
+const LOAD_ADDON = `import("./dist/src/base/addon/addon.js").then((it) => it.addon()).catch((error) => {
   console.error(error.message);
   process.exitCode = 1;
 })`;

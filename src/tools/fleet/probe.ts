@@ -1,6 +1,7 @@
 /** Finds out what a host is, and whether it is fit. It needs only `sh` there, and must never leave anything behind. */
+
+import { type ErrorCode, ScriptoriumError } from '../../base/errors.ts';
 import { formatBytes } from '../../base/format.ts';
-import { type ErrorCode, ScriptoriumError } from '../../errors.ts';
 import { type Fleet, filesOf } from './fleet.ts';
 import { type Host, outputOf } from './host.ts';
 import { addonFor, OWN_SYSTEM } from './release.ts';

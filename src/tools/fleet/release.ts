@@ -9,9 +9,9 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { gzip } from 'node:zlib';
-import { cLibrary } from '../../addon/binary.ts';
+import { cLibrary } from '../../base/addon/binary.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
 import { VERSION } from '../../base/version.ts';
-import { ScriptoriumError } from '../../errors.ts';
 import { type ArchivedFile, tarOf } from './tar.ts';
 
 const PACKAGE = fileURLToPath(new URL('../../../..', import.meta.url));

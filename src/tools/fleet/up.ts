@@ -2,12 +2,12 @@
 import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { ScriptoriumError } from '../../base/errors.ts';
 import { formatBytes } from '../../base/format.ts';
 import { randomHex } from '../../base/random.ts';
-import { ScriptoriumError } from '../../errors.ts';
-import { createCluster, readClusterFile, writeClusterFile } from '../../operator/files/cluster-file.ts';
-import { makeDirectory } from '../../operator/files/directories.ts';
-import { Authority, hasAuthority } from '../../operator/pki/authority.ts';
+import { createCluster, readClusterFile, writeClusterFile } from '../../ops/operator/files/cluster-file.ts';
+import { makeDirectory } from '../../ops/operator/files/directories.ts';
+import { Authority, hasAuthority } from '../../ops/operator/pki/authority.ts';
 import {
   certificateAt,
   certificatesBelow,
@@ -16,7 +16,7 @@ import {
   DEFAULT_DAYS,
   isDue,
   renew,
-} from '../../operator/pki/certificates.ts';
+} from '../../ops/operator/pki/certificates.ts';
 import { findAddresses } from './addresses.ts';
 import { ask } from './agent.ts';
 import { clearHost, removeFleet } from './down.ts';

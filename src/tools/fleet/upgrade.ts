@@ -1,5 +1,5 @@
 /** Restarts the servers of a fleet with the release that is here. It must never stop one unless the cluster is healthy. */
-import { ScriptoriumError } from '../../errors.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
 import { type Fleet, filesOf, type Server } from './fleet.ts';
 import { assertRunning, type ServerState, statesOn, untilHealthy, whyNotHealthy } from './health.ts';
 import { type Host, lastLines, onEach, type Progress, withOutcome } from './host.ts';

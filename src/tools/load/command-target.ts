@@ -1,5 +1,5 @@
 /** Measures commands to a cluster, through a client or a worker in this process. */
-import type { Applied, AppliedBatch, LogService } from '../../client/log-service.ts';
+import type { Applied, AppliedBatch, LogService } from '../../node/client/log-service.ts';
 import type { Target } from './load.ts';
 import type { Workload } from './workload.ts';
 

@@ -1,5 +1,5 @@
 /** The state machine of a load that measures appends. It counts commands and has no results, so it costs next to nothing. */
-import type { StateMachine } from '../../machine/contract.ts';
+import type { StateMachine } from '../../node/machine/contract.ts';
 
 export default function counter(): StateMachine {
   let count = 0;

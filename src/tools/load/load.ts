@@ -4,7 +4,7 @@
  * could write an entry twice if the outcome of the first call is unknown.
  */
 import { setTimeout as delay } from 'node:timers/promises';
-import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { type Recorded, Recorder } from './recorder.ts';
 import { Schedule } from './schedule.ts';
 

@@ -5,11 +5,11 @@
  */
 
 import { pause } from '../../base/clock.ts';
+import { isScriptoriumError } from '../../base/errors.ts';
 import { isCommitQuorum } from '../../core/quorum.ts';
-import { isScriptoriumError } from '../../errors.ts';
-import type { ClusterFile } from '../../operator/files/cluster-file.ts';
-import { type LogReaderOptions, readScribeLog } from '../../rpc/log-reader.ts';
-import { scribeStatus } from '../../rpc/status-queries.ts';
+import { type LogReaderOptions, readScribeLog } from '../../net/rpc/log-reader.ts';
+import { scribeStatus } from '../../net/rpc/status-queries.ts';
+import type { ClusterFile } from '../../ops/operator/files/cluster-file.ts';
 import { batchBody } from '../../wire/batch/batch.ts';
 import { iterateEntries } from '../../wire/batch/entries.ts';
 

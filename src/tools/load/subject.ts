@@ -1,8 +1,8 @@
 /** What a benchmark measures: a system, the calls that load it, and the proof that it kept what it acknowledged. */
 
-import type { TimelineEvent } from '../../operator/monitor/timeline.ts';
-import type { ScribeStatus } from '../../status/status.ts';
-import type { StageSummary } from '../../worker/health/stages.ts';
+import type { ScribeStatus } from '../../net/status/status.ts';
+import type { StageSummary } from '../../node/worker/health/stages.ts';
+import type { TimelineEvent } from '../../ops/operator/monitor/timeline.ts';
 import type { Target } from './load.ts';
 import type { ReadBack } from './readback.ts';
 

@@ -1,6 +1,6 @@
 /** Reads what the key-value store has answered. Bytes that it can never answer are a verdict about the cluster, not an accident. */
-import { decodeAnswer } from '../../kv/store/entry-codec.ts';
-import { type Reply, replyParser } from '../../resp/reply-parser.ts';
+import { decodeAnswer } from '../../apps/kv/store/entry-codec.ts';
+import { type Reply, replyParser } from '../../apps/resp/reply-parser.ts';
 
 const SHOWN_CHARACTERS = 80;
 /** Parsed after an answer. It comes out whole only if the answer ends where a reply ends. */

@@ -5,10 +5,10 @@
  */
 import { EventEmitter, once } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
-import { Client, type ClientOptions } from '../../client/client.ts';
-import { isScriptoriumError } from '../../errors.ts';
-import { encodeQuery, encodeTransaction } from '../../kv/store/entry-codec.ts';
-import type { Reply } from '../../resp/reply-parser.ts';
+import { encodeQuery, encodeTransaction } from '../../apps/kv/store/entry-codec.ts';
+import type { Reply } from '../../apps/resp/reply-parser.ts';
+import { isScriptoriumError } from '../../base/errors.ts';
+import { Client, type ClientOptions } from '../../node/client/client.ts';
 import { repliesToQuery, replyToCommand, WrongAnswer } from './answers.ts';
 import type { Operation } from './linearizability/history.ts';
 import { Recorder } from './linearizability/recorder.ts';

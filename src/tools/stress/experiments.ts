@@ -3,8 +3,8 @@
  * An acknowledged write counts as found if a quorum of scribes holds exactly its bytes at its index when everything is over.
  */
 
-import { Client } from '../../client/client.ts';
-import { readClusterFile } from '../../operator/files/cluster-file.ts';
+import { Client } from '../../node/client/client.ts';
+import { readClusterFile } from '../../ops/operator/files/cluster-file.ts';
 import { Cluster, type ClusterOptions } from '../cluster/cluster.ts';
 import { commandTarget } from '../load/command-target.ts';
 import { runLoad } from '../load/load.ts';

@@ -1,10 +1,10 @@
 /** A cluster that is started for one run, and harmed once in each phase. */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { ScriptoriumError } from '../../errors.ts';
-import { KEY_VALUE_STORE } from '../../kv/store/module.ts';
-import { NAMED_LOGS } from '../../logs/module.ts';
-import { ANYBODY } from '../../rpc/status-queries.ts';
+import { KEY_VALUE_STORE } from '../../apps/kv/store/module.ts';
+import { NAMED_LOGS } from '../../apps/logs/module.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
+import { ANYBODY } from '../../net/rpc/status-queries.ts';
 import { Cluster } from '../cluster/cluster.ts';
 import { FAULTS, type FaultName, MOUNTING_FAULTS, orderOf, whole } from './faults.ts';
 import { Random } from './random.ts';

@@ -3,7 +3,7 @@
  * and is judged. In the end the logs of the scribes are compared.
  */
 
-import { workerStatus } from '../../rpc/status-queries.ts';
+import { workerStatus } from '../../net/rpc/status-queries.ts';
 import { scriptorium } from '../cluster/command.ts';
 import { until } from '../cluster/until.ts';
 import type { Recorded } from '../load/recorder.ts';

@@ -1,9 +1,9 @@
 /** A cluster that somebody else runs, on any machines. A run must never touch keys that are not its own. */
 import { setTimeout as pause } from 'node:timers/promises';
+import { KEY_VALUE_STORE } from '../../apps/kv/store/module.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
 import { randomHex } from '../../base/random.ts';
-import { ScriptoriumError } from '../../errors.ts';
-import { KEY_VALUE_STORE } from '../../kv/store/module.ts';
-import { type Contacts, findLeader } from '../../operator/control/members.ts';
+import { type Contacts, findLeader } from '../../ops/operator/control/members.ts';
 import type { Target } from './target.ts';
 
 const PHASE_MILLIS = 2_000;

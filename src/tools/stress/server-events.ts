@@ -1,6 +1,6 @@
 /** What the servers themselves saw during a run. It tells of faults that others made, and of the elections that followed. */
-import { ClusterWatch } from '../../operator/monitor/cluster-status.ts';
-import { overviewOf } from '../../operator/monitor/overview.ts';
+import { ClusterWatch } from '../../ops/operator/monitor/cluster-status.ts';
+import { overviewOf } from '../../ops/operator/monitor/overview.ts';
 import type { Target } from './target.ts';
 
 export interface ServerEvent {

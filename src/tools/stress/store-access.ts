@@ -2,10 +2,11 @@
  * The key-value store as a client of the checker's model sees it. It says how a call ended exactly as the system said it: what
  * it did not answer is unknown, never "no".
  */
-import { Client } from '../../client/client.ts';
-import { isScriptoriumError } from '../../errors.ts';
-import { encodeCommand, encodeQuery } from '../../kv/store/entry-codec.ts';
-import type { Reply } from '../../resp/reply-parser.ts';
+
+import { encodeCommand, encodeQuery } from '../../apps/kv/store/entry-codec.ts';
+import type { Reply } from '../../apps/resp/reply-parser.ts';
+import { isScriptoriumError } from '../../base/errors.ts';
+import { Client } from '../../node/client/client.ts';
 import { repliesToQuery, replyToCommand, WrongAnswer } from './answers.ts';
 import { type Action, REFUSED, type Result } from './linearizability/history.ts';
 

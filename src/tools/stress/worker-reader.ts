@@ -3,11 +3,11 @@
  * answers, or a leader that was replaced.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import { isScriptoriumError } from '../../errors.ts';
-import { encodeQuery } from '../../kv/store/entry-codec.ts';
+import { encodeQuery } from '../../apps/kv/store/entry-codec.ts';
+import { isScriptoriumError } from '../../base/errors.ts';
+import type { Connection } from '../../net/rpc/connection.ts';
+import { connectTo } from '../../net/rpc/status-queries.ts';
 import type { Access } from '../../net/security.ts';
-import type { Connection } from '../../rpc/connection.ts';
-import { connectTo } from '../../rpc/status-queries.ts';
 import { encodeRequest } from '../../wire/client-protocol.ts';
 import { WrongAnswer } from './answers.ts';
 import type { Action } from './linearizability/history.ts';

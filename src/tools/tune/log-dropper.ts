@@ -3,11 +3,11 @@
  * proven. A real snapshot applies the log a second time, which takes longer than writing it. The scribes can never rebuild
  * the state afterwards.
  */
-import { ScriptoriumError } from '../../errors.ts';
-import { markProven, storeSnapshot } from '../../rpc/snapshots.ts';
-import { ANYBODY } from '../../rpc/status-queries.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
+import { markProven, storeSnapshot } from '../../net/rpc/snapshots.ts';
+import { ANYBODY } from '../../net/rpc/status-queries.ts';
+import type { WorkerNode } from '../../node/worker/node.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
-import type { WorkerNode } from '../../worker/node.ts';
 
 export class LogDropper {
   readonly #worker: WorkerNode;

@@ -3,8 +3,8 @@
  * lease is not renewed, so nothing depends on how this process ends.
  */
 import { allEnded } from '../../base/all-ended.ts';
+import { overrideSettings } from '../../net/rpc/settings.ts';
 import type { Access } from '../../net/security.ts';
-import { overrideSettings } from '../../rpc/settings.ts';
 import { ownerOf, type Setting } from './subject.ts';
 
 const LEASE_MILLIS = 10_000;

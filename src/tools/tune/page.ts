@@ -1,7 +1,7 @@
 /** Draws the results of tuning: the answers, latency against throughput, and a heat map of all loads. */
 import { formatCount } from '../../base/format.ts';
-import type { Chart } from '../../web/browser/data.ts';
-import { pageOf, type Table, type Tile } from '../../web/report-page.ts';
+import type { Chart } from '../../ops/web/browser/data.ts';
+import { pageOf, type Table, type Tile } from '../../ops/web/report-page.ts';
 import { hostsTable, onHosts } from '../bench/hosts/hosts-table.ts';
 import { loadCurves } from '../bench/load-curves.ts';
 import { limitTile } from '../bench/tiles.ts';

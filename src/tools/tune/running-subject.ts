@@ -1,7 +1,7 @@
 /** Tunes a cluster that somebody else runs: the load is filler entries, and settings are changed only under a lease. */
 import { membersOf } from '../../core/quorum.ts';
-import { type Contacts, findLeader } from '../../operator/control/members.ts';
-import { askEach, scribesAmong, workerIn } from '../../rpc/status-queries.ts';
+import { askEach, scribesAmong, workerIn } from '../../net/rpc/status-queries.ts';
+import { type Contacts, findLeader } from '../../ops/operator/control/members.ts';
 import { type SurveyOptions, surveyor } from '../bench/hosts/survey.ts';
 import { fillerTarget } from '../bench/subjects/filler.ts';
 import { joinCluster } from '../bench/target-cluster.ts';

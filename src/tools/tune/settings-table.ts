@@ -2,7 +2,7 @@
  * Compares each setting with the defaults. The table has only ratios: the settings were measured later than the loads, so
  * their own figures would be a second answer to what the chosen load gives.
  */
-import type { Table } from '../../web/report-page.ts';
+import type { Table } from '../../ops/web/report-page.ts';
 import type { TuneReport } from './tune.ts';
 import { settingInWords } from './words.ts';
 

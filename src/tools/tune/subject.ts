@@ -2,7 +2,7 @@
 
 import { join } from 'node:path';
 import { DurableLog } from '../../journal.ts';
-import { WorkerNode } from '../../worker/node.ts';
+import { WorkerNode } from '../../node/worker/node.ts';
 import type { Survey } from '../bench/hosts/survey.ts';
 import { startTrimming } from '../bench/subjects/journal.ts';
 import { UNOBSERVED } from '../bench/subjects/kv.ts';

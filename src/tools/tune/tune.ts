@@ -3,7 +3,7 @@
  * Then compares the defaults with other values of each option, at the load that was chosen. All candidates take turns in
  * short windows, so that a disturbance meets all of them alike.
  */
-import { ScriptoriumError } from '../../errors.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
 import { type DiskAlone, measureDiskAlone } from '../bench/disk-alone.ts';
 import { describeEnvironment, type Environment } from '../bench/environment.ts';
 import type { ClusterFigures, Survey } from '../bench/hosts/survey.ts';

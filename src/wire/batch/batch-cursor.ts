@@ -1,5 +1,5 @@
 /** Reads the entries of consecutive batches without copying them. The journal has verified the checksums. */
-import { ScriptoriumError } from '../../errors.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
 import { BATCH_HEADER_BYTES, readBatchPlace } from './batch.ts';
 import { commandStart, ENTRY_HEADER_BYTES, entryLength } from './entries.ts';
 

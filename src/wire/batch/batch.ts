@@ -7,7 +7,8 @@
  *   40 u32 count ≥ 1     44 u32 bodyBytes   48 u32 CRC32C of the body   52 u32 CRC32C of bytes [0, 52)
  *   56 body: exactly `count` entries, encoded as in entries.ts. A no-op has one, whatever its `count`.
  */
-import { crc32c } from '../../addon/addon.ts';
+import { crc32c } from '../../base/addon/addon.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { MAX_BATCH_BYTES, MAX_INTEGER } from '../../core/limits.ts';
 import {
   type Batch,
@@ -18,7 +19,6 @@ import {
   type Swap,
   type Term,
 } from '../../core/types.ts';
-import { isScriptoriumError, ScriptoriumError } from '../../errors.ts';
 import { ByteReader } from '../byte-reader.ts';
 import { ByteWriter, putU32, putU64 } from '../byte-writer.ts';
 import { decodeConfiguration, encodeConfiguration } from '../configuration.ts';

@@ -2,8 +2,9 @@
  * Entry section: the log entries of a request or batch, each as a u32 length (little-endian) and its bytes. If the
  * highest bit of the length is set, the bytes begin with a session header, which numbers the call that the entry begins.
  */
+
+import { ScriptoriumError } from '../../base/errors.ts';
 import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
-import { ScriptoriumError } from '../../errors.ts';
 import { u32At } from '../byte-reader.ts';
 import {
   countInCall,

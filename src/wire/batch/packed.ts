@@ -1,7 +1,7 @@
 /** Packed records: many records in one buffer, each as a u32 length (little-endian) and its bytes, as in the log itself. */
 import { types } from 'node:util';
+import { ScriptoriumError } from '../../base/errors.ts';
 import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
-import { ScriptoriumError } from '../../errors.ts';
 import { u32At } from '../byte-reader.ts';
 import { ENTRY_HEADER_BYTES } from './entries.ts';
 

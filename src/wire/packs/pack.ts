@@ -4,8 +4,8 @@
  *
  *    a piece: u32 size of the pack; u32 first block; u32 number of blocks; u32 checksum of each block; the blocks
  */
-import { crc32c } from '../../addon/addon.ts';
-import { ScriptoriumError } from '../../errors.ts';
+import { crc32c } from '../../base/addon/addon.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
 import { type ByteReader, badFrame, u32At } from '../byte-reader.ts';
 import { ByteWriter, putU32 } from '../byte-writer.ts';
 

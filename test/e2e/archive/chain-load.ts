@@ -1,7 +1,7 @@
 /** Writes to a cluster of chain-machine.ts, and notes what it was told. So it knows the state at each index without an archive. */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Client } from '../../../src/client/client.ts';
+import type { Client } from '../../../src/node/client/client.ts';
 
 const WRITERS = 8;
 const COMMANDS = 4;

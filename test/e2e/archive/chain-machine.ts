@@ -1,6 +1,6 @@
 /** A state machine whose state is a count and a hash of all commands in their order. Every command and query answers with it. */
 import { createHash } from 'node:crypto';
-import type { StateMachine } from '../../../src/machine/contract.ts';
+import type { StateMachine } from '../../../src/node/machine/contract.ts';
 
 export default function createChainMachine(): StateMachine {
   let state = '0:';

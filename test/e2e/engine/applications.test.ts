@@ -5,7 +5,7 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
-import { freePorts } from '../../../src/tools/cluster/ports.ts';
+import { freePorts } from '../../../src/net/free-ports.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { withCluster } from '../../harness/cluster.ts';
 import { NEEDS_REDIS, portOf, roles, SOURCES, withEngine } from './servers.ts';

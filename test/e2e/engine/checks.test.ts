@@ -2,11 +2,11 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { verify } from '../../../src/redis/comparison/verify.ts';
-import { type Step, takeStep, without } from '../../../src/redis/comparison/walk.ts';
-import { Control } from '../../../src/redis/process/control.ts';
-import { WORKER_USER } from '../../../src/redis/process/login.ts';
-import { checkEntry, checkIn } from '../../../src/redis/replication/entries.ts';
+import { verify } from '../../../src/apps/redis/comparison/verify.ts';
+import { type Step, takeStep, without } from '../../../src/apps/redis/comparison/walk.ts';
+import { Control } from '../../../src/apps/redis/process/control.ts';
+import { WORKER_USER } from '../../../src/apps/redis/process/login.ts';
+import { checkEntry, checkIn } from '../../../src/apps/redis/replication/entries.ts';
 import { NEEDS_REDIS, startPlainServer } from './servers.ts';
 
 const LATER = 4_000_000_000_000;

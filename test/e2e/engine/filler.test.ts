@@ -1,7 +1,7 @@
 /** A benchmark may load a cluster that runs Redis. The servers see nothing of it, and their clients are still served. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Client } from '../../../src/client/client.ts';
+import { Client } from '../../../src/node/client/client.ts';
 import { runCommand } from '../../../src/tools/cluster/command.ts';
 import { withCluster } from '../../harness/cluster.ts';
 import { NEEDS_REDIS, portOf, roles, sameState, withEngine } from './servers.ts';

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
 import { test } from 'node:test';
-import { command } from '../../../src/resp/encode-command.ts';
-import { freePorts } from '../../../src/tools/cluster/ports.ts';
+import { command } from '../../../src/apps/resp/encode-command.ts';
+import { freePorts } from '../../../src/net/free-ports.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { withCluster } from '../../harness/cluster.ts';
 import { NEEDS_REDIS, portOf, roles, withEngine } from './servers.ts';

@@ -7,9 +7,9 @@
  * PATTERN. They make up to a million writes, one after the other, and each write waits for the disks.
  */
 import { parseArgs } from 'node:util';
+import { freePorts } from '../../../src/net/free-ports.ts';
 import { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { runCommand } from '../../../src/tools/cluster/command.ts';
-import { freePorts } from '../../../src/tools/cluster/ports.ts';
 import { portOf, roles, startPlainServer, withEngine } from './servers.ts';
 
 /** A test that prints nothing for so long counts as hanging. */

@@ -1,7 +1,7 @@
 /** Clients that write to a list, a stream and counters, and clients that read them. They remember all that they were told. */
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Reply } from '../../../src/resp/reply-parser.ts';
+import type { Reply } from '../../../src/apps/resp/reply-parser.ts';
 import { RedisClient } from '../../harness/redis-client.ts';
 
 const WRITERS = 8;

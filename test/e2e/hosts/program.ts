@@ -1,7 +1,7 @@
 /** The program of the guide, on a host of its own: it writes without a pause, and checks that each call took effect once. */
 import assert from 'node:assert/strict';
-import { Client } from '../../../src/client/client.ts';
 import { NamedLogs } from '../../../src/logs.ts';
+import { Client } from '../../../src/node/client/client.ts';
 
 const WRITERS = 8;
 const REPORT_MILLIS = 50;

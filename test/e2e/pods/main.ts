@@ -11,10 +11,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { readAccess } from '../../../src/cli/options/shared.ts';
-import { Client } from '../../../src/client/client.ts';
 import { NamedLogs } from '../../../src/logs.ts';
+import { askEach, scribesAmong } from '../../../src/net/rpc/status-queries.ts';
 import type { Access } from '../../../src/net/security.ts';
-import { askEach, scribesAmong } from '../../../src/rpc/status-queries.ts';
+import { Client } from '../../../src/node/client/client.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { MAIN, Pod, PodNetwork, render } from './pods.ts';
 

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { DurableStream, IdempotentProducer, stream } from '@durable-streams/client';
-import { Client } from '../../../src/client/client.ts';
-import { NamedLogs } from '../../../src/logs/client/named-logs.ts';
+import { NamedLogs } from '../../../src/apps/logs/client/named-logs.ts';
+import { Client } from '../../../src/node/client/client.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { withCluster } from '../../harness/cluster.ts';
 

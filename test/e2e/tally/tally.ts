@@ -1,5 +1,5 @@
 /** A state machine that counts its commands. Each answer names the version of the code that counted. */
-import type { StateMachine } from '../../../src/machine/contract.ts';
+import type { StateMachine } from '../../../src/node/machine/contract.ts';
 
 export function createTally(version: number, refuses: (count: number) => boolean = () => false): StateMachine {
   let count = 0;

@@ -6,7 +6,7 @@ export const DRIVER_MUTANTS: readonly Mutant[] = [
     name: 'a write counts as durable when the one before it is',
     rule: 'R3',
     caughtBy: 'acknowledged-before-durable',
-    patches: [{ file: 'scribe/driver.js', find: '.ticket <= ticket)', replace: '.ticket <= ticket + 1)' }],
+    patches: [{ file: 'node/scribe/driver.js', find: '.ticket <= ticket)', replace: '.ticket <= ticket + 1)' }],
   },
   {
     name: 'records reach the disk in another order than the machine made them in',
@@ -14,7 +14,7 @@ export const DRIVER_MUTANTS: readonly Mutant[] = [
     caughtBy: 'log-matching',
     patches: [
       {
-        file: 'scribe/driver.js',
+        file: 'node/scribe/driver.js',
         find: 'this.#space.write(persists);',
         replace: 'this.#space.write(persists.toReversed());',
       },
@@ -24,26 +24,28 @@ export const DRIVER_MUTANTS: readonly Mutant[] = [
     name: 'a proposal that was answered is answered again when the worker stops',
     rule: 'C12',
     caughtBy: 'settled-twice',
-    patches: [{ file: 'worker/proposals/proposals.js', find: 'this.#committed.shift();', replace: '' }],
+    patches: [{ file: 'node/worker/proposals/proposals.js', find: 'this.#committed.shift();', replace: '' }],
   },
   {
     name: 'all proposals of a batch are told the index of the first',
     rule: 'C12',
     caughtBy: 'acknowledged-lost',
-    patches: [{ file: 'worker/proposals/proposals.js', find: 'firstIndex += proposal.count;', replace: '' }],
+    patches: [{ file: 'node/worker/proposals/proposals.js', find: 'firstIndex += proposal.count;', replace: '' }],
   },
   {
     name: 'a proposal that may still be committed is called not executed',
     rule: 'C12',
     caughtBy: 'refused-executed',
     patches: [
-      { file: 'worker/proposals/proposals.js', find: '&& entry.batch.term >= batch.term', replace: '&& false' },
+      { file: 'node/worker/proposals/proposals.js', find: '&& entry.batch.term >= batch.term', replace: '&& false' },
     ],
   },
   {
     name: 'a read is answered before the state machine has applied what the read must see',
     rule: 'R19',
     caughtBy: 'stale-read',
-    patches: [{ file: 'worker/apply/applier.js', find: '(query.index <= this.#applied && ready', replace: '(ready' }],
+    patches: [
+      { file: 'node/worker/apply/applier.js', find: '(query.index <= this.#applied && ready', replace: '(ready' },
+    ],
   },
 ];

@@ -18,17 +18,17 @@ export interface Patch {
 /** What the machines and their drivers are made of. Nothing of it imports anything else but the addon. */
 const COPIED = [
   'core',
-  'errors.js',
+  'base/errors.js',
   'base/debounce.js',
   'base/event-queue.js',
   'base/keep-shape.js',
   'base/wake-timer.js',
-  'machine/tasks.js',
+  'node/machine/tasks.js',
   'wire',
-  'scribe',
-  'worker',
+  'node/scribe',
+  'node/worker',
 ];
-const ADDON = new URL('../../../src/addon/addon.js', import.meta.url);
+const ADDON = new URL('../../../src/base/addon/addon.js', import.meta.url);
 
 /** Make the changes in a folder of their own and load what is there; call `remove` when done. */
 async function loadChanged(change: (folder: string) => void): Promise<{ cores: Cores; remove: () => void }> {
@@ -38,11 +38,11 @@ async function loadChanged(change: (folder: string) => void): Promise<{ cores: C
     for (const path of COPIED)
       cpSync(new URL(`../../../src/${path}`, import.meta.url), join(folder, path), { recursive: true });
     writeFileSync(join(folder, 'package.json'), '{"type":"module"}');
-    mkdirSync(join(folder, 'addon'));
-    writeFileSync(join(folder, 'addon', 'addon.js'), `export * from '${ADDON.href}';`);
+    mkdirSync(join(folder, 'base', 'addon'));
+    writeFileSync(join(folder, 'base', 'addon', 'addon.js'), `export * from '${ADDON.href}';`);
     change(folder);
     const load = (file: string): Promise<unknown> => import(pathToFileURL(join(folder, file)).href);
-    const files = ['core/scribe/core.js', 'core/worker/core.js', 'scribe/driver.js', 'worker/driver.js'];
+    const files = ['core/scribe/core.js', 'core/worker/core.js', 'node/scribe/driver.js', 'node/worker/driver.js'];
     const loaded = await Promise.all(files.map(load));
     return { cores: Object.assign({}, ...loaded) as Cores, remove };
   } catch (error) {

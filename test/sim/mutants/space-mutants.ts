@@ -30,7 +30,7 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     caughtBy: 'no-write-after-heal',
     patches: [
       {
-        file: 'scribe/space-queue.js',
+        file: 'node/scribe/space-queue.js',
         find: 'if (this.#skipping && !mayUseHeadroom && this.#journal.stats().noSpace)',
         replace: 'if (this.#skipping)',
       },
@@ -42,7 +42,7 @@ export const SPACE_MUTANTS: readonly Mutant[] = [
     caughtBy: 'wrote-without-room',
     patches: [
       {
-        file: 'scribe/space-queue.js',
+        file: 'node/scribe/space-queue.js',
         find: "return this.#admits(0, 0) ? 'unstored' : 'lost';",
         replace: "return 'whole';",
       },

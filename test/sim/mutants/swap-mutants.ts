@@ -13,7 +13,7 @@ export const SWAP_MUTANTS: readonly Mutant[] = [
     run,
     patches: [
       {
-        file: 'worker/apply/applier.js',
+        file: 'node/worker/apply/applier.js',
         find: 'if (batches.length > 0 && batch.swap !== undefined)',
         replace: 'if (false)',
       },
@@ -24,14 +24,16 @@ export const SWAP_MUTANTS: readonly Mutant[] = [
     rule: 'R33',
     caughtBy: 'stopped-with-code',
     run,
-    patches: [{ file: 'worker/driver.js', find: '!(wasStuck || this.applier.handed >= index)', replace: 'wasStuck' }],
+    patches: [
+      { file: 'node/worker/driver.js', find: '!(wasStuck || this.applier.handed >= index)', replace: 'wasStuck' },
+    ],
   },
   {
     name: 'what follows an entry is applied once it is skipped, by a state machine that has stopped before it',
     rule: 'R33',
     caughtBy: 'apply-order',
     run,
-    patches: [{ file: 'worker/apply/applier.js', find: 'batch.firstIndex !== this.#taken + 1 ||', replace: '' }],
+    patches: [{ file: 'node/worker/apply/applier.js', find: 'batch.firstIndex !== this.#taken + 1 ||', replace: '' }],
   },
   {
     name: 'a worker that has stopped takes over from another one that has stopped',
@@ -40,7 +42,7 @@ export const SWAP_MUTANTS: readonly Mutant[] = [
     run: runMissingCode,
     patches: [
       {
-        file: 'worker/driver.js',
+        file: 'node/worker/driver.js',
         find: 'if (isOffer && this.#options.poison.unavailableReason !== null)',
         replace: 'if (false)',
       },

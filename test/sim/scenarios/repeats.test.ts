@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { Sessions } from '../../../src/machine/sessions.ts';
+import { Sessions } from '../../../src/node/machine/sessions.ts';
 import { budget } from '../../harness/tier.ts';
 import { realCores } from '../cores.ts';
 import { reportFailure } from '../report.ts';

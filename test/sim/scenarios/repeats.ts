@@ -3,11 +3,11 @@
  * each call is sent again, often while the first one is still under way, and to another worker. It must be applied once, and
  * both answers must be the same.
  */
-import { Session } from '../../../src/client/session.ts';
+import { Session } from '../../../src/node/client/session.ts';
+import type { Settlement } from '../../../src/node/worker/proposals/proposals.ts';
 import type { Random } from '../../../src/tools/stress/random.ts';
 import type { SessionHeader } from '../../../src/wire/batch/session-header.ts';
 import { decodeResults } from '../../../src/wire/results.ts';
-import type { Settlement } from '../../../src/worker/proposals/proposals.ts';
 import { FILLER, NUMBERED } from '../log-tree.ts';
 import { encodeNumber } from '../versions.ts';
 import { demand } from '../violation.ts';

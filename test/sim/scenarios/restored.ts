@@ -241,7 +241,11 @@ export const RESTORED_MUTANTS: readonly Mutant[] = [
         replace: '#commitDurable() {',
       },
       // The driver refuses proposals then as well, and hides the bug: with several batches on their way, none waits.
-      { file: 'worker/driver.js', find: "=== 'leader' && this.#core.missingEntry === null", replace: "=== 'leader'" },
+      {
+        file: 'node/worker/driver.js',
+        find: "=== 'leader' && this.#core.missingEntry === null",
+        replace: "=== 'leader'",
+      },
     ],
   }),
 ];

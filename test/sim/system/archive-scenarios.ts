@@ -1,13 +1,14 @@
 /** A simulated cluster archives while servers and the store fail. The archive is judged by what the store holds, and nothing else. */
-import { Archive } from '../../../src/archive/archive.ts';
-import { DAY_MILLIS } from '../../../src/archive/plan/retention.ts';
-import { coverAfter, holesOf, spansOf } from '../../../src/archive/plan/spans.ts';
+
+import { decodeCatalog, encodeCatalogQuery } from '../../../src/apps/logs/format/catalog.ts';
+import createNamedLogs from '../../../src/apps/logs/state/machine.ts';
 import { type Batch, lastIndex } from '../../../src/core/types.ts';
-import { decodeCatalog, encodeCatalogQuery } from '../../../src/logs/format/catalog.ts';
-import createNamedLogs from '../../../src/logs/state/machine.ts';
-import { CrashLocation } from '../../../src/machine/crash-location.ts';
-import { Runner } from '../../../src/machine/runner.ts';
-import { machineBatch } from '../../../src/machine/tasks.ts';
+import { CrashLocation } from '../../../src/node/machine/crash-location.ts';
+import { Runner } from '../../../src/node/machine/runner.ts';
+import { machineBatch } from '../../../src/node/machine/tasks.ts';
+import { Archive } from '../../../src/ops/archive/archive.ts';
+import { DAY_MILLIS } from '../../../src/ops/archive/plan/retention.ts';
+import { coverAfter, holesOf, spansOf } from '../../../src/ops/archive/plan/spans.ts';
 import { demand } from '../violation.ts';
 import { Cluster, SNAPSHOT_LOG_BYTES } from './cluster.ts';
 import { LogWitness } from './log-witness.ts';

@@ -8,7 +8,7 @@ import type {
   WorkerNode,
   WorkerNodeOptions,
 } from '../../../src/index.ts';
-import type { Contacts } from '../../../src/operator/control/members.ts';
+import type { Contacts } from '../../../src/ops/operator/control/members.ts';
 import type { Disk } from './edges/disk.ts';
 import { Process } from './edges/process.ts';
 import { sourceOf, type Traits } from './ledger.ts';
@@ -141,10 +141,10 @@ export class Cluster {
 
   /** What `status`, `check` and the dashboard find wrong with the cluster. */
   async findings(): Promise<readonly string[]> {
-    const { ClusterWatch } = this.operator.load('operator/monitor/cluster-status.js');
+    const { ClusterWatch } = this.operator.load('ops/operator/monitor/cluster-status.js');
     const { clusterId, scribes } = this.contacts;
     const status = await new ClusterWatch().poll({ access: { clusterId }, scribes, workers: [] });
-    const overview = this.operator.load('operator/monitor/overview.js').overviewOf(status);
+    const overview = this.operator.load('ops/operator/monitor/overview.js').overviewOf(status);
     const findings = overview.findings.map(({ code }) => code);
     this.world.note(`status: ${overview.health} ${findings}`);
     return findings;

@@ -2,7 +2,7 @@
  * The state machine of the whole-system simulation. Its state lists every command with the version of the code that applied
  * it, and each answer depends on the whole list. So the last state says what every earlier answer must have been.
  */
-import type { StateMachine } from '../../../src/machine/contract.ts';
+import type { StateMachine } from '../../../src/node/machine/contract.ts';
 
 export interface Traits {
   readonly version: number;

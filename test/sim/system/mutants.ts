@@ -21,35 +21,35 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'deploys',
     caughtBy: 'answer-not-rebuilt',
     seed: 1,
-    patches: [{ file: 'machine/host.js', find: 'if (!isSameCode(this.#loaded, code))', replace: 'if (false)' }],
+    patches: [{ file: 'node/machine/host.js', find: 'if (!isSameCode(this.#loaded, code))', replace: 'if (false)' }],
   },
   {
     name: 'a deploy passes the state through a snapshot that was never proven',
     scenario: 'lossy',
     caughtBy: 'answer-not-rebuilt',
     seed: 1,
-    patches: [{ file: 'worker/code/deploys.js', find: 'await proveOldCode(this.#snapshots, to);', replace: '' }],
+    patches: [{ file: 'node/worker/code/deploys.js', find: 'await proveOldCode(this.#snapshots, to);', replace: '' }],
   },
   {
     name: 'a snapshot counts although its proof has failed',
     scenario: 'lossy',
     caughtBy: 'answer-not-rebuilt',
     seed: 1,
-    patches: [{ file: 'worker/snapshots/take-snapshot.js', find: 'if (fault !== null)', replace: 'if (false)' }],
+    patches: [{ file: 'node/worker/snapshots/take-snapshot.js', find: 'if (fault !== null)', replace: 'if (false)' }],
   },
   {
     name: 'a worker does not tell that its snapshots fail',
     scenario: 'lossy',
     caughtBy: 'healthy-while-snapshots-fail',
     seed: 1,
-    patches: [{ file: 'worker/snapshots/snapshots.js', find: 'this.#failed = { error', replace: 'void { error' }],
+    patches: [{ file: 'node/worker/snapshots/snapshots.js', find: 'this.#failed = { error', replace: 'void { error' }],
   },
   {
     name: 'a scribe leaves damaged blocks as they are',
     scenario: 'rot',
     caughtBy: 'rot-never-repaired',
     seed: 1,
-    patches: [{ file: 'scribe/objects/mender.js', find: 'if (object.damage.length > 0)', replace: 'if (false)' }],
+    patches: [{ file: 'node/scribe/objects/mender.js', find: 'if (object.damage.length > 0)', replace: 'if (false)' }],
   },
   {
     name: 'a scribe keeps no history behind a snapshot',
@@ -58,7 +58,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     seed: 1,
     patches: [
       {
-        file: 'scribe/retention/plan.js',
+        file: 'node/scribe/retention/plan.js',
         find: 'return logBytes >= retention.bytes || ageMillis >= retention.millis;',
         replace: 'return true;',
       },
@@ -70,7 +70,11 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     caughtBy: 'log-unbounded',
     seed: 1,
     patches: [
-      { file: 'rpc/object-writer.js', find: '.length < this.#quorum) {', replace: '.length < this.#going.length) {' },
+      {
+        file: 'net/rpc/object-writer.js',
+        find: '.length < this.#quorum) {',
+        replace: '.length < this.#going.length) {',
+      },
     ],
   },
   {
@@ -78,14 +82,16 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'smallDisks',
     caughtBy: 'no-way-out',
     seed: 1,
-    patches: [{ file: 'scribe/retention/log-start.js', find: 'log.headroomBytes = headroomOf(disk);', replace: '' }],
+    patches: [
+      { file: 'node/scribe/retention/log-start.js', find: 'log.headroomBytes = headroomOf(disk);', replace: '' },
+    ],
   },
   {
     name: 'a client forgets which cluster has answered it',
     scenario: 'restore',
     caughtBy: 'another-history',
     seed: 1,
-    patches: [{ file: 'rpc/connection.js', find: 'options.keepTo?.(welcome.clusterId);', replace: '' }],
+    patches: [{ file: 'net/rpc/connection.js', find: 'options.keepTo?.(welcome.clusterId);', replace: '' }],
   },
   {
     name: 'a restored cluster gives out indexes a second time',
@@ -94,7 +100,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     seed: 1,
     patches: [
       {
-        file: 'operator/offline/restored-cluster.js',
+        file: 'ops/operator/offline/restored-cluster.js',
         find: 'indexLeap(timestampMillis, cluster.createdMillis)',
         replace: '0',
       },
@@ -107,7 +113,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     seed: 1,
     patches: [
       {
-        file: 'logs/server/tiers/draft.js',
+        file: 'apps/logs/server/tiers/draft.js',
         find: 'await this.#host.packs.write(pack, bytes);',
         replace: 'this.#host.packs.write(pack, bytes).catch(() => {});',
       },
@@ -125,7 +131,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'archive',
     caughtBy: 'hole-in-archive',
     seed: 1,
-    patches: [{ file: 'scribe/retention/plan.js', find: 'if (index > awaited)', replace: 'if (false)' }],
+    patches: [{ file: 'node/scribe/retention/plan.js', find: 'if (index > awaited)', replace: 'if (false)' }],
   },
   {
     name: 'a scribe that has restarted takes everything for archived',
@@ -134,7 +140,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     seed: 3,
     patches: [
       {
-        file: 'scribe/retention/archive-mark.js',
+        file: 'node/scribe/retention/archive-mark.js',
         find: 'this.#report.index : 0',
         replace: 'this.#report.index : Infinity',
       },
@@ -146,7 +152,11 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     caughtBy: 'log-unbounded',
     seed: 2,
     patches: [
-      { file: 'scribe/retention/plan.js', find: 'facts.unarchivedBytes > facts.maxUnarchivedBytes', replace: 'false' },
+      {
+        file: 'node/scribe/retention/plan.js',
+        find: 'facts.unarchivedBytes > facts.maxUnarchivedBytes',
+        replace: 'false',
+      },
     ],
   },
   {
@@ -155,7 +165,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     caughtBy: 'hole-in-archive',
     seed: 1,
     patches: [
-      { file: 'scribe/packs/keeper.js', find: 'catalog.index <= this.#options.archive.archived', replace: 'true' },
+      { file: 'node/scribe/packs/keeper.js', find: 'catalog.index <= this.#options.archive.archived', replace: 'true' },
     ],
   },
   {
@@ -164,7 +174,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     caughtBy: 'not-archived',
     seed: 1,
     patches: [
-      { file: 'worker/archive/prerequisites.js', find: '[...found, ...catalog.live', replace: '[...catalog.live' },
+      { file: 'ops/archive/service/prerequisites.js', find: '[...found, ...catalog.live', replace: '[...catalog.live' },
     ],
   },
   {
@@ -174,7 +184,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     seed: 1,
     patches: [
       {
-        file: 'logs/server/tiers/evictor.js',
+        file: 'apps/logs/server/tiers/evictor.js',
         find: 'await archivedOf(cold, due.slice(0, MAX_STEP_PACKS))',
         replace: 'due',
       },
@@ -185,13 +195,13 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'unsharedFolder',
     caughtBy: 'record-lost',
     seed: 1,
-    patches: [{ file: 'worker/archive/cold-tier.js', find: 'if (why !== null)', replace: 'if (false)' }],
+    patches: [{ file: 'ops/archive/service/cold-tier.js', find: 'if (why !== null)', replace: 'if (false)' }],
   },
   {
     name: 'the archiver believes that the store keeps what was put',
     scenario: 'archiveLosses',
     caughtBy: 'archive-stalls',
     seed: 1,
-    patches: [{ file: 'worker/archive/uploader.js', find: 'if (key !== null)', replace: 'if (false)' }],
+    patches: [{ file: 'ops/archive/service/uploader.js', find: 'if (key !== null)', replace: 'if (false)' }],
   },
 ];

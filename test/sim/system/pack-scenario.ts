@@ -11,7 +11,9 @@ const contentOf = (id: number): Buffer => Buffer.alloc(1 + ((id * 377_717) % MEB
 export async function packs(world: World): Promise<void> {
   const { cluster, witness, random } = await begin(world, { ballastBytes: 0 });
   const { contacts, scribes } = cluster;
-  const store = cluster.operator.load('rpc/packs.js').openPackStore(contacts, () => ({ ...contacts, quorum: QUORUM }));
+  const store = cluster.operator
+    .load('net/rpc/packs.js')
+    .openPackStore(contacts, () => ({ ...contacts, quorum: QUORUM }));
   const stored: number[] = [];
   let last = 0;
   /** Resolves with the code of the error, or null. */

@@ -251,12 +251,12 @@ async function restore(world: World): Promise<void> {
   await witness.propose(old);
   const backedUp = [...witness.told];
   demand(await snapshot(stage), PROGRESS, () => 'a healthy cluster takes no snapshot');
-  await operator.load('operator/control/snapshots.js').exportSnapshot(cluster.contacts, '/simulated/backup');
+  await operator.load('ops/operator/control/snapshots.js').exportSnapshot(cluster.contacts, '/simulated/backup');
   await witness.demandWrites(10, PROGRESS);
   await witness.rest();
   for (const server of [...cluster.scribes, ...cluster.workers]) cluster.kill(server);
-  const backup = await operator.load('operator/files/snapshot-file.js').readSnapshotFile('/simulated/backup');
-  const { restoredFrom, formatFromSnapshot } = operator.load('operator/offline/restored-cluster.js');
+  const backup = await operator.load('ops/operator/files/snapshot-file.js').readSnapshotFile('/simulated/backup');
+  const { restoredFrom, formatFromSnapshot } = operator.load('ops/operator/offline/restored-cluster.js');
   cluster.file = restoredFrom(cluster.newFile(), backup);
   for (const scribe of cluster.scribes)
     await formatFromSnapshot(cluster.file, scribe.name, cluster.directoryOf(scribe), backup);

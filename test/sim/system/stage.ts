@@ -59,7 +59,7 @@ export async function disturb({ world, random, cluster }: Scene): Promise<void> 
 
 /** Has a snapshot taken. Resolves with false if that fails. */
 export function snapshot({ world, cluster }: Scene): Promise<boolean> {
-  const { takeSnapshot } = cluster.operator.load('operator/control/snapshots.js');
+  const { takeSnapshot } = cluster.operator.load('ops/operator/control/snapshots.js');
   return takeSnapshot(cluster.contacts).then(
     () => true,
     (error: unknown) => {
@@ -75,11 +75,11 @@ export async function replaceScribe(
   position: number,
   meanwhile: (old: Scribe) => Promise<void>,
 ): Promise<void> {
-  const { findLeader, nonVoterAt, seeThrough } = cluster.operator.load('operator/control/members.js');
+  const { findLeader, nonVoterAt, seeThrough } = cluster.operator.load('ops/operator/control/members.js');
   const old = cluster.scribes[position] as Scribe;
   const fresh = { name: `${old.name}n`, port: old.port + 10, process: null, node: null };
   await cluster.operator
-    .load('operator/files/cluster-file.js')
+    .load('ops/operator/files/cluster-file.js')
     .formatNonVoter(cluster.file, fresh.name, cluster.directoryOf(fresh));
   cluster.startScribe(fresh);
   await meanwhile(old);

@@ -16,7 +16,7 @@ export const ZONE_MUTANTS: readonly SystemMutant[] = [
     scenario: 'spares',
     caughtBy: 'living-scribe-replaced',
     seed: 1,
-    patches: without('reaches(status, uuid)', 'false', 'worker/placement/scribe-watch.js'),
+    patches: without('reaches(status, uuid)', 'false', 'node/worker/placement/scribe-watch.js'),
   },
   {
     name: 'a scribe is replaced while others are unwell',
@@ -44,6 +44,6 @@ export const ZONE_MUTANTS: readonly SystemMutant[] = [
     scenario: 'nearReads',
     caughtBy: 'read-from-afar',
     seed: 1,
-    patches: without('able.find(isPreferred) ?? ', '', 'rpc/sources.js'),
+    patches: without('able.find(isPreferred) ?? ', '', 'net/rpc/sources.js'),
   },
 ];

@@ -40,7 +40,7 @@ async function beginZoned(
   const spares = spareZones.map((zone, at): Scribe => {
     return { name: `spare${at + 1}`, port: 7151 + at, process: null, node: null, options: { zone } };
   });
-  const { formatNonVoter } = cluster.operator.load('operator/files/cluster-file.js');
+  const { formatNonVoter } = cluster.operator.load('ops/operator/files/cluster-file.js');
   for (const spare of spares) await formatNonVoter(cluster.file, spare.name, cluster.directoryOf(spare));
   cluster.scribes.push(...spares);
   const addresses = spares.map(({ port }) => `127.0.0.1:${port}`);

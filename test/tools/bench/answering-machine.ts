@@ -1,5 +1,5 @@
 /** A state machine that answers each command with eight bytes of its own, so that the way of a result is counted too. */
-import type { StateMachine } from '../../../src/machine/contract.ts';
+import type { StateMachine } from '../../../src/node/machine/contract.ts';
 
 export default function answering(): StateMachine {
   let count = 0;

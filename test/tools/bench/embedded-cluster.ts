@@ -1,12 +1,12 @@
 /** Three scribes in a temporary directory, and a worker in the process of the test. */
 
 import { tmpdir } from 'node:os';
+import { reservePortBlock } from '../../../src/net/free-ports.ts';
 import {
   type OwnClusterOptions,
   startOwnCluster,
   type TargetCluster,
 } from '../../../src/tools/bench/target-cluster.ts';
-import { reservePortBlock } from '../../../src/tools/cluster/ports.ts';
 
 export const startEmbeddedCluster = async (
   options: Pick<OwnClusterOptions, 'snapshotLogBytes' | 'machine'> = {},

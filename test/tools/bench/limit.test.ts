@@ -1,9 +1,9 @@
 /** What is blamed for the result of a run, on made-up figures. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { Stages, stagesBetween } from '../../../src/node/worker/health/stages.ts';
 import { limitOf } from '../../../src/tools/bench/findings.ts';
 import { limitOfStep } from '../../../src/tools/bench/limit.ts';
-import { Stages, stagesBetween } from '../../../src/worker/health/stages.ts';
 import { madeUpRun, madeUpStep, stagesWith } from './made-up-run.ts';
 
 function limitWith(loadAverage: number, othersShare: number): string {

@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { ScriptoriumError } from '../../../src/errors.ts';
+import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { Reader } from '../../../src/tools/bench/reader.ts';
 import { journalSubject } from '../../../src/tools/bench/subjects/journal.ts';
 import type { Follow } from '../../../src/tools/load/subject.ts';

@@ -3,14 +3,14 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { after, before, test } from 'node:test';
+import { type RespServer, startRespServer } from '../../../src/apps/kv/server/resp-server.ts';
+import createKeyValueStore from '../../../src/apps/kv/store/machine.ts';
+import { command } from '../../../src/apps/resp/encode-command.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import { type RespServer, startRespServer } from '../../../src/kv/server/resp-server.ts';
-import createKeyValueStore from '../../../src/kv/store/machine.ts';
-import { command } from '../../../src/resp/encode-command.ts';
-import type { WorkerStatus } from '../../../src/status/status.ts';
+import type { WorkerStatus } from '../../../src/net/status/status.ts';
 import { RedisConnection } from '../../../src/tools/bench/redis-connection.ts';
 import { keyValueSubject, UNOBSERVED } from '../../../src/tools/bench/subjects/kv.ts';
-import { OrderedLog } from '../../kv/ordered-log.ts';
+import { OrderedLog } from '../../apps/kv/ordered-log.ts';
 
 const words = (text: string): Buffer => command(...text.split(' '));
 

@@ -1,10 +1,10 @@
 /** The answers at the top of the pages of `bench`, and how tables are set. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { isNumberColumn, unbroken } from '../../../src/ops/web/browser/data.ts';
 import { loadCurves } from '../../../src/tools/bench/load-curves.ts';
 import type { BenchRun } from '../../../src/tools/bench/run.ts';
 import { tilesOf } from '../../../src/tools/bench/tiles.ts';
-import { isNumberColumn, unbroken } from '../../../src/web/browser/data.ts';
 import { madeUpRun } from './made-up-run.ts';
 
 const run = madeUpRun(

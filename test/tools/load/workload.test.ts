@@ -1,8 +1,8 @@
 /** The commands a load writes: told apart, repeatable, of the size that was asked for, and accepted by the store. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import createKeyValueStore from '../../../src/kv/store/machine.ts';
-import { Entry } from '../../../src/machine/entry.ts';
+import createKeyValueStore from '../../../src/apps/kv/store/machine.ts';
+import { Entry } from '../../../src/node/machine/entry.ts';
 import { appendWorkload, keyValueWorkload, sequenceOf } from '../../../src/tools/load/workload.ts';
 
 test('the same number gives the same command, another number another', () => {

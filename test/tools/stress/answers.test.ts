@@ -1,7 +1,7 @@
 /** An answer that cannot be read makes a run invalid. Any other error would only make its verdict unknown. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { encodeAnswer } from '../../../src/kv/store/entry-codec.ts';
+import { encodeAnswer } from '../../../src/apps/kv/store/entry-codec.ts';
 import { repliesToQuery, replyToCommand, WrongAnswer } from '../../../src/tools/stress/answers.ts';
 
 test('whole replies are read', () => {

@@ -29,11 +29,11 @@ const patched = (name: string, patch: Patch, ...faults: readonly FaultName[]): S
 /** Without these patches, a wrong snapshot would be refused, and no client could notice it. */
 const NO_PROOF: readonly Patch[] = [
   {
-    file: 'worker/snapshots/copies.js',
+    file: 'node/worker/snapshots/copies.js',
     find: 'if (difference !== null)\n            throw new CopyDiffers',
     replace: 'if (false)\n            throw new CopyDiffers',
   },
-  { file: 'worker/snapshots/take-snapshot.js', find: 'if (evidence !== null)', replace: 'if (false)' },
+  { file: 'node/worker/snapshots/take-snapshot.js', find: 'if (evidence !== null)', replace: 'if (false)' },
 ];
 
 const unproven = (name: string, patch: Patch, ...faults: readonly FaultName[]): ServerMutant => ({
@@ -80,7 +80,7 @@ export const SERVER_MUTANTS: readonly ServerMutant[] = [
   patched(
     'a scribe reports a write as durable when it has handed it to the disk',
     {
-      file: 'scribe/driver.js',
+      file: 'node/scribe/driver.js',
       find: 'lane.appended(append, this.#options.clock.now());',
       replace: 'lane.appended(append, this.#options.clock.now());\nthis.#acknowledge(lane, this.#written, 0);',
     },
@@ -88,18 +88,22 @@ export const SERVER_MUTANTS: readonly ServerMutant[] = [
   ),
   patched(
     'all proposals of a batch get the results of the first',
-    { file: 'worker/proposals/proposals.js', find: 'results: parts[position]', replace: 'results: parts[0]' },
+    { file: 'node/worker/proposals/proposals.js', find: 'results: parts[position]', replace: 'results: parts[0]' },
     'kill',
   ),
   patched(
     'reads that run together get the answers of each other',
-    { file: 'worker/apply/applier.js', find: 'ready[position];', replace: 'ready[answers.length - 1 - position];' },
+    {
+      file: 'node/worker/apply/applier.js',
+      find: 'ready[position];',
+      replace: 'ready[answers.length - 1 - position];',
+    },
     'kill',
   ),
   patched(
     'a call that is sent again takes effect again',
     {
-      file: 'machine/sessions.js',
+      file: 'node/machine/sessions.js',
       find: 'if (answer !== undefined)\n            return answer.count',
       replace: 'if (false)\n            return answer.count',
     },
@@ -109,7 +113,7 @@ export const SERVER_MUTANTS: readonly ServerMutant[] = [
   unproven(
     'a worker that starts from a snapshot forgets the sessions',
     {
-      file: 'machine/runner.js',
+      file: 'node/machine/runner.js',
       find: 'this.#sessions.restore(pieces);',
       replace: 'new Sessions().restore(pieces);',
     },
@@ -118,7 +122,7 @@ export const SERVER_MUTANTS: readonly ServerMutant[] = [
   unproven(
     'a snapshot lacks the entries before its end',
     {
-      file: 'worker/snapshots/shadow.js',
+      file: 'node/worker/snapshots/shadow.js',
       find: 'signal?.throwIfAborted();',
       replace: 'this.#waiting = [];',
     },
@@ -127,7 +131,7 @@ export const SERVER_MUTANTS: readonly ServerMutant[] = [
   ),
   patched(
     'new code starts without the state of the old',
-    { file: 'machine/runner.js', find: 'if (!isFirst && this.#appliedIndex > 0) {', replace: 'if (false) {' },
+    { file: 'node/machine/runner.js', find: 'if (!isFirst && this.#appliedIndex > 0) {', replace: 'if (false) {' },
     'swap',
   ),
 ];

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { scribeStatus } from '../../../src/rpc/status-queries.ts';
+import { scribeStatus } from '../../../src/net/rpc/status-queries.ts';
+import type { WorkerNode } from '../../../src/node/worker/node.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { keyValueWorkload } from '../../../src/tools/load/workload.ts';
 import { LogDropper } from '../../../src/tools/tune/log-dropper.ts';
-import type { WorkerNode } from '../../../src/worker/node.ts';
 import { startEmbeddedCluster } from '../bench/embedded-cluster.ts';
 
 test('all scribes drop their whole log again and again, and writes go on', { timeout: 60_000 }, async (context) => {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { ScriptoriumError } from '../../../src/errors.ts';
+import { ScriptoriumError } from '../../../src/base/errors.ts';
 import { UNOBSERVED } from '../../../src/tools/bench/subjects/kv.ts';
 import type { Subject } from '../../../src/tools/tune/subject.ts';
 import { type TuneReport, tune } from '../../../src/tools/tune/tune.ts';

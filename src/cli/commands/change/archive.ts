@@ -1,11 +1,12 @@
 /** `archive`: changes where a running cluster archives, and makes keys. */
-import { createKeyFile } from '../../../archive/key-file.ts';
+
 import { pause, systemClock } from '../../../base/clock.ts';
 import type { ArchiveSetting } from '../../../core/types.ts';
-import { type Contacts, findLeader, type Leader, seeThrough } from '../../../operator/control/members.ts';
-import { describeArchive } from '../../../operator/monitor/archive-text.ts';
-import type { WorkerStatus } from '../../../status/status.ts';
-import { readArchiveOptions } from '../../../worker/archive/open.ts';
+import type { WorkerStatus } from '../../../net/status/status.ts';
+import { createKeyFile } from '../../../ops/archive/key-file.ts';
+import { readArchiveOptions } from '../../../ops/archive/service/open.ts';
+import { type Contacts, findLeader, type Leader, seeThrough } from '../../../ops/operator/control/members.ts';
+import { describeArchive } from '../../../ops/operator/monitor/archive-text.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { archiveIn, archiveOptions } from '../../options/archive-options.ts';

@@ -1,10 +1,11 @@
 /** `certificate …`: makes, lists, renews and withdraws the certificates of a cluster, and replaces their authority. */
 import type { X509Certificate } from 'node:crypto';
 import { dirname, join } from 'node:path';
-import { ScriptoriumError } from '../../../errors.ts';
-import { readClusterFile } from '../../../operator/files/cluster-file.ts';
-import { answered, ClusterWatch } from '../../../operator/monitor/cluster-status.ts';
-import { Authority, holderOf, type IssuedCertificate } from '../../../operator/pki/authority.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { type CertifiedRole, hostsIn } from '../../../net/tls/certified-name.ts';
+import { readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
+import { answered, ClusterWatch } from '../../../ops/operator/monitor/cluster-status.ts';
+import { Authority, holderOf, type IssuedCertificate } from '../../../ops/operator/pki/authority.ts';
 import {
   certificateAt,
   certificatesBelow,
@@ -16,8 +17,7 @@ import {
   hostOf,
   isDue,
   renew,
-} from '../../../operator/pki/certificates.ts';
-import { type CertifiedRole, hostsIn } from '../../../tls/certified-name.ts';
+} from '../../../ops/operator/pki/certificates.ts';
 import { type Command, type CommandGroup, defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { certificateDays } from '../../options/certificate-days.ts';

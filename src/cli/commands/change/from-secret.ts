@@ -1,11 +1,11 @@
 /** `certificate from-secret`: a certificate and a cluster file for a cluster that runs with `--peers`. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { ScriptoriumError } from '../../../errors.ts';
-import { writeClusterFile } from '../../../operator/files/cluster-file.ts';
-import { makeDirectory, OWNER_ONLY, replaceFile } from '../../../operator/files/directories.ts';
-import { certificateAt } from '../../../operator/pki/certificates.ts';
-import { uriOf } from '../../../tls/certified-name.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { uriOf } from '../../../net/tls/certified-name.ts';
+import { writeClusterFile } from '../../../ops/operator/files/cluster-file.ts';
+import { makeDirectory, OWNER_ONLY, replaceFile } from '../../../ops/operator/files/directories.ts';
+import { certificateAt } from '../../../ops/operator/pki/certificates.ts';
 import { type Command, type CommandGroup, defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { certificateDays } from '../../options/certificate-days.ts';

@@ -1,12 +1,13 @@
 /** `members list | add | remove | replace | moved | quorums`: shows or changes the scribes of a running cluster. */
 
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { MAX_SCRIBES } from '../../../core/limits.ts';
 import type { MembershipChange } from '../../../core/membership.ts';
 import { membersOf, quorumsOf } from '../../../core/quorum.ts';
 import type { Voters } from '../../../core/types.ts';
-import { isScriptoriumError, ScriptoriumError } from '../../../errors.ts';
 import type { Access } from '../../../net/security.ts';
-import { whyWorseLayout } from '../../../operator/control/layout.ts';
+import type { IndexedConfiguration } from '../../../net/status/status.ts';
+import { whyWorseLayout } from '../../../ops/operator/control/layout.ts';
 import {
   type Contacts,
   describeMembers,
@@ -17,9 +18,8 @@ import {
   movedScribe,
   nonVoterAt,
   seeThrough,
-} from '../../../operator/control/members.ts';
-import { writeContacts } from '../../../operator/files/cluster-file.ts';
-import type { IndexedConfiguration } from '../../../status/status.ts';
+} from '../../../ops/operator/control/members.ts';
+import { writeContacts } from '../../../ops/operator/files/cluster-file.ts';
 import { type CommandGroup, defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import {

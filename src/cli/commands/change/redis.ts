@@ -1,13 +1,13 @@
 /** `redis import | export`: moves data into a cluster with the Redis engine, and out of its backups. */
 import { createInterface } from 'node:readline';
+import { endpointOf } from '../../../apps/redis/migration/endpoint.ts';
+import { rdbIn } from '../../../apps/redis/migration/export-backup.ts';
+import { importFile } from '../../../apps/redis/migration/import-file.ts';
+import { importServer } from '../../../apps/redis/migration/import-server.ts';
 import { systemClock } from '../../../base/clock.ts';
-import { ScriptoriumError } from '../../../errors.ts';
-import { createFile } from '../../../operator/files/directories.ts';
-import { readSnapshotFile } from '../../../operator/files/snapshot-file.ts';
-import { endpointOf } from '../../../redis/migration/endpoint.ts';
-import { rdbIn } from '../../../redis/migration/export-backup.ts';
-import { importFile } from '../../../redis/migration/import-file.ts';
-import { importServer } from '../../../redis/migration/import-server.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { createFile } from '../../../ops/operator/files/directories.ts';
+import { readSnapshotFile } from '../../../ops/operator/files/snapshot-file.ts';
 import { type CommandGroup, defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { toldToStop } from '../../lifetime.ts';

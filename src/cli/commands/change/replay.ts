@@ -1,12 +1,12 @@
 /** `replay`: applies the log of a cluster to a state machine, to check new code before it is deployed. */
 import { basename } from 'node:path';
-import { historyOfOneCode } from '../../../operator/archive/history.ts';
-import { withArchive } from '../../../operator/archive/open.ts';
-import type { History } from '../../../operator/control/history.ts';
-import { withClusterHistory, withDirectoryHistory } from '../../../operator/control/log-source.ts';
-import { newestConfiguration } from '../../../operator/control/members.ts';
-import { type Replay, replay as replayHistory } from '../../../operator/control/replay.ts';
-import { contactsOf, readClusterFile } from '../../../operator/files/cluster-file.ts';
+import { historyOfOneCode } from '../../../ops/operator/archive/history.ts';
+import { withArchive } from '../../../ops/operator/archive/open.ts';
+import type { History } from '../../../ops/operator/control/history.ts';
+import { withClusterHistory, withDirectoryHistory } from '../../../ops/operator/control/log-source.ts';
+import { newestConfiguration } from '../../../ops/operator/control/members.ts';
+import { type Replay, replay as replayHistory } from '../../../ops/operator/control/replay.ts';
+import { contactsOf, readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { archiveKey, archiveSource } from '../../options/archive-source.ts';

@@ -1,8 +1,8 @@
 /** `snapshot take | list | export`: snapshots of the state machine on the scribes, and backups of them in files. */
 
-import { exportSnapshot, findSnapshots, takeSnapshot } from '../../../operator/control/snapshots.ts';
-import { compactLog } from '../../../rpc/snapshots.ts';
-import { scribeIn } from '../../../rpc/status-queries.ts';
+import { compactLog } from '../../../net/rpc/snapshots.ts';
+import { scribeIn } from '../../../net/rpc/status-queries.ts';
+import { exportSnapshot, findSnapshots, takeSnapshot } from '../../../ops/operator/control/snapshots.ts';
 import { type CommandGroup, defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { badOption, filePath, toggle } from '../../options/options.ts';

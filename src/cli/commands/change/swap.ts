@@ -1,9 +1,9 @@
 /** `swap`: replaces the state machine of a running cluster. */
 import { existsSync } from 'node:fs';
-import { KEY_VALUE_STORE } from '../../../kv/store/module.ts';
-import { NAMED_LOGS } from '../../../logs/module.ts';
-import { findLeader } from '../../../operator/control/members.ts';
-import { swapMachine } from '../../../operator/control/swap.ts';
+import { KEY_VALUE_STORE } from '../../../apps/kv/store/module.ts';
+import { NAMED_LOGS } from '../../../apps/logs/module.ts';
+import { findLeader } from '../../../ops/operator/control/members.ts';
+import { swapMachine } from '../../../ops/operator/control/swap.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { badOption, filePath, toggle } from '../../options/options.ts';

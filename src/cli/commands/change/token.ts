@@ -1,8 +1,8 @@
 /** `token add | list | remove`: the bearer tokens of the HTTP port. Workers read the file again by themselves. */
 import { existsSync } from 'node:fs';
 import { open, rm } from 'node:fs/promises';
-import { OWNER_ONLY, replaceFile } from '../../../operator/files/directories.ts';
-import { formatTokenFile, newToken, readTokenFile, type TokenEntry } from '../../../streams/http/token-file.ts';
+import { formatTokenFile, newToken, readTokenFile, type TokenEntry } from '../../../apps/streams/http/token-file.ts';
+import { OWNER_ONLY, replaceFile } from '../../../ops/operator/files/directories.ts';
 import { type Command, type CommandGroup, defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { badOption, filePath, identifier, list } from '../../options/options.ts';

@@ -4,9 +4,9 @@
  */
 import { type Readable, Writable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
+import type { NamedLog } from '../../../apps/logs/client/named-log.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { formatCounted } from '../../../base/format.ts';
-import { isScriptoriumError, ScriptoriumError } from '../../../errors.ts';
-import type { NamedLog } from '../../../logs/client/named-log.ts';
 import { type Format, RecordDecoder } from './record-formats.ts';
 
 const BATCH_BYTES = 512 * 1024;

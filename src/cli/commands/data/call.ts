@@ -1,9 +1,10 @@
 /** `call`: runs a command or query of a typed state machine. Only its result goes to standard output. */
-import { nearest } from '../../../options.ts';
-import { describeMachine } from '../../../typed/client/describe.ts';
-import { type MachineType, machineClient } from '../../../typed/client/machine-client.ts';
-import type { MachineDescription } from '../../../typed/format/calls.ts';
-import { isRefusal } from '../../../typed/format/refusal.ts';
+
+import { describeMachine } from '../../../apps/typed/client/describe.ts';
+import { type MachineType, machineClient } from '../../../apps/typed/client/machine-client.ts';
+import type { MachineDescription } from '../../../apps/typed/format/calls.ts';
+import { isRefusal } from '../../../apps/typed/format/refusal.ts';
+import { nearest } from '../../../base/options.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { clusterContacts } from '../../options/cluster-contacts.ts';

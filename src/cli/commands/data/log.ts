@@ -1,10 +1,11 @@
 /** `log append | read | follow | list | trim`: named logs for pipes. Only data goes to standard output. */
+
+import type { NamedLog } from '../../../apps/logs/client/named-log.ts';
+import type { NamedLogs } from '../../../apps/logs/client/named-logs.ts';
+import { NAME } from '../../../apps/logs/format/operations.ts';
+import type { LogRecord } from '../../../apps/logs/format/queries.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
 import { formatCounted } from '../../../base/format.ts';
-import { ScriptoriumError } from '../../../errors.ts';
-import type { NamedLog } from '../../../logs/client/named-log.ts';
-import type { NamedLogs } from '../../../logs/client/named-logs.ts';
-import { NAME } from '../../../logs/format/operations.ts';
-import type { LogRecord } from '../../../logs/format/queries.ts';
 import { type CommandGroup, defineCommand } from '../../command.ts';
 import { clusterContacts } from '../../options/cluster-contacts.ts';
 import { badOption, choice, integer, text, toggle } from '../../options/options.ts';

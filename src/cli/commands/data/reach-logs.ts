@@ -1,11 +1,12 @@
 /** Connects a command to the named logs of a running cluster. */
+
+import { NamedLogs } from '../../../apps/logs/client/named-logs.ts';
 import { pause, systemClock } from '../../../base/clock.ts';
-import { Client } from '../../../client/client.ts';
-import { ScriptoriumError } from '../../../errors.ts';
-import { NamedLogs } from '../../../logs/client/named-logs.ts';
-import { type ClusterContacts, ClusterWatch } from '../../../operator/monitor/cluster-status.ts';
-import { leaderAmong } from '../../../rpc/status-queries.ts';
-import type { WorkerStatus } from '../../../status/status.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { leaderAmong } from '../../../net/rpc/status-queries.ts';
+import type { WorkerStatus } from '../../../net/status/status.ts';
+import { Client } from '../../../node/client/client.ts';
+import { type ClusterContacts, ClusterWatch } from '../../../ops/operator/monitor/cluster-status.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { assertReached, type clusterContacts, contactsIn } from '../../options/cluster-contacts.ts';
 import { badOption, type Settings } from '../../options/options.ts';

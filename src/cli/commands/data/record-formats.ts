@@ -1,8 +1,8 @@
 /** How records travel through a pipe. No form of input makes the reader hold more than one record's worth of it. */
 import { isUtf8 } from 'node:buffer';
+import type { LogRecord } from '../../../apps/logs/format/queries.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
 import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
-import { ScriptoriumError } from '../../../errors.ts';
-import type { LogRecord } from '../../../logs/format/queries.ts';
 
 export const FORMATS = ['lines', 'json', 'binary'] as const;
 export type Format = (typeof FORMATS)[number];

@@ -2,11 +2,11 @@
 import { access, constants, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname } from 'node:path';
+import { isScriptoriumError } from '../../../base/errors.ts';
 import { randomHex } from '../../../base/random.ts';
-import { checkCommands } from '../../../client/commands.ts';
 import { MAX_ENTRY_BYTES, MAX_SCRIBES } from '../../../core/limits.ts';
-import { isScriptoriumError } from '../../../errors.ts';
 import { splitAddress } from '../../../net/address.ts';
+import { checkCommands } from '../../../node/client/commands.ts';
 import { cannotMake } from '../../../storage/file-errors.ts';
 import { fileSystemOf } from '../../../tools/bench/environment.ts';
 import { isComplete } from '../../../tools/bench/findings.ts';

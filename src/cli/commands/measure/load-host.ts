@@ -1,8 +1,9 @@
 /** Runs `bench` or `tune` on a host of a fleet, so that the user's own link is not measured, and brings back the report. */
+
+import { type ErrorCode, ScriptoriumError } from '../../../base/errors.ts';
 import { VERSION } from '../../../base/version.ts';
-import { type ErrorCode, ScriptoriumError } from '../../../errors.ts';
 import { splitAddress } from '../../../net/address.ts';
-import { findLeader } from '../../../operator/control/members.ts';
+import { findLeader } from '../../../ops/operator/control/members.ts';
 import type { HostNames } from '../../../tools/bench/hosts/survey.ts';
 import { Fleet } from '../../../tools/fleet/fleet.ts';
 import { type Host, lastLines } from '../../../tools/fleet/host.ts';

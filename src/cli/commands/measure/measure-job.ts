@@ -1,6 +1,7 @@
 /** The part of `bench` and `tune` that runs on a host of a fleet. They start it through ssh, and read its lines of JSON. */
+
+import { isScriptoriumError } from '../../../base/errors.ts';
 import { VERSION } from '../../../base/version.ts';
-import { isScriptoriumError } from '../../../errors.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT, exitCodeOf } from '../../exit-codes.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';

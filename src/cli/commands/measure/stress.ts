@@ -1,9 +1,10 @@
 /** `stress`: tries a cluster under faults, and judges whether it kept its promises. */
 import { mkdir, readdir, writeFile } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
+import { ScriptoriumError } from '../../../base/errors.ts';
 import { formatCounted } from '../../../base/format.ts';
 import { random } from '../../../base/random.ts';
-import { ScriptoriumError } from '../../../errors.ts';
+import { formatClock } from '../../../ops/web/browser/data.ts';
 import { cannotMake } from '../../../storage/file-errors.ts';
 import { noLazyDisk } from '../../../tools/cluster/lazy-disk.ts';
 import { Fleet } from '../../../tools/fleet/fleet.ts';
@@ -17,7 +18,6 @@ import { runStress, type StressResult } from '../../../tools/stress/run.ts';
 import { joinCluster } from '../../../tools/stress/running-cluster.ts';
 import type { Target } from '../../../tools/stress/target.ts';
 import type { FaultRecord } from '../../../tools/stress/timeline.ts';
-import { formatClock } from '../../../web/browser/data.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';

@@ -2,7 +2,7 @@
 import { rmSync } from 'node:fs';
 import { access, constants, statfs, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
-import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../../errors.ts';
+import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import { cannotMake } from '../../../storage/file-errors.ts';
 import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
 import { hostsLegend, hostsTable } from '../../../tools/bench/hosts/hosts-table.ts';

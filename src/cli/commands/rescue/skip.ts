@@ -1,5 +1,5 @@
 /** `skip`: has all workers skip a log entry that ends their state machines. */
-import { skipEntry } from '../../../operator/control/skip.ts';
+import { skipEntry } from '../../../ops/operator/control/skip.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { badOption, integer } from '../../options/options.ts';

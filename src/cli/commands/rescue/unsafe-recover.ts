@@ -1,6 +1,6 @@
 /** `unsafe-recover`: makes a new cluster after a quorum is lost for ever. The user must first confirm the plan. */
-import { ScriptoriumError } from '../../../errors.ts';
-import { planRecovery, type RecoveryPlan, recover } from '../../../operator/offline/unsafe-recovery.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { planRecovery, type RecoveryPlan, recover } from '../../../ops/operator/offline/unsafe-recovery.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import {

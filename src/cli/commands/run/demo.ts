@@ -1,7 +1,7 @@
 /** `demo` (also `npm start`): writes to a cluster, kills its leader, and checks that no acknowledged entry is lost. */
 import { rm } from 'node:fs/promises';
-import { describeTransport } from '../../../links/links.ts';
-import { scribeStatus } from '../../../rpc/status-queries.ts';
+import { describeTransport } from '../../../net/links/links.ts';
+import { scribeStatus } from '../../../net/rpc/status-queries.ts';
 import { type DiskProbe, probeDisk } from '../../../storage/disk-probe.ts';
 import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
 import { type Demonstration, demonstrate } from '../../../tools/bench/demonstration.ts';

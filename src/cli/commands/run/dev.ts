@@ -2,11 +2,12 @@
 
 import { existsSync } from 'node:fs';
 import { systemClock } from '../../../base/clock.ts';
+import { isScriptoriumError } from '../../../base/errors.ts';
 import { MAX_SCRIBES } from '../../../core/limits.ts';
-import { isScriptoriumError } from '../../../errors.ts';
-import { Reloader } from '../../../operator/control/reload.ts';
-import { isTypedModule } from '../../../operator/control/typed-module.ts';
-import { awaitLeader, type Replay } from '../../../rpc/status-queries.ts';
+import { awaitLeader, type Replay } from '../../../net/rpc/status-queries.ts';
+import { readArchiveOptions } from '../../../ops/archive/service/open.ts';
+import { Reloader } from '../../../ops/operator/control/reload.ts';
+import { isTypedModule } from '../../../ops/operator/control/typed-module.ts';
 import {
   clusterFileIn,
   type LocalCluster,
@@ -14,7 +15,6 @@ import {
   openLocalCluster,
 } from '../../../tools/cluster/local-cluster.ts';
 import { startFailure } from '../../../tools/cluster/server-process.ts';
-import { readArchiveOptions } from '../../../worker/archive/open.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { toldToStop } from '../../lifetime.ts';

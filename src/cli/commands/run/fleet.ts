@@ -1,7 +1,7 @@
 /** `fleet`: makes, watches, upgrades and removes a cluster on hosts that `ssh` reaches. */
 import { posix, resolve } from 'node:path';
+import { isScriptoriumError } from '../../../base/errors.ts';
 import { MAX_SCRIBES } from '../../../core/limits.ts';
-import { isScriptoriumError } from '../../../errors.ts';
 import { fleetDown } from '../../../tools/fleet/down.ts';
 import { Fleet, filesOf } from '../../../tools/fleet/fleet.ts';
 import { statesOn, workersOf } from '../../../tools/fleet/health.ts';

@@ -1,25 +1,25 @@
 /** `init`: creates the files of a new cluster, or only those of one of its scribes. Never overwrites data. */
 import { join } from 'node:path';
-import type { Archive } from '../../../archive/archive.ts';
 import { isLoopback, splitAddress } from '../../../net/address.ts';
-import { openOwnArchive, withArchive } from '../../../operator/archive/open.ts';
-import { type Restored, type RestoreOptions, restoreFromArchive } from '../../../operator/archive/restore.ts';
-import { describePoint } from '../../../operator/archive/wording.ts';
+import type { Archive } from '../../../ops/archive/archive.ts';
+import { readArchiveOptions } from '../../../ops/archive/service/open.ts';
+import { openOwnArchive, withArchive } from '../../../ops/operator/archive/open.ts';
+import { type Restored, type RestoreOptions, restoreFromArchive } from '../../../ops/operator/archive/restore.ts';
+import { describePoint } from '../../../ops/operator/archive/wording.ts';
 import {
   type ClusterFile,
   createCluster,
   formatScribe,
   memberOf,
   readClusterFile,
-} from '../../../operator/files/cluster-file.ts';
-import { makeDirectory } from '../../../operator/files/directories.ts';
-import { readSnapshotFile, type SnapshotFile } from '../../../operator/files/snapshot-file.ts';
-import { assertNotStarted } from '../../../operator/offline/first-start.ts';
-import { makeCluster, restoreCluster } from '../../../operator/offline/new-cluster.ts';
-import { formatFromSnapshot, restoredFrom } from '../../../operator/offline/restored-cluster.ts';
-import { withAuthority } from '../../../operator/pki/authority.ts';
-import { certifyCluster } from '../../../operator/pki/certificates.ts';
-import { readArchiveOptions } from '../../../worker/archive/open.ts';
+} from '../../../ops/operator/files/cluster-file.ts';
+import { makeDirectory } from '../../../ops/operator/files/directories.ts';
+import { readSnapshotFile, type SnapshotFile } from '../../../ops/operator/files/snapshot-file.ts';
+import { assertNotStarted } from '../../../ops/operator/offline/first-start.ts';
+import { makeCluster, restoreCluster } from '../../../ops/operator/offline/new-cluster.ts';
+import { formatFromSnapshot, restoredFrom } from '../../../ops/operator/offline/restored-cluster.ts';
+import { withAuthority } from '../../../ops/operator/pki/authority.ts';
+import { certifyCluster } from '../../../ops/operator/pki/certificates.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';

@@ -2,18 +2,18 @@
 
 import { existsSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
-import { startAdminServer } from '../../../admin/admin-server.ts';
-import { adminOfScribe } from '../../../admin/nodes.ts';
+import { isScriptoriumError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
-import { isScriptoriumError } from '../../../errors.ts';
-import { describeTransport } from '../../../links/links.ts';
 import { isAnyHost, splitAddress } from '../../../net/address.ts';
 import { reserveDescriptors } from '../../../net/descriptor-budget.ts';
 import { waitForAddresses } from '../../../net/late-addresses.ts';
+import { describeTransport } from '../../../net/links/links.ts';
 import type { SharingSecurity } from '../../../net/security.ts';
-import { type ClusterFile, formatNonVoter, readClusterFile } from '../../../operator/files/cluster-file.ts';
-import { ScribeNode } from '../../../scribe/node.ts';
-import type { ScribeNodeOptions } from '../../../scribe/options.ts';
+import { ScribeNode } from '../../../node/scribe/node.ts';
+import type { ScribeNodeOptions } from '../../../node/scribe/options.ts';
+import { startAdminServer } from '../../../ops/admin/admin-server.ts';
+import { adminOfScribe } from '../../../ops/admin/nodes.ts';
+import { type ClusterFile, formatNonVoter, readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { announce, orStop, serve } from '../../lifetime.ts';

@@ -1,20 +1,20 @@
 /** `worker`: a server that runs the state machine and can be elected leader. It stores nothing on disk. */
 
 import { dirname, join } from 'node:path';
-import { holdMemory } from '../../../addon/addon.ts';
-import { type AdminServer, startAdminServer } from '../../../admin/admin-server.ts';
-import { adminOfWorker } from '../../../admin/nodes.ts';
+import { type RespServer, startRespServer } from '../../../apps/kv/server/resp-server.ts';
+import { KEY_VALUE_STORE } from '../../../apps/kv/store/module.ts';
+import { type StreamsServer, startStreamsServer } from '../../../apps/streams/server.ts';
+import { holdMemory } from '../../../base/addon/addon.ts';
 import type { Logger } from '../../../base/log.ts';
-import { type RespServer, startRespServer } from '../../../kv/server/resp-server.ts';
-import { KEY_VALUE_STORE } from '../../../kv/store/module.ts';
-import { describeTransport } from '../../../links/links.ts';
 import { splitAddress } from '../../../net/address.ts';
 import { reserveDescriptors } from '../../../net/descriptor-budget.ts';
 import { waitForAddresses } from '../../../net/late-addresses.ts';
-import { contactsOf, readClusterFile } from '../../../operator/files/cluster-file.ts';
-import { type StreamsServer, startStreamsServer } from '../../../streams/server.ts';
-import { WorkerNode } from '../../../worker/node.ts';
-import { BATCH_BYTES, BATCHES_IN_FLIGHT } from '../../../worker/proposals/batch-limits.ts';
+import { describeTransport } from '../../../net/links/links.ts';
+import { WorkerNode } from '../../../node/worker/node.ts';
+import { BATCH_BYTES, BATCHES_IN_FLIGHT } from '../../../node/worker/proposals/batch-limits.ts';
+import { type AdminServer, startAdminServer } from '../../../ops/admin/admin-server.ts';
+import { adminOfWorker } from '../../../ops/admin/nodes.ts';
+import { contactsOf, readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { followFile } from '../../follow-file.ts';
@@ -205,7 +205,7 @@ export const worker = defineCommand({
     const engine =
       settings.engine === undefined || resp === undefined
         ? null
-        : await (await import('../../../redis/engine.ts')).RedisEngine.open({
+        : await (await import('../../../apps/redis/engine.ts')).RedisEngine.open({
             clusterId: known.clusterId,
             workerAddress: advertise ?? listen,
             server: settings.engine,

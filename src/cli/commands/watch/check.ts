@@ -1,6 +1,6 @@
 /** `check`: says what is wrong with a running cluster, what it costs, and what to do. */
-import { checkCluster, type Verdict } from '../../../operator/monitor/check.ts';
-import { writeReport } from '../../../operator/monitor/report.ts';
+import { checkCluster, type Verdict } from '../../../ops/operator/monitor/check.ts';
+import { writeReport } from '../../../ops/operator/monitor/report.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { findingLines } from '../../finding-lines.ts';

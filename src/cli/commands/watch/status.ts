@@ -1,26 +1,26 @@
 /** `status`: shows what each server of a running cluster reports. It ends with 0 if the next server may be stopped. */
 
+import { type ErrorCode, ScriptoriumError } from '../../../base/errors.ts';
 import { formatShare } from '../../../base/format.ts';
-import { type ErrorCode, ScriptoriumError } from '../../../errors.ts';
-import { describeTransport } from '../../../links/links.ts';
-import { titleOf } from '../../../operator/health/facts.ts';
-import type { Finding, FindingCode } from '../../../operator/health/findings.ts';
-import { findingsAbout, healthOf, judge, stateOf } from '../../../operator/health/judge.ts';
-import { describeVersions } from '../../../operator/health/protocols.ts';
-import { describeArchive } from '../../../operator/monitor/archive-text.ts';
+import { describeTransport } from '../../../net/links/links.ts';
+import type { WorkerStatus } from '../../../net/status/status.ts';
+import { zoneOf } from '../../../net/status/zones.ts';
+import { titleOf } from '../../../ops/operator/health/facts.ts';
+import type { Finding, FindingCode } from '../../../ops/operator/health/findings.ts';
+import { findingsAbout, healthOf, judge, stateOf } from '../../../ops/operator/health/judge.ts';
+import { describeVersions } from '../../../ops/operator/health/protocols.ts';
+import { describeArchive } from '../../../ops/operator/monitor/archive-text.ts';
 import {
   answered,
   type BrokenLink,
   type ClusterStatus,
   ClusterWatch,
   type ScribeReport,
-} from '../../../operator/monitor/cluster-status.ts';
-import { describeGroups } from '../../../operator/monitor/groups-text.ts';
-import { describeLogs, logsAmong } from '../../../operator/monitor/logs-text.ts';
-import { describeTimers } from '../../../operator/monitor/timers-text.ts';
-import { describeSpares, zoneColumn } from '../../../operator/monitor/zones-text.ts';
-import type { WorkerStatus } from '../../../status/status.ts';
-import { zoneOf } from '../../../status/zones.ts';
+} from '../../../ops/operator/monitor/cluster-status.ts';
+import { describeGroups } from '../../../ops/operator/monitor/groups-text.ts';
+import { describeLogs, logsAmong } from '../../../ops/operator/monitor/logs-text.ts';
+import { describeTimers } from '../../../ops/operator/monitor/timers-text.ts';
+import { describeSpares, zoneColumn } from '../../../ops/operator/monitor/zones-text.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { findingLines } from '../../finding-lines.ts';

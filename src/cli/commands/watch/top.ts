@@ -1,8 +1,8 @@
 /** `top`: shows in the terminal what the dashboard shows, and refreshes it each second. */
 import { pause } from '../../../base/clock.ts';
-import { ClusterWatch } from '../../../operator/monitor/cluster-status.ts';
-import { overviewOf } from '../../../operator/monitor/overview.ts';
-import { describeOverview } from '../../../operator/monitor/overview-text.ts';
+import { ClusterWatch } from '../../../ops/operator/monitor/cluster-status.ts';
+import { overviewOf } from '../../../ops/operator/monitor/overview.ts';
+import { describeOverview } from '../../../ops/operator/monitor/overview-text.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { toldToStop } from '../../lifetime.ts';

@@ -1,9 +1,9 @@
 /** `archive verify`: reads all of an archive, and says what can be restored from it. */
-import { ScriptoriumError } from '../../../errors.ts';
-import { type ArchivePlace, withArchive } from '../../../operator/archive/open.ts';
-import { type Verified, verifyArchive } from '../../../operator/archive/verify.ts';
-import { describeHole, describeSpan } from '../../../operator/archive/wording.ts';
-import { newestConfiguration } from '../../../operator/control/members.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { type ArchivePlace, withArchive } from '../../../ops/operator/archive/open.ts';
+import { type Verified, verifyArchive } from '../../../ops/operator/archive/verify.ts';
+import { describeHole, describeSpan } from '../../../ops/operator/archive/wording.ts';
+import { newestConfiguration } from '../../../ops/operator/control/members.ts';
 import { type CommandGroup, defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { archiveKey, archiveSource } from '../../options/archive-source.ts';

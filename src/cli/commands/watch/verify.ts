@@ -1,9 +1,9 @@
 /** `verify`: checks one scribe's directory for damage, or compares the committed logs of all scribes in a cluster. */
-import { ScriptoriumError } from '../../../errors.ts';
-import { compareLogs } from '../../../operator/control/compare-logs.ts';
-import { newestConfiguration } from '../../../operator/control/members.ts';
-import { contactsOf, readClusterFile } from '../../../operator/files/cluster-file.ts';
-import { verifyPacks } from '../../../operator/offline/offline-packs.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { compareLogs } from '../../../ops/operator/control/compare-logs.ts';
+import { newestConfiguration } from '../../../ops/operator/control/members.ts';
+import { contactsOf, readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
+import { verifyPacks } from '../../../ops/operator/offline/offline-packs.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { badOption, directoryPath, filePath } from '../../options/options.ts';

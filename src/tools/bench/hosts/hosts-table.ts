@@ -1,6 +1,6 @@
 /** Puts the hosts of a running cluster into a table, and says what their disks and links allow. */
 import { formatCount, formatMicros } from '../../../base/format.ts';
-import type { Table } from '../../../web/report-page.ts';
+import type { Table } from '../../../ops/web/report-page.ts';
 import type { BenchReport } from '../report.ts';
 import type { ClusterFigures } from './survey.ts';
 

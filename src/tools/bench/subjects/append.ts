@@ -1,7 +1,7 @@
 /** Commands to a cluster, through a client or a worker in this process. */
 
-import { committedCommands } from '../../../operator/control/committed-commands.ts';
-import { readClusterFile } from '../../../operator/files/cluster-file.ts';
+import { committedCommands } from '../../../ops/operator/control/committed-commands.ts';
+import { readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
 import { commandTarget } from '../../load/command-target.ts';
 import type { Calls, Subject } from '../../load/subject.ts';
 import { appendWorkload, keyValueWorkload, removalOf } from '../../load/workload.ts';

@@ -5,8 +5,8 @@
 import { once } from 'node:events';
 import { type ClientHttp2Session, connect, type IncomingHttpHeaders } from 'node:http2';
 import { join } from 'node:path';
-import { ScriptoriumError } from '../../../errors.ts';
-import { freePorts } from '../../cluster/ports.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { freePorts } from '../../../net/free-ports.ts';
 import type { Calls, Subject } from '../../load/subject.ts';
 import { keyValueWorkload } from '../../load/workload.ts';
 import { type ForeignServer, startServer, whenStarted } from './foreign-server.ts';

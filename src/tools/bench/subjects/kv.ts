@@ -1,8 +1,8 @@
 /** SET commands through the Redis protocol, to a worker or to any Redis. */
 
-import { ScriptoriumError } from '../../../errors.ts';
-import { command as encode } from '../../../resp/encode-command.ts';
-import type { Reply } from '../../../resp/reply-parser.ts';
+import { command as encode } from '../../../apps/resp/encode-command.ts';
+import type { Reply } from '../../../apps/resp/reply-parser.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
 import type { Calls, MeasuredSystem, Subject } from '../../load/subject.ts';
 import { KEYS, keyOf, keyValueWorkload, removalWords } from '../../load/workload.ts';
 import { RedisConnection } from '../redis-connection.ts';

@@ -2,8 +2,8 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
+import { freePorts } from '../../../net/free-ports.ts';
 import { makeScratchDirectory } from '../../../storage/scratch-directory.ts';
-import { freePorts } from '../../cluster/ports.ts';
 import type { Calls, Subject } from '../../load/subject.ts';
 import { appendWorkload } from '../../load/workload.ts';
 import { classicLevel, lmdb, sqlite } from './database-stores.ts';

@@ -1,6 +1,6 @@
 /** The faults of a fleet. They have the names of those of an own cluster, and each needs something of every host. */
 import { allEnded } from '../../../base/all-ended.ts';
-import { type Contacts, findLeader } from '../../../operator/control/members.ts';
+import { type Contacts, findLeader } from '../../../ops/operator/control/members.ts';
 import type { Fleet, Server } from '../../fleet/fleet.ts';
 import type { Host } from '../../fleet/host.ts';
 import { quote, sh } from '../../fleet/shell.ts';

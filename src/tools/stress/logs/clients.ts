@@ -1,7 +1,7 @@
 /** The clients of one workload. Each repeats a step until it is stopped, and the first that fails stops all. */
 import { EventEmitter, once } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
-import { isScriptoriumError } from '../../../errors.ts';
+import { isScriptoriumError } from '../../../base/errors.ts';
 import { WrongAnswer } from '../answers.ts';
 import type { Call } from '../load.ts';
 

@@ -3,13 +3,13 @@
  * them back, and walk away from them; some jobs always fail, and become dead letters. What is done is trimmed.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import { Client } from '../../../client/client.ts';
-import { isScriptoriumError } from '../../../errors.ts';
-import type { ConsumerGroup } from '../../../logs/client/consumer-group.ts';
-import type { Message } from '../../../logs/client/message.ts';
-import type { NamedLog } from '../../../logs/client/named-log.ts';
-import { NamedLogs } from '../../../logs/client/named-logs.ts';
-import { parseDeadLetter } from '../../../logs/format/dead-letter.ts';
+import type { ConsumerGroup } from '../../../apps/logs/client/consumer-group.ts';
+import type { Message } from '../../../apps/logs/client/message.ts';
+import type { NamedLog } from '../../../apps/logs/client/named-log.ts';
+import { NamedLogs } from '../../../apps/logs/client/named-logs.ts';
+import { parseDeadLetter } from '../../../apps/logs/format/dead-letter.ts';
+import { isScriptoriumError } from '../../../base/errors.ts';
+import { Client } from '../../../node/client/client.ts';
 import { WrongAnswer } from '../answers.ts';
 import type { Random } from '../random.ts';
 import type { Figures, Workload, WorkloadContext } from '../workload.ts';

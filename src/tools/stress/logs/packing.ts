@@ -1,7 +1,7 @@
 /** Watches which packs the named logs have. A run in which records stay in memory would prove little, so it waits for packs. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { Client } from '../../../client/client.ts';
-import { decodeCatalog, encodeCatalogQuery } from '../../../logs/format/catalog.ts';
+import { decodeCatalog, encodeCatalogQuery } from '../../../apps/logs/format/catalog.ts';
+import { Client } from '../../../node/client/client.ts';
 import type { Workload, WorkloadContext } from '../workload.ts';
 import { Clients } from './clients.ts';
 

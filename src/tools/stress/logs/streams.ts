@@ -4,8 +4,8 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { DurableStream, IdempotentProducer, type LiveMode, stream } from '@durable-streams/client';
-import { Client } from '../../../client/client.ts';
-import { NamedLogs } from '../../../logs/client/named-logs.ts';
+import { NamedLogs } from '../../../apps/logs/client/named-logs.ts';
+import { Client } from '../../../node/client/client.ts';
 import { WrongAnswer } from '../answers.ts';
 import type { Figures, Workload, WorkloadContext } from '../workload.ts';
 import { balancedFetch } from './balancer.ts';

@@ -1,5 +1,5 @@
 /** The workloads of named logs, by name. */
-import { ScriptoriumError } from '../../../errors.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
 import { openTyped } from '../typed/workload.ts';
 import type { OpenWorkload } from '../workload.ts';
 import { openGroups } from './groups.ts';

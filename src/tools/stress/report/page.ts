@@ -2,8 +2,8 @@
 
 import { formatCount, formatCounted, formatMicros, formatShare, formatSpan } from '../../../base/format.ts';
 import { median } from '../../../base/median.ts';
-import { type Chart, type ChartEvent, formatClock } from '../../../web/browser/data.ts';
-import { pageOf, type Table, timeAxis } from '../../../web/report-page.ts';
+import { type Chart, type ChartEvent, formatClock } from '../../../ops/web/browser/data.ts';
+import { pageOf, type Table, timeAxis } from '../../../ops/web/report-page.ts';
 import type { StressResult } from '../run.ts';
 import { costsOf, explainSlowCalls, meaningOf } from './fault-costs.ts';
 import { type SlowShare, slowestCallsOf } from './slowest-calls.ts';

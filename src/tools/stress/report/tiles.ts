@@ -1,7 +1,7 @@
 /** The answers at the top of the page of a run. */
 import { formatCount, formatCounted, formatMicros, formatShare } from '../../../base/format.ts';
-import { formatClock } from '../../../web/browser/data.ts';
-import { phraseTile, type Tile } from '../../../web/report-page.ts';
+import { formatClock } from '../../../ops/web/browser/data.ts';
+import { phraseTile, type Tile } from '../../../ops/web/report-page.ts';
 import type { StressResult } from '../run.ts';
 import { costsOf, explainSlowCalls } from './fault-costs.ts';
 import { RECOVERY, type SlowShare, slowestCallsOf } from './slowest-calls.ts';

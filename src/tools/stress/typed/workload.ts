@@ -3,9 +3,9 @@
  * connections. One client follows the events, and others watch their count.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import { Client } from '../../../client/client.ts';
-import { NamedLogs } from '../../../logs/client/named-logs.ts';
+import { NamedLogs } from '../../../apps/logs/client/named-logs.ts';
 import { isRefusal, type MachineClient, machineClient } from '../../../machine.ts';
+import { Client } from '../../../node/client/client.ts';
 import { WrongAnswer } from '../answers.ts';
 import { Clients } from '../logs/clients.ts';
 import type { Random } from '../random.ts';

@@ -1,5 +1,5 @@
 /** Reads all that clients can see of a server's keys, as text that can be compared. */
-import type { Control } from '../../../../src/redis/process/control.ts';
+import type { Control } from '../../../../src/apps/redis/process/control.ts';
 
 /** What is not promised of a stream: when consumers were seen and served, its layout in memory, and what it knows of producers. */
 const UNPROMISED = /^(?:seen-time|active-time|radix-tree-\w+|(?:pids|iids)-\w+)$/;

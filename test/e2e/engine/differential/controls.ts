@@ -1,6 +1,6 @@
 /** For each guard and each refusal, a run that must find a difference when it is taken out, and none while it is in. Without
  * the guard `empty-node`, the server would end. */
-import type { Guard } from '../../../../src/redis/exactness/table.ts';
+import type { Guard } from '../../../../src/apps/redis/exactness/table.ts';
 import type { RunOptions } from './run.ts';
 
 type Control = Pick<RunOptions, 'only' | 'count' | 'pauseMillis'>;

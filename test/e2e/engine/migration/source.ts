@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { createServer } from 'node:net';
 import { dirname, join } from 'node:path';
+import type { Reply } from '../../../../src/apps/resp/reply-parser.ts';
 import { listen } from '../../../../src/net/listen.ts';
-import type { Reply } from '../../../../src/resp/reply-parser.ts';
 import { RedisClient } from '../../../harness/redis-client.ts';
 import { startPlainServer } from '../servers.ts';
 

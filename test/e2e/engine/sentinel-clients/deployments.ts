@@ -2,9 +2,9 @@
 import type { ChildProcess } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { freePorts } from '../../../../src/net/free-ports.ts';
 import { Cluster } from '../../../../src/tools/cluster/cluster.ts';
 import { runCommand } from '../../../../src/tools/cluster/command.ts';
-import { freePorts } from '../../../../src/tools/cluster/ports.ts';
 import { scratchDirectory } from '../../../../src/tools/cluster/scratch.ts';
 import { PROGRAM } from '../../../../src/tools/cluster/server-process.ts';
 import { until } from '../../../../src/tools/cluster/until.ts';

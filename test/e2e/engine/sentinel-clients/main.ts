@@ -3,7 +3,7 @@
  * three workers. Prints whether it writes afterwards. Exits with 1 if one does so at Redis' Sentinels, and not at ours.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import { freePorts } from '../../../../src/tools/cluster/ports.ts';
+import { freePorts } from '../../../../src/net/free-ports.ts';
 import { endOnSignals } from '../../../../src/tools/cluster/server-process.ts';
 import { until } from '../../../../src/tools/cluster/until.ts';
 import { LIBRARIES, startClient } from './clients.ts';

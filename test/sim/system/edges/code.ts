@@ -16,41 +16,41 @@ export const COMPILED = join(ROOT, 'dist', 'src');
 export interface Modules {
   'index.js': typeof import('../../../../src/index.ts');
   'logs.js': typeof import('../../../../src/logs.ts');
-  'logs/state/machine.js': typeof import('../../../../src/logs/state/machine.ts');
-  'machine/thread.js': typeof import('../../../../src/machine/thread.ts');
-  'operator/control/snapshots.js': typeof import('../../../../src/operator/control/snapshots.ts');
-  'operator/files/snapshot-file.js': typeof import('../../../../src/operator/files/snapshot-file.ts');
-  'operator/control/members.js': typeof import('../../../../src/operator/control/members.ts');
-  'operator/files/cluster-file.js': typeof import('../../../../src/operator/files/cluster-file.ts');
-  'operator/monitor/cluster-status.js': typeof import('../../../../src/operator/monitor/cluster-status.ts');
-  'operator/monitor/overview.js': typeof import('../../../../src/operator/monitor/overview.ts');
-  'operator/offline/restored-cluster.js': typeof import('../../../../src/operator/offline/restored-cluster.ts');
-  'rpc/packs.js': typeof import('../../../../src/rpc/packs.ts');
+  'apps/logs/state/machine.js': typeof import('../../../../src/apps/logs/state/machine.ts');
+  'node/machine/thread.js': typeof import('../../../../src/node/machine/thread.ts');
+  'ops/operator/control/snapshots.js': typeof import('../../../../src/ops/operator/control/snapshots.ts');
+  'ops/operator/files/snapshot-file.js': typeof import('../../../../src/ops/operator/files/snapshot-file.ts');
+  'ops/operator/control/members.js': typeof import('../../../../src/ops/operator/control/members.ts');
+  'ops/operator/files/cluster-file.js': typeof import('../../../../src/ops/operator/files/cluster-file.ts');
+  'ops/operator/monitor/cluster-status.js': typeof import('../../../../src/ops/operator/monitor/cluster-status.ts');
+  'ops/operator/monitor/overview.js': typeof import('../../../../src/ops/operator/monitor/overview.ts');
+  'ops/operator/offline/restored-cluster.js': typeof import('../../../../src/ops/operator/offline/restored-cluster.ts');
+  'net/rpc/packs.js': typeof import('../../../../src/net/rpc/packs.ts');
 }
 
 const CALLED: readonly (keyof Modules)[] = [
   'index.js',
   'logs.js',
-  'logs/state/machine.js',
-  'machine/thread.js',
-  'operator/control/snapshots.js',
-  'operator/files/snapshot-file.js',
-  'operator/control/members.js',
-  'operator/files/cluster-file.js',
-  'operator/monitor/cluster-status.js',
-  'operator/monitor/overview.js',
-  'operator/offline/restored-cluster.js',
-  'rpc/packs.js',
+  'apps/logs/state/machine.js',
+  'node/machine/thread.js',
+  'ops/operator/control/snapshots.js',
+  'ops/operator/files/snapshot-file.js',
+  'ops/operator/control/members.js',
+  'ops/operator/files/cluster-file.js',
+  'ops/operator/monitor/cluster-status.js',
+  'ops/operator/monitor/overview.js',
+  'ops/operator/offline/restored-cluster.js',
+  'net/rpc/packs.js',
 ];
 
 /** The only files of src/ that do not run. A process gets others in their place, by these names. */
 const REPLACED = [
-  'addon/binary.js',
-  'archive/store/open.js',
-  'links/transport/select.js',
-  'machine/bundle.js',
-  'machine/mailbox.js',
-  'machine/programs/load.js',
+  'base/addon/binary.js',
+  'ops/archive/store/open.js',
+  'net/links/transport/select.js',
+  'node/machine/bundle.js',
+  'node/machine/mailbox.js',
+  'node/machine/programs/load.js',
 ];
 
 const GLOBALS = [

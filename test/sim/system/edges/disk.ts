@@ -1,5 +1,5 @@
 /** The disk of a simulated scribe: what is durable on it, and its faults. */
-import type { JournalIdentity } from '../../../../src/addon/values.ts';
+import type { JournalIdentity } from '../../../../src/base/addon/values.ts';
 import { Folder } from './folder.ts';
 import { Log, type StoredBatch } from './log.ts';
 

@@ -1,6 +1,6 @@
 /** The native journal on a simulated disk. A crash keeps what was durable, and a part of the records that followed. */
-import { crc32c, type NativeJournal } from '../../../../src/addon/addon.ts';
-import type { DamagedRange, JournalIdentity, JournalStats, RecoveryReport } from '../../../../src/addon/values.ts';
+import { crc32c, type NativeJournal } from '../../../../src/base/addon/addon.ts';
+import type { DamagedRange, JournalIdentity, JournalStats, RecoveryReport } from '../../../../src/base/addon/values.ts';
 import { BATCH_HEADER_BYTES, decodeBatches } from '../../../../src/wire/batch/batch.ts';
 import { Disk, Logs, SEGMENT_BYTES } from './disk.ts';
 import { type Log, nativeError, type StoredBatch } from './log.ts';

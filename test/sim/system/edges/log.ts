@@ -1,5 +1,5 @@
 /** One log of a simulated journal. It accepts and refuses what native/index/log_index.cc does. */
-import type { GroupState, HardState, IndexTerm } from '../../../../src/addon/values.ts';
+import type { GroupState, HardState, IndexTerm } from '../../../../src/base/addon/values.ts';
 
 export interface StoredBatch {
   readonly group: number;

@@ -2,8 +2,8 @@
 import * as crypto from 'node:crypto';
 import { createRequire } from 'node:module';
 import { fileURLToPath } from 'node:url';
-import { crc32c } from '../../../../src/addon/addon.ts';
-import { type Bundle, hashOf, type Program } from '../../../../src/machine/code.ts';
+import { crc32c } from '../../../../src/base/addon/addon.ts';
+import { type Bundle, hashOf, type Program } from '../../../../src/node/machine/code.ts';
 import { journalsOf } from './journal.ts';
 import type { Process } from './process.ts';
 import { mailboxes, poolsOf, threadsOf } from './threads.ts';
@@ -18,7 +18,7 @@ export function modulesFor(owner: Process): (name: string) => unknown {
   const randomBytes = (length: number): Buffer =>
     Buffer.from(Array.from({ length }, () => owner.random.integer(0, 256)));
   const makers: Readonly<Record<string, () => unknown>> = {
-    'simulated:addon/binary.js': () => ({
+    'simulated:base/addon/binary.js': () => ({
       loadBinary: () => ({
         ...journalsOf(owner),
         crc32c,
@@ -26,24 +26,24 @@ export function modulesFor(owner: Process): (name: string) => unknown {
         bootMillis: () => world.schedule.now,
       }),
     }),
-    'simulated:archive/store/open.js': () => ({
+    'simulated:ops/archive/store/open.js': () => ({
       checkStoreUrl: (url: string) => url,
       openStore: () => world.bucket.storeOf(owner),
     }),
-    'simulated:links/transport/select.js': () => ({
+    'simulated:net/links/transport/select.js': () => ({
       selectTransport: async () => world.network.transportOf(owner),
     }),
-    'simulated:machine/bundle.js': () => ({
+    'simulated:node/machine/bundle.js': () => ({
       async bundleModule(module: URL): Promise<Bundle> {
         const text = world.files.read(fileURLToPath(module)).toString();
         return { hash: hashOf(text), text, map: '', packages: [] };
       },
     }),
-    'simulated:machine/mailbox.js': () => mailboxes,
-    'simulated:machine/programs/load.js': () => ({
+    'simulated:node/machine/mailbox.js': () => mailboxes,
+    'simulated:node/machine/programs/load.js': () => ({
       // The only built-in state machine that is simulated comes from the thread's copy of the code, which has the mutants.
       loadProgram: async (program: Program) =>
-        'module' in program ? owner.load('logs/state/machine.js').default : evaluate(program.text),
+        'module' in program ? owner.load('apps/logs/state/machine.js').default : evaluate(program.text),
       rethrowExplained: (error: unknown) => Promise.reject(error),
     }),
     piscina: () => poolsOf(owner),

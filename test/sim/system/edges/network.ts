@@ -6,7 +6,7 @@ import type {
   Listener,
   ListenOptions,
   Transport,
-} from '../../../../src/links/transport/transport.ts';
+} from '../../../../src/net/links/transport/transport.ts';
 import type { Random } from '../../../../src/tools/stress/random.ts';
 import type { Schedule } from '../../schedule.ts';
 import type { Process } from './process.ts';

@@ -1,6 +1,7 @@
 /** An archive's store in memory. Requests take time, and a put that fails, or whose writer dies, may still arrive. */
-import type { Store } from '../../../../src/archive/store/store.ts';
-import { ScriptoriumError } from '../../../../src/errors.ts';
+
+import { ScriptoriumError } from '../../../../src/base/errors.ts';
+import type { Store } from '../../../../src/ops/archive/store/store.ts';
 import type { Process } from './process.ts';
 
 export class Bucket {

@@ -1,6 +1,6 @@
 /** Threads and message ports in virtual time. The shipped code on both of their sides runs as it is. */
 import { EventEmitter } from 'node:events';
-import type { Mailbox } from '../../../../src/machine/mailbox.ts';
+import type { Mailbox } from '../../../../src/node/machine/mailbox.ts';
 import { Process } from './process.ts';
 
 const MESSAGE_MILLIS = 0.02;
@@ -95,7 +95,7 @@ class Thread extends EventEmitter {
   run(mailbox: Mailbox): Promise<void> {
     const inside = this.#inside;
     (mailbox.port as unknown as Port).owner = inside;
-    return inside.later(START_MILLIS, () => inside.load('machine/thread.js').default(mailbox));
+    return inside.later(START_MILLIS, () => inside.load('node/machine/thread.js').default(mailbox));
   }
 
   async terminate(): Promise<void> {

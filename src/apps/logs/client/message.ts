@@ -1,0 +1,77 @@
+/** One delivery of a record to a consumer of a group. */
+import { checkArgument, integer, optionsCheck } from '../../../base/options.ts';
+import { GROUP_OPERATION, type Settle } from '../format/groups.ts';
+import type { LogRecord } from '../format/queries.ts';
+
+/** Options of `Message.release`. */
+export interface ReleaseOptions {
+  /**
+   * Milliseconds before the record is delivered again, up to 30 days.
+   * @defaultValue 0 ms
+   */
+  readonly delayMillis?: number;
+}
+
+type Send = (settlement: Pick<Settle, 'kind' | 'index' | 'token' | 'millis'>) => Promise<number>;
+
+const MAX_MILLIS = 30 * 24 * 3600 * 1000;
+export const ACK_MILLIS = integer(1, MAX_MILLIS);
+const checkReleaseOptions = optionsCheck<ReleaseOptions>({ delayMillis: integer(0, MAX_MILLIS) });
+
+/**
+ * A record that a consumer has received. Its methods resolve with false, and change nothing, if this delivery is stale:
+ * the record was acknowledged, given back, delivered again or moved to the dead-letter log.
+ */
+export class Message implements LogRecord {
+  readonly index: number;
+  readonly timestampMillis: number;
+  readonly bytes: Uint8Array;
+  /** How often the record was delivered, this time included. A delivery whose answer was lost counts too. */
+  readonly deliveries: number;
+  /** A fencing token for other systems: a later delivery of the record has a higher one. */
+  readonly token: number;
+  readonly #send: Send;
+
+  /** @internal */
+  constructor(record: LogRecord, deliveries: number, token: number, send: Send) {
+    this.index = record.index;
+    this.timestampMillis = record.timestampMillis;
+    this.bytes = record.bytes;
+    this.deliveries = deliveries;
+    this.token = token;
+    this.#send = send;
+  }
+
+  /**
+   * Says that the work is done. After true, the group never delivers the record again.
+   * @example if (!(await message.ack())) console.log('too late: somebody else has it');
+   * @throws GROUP_GONE, and like `LogService.propose`.
+   */
+  ack(): Promise<boolean> {
+    return this.#settle(GROUP_OPERATION.ack, 0);
+  }
+
+  /**
+   * Moves the deadline to `millis` from now, up to 30 days.
+   * @example await message.extend(60_000);
+   * @throws GROUP_GONE, BAD_OPTION, and like `LogService.propose`.
+   */
+  async extend(millis: number): Promise<boolean> {
+    checkArgument('millis', millis, ACK_MILLIS);
+    return await this.#settle(GROUP_OPERATION.extend, millis);
+  }
+
+  /**
+   * Gives the record back, to be delivered again. Until then it stays pending.
+   * @example await message.release({ delayMillis: 1000 * message.deliveries });
+   * @throws GROUP_GONE, BAD_OPTION, and like `LogService.propose`.
+   */
+  async release(options: ReleaseOptions = {}): Promise<boolean> {
+    checkReleaseOptions(options);
+    return await this.#settle(GROUP_OPERATION.release, options.delayMillis ?? 0);
+  }
+
+  async #settle(kind: Settle['kind'], millis: number): Promise<boolean> {
+    return (await this.#send({ kind, index: this.index, token: this.token, millis })) === 1;
+  }
+}

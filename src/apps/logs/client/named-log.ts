@@ -1,0 +1,265 @@
+/** One named log, as its writers and readers see it. */
+
+import { types } from 'node:util';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import {
+  checkArgument,
+  INDEX,
+  integer,
+  matching,
+  nested,
+  optionsCheck,
+  required,
+  SIGNAL,
+  TIME,
+} from '../../../base/options.ts';
+import type { CallOptions } from '../../../node/client/log-service.ts';
+import { encodeGroupNamesQuery } from '../format/groups.ts';
+import { type Cursor, type CursorMove, NAME, OPERATION } from '../format/operations.ts';
+import { decodeNames, decodeStatus, encodeStatus, type LogRecord, type LogStatus } from '../format/queries.ts';
+import { type Retention, TIER_OPERATION } from '../format/tiers.ts';
+import { ConsumerGroup, type GroupOptions } from './consumer-group.ts';
+import { pagesOfLog, recordsUntil } from './follow.ts';
+import type { FollowReads } from './follow-reads.ts';
+import { MAX_LIMIT, Position } from './position.ts';
+import { pagesUpToEnd } from './read.ts';
+import type { Sender } from './sender.ts';
+
+/** Options of every call that changes a log. */
+export interface FenceOptions {
+  /**
+   * The number that `acquire` gave this writer.
+   * @defaultValue none, which is refused once somebody has acquired the log
+   */
+  readonly fence?: number;
+}
+
+/** Options of `append` and `appendBatch`. */
+export interface AppendOptions extends FenceOptions {
+  /**
+   * Appends only if the record, or the first of a batch, gets this index. Otherwise rejects with INDEX_TAKEN and
+   * `nextIndex` in the error.
+   * @defaultValue any index
+   */
+  readonly at?: number;
+  /**
+   * A cursor to set in the same step: both take effect, or neither. Rejects with CURSOR_MOVED unless the cursor is at
+   * `from`, or without `from`, unless it moves forward.
+   * @defaultValue none
+   */
+  readonly cursor?: CursorMove;
+}
+
+/** Options of `read`. */
+export interface ReadOptions {
+  /**
+   * Index of the first record that is wanted.
+   * @defaultValue `firstIndex`
+   */
+  readonly from?: number;
+  /**
+   * Only records of this time or later by the cluster's clock: a Date, or milliseconds since 1970.
+   * @defaultValue any time
+   */
+  readonly since?: number | Date;
+  /**
+   * Maximum number of records.
+   * @defaultValue all
+   */
+  readonly limit?: number;
+}
+
+/** Options of `follow`. */
+export interface FollowOptions extends Pick<ReadOptions, 'from' | 'since'> {
+  /**
+   * Ends the iteration, without an error.
+   * @defaultValue none
+   */
+  readonly signal?: AbortSignal;
+}
+
+/** The way to the cluster that all logs of one client share. */
+export interface Access {
+  readonly sender: Sender;
+  readonly follows: FollowReads;
+  read(query: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
+}
+
+const LOG_NAME = matching('1 to 200 characters of ASCII without spaces', NAME);
+const POSITION = integer(0);
+const CURSOR_RULES = { name: required(LOG_NAME), position: required(POSITION) };
+const checkCursor = optionsCheck<Cursor>(CURSOR_RULES);
+const checkCursorMove = optionsCheck<CursorMove>({ ...CURSOR_RULES, from: POSITION });
+const checkRetention = optionsCheck<Retention>({ maxAgeMillis: integer(1), maxBytes: integer(1) });
+const checkFenceOptions = optionsCheck<FenceOptions>({ fence: integer(0) });
+const checkAppendOptions = optionsCheck<AppendOptions>({
+  at: INDEX,
+  fence: integer(0),
+  cursor: nested(checkCursorMove),
+});
+const checkReadOptions = optionsCheck<ReadOptions>({ from: INDEX, since: TIME, limit: integer(1, MAX_LIMIT) });
+const checkFollowOptions = optionsCheck<FollowOptions>({ from: INDEX, since: TIME, signal: SIGNAL });
+
+/** One log of `NamedLogs`. Indexes start at 1 and have no gaps. */
+export class NamedLog {
+  readonly name: string;
+  readonly #access: Access;
+
+  /** @internal */
+  constructor(name: string, access: Access) {
+    checkArgument('name', name, LOG_NAME);
+    this.name = name;
+    this.#access = access;
+  }
+
+  /**
+   * Appends one record of almost 1 MiB at most, and resolves with its index once a quorum of scribes has fsynced it.
+   * Copies it before returning.
+   * @example const index = await orders.append(Buffer.from('created'), { at: 1 });
+   * @throws INDEX_TAKEN, CURSOR_MOVED, FENCED, FULL, TOO_LARGE, BAD_OPTION, and like `LogService.propose`.
+   */
+  append(bytes: Uint8Array, options?: AppendOptions): Promise<number> {
+    if (Array.isArray(bytes)) return Promise.reject(badOption('append takes one record; use appendBatch'));
+    return this.appendBatch([bytes], options);
+  }
+
+  /**
+   * Appends several records, all or none, and resolves with the index of the first one. Together they have almost 1 MiB
+   * at most. An empty batch only checks `at` and `fence`, and sets `cursor`.
+   * @example const first = await orders.appendBatch([Buffer.from('paid'), Buffer.from('shipped')]);
+   * @throws INDEX_TAKEN, CURSOR_MOVED, FENCED, FULL, TOO_LARGE, BAD_OPTION, and like `LogService.propose`.
+   */
+  appendBatch(records: readonly Uint8Array[], options: AppendOptions = {}): Promise<number> {
+    // Not `async`: a second promise for each append shows in the throughput.
+    try {
+      if (!Array.isArray(records)) throw badOption('a batch must be an array of records');
+      if (!records.every(types.isUint8Array))
+        throw badOption('a record must be a Uint8Array, such as Buffer.from(text)');
+      checkAppendOptions(options);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+    const { at = 0, fence = 0, cursor = null } = options;
+    return this.#access.sender.ask({ kind: OPERATION.append, log: this.name, at, fence, cursor, records });
+  }
+
+  /**
+   * Makes the caller the only one who can change the log. Resolves with the number that its calls must carry as
+   * `fence`. From now on, every change with an older number or with none is refused with FENCED.
+   * @example await orders.append(Buffer.from('mine'), { fence: await orders.acquire() });
+   * @throws FULL, and like `LogService.propose`.
+   */
+  acquire(): Promise<number> {
+    return this.#access.sender.ask({ kind: OPERATION.acquire, log: this.name });
+  }
+
+  /**
+   * Remembers under a name how far a reader has come. `status` has all cursors. Position 0 removes the cursor.
+   * @example await orders.setCursor('mailer', 3);
+   * @throws FENCED; FULL, also beyond 1,000 cursors in a log; BAD_OPTION, and like `LogService.propose`.
+   */
+  async setCursor(name: string, position: number, options: FenceOptions = {}): Promise<void> {
+    const cursor = { name, position };
+    checkCursor(cursor);
+    await this.#access.sender.ask({ kind: OPERATION.setCursor, log: this.name, fence: fenceIn(options), cursor });
+  }
+
+  /**
+   * Drops the records up to and including `index`, which frees their space. An index above `lastIndex` drops all.
+   * @example await orders.truncatePrefix(100);
+   * @throws FENCED, BAD_OPTION, and like `LogService.propose`.
+   */
+  async truncatePrefix(index: number, options: FenceOptions = {}): Promise<void> {
+    checkArgument('index', index, POSITION);
+    await this.#access.sender.ask({
+      kind: OPERATION.truncatePrefix,
+      log: this.name,
+      fence: fenceIn(options),
+      upTo: index,
+    });
+  }
+
+  /**
+   * Has old records dropped from now on, by age, by size, or by whichever comes first. Replaces the retention that the log
+   * had; `{}` keeps all. `status` shows it.
+   * @example await orders.setRetention({ maxAgeMillis: 7 * 86_400_000, maxBytes: 2 ** 30 });
+   * @throws FENCED, FULL, BAD_OPTION, and like `LogService.propose`.
+   */
+  async setRetention(retention: Retention, options: FenceOptions = {}): Promise<void> {
+    checkRetention(retention);
+    const fence = fenceIn(options);
+    await this.#access.sender.ask({ kind: TIER_OPERATION.setRetention, log: this.name, fence, retention });
+  }
+
+  /**
+   * Removes the log with its fence, cursors and groups. If something is appended later, its indexes begin at 1 again.
+   * @example await orders.delete();
+   * @throws FENCED, BAD_OPTION, and like `LogService.propose`.
+   */
+  async delete(options: FenceOptions = {}): Promise<void> {
+    await this.#access.sender.ask({ kind: OPERATION.delete, log: this.name, fence: fenceIn(options) });
+  }
+
+  /**
+   * The consumer group of that name: its consumers share the records of this log. This call does not ask the cluster.
+   * @example const mail = orders.group('mail', { ackMillis: 60_000, maxDeliveries: 5, deadLetter: 'failed' });
+   * @throws BAD_OPTION.
+   */
+  group(name: string, options: GroupOptions = {}): ConsumerGroup {
+    return new ConsumerGroup(this.name, name, options, this.#access);
+  }
+
+  /**
+   * The names of the log's consumer groups.
+   * @example for (const name of await orders.groups()) console.log(name, await orders.group(name).status());
+   * @throws DEADLINE_BEFORE_SEND and others, like `LogService.read`.
+   */
+  async groups(): Promise<readonly string[]> {
+    return decodeNames(await this.#access.read(encodeGroupNamesQuery(this.name)));
+  }
+
+  /**
+   * The indexes, fence and cursors of the log. A log that nobody has written to is like an empty one.
+   * @example const { firstIndex, lastIndex, cursors } = await orders.status();
+   * @throws DEADLINE_BEFORE_SEND and others, like `LogService.read`.
+   */
+  async status(): Promise<LogStatus> {
+    return decodeStatus(await this.#access.read(encodeStatus(this.name)));
+  }
+
+  /**
+   * Yields records in order, up to the one that was last when the first answer came. Asks for about 1 MiB at a time,
+   * one answer ahead in a long read, and each answer is linearizable.
+   * @example for await (const { index, bytes } of orders.read({ from: 2, limit: 10 })) console.log(index, bytes);
+   * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted meanwhile; BEYOND_TAIL if
+   * `from` is above `lastIndex + 1`; BAD_OPTION, and like `LogService.read`.
+   */
+  async *read(options: ReadOptions = {}): AsyncGenerator<LogRecord, void> {
+    checkReadOptions(options);
+    const read = (query: Uint8Array): Promise<Uint8Array> => this.#access.read(query);
+    for await (const records of pagesUpToEnd(read, positionIn(this.name, options), options.limit ?? MAX_LIMIT))
+      for (const record of records) yield record;
+  }
+
+  /**
+   * Yields records in order and waits for new ones, until `signal` is aborted or the log is closed. The worker sends a
+   * record as soon as it has applied it. Outlives elections and the loss of workers. The log need not exist yet.
+   * @example for await (const { index, bytes } of orders.follow({ from: 2, signal })) console.log(index, bytes);
+   * @throws RANGE_GONE, LOG_DELETED and BEYOND_TAIL like `read`; BAD_OPTION, CLOSED.
+   */
+  async *follow(options: FollowOptions = {}): AsyncGenerator<LogRecord, void> {
+    checkFollowOptions(options);
+    const position = positionIn(this.name, options);
+    yield* recordsUntil(options.signal, (signal) => pagesOfLog(this.#access.follows, position, signal));
+  }
+}
+
+function fenceIn(options: FenceOptions): number {
+  checkFenceOptions(options);
+  return options.fence ?? 0;
+}
+
+const positionIn = (log: string, { from = 0, since = 0 }: ReadOptions): Position =>
+  new Position(log, from, Number(since));
+
+const badOption = (message: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', message);

@@ -1,0 +1,91 @@
+/** The client of named logs: hands out single logs, which share one way to the cluster. */
+
+import { checkArgument, matching, optionsCheck, withMethods } from '../../../base/options.ts';
+import { CALL_RULES, type LogService } from '../../../node/client/log-service.ts';
+import { NAME_OR_NOTHING } from '../format/operations.ts';
+import { decodeNames, encodeList } from '../format/queries.ts';
+import { recordsUntil } from './follow.ts';
+import { FollowReads } from './follow-reads.ts';
+import { type Access, NamedLog } from './named-log.ts';
+import {
+  checkPrefixFollowOptions,
+  type NamedRecord,
+  PrefixFollower,
+  type PrefixFollowOptions,
+} from './prefix-follower.ts';
+import { type LogsOptions, Sender } from './sender.ts';
+
+/** Options of `NamedLogs.list`. */
+export interface ListOptions {
+  /**
+   * Only names that begin with this.
+   * @defaultValue `''`
+   */
+  readonly prefix?: string;
+  /**
+   * Only names that come after this one.
+   * @defaultValue `''`
+   */
+  readonly after?: string;
+}
+
+const SERVICE = withMethods('a Client or a WorkerNode', 'propose', 'read');
+const PART_OF_NAME = matching('up to 200 characters of ASCII without spaces', NAME_OR_NOTHING);
+const checkOptions = optionsCheck<LogsOptions>({ deadlineMillis: CALL_RULES.deadlineMillis });
+const checkListOptions = optionsCheck<ListOptions>({ prefix: PART_OF_NAME, after: PART_OF_NAME });
+
+/** The named logs of a cluster whose workers run the state machine `NAMED_LOGS`. */
+export class NamedLogs {
+  readonly #access: Access;
+
+  /**
+   * `service` is a `Client` or a `WorkerNode`. Appends that wait at the same time travel in one command, so share this
+   * object.
+   * @example const logs = new NamedLogs(client, { deadlineMillis: 10_000 });
+   * @throws BAD_OPTION.
+   */
+  constructor(service: LogService, options: LogsOptions = {}) {
+    checkArgument('service', service, SERVICE);
+    checkOptions(options);
+    const read: Access['read'] = (query, own) => service.read(query, { ...options, ...own });
+    this.#access = { sender: new Sender(service, options), follows: new FollowReads(service, options), read };
+  }
+
+  /**
+   * The log of that name: 1 to 200 characters of ASCII without spaces. A log exists as soon as something is written to
+   * it. This call does not ask the cluster.
+   * @example const orders = logs.log('orders');
+   * @throws BAD_OPTION.
+   */
+  log(name: string): NamedLog {
+    return new NamedLog(name, this.#access);
+  }
+
+  /**
+   * Yields the names of logs in order. Asks for 1,000 at a time.
+   * @example for await (const name of logs.list({ prefix: 'order-' })) console.log(name);
+   * @throws BAD_OPTION, and like `LogService.read`.
+   */
+  async *list(options: ListOptions = {}): AsyncGenerator<string, void> {
+    checkListOptions(options);
+    const { prefix = '', after = '' } = options;
+    for (let last = after; ; ) {
+      const names = decodeNames(await this.#access.read(encodeList(prefix, last)));
+      if (names.length === 0) return;
+      for (const name of names) yield name;
+      last = names.at(-1) as string;
+    }
+  }
+
+  /**
+   * Yields the records of all logs whose names begin with `prefix`, also of those that are made later, and waits for
+   * new ones until `signal` is aborted. The records of each log come in order; between logs there is no order.
+   * @example for await (const { log, index } of logs.follow({ prefix: 'order-', signal })) console.log(log, index);
+   * @throws RANGE_GONE, LOG_DELETED and BEYOND_TAIL unless there is `onGap`; BAD_OPTION, CLOSED.
+   */
+  async *follow(options: PrefixFollowOptions = {}): AsyncGenerator<NamedRecord, void> {
+    checkPrefixFollowOptions(options);
+    const follower = new PrefixFollower(this.#access.follows, options);
+    yield* recordsUntil(options.signal, (signal) => follower.pages(signal));
+  }
+}

@@ -1,0 +1,147 @@
+/** Follows all logs whose names begin alike. Reads only those that a worker names as changed. */
+import type { ScriptoriumError } from '../../../base/errors.ts';
+import {
+  FUNCTION,
+  INDEX,
+  integer,
+  matching,
+  optionsCheck,
+  required,
+  rule,
+  SIGNAL,
+  TIME,
+} from '../../../base/options.ts';
+import { NO_MARK } from '../format/changes.ts';
+import { NAME, NAME_OR_NOTHING } from '../format/operations.ts';
+import { decodeNames, encodeList, type LogRecord, type Page } from '../format/queries.ts';
+import { type FollowReads, WAIT_MILLIS } from './follow-reads.ts';
+import { Position } from './position.ts';
+
+/** Where a record is. */
+export interface RecordId {
+  /** The name of its log. */
+  readonly log: string;
+  /** Tells the log from one of the same name that is made after its deletion. */
+  readonly logId: number;
+  readonly index: number;
+}
+
+/** What `NamedLogs.follow` yields. */
+export interface NamedRecord extends LogRecord, RecordId {}
+
+/** Options of `NamedLogs.follow`. */
+export interface PrefixFollowOptions {
+  /**
+   * Only logs whose names begin with this.
+   * @defaultValue `''`
+   */
+  readonly prefix?: string;
+  /**
+   * The last record that was handled in each log. Other logs are read from their oldest record.
+   * @defaultValue none
+   */
+  readonly after?: Iterable<RecordId>;
+  /**
+   * Only records of this time or later by the cluster's clock: a Date, or milliseconds since 1970.
+   * @defaultValue any time
+   */
+  readonly since?: number | Date;
+  /**
+   * Gets the error if a log was deleted or trimmed under the follower, which then goes on with what the log has now.
+   * @defaultValue none: the error is thrown
+   */
+  readonly onGap?: (log: string, error: ScriptoriumError) => void;
+  /**
+   * Ends the iteration, without an error.
+   * @defaultValue none
+   */
+  readonly signal?: AbortSignal;
+}
+
+/** Logs that are read at a time. A follower holds no more pages than this. */
+const READ_AHEAD = 8;
+
+export const checkPrefixFollowOptions = optionsCheck<PrefixFollowOptions>({
+  prefix: matching('up to 200 characters of ASCII without spaces', NAME_OR_NOTHING),
+  after: rule('an iterable of records', (value) => typeof value === 'object' && Symbol.iterator in Object(value)),
+  since: TIME,
+  onGap: FUNCTION,
+  signal: SIGNAL,
+});
+const checkRecordId = optionsCheck<RecordId>({
+  log: required(matching('1 to 200 characters of ASCII without spaces', NAME)),
+  logId: required(INDEX),
+  index: required(integer(0)),
+});
+
+export class PrefixFollower {
+  readonly #reads: FollowReads;
+  readonly #prefix: string;
+  readonly #sinceMillis: number;
+  readonly #onGap: PrefixFollowOptions['onGap'];
+  readonly #positions = new Map<string, Position>();
+  /** Logs that may have something new. One that has more than a page goes to the end, so none holds up the others. */
+  #due = new Set<string>();
+
+  constructor(reads: FollowReads, { prefix = '', after = [], since = 0, onGap }: PrefixFollowOptions) {
+    this.#reads = reads;
+    this.#prefix = prefix;
+    this.#sinceMillis = Number(since);
+    this.#onGap = onGap;
+    for (const record of after) {
+      const { log, logId, index } = Object(record) as RecordId;
+      checkRecordId({ log, logId, index });
+      if (log.startsWith(prefix)) this.#positions.set(log, new Position(log, index + 1, this.#sinceMillis, logId));
+    }
+  }
+
+  async *pages(signal: AbortSignal): AsyncGenerator<readonly NamedRecord[], void> {
+    for (let mark = NO_MARK; ; ) {
+      const waitMillis = this.#due.size === 0 ? WAIT_MILLIS : 0;
+      const changes = await this.#reads.changes({ prefix: this.#prefix, mark, waitMillis }, signal);
+      for (const log of changes.logs ?? (await this.#allLogs(signal))) this.#due.add(log);
+      // A log that is made after the start must be read from its first record, not from the oldest that is left.
+      yield* this.#round(mark === NO_MARK ? 0 : 1, signal);
+      mark = changes.mark;
+    }
+  }
+
+  /** Those that exist, and those that did. */
+  async #allLogs(signal: AbortSignal): Promise<readonly string[]> {
+    const logs: string[] = [];
+    for (;;) {
+      const names = decodeNames(await this.#reads.ask(encodeList(this.#prefix, logs.at(-1) ?? ''), signal));
+      if (names.length === 0) return logs.concat([...this.#positions.keys()]);
+      logs.push(...names);
+    }
+  }
+
+  /** Reads one page of each log that is due. `from`: where to begin in a log that was not seen before. */
+  async *#round(from: number, signal: AbortSignal): AsyncGenerator<readonly NamedRecord[], void> {
+    const logs = [...this.#due];
+    this.#due = new Set();
+    for (let start = 0; start < logs.length; start += READ_AHEAD) {
+      const positions = logs
+        .slice(start, start + READ_AHEAD)
+        .map((log) => this.#positions.get(log) ?? new Position(log, from, this.#sinceMillis));
+      const pages = await Promise.all(positions.map((position) => this.#reads.page(position, signal)));
+      for (const [at, position] of positions.entries()) yield this.#take(position, pages[at] as Page);
+    }
+  }
+
+  #take(position: Position, page: Page): readonly NamedRecord[] {
+    const { log } = position;
+    const gap = position.gapBefore(page);
+    if (gap !== null && this.#onGap !== undefined) {
+      this.#onGap(log, gap);
+      this.#positions.set(log, new Position(log, page.firstIndex, this.#sinceMillis, page.id));
+      this.#due.add(log);
+      return [];
+    }
+    position.pass(page);
+    if (page.id === 0) this.#positions.delete(log);
+    else this.#positions.set(log, position);
+    if (page.end < page.nextIndex) this.#due.add(log);
+    return page.records.map((record) => ({ ...record, log, logId: page.id }));
+  }
+}

@@ -1,0 +1,135 @@
+/**
+ * Sends operations that are waiting at the same time as one command. So a thousand appends cost the cluster little more
+ * than one, and each of them still has its own answer.
+ */
+
+import { systemClock } from '../../../base/clock.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
+import type { LogService } from '../../../node/client/log-service.ts';
+import { CommandBuilder } from '../format/command-builder.ts';
+import { isGroupKind } from '../format/groups.ts';
+import {
+  type Answer,
+  decodeAnswers,
+  encodeOperation,
+  MAX_OPERATIONS,
+  OPERATION,
+  type Operation,
+  STATUS,
+} from '../format/operations.ts';
+import { STREAM_STATUS } from '../format/streams.ts';
+import { groupRefusal } from './group-refusals.ts';
+
+/** Options of `NamedLogs`. */
+export interface LogsOptions {
+  /**
+   * Milliseconds that each call waits for its answer: 1 to 600000. Appends travel together, so they have one deadline.
+   * @defaultValue 5000 ms
+   */
+  readonly deadlineMillis?: number;
+}
+
+interface Waiting {
+  resolve(answer: Answer): void;
+  reject(error: unknown): void;
+}
+
+/** Where an operation is encoded before it is copied to its command. A buffer for each would cost more than the encoding. */
+const SCRATCH = Buffer.allocUnsafeSlow(16 * 1024);
+
+export class Sender {
+  readonly #service: LogService;
+  readonly #options: LogsOptions;
+  #waiting: Waiting[] = [];
+  readonly #command = new CommandBuilder();
+  /** Whether appends are waiting. They travel apart from the rest, which must pass when the leader's memory is full. */
+  #areAppends = false;
+
+  constructor(service: LogService, options: LogsOptions) {
+    this.#service = service;
+    this.#options = options;
+  }
+
+  /** Resolves with the value of the answer, or rejects with the refusal. Encodes the operation before it returns. */
+  ask(operation: Operation): Promise<number> {
+    return new Promise((resolve, reject) => {
+      const isAppend = operation.kind === OPERATION.append;
+      this.#add(encodeOperation(operation, SCRATCH), isAppend, {
+        resolve: (answer) =>
+          answer.status === STATUS.done ? resolve(answer.value) : reject(refusalOf(operation, answer)),
+        reject,
+      });
+    });
+  }
+
+  /** Resolves with the answer to an encoded operation, also if that is a refusal. `isAppend`: it needs memory. */
+  send(operation: Uint8Array, isAppend: boolean): Promise<Answer> {
+    return new Promise((resolve, reject) => this.#add(operation, isAppend, { resolve, reject }));
+  }
+
+  #add(operation: Uint8Array, isAppend: boolean, waiting: Waiting): void {
+    if (operation.length > MAX_ENTRY_BYTES) throw tooLarge(operation);
+    const bytes = this.#command.length + operation.length;
+    const fits = bytes <= MAX_ENTRY_BYTES && this.#waiting.length < MAX_OPERATIONS;
+    if (!fits || isAppend !== this.#areAppends) this.#depart();
+    this.#areAppends = isAppend;
+    if (this.#waiting.length === 0) systemClock.afterThis(() => this.#depart());
+    this.#command.add(operation);
+    this.#waiting.push(waiting);
+  }
+
+  #depart(): void {
+    if (this.#waiting.length === 0) return; // a full command has left before its turn
+    const [command, sent] = [this.#command.take(), this.#waiting];
+    this.#waiting = [];
+    this.#service
+      .propose(command, { ...this.#options, evenIfFull: !this.#areAppends })
+      .then(({ result }) => decodeAnswers(result, sent.length))
+      .then(
+        (answers) => {
+          for (const [position, { resolve }] of sent.entries()) resolve(answers[position] as Answer);
+        },
+        (error: unknown) => {
+          for (const { reject } of sent) reject(inDoubt(error));
+        },
+      );
+  }
+}
+
+/** The command was applied, but its answers are lost. They may have been refusals. */
+export const inDoubt = (error: unknown): unknown =>
+  isScriptoriumError(error) && error.outcome === 'executed'
+    ? new ScriptoriumError(error.code, error.message, { outcome: 'unknown', cause: error })
+    : error;
+
+const tooLarge = ({ length }: Uint8Array): ScriptoriumError =>
+  new ScriptoriumError(
+    'TOO_LARGE',
+    `the records of an append take ${length} bytes, the bound is ${MAX_ENTRY_BYTES}; split them`,
+  );
+
+function refusalOf(operation: Operation, { status, value }: Answer): ScriptoriumError {
+  const log = 'log' in operation ? operation.log : '';
+  if (isGroupKind(status)) return groupRefusal(log, { status, value });
+  if (operation.kind === OPERATION.append && status === STATUS.indexTaken) {
+    const message = `the next record of ${log} gets index ${value}, not ${operation.at}`;
+    return new ScriptoriumError('INDEX_TAKEN', message, { nextIndex: value });
+  }
+  if (operation.kind === OPERATION.append && status === STATUS.cursorMoved) {
+    const { name, position, from = `before ${position}` } = operation.cursor ?? { name: '', position: 0 };
+    return new ScriptoriumError('CURSOR_MOVED', `the cursor ${name} of ${log} is at ${value}, not ${from}`);
+  }
+  if ('fence' in operation && status === STATUS.fenced)
+    return new ScriptoriumError(
+      'FENCED',
+      operation.fence
+        ? `the fence of ${log} is ${value || 'none'}, not ${operation.fence}`
+        : `a writer has acquired ${log}, so a change needs the fence that acquire() gave it`,
+    );
+  if (status === STREAM_STATUS.closed) return new ScriptoriumError('LOG_CLOSED', `${log} is closed`);
+  if (status === STREAM_STATUS.notJson)
+    return new ScriptoriumError('BAD_OPTION', `${log} is a JSON stream: each record must be one JSON value in UTF-8`);
+  const what = status === STATUS.full ? `there are ${value} named logs` : `${log} has ${value} cursors`;
+  return new ScriptoriumError('FULL', `${what}, which is the most that is allowed`);
+}

@@ -1,0 +1,134 @@
+/** Gets the records of a log, wherever they are: from the state machine, from the cache, or from the scribes. */
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import type { PackStore } from '../../../net/rpc/packs.ts';
+import { ByteReader } from '../../../wire/byte-reader.ts';
+import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { decodePackedPage, PAGE_BYTES, type PackedPage } from '../format/packed-page.ts';
+import { encodeRead, type ReadQuery } from '../format/queries.ts';
+import { recordAfter, recordTime } from '../format/records.ts';
+import type { Extent } from '../format/tiers.ts';
+import type { Ask, LogHost } from './host.ts';
+import { recordsOf } from './tiers/load-extents.ts';
+import { PackCache } from './tiers/pack-cache.ts';
+
+/** Pages that are being put together from packs. Further readers wait, and hold nothing meanwhile. */
+const MAX_PACKED_READS = 16;
+const BARRIER_MILLIS = 5000;
+const INDEX_BYTES = 8;
+
+export class PageReader {
+  readonly #cache: PackCache;
+  readonly #barrier: LogHost['barrier'];
+  readonly #waiting: (() => void)[] = [];
+  #reading = 0;
+
+  constructor(packs: PackStore, barrier: LogHost['barrier']) {
+    this.#cache = new PackCache(packs);
+    this.#barrier = barrier;
+  }
+
+  /** Resolves with an encoded `Page`, at once even if it is empty. `ask` puts the questions to the state machine. */
+  async page(query: ReadQuery, ask: Ask): Promise<Uint8Array> {
+    let answer: Uint8Array | null = await ask(encodeRead(query));
+    if (decodePackedPage(answer) === null) return answer;
+    if (this.#reading < MAX_PACKED_READS) this.#reading++;
+    else {
+      answer = null;
+      await new Promise<void>((resolve) => this.#waiting.push(resolve));
+    }
+    try {
+      return await this.#resolve(answer ?? (await ask(encodeRead(query))), query, ask);
+    } finally {
+      const next = this.#waiting.shift();
+      if (next === undefined) this.#reading--;
+      else next();
+    }
+  }
+
+  /** A pack may be emptied and deleted while it is read. It is only missing if the newest state still names it. */
+  async #resolve(first: Uint8Array, query: ReadQuery, ask: Ask): Promise<Uint8Array> {
+    let failure: Failure | null = null;
+    for (let answer = first; ; answer = await ask(encodeRead(query))) {
+      const packed = decodePackedPage(answer);
+      if (packed === null) return answer;
+      const pack = failure?.pack;
+      if (failure !== null && packed.extents.some((extent) => extent.pack === pack)) throw unreadable(query, failure);
+      const outcome = await this.#assemble(packed, query);
+      if (outcome instanceof Uint8Array) return outcome;
+      failure = outcome;
+      await this.#barrier(BARRIER_MILLIS);
+    }
+  }
+
+  async #assemble({ extents, head, tail }: PackedPage, query: ReadQuery): Promise<Uint8Array | Failure> {
+    const page = new PageBuilder(head, query);
+    const wanted = extents.filter(({ firstIndex }) => firstIndex - page.start < query.limit);
+    for (const extent of wanted) this.#cache.readAhead(extent);
+    let end = 0;
+    for (const extent of extents) {
+      // Ending where an extent ends lets each page of a sequential reader be one read of a pack.
+      if (page.isFull || (page.bytes > 0 && page.bytes + extent.bytes > PAGE_BYTES)) return page.encode();
+      try {
+        page.add(extent.firstIndex, recordsOf(extent, await this.#cache.read(extent)));
+      } catch (error) {
+        return { pack: extent.pack, error };
+      }
+      end = extent.firstIndex + extent.count;
+    }
+    page.add(end, tail);
+    return page.encode();
+  }
+}
+
+interface Failure extends Pick<Extent, 'pack'> {
+  readonly error: unknown;
+}
+
+/** To a reader, RANGE_GONE would mean that the records were dropped on purpose. */
+function unreadable({ log }: ReadQuery, { pack, error }: Failure): unknown {
+  if (!isScriptoriumError(error) || error.code !== 'RANGE_GONE') return error;
+  return new ScriptoriumError('CORRUPT', `no scribe has pack ${pack}, which holds records of ${log}`, { cause: error });
+}
+
+/** Takes consecutive records, and keeps those that a query wants. */
+class PageBuilder {
+  /** Index of the first record of the page, as far as it is known. */
+  start: number;
+  bytes = 0;
+  readonly #head: Uint8Array;
+  readonly #parts: Uint8Array[] = [];
+  readonly #sinceMillis: number;
+  #left: number;
+
+  constructor(head: Uint8Array, { limit, sinceMillis }: ReadQuery) {
+    this.#head = head.subarray(0, -INDEX_BYTES);
+    this.start = new ByteReader(head, this.#head.length).u64();
+    this.#sinceMillis = sinceMillis;
+    this.#left = limit;
+  }
+
+  get isFull(): boolean {
+    return this.#left === 0 || this.bytes >= PAGE_BYTES;
+  }
+
+  add(firstIndex: number, records: Uint8Array): void {
+    let at = 0;
+    if (this.bytes === 0 && records.length > 0) {
+      let index = firstIndex;
+      for (; at < records.length && (index < this.start || recordTime(records, at) < this.#sinceMillis); index++)
+        at = recordAfter(records, at);
+      this.start = index;
+    }
+    let end = at;
+    for (; end < records.length && this.#left > 0 && this.bytes + end - at < PAGE_BYTES; this.#left--)
+      end = recordAfter(records, end);
+    this.#parts.push(records.subarray(at, end));
+    this.bytes += end - at;
+  }
+
+  encode(): Uint8Array {
+    const start = new ByteWriter(INDEX_BYTES);
+    start.u64(this.start);
+    return Buffer.concat([this.#head, start.written(), ...this.#parts]);
+  }
+}

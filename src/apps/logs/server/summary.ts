@@ -1,0 +1,124 @@
+/**
+ * Keeps the summary of the named logs that `status` shows. Once a second it measures a sample of the logs that have
+ * changed, and the next slice of all. It stops when it has seen every log since the last change.
+ */
+import { type Clock, idleClock } from '../../../base/clock.ts';
+import type { LogFigures, LogsStatus } from '../../../net/status/logs-status.ts';
+import { decodeSurvey, encodeSurveyQuery, type LogSize, MAX_SURVEYED_LOGS, TOP_LOGS } from '../format/survey.ts';
+import type { Ask } from './host.ts';
+
+const REFRESH_MILLIS = 1000;
+/** How many calls of `applied` are kept between two refreshes, at most. */
+const MAX_SAMPLES = 32;
+
+/** Gets the figures of a feature. It is called at each refresh, so never while the logs are idle. */
+export type SummaryPart = () => Promise<Partial<LogsStatus>>;
+
+export class LogSummary {
+  #status: LogsStatus = { count: 0, bytes: 0, largest: [], busiest: [] };
+  readonly #ask: Ask;
+  readonly #parts: readonly SummaryPart[];
+  readonly #clock: Pick<Clock, 'now' | 'setTimer'>;
+  /** Every `stride`th list of changed logs since the last refresh. */
+  #sample = { lists: [] as string[], stride: 1, seen: 0 };
+  /** The pass over all logs: how far it has come, and whether another must follow it. */
+  readonly #pass = { after: '', bytes: 0, isOutdated: false };
+  /** The first pass does not pause between slices. */
+  #hasPassed = false;
+  #measured = { at: 0, sizes: new Map<string, LogSize>() };
+  /** Null unless a refresh is due or running. */
+  #cancel: (() => void) | null = null;
+  #isStopped = false;
+
+  constructor(ask: Ask, parts: readonly SummaryPart[], clock: Pick<Clock, 'now' | 'setTimer'> = idleClock) {
+    this.#ask = ask;
+    this.#parts = parts;
+    this.#clock = clock;
+    this.#schedule(0);
+  }
+
+  get status(): LogsStatus {
+    return this.#status;
+  }
+
+  /** See `LogServer.applied`. Every write passes here, so the names are only taken apart later. */
+  applied(names: string): void {
+    const sample = this.#sample;
+    if (sample.seen++ % sample.stride === 0 && sample.lists.push(names) === MAX_SAMPLES) {
+      sample.lists = sample.lists.filter((_, position) => position % 2 === 0);
+      sample.stride *= 2;
+    }
+    this.#pass.isOutdated = true;
+    if (this.#cancel === null) this.#schedule(REFRESH_MILLIS);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#cancel?.();
+  }
+
+  #schedule(millis: number): void {
+    if (this.#isStopped) return;
+    this.#cancel = this.#clock.setTimer(millis, async () => {
+      // A state machine that does not answer shows in the status by itself.
+      const hasFailed = await this.#refresh().then(
+        () => false,
+        () => true,
+      );
+      this.#cancel = null;
+      const { after, isOutdated } = this.#pass;
+      if (hasFailed || after !== '' || isOutdated || this.#status.busiest.length > 0)
+        this.#schedule(after !== '' && !this.#hasPassed && !hasFailed ? 0 : REFRESH_MILLIS);
+    });
+  }
+
+  async #refresh(): Promise<void> {
+    const pass = this.#pass;
+    if (pass.after === '') Object.assign(pass, { bytes: 0, isOutdated: false });
+    const query = encodeSurveyQuery({ after: pass.after, names: this.#takeCandidates() });
+    const { count, sliceBytes, last, sizes } = decodeSurvey(await this.#ask(query));
+    pass.bytes += sliceBytes;
+    pass.after = last;
+    this.#hasPassed ||= last === '';
+    const figures = this.#figuresOf(sizes);
+    this.#status = {
+      ...this.#status,
+      count,
+      bytes: last === '' || !this.#hasPassed ? pass.bytes : this.#status.bytes,
+      largest: topOf(figures, 'bytes'),
+      busiest: topOf(figures, 'recordsPerSecond'),
+    };
+    for (const part of this.#parts) {
+      const more = await part();
+      this.#status = { ...this.#status, ...more };
+    }
+  }
+
+  /** The logs that are shown now, and those that have changed most often in the sample. */
+  #takeCandidates(): readonly string[] {
+    const counts = new Map<string, number>();
+    for (const list of this.#sample.lists)
+      for (const name of list.split(' ')) if (name !== '') counts.set(name, (counts.get(name) ?? 0) + 1);
+    this.#sample = { lists: [], stride: 1, seen: 0 };
+    const shown = [...this.#status.largest, ...this.#status.busiest].map(({ name }) => name);
+    const changed = [...counts].sort(([, one], [, other]) => other - one).slice(0, MAX_SURVEYED_LOGS - shown.length);
+    return [...new Set([...shown, ...changed.map(([name]) => name)])];
+  }
+
+  #figuresOf(sizes: readonly LogSize[]): readonly LogFigures[] {
+    const before = this.#measured;
+    this.#measured = { at: this.#clock.now(), sizes: new Map(sizes.map((size) => [size.name, size])) };
+    const seconds = Math.max(REFRESH_MILLIS, this.#measured.at - before.at) / 1000;
+    return [...this.#measured.sizes.values()].map(({ name, id, firstIndex, nextIndex, bytes }) => {
+      const earlier = before.sizes.get(name);
+      const appended = earlier?.id === id ? nextIndex - earlier.nextIndex : 0;
+      return { name, records: nextIndex - firstIndex, bytes, recordsPerSecond: Math.ceil(appended / seconds) };
+    });
+  }
+}
+
+const topOf = (figures: readonly LogFigures[], by: 'bytes' | 'recordsPerSecond'): readonly LogFigures[] =>
+  figures
+    .filter((log) => log[by] > 0)
+    .sort((one, other) => other[by] - one[by] || (one.name < other.name ? -1 : 1))
+    .slice(0, TOP_LOGS);

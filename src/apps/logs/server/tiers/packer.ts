@@ -1,0 +1,259 @@
+/**
+ * The leader's job of moving records to the scribes and keeping the packs tidy. It works in rounds, one pack at a time,
+ * and sleeps while nothing is due. It keeps nothing that matters: a new leader starts from the state machine's catalog.
+ */
+import { systemClock } from '../../../../base/clock.ts';
+import { type Catalog, decodeCatalog, encodeCatalogQuery } from '../../format/catalog.ts';
+import { decodePlan, encodePlanQuery, SWEEP_START, type SweepPosition } from '../../format/plans.ts';
+import { TIER_OPERATION } from '../../format/tiers.ts';
+import type { LogHost } from '../host.ts';
+import { Draft, type DraftHost, send } from './draft.ts';
+import { extentBytesOf, maxTailBytesOf, tickMillisOf } from './packing.ts';
+import { Throttle } from './throttle.ts';
+import { Victims } from './victims.ts';
+
+export type PackerHost = DraftHost & Pick<LogHost, 'readApplied' | 'leads' | 'loggedMillis' | 'cold' | 'log'>;
+
+type Job = 'reading the catalog' | 'packing' | 'tidying' | 'telling the scribes';
+
+/** One pass over all logs. */
+interface Sweep {
+  readonly isFlush: boolean;
+  readonly victims: readonly number[];
+  /** Null when it has ended. */
+  next: SweepPosition | null;
+  /** By the log's clock, when the next record gets too old. */
+  dueMillis: number;
+  hasFailed: boolean;
+  /** How long the state machine has taken for its plans. */
+  planningMillis: number;
+}
+
+const NEVER = Number.POSITIVE_INFINITY;
+/** A byte is merged about twice. With fewer, tidying would fall ever further behind appends that never let up. */
+const TIDY_PACKS_PER_ROUND = 2;
+/** A sweep visits every log. With very many, this keeps it to a small part of the state machine's time. */
+const PAUSE_PER_PLANNING = 10;
+/** The log's clock may jump meanwhile. */
+const MAX_SLEEP_MILLIS = 60_000;
+
+export class Packer {
+  readonly throttle = new Throttle(() => this.error);
+  readonly #host: PackerHost;
+  readonly #victims: Victims;
+  readonly #errors = new Map<Job, string>();
+  readonly #flushing = newSweep(true, []);
+  #tidying: Sweep = { ...newSweep(false, []), next: null };
+  /** When the tails are to be packed, however small they are; and the earliest time for the next sweep that tidies. */
+  #flushAt = NEVER;
+  #tidyAt = 0;
+  /** Whether a command was applied since the last sweep that tidies began. */
+  #hasChanged = true;
+  /** Stands for the catalog that the scribes have heard. */
+  #told = '';
+  #timer: { readonly at: number; cancel(): void } | null = null;
+  /** Ends the wait of `#flushDuring`. */
+  #interrupt = (): void => {};
+  #isRunning = false;
+  #isStopped = false;
+  #led = false;
+
+  constructor(host: PackerHost) {
+    this.#host = host;
+    this.#victims = new Victims(host.packing);
+    this.roleChanged();
+  }
+
+  /** What keeps failing; null if all is well. */
+  get error(): string | null {
+    return this.#errors.size === 0 ? null : Array.from(this.#errors, ([job, why]) => `${job}: ${why}`).join('; ');
+  }
+
+  get #leads(): boolean {
+    return !this.#isStopped && this.#host.leads();
+  }
+
+  /** Called when commands were applied. */
+  applied(): void {
+    this.#hasChanged = true;
+    if (this.#isRunning && this.#isFlushUrgent) this.#interrupt();
+    if (!this.#led || this.#isRunning) return;
+    this.#wakeIn(this.#isFlushUrgent ? 0 : tickMillisOf(this.#host.packing));
+  }
+
+  roleChanged(): void {
+    if (this.#leads === this.#led) return;
+    this.#led = !this.#led;
+    this.#timer?.cancel();
+    this.#timer = null;
+    this.#errors.clear();
+    this.#told = '';
+    this.#hasChanged = true;
+    if (this.#led) this.#wakeIn(0);
+    else this.throttle.lift();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.roleChanged();
+  }
+
+  get #isFlushUrgent(): boolean {
+    return this.throttle.tailBytes >= this.#host.packing.packBytes && !this.#mustPause;
+  }
+
+  get #mustPause(): boolean {
+    return this.#errors.has('packing') || this.#errors.has('reading the catalog');
+  }
+
+  #wakeIn(millis: number): void {
+    if (millis === NEVER || this.#isRunning || !this.#leads) return;
+    const wait = Math.max(0, Math.min(millis, MAX_SLEEP_MILLIS));
+    const at = systemClock.now() + wait;
+    if (this.#timer !== null && this.#timer.at <= at) return;
+    this.#timer?.cancel();
+    this.#timer = { at, cancel: systemClock.setTimer(wait, () => void this.#run()) };
+  }
+
+  async #run(): Promise<void> {
+    this.#timer = null;
+    this.#isRunning = true;
+    if (await this.#attempt('reading the catalog', () => this.#round())) this.#errors.delete('reading the catalog');
+    this.#isRunning = false;
+    this.#wakeIn(this.#millisToWork());
+  }
+
+  #millisToWork(): number {
+    const tick = tickMillisOf(this.#host.packing);
+    if (this.#isFlushUrgent || (this.#tidying.next !== null && !this.#tidying.hasFailed && !this.#mustPause)) return 0;
+    if (this.#errors.size > 0) return tick;
+    const now = systemClock.now();
+    const tidyIn = this.#hasChanged ? 0 : this.#tidying.dueMillis - this.#host.loggedMillis();
+    return Math.min(this.#flushAt - now, Math.max(tidyIn, this.#tidyAt - now));
+  }
+
+  async #round(): Promise<void> {
+    const catalog = await this.#flushIfDue();
+    if (!this.#leads) return;
+    this.#beginTidyingIfDue(catalog);
+    for (let left = TIDY_PACKS_PER_ROUND; left > 0 && this.#tidying.next !== null && this.#leads; left--) {
+      await this.#tidy();
+      await this.#catalog();
+    }
+  }
+
+  /** Resolves with the catalog as it is afterwards. */
+  async #flushIfDue(): Promise<Catalog> {
+    const catalog = await this.#catalog();
+    if (!this.#leads) return catalog;
+    // An attempt that failed, here or at another leader, has left it. Closing it lets the scribes delete what they got.
+    if (catalog.open !== 0) await send(this.#host, { kind: TIER_OPERATION.commitPack, pack: catalog.open, moves: [] });
+    if (catalog.tailBytes < this.#host.packing.packBytes && systemClock.now() < this.#flushAt) return catalog;
+    await this.#flush();
+    return await this.#catalog();
+  }
+
+  /** Tidying may read from the archive, which may be slow or away. Appends do not wait for that. */
+  async #flushDuring(reading: Promise<unknown>): Promise<void> {
+    let isRead = false;
+    const end = (): void => {
+      isRead = true;
+      this.#interrupt();
+    };
+    reading.then(end, end);
+    while (!isRead && this.#leads) {
+      let cancel = (): void => {};
+      await new Promise<void>((resolve) => {
+        this.#interrupt = resolve;
+        cancel = systemClock.setTimer(this.#isFlushUrgent ? 0 : tickMillisOf(this.#host.packing), resolve);
+      });
+      cancel();
+      if (!isRead) await this.#flushIfDue();
+    }
+  }
+
+  async #flush(): Promise<void> {
+    const sweep = this.#flushing;
+    const isDone = await this.#attempt('packing', () => this.#step(sweep));
+    if (isDone) this.#errors.delete('packing');
+    // Only the start of a tail can be packed, and if the pack was not taken, that has not moved.
+    sweep.next = sweep.next === null ? null : { log: sweep.next.log, index: 0 };
+    if (sweep.next !== null) return;
+    sweep.next = SWEEP_START;
+    if (isDone) this.#flushAt = NEVER;
+  }
+
+  #beginTidyingIfDue({ packs }: Catalog): void {
+    const { next, dueMillis, hasFailed } = this.#tidying;
+    if (next !== null || systemClock.now() < this.#tidyAt) return;
+    if (!this.#hasChanged && !hasFailed && this.#host.loggedMillis() < dueMillis) return;
+    this.#hasChanged = false;
+    this.#tidying = newSweep(false, this.#victims.choose(packs, this.#host.cold()?.through ?? 0));
+  }
+
+  /** The sweep goes on after a failure, so that one pack that cannot be read holds up no other log. */
+  async #tidy(): Promise<void> {
+    const sweep = this.#tidying;
+    if (!(await this.#attempt('tidying', () => this.#step(sweep)))) sweep.hasFailed = true;
+    if (sweep.next !== null) return;
+    if (!sweep.hasFailed) this.#errors.delete('tidying');
+    const pause = Math.min(PAUSE_PER_PLANNING * sweep.planningMillis, this.#host.packing.packMillis);
+    this.#tidyAt = systemClock.now() + Math.max(tickMillisOf(this.#host.packing), pause);
+  }
+
+  /** Takes a sweep further by one pack at most. */
+  async #step(sweep: Sweep): Promise<void> {
+    const { isFlush, victims } = sweep;
+    const extentBytes = extentBytesOf(this.#host.packing);
+    const draft = new Draft(this.#host);
+    while (sweep.next !== null && draft.freeBytes > 0) {
+      const query = { isFlush, victims, extentBytes, from: sweep.next, enoughBytes: draft.freeBytes };
+      const [start, nowMillis] = [systemClock.now(), this.#host.loggedMillis()];
+      const plan = decodePlan(await this.#host.readApplied(encodePlanQuery({ ...query, nowMillis })));
+      sweep.planningMillis += systemClock.now() - start;
+      draft.add(plan);
+      sweep.next = plan.next;
+      if (plan.dueMillis < Number.MAX_SAFE_INTEGER) sweep.dueMillis = Math.min(sweep.dueMillis, plan.dueMillis);
+    }
+    const readsArchive = draft.readsThrough(this.#host.cold()?.through ?? 0);
+    if (this.#leads) await draft.carryOut(readsArchive ? (reading) => this.#flushDuring(reading) : undefined);
+  }
+
+  /** Reads the catalog, and passes on what it says to the throttle and to the scribes. */
+  async #catalog(): Promise<Catalog> {
+    const { packing, packs } = this.#host;
+    const catalog = decodeCatalog(await this.#host.readApplied(encodeCatalogQuery()));
+    if (!this.#leads) return catalog;
+    const { index, through, live, tailBytes } = catalog;
+    this.throttle.measured(tailBytes, maxTailBytesOf(packing));
+    this.#flushAt = tailBytes === 0 ? NEVER : Math.min(this.#flushAt, systemClock.now() + packing.packMillis);
+    if (tailBytes === 0) this.#errors.delete('packing');
+    // Packs are added only as `through` grows.
+    const told = `${through} ${live.length}`;
+    if (through === 0 || told === this.#told) return catalog;
+    if (await this.#attempt('telling the scribes', () => packs.retain({ index, through, live }))) {
+      this.#errors.delete('telling the scribes');
+      this.#told = told;
+    }
+    return catalog;
+  }
+
+  /** Returns whether `work` has succeeded. */
+  async #attempt(job: Job, work: () => Promise<unknown>): Promise<boolean> {
+    try {
+      await work();
+      return true;
+    } catch (error) {
+      if (!this.#leads) return false;
+      const why = error instanceof Error ? error.message : String(error);
+      if (!this.#errors.has(job))
+        this.#host.log.warn({ job, why }, 'a job for the named logs has failed, and is tried again');
+      this.#errors.set(job, why);
+      return false;
+    }
+  }
+}
+
+function newSweep(isFlush: boolean, victims: readonly number[]): Sweep {
+  return { isFlush, victims, next: SWEEP_START, dueMillis: NEVER, hasFailed: false, planningMillis: 0 };
+}

@@ -1,0 +1,73 @@
+/** Reads a pack where it is: on the scribes, or in the archive. Each of the two stands in for the other. */
+import { isScriptoriumError, ScriptoriumError } from '../../../../base/errors.ts';
+import type { PackStore } from '../../../../net/rpc/packs.ts';
+import type { ColdTier } from './cold-tier.ts';
+
+export class TieredPacks implements PackStore {
+  readonly write: PackStore['write'];
+  readonly retain: PackStore['retain'];
+  readonly close: PackStore['close'];
+  readonly #scribes: PackStore;
+  readonly #cold: () => ColdTier | null;
+  /** Why the last read of the archive has failed; null if it has not. */
+  #failure: unknown = null;
+  #reading = 0;
+
+  constructor(scribes: PackStore, cold: () => ColdTier | null) {
+    this.#scribes = scribes;
+    this.#cold = cold;
+    this.write = scribes.write.bind(scribes);
+    this.retain = scribes.retain.bind(scribes);
+    this.close = scribes.close.bind(scribes);
+  }
+
+  /** Like `PackStore.read`. Rejects with UNREACHABLE while the archive may have the only copy and does not deliver it. */
+  async read(id: number, offset: number, length: number): Promise<Uint8Array> {
+    const fromScribes = (): Promise<Uint8Array> => this.#scribes.read(id, offset, length);
+    const before = this.#cold();
+    if (before !== null && id <= before.through)
+      return await this.#fromArchive(before, id, offset, length).catch((error: unknown) =>
+        fromScribes().catch(() => Promise.reject(error)),
+      );
+    try {
+      return await fromScribes();
+    } catch (error) {
+      // The scribes may have heard before this worker that the pack is cold.
+      const cold = this.#cold();
+      if (cold === null) throw error;
+      return await this.#fromArchive(cold, id, offset, length).catch((other: unknown) =>
+        Promise.reject(hasCode(error, 'RANGE_GONE') ? other : error),
+      );
+    }
+  }
+
+  /** While the archive fails, one read at a time waits for it. More would take the turns of those who read from the scribes. */
+  async #fromArchive(cold: ColdTier, id: number, offset: number, length: number): Promise<Uint8Array> {
+    if (this.#failure !== null && this.#reading > 0) throw unreachable(cold, id, this.#failure);
+    this.#reading++;
+    let bytes: Uint8Array | null;
+    try {
+      bytes = await cold.read(id, offset, length);
+      this.#failure = null;
+    } catch (error) {
+      if (hasCode(error, 'CORRUPT')) throw error;
+      this.#failure = error;
+      throw unreachable(cold, id, error);
+    } finally {
+      this.#reading--;
+    }
+    if (bytes !== null) return bytes;
+    // A folder that is not mounted has nothing in it, so this is no proof that a cold pack is lost.
+    if (id <= cold.through) throw unreachable(cold, id, new Error('it is not found there'));
+    throw new ScriptoriumError('RANGE_GONE', `neither the scribes nor the archive have pack ${id}`);
+  }
+}
+
+const hasCode = (error: unknown, code: string): boolean => isScriptoriumError(error) && error.code === code;
+
+const unreachable = ({ url }: ColdTier, id: number, cause: unknown): ScriptoriumError =>
+  new ScriptoriumError(
+    'UNREACHABLE',
+    `old records are in pack ${id} of the archive ${url}, which this worker cannot read now (${(cause as Error).message}); retry`,
+    { cause },
+  );

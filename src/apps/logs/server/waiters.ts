@@ -1,0 +1,119 @@
+/** Lets requests wait until one of their logs has changed. Nothing polls: the state machine names what it has changed. */
+import { onAbort } from '../../../base/abort.ts';
+import { systemClock } from '../../../base/clock.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+
+/** Most requests that wait at one worker. Each takes about a kilobyte. */
+export const MAX_WAITERS = 65_536;
+/** A wait ends this long before the caller's deadline, so that the answer still arrives. */
+const RETURN_TRIP_MILLIS = 250;
+
+/** Who has sent a request. */
+export interface Caller {
+  /** For how long the caller waits for the answer. */
+  readonly timeoutMillis: number;
+  /** Aborted if the caller is gone. All requests of a link have the same one. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+export interface Wait<Result> {
+  /** A change of any of these logs leads to another attempt. */
+  readonly logs: readonly string[];
+  readonly millis: number;
+  readonly caller: Caller;
+  attempt(): Promise<Result>;
+  isFinal(result: Result): boolean;
+}
+
+class Waiter {
+  hasChanged = false;
+  isOver = false;
+  error: ScriptoriumError | null = null;
+  wake = (): void => {};
+
+  end(error: ScriptoriumError | null): void {
+    this.isOver = true;
+    this.error ??= error;
+    this.wake();
+  }
+}
+
+export class Waiters {
+  readonly #all = new Set<Waiter>();
+  readonly #byLog = new Map<string, Set<Waiter>>();
+  readonly #maxWaiters: number;
+  #isStopped = false;
+
+  constructor(maxWaiters = MAX_WAITERS) {
+    this.#maxWaiters = maxWaiters;
+  }
+
+  get size(): number {
+    return this.#all.size;
+  }
+
+  /**
+   * Makes an attempt now and after each change, and resolves with the first result that is final, or with the latest
+   * one when the time is up. A change during an attempt is not missed. Rejects with OVERLOADED if too many wait.
+   */
+  async until<Result>({ logs, millis, caller, attempt, isFinal }: Wait<Result>): Promise<Result> {
+    if (millis === 0) return await attempt();
+    const { timeoutMillis, signal } = caller;
+    if (this.#isStopped) throw stopped();
+    if (signal?.aborted === true) throw gone();
+    if (this.#all.size >= this.#maxWaiters)
+      throw new ScriptoriumError('OVERLOADED', `${this.#maxWaiters} readers wait at this worker; use another one`);
+    const waiter = new Waiter();
+    const longest = Math.max(timeoutMillis / 2, timeoutMillis - RETURN_TRIP_MILLIS);
+    const cancelTimer = systemClock.setTimer(Math.min(millis, longest), () => waiter.end(null));
+    const cancelAbort = onAbort(signal, () => waiter.end(gone()));
+    this.#add(waiter, logs);
+    try {
+      for (;;) {
+        waiter.hasChanged = false;
+        const result = await attempt();
+        if (isFinal(result)) return result;
+        if (!waiter.hasChanged && !waiter.isOver)
+          await new Promise<void>((resolve) => {
+            waiter.wake = resolve;
+          });
+        if (waiter.error !== null) throw waiter.error;
+        if (waiter.isOver) return result;
+      }
+    } finally {
+      cancelTimer();
+      cancelAbort();
+      this.#remove(waiter, logs);
+    }
+  }
+
+  changed(log: string): void {
+    for (const waiter of this.#byLog.get(log) ?? []) {
+      waiter.hasChanged = true;
+      waiter.wake();
+    }
+  }
+
+  /** Refuses all who wait, with an error after which clients ask again. */
+  stop(): void {
+    this.#isStopped = true;
+    const error = stopped();
+    for (const waiter of this.#all) waiter.end(error);
+  }
+
+  #add(waiter: Waiter, logs: readonly string[]): void {
+    this.#all.add(waiter);
+    for (const log of logs) this.#byLog.set(log, (this.#byLog.get(log) ?? new Set<Waiter>()).add(waiter));
+  }
+
+  #remove(waiter: Waiter, logs: readonly string[]): void {
+    this.#all.delete(waiter);
+    for (const log of logs) {
+      const waiters = this.#byLog.get(log);
+      if (waiters?.delete(waiter) === true && waiters.size === 0) this.#byLog.delete(log);
+    }
+  }
+}
+
+const stopped = (): ScriptoriumError => new ScriptoriumError('NO_LEADER', 'this worker has stopped or restarts');
+const gone = (): ScriptoriumError => new ScriptoriumError('ABORTED', 'the reader is gone', { outcome: 'not-executed' });

@@ -1,0 +1,176 @@
+/**
+ * The consumers that wait at this worker. Only as many are woken as there are records for, so that one record costs the
+ * log one `receive` for each worker at which consumers wait, however many they are. It hands out nothing itself: a
+ * consumer that has gone must not use up a delivery.
+ */
+import type { Clock } from '../../../base/clock.ts';
+import { decodeOffer, encodeOffer, encodeOfferQuery, type Offer, type OfferQuery } from '../format/groups.ts';
+import type { LogHost } from './host.ts';
+import { type Caller, MAX_WAITERS, type Waiters } from './waiters.ts';
+
+const LONGEST_TIMER_MILLIS = 60_000;
+/** If those who were woken take nothing for so long, they are thought to have gone. */
+const TAKE_MILLIS = 250;
+
+type Clocks = Pick<Clock, 'now' | 'wallMillis' | 'setTimer'>;
+
+type Outcome = { readonly offer: Offer | null } | { readonly error: unknown };
+
+interface Consumer {
+  readonly max: number;
+  wake(outcome: Outcome): void;
+}
+
+export class WaitingConsumers {
+  readonly #host: LogHost;
+  readonly #waiters: Waiters;
+  readonly #clock: Clocks;
+  /** By log, and by id of the group. */
+  readonly #queues = new Map<string, Map<number, Queue>>();
+  #lastTicket = 0;
+
+  constructor(host: LogHost, waiters: Waiters, clock: Clocks) {
+    this.#host = host;
+    this.#waiters = waiters;
+    this.#clock = clock;
+  }
+
+  /** Resolves with an encoded `Offer`, which offers nothing if the time is up. */
+  async offer(query: OfferQuery, caller: Caller): Promise<Uint8Array> {
+    const question = encodeOfferQuery({ ...query, nowMillis: this.#clock.wallMillis() });
+    const answer = await this.#host.read(question, caller.timeoutMillis);
+    const first = decodeOffer(answer);
+    if (first === null || query.waitMillis === 0) return answer;
+    // It waits for a name that no log can have, so that only its queue wakes it.
+    const ticket = `consumer ${++this.#lastTicket}`;
+    let outcome = null as Outcome | null;
+    const wake = (given: Outcome): void => {
+      outcome = given;
+      this.#waiters.changed(ticket);
+    };
+    const consumer = { max: query.max, wake };
+    const queue = this.#queueOf(query);
+    queue.join(consumer);
+    const wait = { logs: [ticket], millis: query.waitMillis, caller, attempt: async () => outcome !== null };
+    await this.#waiters.until({ ...wait, isFinal: (isWoken) => isWoken }).finally(() => queue.leave(consumer));
+    if (outcome === null) return encodeOffer({ ...first, ready: 0, exhausted: [] });
+    if ('error' in outcome) throw outcome.error;
+    return encodeOffer(outcome.offer);
+  }
+
+  /** Whether `changed` has nothing to do. */
+  get isIdle(): boolean {
+    return this.#queues.size === 0;
+  }
+
+  changed(log: string): void {
+    for (const queue of this.#queues.get(log)?.values() ?? []) queue.check();
+  }
+
+  #queueOf(query: OfferQuery): Queue {
+    const { log, id } = query;
+    const queues = this.#queues.get(log) ?? new Map<number, Queue>();
+    const ask = async (nowMillis: number): Promise<Offer | null> =>
+      decodeOffer(await this.#host.readApplied(encodeOfferQuery({ ...query, nowMillis })));
+    const queue: Queue =
+      queues.get(id) ??
+      new Queue(ask, this.#clock, () => {
+        if (queues.get(id) === queue && queues.delete(id) && queues.size === 0) this.#queues.delete(log);
+      });
+    this.#queues.set(log, queues.set(id, queue));
+    return queue;
+  }
+}
+
+/** The waiting consumers of one group. */
+class Queue {
+  readonly #ask: (nowMillis: number) => Promise<Offer | null>;
+  readonly #clock: Clocks;
+  readonly #ended: () => void;
+  readonly #consumers: Consumer[] = [];
+  /** Number of records for which consumers were woken and have not come yet, and when they are given up. */
+  #promised = 0;
+  #promisedUntil = 0;
+  /** How many consumers are woken for a record. It doubles while nobody comes, to get past those who have gone. */
+  #overbooking = 1;
+  #taken = 0;
+  #isChecking = false;
+  #isOutdated = false;
+  #cancelTimer = (): void => {};
+
+  constructor(ask: (nowMillis: number) => Promise<Offer | null>, clock: Clocks, ended: () => void) {
+    this.#ask = ask;
+    this.#clock = clock;
+    this.#ended = ended;
+  }
+
+  join(consumer: Consumer): void {
+    this.#consumers.push(consumer);
+    this.check();
+  }
+
+  leave(consumer: Consumer): void {
+    const position = this.#consumers.indexOf(consumer);
+    if (position >= 0) this.#consumers.splice(position, 1);
+    this.#endIfIdle();
+  }
+
+  /** Asks the state machine, one question at a time. */
+  check(): void {
+    this.#isOutdated = this.#isChecking;
+    if (this.#isChecking) return;
+    this.#isChecking = true;
+    this.#ask(this.#clock.wallMillis())
+      .then((offer) => (offer?.trimmed === 0 && !offer.isOver ? this.#share(offer) : this.#wakeAll({ offer })))
+      .catch((error: unknown) => this.#wakeAll({ error }))
+      .finally(() => {
+        this.#isChecking = false;
+        if (this.#isOutdated) this.check();
+      });
+  }
+
+  #wakeAll(outcome: Outcome): void {
+    for (const { wake } of this.#consumers.splice(0)) wake(outcome);
+    this.#promised = 0;
+    this.#endIfIdle();
+  }
+
+  #share(offer: Offer): void {
+    const now = this.#clock.now();
+    const available = offer.ready + Math.min(1, offer.exhausted.length);
+    if (offer.taken > this.#taken || available === 0) {
+      this.#promised = available === 0 ? 0 : Math.max(0, this.#promised - (offer.taken - this.#taken));
+      this.#taken = offer.taken;
+      this.#overbooking = 1;
+    } else if (this.#promised > 0 && now >= this.#promisedUntil) {
+      this.#promised = 0;
+      this.#overbooking = Math.min(2 * this.#overbooking, MAX_WAITERS);
+    }
+    const wasIdle = this.#promised === 0;
+    let { exhausted } = offer;
+    while (this.#promised < available * this.#overbooking && this.#consumers.length > 0) {
+      // The one who came last is the most likely to be still there.
+      const { max, wake } = this.#consumers.pop() as Consumer;
+      this.#promised += Math.max(1, Math.min(max, offer.ready));
+      wake({ offer: { ...offer, exhausted } });
+      // One is enough to move the dead letters.
+      if (this.#overbooking === 1) exhausted = [];
+    }
+    if (wasIdle) this.#promisedUntil = now + TAKE_MILLIS;
+    const untilDue = offer.dueMillis === 0 ? LONGEST_TIMER_MILLIS : offer.dueMillis - this.#clock.wallMillis();
+    const untilGivenUp = this.#promised === 0 ? LONGEST_TIMER_MILLIS : this.#promisedUntil - now;
+    this.#cancelTimer();
+    this.#cancelTimer = this.#clock.setTimer(Math.max(1, Math.min(untilDue, untilGivenUp)), () => this.check());
+    this.#endIfIdle();
+  }
+
+  /**
+   * A promise outlives the last consumer. Else one whose worker's clock is ahead of the leader's would be woken again at
+   * once, and ask the log in vain without a pause.
+   */
+  #endIfIdle(): void {
+    if (this.#consumers.length > 0 || this.#promised > 0) return;
+    this.#cancelTimer();
+    this.#ended();
+  }
+}

@@ -1,0 +1,213 @@
+/** The consumer groups of all logs. A log without groups costs nothing here. */
+import type { EntryContext } from '../../../node/machine/contract.ts';
+import { ByteReader } from '../../../wire/byte-reader.ts';
+import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { encodeDeadLetter } from '../format/dead-letter.ts';
+import {
+  decodeOfferQuery,
+  encodeDelivery,
+  encodeGroupStatus,
+  encodeLagging,
+  encodeOffer,
+  FROM_END,
+  GROUP_OPERATION,
+  GROUP_QUERY,
+  GROUP_STATUS,
+  type GroupOperation,
+  type GroupSettings,
+  type Lagging,
+  type MoveDeadLetter,
+  type Open,
+} from '../format/groups.ts';
+import { NAME } from '../format/names.ts';
+import { type Answer, OPERATION, type Operation, STATUS } from '../format/operations.ts';
+import { Group, type Span } from './group.ts';
+
+/** What groups need of the table of logs. */
+interface Logs {
+  readonly ledger: { readonly admitsCopies: boolean };
+  readonly streams: { isJson(id: number): boolean };
+  at(name: string): { readonly id: number; readonly isClosed: boolean; readonly records: Span };
+  apply(operation: Operation, context: EntryContext): Answer;
+}
+
+const DEFAULTS: GroupSettings = { ackMillis: 30_000, maxPending: 1000, maxDeliveries: 0, deadLetter: '' };
+const MAX_GROUPS_IN_LOG = 100;
+/** Each group reserves its `maxPending` of this when it is made, so that a busy group never starves another. */
+const MAX_RESERVED = 1_000_000;
+/** A group reserves at least this, which bounds the number of groups. */
+const MIN_RESERVED = 100;
+const MAX_SHOWN = 20;
+
+export class Groups {
+  readonly #logs: Logs;
+  readonly #byLog = new Map<string, Group[]>();
+  #reserved = 0;
+  /** The newest id or token. */
+  #lastNumber = 0;
+
+  constructor(logs: Logs) {
+    this.#logs = logs;
+  }
+
+  apply(operation: GroupOperation, context: EntryContext): Answer {
+    const { log } = operation;
+    if (operation.kind === GROUP_OPERATION.open) return this.#open(operation, context);
+    if (operation.kind === GROUP_OPERATION.remove) {
+      this.#remove(log, ({ name }) => name === operation.group);
+      return done(0);
+    }
+    const group = this.#withId(log, operation.id);
+    if (group === undefined) return { status: GROUP_STATUS.gone, value: 0 };
+    const { records } = this.#logs.at(log);
+    switch (operation.kind) {
+      case GROUP_OPERATION.receive: {
+        const token = this.#nextNumber(context);
+        return done(group.receive(records, operation.max, token, context.timestampMillis) ? token : 0);
+      }
+      case GROUP_OPERATION.deadLetter:
+        return done(Number(this.#moveDeadLetter(group, operation, context)));
+      case GROUP_OPERATION.skipTrimmed:
+        return done(group.skipTrimmed(records));
+      default:
+        return done(Number(group.settle(operation, context.timestampMillis)));
+    }
+  }
+
+  /** A log takes its groups with it. */
+  deleted(log: string): void {
+    this.#remove(log, () => true);
+  }
+
+  answer(query: Uint8Array): Uint8Array {
+    if (query[0] === GROUP_QUERY.lagging) return encodeLagging(this.#lagging());
+    const reader = new ByteReader(query);
+    const [kind, log] = [reader.u8(), reader.ascii(NAME)];
+    const { id: logId, isClosed, records } = this.#logs.at(log);
+    switch (kind) {
+      case GROUP_QUERY.offer: {
+        const { id, nowMillis } = decodeOfferQuery(query);
+        const group = this.#withId(log, id);
+        if (group === undefined) return encodeOffer(null);
+        const isOver = isClosed && group.lag(records) === 0;
+        return encodeOffer({ logId, isOver, ...group.offer(records, nowMillis) });
+      }
+      case GROUP_QUERY.delivery:
+        return encodeDelivery(this.#withId(log, reader.u64())?.delivery(reader.u64()) ?? []);
+      case GROUP_QUERY.names: {
+        const writer = new ByteWriter(256);
+        for (const { name } of this.#byLog.get(log) ?? []) writer.ascii(name);
+        return writer.written();
+      }
+      case GROUP_QUERY.status:
+        return encodeGroupStatus(this.#named(log, reader.ascii(NAME))?.status(records) ?? null);
+      default:
+        throw new Error(`the named logs have no query ${kind}`);
+    }
+  }
+
+  /** Yields the counters, and then one piece for each group. */
+  *snapshot(): Generator<Uint8Array, void> {
+    const head = new ByteWriter(12);
+    head.u64(this.#lastNumber);
+    head.u32([...this.#byLog.values()].flat().length);
+    yield head.written();
+    for (const [log, groups] of this.#byLog)
+      for (const group of groups) {
+        const writer = new ByteWriter(256);
+        writer.ascii(log);
+        group.write(writer);
+        yield writer.written();
+      }
+  }
+
+  restore(next: () => Uint8Array): void {
+    const head = new ByteReader(next());
+    this.#lastNumber = head.u64();
+    for (let left = head.u32(); left > 0; left--) {
+      const reader = new ByteReader(next());
+      this.#add(reader.ascii(NAME), Group.read(reader));
+    }
+  }
+
+  /** The groups that trimming has stopped, and then those that lag most. */
+  #lagging(): Lagging {
+    const all = [...this.#byLog].flatMap(([log, groups]) => {
+      const { records } = this.#logs.at(log);
+      return groups.map((group) => {
+        const stopped = Number(group.floor + 1 < records.firstIndex);
+        return { log, group, records, stopped, lag: group.lag(records) };
+      });
+    });
+    const shown = all.sort((one, other) => other.stopped - one.stopped || other.lag - one.lag).slice(0, MAX_SHOWN);
+    const lagging = shown.map(({ log, group, records }) => ({ log, name: group.name, ...group.status(records) }));
+    return { count: all.length, lagging };
+  }
+
+  /** Makes the group, or gives it the settings that are named. */
+  #open({ log, group: name, from, settings: given }: Open, context: EntryContext): Answer {
+    const found = this.#named(log, name);
+    const old = found?.settings ?? DEFAULTS;
+    const settings = {
+      ackMillis: given.ackMillis || old.ackMillis,
+      maxPending: given.maxPending || old.maxPending,
+      maxDeliveries: given.maxDeliveries || old.maxDeliveries,
+      deadLetter: given.deadLetter || old.deadLetter,
+    };
+    const needed = reservedBy(settings) - (found === undefined ? 0 : reservedBy(old));
+    if (this.#reserved + needed > MAX_RESERVED) return { status: GROUP_STATUS.tooManyPending, value: MAX_RESERVED };
+    if (found !== undefined) {
+      found.settings = settings;
+      this.#reserved += needed;
+      return done(found.id);
+    }
+    if (this.#byLog.get(log)?.length === MAX_GROUPS_IN_LOG)
+      return { status: GROUP_STATUS.tooManyInLog, value: MAX_GROUPS_IN_LOG };
+    // The log need not exist, and is not made: its writer may want to create it as a stream of some type.
+    const { firstIndex, nextIndex } = this.#logs.at(log).records;
+    const start = from === FROM_END ? nextIndex : from || firstIndex;
+    const group = new Group(this.#nextNumber(context), name, start, settings);
+    this.#add(log, group);
+    return done(group.id);
+  }
+
+  #moveDeadLetter(group: Group, { log, index, record }: MoveDeadLetter, context: EntryContext): boolean {
+    return group.moveDeadLetter(index, context.timestampMillis, (deliveries) => {
+      if (record === null || !this.#logs.ledger.admitsCopies) return false;
+      const asJson = this.#logs.streams.isJson(this.#logs.at(group.settings.deadLetter).id);
+      const letter = encodeDeadLetter({ log, group: group.name, index, deliveries, bytes: record }, asJson);
+      const append = { kind: OPERATION.append, fence: 0, at: 0, cursor: null, records: [letter] };
+      return this.#logs.apply({ ...append, log: group.settings.deadLetter }, context).status === STATUS.done;
+    });
+  }
+
+  /** A restored cluster's indexes leap. So its tokens are above all that were given out after the backup. */
+  #nextNumber({ index }: EntryContext): number {
+    this.#lastNumber = Math.max(this.#lastNumber + 1, index);
+    return this.#lastNumber;
+  }
+
+  #add(log: string, group: Group): void {
+    this.#byLog.set(log, [...(this.#byLog.get(log) ?? []), group]);
+    this.#reserved += reservedBy(group.settings);
+  }
+
+  #remove(log: string, isMeant: (group: Group) => boolean): void {
+    const groups = this.#byLog.get(log) ?? [];
+    for (const { settings } of groups.filter(isMeant)) this.#reserved -= reservedBy(settings);
+    const left = groups.filter((group) => !isMeant(group));
+    if (left.length === 0) this.#byLog.delete(log);
+    else this.#byLog.set(log, left);
+  }
+
+  #withId(log: string, id: number): Group | undefined {
+    return this.#byLog.get(log)?.find((group) => group.id === id);
+  }
+
+  #named(log: string, name: string): Group | undefined {
+    return this.#byLog.get(log)?.find((group) => group.name === name);
+  }
+}
+
+const done = (value: number): Answer => ({ status: STATUS.done, value });
+const reservedBy = ({ maxPending }: GroupSettings): number => Math.max(MIN_RESERVED, maxPending);

@@ -1,0 +1,312 @@
+/** The rules of Durable Streams, over the logs of a table. */
+import { ByteReader } from '../../../wire/byte-reader.ts';
+import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { isJson, JSON_TYPE } from '../format/json.ts';
+import { type Answer, STATUS } from '../format/operations.ts';
+import {
+  type Absence,
+  type Ancestor,
+  type AppendToStream,
+  type CreateStream,
+  DEFAULT_SETTINGS,
+  type Description,
+  type Due,
+  type Fork,
+  isOffsetOf,
+  MAX_ANCESTORS,
+  mediaTypeOf,
+  STREAM_OPERATION,
+  STREAM_STATUS,
+  type StreamOperation,
+} from '../format/streams.ts';
+import type { Retention } from '../format/tiers.ts';
+import { Parts } from './parts.ts';
+import { type Objection, Producers } from './producers.ts';
+import { Stream } from './stream.ts';
+
+interface Log {
+  readonly id: number;
+  readonly isClosed: boolean;
+  readonly fence: number;
+  readonly records: { readonly firstIndex: number; readonly nextIndex: number; retention: Retention };
+}
+
+/** What streams need of the table. */
+export interface StreamLogs {
+  at(name: string): Log;
+  /** Whether there may be one more log. */
+  admits(): boolean;
+  /** Whether memory has room for the records that a fork copies. */
+  admitsCopies(): boolean;
+  /** Creates the log if it is missing. */
+  append(name: string, records: readonly Uint8Array[], timeMillis: number): void;
+  /** Creates the log `name` with the records of `source` up to `lastIndex`. */
+  fork(name: string, source: string, lastIndex: number): void;
+  close(name: string): void;
+  /** Calls `Streams.deleted`. */
+  delete(name: string): void;
+}
+
+const MAX_DUE = 2000;
+const NO_PRODUCERS = new Producers();
+
+export class Streams {
+  readonly #logs: StreamLogs;
+  /** By the id of the log. */
+  readonly #streams = new Map<number, Stream>();
+  readonly #expiring = new Set<Stream>();
+  /** For each name, how many deleted streams of that name still have forks. */
+  readonly #softDeleted = new Map<string, number>();
+  readonly #parts = new Parts();
+
+  constructor(logs: StreamLogs) {
+    this.#logs = logs;
+  }
+
+  apply(operation: StreamOperation, timeMillis: number): Answer {
+    const name = operation.log;
+    if (operation.kind === STREAM_OPERATION.part) {
+      const whole = this.#parts.add(operation);
+      if (typeof whole !== 'string') return this.apply(whole, timeMillis);
+      return this.#answer(name, whole === 'bad' ? STREAM_STATUS.badParts : STATUS.done);
+    }
+    if (operation.kind === STREAM_OPERATION.create) return this.#answer(name, this.#create(operation, timeMillis));
+    const log = this.#logs.at(name);
+    if (log.id === 0) return this.#answer(name, STREAM_STATUS[this.#absence(name)]);
+    switch (operation.kind) {
+      case STREAM_OPERATION.append:
+        return this.#append(operation, log, timeMillis);
+      case STREAM_OPERATION.delete:
+        if (log.fence !== 0) return this.#answer(name, STATUS.fenced);
+        this.#logs.delete(name);
+        break;
+      case STREAM_OPERATION.retain:
+        if (log.fence !== 0) return this.#answer(name, STATUS.fenced);
+        log.records.retention = operation.retention;
+        break;
+      case STREAM_OPERATION.renew:
+        this.renew(log, timeMillis);
+        break;
+    }
+    return this.#answer(name, STATUS.done);
+  }
+
+  /** Called before every operation on a log, so that none sees a stream whose time is up. */
+  expire(name: string, timeMillis: number): void {
+    if (this.#expiring.size > 0 && this.isExpired(this.#logs.at(name).id, timeMillis)) this.#logs.delete(name);
+  }
+
+  isExpired(id: number, timeMillis: number): boolean {
+    return this.#streams.get(id)?.isDue(timeMillis) === true;
+  }
+
+  /** Makes a JSON stream of a log that has only JSON records, unless it has settings already. */
+  declareJson(name: string): void {
+    const { id } = this.#logs.at(name);
+    if (!this.#streams.has(id)) this.#add(new Stream(name, id, { ...DEFAULT_SETTINGS, contentType: JSON_TYPE }, null));
+  }
+
+  renew({ id }: Log, timeMillis: number): void {
+    this.#streams.get(id)?.renew(timeMillis);
+  }
+
+  isJson(id: number): boolean {
+    return this.#streams.get(id)?.mediaType === JSON_TYPE;
+  }
+
+  /** The answer if records that do not come by this protocol would break its rules. */
+  refusal({ id, isClosed }: Log, records: readonly Uint8Array[]): Answer | null {
+    if (isClosed) return { status: STREAM_STATUS.closed, value: 0 };
+    const isSound = !this.isJson(id) || records.every(isJson);
+    return isSound ? null : { status: STREAM_STATUS.notJson, value: 0 };
+  }
+
+  /** Called when the log `id` was deleted. A source goes with its last fork, and so on up the line. */
+  deleted(id: number): void {
+    let stream = this.#streams.get(id);
+    if (stream === undefined) return;
+    this.#expiring.delete(stream);
+    stream.isDeleted = true;
+    stream.producers = null;
+    this.#countDeleted(stream.name, 1);
+    while (stream?.isDeleted && stream.forks === 0) {
+      this.#streams.delete(stream.id);
+      this.#countDeleted(stream.name, -1);
+      stream = this.#streams.get(stream.parentage?.sourceId ?? 0);
+      if (stream !== undefined) stream.forks--;
+    }
+  }
+
+  describe(name: string): Description | Absence {
+    const { id, isClosed, records } = this.#logs.at(name);
+    if (id === 0) return this.#absence(name);
+    const { settings = DEFAULT_SETTINGS, deadlineMillis = 0 } = this.#streams.get(id) ?? {};
+    const { firstIndex, nextIndex, retention } = records;
+    return {
+      ...settings,
+      id,
+      ancestors: this.#ancestorsOf(id),
+      firstIndex,
+      nextIndex,
+      deadlineMillis,
+      isClosed,
+      retention,
+    };
+  }
+
+  due(timeMillis: number): Due {
+    const names: string[] = [];
+    for (const stream of this.#expiring) if (stream.isDue(timeMillis) && names.push(stream.name) === MAX_DUE) break;
+    return { hasDeadlines: this.#expiring.size > 0, names };
+  }
+
+  #create(operation: CreateStream, timeMillis: number): number {
+    const { log: name, settings, fork, records } = operation;
+    const found = this.#logs.at(name);
+    if (found.id !== 0) return this.#matches(found, operation) ? STREAM_STATUS.exists : STREAM_STATUS.differs;
+    if (this.#softDeleted.has(name)) return STREAM_STATUS.softDeleted;
+    if (fork !== null && !this.#canFork(fork, timeMillis)) return STREAM_STATUS.sourceChanged;
+    if (!this.#logs.admits()) return STATUS.full;
+    if (fork !== null) {
+      if (!this.#logs.admitsCopies()) return STREAM_STATUS.packingLags;
+      this.#logs.fork(name, fork.source, fork.lastIndex);
+      this.#open(fork.source, fork.sourceId).forks++;
+    }
+    this.#logs.append(name, records, timeMillis);
+    const parentage = fork && {
+      sourceId: fork.sourceId,
+      endIndex: fork.lastIndex + 1,
+      anchor: fork.anchor || fork.lastIndex + 1,
+      subOffset: fork.subOffset,
+    };
+    const log = this.#logs.at(name);
+    log.records.retention = operation.retention;
+    const stream = new Stream(name, log.id, settings, parentage);
+    stream.renew(timeMillis);
+    this.#add(stream);
+    if (operation.closes) this.#logs.close(name);
+    return STATUS.done;
+  }
+
+  #canFork({ source, sourceId, lastIndex }: Fork, timeMillis: number): boolean {
+    this.expire(source, timeMillis);
+    const { id, records } = this.#logs.at(source);
+    return id !== 0 && id === sourceId && lastIndex >= records.firstIndex - 1 && lastIndex < records.nextIndex;
+  }
+
+  #matches({ id, isClosed, records }: Log, { settings: wanted, retention, closes, fork }: CreateStream): boolean {
+    const { settings = DEFAULT_SETTINGS, parentage = null } = this.#streams.get(id) ?? {};
+    const isSameFork =
+      fork === null || parentage === null
+        ? fork === parentage
+        : fork.sourceId === parentage.sourceId &&
+          fork.subOffset === parentage.subOffset &&
+          (fork.anchor === 0 || fork.anchor === parentage.anchor);
+    // Retention may change later, and clients that do not know it must still find their stream.
+    const { maxAgeMillis = records.retention.maxAgeMillis, maxBytes = records.retention.maxBytes } = retention;
+    return (
+      isSameFork &&
+      maxAgeMillis === records.retention.maxAgeMillis &&
+      maxBytes === records.retention.maxBytes &&
+      closes === isClosed &&
+      mediaTypeOf(wanted.contentType) === mediaTypeOf(settings.contentType) &&
+      wanted.expiry === settings.expiry &&
+      wanted.expiryValue === settings.expiryValue
+    );
+  }
+
+  #append(operation: AppendToStream, log: Log, timeMillis: number): Answer {
+    const { log: name, producer, streamSequence, records } = operation;
+    const found = this.#streams.get(log.id);
+    const objection = producer && (found?.producers ?? NO_PRODUCERS).check(producer, timeMillis);
+    if (objection !== null && (!log.isClosed || outranksClosure(objection)))
+      return this.#answer(name, objection[0], [objection[1], Number(log.isClosed)]);
+    const status = this.#check(operation, log, found);
+    if (status !== STATUS.done || log.isClosed) return this.#answer(name, status);
+    this.#logs.append(name, records, timeMillis);
+    if (operation.closes) this.#logs.close(name);
+    if (streamSequence !== '') this.#open(name, log.id).sequence = streamSequence;
+    if (producer !== null) {
+      const stream = this.#open(name, log.id);
+      stream.producers ??= new Producers();
+      stream.producers.accept(producer, timeMillis);
+    }
+    return this.#answer(name, STATUS.done);
+  }
+
+  /** The status of an append to which its producer has no objection. */
+  #check(operation: AppendToStream, log: Log, stream: Stream | undefined): number {
+    const { producer, streamSequence, records, at, origin } = operation;
+    const onlyCloses = records.length === 0 && operation.closes;
+    if (log.isClosed && (!onlyCloses || producer !== null)) return STREAM_STATUS.closed;
+    const {
+      id,
+      records: { nextIndex },
+    } = log;
+    if (at !== 0 && !(at === nextIndex && isOffsetOf({ id, ancestors: this.#ancestorsOf(id) }, { index: at, origin })))
+      return STATUS.indexTaken;
+    if (log.isClosed) return STATUS.done;
+    if (log.fence !== 0) return STATUS.fenced;
+    if (!onlyCloses && operation.mediaType !== (stream?.mediaType ?? DEFAULT_SETTINGS.contentType))
+      return STREAM_STATUS.otherType;
+    if (streamSequence !== '' && streamSequence <= (stream?.sequence ?? '')) return STREAM_STATUS.sequenceRegressed;
+    return STATUS.done;
+  }
+
+  #answer(name: string, status: number, details: readonly number[] = []): Answer {
+    const { id, records } = this.#logs.at(name);
+    return { status, value: records.nextIndex, details: [id, ...details] };
+  }
+
+  #ancestorsOf(id: number): readonly Ancestor[] {
+    const ancestors: Ancestor[] = [];
+    let parentage = this.#streams.get(id)?.parentage;
+    while (parentage && ancestors.length < MAX_ANCESTORS) {
+      const { sourceId, endIndex } = parentage;
+      ancestors.push({ id: sourceId, endIndex: Math.min(endIndex, ancestors.at(-1)?.endIndex ?? endIndex) });
+      parentage = this.#streams.get(sourceId)?.parentage;
+    }
+    return ancestors;
+  }
+
+  #absence(name: string): Absence {
+    return this.#softDeleted.has(name) ? 'softDeleted' : 'missing';
+  }
+
+  #open(name: string, id: number): Stream {
+    return this.#streams.get(id) ?? this.#add(new Stream(name, id, DEFAULT_SETTINGS, null));
+  }
+
+  #add(stream: Stream): Stream {
+    this.#streams.set(stream.id, stream);
+    if (stream.isDeleted) this.#countDeleted(stream.name, 1);
+    else if (stream.deadlineMillis !== 0) this.#expiring.add(stream);
+    return stream;
+  }
+
+  #countDeleted(name: string, change: number): void {
+    const count = (this.#softDeleted.get(name) ?? 0) + change;
+    if (count === 0) this.#softDeleted.delete(name);
+    else this.#softDeleted.set(name, count);
+  }
+
+  /** Yields the number of streams with the parts of an unfinished operation, and then each of them. */
+  *snapshot(): Generator<Uint8Array, void> {
+    const head = new ByteWriter(4);
+    head.u32(this.#streams.size);
+    head.raw(this.#parts.received);
+    yield head.written();
+    for (const stream of this.#streams.values()) yield stream.encode();
+  }
+
+  restore(next: () => Uint8Array): void {
+    const head = new ByteReader(next());
+    const count = head.u32();
+    this.#parts.received = new Uint8Array(head.rest());
+    for (let left = count; left > 0; left--) this.#add(Stream.decode(next()));
+  }
+}
+
+/** A producer must learn that its append is stored, or that it was replaced, even if the stream was closed since. */
+const outranksClosure = ([status]: Objection): boolean =>
+  status === STREAM_STATUS.duplicate || status === STREAM_STATUS.staleEpoch;

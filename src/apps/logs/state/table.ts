@@ -1,0 +1,289 @@
+/** All named logs of a cluster. Only commands change them, so that they are equal on all workers. */
+
+import type { EntryContext } from '../../../node/machine/contract.ts';
+import { ByteReader } from '../../../wire/byte-reader.ts';
+import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { isGroupOperation } from '../format/groups.ts';
+import {
+  type Answer,
+  type Append,
+  type Cursor,
+  NAME,
+  OPERATION,
+  type Operation,
+  readCursor,
+  STATUS,
+  writeCursor,
+} from '../format/operations.ts';
+import { isStreamOperation } from '../format/streams.ts';
+import { KEEP_ALL, type SetRetention, TIER_OPERATION } from '../format/tiers.ts';
+import { Groups } from './groups.ts';
+import { Records } from './records.ts';
+import { SortedNames } from './sorted-names.ts';
+import { Streams } from './streams.ts';
+import { applyPacking } from './tiers/apply.ts';
+import { Ledger } from './tiers/ledger.ts';
+
+export interface NamedRecords {
+  /** Never used again for another log. 0: there is no such log. */
+  readonly id: number;
+  readonly isClosed: boolean;
+  readonly records: Records;
+  /** Highest number that `acquire` has given out for this log; 0 if nobody has called it. */
+  readonly fence: number;
+  readonly cursors: ReadonlyMap<string, number>;
+}
+
+interface Log extends NamedRecords {
+  isClosed: boolean;
+  records: Records;
+  fence: number;
+  cursors: Map<string, number>;
+}
+
+/** JavaScript has a limit of 2^24 for a Map. */
+const MAX_LOGS = 2 ** 23;
+/** So that the status of a log fits into an answer. */
+const MAX_CURSORS = 1000;
+
+const SNAPSHOT_VERSION = 2;
+const NO_CURSORS: Map<string, number> = new Map();
+const NOTHING: NamedRecords = {
+  id: 0,
+  isClosed: false,
+  records: new Records(new Ledger()),
+  fence: 0,
+  cursors: NO_CURSORS,
+};
+
+export class LogTable {
+  readonly groups: Groups = new Groups(this);
+  readonly ledger = new Ledger();
+  readonly streams = new Streams({
+    at: (name) => this.at(name),
+    admits: () => this.admits(1),
+    admitsCopies: () => this.ledger.admitsCopies,
+    append: (name, records, timestampMillis) => this.#store(this.#open(name), records, timestampMillis),
+    fork: (name, source, lastIndex) => {
+      this.#open(name).records = this.at(source).records.fork(lastIndex + 1);
+    },
+    close: (name) => {
+      this.#open(name).isClosed = true;
+    },
+    delete: (name) => this.#delete(name),
+  });
+  readonly #logs = new Map<string, Log>();
+  readonly #names = new SortedNames();
+  /** Fences are counted for all logs together, so that one from before a log was deleted is never valid again. */
+  #lastFence = 0;
+  #lastId = 0;
+  /** No part of the state. Null if no operation has come since `takeChanged`. */
+  #changed: Set<string> | null = null;
+
+  /** See `StateMachine.takeChangedLogs`. */
+  takeChanged(): string | null {
+    const changed = this.#changed;
+    this.#changed = null;
+    return changed === null ? null : [...changed].join(' ');
+  }
+
+  get count(): number {
+    return this.#logs.size;
+  }
+
+  /** Whether there may be so many more logs. */
+  admits(count: number): boolean {
+    return this.#logs.size + count <= MAX_LOGS;
+  }
+
+  /** A log that does not exist is like an empty one. */
+  at(name: string): NamedRecords {
+    return this.#logs.get(name) ?? NOTHING;
+  }
+
+  /** Yields the names of all logs from `name` on, in order. */
+  namesFrom(name: string): Iterable<string> {
+    return this.#names.from(name);
+  }
+
+  apply(operation: Operation, context: EntryContext): Answer {
+    const { index, timestampMillis } = context;
+    this.#changed ??= new Set();
+    if ('log' in operation) this.#changed.add(operation.log);
+    // A restored cluster's indexes leap, so it gives no id that was given out after the backup.
+    this.#lastId = Math.max(this.#lastId, index);
+    this.ledger.index = index;
+    if ('log' in operation) this.streams.expire(operation.log, timestampMillis);
+    if (isGroupOperation(operation)) return this.groups.apply(operation, context);
+    if (isStreamOperation(operation)) return this.streams.apply(operation, timestampMillis);
+    if ('fence' in operation) {
+      const { fence } = this.at(operation.log);
+      if (operation.fence !== fence) return { status: STATUS.fenced, value: fence };
+    }
+    switch (operation.kind) {
+      case OPERATION.append:
+        return this.#append(operation, timestampMillis);
+      case OPERATION.acquire:
+        return this.#acquire(operation.log, index);
+      case OPERATION.setCursor:
+        return this.#setCursor(operation.log, operation.cursor);
+      case OPERATION.truncatePrefix:
+        this.at(operation.log).records.truncatePrefix(operation.upTo);
+        break;
+      case OPERATION.delete:
+        this.#delete(operation.log);
+        break;
+      case TIER_OPERATION.setRetention:
+        return this.#setRetention(operation);
+      case TIER_OPERATION.openPack:
+      case TIER_OPERATION.commitPack:
+      case TIER_OPERATION.cut:
+        return applyPacking(this, operation);
+    }
+    return DONE;
+  }
+
+  #append({ log: name, at, cursor, records }: Append, timestampMillis: number): Answer {
+    const existing = this.#logs.get(name);
+    const found = existing ?? NOTHING;
+    const { nextIndex } = found.records;
+    if (at !== 0 && at !== nextIndex) return { status: STATUS.indexTaken, value: nextIndex };
+    if (cursor !== null) {
+      const position = found.cursors.get(cursor.name) ?? 0;
+      const isExpected = cursor.from === undefined ? position < cursor.position : position === cursor.from;
+      if (!isExpected) return { status: STATUS.cursorMoved, value: position };
+    }
+    const refusal = this.streams.refusal(found, records) ?? this.#refusal(existing, cursor);
+    if (refusal !== null) return refusal;
+    const log = existing ?? this.#open(name);
+    this.#store(log, records, timestampMillis);
+    if (cursor !== null) this.#moveCursor(log, cursor);
+    return { status: STATUS.done, value: nextIndex };
+  }
+
+  #store(log: Log, records: readonly Uint8Array[], timestampMillis: number): void {
+    for (const record of records) log.records.append(record, timestampMillis);
+    this.streams.renew(log, timestampMillis);
+  }
+
+  #acquire(name: string, index: number): Answer {
+    const refusal = this.#refusal(this.#logs.get(name), null);
+    if (refusal !== null) return refusal;
+    const log = this.#open(name);
+    // A restored cluster's indexes leap. So its fences are above all that were given out after the backup.
+    this.#lastFence = Math.max(this.#lastFence + 1, index);
+    log.fence = this.#lastFence;
+    return { status: STATUS.done, value: log.fence };
+  }
+
+  #setCursor(name: string, cursor: Cursor): Answer {
+    if (cursor.position === 0 && !this.#logs.has(name)) return DONE;
+    const refusal = this.#refusal(this.#logs.get(name), cursor);
+    if (refusal !== null) return refusal;
+    this.#moveCursor(this.#open(name), cursor);
+    return DONE;
+  }
+
+  #setRetention({ log: name, retention }: SetRetention): Answer {
+    if (retention === KEEP_ALL && !this.#logs.has(name)) return DONE;
+    const refusal = this.#refusal(this.#logs.get(name), null);
+    if (refusal !== null) return refusal;
+    this.#open(name).records.retention = retention;
+    return DONE;
+  }
+
+  #delete(name: string): void {
+    this.groups.deleted(name);
+    const log = this.#logs.get(name);
+    if (log === undefined) return;
+    log.records.truncatePrefix(log.records.nextIndex);
+    this.#logs.delete(name);
+    this.#names.delete(name);
+    this.streams.deleted(log.id);
+    this.#changed?.add(name);
+  }
+
+  /** The answer if there would be too many logs, or too many cursors. */
+  #refusal(log: Log | undefined, cursor: Cursor | null): Answer | null {
+    if (log === undefined) return this.#logs.size === MAX_LOGS ? { status: STATUS.full, value: MAX_LOGS } : null;
+    const isNew = cursor !== null && cursor.position > 0 && !log.cursors.has(cursor.name);
+    return isNew && log.cursors.size === MAX_CURSORS ? { status: STATUS.tooManyCursors, value: MAX_CURSORS } : null;
+  }
+
+  #open(name: string, id?: number): Log {
+    const found = this.#logs.get(name);
+    if (found !== undefined) return found;
+    const log: Log = {
+      id: id ?? ++this.#lastId,
+      isClosed: false,
+      records: new Records(this.ledger),
+      fence: 0,
+      cursors: NO_CURSORS,
+    };
+    this.#logs.set(name, log);
+    this.#names.add(name);
+    return log;
+  }
+
+  #moveCursor(log: Log, { name, position }: Cursor): void {
+    if (position === 0) {
+      log.cursors.delete(name);
+      return;
+    }
+    if (log.cursors === NO_CURSORS) log.cursors = new Map();
+    log.cursors.set(name, position);
+  }
+
+  /** Yields the counters and the packs, and then for each log its description and its records. */
+  *snapshot(): Generator<Uint8Array, void> {
+    const head = new ByteWriter(32);
+    head.u8(SNAPSHOT_VERSION);
+    this.ledger.write(head);
+    head.u64(this.#lastFence);
+    head.u64(this.#lastId);
+    head.u32(this.#logs.size);
+    yield head.written();
+    for (const [name, { id, isClosed, records, fence, cursors }] of this.#logs) {
+      const writer = new ByteWriter(64);
+      writer.ascii(name);
+      writer.u64(id);
+      writer.u8(Number(isClosed));
+      writer.u64(fence);
+      writer.u32(cursors.size);
+      for (const [cursor, position] of cursors) writeCursor(writer, { name: cursor, position });
+      records.describe(writer);
+      yield writer.written();
+      yield* records.snapshot();
+    }
+    yield* this.groups.snapshot();
+    yield* this.streams.snapshot();
+  }
+
+  /** Fills a new table with the pieces of `snapshot`. Throws if they are damaged. */
+  restore(pieces: Iterable<Uint8Array>): void {
+    const iterator = pieces[Symbol.iterator]();
+    const next = (): Uint8Array => {
+      const { done, value } = iterator.next();
+      if (done === true) throw new Error('the snapshot of the named logs ends too early');
+      return value;
+    };
+    const head = new ByteReader(next());
+    const version = head.u8();
+    if (version !== SNAPSHOT_VERSION) throw new Error(`the snapshot of the named logs has version ${version}`);
+    this.ledger.restore(head);
+    this.#lastFence = head.u64();
+    this.#lastId = head.u64();
+    for (let left = head.u32(); left > 0; left--) {
+      const reader = new ByteReader(next());
+      const log = this.#open(reader.ascii(NAME), reader.u64());
+      log.isClosed = reader.flag();
+      log.fence = reader.u64();
+      for (let cursors = reader.u32(); cursors > 0; cursors--) this.#moveCursor(log, readCursor(reader));
+      log.records.restore(reader, next);
+    }
+    this.groups.restore(next);
+    this.streams.restore(next);
+  }
+}
+
+const DONE: Answer = { status: STATUS.done, value: 0 };

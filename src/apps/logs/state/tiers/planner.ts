@@ -1,0 +1,112 @@
+/** Finds the work for the leader's packer. A plan is small, so that no command waits long behind the query. */
+import { keepShape } from '../../../../base/keep-shape.ts';
+import { emptyPlan, MAX_PLANNED, type Plan, type PlanQuery, SWEEP_START } from '../../format/plans.ts';
+import { recordAfter, recordTime } from '../../format/records.ts';
+import type { Extent, LogIdentity } from '../../format/tiers.ts';
+import type { Records } from '../records.ts';
+import type { Logs } from './apply.ts';
+import { dueMillisOf, trimOf } from './retention.ts';
+
+/** Logs and extents that one query visits. */
+const MAX_VISITS = 10_000;
+/** With one more extent and one more record, the answer stays below 4 MiB. */
+const MAX_ENOUGH_BYTES = 1024 * 1024;
+const MAX_EXTENT_BYTES = 1024 * 1024;
+/** Small extents are merged when there are so many, and the result has GROWTH times the size of the oldest. */
+const MIN_MERGED = 8;
+const MAX_MERGED = 256;
+const GROWTH = 4;
+
+export const plan = (logs: Logs, query: PlanQuery): Plan => new Planner(query).sweep(logs);
+
+class Planner {
+  readonly #query: PlanQuery;
+  readonly #extentBytes: number;
+  readonly #victims: ReadonlySet<number>;
+  readonly #plan = emptyPlan();
+  #bytes = 0;
+  #planned = 0;
+  #visits = 0;
+
+  constructor(query: PlanQuery) {
+    this.#query = query;
+    this.#extentBytes = Math.max(1, Math.min(query.extentBytes, MAX_EXTENT_BYTES));
+    this.#victims = new Set(query.victims);
+  }
+
+  get #isFull(): boolean {
+    const enough = Math.min(this.#query.enoughBytes, MAX_ENOUGH_BYTES);
+    return this.#bytes >= enough || this.#planned >= MAX_PLANNED || this.#visits >= MAX_VISITS;
+  }
+
+  sweep(logs: Logs): Plan {
+    const { from, isFlush } = this.#query;
+    for (const log of logs.namesFrom(from.log)) {
+      if (this.#isFull) return { ...this.#plan, next: { log, index: 0 } };
+      this.#visits++;
+      const { id, records } = logs.at(log);
+      const start = log === from.log ? from.index : 0;
+      const index = isFlush ? this.#flush({ log, id }, records, start) : this.#tidy({ log, id }, records, start);
+      if (index !== null) return { ...this.#plan, next: { log, index } };
+    }
+    return this.#plan;
+  }
+
+  /** Like `#tidy`, returns the index at which the plan became full, or null if it is through with the log. */
+  #flush({ log, id }: LogIdentity, { tail }: Records, start: number): number | null {
+    for (let firstIndex = Math.max(start, tail.firstIndex); firstIndex < tail.nextIndex; ) {
+      if (this.#isFull) return firstIndex;
+      const parts = [...tail.read(firstIndex, Number.POSITIVE_INFINITY, this.#extentBytes)];
+      const records = parts.length === 1 ? (parts[0] as Uint8Array) : Buffer.concat(parts);
+      let count = 0;
+      for (let at = 0; at < records.length; at = recordAfter(records, at)) count++;
+      const oldestMillis = recordTime(records, 0);
+      this.#plan.flushes.push({ log, id, firstIndex, count, bytes: records.length, oldestMillis, records });
+      this.#count(records.length);
+      firstIndex += count;
+    }
+    return null;
+  }
+
+  #tidy(identity: LogIdentity, records: Records, start: number): number | null {
+    const trim = start === 0 ? trimOf(identity, records, this.#query.nowMillis) : null;
+    if (trim !== null) {
+      this.#plan.trims.push(trim);
+      this.#count(trim.extent?.bytes ?? 0);
+    }
+    this.#plan.dueMillis = Math.min(this.#plan.dueMillis, dueMillisOf(records));
+    for (let position = records.positionOf(trim?.firstIndex ?? start); position < records.extents.length; ) {
+      if (this.#isFull) return records.extents.at(position).firstIndex;
+      const extents = this.#repackAt(records, position);
+      if (extents.length > 0) this.#plan.repacks.push({ ...identity, extents });
+      for (const { bytes } of extents) this.#count(bytes);
+      position += Math.max(1, extents.length);
+      this.#visits++;
+    }
+    return null;
+  }
+
+  /**
+   * The extents from `position` on that are to become one; none if that one stays. Merging by tiers copies a byte a few
+   * times only, and leaves a log a few small extents for each full one, however many records it has.
+   */
+  #repackAt(records: Records, position: number): Extent[] {
+    const full = this.#extentBytes / 2;
+    const last = Math.min(records.extents.length, position + MAX_MERGED);
+    let end = position;
+    let sum = 0;
+    for (; end < last && sum < full && records.extents.bytesAt(end) < full; end++) sum += records.extents.bytesAt(end);
+    const isMany = end - position >= MIN_MERGED && sum >= GROWTH * records.extents.bytesAt(position);
+    if (isMany || sum >= full || end - position === MAX_MERGED)
+      return Array.from({ length: end - position }, (_, at) => records.ownPartOf(position + at));
+    const isDue = this.#victims.has(records.extents.at(position).pack) || records.hasForeignEnd(position);
+    return isDue ? [records.ownPartOf(position)] : [];
+  }
+
+  #count(bytes: number): void {
+    this.#bytes += bytes;
+    this.#planned++;
+  }
+}
+
+keepShape(new Planner({ isFlush: true, victims: [], extentBytes: 1, from: SWEEP_START, enoughBytes: 0, nowMillis: 0 }));

@@ -1,0 +1,204 @@
+/** The newest records of one log, in a few large buffers. An object for each would take more memory than most records. */
+import { putU32, putU64 } from '../../../../wire/byte-writer.ts';
+import { RECORD_HEADER_BYTES, recordAfter, recordTime } from '../../format/records.ts';
+import { countWhile } from '../count-while.ts';
+
+/** Buffers grow up to this size. A longer record has its own. */
+const CHUNK_BYTES = 64 * 1024;
+/** A full buffer is replaced by one that is larger than needed by this factor. */
+const GROWTH = 1.5;
+/** Up to this size it grows faster: an allocation costs as much as several appends, and each pack makes a tail start anew. */
+const SMALL = { bytes: 8 * 1024, growth: 4 };
+
+interface Chunk {
+  /** Index of the record at `start`. */
+  firstIndex: number;
+  bytes: Buffer;
+  /** Where the records begin and end in `bytes`. */
+  start: number;
+  end: number;
+}
+
+/** Most logs have no tail most of the time. Never changed. */
+const NO_CHUNKS: Chunk[] = [];
+
+export class Tail {
+  #chunks = NO_CHUNKS;
+  #firstIndex = 1;
+  #nextIndex = 1;
+  #byteLength = 0;
+
+  /** Index of the oldest record; if there is none, the index that the next one gets. */
+  get firstIndex(): number {
+    return this.#firstIndex;
+  }
+
+  get nextIndex(): number {
+    return this.#nextIndex;
+  }
+
+  /** Bytes of all records with their headers. */
+  get byteLength(): number {
+    return this.#byteLength;
+  }
+
+  append(record: Uint8Array, timestampMillis: number): void {
+    const size = RECORD_HEADER_BYTES + record.length;
+    const chunk = this.#reserve(size);
+    const { bytes, end } = chunk;
+    putU32(bytes, end, record.length);
+    putU64(bytes, end + 4, timestampMillis);
+    bytes.set(record, end + RECORD_HEADER_BYTES);
+    chunk.end += size;
+    this.#nextIndex++;
+    this.#byteLength += size;
+  }
+
+  /** Drops the records up to and including `index`. */
+  truncatePrefix(index: number): void {
+    const first = Math.min(index + 1, this.#nextIndex);
+    if (first <= this.#firstIndex) return;
+    this.#firstIndex = first;
+    const dropped = first === this.#nextIndex ? this.#chunks.length : this.#chunkOf(first);
+    for (const { start, end } of this.#chunks.splice(0, dropped)) this.#byteLength -= end - start;
+    const chunk = this.#chunks[0];
+    if (chunk === undefined) {
+      this.#chunks = NO_CHUNKS;
+      return;
+    }
+    const start = offsetOf(chunk, first);
+    this.#byteLength -= start - chunk.start;
+    chunk.start = start;
+    chunk.firstIndex = first;
+    if (capacityFor(chunk.end - start) < chunk.bytes.length) resize(chunk, chunk.end - start);
+  }
+
+  /** Index of the first record of that time or later; if there is none, the next index. */
+  indexSince(timestampMillis: number): number {
+    const earlier = countWhile(this.#chunks, (chunk) => timeAt(chunk, chunk.start) < timestampMillis);
+    const chunk = this.#chunks[earlier - 1];
+    if (chunk === undefined) return this.#firstIndex;
+    let index = chunk.firstIndex;
+    for (let at = chunk.start; at < chunk.end && timeAt(chunk, at) < timestampMillis; at = after(chunk, at)) index++;
+    return index;
+  }
+
+  /** Index of the first record that has at least `bytes` before it; if there is none, the next index. */
+  indexAfter(bytes: number): number {
+    let left = bytes;
+    for (const chunk of this.#chunks) {
+      let index = chunk.firstIndex;
+      for (let at = chunk.start; at < chunk.end; at = after(chunk, at), index++)
+        if (at - chunk.start >= left) return index;
+      left -= chunk.end - chunk.start;
+    }
+    return this.#nextIndex;
+  }
+
+  /** Time of the oldest record; infinite if there is none. */
+  get oldestMillis(): number {
+    const chunk = this.#chunks[0];
+    return chunk === undefined ? Number.POSITIVE_INFINITY : timeAt(chunk, chunk.start);
+  }
+
+  /**
+   * Yields up to `limit` records from the index `from` on, as views that are valid until the next change. Ends with the
+   * record that reaches `enoughBytes`.
+   */
+  *read(from: number, limit: number, enoughBytes: number): Generator<Uint8Array, void> {
+    if (from >= this.#nextIndex || limit === 0) return;
+    let left = limit;
+    let wanted = enoughBytes;
+    for (let position = Math.max(0, this.#chunkOf(from)); position < this.#chunks.length; position++) {
+      const chunk = this.#chunks[position] as Chunk;
+      const start = offsetOf(chunk, from);
+      let end = start;
+      for (; end < chunk.end && left > 0 && wanted > 0; left--) {
+        const next = after(chunk, end);
+        wanted -= next - end;
+        end = next;
+      }
+      yield chunk.bytes.subarray(start, end);
+      if (left <= 0 || wanted <= 0) return;
+    }
+  }
+
+  /** Number of pieces of `snapshot`. */
+  get chunkCount(): number {
+    return this.#chunks.length;
+  }
+
+  *snapshot(): Generator<Uint8Array, void> {
+    for (const { bytes, start, end } of this.#chunks) yield bytes.subarray(start, end);
+  }
+
+  /** Fills a new object with the pieces of `snapshot`. Throws if they do not consist of records. */
+  restore(firstIndex: number, pieces: Iterable<Uint8Array>): void {
+    this.#firstIndex = firstIndex;
+    this.#nextIndex = firstIndex;
+    for (const piece of pieces) {
+      const bytes = Buffer.allocUnsafeSlow(piece.length);
+      bytes.set(piece);
+      const chunk = { firstIndex: this.#nextIndex, bytes, start: 0, end: bytes.length };
+      let at = 0;
+      for (; at + RECORD_HEADER_BYTES <= bytes.length; at = after(chunk, at)) this.#nextIndex++;
+      if (at !== bytes.length || at === 0) throw new Error('the snapshot has a damaged record of a named log');
+      this.#add(chunk);
+      this.#byteLength += bytes.length;
+    }
+  }
+
+  /** Returns a buffer with room for `size` bytes after its end. */
+  #reserve(size: number): Chunk {
+    const last = this.#chunks.at(-1);
+    if (last !== undefined) {
+      if (last.end + size <= last.bytes.length) return last;
+      const needed = last.end - last.start + size;
+      if (needed <= CHUNK_BYTES && last.bytes.length < CHUNK_BYTES) {
+        resize(last, Math.min(CHUNK_BYTES, capacityFor(needed)));
+        return last;
+      }
+      resize(last, last.end - last.start);
+    }
+    // A long tail has earned a whole buffer. Growing each from one record on would take a dozen allocations.
+    const capacity = Math.max(size, Math.min(CHUNK_BYTES, Math.floor(this.#byteLength * (GROWTH - 1))));
+    const chunk = { firstIndex: this.#nextIndex, bytes: Buffer.allocUnsafeSlow(capacity), start: 0, end: 0 };
+    this.#add(chunk);
+    return chunk;
+  }
+
+  #add(chunk: Chunk): void {
+    // `push` would reserve room for 16 more, and most logs have one buffer.
+    if (this.#chunks === NO_CHUNKS) this.#chunks = [chunk];
+    else this.#chunks.push(chunk);
+  }
+
+  /** Position of the buffer that has the record `index`; -1 if there is no buffer. */
+  #chunkOf(index: number): number {
+    return countWhile(this.#chunks, ({ firstIndex }) => firstIndex <= index) - 1;
+  }
+}
+
+const capacityFor = (bytes: number): number =>
+  Math.ceil(Math.max(bytes * GROWTH, Math.min(bytes * SMALL.growth, SMALL.bytes)));
+
+/** Moves the records of a buffer into one of `size` bytes. */
+function resize(chunk: Chunk, size: number): void {
+  const bytes = Buffer.allocUnsafeSlow(size);
+  chunk.bytes.copy(bytes, 0, chunk.start, chunk.end);
+  chunk.bytes = bytes;
+  chunk.end -= chunk.start;
+  chunk.start = 0;
+}
+
+/** Offset of the record after the one at `offset`. */
+const after = ({ bytes }: Chunk, offset: number): number => recordAfter(bytes, offset);
+
+const timeAt = ({ bytes }: Chunk, offset: number): number => recordTime(bytes, offset);
+
+/** Offset of the record `index`, or of the first record if it comes later. */
+function offsetOf(chunk: Chunk, index: number): number {
+  let offset = chunk.start;
+  for (let at = chunk.firstIndex; at < index; at++) offset = after(chunk, offset);
+  return offset;
+}

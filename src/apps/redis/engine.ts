@@ -1,0 +1,256 @@
+/** An unmodified Redis or Valkey server as the state of a worker, and the ports for its clients. See docs/guides/redis-engine.md. */
+import type { Socket } from 'node:net';
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import { followFiles, timesOf } from '../../base/follow-files.ts';
+import type { Logger } from '../../base/log.ts';
+import { addressOf, isAnyHost, isLoopback, splitAddress } from '../../net/address.ts';
+import { descriptorBudget } from '../../net/descriptor-budget.ts';
+import { allClosed, endGently } from '../../net/lingering-close.ts';
+import { checkHost } from '../../net/listen.ts';
+import { openPort, type Port } from '../../net/port.ts';
+import { watchForStalls } from '../../net/request-reader.ts';
+import { workerStatus } from '../../net/rpc/status-queries.ts';
+import type { Security } from '../../net/security.ts';
+import type { CrashHistory } from '../../node/machine/crash-history.ts';
+import type { Engine } from '../../node/worker/apply/engine.ts';
+import * as resp from '../resp/encode.ts';
+import { policyOf } from './exactness/policy.ts';
+import { ENGINE_NAME, RedisHost } from './host.ts';
+import { watchForLogin } from './login-watch.ts';
+import { capabilitiesOf, covers, MIN_CAPABILITIES } from './process/capabilities.ts';
+import type { Control } from './process/control.ts';
+import { connectWhenUp, startServer } from './process/server.ts';
+import { applySettings, checkNoPorts } from './process/settings.ts';
+import { Users } from './process/users.ts';
+import { CrashIsolation } from './replication/crash-isolation.ts';
+import { EMPTY_STATE, Feed } from './replication/feed.ts';
+import { type Caller, KEEP_ALIVE_MILLIS, Router } from './router.ts';
+import { SentinelConnection } from './sentinel/connection.ts';
+import { Sentinel } from './sentinel/sentinel.ts';
+
+/** As in Redis itself. */
+const MAX_CLIENTS = 10_000;
+/** A client needs two file descriptors, and may hold a third at the Sentinel port. */
+const DESCRIPTORS_PER_CLIENT = 3;
+
+export interface RedisEngineOptions {
+  readonly clusterId: string;
+  /** `host:port` at which others reach the worker. */
+  readonly workerAddress: string;
+  /** The name or path of the server's program. */
+  readonly server: string;
+  /** File with settings for the program. */
+  readonly config?: string | undefined;
+  /** File with the users and their passwords, like Redis' `aclfile`. Default: those of the server. */
+  readonly users?: string | undefined;
+  /** Write commands that clients may run although they are not known to be replicated exactly. */
+  readonly allowed?: readonly string[];
+  /** The server is replaced if it does not answer for so long. */
+  readonly timeoutMillis: number;
+  /** `host:port` for Redis clients. */
+  readonly listen: string;
+  /** `host:port` for clients that ask a Sentinel where Redis is, and the name that they ask for. */
+  readonly sentinel?: { readonly listen: string; readonly name: string } | undefined;
+  readonly security: Security;
+  readonly log: Logger;
+}
+
+export class RedisEngine implements Engine {
+  readonly name = ENGINE_NAME;
+  readonly #options: RedisEngineOptions;
+  readonly #router: Router;
+  readonly #isolation: CrashIsolation;
+  readonly #users: Users;
+  readonly #sockets = new Set<Socket>();
+  /** The sockets that the router has taken. They are ended after their last reply. */
+  readonly #routed = new WeakSet<Socket>();
+  #port: Port | null = null;
+  #sentinel: { readonly port: Port; readonly state: Sentinel } | null = null;
+  #host: RedisHost | null = null;
+  #refused: readonly string[] = [];
+  #unfollow: () => void = () => {};
+
+  private constructor(options: RedisEngineOptions) {
+    this.#options = options;
+    this.#users = new Users(options.users);
+    this.#isolation = new CrashIsolation(options.timeoutMillis);
+    this.#router = new Router(options, () => this.#host);
+  }
+
+  /** Opens the ports. A server is started when a worker asks for one. Rejects with PORT_IN_USE or BAD_OPTION. */
+  static async open(options: RedisEngineOptions): Promise<RedisEngine> {
+    const { listen, sentinel, workerAddress, users } = options;
+    if (isLoopback(splitAddress(listen).host) && !isLoopback(splitAddress(workerAddress).host))
+      throw new ScriptoriumError(
+        'BAD_OPTION',
+        `other workers pass their Redis clients on to this one, and cannot reach ${listen}`,
+      );
+    const engine = new RedisEngine(options);
+    watchForStalls();
+    const isGuarded = users !== undefined || options.security.credentials !== null;
+    try {
+      engine.#port = await engine.#listen(listen, isGuarded, (socket, caller) => engine.#accept(socket, caller));
+      if (sentinel !== undefined) await engine.#openSentinel(sentinel.listen, sentinel.name);
+    } catch (error) {
+      await engine.close();
+      throw error;
+    }
+    if (users !== undefined) engine.#unfollow = followFiles([users], await timesOf([users]), () => engine.#readUsers());
+    return engine;
+  }
+
+  get address(): string {
+    return this.#reachable(this.#port!);
+  }
+
+  get hasUsers(): boolean {
+    return this.#options.users !== undefined;
+  }
+
+  get sentinel(): Engine['sentinel'] {
+    return this.#sentinel && { address: this.#reachable(this.#sentinel.port), name: this.#sentinel.state.name };
+  }
+
+  get refusedCommands(): readonly string[] {
+    return this.#refused;
+  }
+
+  async start(crashes: CrashHistory): Promise<RedisHost> {
+    const { config, timeoutMillis, log } = this.#options;
+    const server = await startServer(this.#options.server, config, log);
+    let control: Control | null = null;
+    try {
+      control = await connectWhenUp(server);
+      const capabilities = await capabilitiesOf(control);
+      if (!covers(capabilities, MIN_CAPABILITIES))
+        throw new Error(`it has ${capabilities}; Redis 7 or later is needed, or Valkey`);
+      await checkNoPorts(control);
+      await applySettings(control);
+      const policy = await policyOf(control, capabilities, this.#options.allowed ?? []);
+      this.#refused = [...policy.refused.keys()];
+      await this.#users.giveTo(control, this.#refused);
+      if (policy.refused.size > 0)
+        log.info(
+          { refused: Object.fromEntries(policy.refused) },
+          'these commands are refused, unless --engine-allow names them',
+        );
+      const feed = await Feed.load(control, [EMPTY_STATE]);
+      log.info({ capabilities, socket: server.login.socket }, 'a Redis server is ready for the log');
+      const changed = (): void => {
+        this.#router.changed();
+        this.#sentinel?.state.changed();
+      };
+      this.#host = new RedisHost({
+        server,
+        control,
+        feed,
+        capabilities,
+        policy,
+        timeoutMillis,
+        isolation: this.#isolation,
+        crashes,
+        log,
+        changed,
+      });
+      return this.#host;
+    } catch (cause) {
+      control?.close();
+      await server.stop();
+      if (isScriptoriumError(cause)) throw cause;
+      throw new ScriptoriumError('BAD_OPTION', `${this.#options.server} cannot be used: ${(cause as Error).message}`, {
+        cause,
+      });
+    }
+  }
+
+  /** Takes no more requests. Resolves when the worker may stop: what its server has executed is committed, and answered. */
+  async finish(): Promise<void> {
+    // A port that closes cuts the connections that have had no reply yet, such as one that began with `BRPOP`.
+    for (const socket of this.#sockets) if (this.#routed.has(socket)) this.#port?.admit(socket);
+    void this.#port?.close();
+    this.#router.close();
+    await this.#host?.serving?.finish();
+  }
+
+  /** Closes all connections, when their clients have got the last replies. */
+  async close(): Promise<void> {
+    this.#unfollow();
+    await this.finish();
+    this.#sentinel?.state.close();
+    void this.#sentinel?.port.close();
+    for (const socket of this.#sockets) if (!this.#routed.has(socket)) endGently(socket);
+    await allClosed(this.#sockets);
+  }
+
+  async #listen(
+    address: string,
+    hasLoginTimeout: boolean,
+    accept: (socket: Socket, caller: Caller) => void,
+  ): Promise<Port> {
+    const { security, users } = this.#options;
+    const { host, port: number } = splitAddress(address);
+    checkHost(host, 'the Redis port', security);
+    const port: Port = await openPort({
+      host,
+      port: number,
+      security,
+      capacity: Math.ceil(descriptorBudget('protocol', DESCRIPTORS_PER_CLIENT * MAX_CLIENTS) / DESCRIPTORS_PER_CLIENT),
+      hasLoginTimeout,
+      isOpen: users !== undefined, // whoever has no certificate needs a password
+      connected: (socket, name) => {
+        this.#sockets.add(socket);
+        socket.once('close', () => this.#sockets.delete(socket));
+        if (name !== null) port.admit(socket);
+        const needsPassword = name === null && security.credentials !== null && users !== undefined;
+        accept(socket, { needsPassword, watch: watchForLogin(() => port.admit(socket)) });
+      },
+      full: (socket) => {
+        socket.on('error', () => {}).write(resp.error('ERR max number of clients reached'));
+        socket.destroySoon();
+      },
+    });
+    return port;
+  }
+
+  /** A client gets a connection to a server when it has sent something. */
+  #accept(client: Socket, caller: Caller): void {
+    const leave = (): void => endGently(client);
+    client.on('error', () => {}); // the 'close' event follows
+    client.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MILLIS);
+    client.once('end', leave);
+    client.once('data', (first: Buffer) => {
+      this.#routed.add(client.off('end', leave));
+      this.#router.route(client, first, caller);
+    });
+  }
+
+  async #openSentinel(listen: string, name: string): Promise<void> {
+    const state = new Sentinel({
+      name,
+      workerAddress: this.#options.workerAddress,
+      redisAddress: () => this.address,
+      source: () => (this.#host?.hasBegun === true ? this.#host : null),
+      ask: (address) => workerStatus(address, this.#options),
+    });
+    // Its clients never log in, so a full port may close any connection that has no certificate.
+    const port = await this.#listen(listen, false, (socket) => {
+      new SentinelConnection(socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MILLIS), state);
+    });
+    this.#sentinel = { port, state };
+  }
+
+  #reachable({ host, port }: Port): string {
+    return addressOf(isAnyHost(host) ? splitAddress(this.#options.workerAddress).host : host, port);
+  }
+
+  async #readUsers(): Promise<void> {
+    const { users: path, log } = this.#options;
+    try {
+      if (this.#host !== null) await this.#users.readAgain(this.#host.control);
+      log.info({ path }, 'the users of the Redis port were read again');
+    } catch (error) {
+      if (!isScriptoriumError(error)) throw error; // the server is busy or gone, so this is tried again
+      log.warn({ path, error: String(error) }, 'changed users are not used');
+    }
+  }
+}

@@ -1,0 +1,100 @@
+/**
+ * Collects which keys the commands of a replication stream change. The commands are never executed again: what they do depends
+ * on the time, so a key whose expiry was extended just in time would be lost.
+ */
+import { ScriptoriumError } from '../../../base/errors.ts';
+import type { Connection } from './connection.ts';
+
+/** What must be copied. */
+export interface Changed {
+  /** True if that is all there is: at first, and after a whole database has changed. */
+  everything: boolean;
+  functions: boolean;
+  /** For each database the names of keys, in latin1, which keeps all bytes. */
+  readonly keys: Map<number, Set<string>>;
+}
+
+/** What `COMMAND` says of a command. `first`, `last` and `step` are positions of keys; a negative `last` counts from the end. */
+interface Syntax {
+  readonly flags: readonly string[];
+  readonly first: number;
+  readonly last: number;
+  readonly step: number;
+}
+
+export type CommandTable = ReadonlyMap<string, Syntax>;
+
+/** The commands of a server by their names in lower case, such as `set` and `xgroup|create`. */
+export async function commandTableOf(server: Connection): Promise<CommandTable> {
+  const commands = (await server.call('COMMAND')) as unknown[][];
+  const all = commands.flatMap((row) => [row, ...((row[9] ?? []) as unknown[][])]);
+  return new Map(
+    all.map(([name, , flags, first, last, step]) => [
+      String(name).toLowerCase(),
+      { flags: (flags as Buffer[]).map(String), first: Number(first), last: Number(last), step: Number(step) },
+    ]),
+  );
+}
+
+const lowerCase = (word: Buffer | undefined): string => word?.toString('latin1', 0, 64).toLowerCase() ?? '';
+
+export class Changes {
+  readonly #table: CommandTable;
+  readonly #askForKeys: (words: readonly Buffer[]) => Promise<readonly Buffer[]>;
+  #changed: Changed = { everything: true, functions: true, keys: new Map() };
+  #database = 0;
+  #asked: Promise<unknown> = Promise.resolve();
+
+  /** `askForKeys` is for commands whose keys have no fixed positions. */
+  constructor(table: CommandTable, askForKeys: (words: readonly Buffer[]) => Promise<readonly Buffer[]>) {
+    this.#table = table;
+    this.#askForKeys = askForKeys;
+  }
+
+  /** Takes the next command of the stream. Throws UNSUPPORTED_FORMAT if it may change something that cannot be copied. */
+  note(words: readonly Buffer[]): void {
+    const name = lowerCase(words[0]);
+    if (name === 'select') this.#database = Number(words[1]);
+    else if (name === 'function') this.#changed.functions = true;
+    else if (name === 'flushall' || name === 'flushdb' || name === 'swapdb') this.#changed.everything = true;
+    else this.#noteKeys(name, words);
+  }
+
+  /** Returns what was noted since the last call. */
+  async take(): Promise<Changed> {
+    await this.#asked;
+    const changed = this.#changed;
+    this.#changed = { everything: false, functions: false, keys: new Map() };
+    return changed;
+  }
+
+  #noteKeys(name: string, words: readonly Buffer[]): void {
+    const database = this.#database;
+    const syntax = this.#table.get(`${name}|${lowerCase(words[1])}`) ?? this.#table.get(name);
+    if (syntax?.flags.includes('movablekeys')) {
+      const asked = this.#askForKeys(words).then((keys) => {
+        for (const key of keys) this.#add(database, key);
+      });
+      this.#asked = Promise.all([this.#asked, asked]).then(() => {});
+      this.#asked.catch(() => {}); // reported by `take`
+      return;
+    }
+    if (syntax === undefined || (syntax.first === 0 && syntax.flags.includes('write')))
+      throw new ScriptoriumError(
+        'UNSUPPORTED_FORMAT',
+        `the source has executed ${name}, whose effect cannot be copied`,
+      );
+    if (syntax.first === 0) return;
+    const last = Math.min(syntax.last < 0 ? words.length + syntax.last : syntax.last, words.length - 1);
+    for (let at = syntax.first; at <= last; at += syntax.step || 1) this.#add(database, words[at]!);
+    if (name === 'move') this.#add(Number(words[2]), words[1]!);
+    if (name !== 'copy') return;
+    const option = words.findLastIndex((word, at) => at > 2 && lowerCase(word) === 'db');
+    if (option > 0) this.#add(Number(words[option + 1]), words[2]!);
+  }
+
+  #add(database: number, key: Buffer): void {
+    const { keys } = this.#changed;
+    keys.set(database, (keys.get(database) ?? new Set<string>()).add(key.toString('latin1')));
+  }
+}

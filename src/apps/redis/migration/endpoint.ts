@@ -1,0 +1,59 @@
+/** Where a Redis server is, and how to log in. Passwords never appear in messages. */
+import { readFileSync } from 'node:fs';
+import { connect, isIP, type Socket } from 'node:net';
+import { type ConnectionOptions, connect as connectTls, createSecureContext } from 'node:tls';
+import { ScriptoriumError } from '../../../base/errors.ts';
+
+export interface Endpoint {
+  /** For messages, such as `the source at 127.0.0.1:6379`. */
+  readonly name: string;
+  /** The arguments of `AUTH`; none if no login is needed. */
+  readonly credentials: readonly string[];
+  dial(): Socket;
+}
+
+const DEFAULT_PORT = 6379;
+const TLS_FILES = ['ca', 'cert', 'key'];
+/** The certificates of a cluster need not name a host. */
+const ANY_HOST = 'any-host';
+
+/**
+ * Reads `redis://[[user]:password@]host[:port]`, or `rediss://…[?ca=FILE&cert=FILE&key=FILE&any-host=true]` for TLS. `defaultPassword` is
+ * used if the URL has none. Throws BAD_OPTION.
+ */
+export function endpointOf(role: string, text: string, defaultPassword = ''): Endpoint {
+  try {
+    const url = URL.canParse(text) ? new URL(text) : null;
+    if (url === null || !/^rediss?:$/.test(url.protocol) || url.hostname === '')
+      throw new Error('it is not like redis://host:6379');
+    if (!/^(?:\/0?)?$/.test(url.pathname)) throw new Error('it names a database, but all of them are moved');
+    const user = decodeURIComponent(url.username);
+    const password = decodeURIComponent(url.password) || defaultPassword;
+    const host = url.hostname.replace(/^\[|\]$/g, '');
+    const port = Number(url.port || DEFAULT_PORT);
+    const tls = tlsOptionsOf(url, host);
+    return {
+      name: `${role} at ${url.hostname}:${port}`,
+      credentials: user === '' ? [password].filter(Boolean) : [user, password],
+      dial: () => (tls ? connectTls({ host, port, ...tls }) : connect(port, host)).setNoDelay(),
+    };
+  } catch (error) {
+    throw new ScriptoriumError('BAD_OPTION', `the URL of ${role} cannot be used: ${(error as Error).message}`);
+  }
+}
+
+function tlsOptionsOf({ protocol, searchParams }: URL, host: string): ConnectionOptions | null {
+  const isTls = protocol === 'rediss:';
+  const files = [...searchParams].filter(([name]) => name !== ANY_HOST);
+  if (isTls ? files.some(([name]) => !TLS_FILES.includes(name)) : searchParams.size > 0)
+    throw new Error(`only rediss:// has parameters, which are ${[...TLS_FILES, ANY_HOST].join(', ')}`);
+  if (!isTls) return null;
+  const isAnyHost = searchParams.get(ANY_HOST) === 'true';
+  if (isAnyHost && !searchParams.has('ca'))
+    throw new Error(`${ANY_HOST} needs ca, or every public certificate would do`);
+  return {
+    secureContext: createSecureContext(Object.fromEntries(files.map(([name, path]) => [name, readFileSync(path)]))),
+    ...(isIP(host) === 0 && { servername: host }),
+    ...(isAnyHost && { checkServerIdentity: () => undefined }),
+  };
+}

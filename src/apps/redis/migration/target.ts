@@ -1,0 +1,100 @@
+/** The cluster while an import fills it through its Redis port. It never deletes what somebody else has written. */
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { type CommandTable, commandTableOf } from './changes.ts';
+import type { Connection, Words } from './connection.ts';
+
+/** This key is in database 0 from the first write of an import to its last. It keeps a second import out. */
+export const MARKER = 'scriptorium:unfinished-import';
+
+const HOW_TO_EMPTY = 'if nothing in it is needed, run FLUSHALL and FUNCTION FLUSH there, and import again';
+const SET_MARKER = ['SET', MARKER, 'the data of this cluster is incomplete', 'NX'];
+
+export class Target {
+  readonly #cluster: Connection;
+  readonly #table: CommandTable;
+  /** How many write commands the server should have executed: those before the import, and those of the import. */
+  #expectedWrites = 0;
+  #evictedBefore = '';
+
+  private constructor(cluster: Connection, table: CommandTable) {
+    this.#cluster = cluster;
+    this.#table = table;
+  }
+
+  /**
+   * Lets `work` fill the cluster. Rejects with NOT_EMPTY if it has keys or functions. If `work` fails, the cluster is emptied
+   * again, unless it fails with CONNECTION_LOST: then the cluster may be in use. The message says what became of it.
+   */
+  static async fill<T>(cluster: Connection, work: (target: Target) => Promise<T>): Promise<T> {
+    const target = new Target(cluster, await commandTableOf(cluster));
+    await target.#claim();
+    return await work(target).catch(async (cause: unknown) => {
+      if (isScriptoriumError(cause) && cause.code === 'CONNECTION_LOST') throw cause;
+      const isEmpty = await target.#empty([]).then(
+        () => true,
+        () => false,
+      );
+      if (!isScriptoriumError(cause)) throw cause;
+      const state = isEmpty ? 'is empty again' : `keeps a part of the data; ${HOW_TO_EMPTY}`;
+      const outcome = isEmpty ? 'not-executed' : 'unknown';
+      throw new ScriptoriumError(cause.code, `${cause.message}. The cluster ${state}`, { cause, outcome });
+    });
+  }
+
+  async write(database: number, commands: readonly Words[]): Promise<void> {
+    await this.#cluster.call('SELECT', `${database}`); // by itself: if it fails, the writes must not go to another database
+    this.#expectedWrites += commands.length;
+    await this.#cluster.pipeline(commands);
+  }
+
+  startOver(): Promise<void> {
+    return this.#empty([SET_MARKER]);
+  }
+
+  /** Rejects unless the cluster holds what the import has written, and nothing else. */
+  async check(): Promise<void> {
+    if ((await this.#checkNoOtherWriter()) === this.#evictedBefore) return;
+    throw new ScriptoriumError('MEMORY_FULL', `${this.#cluster.name} has evicted keys; raise its maxmemory`);
+  }
+
+  /** Declares the data complete. */
+  finish(): Promise<void> {
+    return this.write(0, [['DEL', MARKER]]).catch((cause: Error) => {
+      const message = `all data is in the cluster, but the key ${MARKER} may be too; delete it (${cause.message})`;
+      throw new ScriptoriumError('CONNECTION_LOST', message, { cause });
+    });
+  }
+
+  async #claim(): Promise<void> {
+    const cluster = this.#cluster;
+    ({ writes: this.#expectedWrites, evicted: this.#evictedBefore } = await this.#statistics());
+    const libraries = (await cluster.call('FUNCTION', 'LIST')) as unknown[];
+    const isEmpty = libraries.length === 0 && (await cluster.keyCounts()).size === 0;
+    this.#expectedWrites += 1;
+    if (isEmpty && (await cluster.call(...SET_MARKER)) !== null) return;
+    const isMarked = (await cluster.call('EXISTS', MARKER)) === '1';
+    const what = isMarked ? 'an import that still runs, or was cut off' : 'data';
+    throw new ScriptoriumError('NOT_EMPTY', `${cluster.name} has ${what}; ${HOW_TO_EMPTY}`);
+  }
+
+  async #empty(then: readonly Words[]): Promise<void> {
+    await this.#checkNoOtherWriter();
+    await this.write(0, [['FUNCTION', 'FLUSH'], ['FLUSHALL', 'ASYNC'], ...then]);
+  }
+
+  /** Returns the count of evicted keys. */
+  async #checkNoOtherWriter(): Promise<string> {
+    const { writes, evicted } = await this.#statistics();
+    if (writes <= this.#expectedWrites) return evicted;
+    throw new ScriptoriumError('NOT_EMPTY', `another client has written to ${this.#cluster.name} during the import`);
+  }
+
+  async #statistics(): Promise<{ writes: number; evicted: string }> {
+    const fields = await this.#cluster.info('commandstats', 'stats');
+    let writes = 0;
+    for (const [name, value] of fields)
+      if (name.startsWith('cmdstat_') && this.#table.get(name.slice('cmdstat_'.length))?.flags.includes('write'))
+        writes += Number(/^calls=(\d+)/.exec(value)?.[1]);
+    return { writes, evicted: fields.get('evicted_keys') ?? '' };
+  }
+}

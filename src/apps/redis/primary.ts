@@ -1,0 +1,170 @@
+/** A Redis server while it executes the commands of clients, for one term. Its state is the log and its own effects. */
+import type { Socket } from 'node:net';
+import { systemClock } from '../../base/clock.ts';
+import type { Term } from '../../core/types.ts';
+import type { EngineLog } from '../../node/worker/apply/engine.ts';
+import { command } from '../resp/encode-command.ts';
+import { CommitBarrier } from './commit-barrier.ts';
+import { logChecks } from './comparison/pass.ts';
+import { Drainer } from './connections/drainer.ts';
+import { Mender } from './exactness/mender.ts';
+import type { Policy } from './exactness/policy.ts';
+import { explainRefusals } from './exactness/refusal-reasons.ts';
+import { HeldConnection } from './held-connection.ts';
+import type { Control } from './process/control.ts';
+import { Dump } from './replication/dump.ts';
+import { capabilitiesEntry } from './replication/entries.ts';
+import { type Position, ReplicationStream } from './replication/replication-stream.ts';
+
+const ROLE = command('ROLE');
+/** How long a leader that stops waits for its last commands to be executed and committed. */
+const FINISH_MILLIS = 5000;
+
+export interface PrimaryOptions {
+  readonly control: Control;
+  readonly log: EngineLog;
+  readonly term: Term;
+  /** Up to where the server was fed. */
+  readonly position: Position;
+  readonly capabilities: string;
+  readonly policy: Policy;
+  failed(error: unknown): void;
+}
+
+export class Primary {
+  readonly term: Term;
+  readonly barrier: CommitBarrier;
+  readonly #stream: ReplicationStream;
+  readonly #control: Control;
+  readonly #policy: Policy;
+  readonly #mender: Mender;
+  readonly #connections = new Set<HeldConnection>();
+  readonly #drainer: Drainer;
+  #isFinishing = false;
+  #state: 'new' | 'open' | 'closed' = 'new';
+  #cancelDump: () => void = () => {};
+
+  constructor({ control, log, term, position, capabilities, policy, failed }: PrimaryOptions) {
+    this.term = term;
+    this.#control = control;
+    this.#drainer = new Drainer(control, failed);
+    this.#policy = policy;
+    this.#mender = new Mender(control.login, policy.guards);
+    this.#stream = new ReplicationStream(control.login, position, {
+      received: (bytes) => this.barrier.receive(bytes),
+      failed,
+    });
+    this.barrier = new CommitBarrier({
+      clock: systemClock,
+      offset: position.offset,
+      firstEntry: capabilitiesEntry(capabilities),
+      askOffset: async () => offsetIn(await control.retry(ROLE)),
+      mender: this.#mender,
+      append: (entry) => log.append(term, entry),
+      // If another worker has led meanwhile, its entries are applied before this resolves. That closes this primary, and its
+      // rounds release nothing more.
+      confirm: () => log.catchUp(),
+      committed: (offset) => this.#stream.committed(offset),
+      dropped: () => this.dropClients(),
+      failed,
+    });
+  }
+
+  /** Whether the server executes commands. */
+  get isOpen(): boolean {
+    return this.#state === 'open';
+  }
+
+  get takesClients(): boolean {
+    return this.isOpen && !this.#isFinishing;
+  }
+
+  get hasClients(): boolean {
+    return this.#connections.size > 0;
+  }
+
+  async takeOver(): Promise<void> {
+    this.#mender.keepAlive();
+    await this.#stream.takeOver();
+    if (this.#state === 'new') this.#state = 'open';
+  }
+
+  keepAlive(): void {
+    this.#stream.acknowledge();
+    this.#mender.keepAlive();
+  }
+
+  logChecks(): Promise<void> {
+    return logChecks(this.#control, this.barrier, () => this.#mender.unmendedKeys);
+  }
+
+  /** Begins a copy of the state. Calls `place` when the effects in the copy are committed, and no later ones. */
+  dump<Place>(place: () => Place): Promise<readonly [Dump, Place]> {
+    return new Promise((resolve, reject) => {
+      let dump: Dump | null = null;
+      this.#cancelDump = () => {
+        dump?.close();
+        reject(new Error('the worker stopped leading before the effects in the copy were committed'));
+      };
+      if (!this.isOpen) return this.#cancelDump();
+      this.barrier.mark({
+        make: async (min) => {
+          dump = await Dump.begin(this.#control, min).catch((error: unknown) => {
+            reject(error);
+            return null;
+          });
+          if (!this.isOpen) this.#cancelDump();
+          return dump;
+        },
+        reached: () => {
+          this.#cancelDump = () => {};
+          resolve([dump as Dump, place()]);
+        },
+      });
+    });
+  }
+
+  /** `early`: the requests that were read already. `watch` sees all replies that the client gets. */
+  serve(client: Socket, early: readonly Buffer[], watch: (replies: Buffer) => void): void {
+    const { socket } = this.#control.login;
+    const connection = new HeldConnection(client, {
+      socket,
+      barrier: this.barrier,
+      drainer: this.#drainer,
+      early,
+      watch,
+      inspect: this.#mender.watch(),
+      edit: explainRefusals(this.#policy.refused),
+    });
+    this.#connections.add(connection);
+    void connection.ended.then(() => this.#connections.delete(connection));
+  }
+
+  /** Takes no more clients or requests. Resolves when the replies to all that was executed are released, or given up. */
+  async finish(): Promise<void> {
+    this.#isFinishing = true;
+    const cancel = systemClock.setTimer(FINISH_MILLIS, () => this.dropClients());
+    for (const connection of this.#connections) connection.stop();
+    await Promise.all([...this.#connections].map(({ ended }) => ended));
+    cancel();
+  }
+
+  dropClients(): void {
+    for (const connection of this.#connections) connection.destroy();
+  }
+
+  close(): void {
+    this.#state = 'closed';
+    this.#cancelDump();
+    this.barrier.end();
+    this.#stream.close();
+    this.#mender.close();
+    this.dropClients();
+  }
+}
+
+function offsetIn(reply: unknown): number {
+  const [role, offset] = Array.isArray(reply) ? reply : [];
+  if (role === 'master' && Number.isSafeInteger(offset)) return offset;
+  throw new Error(`the Redis server no longer executes commands: its role is ${role}`);
+}

@@ -1,0 +1,48 @@
+/**
+ * What a Redis server can do, as text such as `redis=7.2 valkey=9.1 databases=16 module:search=80000`. A server that is fed a
+ * command that it does not know goes on without it. So the log and snapshots say what their writer could do, and a server that
+ * can do less refuses them.
+ */
+import { ScriptoriumError } from '../../../base/errors.ts';
+import type { Control } from './control.ts';
+
+/** Earlier versions replicate scripts instead of their effects. */
+export const MIN_CAPABILITIES = 'redis=7.0';
+
+const withoutPatch = (version: string): string => version.split('.').slice(0, 2).join('.');
+
+export async function capabilitiesOf(control: Control): Promise<string> {
+  const fields = [...(await control.info('server')), ...(await control.info('modules'))];
+  const versions = fields.flatMap(([name, value]) => {
+    const product = /^(redis|valkey)_version$/.exec(name)?.[1];
+    if (product !== undefined) return `${product}=${withoutPatch(value)}`;
+    const [, module, version] = (name === 'module' && /^name=([^,\s=]+),ver=(\d+)/.exec(value)) || [];
+    return module === undefined ? [] : `module:${module}=${version}`;
+  });
+  return [...versions, `databases=${await control.setting('databases')}`].join(' ');
+}
+
+const parse = (capabilities: string): ReadonlyMap<string, readonly number[]> =>
+  new Map(
+    capabilities.split(' ').map((ability) => {
+      const [name = '', version = ''] = ability.split('=');
+      return [name, version.split('.').map(Number)];
+    }),
+  );
+
+/** Whether a server with the abilities `own` can do all that one with `needed` can. */
+export function covers(own: string, needed: string): boolean {
+  const has = parse(own);
+  return [...parse(needed)].every(([name, [major = 0, minor = 0]]) => {
+    const [ownMajor = -1, ownMinor = 0] = has.get(name) ?? [];
+    return ownMajor > major || (ownMajor === major && ownMinor >= minor);
+  });
+}
+
+/** Throws CODE_MISSING unless `own` covers the abilities of the server that has written `what`. */
+export function checkCapabilities(own: string, written: Uint8Array, what: string): void {
+  const needed = Buffer.from(written).toString('utf8', 0, 4096);
+  if (covers(own, needed)) return;
+  const message = `${what} was written by a server with ${needed}, and this one has ${own}`;
+  throw new ScriptoriumError('CODE_MISSING', `${message}; start this worker with such a server, or a newer one`);
+}

@@ -1,0 +1,103 @@
+/** The worker's own connection to its Redis server. Clients can close it (`CLIENT KILL`); it is then opened again. */
+import type { Socket } from 'node:net';
+import { pause } from '../../../base/clock.ts';
+import { command } from '../../resp/encode-command.ts';
+import { type Reply, replyParser } from '../../resp/reply-parser.ts';
+import { dial, type Login } from './login.ts';
+
+/** The server has refused a command. The message is its reply, such as `BUSY Redis is busy running a script`. */
+export class Refusal extends Error {}
+
+const BUSY_PAUSE_MILLIS = 5;
+
+interface Call {
+  readonly bytes: Buffer;
+  resolve(reply: unknown): void;
+  reject(error: Error): void;
+}
+
+export class Control {
+  readonly login: Login;
+  #socket: Socket | null = null;
+  /** Commands without a reply, in order. */
+  #calls: Call[] = [];
+  #closed: Error | null = null;
+
+  constructor(login: Login) {
+    this.login = login;
+  }
+
+  /**
+   * Sends a command that does no harm if it is executed twice. Rejects with a Refusal, and with another error if the server
+   * cannot be reached.
+   */
+  call(...words: readonly string[]): Promise<unknown> {
+    return this.#send(command(...words));
+  }
+
+  /** The same for an encoded command, which is repeated for as long as the server is busy with a script. */
+  async retry(bytes: Buffer): Promise<unknown> {
+    for (;;) {
+      try {
+        return await this.#send(bytes);
+      } catch (error) {
+        if (!(error instanceof Refusal && error.message.startsWith('BUSY '))) throw error;
+        await pause(BUSY_PAUSE_MILLIS);
+      }
+    }
+  }
+
+  /** The fields of these sections of `INFO`, in order. A name may come more than once. */
+  async info(...sections: readonly string[]): Promise<readonly (readonly [name: string, value: string])[]> {
+    const text = String(await this.retry(command('INFO', ...sections)));
+    return [...text.matchAll(/^(\w+):(.*)\r$/gm)].map(([, name = '', value = '']) => [name, value]);
+  }
+
+  async setting(name: string): Promise<string> {
+    return ((await this.call('CONFIG', 'GET', name)) as readonly string[])[1] ?? '';
+  }
+
+  close(): void {
+    this.#closed = new Error('the connection to the Redis server was closed');
+    this.#socket?.destroy();
+    this.#fail(this.#closed);
+  }
+
+  #send(bytes: Buffer): Promise<unknown> {
+    if (this.#closed !== null) return Promise.reject(this.#closed);
+    return new Promise((resolve, reject) => {
+      this.#calls.push({ bytes, resolve, reject });
+      if (this.#socket === null) this.#connect();
+      else this.#socket.write(bytes);
+    });
+  }
+
+  #connect(): void {
+    const socket = dial(this.login);
+    this.#socket = socket;
+    let isLoggedIn = false;
+    let failure = new Error('the Redis server closed the connection');
+    const take = (reply: Reply): void => {
+      if (!(reply instanceof Error)) {
+        if (isLoggedIn) this.#calls.shift()?.resolve(reply);
+        isLoggedIn = !socket.destroyed;
+      } else if (isLoggedIn) this.#calls.shift()?.reject(new Refusal(reply.message));
+      else socket.destroy(new Refusal(reply.message));
+    };
+    const parse = replyParser(take, (error) => socket.destroy(error));
+    socket.on('data', parse);
+    socket.on('error', (error) => {
+      failure = error;
+    });
+    socket.on('close', () => {
+      this.#socket = null;
+      if (!isLoggedIn) this.#fail(failure);
+      else if (this.#calls.length > 0) this.#connect();
+    });
+    for (const { bytes } of this.#calls) socket.write(bytes);
+  }
+
+  #fail(error: Error): void {
+    for (const { reject } of this.#calls.splice(0)) reject(error);
+  }
+}

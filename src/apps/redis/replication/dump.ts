@@ -1,0 +1,73 @@
+/** Gets the whole state of a Redis server in its format RDB. The server forks for that, and goes on meanwhile. */
+import type { Socket } from 'node:net';
+import { setStallAwareTimeout, systemClock } from '../../../base/clock.ts';
+import { SNAPSHOT_BLOCK_BYTES } from '../../../wire/snapshot.ts';
+import { command } from '../../resp/encode-command.ts';
+import type { Control } from '../process/control.ts';
+import { expectLine, openSyncLink } from './sync-link.ts';
+
+/** If the server does not fork in this time, it is writing another copy. This one is then given up, because replies wait meanwhile. */
+const BEGIN_MILLIS = 100;
+
+export class Dump {
+  /** The state has the effects up to this offset. */
+  readonly offset: number;
+  readonly #socket: Socket;
+
+  private constructor(socket: Socket, offset: number) {
+    this.#socket = socket;
+    this.offset = offset;
+  }
+
+  /** Resolves when the server has forked. Rejects if it does not do so at once, or hands out a copy from before `minOffset`. */
+  static async begin(control: Control, minOffset: number): Promise<Dump> {
+    const socket = await openSyncLink(control.login, 'rdb-only', '1');
+    socket.write(command('PSYNC', '?', '-1'));
+    const begun = expectLine(socket, /^\+FULLRESYNC \w+ (\d+)$/);
+    begun.catch(() => {}); // reported below
+    let cancel = (): void => {};
+    try {
+      await control.call('PING'); // a fork of much memory takes long, and this is answered after it
+      cancel = setStallAwareTimeout(systemClock, BEGIN_MILLIS, () => socket.destroy());
+      const offset = Number((await begun)[1]);
+      if (offset < minOffset) throw new Error('it is writing an older one');
+      return new Dump(socket, offset);
+    } catch (cause) {
+      socket.destroy();
+      throw new Error(`the Redis server does not begin a copy of its state now (${(cause as Error).message})`, {
+        cause,
+      });
+    } finally {
+      cancel();
+    }
+  }
+
+  /** Yields the state in blocks of SNAPSHOT_BLOCK_BYTES; the last one is shorter. Throws if it is not complete. */
+  async *blocks(): AsyncGenerator<Uint8Array, void> {
+    // The server says either how long the state is, or with which bytes it ends.
+    const [, end = '', length] = await expectLine(this.#socket, /^\$(?:EOF:(.{40})|(\d+))$/);
+    let rest = Buffer.alloc(0);
+    let received = 0;
+    let chunks: Buffer[] = [];
+    let chunkBytes = 0;
+    for await (const chunk of this.#socket as AsyncIterable<Buffer>) {
+      received += chunk.length;
+      chunkBytes += chunk.length;
+      chunks.push(chunk);
+      if (length === undefined) rest = Buffer.concat([rest, chunk.subarray(-end.length)]).subarray(-end.length);
+      const isComplete = length === undefined ? rest.toString('latin1') === end : received === Number(length);
+      if (!isComplete && chunkBytes < SNAPSHOT_BLOCK_BYTES + end.length) continue;
+      let bytes = Buffer.concat(chunks);
+      for (; bytes.length > SNAPSHOT_BLOCK_BYTES + end.length; bytes = bytes.subarray(SNAPSHOT_BLOCK_BYTES))
+        yield bytes.subarray(0, SNAPSHOT_BLOCK_BYTES);
+      if (isComplete) return yield bytes.subarray(0, bytes.length - end.length);
+      chunks = [bytes];
+      chunkBytes = bytes.length;
+    }
+    throw new Error(`the Redis server ended the copy of its state after ${received} bytes`);
+  }
+
+  close(): void {
+    this.#socket.destroy();
+  }
+}

@@ -1,0 +1,201 @@
+/** One client at the Sentinel port: its questions, and the events that it has subscribed to. */
+import type { Socket } from 'node:net';
+import { splitAddress } from '../../../net/address.ts';
+import * as resp from '../../resp/encode.ts';
+import { ProtocolError, type Request, RequestParser, TooLarge } from '../../resp/request-parser.ts';
+import { description, idOf, leaderFields, map, nil, sentinelFields, spaced, type Version } from './replies.ts';
+import type { Leader, Sentinel } from './sentinel.ts';
+import { Subscriptions } from './subscriptions.ts';
+
+const MAX_WAITING = 64;
+/** The version of Redis whose Sentinel this port follows. */
+const REDIS_VERSION = '7.0.0';
+const NO_SUCH_NAME = resp.error('ERR No such master with that name');
+const WHILE_SUBSCRIBED = /^(p?(un)?subscribe|ping|quit)$/;
+
+export class SentinelConnection {
+  readonly #socket: Socket;
+  readonly #sentinel: Sentinel;
+  readonly #subscriptions = new Subscriptions();
+  #version: Version = 2;
+  #clientName: string | undefined;
+  /** Where the client takes the leader to be. Null if it has asked in vain; undefined if that is not known. */
+  #believed: string | null | undefined;
+
+  constructor(socket: Socket, sentinel: Sentinel) {
+    this.#socket = socket;
+    this.#sentinel = sentinel;
+    const announceLeader = (): void => this.#announceLeader();
+    const announceSentinel = (address: string): void => this.#announce('+sentinel', 'sentinel', idOf(address), address);
+    sentinel.on('leader', announceLeader).on('sentinel', announceSentinel);
+    socket.once('close', () => sentinel.off('leader', announceLeader).off('sentinel', announceSentinel));
+    socket.on('error', () => {}); // the 'close' event follows
+    void this.#serve().catch(() => socket.destroy());
+  }
+
+  async #serve(): Promise<void> {
+    const parser = new RequestParser(() => true);
+    for await (const chunk of this.#socket as AsyncIterable<Buffer>) {
+      const requests: Request[] = [];
+      parser.push(chunk, (request) => requests.push(request));
+      if (requests.length > MAX_WAITING || this.#socket.writableNeedDrain) throw new ProtocolError('too many requests');
+      for (const request of requests) {
+        const words = request instanceof TooLarge ? [] : request.map((word) => word.toString('latin1'));
+        const reply = await this.#answer(words);
+        await new Promise((resolve) => this.#socket.write(reply, 'latin1', resolve));
+        if (words[0]?.toLowerCase() === 'quit') return;
+        this.#announceLeader(); // it may have changed between the client's question and its subscription
+      }
+    }
+  }
+
+  #announceLeader(): void {
+    const { name, last } = this.#sentinel;
+    if (last === null || this.#subscriptions.count === 0) return;
+    const before = this.#believed;
+    this.#believed = last.address;
+    if (before === undefined || before === last.address) return;
+    this.#publish('+switch-master', `${name} ${spaced(before ?? last.address)} ${spaced(last.address)}`);
+    // A Redis Sentinel goes on to say that the old leader follows the new one. node-redis moves only on this.
+    if (before !== null) this.#announce('+slave', 'slave', before, before);
+  }
+
+  #announce(channel: string, role: string, id: string, address: string): void {
+    const { name, last } = this.#sentinel;
+    if (last !== null) this.#publish(channel, `${role} ${id} ${spaced(address)} @ ${name} ${spaced(last.address)}`);
+  }
+
+  #publish(channel: string, text: string): void {
+    const messages = this.#subscriptions.messages(this.#version, channel, text);
+    if (messages === '') return;
+    if (this.#socket.writableNeedDrain) this.#socket.destroy();
+    else this.#socket.write(messages, 'latin1');
+  }
+
+  #answer(words: readonly string[]): string | Promise<string> {
+    const [first = '', ...rest] = words;
+    const command = first.toLowerCase();
+    // In version 2, a reply cannot be told from a message.
+    const isOnlyListening = this.#version === 2 && this.#subscriptions.count > 0;
+    if (isOnlyListening && !WHILE_SUBSCRIBED.test(command))
+      return resp.error(
+        `ERR Can't execute '${command}': only (P)SUBSCRIBE / (P)UNSUBSCRIBE / PING / QUIT are allowed in this context`,
+      );
+    switch (command) {
+      case 'sentinel':
+        return this.#ask(rest);
+      case 'subscribe':
+      case 'psubscribe':
+        return this.#subscriptions.add(this.#version, command, rest);
+      case 'unsubscribe':
+      case 'punsubscribe':
+        return this.#subscriptions.remove(this.#version, command, rest);
+      case 'ping':
+        if (isOnlyListening) return resp.array(['pong', rest[0] ?? ''].map(resp.bulk));
+        return rest[0] === undefined ? resp.status('PONG') : resp.bulk(rest[0]);
+      case 'hello':
+        return this.#hello(rest);
+      case 'role':
+        return resp.array([resp.bulk('sentinel'), resp.array([resp.bulk(this.#sentinel.name)])]);
+      case 'info':
+        return this.#info();
+      case 'client':
+        return this.#client(rest);
+      case 'auth': // applications keep the password of their former Sentinels
+      case 'quit':
+        return resp.OK;
+      default:
+        return resp.unknownCommand(words);
+    }
+  }
+
+  /** Without a leader, this answers like a Sentinel that does not watch the name: on that alone all clients try the next. */
+  async #ask([word, name]: readonly string[]): Promise<string> {
+    const question = word?.toLowerCase();
+    switch (question) {
+      case undefined:
+        return resp.wrongArity('sentinel');
+      case 'masters': {
+        const leader = await this.#leader(this.#sentinel.name);
+        return resp.array(leader === null ? [] : [await this.#describe(leader)]);
+      }
+      case 'get-master-addr-by-name':
+      case 'master':
+      case 'sentinels':
+      case 'replicas':
+      case 'slaves':
+        return name === undefined ? resp.wrongArity(`sentinel|${question}`) : await this.#askAbout(name, question);
+      default:
+        return resp.error(
+          `ERR unknown subcommand '${word}'; workers elect their leader, and this port only tells of it`,
+        );
+    }
+  }
+
+  async #askAbout(name: string, question: string): Promise<string> {
+    const leader = await this.#leader(name);
+    if (question === 'get-master-addr-by-name') {
+      if (leader === null) return nil(this.#version, resp.NIL_ARRAY);
+      const { host, port } = splitAddress(leader.address);
+      return resp.array([host, `${port}`].map(resp.bulk));
+    }
+    if (leader === null) return NO_SUCH_NAME;
+    if (question === 'master') return await this.#describe(leader);
+    if (question !== 'sentinels') return resp.EMPTY_ARRAY; // only the leader's server has clients
+    const others = await this.#sentinel.others.list();
+    return resp.array(others.map((other) => description(this.#version, sentinelFields(other))));
+  }
+
+  async #leader(name: string): Promise<Leader | null> {
+    if (name !== this.#sentinel.name) return null;
+    const leader = await this.#sentinel.leader();
+    if (this.#subscriptions.count === 0) this.#believed = leader?.address ?? null;
+    return leader;
+  }
+
+  async #describe(leader: Leader): Promise<string> {
+    const { name, others } = this.#sentinel;
+    return description(this.#version, leaderFields(name, leader, (await others.list()).length));
+  }
+
+  #hello([version = `${this.#version}`]: readonly string[]): string {
+    if (version !== '2' && version !== '3') return resp.error('NOPROTO unsupported protocol version');
+    this.#version = version === '3' ? 3 : 2;
+    return map(this.#version, {
+      server: resp.bulk('redis'),
+      version: resp.bulk(REDIS_VERSION),
+      proto: resp.integer(this.#version),
+      id: resp.integer(this.#socket.remotePort ?? 0),
+      mode: resp.bulk('sentinel'),
+      modules: resp.EMPTY_ARRAY,
+    });
+  }
+
+  #client([word = '', value]: readonly string[]): string {
+    switch (word.toLowerCase()) {
+      case 'setname':
+        this.#clientName = value;
+        return resp.OK;
+      case 'getname':
+        return this.#clientName ? resp.bulk(this.#clientName) : nil(this.#version, resp.NIL);
+      case 'id':
+        return resp.integer(this.#socket.remotePort ?? 0);
+      case 'setinfo':
+        return resp.OK;
+      default:
+        return resp.error(`ERR unknown subcommand '${word}'`);
+    }
+  }
+
+  async #info(): Promise<string> {
+    const { name, others } = this.#sentinel;
+    const leader = await this.#sentinel.leader();
+    const lines = ['# Server', `redis_version:${REDIS_VERSION}`, 'redis_mode:sentinel', '', '# Sentinel'];
+    lines.push(`sentinel_masters:${leader === null ? 0 : 1}`, 'sentinel_tilt:0');
+    if (leader !== null) {
+      const sentinels = (await others.list()).length + 1;
+      lines.push(`master0:name=${name},status=ok,address=${leader.address},slaves=0,sentinels=${sentinels}`);
+    }
+    return resp.bulk(`${lines.join('\r\n')}\r\n`);
+  }
+}

@@ -1,0 +1,102 @@
+/** The Sentinel ports of the other workers. The leader knows all workers that run, and each of them tells its own port. */
+import { idleClock } from '../../../base/clock.ts';
+import { splitAddress } from '../../../net/address.ts';
+import type { workerStatus } from '../../../net/rpc/status-queries.ts';
+
+/** However many clients ask, the workers are asked no more often than this. */
+const FRESH_MILLIS = 250;
+/** A worker that hangs delays an answer by no more than this. */
+const WAIT_MILLIS = 200;
+/** A Redis Sentinel never forgets another one. But workers may come back at a new address each time. */
+const MAX_DOWN = 8;
+
+/** Resolves with the status of the worker at this address; with null if it does not answer. */
+export type AskWorker = (address: string) => ReturnType<typeof workerStatus>;
+
+export interface OtherSentinel {
+  /** `host:port` of its Sentinel port. */
+  readonly address: string;
+  readonly workerAddress: string;
+  readonly isDown: boolean;
+}
+
+interface Options {
+  readonly name: string;
+  readonly workerAddress: string;
+  readonly ask: AskWorker;
+  /** The address of the worker that leads, which may be this one; null if none is known. */
+  leaderAddress(): string | null;
+  /** Called for a Sentinel that is new or back. */
+  found(address: string): void;
+}
+
+export class OtherSentinels {
+  readonly #options: Options;
+  /** By the address of the worker; those that have answered last come last. */
+  readonly #known = new Map<string, OtherSentinel>();
+  readonly #asking = new Set<string>();
+  #refreshed = { at: Number.NEGATIVE_INFINITY, done: Promise.resolve() };
+
+  constructor(options: Options) {
+    this.#options = options;
+  }
+
+  async list(): Promise<readonly OtherSentinel[]> {
+    if (idleClock.now() - this.#refreshed.at >= FRESH_MILLIS) this.refresh();
+    await this.#refreshed.done;
+    return [...this.#known.values()];
+  }
+
+  refresh(): void {
+    const leader = this.#options.leaderAddress();
+    const done = new Promise<void>((resolve) => {
+      idleClock.setTimer(WAIT_MILLIS, resolve);
+      void this.#askAll([...this.#known.keys(), ...(leader === null ? [] : [leader])], new Set()).then(resolve);
+    });
+    this.#refreshed = { at: idleClock.now(), done };
+  }
+
+  /** Asks these workers, and those that they know. */
+  async #askAll(workers: readonly string[], asked: Set<string>): Promise<void> {
+    const visit = async (worker: string): Promise<void> => {
+      if (asked.has(worker) || this.#asking.has(worker)) return;
+      asked.add(worker);
+      this.#asking.add(worker);
+      const status = await this.#options.ask(worker);
+      this.#asking.delete(worker);
+      const sentinel = status?.engine?.sentinel;
+      if (status === null) this.#markDown(worker);
+      else if (sentinel?.name === this.#options.name && isAddress(sentinel.address))
+        this.#markUp(worker, sentinel.address);
+      else this.#known.delete(worker);
+      const named = Array.isArray(status?.workers) ? status.workers.map((other) => other?.address) : [];
+      await this.#askAll(named.filter(isAddress), asked);
+    };
+    await Promise.all(workers.map(visit));
+  }
+
+  #markUp(workerAddress: string, address: string): void {
+    if (workerAddress === this.#options.workerAddress) return;
+    const before = this.#known.get(workerAddress);
+    for (const [worker, other] of this.#known)
+      if (other === before || other.address === address) this.#known.delete(worker);
+    this.#known.set(workerAddress, { address, workerAddress, isDown: false });
+    if (before?.address !== address || before.isDown) this.#options.found(address);
+  }
+
+  #markDown(workerAddress: string): void {
+    const before = this.#known.get(workerAddress);
+    if (before !== undefined) this.#known.set(workerAddress, { ...before, isDown: true });
+    const down = [...this.#known.values()].filter(({ isDown }) => isDown);
+    for (const other of down.slice(0, -MAX_DOWN)) this.#known.delete(other.workerAddress);
+  }
+}
+
+/** A status is JSON from another process, and may hold anything. */
+export function isAddress(value: unknown): value is string {
+  try {
+    return typeof value === 'string' && splitAddress(value).port > 0;
+  } catch {
+    return false;
+  }
+}

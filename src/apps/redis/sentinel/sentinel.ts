@@ -1,0 +1,105 @@
+/**
+ * What a worker knows as a Redis Sentinel: where the leader's Redis port is, and which other Sentinels there are. It decides
+ * nothing. The election does, and the worker tells it. See docs/decisions/0074-sentinel-port.md.
+ */
+import { EventEmitter, once } from 'node:events';
+import { idleClock } from '../../../base/clock.ts';
+import type { RedisHost } from '../host.ts';
+import { type AskWorker, isAddress, OtherSentinels } from './other-sentinels.ts';
+
+/** How long a question waits for the end of an election. Clients commonly give a Sentinel half a second or more. */
+const WAIT_MILLIS = 250;
+const RETRY_MILLIS = 100;
+
+export interface Leader {
+  /** `host:port` for Redis clients. */
+  readonly address: string;
+  readonly term: number;
+}
+
+export interface SentinelOptions {
+  /** The name that clients ask for. */
+  readonly name: string;
+  /** `host:port` at which others reach this worker. */
+  readonly workerAddress: string;
+  /** `host:port` of this worker's Redis port. */
+  redisAddress(): string;
+  /** The worker's present server; null while it has none. */
+  source(): Pick<RedisHost, 'leadingTerm' | 'otherLeader' | 'hearsLeader'> | null;
+  readonly ask: AskWorker;
+}
+
+/** Emits `leader` when a term's leader has been found, and `sentinel` for another Sentinel that is new or back. */
+export class Sentinel extends EventEmitter<{ leader: [Leader]; sentinel: [address: string] }> {
+  readonly name: string;
+  readonly others: OtherSentinels;
+  readonly #options: SentinelOptions;
+  #last: Leader | null = null;
+  /** The term whose leader is being asked for its port. */
+  #asking: number | null = null;
+  #isClosed = false;
+
+  constructor(options: SentinelOptions) {
+    super();
+    this.setMaxListeners(0); // each connection listens
+    this.name = options.name;
+    this.#options = options;
+    this.others = new OtherSentinels({
+      ...options,
+      leaderAddress: () => this.#elected?.address ?? null,
+      found: (address) => this.emit('sentinel', address),
+    });
+  }
+
+  /** The leader that was found last, whether it still leads or not. */
+  get last(): Leader | null {
+    return this.#last;
+  }
+
+  /** Resolves with null while this worker starts, or hears no leader: another Sentinel may know better. */
+  async leader(): Promise<Leader | null> {
+    if (this.#current === null)
+      await once(this, 'leader', { signal: AbortSignal.timeout(WAIT_MILLIS) }).catch(() => {});
+    return this.#current;
+  }
+
+  /** Must be called when another worker may lead. */
+  changed(): void {
+    const elected = this.#elected;
+    if (elected === null || elected.term === this.#last?.term || elected.term === this.#asking) return;
+    if (elected.isThisWorker) this.#found({ address: this.#options.redisAddress(), term: elected.term });
+    else void this.#askLeader(elected.address, elected.term);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  /** `address` is that of the worker, and not of its Redis port. */
+  get #elected(): { readonly address: string; readonly term: number; readonly isThisWorker: boolean } | null {
+    const source = this.#isClosed ? null : this.#options.source();
+    const term = source?.leadingTerm ?? null;
+    if (term !== null) return { address: this.#options.workerAddress, term, isThisWorker: true };
+    return source?.otherLeader ? { ...source.otherLeader, isThisWorker: false } : null;
+  }
+
+  get #current(): Leader | null {
+    const isHeard = this.#options.source()?.hearsLeader === true;
+    return isHeard && this.#last?.term === this.#elected?.term ? this.#last : null;
+  }
+
+  async #askLeader(worker: string, term: number): Promise<void> {
+    this.#asking = term;
+    const address = (await this.#options.ask(worker))?.engine?.address;
+    if (this.#asking !== term) return;
+    this.#asking = null;
+    if (isAddress(address) && this.#elected?.term === term) this.#found({ address, term });
+    else idleClock.setTimer(RETRY_MILLIS, () => this.changed());
+  }
+
+  #found(leader: Leader): void {
+    this.#last = leader;
+    this.emit('leader', leader);
+    this.others.refresh();
+  }
+}

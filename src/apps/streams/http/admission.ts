@@ -1,0 +1,116 @@
+/** Judges a request by its head, before any of its body is kept. */
+import { isIP } from 'node:net';
+import { isLoopback } from '../../../net/address.ts';
+import { ANYBODY, type Caller, NOBODY } from './access.ts';
+import type { ResponseHeaders } from './exchange.ts';
+import type { HttpLimits } from './limits.ts';
+import type { RequestHead } from './listener.ts';
+import type { TokenEntry } from './token-file.ts';
+import type { Tokens } from './tokens.ts';
+
+/** An answer of the port itself. The request has not reached the handler. */
+export class Refusal {
+  readonly status: number;
+  readonly text: string;
+  readonly headers: ResponseHeaders;
+  /** Whether it is unknown where the next request on the connection would begin. */
+  readonly isFatal: boolean;
+
+  constructor(status: number, text: string, { headers = {}, isFatal = false } = {}) {
+    this.status = status;
+    this.text = `${text}\n`;
+    this.isFatal = isFatal;
+    this.headers = {
+      'content-type': 'text/plain; charset=utf-8',
+      'cache-control': 'no-store',
+      'x-content-type-options': 'nosniff',
+      'access-control-allow-origin': '*', // or a page could not tell a refusal from a lost connection
+      ...headers,
+    };
+  }
+}
+
+export const busy = (why: string): Refusal =>
+  new Refusal(429, `not executed: ${why}; try again, or at another worker`, { headers: { 'retry-after': '1' } });
+
+export const tooLarge = ({ bodyBytes }: HttpLimits): Refusal =>
+  new Refusal(413, `not executed: a body may have at most ${bodyBytes} bytes`);
+
+const unauthorized = (text: string): Refusal =>
+  new Refusal(401, `not executed: ${text}`, { headers: { 'www-authenticate': 'Bearer' } });
+
+const NO_TOKEN = unauthorized('send `Authorization: Bearer TOKEN`, or to read, the parameter `access_token`');
+const BAD_TOKEN = unauthorized('this token is not valid here');
+const BAD_TARGET = new Refusal(400, 'not executed: the target must be a percent-encoded path');
+const BAD_FRAMING = new Refusal(400, 'not executed: send one Content-Length, or Transfer-Encoding: chunked', {
+  isFatal: true,
+});
+const ENCODED = new Refusal(415, 'not executed: send the body without Content-Encoding');
+const FOREIGN_HOST = new Refusal(421, 'not executed: use `localhost` or an IP address');
+const FOREIGN_ORIGIN = new Refusal(403, 'not executed: pages from other machines need a port with tokens');
+
+export interface Rules {
+  readonly limits: HttpLimits;
+  readonly isLoopback: boolean;
+  readonly tokens: { readonly value: Tokens } | null;
+}
+
+export interface Admitted {
+  readonly caller: Caller;
+  readonly token: TokenEntry | null;
+  /** Without the token. */
+  readonly query: string;
+}
+
+export function admit(head: RequestHead, rules: Rules): Admitted | Refusal {
+  const refusal = checkForm(head, rules.limits);
+  if (refusal !== null) return refusal;
+  if (head.method === 'OPTIONS') return { caller: NOBODY, token: null, query: head.query };
+  if (rules.tokens !== null) return authenticate(head, rules.tokens.value);
+  return checkBrowser(head, rules) ?? { caller: ANYBODY, token: null, query: head.query };
+}
+
+/** The libraries differ in what they let through. */
+function checkForm({ path, query, headers }: RequestHead, limits: HttpLimits): Refusal | null {
+  const length = headers.get('content-length');
+  const coding = headers.get('transfer-encoding');
+  if (length !== undefined && (coding !== undefined || !/^\d+$/.test(length))) return BAD_FRAMING;
+  if (coding !== undefined && coding.toLowerCase() !== 'chunked') return BAD_FRAMING;
+  if (path.length + query.length > limits.targetBytes)
+    return new Refusal(414, `not executed: path and query may have at most ${limits.targetBytes} bytes`);
+  let bytes = 0;
+  for (const [name, value] of headers) bytes += name.length + value.length;
+  if (bytes > limits.headerBytes)
+    return new Refusal(431, `not executed: the headers may have at most ${limits.headerBytes} bytes`);
+  if (!/^\/[!-~]*$/.test(path) || !/^[!-~]*$/.test(query)) return BAD_TARGET;
+  if ((headers.get('content-encoding') ?? 'identity') !== 'identity') return ENCODED;
+  return Number(length) > limits.bodyBytes ? tooLarge(limits) : null;
+}
+
+const nameIn = (authority: string): string => authority.replace(/:\d+$|^\[|\](?::\d+)?$/g, '').toLowerCase();
+
+/**
+ * Without tokens, any web page that the user opens could use the port: from its own origin, or by a name of its own that leads to
+ * this machine (DNS rebinding).
+ */
+function checkBrowser({ headers }: RequestHead, rules: Rules): Refusal | null {
+  const host = nameIn(headers.get('host') ?? '');
+  if (rules.isLoopback && host !== 'localhost' && isIP(host) === 0) return FOREIGN_HOST;
+  const origin = headers.get('origin');
+  return origin === undefined || isLoopback(nameIn(origin.replace(/^https?:\/\//, ''))) ? null : FOREIGN_ORIGIN;
+}
+
+const TOKEN_PARAMETER = 'access_token=';
+
+/** `EventSource` cannot set headers. URLs end up in histories and logs, so a token in one serves only to read. */
+function authenticate({ method, query, headers }: RequestHead, tokens: Tokens): Admitted | Refusal {
+  const parameters = query.includes(TOKEN_PARAMETER) ? query.split('&') : null;
+  const isToken = (parameter: string): boolean => parameter.startsWith(TOKEN_PARAMETER);
+  const inQuery = method === 'GET' || method === 'HEAD' ? parameters?.find(isToken) : undefined;
+  const shown =
+    /^bearer +(\S+)$/i.exec(headers.get('authorization') ?? '')?.[1] ?? inQuery?.slice(TOKEN_PARAMETER.length);
+  if (shown === undefined) return NO_TOKEN;
+  const token = tokens.find(shown);
+  if (token === undefined) return BAD_TOKEN;
+  return { caller: token, token, query: parameters?.filter((it) => !isToken(it)).join('&') ?? query };
+}

@@ -1,0 +1,236 @@
+/** One request from its head to the end of its response: collects the body within the bounds, and keeps the accounts. */
+import type { Logger } from '../../../base/log.ts';
+import { type Caller, NOBODY } from './access.ts';
+import { type Admitted, busy, Refusal, tooLarge } from './admission.ts';
+import type { Exchange, Handler, ResponseHeaders } from './exchange.ts';
+import type { HttpLimits } from './limits.ts';
+import type { RequestEvents, RequestHead, Responder } from './listener.ts';
+import type { TokenEntry } from './token-file.ts';
+
+/** What the calls of one port share. */
+export interface CallHost {
+  readonly scheme: Exchange['scheme'];
+  readonly limits: HttpLimits;
+  readonly handler: Handler;
+  readonly log: Logger;
+  readonly isStopping: boolean;
+  bufferedBytes: number;
+  answered(status: number): void;
+  ended(call: Call): void;
+}
+
+/** Such a body is taken also when large ones have used up the buffer. The limit on connections bounds their sum. */
+const SMALL_BODY_BYTES = 4096;
+const EMPTY: Buffer = Buffer.alloc(0);
+const FULL = busy('too many bodies are on their way');
+const TOO_SLOW = new Refusal(408, 'not executed: the body came too slowly', { isFatal: true });
+const FAILED = new Refusal(500, "outcome unknown: an internal error; see the worker's log");
+
+export class Call implements Exchange, RequestEvents {
+  readonly method: string;
+  readonly path: string;
+  readonly query: string;
+  readonly caller: Caller;
+  readonly token: TokenEntry | null;
+  readonly isAdmitted: boolean;
+  body = EMPTY;
+  isAborted = false;
+  onAbort: (() => void) | null = null;
+  onDrain: (() => void) | null = null;
+  /** What was written since the client last kept up. */
+  unsentBytes = 0;
+  /** For how many ticks it has been the client's turn. */
+  slowTicks = 0;
+  readonly #headers: RequestHead['headers'];
+  readonly #responder: Responder;
+  readonly #host: CallHost;
+  #state: 'receiving' | 'handling' | 'streaming' | 'answered' | 'closed' = 'receiving';
+  #refusal: Refusal | null = null;
+  #isHandling = false;
+  #receivedBytes = 0;
+  /** The part of the host's `bufferedBytes` that is this call's. */
+  #heldBytes = 0;
+
+  constructor(head: RequestHead, verdict: Admitted | Refusal, responder: Responder, host: CallHost) {
+    const admitted = verdict instanceof Refusal ? null : verdict;
+    this.method = head.method;
+    this.path = head.path;
+    this.query = admitted?.query ?? '';
+    this.caller = admitted?.caller ?? NOBODY;
+    this.token = admitted?.token ?? null;
+    this.isAdmitted = admitted !== null;
+    this.#headers = head.headers;
+    this.#responder = responder;
+    this.#host = host;
+    if (verdict instanceof Refusal) this.#refuse(verdict);
+  }
+
+  get scheme(): Exchange['scheme'] {
+    return this.#host.scheme;
+  }
+
+  header(name: string): string | undefined {
+    return this.#headers.get(name);
+  }
+
+  received(chunk: Uint8Array): void {
+    if (this.#state !== 'receiving' || this.#refusal !== null || chunk.length === 0) return;
+    const bytes = this.#receivedBytes + chunk.length;
+    if (bytes > this.body.length && !this.#grow(bytes)) return;
+    this.body.set(chunk, this.#receivedBytes);
+    this.#receivedBytes = bytes;
+  }
+
+  /** Takes memory for what has come, not for what is announced: announcing costs a client nothing. */
+  #grow(bytes: number): boolean {
+    const host = this.#host;
+    const announced = Number(this.header('content-length') ?? host.limits.bodyBytes);
+    const capacity = Math.max(bytes, Math.min(announced, 2 * this.body.length));
+    const more = capacity - this.#heldBytes;
+    if (bytes > host.limits.bodyBytes) this.#refuse(tooLarge(host.limits));
+    else if (bytes > SMALL_BODY_BYTES && host.bufferedBytes + more > host.limits.bufferedBytes) this.#refuse(FULL);
+    if (this.#refusal !== null) return false;
+    const larger = Buffer.allocUnsafe(capacity);
+    if (this.#receivedBytes > 0) larger.set(this.body);
+    this.body = larger;
+    this.#hold(capacity);
+    return true;
+  }
+
+  #hold(bytes: number): void {
+    this.#host.bufferedBytes += bytes - this.#heldBytes;
+    this.#heldBytes = bytes;
+  }
+
+  receivedAll(): void {
+    if (this.#state !== 'receiving') return;
+    if (this.#refusal !== null) {
+      this.#send(this.#refusal);
+      return;
+    }
+    if (this.#receivedBytes < this.body.length) this.body = this.body.subarray(0, this.#receivedBytes);
+    this.#state = 'handling';
+    this.slowTicks = 0;
+    void this.#handle();
+  }
+
+  /**
+   * Answers at once, and the library drops the rest of the body. But a connection that ends while its client still sends is reset,
+   * and the answer lost. So a client that has asked for the end is heard out.
+   */
+  #refuse(refusal: Refusal): void {
+    this.#refusal = refusal;
+    this.body = EMPTY;
+    this.#hold(0);
+    if (refusal.isFatal || this.header('connection')?.toLowerCase() !== 'close')
+      queueMicrotask(() => this.#send(refusal));
+  }
+
+  #send({ status, headers, text, isFatal }: Refusal): void {
+    this.#respond(status, headers, text, isFatal);
+  }
+
+  respond(status: number, headers: ResponseHeaders, body: Uint8Array | string = ''): void {
+    this.#respond(status, this.#forCaller(headers), body, false);
+  }
+
+  #respond(status: number, headers: ResponseHeaders, body: Uint8Array | string, isLast: boolean): void {
+    if (this.#state !== 'receiving' && this.#state !== 'handling') return;
+    checkHeaders(headers);
+    const hasBody = this.method !== 'HEAD' && status !== 204 && status !== 304;
+    this.#state = 'answered';
+    this.#hold(0);
+    this.slowTicks = 0;
+    this.unsentBytes = hasBody ? body.length : 0;
+    this.#host.answered(status);
+    this.#responder.respond(status, headers, hasBody ? body : null, isLast || this.#host.isStopping);
+  }
+
+  begin(status: number, headers: ResponseHeaders): void {
+    if (this.#state !== 'handling') return;
+    checkHeaders(headers);
+    this.#state = 'streaming';
+    this.#host.answered(status);
+    this.#responder.begin(status, this.#forCaller(headers));
+  }
+
+  write(chunk: Uint8Array | string): boolean {
+    if (this.#state !== 'streaming') return false;
+    if (chunk.length === 0) return this.unsentBytes === 0;
+    if (this.#responder.write(chunk) && this.unsentBytes === 0) return true;
+    this.unsentBytes += chunk.length;
+    return false;
+  }
+
+  drained(): void {
+    if (this.#state !== 'streaming' || this.unsentBytes === 0) return;
+    this.unsentBytes = 0;
+    this.slowTicks = 0;
+    this.onDrain?.();
+  }
+
+  end(): void {
+    if (this.#state !== 'streaming') return;
+    this.#state = 'answered';
+    this.#responder.end();
+  }
+
+  /** A shared cache must not give to others what only a token may read. */
+  #forCaller(headers: ResponseHeaders): ResponseHeaders {
+    if (this.token === null) return headers;
+    const { 'cache-control': given = '', vary } = headers;
+    const kept = given.split(/, */).filter((it) => it !== '' && !/^(?:public|private|s-maxage)/.test(it));
+    return {
+      ...headers,
+      'cache-control': ['private', ...kept].join(', '),
+      vary: vary === undefined ? 'authorization' : `${vary}, authorization`,
+    };
+  }
+
+  /** Whether the next step is the client's: to send the body, or to take the response. */
+  get waitsForClient(): boolean {
+    return this.#state === 'receiving' || this.#state === 'answered' || this.unsentBytes > 0;
+  }
+
+  timeOut(): void {
+    if (this.#state === 'receiving') this.#send(TOO_SLOW);
+    else this.abort();
+  }
+
+  /** The body counts as buffered while the handler works on it, also if the client has left. */
+  async #handle(): Promise<void> {
+    this.#isHandling = true;
+    try {
+      await this.#host.handler.handle(this);
+    } catch (error) {
+      this.#host.log.error({ method: this.method, path: this.path, error: String(error) }, 'an HTTP request failed');
+      if (this.#state === 'streaming') this.abort();
+      else this.#send(FAILED);
+    }
+    this.#isHandling = false;
+    if (this.#state === 'closed') this.#hold(0);
+  }
+
+  abort(): void {
+    if (this.#state === 'closed') return;
+    this.#responder.destroy();
+    this.closed();
+  }
+
+  closed(): void {
+    const state = this.#state;
+    if (state === 'closed') return;
+    this.#state = 'closed';
+    if (!this.#isHandling) this.#hold(0);
+    this.#host.ended(this);
+    if (state === 'answered') return;
+    this.isAborted = true;
+    this.onAbort?.();
+  }
+}
+
+/** uWebSockets.js writes whatever it is given, and some values come from logs. */
+function checkHeaders(headers: ResponseHeaders): void {
+  for (const name in headers)
+    if (/[^\t -~\x80-\xff]/.test(headers[name]!)) throw new Error(`the header ${name} has a forbidden character`);
+}

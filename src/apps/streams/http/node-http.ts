@@ -1,0 +1,160 @@
+/** Serves the port with `node:http`, with or without TLS. */
+import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import { createServer as createTlsServer, type SecureContextOptions } from 'node:tls';
+import { addressOf } from '../../../net/address.ts';
+import { allClosed } from '../../../net/lingering-close.ts';
+import { openPort } from '../../../net/port.ts';
+import { LOOPBACK_ONLY } from '../../../net/security.ts';
+import type { ResponseHeaders } from './exchange.ts';
+import type { Followed } from './followed.ts';
+import {
+  addHeader,
+  type HttpListener,
+  type ListenerOptions,
+  type RequestEvents,
+  type RequestHead,
+  type Responder,
+} from './listener.ts';
+
+/** Node reads on while earlier requests of a connection are unanswered. */
+const MAX_PIPELINED = 16;
+
+interface Connection {
+  /** The TCP connection, which the limiter knows. */
+  readonly below: Socket;
+  readonly requests: Set<RequestEvents>;
+  idleTicks: number;
+}
+
+class NodeResponder implements Responder {
+  events!: RequestEvents;
+  readonly #response: ServerResponse;
+  /** The response to a pipelined request has no socket until its turn has come. */
+  readonly #socket: Socket;
+
+  constructor(response: ServerResponse, socket: Socket) {
+    this.#socket = socket;
+    this.#response = response;
+  }
+
+  respond(status: number, headers: ResponseHeaders, body: Uint8Array | string | null, isLast: boolean): void {
+    const response = this.#response;
+    if (isLast) response.shouldKeepAlive = false;
+    if (body === null) response.writeHead(status, headers).end();
+    else response.writeHead(status, { ...headers, 'content-length': Buffer.byteLength(body) }).end(body);
+  }
+
+  begin(status: number, headers: ResponseHeaders): void {
+    this.#response.on('drain', () => this.events.drained());
+    this.#response.writeHead(status, headers).flushHeaders();
+  }
+
+  write(chunk: Uint8Array | string): boolean {
+    return this.#response.write(chunk);
+  }
+
+  end(): void {
+    this.#response.end();
+  }
+
+  destroy(): void {
+    this.#socket.destroy();
+  }
+}
+
+function headOf({ method = '', url = '', rawHeaders }: IncomingMessage): RequestHead {
+  const headers = new Map<string, string>();
+  for (let at = 0; at < rawHeaders.length; at += 2)
+    addHeader(headers, rawHeaders[at]!.toLowerCase(), rawHeaders[at + 1]!);
+  const mark = url.indexOf('?');
+  return { method, path: mark < 0 ? url : url.slice(0, mark), query: mark < 0 ? '' : url.slice(mark + 1), headers };
+}
+
+const remoteOf = ({ remoteAddress = '', remotePort = 0 }: Socket): string => addressOf(remoteAddress, remotePort);
+
+/** Returns what takes TCP connections. Unlike the other ports it asks for no certificate, or browsers would ask their users. */
+function withTls(certificate: Followed<SecureContextOptions>, secured: (socket: Socket, below: Socket) => void) {
+  const shaking = new Map<string, Socket>();
+  const server = createTlsServer({ ...certificate.value, ALPNProtocols: ['http/1.1'] }, (socket) => {
+    const below = shaking.get(remoteOf(socket));
+    if (below === undefined) socket.destroy();
+    else secured(socket, below);
+  });
+  server.on('tlsClientError', (_, socket) => socket.destroy());
+  certificate.onChange = () => server.setSecureContext(certificate.value);
+  return (socket: Socket): void => {
+    const remote = remoteOf(socket);
+    shaking.set(remote, socket);
+    socket.once('close', () => shaking.delete(remote)).on('error', () => {});
+    socket.allowHalfOpen = false;
+    server.emit('connection', socket);
+  };
+}
+
+export async function listenWithNode(
+  { host, port: wanted, limits, requested }: ListenerOptions,
+  certificate: Followed<SecureContextOptions> | null,
+): Promise<HttpListener> {
+  const connections = new Map<Socket, Connection>();
+  const serve = (request: IncomingMessage, response: ServerResponse): void => {
+    const connection = connections.get(request.socket);
+    if (connection === undefined || connection.requests.size >= MAX_PIPELINED) {
+      request.socket.destroy();
+      return;
+    }
+    const responder = new NodeResponder(response, request.socket);
+    const events = requested(headOf(request), responder);
+    responder.events = events;
+    if (events.isAdmitted) port.admit(connection.below);
+    connection.requests.add(events);
+    connection.idleTicks = 0;
+    request.on('data', (chunk: Buffer) => events.received(chunk)).on('end', () => events.receivedAll());
+    response.on('finish', () => {
+      connection.requests.delete(events);
+      events.closed();
+    });
+  };
+  const server = createServer({ maxHeaderSize: limits.headerBytes + limits.targetBytes, keepAliveTimeout: 0 }, serve);
+  const accept = (socket: Socket, below = socket): void => {
+    const requests = new Set<RequestEvents>();
+    connections.set(socket, { below, requests, idleTicks: 0 });
+    socket.setNoDelay(true).once('close', () => {
+      connections.delete(socket);
+      for (const events of requests) events.closed();
+    });
+    server.emit('connection', socket);
+  };
+  const take = certificate === null ? accept : withTls(certificate, accept);
+  const port = await openPort({
+    host,
+    port: wanted,
+    security: LOOPBACK_ONLY,
+    capacity: limits.connections,
+    hasLoginTimeout: true,
+    connected: (socket) => take(socket),
+  });
+  // Node's own timeouts work only in a server that listens itself.
+  const ticker = setInterval(() => {
+    for (const [socket, connection] of connections)
+      if (connection.requests.size === 0 && connection.idleTicks++ * limits.tickMillis >= limits.slowMillis)
+        socket.destroy();
+  }, limits.tickMillis).unref();
+  let closed: Promise<void> | undefined;
+  return {
+    library: 'node',
+    port: port.port,
+    get connections() {
+      return connections.size;
+    },
+    stopListening() {
+      closed = port.close();
+    },
+    async close() {
+      clearInterval(ticker);
+      for (const socket of connections.keys()) socket.end();
+      await allClosed(connections.keys());
+      await closed;
+    },
+  };
+}

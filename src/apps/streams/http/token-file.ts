@@ -1,0 +1,55 @@
+/** The file with the bearer tokens of the HTTP port. It holds only their hashes. docs/reference/http-port.md has the format. */
+import { createHash } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { randomHex } from '../../../base/random.ts';
+import type { Caller } from './access.ts';
+
+const VERSION = 1;
+
+export interface TokenEntry extends Caller {
+  /** For people. */
+  readonly name: string;
+  readonly sha256: string;
+}
+
+/** A token is 256 random bits, so no slow hash is needed to keep it from being guessed. */
+export const hashOf = (token: string): Buffer => createHash('sha256').update(token).digest();
+
+export function newToken(name: string, { read, write }: Caller): { token: string; entry: TokenEntry } {
+  const token = `sct_${randomHex(32)}`;
+  return { token, entry: { name, sha256: hashOf(token).toString('hex'), read, write } };
+}
+
+export const formatTokenFile = (tokens: readonly TokenEntry[]): string =>
+  `${JSON.stringify({ version: VERSION, tokens }, null, 2)}\n`;
+
+const isPrefixes = (value: unknown): value is string[] =>
+  Array.isArray(value) && value.every((it) => typeof it === 'string');
+
+function entryOf(value: unknown, position: number): TokenEntry {
+  const { name, sha256, read, write, ...others } = Object(value) as Record<string, unknown>;
+  const [unknown] = Object.keys(others);
+  if (typeof name !== 'string') throw new Error(`token ${position + 1} has no name`);
+  if (unknown !== undefined) throw new Error(`token ${name} has the unknown field ${unknown}`);
+  if (typeof sha256 !== 'string' || !/^[\da-f]{64}$/.test(sha256))
+    throw new Error(`sha256 of token ${name} is not 64 hex digits`);
+  if (!isPrefixes(read) || !isPrefixes(write)) throw new Error(`read and write of token ${name} must list prefixes`);
+  return { name, sha256, read, write };
+}
+
+/** Rejects with BAD_OPTION if the file is missing or malformed. */
+export async function readTokenFile(path: string): Promise<readonly TokenEntry[]> {
+  try {
+    const { version, tokens } = Object(JSON.parse(await readFile(path, 'utf8'))) as Record<string, unknown>;
+    if (version !== VERSION || !Array.isArray(tokens)) throw new Error(`it is no token file of version ${VERSION}`);
+    const entries = tokens.map(entryOf);
+    for (const field of ['name', 'sha256'] as const)
+      if (new Set(entries.map((it) => it[field])).size < entries.length)
+        throw new Error(`two tokens have the same ${field}`);
+    return entries;
+  } catch (cause) {
+    const message = `cannot use ${path}: ${(cause as Error).message}; \`scriptorium token add\` makes such a file`;
+    throw new ScriptoriumError('BAD_OPTION', message, { cause });
+  }
+}

@@ -1,0 +1,192 @@
+/** GET: reads a stream at once, by a long poll, or as server-sent events. */
+import { systemClock } from '../../base/clock.ts';
+import type { Page } from '../logs/format/queries.ts';
+import { type Description, isOffsetOf } from '../logs/format/streams.ts';
+import { Chunk, isText } from './chunk.ts';
+import { checkRetained, Feeds, LIVE_CHUNK_BYTES } from './feeds.ts';
+import { CONTENT, nextCursor, tailHeaders } from './headers.ts';
+import type { Exchange } from './http/exchange.ts';
+import { formatOffset, type Position, parseOffset } from './offsets.ts';
+import { absent, malformed, Refusal, refusalOf } from './refusal.ts';
+import { parseInteger } from './request.ts';
+import type { StreamStore } from './store.ts';
+
+/** The conformance suite, as it comes, waits five seconds for a long poll to end. */
+const LONG_POLL_SECONDS = { default: 4, max: 60 };
+/** A page ends at a mebibyte, or with so many records. */
+const MAX_RECORDS = 100_000;
+
+interface ReadRequest {
+  readonly log: string;
+  readonly from: Position | 'oldest' | 'now';
+  readonly live: 'long-poll' | 'sse' | null;
+  /** 0: none. */
+  readonly cursor: number;
+  readonly timeoutMillis: number;
+}
+
+/** A reader that may wait. `interrupt` ends its wait, whatever it is for. */
+interface LiveReader {
+  isOver: boolean;
+  interrupt(): void;
+}
+
+export class Reader {
+  readonly #store: StreamStore;
+  readonly #feeds: Feeds;
+  readonly #live = new Set<LiveReader>();
+  #isClosed = false;
+
+  constructor(store: StreamStore) {
+    this.#store = store;
+    this.#feeds = new Feeds(store);
+  }
+
+  async read(exchange: Exchange, log: string): Promise<void> {
+    const request = requestIn(exchange, log);
+    if (request.live === null) {
+      respond(exchange, request, ...(await this.#first(exchange, request)));
+      return;
+    }
+    const reader: LiveReader = { isOver: this.#isClosed, interrupt: () => {} };
+    exchange.onAbort = () => dismiss(reader);
+    this.#live.add(reader);
+    try {
+      const [stream, first] = await this.#first(exchange, request);
+      if (request.live === 'sse') await this.#sendEvents(exchange, request, reader, stream, first);
+      else await this.#longPoll(exchange, request, reader, stream, first);
+    } finally {
+      this.#live.delete(reader);
+    }
+  }
+
+  /** Answers the long polls, and ends the streams of events. */
+  close(): void {
+    this.#isClosed = true;
+    for (const reader of this.#live) dismiss(reader);
+  }
+
+  async #first(exchange: Exchange, request: ReadRequest): Promise<[Description, Chunk]> {
+    const { log, from, live } = request;
+    const index = typeof from === 'string' ? 0 : from.index;
+    const [stream, found] = await Promise.all([
+      this.#store.describe(log, exchange),
+      from === 'now' ? null : this.#store.page(log, index, MAX_RECORDS, 0, exchange),
+    ]);
+    if (typeof stream === 'string') throw absent(stream);
+    const page: Page = found ?? { ...stream, records: [], end: stream.nextIndex };
+    if (page.id !== stream.id) return await this.#first(exchange, request); // created or deleted between the questions
+    if (!(await this.#store.renew(log, stream, exchange))) throw absent('missing');
+    if (typeof from !== 'string') checkPosition(stream, page, from);
+    return [stream, new Chunk(stream, page, live === 'sse' ? LIVE_CHUNK_BYTES : undefined)];
+  }
+
+  async #longPoll(exchange: Exchange, request: ReadRequest, reader: LiveReader, stream: Description, first: Chunk) {
+    const cancel = systemClock.setTimer(request.timeoutMillis, () => dismiss(reader));
+    let chunk = first;
+    try {
+      while (chunk.isEmpty && !chunk.isLast && !reader.isOver)
+        chunk = (await this.#next(request.log, stream, chunk, reader)) ?? chunk;
+    } finally {
+      cancel();
+    }
+    respond(exchange, request, stream, chunk);
+  }
+
+  async #sendEvents(exchange: Exchange, request: ReadRequest, reader: LiveReader, stream: Description, first: Chunk) {
+    exchange.begin(200, {
+      ...CONTENT,
+      'content-type': 'text/event-stream',
+      'cache-control': 'no-cache',
+      'x-accel-buffering': 'no',
+      ...(!isText(stream) && { 'stream-sse-data-encoding': 'base64' }),
+    });
+    try {
+      let chunk: Chunk | null = first;
+      let bytes: Uint8Array | string = first.events(request.cursor);
+      while (chunk !== null) {
+        const isFlowing = exchange.write(bytes);
+        if (chunk.isLast) break;
+        if (!isFlowing) await drained(exchange, reader);
+        chunk = await this.#next(request.log, stream, chunk, reader);
+        // A comment keeps a quiet connection open through proxies, and finds out if the reader is gone.
+        bytes = chunk === null || (chunk.isEmpty && !chunk.isLast) ? ':\n\n' : chunk.events(0);
+      }
+    } catch (error) {
+      // The reader reconnects, and then gets the status.
+      const { status, message } = refusalOf(error);
+      exchange.write(`: ${status} ${message.replaceAll(/[\r\n]/g, ' ')}\n\n`);
+    } finally {
+      exchange.end();
+    }
+  }
+
+  /** Resolves with null if the reader is dismissed. */
+  #next(log: string, stream: Description, last: Chunk, reader: LiveReader): Promise<Chunk | null> {
+    if (reader.isOver) return Promise.resolve(null);
+    return new Promise((resolve, reject) => {
+      const cancel = this.#feeds.next(log, stream, last, { resolve, reject });
+      reader.interrupt = () => {
+        cancel();
+        resolve(null);
+      };
+    });
+  }
+}
+
+function dismiss(reader: LiveReader): void {
+  reader.isOver = true;
+  reader.interrupt();
+}
+
+const drained = (exchange: Exchange, reader: LiveReader): Promise<void> =>
+  new Promise((resolve) => {
+    exchange.onDrain = resolve;
+    reader.interrupt = resolve;
+    if (reader.isOver) resolve();
+  });
+
+function requestIn(exchange: Exchange, log: string): ReadRequest {
+  const parameters = new URLSearchParams(exchange.query);
+  const single = (name: string): string | null => {
+    const [value = null, other] = parameters.getAll(name);
+    if (other !== undefined) throw malformed(`${name} is given twice`);
+    return value;
+  };
+  const [live, given, cursor, timeout] = [single('live'), single('offset'), single('cursor'), single('timeout')];
+  if (live !== null && live !== 'long-poll' && live !== 'sse') throw malformed('live is long-poll or sse');
+  if (live !== null && given === null) throw malformed('a live read needs an offset; -1 is the beginning');
+  const offset = (live === 'sse' && exchange.header('last-event-id')) || (given ?? '-1');
+  const seconds = timeout === null ? LONG_POLL_SECONDS.default : parseInteger(timeout, 'timeout');
+  return {
+    log,
+    from: offset === '-1' ? 'oldest' : offset === 'now' ? 'now' : parseOffset(offset, 'offset'),
+    live,
+    cursor: /^\d{1,15}$/.test(cursor ?? '') ? Number(cursor) : 0,
+    timeoutMillis: Math.min(seconds, LONG_POLL_SECONDS.max) * 1000,
+  };
+}
+
+function checkPosition(stream: Description, page: Page, { index, origin }: Position): void {
+  if (!isOffsetOf(stream, { index, origin }))
+    throw new Refusal(410, 'the offset is of another stream, which may have had this name; begin again at -1');
+  if (index > page.nextIndex) throw malformed('the offset is beyond the end of the stream');
+  checkRetained(stream, page, index);
+}
+
+function respond(exchange: Exchange, { from, live, cursor }: ReadRequest, stream: Description, chunk: Chunk): void {
+  const headers = { ...tailHeaders(chunk.end, stream.id, chunk.isLast), ...CONTENT };
+  if (chunk.isUpToDate) headers['stream-up-to-date'] = 'true';
+  if (live !== null && !chunk.isLast) headers['stream-cursor'] = String(nextCursor(cursor));
+  const isTimeout = live !== null && chunk.isEmpty;
+  // A cache must ask each time: the stream may have grown or be gone, and a read renews its TTL.
+  headers['cache-control'] = from === 'now' || isTimeout ? 'no-store' : 'no-cache';
+  if (!isTimeout) headers['content-type'] = stream.contentType;
+  let status = isTimeout ? 204 : 200;
+  if (from !== 'now' && !isTimeout) {
+    const ending = chunk.isLast ? ':c' : chunk.isUpToDate ? '' : ':p';
+    headers.etag = `"${stream.id}:${chunk.start}:${formatOffset(chunk.end, stream.id)}${ending}"`;
+    if (exchange.header('if-none-match')?.includes(headers.etag)) status = 304;
+  }
+  exchange.respond(status, headers, chunk.body);
+}

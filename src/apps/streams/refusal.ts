@@ -1,0 +1,59 @@
+/** An answer other than success. Handlers throw it. */
+import { isScriptoriumError } from '../../base/errors.ts';
+import { type Answer, STATUS } from '../logs/format/operations.ts';
+import { type Absence, STREAM_STATUS } from '../logs/format/streams.ts';
+import type { ResponseHeaders } from './http/exchange.ts';
+
+export class Refusal extends Error {
+  readonly status: number;
+  readonly headers: ResponseHeaders;
+
+  constructor(status: number, reason: string, headers: ResponseHeaders = {}, outcome = 'not executed') {
+    super(`${outcome}: ${reason}`);
+    this.status = status;
+    this.headers = headers;
+  }
+}
+
+export const malformed = (reason: string): Refusal => new Refusal(400, reason);
+
+export const absent = (absence: Absence): Refusal =>
+  absence === 'missing'
+    ? new Refusal(404, 'there is no such stream; create it with PUT')
+    : new Refusal(410, 'the stream was deleted; its name is free again when its forks are deleted');
+
+export const busy = (reason: string): Refusal => new Refusal(429, `${reason}; try again`, { 'retry-after': '1' });
+
+/** What to tell a client about an error. Rethrows what nobody has foreseen. */
+export function refusalOf(error: unknown): Refusal {
+  if (error instanceof Refusal) return error;
+  if (!isScriptoriumError(error)) throw error;
+  const { code, message, outcome } = error;
+  if (outcome !== 'not-executed')
+    return new Refusal(504, `${message}; read the stream before you repeat this`, {}, 'outcome unknown');
+  if (code === 'TOO_LARGE') return new Refusal(413, message);
+  return new Refusal(code === 'MEMORY_FULL' ? 507 : 503, message);
+}
+
+const BY_STATUS: Readonly<Record<number, readonly [status: number, reason: string]>> = {
+  [STATUS.indexTaken]: [412, 'the stream does not end where if-match expects it; read on, and decide again'],
+  [STATUS.fenced]: [409, 'a writer has acquired this log, and only it may change it'],
+  [STATUS.full]: [507, 'there are as many named logs as are allowed; delete some'],
+  [STREAM_STATUS.closed]: [409, 'the stream is closed'],
+  [STREAM_STATUS.differs]: [409, 'the stream exists with another type, expiry, retention, closure or source'],
+  [STREAM_STATUS.otherType]: [409, 'the stream has another content type; HEAD tells it'],
+  [STREAM_STATUS.sequenceRegressed]: [409, 'stream-seq must be greater than the last one, as text'],
+  [STREAM_STATUS.staleEpoch]: [403, 'the producer has begun a later epoch'],
+  [STREAM_STATUS.epochNotBegun]: [400, 'a new epoch begins with producer-seq 0'],
+  [STREAM_STATUS.gap]: [409, 'an earlier append of this producer is missing; send that first'],
+  [STREAM_STATUS.tooManyProducers]: [429, 'the stream had too many producers within an hour; use their ids again'],
+};
+
+/** What to tell a client if the state machine has refused its operation. */
+export function refusalOfAnswer({ status }: Answer, headers: ResponseHeaders = {}): Refusal {
+  if (status === STREAM_STATUS.missing) return absent('missing');
+  if (status === STREAM_STATUS.softDeleted) return absent('softDeleted');
+  const known = BY_STATUS[status];
+  if (known === undefined) throw new Error(`the named logs have answered with status ${status}`);
+  return new Refusal(...known, headers);
+}

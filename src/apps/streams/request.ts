@@ -1,0 +1,121 @@
+/** Reads the parts of a request. Each function throws a `Refusal` if its part is malformed. */
+import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
+import { JSON_TYPE, splitMessages } from '../logs/format/json.ts';
+import { NAME } from '../logs/format/names.ts';
+import { EXPIRY, mediaTypeOf, type Producer, type Settings, TEXT } from '../logs/format/streams.ts';
+import type { Retention } from '../logs/format/tiers.ts';
+import { may, type Right } from './http/access.ts';
+import type { Exchange } from './http/exchange.ts';
+import { type Position, parseOffset } from './offsets.ts';
+import { malformed, Refusal } from './refusal.ts';
+
+const ROOT = '/v1/stream/';
+/** Leaves room in a command for a consumer group to move the record to its dead-letter log. */
+const MAX_RECORD_BYTES = MAX_ENTRY_BYTES - 256;
+const MAX_MESSAGES = 250_000;
+const MEDIA_TYPE = /^[\w!#$%&'*+.^`|~-]+\/[\w!#$%&'*+.^`|~-]+$/;
+const INTEGER = /^(0|[1-9]\d{0,15})$/;
+const RFC_3339 = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d:\d\d(\.\d+)?(Z|[+-]\d\d:\d\d)$/i;
+
+/** The name of the log at `path`, on which the caller must have `right`. */
+export function nameAt(path: string, { caller }: Exchange, right: Right): string {
+  if (!path.startsWith(ROOT)) throw new Refusal(404, `streams are at ${ROOT}NAME`);
+  const name = decoded(path.slice(ROOT.length));
+  if (!NAME.test(name)) throw malformed('a name has 1 to 200 visible ASCII characters');
+  if (!may(caller, right, name)) throw new Refusal(403, `the token does not allow to ${right} ${name}`);
+  return name;
+}
+
+function decoded(text: string): string {
+  if (!text.includes('%')) return text;
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return '';
+  }
+}
+
+export function parseInteger(text: string, what: string): number {
+  if (INTEGER.test(text) && Number.isSafeInteger(Number(text))) return Number(text);
+  throw malformed(`${what} is an integer from 0 to 2^53 - 1, in plain digits`);
+}
+
+export function integerIn(exchange: Exchange, header: string): number | undefined {
+  const text = exchange.header(header);
+  return text === undefined ? undefined : parseInteger(text, header);
+}
+
+export function textIn(exchange: Exchange, header: string): string | undefined {
+  const text = exchange.header(header);
+  if (text === undefined || (text !== '' && TEXT.test(text))) return text;
+  throw malformed(`${header} has 1 to 255 ASCII characters`);
+}
+
+export const closesIn = (exchange: Exchange): boolean => exchange.header('stream-closed')?.toLowerCase() === 'true';
+
+export function contentTypeIn(exchange: Exchange): string | undefined {
+  const text = exchange.header('content-type');
+  if (text === undefined || text === '') return undefined;
+  if (TEXT.test(text) && MEDIA_TYPE.test(mediaTypeOf(text))) return text;
+  throw malformed('content-type is type/subtype, in at most 255 ASCII characters');
+}
+
+export function recordsIn({ body }: Exchange, mediaType: string): readonly Uint8Array[] {
+  if (mediaType !== JSON_TYPE || body.length === 0) return slices(body);
+  const messages = splitMessages(body, MAX_MESSAGES);
+  if (messages === null) throw malformed('the body is no JSON in UTF-8');
+  if (messages.length > MAX_MESSAGES || messages.some(({ length }) => length > MAX_RECORD_BYTES))
+    throw new Refusal(413, `a body has at most ${MAX_MESSAGES} messages, each of at most ${MAX_RECORD_BYTES} bytes`);
+  return messages;
+}
+
+/** Cuts what is too long for one record, and not within a character of UTF-8, because an event may end there. */
+function slices(body: Uint8Array): Uint8Array[] {
+  if (body.length > 0 && body.length <= MAX_ENTRY_BYTES) return [body];
+  const records: Uint8Array[] = [];
+  for (let start = 0; start < body.length; ) {
+    let end = start + MAX_RECORD_BYTES;
+    for (let back = 0; back < 3 && ((body[end] ?? 0) & 0xc0) === 0x80; back++) end--;
+    records.push(body.subarray(start, end));
+    start = end;
+  }
+  return records;
+}
+
+export function producerIn(exchange: Exchange): Producer | null {
+  const id = textIn(exchange, 'producer-id');
+  const epoch = integerIn(exchange, 'producer-epoch');
+  const sequence = integerIn(exchange, 'producer-seq');
+  if (id !== undefined && epoch !== undefined && sequence !== undefined) return { id, epoch, sequence };
+  if ((id ?? epoch ?? sequence) === undefined) return null;
+  throw malformed('producer-id, producer-epoch and producer-seq come together');
+}
+
+/** Where `If-Match` expects the tail: it has an offset, or the ETag of a read that ended there. */
+export function expectedTailIn(exchange: Exchange): Position | null {
+  const text = exchange.header('if-match');
+  if (text === undefined || text === '*') return null;
+  return parseOffset(text.replace(/^"(?:\d+:\d+:)?([\d_]+)(?::[cp])?"$/, '$1'), 'if-match');
+}
+
+/** Null if the request says nothing about it. 0 is no bound. */
+export function retentionIn(exchange: Exchange): Retention | null {
+  const seconds = integerIn(exchange, 'stream-retention-seconds');
+  const bytes = integerIn(exchange, 'stream-retention-bytes');
+  if (seconds === undefined && bytes === undefined) return null;
+  return {
+    ...(seconds ? { maxAgeMillis: Math.min(seconds * 1000, Number.MAX_SAFE_INTEGER) } : {}),
+    ...(bytes ? { maxBytes: bytes } : {}),
+  };
+}
+
+export function expiryIn(exchange: Exchange): Omit<Settings, 'contentType'> | null {
+  const [ttl, at] = [integerIn(exchange, 'stream-ttl'), exchange.header('stream-expires-at')];
+  if (at === undefined) return ttl === undefined ? null : { expiry: EXPIRY.ttl, expiryValue: ttl };
+  if (ttl !== undefined) throw malformed('stream-ttl and stream-expires-at exclude each other');
+  const [day, millis] = [RFC_3339.exec(at)?.[1], Date.parse(at)];
+  // `Date` takes the 30th of February for a day in March.
+  if (day === undefined || Number.isNaN(millis) || !new Date(day).toISOString().startsWith(day))
+    throw malformed('stream-expires-at is a time of RFC 3339, such as 2030-01-31T12:00:00Z');
+  return { expiry: EXPIRY.at, expiryValue: Math.max(0, millis) };
+}

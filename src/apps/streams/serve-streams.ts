@@ -1,0 +1,52 @@
+/** Durable Streams over HTTP for a worker in the user's own program. */
+import { silentLogger } from '../../base/log.ts';
+import { integer, optionsCheck, required, TEXT } from '../../base/options.ts';
+import type { WorkerNode } from '../../node/worker/node.ts';
+
+/** Where `serveStreams` listens, and whom it lets in. */
+export interface ServeStreamsOptions {
+  /** Address to listen on. Any but a loopback address needs `tokens`, and `certificate` or a worker with `tls`. */
+  readonly host: string;
+  /** Port to listen on; 0 picks a free one. */
+  readonly port: number;
+  /**
+   * Path of the file that `scriptorium token add` makes.
+   * @defaultValue none: every caller may read and write
+   */
+  readonly tokens?: string;
+  /**
+   * Directory with `tls.key` and `tls.crt`.
+   * @defaultValue the worker's certificate; on a loopback address no TLS
+   */
+  readonly certificate?: string;
+}
+
+/** A running HTTP port. */
+export interface StreamsPort {
+  /** `host:port` at which it listens. */
+  readonly address: string;
+  /**
+   * Stops listening, and answers the requests in flight for at most 5 s.
+   * @example await streams.close();
+   * @throws Never.
+   */
+  close(): Promise<void>;
+}
+
+const checkOptions = optionsCheck<ServeStreamsOptions>({
+  host: required(TEXT),
+  port: required({ ...integer(0, 65_535), expected: 'a port, 0 to 65535' }),
+  tokens: TEXT,
+  certificate: TEXT,
+});
+
+/**
+ * Serves the named logs of a worker as `scriptorium worker --http` does. Close it before the worker stops.
+ * @example const streams = await serveStreams(worker, { host: '127.0.0.1', port: 4437 });
+ * @throws BAD_OPTION, BAD_CERTIFICATE, PORT_IN_USE.
+ */
+export async function serveStreams(worker: WorkerNode, options: ServeStreamsOptions): Promise<StreamsPort> {
+  checkOptions(options);
+  const { startStreamsServer } = await import('./server.ts');
+  return await startStreamsServer({ ...options, security: worker.security, service: worker, log: silentLogger });
+}

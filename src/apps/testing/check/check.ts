@@ -1,0 +1,196 @@
+/** Looks for a sequence of commands after which workers would differ. It must never pass a machine that it has not run. */
+
+import { ANYTHING, integer, optionsCheck } from '../../../base/options.ts';
+import { asCommonJs } from '../../../node/machine/bundle.ts';
+import type { InputOf, Machine } from '../../typed/format/definition.ts';
+import { releaseOf } from '../release.ts';
+import { chanceOf } from './chance.ts';
+import { drawSteps, type Inputs, type Sources, sourcesOf } from './sequence.ts';
+import { shrink } from './shrink.ts';
+import type { CheckFailure, Ending, Finding, Step } from './steps.ts';
+import { Trials } from './trials.ts';
+
+/** Inputs by the name of their command or query. A state machine of bytes has one kind: bytes, or a text for its UTF-8. */
+export type InputsOf<Of extends Machine, Section extends 'commands' | 'queries'> =
+  | { readonly [Name in keyof Of['definition'][Section]]?: Inputs<InputOf<Of['definition'][Section][Name]>> }
+  | (Machine extends Of ? Inputs<Uint8Array | string> : never);
+
+/** Options of `checkMachine`. */
+export interface CheckOptions<Of extends Machine = Machine> {
+  /**
+   * Inputs of commands. Few different ones are best, so that commands meet.
+   * @defaultValue drawn from each schema, if its library offers Standard JSON Schema
+   */
+  readonly commands?: InputsOf<Of, 'commands'>;
+  /**
+   * Inputs of queries.
+   * @defaultValue as for `commands`
+   */
+  readonly queries?: InputsOf<Of, 'queries'>;
+  /**
+   * The same seed gives the same steps.
+   * @defaultValue 1
+   */
+  readonly seed?: number;
+  /**
+   * Number of sequences. Each starts from the initial state.
+   * @defaultValue 10
+   */
+  readonly runs?: number;
+  /**
+   * Length of a sequence.
+   * @defaultValue 100
+   */
+  readonly steps?: number;
+  /**
+   * The argument of the state machine's factory.
+   * @defaultValue undefined
+   */
+  readonly machineOptions?: unknown;
+}
+
+/** How the calls of one command or query have ended. */
+export interface CallCounts {
+  readonly returned: number;
+  /** With a `Refusal`. */
+  readonly refused: number;
+  /** The input did not match the schema. */
+  readonly invalid: number;
+  /** With any other error. */
+  readonly failed: number;
+}
+
+/** What a check that has passed has covered. */
+export interface CheckReport {
+  /** By `commands.NAME` and `queries.NAME`; for a state machine of bytes, by `commands` and `queries`. */
+  readonly calls: Readonly<Record<string, CallCounts>>;
+  /** False for a state machine of bytes without `snapshot`. */
+  readonly snapshots: boolean;
+}
+
+const HEADLINES: Readonly<Record<CheckFailure, string>> = {
+  nondeterministic: 'the state machine is not deterministic',
+  'module-state':
+    'the state machine is not deterministic: it keeps something outside its state, as in a variable of its module',
+  'query-changes-state': 'the state machine is not deterministic: a query changes it',
+  snapshot: 'the state machine does not survive its snapshot',
+  untested: 'the state machine was not tested',
+};
+
+/** What `checkMachine` rejects with. Its message has all that its fields have. */
+export class MachineCheckError extends Error {
+  override readonly name = 'MachineCheckError';
+  readonly kind: CheckFailure;
+  /** The shortest sequence that was found to show it, from the initial state on. */
+  readonly steps: readonly string[];
+  readonly seed: number;
+
+  /** @internal */
+  constructor(kind: CheckFailure, detail: string, steps: readonly string[], seed: number) {
+    const lines = steps.map((step, position) => `  ${position + 1}. ${step}`);
+    super([`${HEADLINES[kind]} (seed ${seed})`, ...lines, detail].join('\n'));
+    this.kind = kind;
+    this.steps = steps;
+    this.seed = seed;
+  }
+}
+
+const checkOptions = optionsCheck<CheckOptions>({
+  commands: ANYTHING,
+  queries: ANYTHING,
+  seed: integer(0),
+  runs: integer(1),
+  steps: integer(1, 100_000),
+  machineOptions: ANYTHING,
+});
+
+/**
+ * Runs random commands, queries and timers on independent instances of a state machine, without a cluster. The instances
+ * differ as workers do: in clock and chance, in the queries that they get, and in their snapshots and restarts.
+ * @param machine - As for `testCluster`.
+ * @example await checkMachine(seats, { commands: { hold: ({ pick }) => ({ seat: pick(['A1', 'A2']), user: 'ann' }) } });
+ * @throws A `MachineCheckError` if they come to differ, or if the inputs do not get through. BAD_OPTION;
+ * STATE_MACHINE_FAILED if the module cannot be loaded, or a sequence takes more than a minute.
+ */
+export async function checkMachine<Of extends Machine = Machine>(
+  machine: Of | URL,
+  options: CheckOptions<NoInfer<Of>> = {},
+): Promise<CheckReport> {
+  checkOptions(options);
+  const { seed = 1, runs = 10, steps: length = 100, machineOptions } = options;
+  const { module, bundle } = await releaseOf(machine);
+  const trials = new Trials({ bundle, commonJs: await asCommonJs(bundle), home: module.href, machineOptions });
+  try {
+    const sources = sourcesOf(await trials.description, options);
+    const chance = chanceOf(seed);
+    const coverage = new Coverage(sources);
+    for (let run = 0; run < runs; run++) {
+      const steps = drawSteps(sources, length, chance);
+      const { finding, outcomes } = await trials.run({ steps, isExact: false });
+      if (finding !== null) throw await shortest(trials, steps, finding, seed);
+      for (const [position, step] of steps.entries()) {
+        const outcome = outcomes[position];
+        if ('name' in step && outcome) coverage.add(step.name, outcome.ending, `${step.text} ${outcome.text}`);
+      }
+    }
+    const gap = coverage.gap();
+    if (gap !== null) throw new MachineCheckError('untested', gap, [], seed);
+    return { calls: coverage.calls, snapshots: sources.canSnapshot };
+  } finally {
+    await trials.close();
+  }
+}
+
+async function shortest(
+  trials: Trials,
+  all: readonly Step[],
+  first: Finding,
+  seed: number,
+): Promise<MachineCheckError> {
+  let last = first;
+  const stillFails = async (steps: readonly Step[], isExact = false): Promise<readonly Step[] | null> => {
+    const { finding } = await trials.run({ steps, isExact, only: first.kind });
+    if (finding?.kind !== first.kind) return null;
+    last = finding;
+    return steps.slice(0, finding.position + 1);
+  };
+  const shrunk = await shrink(all.slice(0, first.position + 1), stillFails);
+  const texts = ((await stillFails(shrunk, true)) ?? shrunk).map(({ text }) => text);
+  return new MachineCheckError(last.kind, last.detail, texts, seed);
+}
+
+class Coverage {
+  readonly calls: Record<string, Record<Ending, number>> = {};
+  readonly #sources: Sources;
+  readonly #examples = new Map<string, string>();
+
+  constructor(sources: Sources) {
+    this.#sources = sources;
+    for (const { name } of [...sources.commands, ...sources.queries])
+      this.calls[name] = { returned: 0, refused: 0, invalid: 0, failed: 0 };
+  }
+
+  add(name: string, ending: Ending, example: string): void {
+    this.calls[name]![ending]++;
+    this.#examples.set(name, example);
+  }
+
+  /** Why passing would say too little; null if it would not. */
+  gap(): string | null {
+    const commands = this.#sources.commands.map(({ name }) => name);
+    if (commands.every((name) => this.calls[name]!.returned === 0))
+      return this.#explain('all inputs were refused, so no command took effect', commands);
+    const unreached = Object.entries(this.calls).filter(
+      ([, { returned, refused, failed }]) => !(returned + refused + failed),
+    );
+    const names = unreached.map(([name]) => name);
+    return names.length === 0 ? null : this.#explain(`no input has reached the handler of ${names.join(', ')}`, names);
+  }
+
+  #explain(what: string, names: readonly string[]): string {
+    const examples = names.map((name) => `  ${this.#examples.get(name) ?? `${name} was never drawn; allow more runs`}`);
+    const remedy =
+      'give inputs that get through in the options `commands` and `queries`; an empty list leaves a name out';
+    return [`${what}:`, ...examples, remedy].join('\n');
+  }
+}

@@ -1,0 +1,113 @@
+/** Runs steps on one state machine, and tells all that could be seen of it. */
+import type { StateMachine } from '../../../node/machine/contract.ts';
+import { Entry } from '../../../node/machine/entry.ts';
+import { refusalCount } from '../../../node/machine/programs/ambient.ts';
+import { textOf } from '../../../node/machine/result-writer.ts';
+import { decodeOutcomes, OUTCOME, type RefusalFields } from '../../typed/format/calls.ts';
+import { FIRE_TIMERS } from '../../typed/timers/format.ts';
+import { decodeValue, UnstorableValue } from '../../typed/values/index.ts';
+import { START_MILLIS } from './host.ts';
+import type { Module } from './modules.ts';
+import { show } from './show.ts';
+import type { CheckFailure, Outcome, Step } from './steps.ts';
+
+export interface Observation {
+  /** Null if the step is no call. */
+  readonly outcome: Outcome | null;
+  /** The answer in full; `outcome` may shorten it. */
+  readonly answer: string;
+  readonly digest: string | undefined;
+}
+
+/** The state machine has done what no worker would let it do. */
+export class Misuse extends Error {
+  readonly kind: CheckFailure;
+
+  constructor(kind: CheckFailure, message: string) {
+    super(message);
+    this.kind = kind;
+  }
+}
+
+/** An outcome carries only the message of an error. These are the ones with which the state refuses a change. */
+const REFUSED_CHANGES: readonly (readonly [RegExp, CheckFailure])[] = [
+  [/cannot be changed here, where the state is only read/, 'query-changes-state'],
+  [/was kept from a command or query that has ended/, 'module-state'],
+];
+
+export class Instance {
+  #machine: StateMachine;
+  #nowMillis = START_MILLIS;
+
+  constructor(module: Module) {
+    this.#machine = module();
+  }
+
+  get digest(): string | undefined {
+    return this.#machine.digest?.();
+  }
+
+  /** Throws a `Misuse`. */
+  run(step: Step): Omit<Observation, 'digest'> {
+    const [refusals, unstorable] = [refusalCount(), UnstorableValue.count];
+    const failedTimers = this.#machine.timerFigures?.().failed;
+    const seen = this.#run(step);
+    const timers = this.#machine.timerFigures?.();
+    const ofTimer = timers?.failed === failedTimers ? '' : `the timer ${timers?.lastFailure}`;
+    const errors = [ofTimer, seen.outcome?.ending === 'failed' ? seen.outcome.text : ''].filter(Boolean).join('; ');
+    if (refusalCount() > refusals)
+      throw new Misuse('nondeterministic', errors || 'it asks for clock or chance of its host, and catches the error');
+    if (UnstorableValue.count > unstorable && errors !== '') throw new Misuse('snapshot', errors);
+    for (const [pattern, kind] of REFUSED_CHANGES) if (pattern.test(errors)) throw new Misuse(kind, errors);
+    return seen;
+  }
+
+  /** Goes on with a new state machine of `module`, restored from a snapshot. Throws a `Misuse`. */
+  moveTo(module: Module): void {
+    if (this.#machine.snapshot === undefined) return;
+    try {
+      // A machine may reuse the memory of a piece for the next.
+      const pieces = Array.from(this.#machine.snapshot(), (piece) => new Uint8Array(piece));
+      this.#machine = module();
+      if (this.#machine.restore === undefined) throw new Error('it has `snapshot`, but no `restore`');
+      this.#machine.restore(pieces.values());
+    } catch (error) {
+      throw new Misuse('snapshot', `taking or restoring it throws ${textOf(error)}`);
+    }
+  }
+
+  #run(step: Step): Omit<Observation, 'digest'> {
+    const machine = this.#machine;
+    const entryAt = (index: number): Entry => new Entry(index, 1, this.#nowMillis);
+    if (step.kind === 'command') return this.#call(step.bytes, (bytes) => machine.apply(bytes, entryAt(step.index)));
+    if (step.kind === 'query') return this.#call(step.bytes, (bytes) => machine.read(bytes));
+    if (step.kind === 'advance') {
+      this.#nowMillis += step.millis;
+      if (machine.timerFigures !== undefined) machine.apply(Uint8Array.of(FIRE_TIMERS), entryAt(step.index));
+    }
+    return { outcome: null, answer: '' };
+  }
+
+  #call(bytes: Uint8Array, call: (bytes: Uint8Array) => Uint8Array | undefined): Omit<Observation, 'digest'> {
+    let answer: Uint8Array;
+    try {
+      answer = call(new Uint8Array(bytes)) ?? new Uint8Array(0);
+    } catch (error) {
+      return { outcome: { ending: 'failed', text: `throws ${textOf(error)}` }, answer: textOf(error) };
+    }
+    const isTyped = this.#machine.timerFigures !== undefined;
+    const outcome: Outcome = isTyped ? typedOutcome(answer) : { ending: 'returned', text: `returns ${show(answer)}` };
+    return { outcome, answer: Buffer.from(answer).toString('hex') };
+  }
+}
+
+function typedOutcome(answer: Uint8Array): Outcome {
+  const { status, value: bytes } = decodeOutcomes(answer, 1)[0]!;
+  const value = decodeValue(bytes);
+  if (status === OUTCOME.returned) return { ending: 'returned', text: `returns ${show(value)}` };
+  if (status === OUTCOME.invalid) return { ending: 'invalid', text: `is invalid: ${show(value)}` };
+  if (status !== OUTCOME.refused)
+    return { ending: 'failed', text: `throws ${typeof value === 'string' ? value : show(value)}` };
+  const { code, data } = value as RefusalFields;
+  return { ending: 'refused', text: `is refused with ${code}${data === undefined ? '' : ` ${show(data)}`}` };
+}

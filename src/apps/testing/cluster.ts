@@ -1,0 +1,166 @@
+/** A whole cluster for one test, in the test's own process. */
+
+import { ScriptoriumError } from '../../base/errors.ts';
+import { type Logger, silentLogger } from '../../base/log.ts';
+import { ANYTHING, BOOLEAN, checkArgument, integer, LOGGER, optionsCheck } from '../../base/options.ts';
+import { Client } from '../../node/client/client.ts';
+import type { LogService } from '../../node/client/log-service.ts';
+import { type MachineClient, machineClient } from '../typed/client/machine-client.ts';
+import type { Machine } from '../typed/format/definition.ts';
+import { MovableClock } from './clock.ts';
+import { releaseOf } from './release.ts';
+import { Servers } from './servers.ts';
+
+/** Options of `testCluster`. */
+export interface TestClusterOptions {
+  /**
+   * Let logged time also pass by itself. Without this it stands still, so no timer fires because a test was slow.
+   * @defaultValue false
+   */
+  readonly realTime?: boolean;
+  /**
+   * The argument of the state machine's factory.
+   * @defaultValue undefined
+   */
+  readonly machineOptions?: unknown;
+  /**
+   * Receives what the servers log, such as errors that commands throw. `console` fits.
+   * @defaultValue none: nothing is logged
+   */
+  readonly logger?: Logger;
+}
+
+/** The time that the log and the state machine see. It starts at the system's time. */
+export interface TestClock {
+  /** The timestamp that the next command gets, in milliseconds since 1970. */
+  readonly now: number;
+  /**
+   * Moves the time forward by whole milliseconds, and resolves when all timers that are due by then have fired. Each fires
+   * at its own due time, so a timer that sets itself again repeats. That takes a log entry for each due time.
+   * @example await cluster.clock.advance(60_000);
+   * @throws BAD_OPTION, CLOSED; STATE_MACHINE_FAILED if timers set each other without delay for 1,000 entries.
+   */
+  advance(millis: number): Promise<void>;
+}
+
+/** One scribe and two workers, with a client. */
+export interface TestCluster<Of extends Machine = Machine> {
+  /** The typed client. Like `service`, it works on after `killLeader`, `restart` and `deploy`. */
+  readonly client: MachineClient<Of>;
+  /** The client of bytes: for a state machine of bytes, or for code under test that takes a `Client` or a worker. */
+  readonly service: LogService;
+  /** `host:port` of the workers, for `Client.connect`. */
+  readonly workers: readonly string[];
+  readonly clock: TestClock;
+  /**
+   * Ends the leading worker without notice. Resolves when the other one leads, and the first is back with a state that it
+   * has built from the log.
+   * @example await cluster.killLeader();
+   * @throws CLOSED; NO_LEADER after a minute; STATE_MACHINE_FAILED.
+   */
+  killLeader(): Promise<void>;
+  /**
+   * Takes a snapshot if the state machine can, ends all servers, and starts them from what is on the disk.
+   * @example await cluster.restart();
+   * @throws Like `killLeader`; SNAPSHOT_REFUSED if the state does not survive its snapshot.
+   */
+  restart(): Promise<void>;
+  /**
+   * Restarts one worker after the other with new code, and resolves when that serves, with a client of its type.
+   * @example const seats = await cluster.deploy(version2);
+   * @throws CHANGE_REFUSED if it does not take over the state, as when a migration throws. The old code then serves on.
+   * Otherwise like `testCluster` and `killLeader`.
+   */
+  deploy<Next extends Machine = Of>(next: Next | URL): Promise<MachineClient<Next>>;
+  /**
+   * Ends the client and all servers, and removes their directory. It may be called again.
+   * @example after(() => cluster.close());
+   * @throws Never.
+   */
+  close(): Promise<void>;
+  [Symbol.asyncDispose](): Promise<void>;
+}
+
+const checkOptions = optionsCheck<TestClusterOptions>({ realTime: BOOLEAN, machineOptions: ANYTHING, logger: LOGGER });
+/** The last time that a `Date` can hold. */
+const LAST_MILLIS = 8.64e15;
+
+/**
+ * Starts a real cluster in this process, on free ports and in a temporary directory, and resolves when it serves.
+ * @param machine - The default export of a module, made by `defineMachine`; or the URL of any state machine's module. The
+ * workers bundle that file, so it may be TypeScript, and the test's mocks do not reach it.
+ * @example
+ *   await using cluster = await testCluster(seats);
+ *   await cluster.client.commands.hold({ seat: 'A1', user: 'ann' });
+ *   await cluster.clock.advance(60_000);
+ * @throws BAD_OPTION, NOT_BUILT; STATE_MACHINE_FAILED if the module cannot be loaded.
+ */
+export async function testCluster<Of extends Machine = Machine>(
+  machine: Of | URL,
+  options: TestClusterOptions = {},
+): Promise<TestCluster<Of>> {
+  checkOptions(options);
+  const { realTime = false, machineOptions, logger = silentLogger } = options;
+  const clock = new MovableClock(realTime);
+  const servers = await Servers.start(await releaseOf(machine), { clock: clock.source, logger, machineOptions });
+  const service = await Client.connect({ workers: servers.addresses });
+  const [faults, advances] = [new OneAtATime(), new OneAtATime()];
+  let closing: Promise<void> | undefined;
+  const close = (): Promise<void> => {
+    servers.interrupt();
+    closing ??= Promise.all([service.close(), faults.close(), advances.close()]).then(() => servers.close());
+    return closing;
+  };
+  await service.ready({ deadlineMillis: 60_000 }).catch(async (error: unknown) => {
+    await close();
+    throw error;
+  });
+  // To a state machine of bytes, the command that fires timers would mean something else.
+  const hasTimers = servers.workers.some((worker) => worker.status().timers !== undefined);
+  const pending = (): number => Math.max(0, ...servers.workers.map((worker) => worker.status().timers?.pending ?? 0));
+  const timers = hasTimers ? { propose: (command: Uint8Array) => service.propose(command), pending } : null;
+  return {
+    client: machineClient<Of>(service),
+    service,
+    workers: servers.addresses,
+    clock: {
+      get now() {
+        return clock.nowMillis;
+      },
+      advance: (millis) =>
+        advances.run(() => {
+          checkArgument('millis', millis, integer(0, LAST_MILLIS - clock.nowMillis));
+          return clock.advance(millis, timers);
+        }),
+    },
+    killLeader: () => faults.run(() => servers.killLeader()),
+    restart: () => faults.run(() => servers.restart()),
+    deploy: <Next extends Machine>(next: Next | URL) =>
+      faults.run(async () => {
+        await servers.deploy(await releaseOf(next));
+        return machineClient<Next>(service);
+      }),
+    close,
+    [Symbol.asyncDispose]: close,
+  };
+}
+
+class OneAtATime {
+  #last: Promise<unknown> = Promise.resolve();
+  #isClosed = false;
+
+  run<T>(work: () => Promise<T>): Promise<T> {
+    const ended = this.#last.then(() => {
+      if (this.#isClosed) throw new ScriptoriumError('CLOSED', 'the test cluster was closed');
+      return work();
+    });
+    this.#last = ended.catch(() => {});
+    // A promise of its own, so that a failure which the test does not await is still reported.
+    return ended.then();
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.#last;
+  }
+}

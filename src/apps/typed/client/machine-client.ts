@@ -1,0 +1,173 @@
+/** The client of a typed state machine. It knows the machine's type only, and never runs its code. */
+import { onAbort } from '../../../base/abort.ts';
+import { BOOLEAN, checkArgument, matching, optionsCheck, rule, SIGNAL, withMethods } from '../../../base/options.ts';
+import {
+  CALL_RULES,
+  type CallOptions,
+  checkCallOptions,
+  type LogService,
+  type ProposeOptions,
+} from '../../../node/client/log-service.ts';
+import { NamedLogs } from '../../logs/client/named-logs.ts';
+import { CALL_NAME, type Call, encodeCalls, MAX_KEY_BYTES, TYPED_QUERY } from '../format/calls.ts';
+import type { Handler, Handlers, InputOf, ResultOf } from '../format/definition.ts';
+import { encodeValue } from '../values/index.ts';
+import { CommandSender } from './command-sender.ts';
+import { answerOf, ask, invalidInput } from './outcomes.ts';
+import { Watches } from './watches.ts';
+
+/** Options of a command of a typed state machine. */
+export interface CommandOptions extends ProposeOptions {
+  /**
+   * 1 to 255 bytes of text. Of all calls with this key, from whichever process, one takes effect, and the others get
+   * its outcome. So a call whose outcome is `unknown` can simply be repeated.
+   * @defaultValue none
+   */
+  readonly idempotencyKey?: string | undefined;
+}
+
+/** Options of a watched query. */
+export interface WatchOptions {
+  /**
+   * Ends the iteration, without an error.
+   * @defaultValue none
+   */
+  readonly signal?: AbortSignal;
+}
+
+/** The input of a command or query, which may be left out if it takes none, and the options of the call. */
+export type CallArguments<Of extends Handler, Options> =
+  undefined extends InputOf<Of> ? [input?: InputOf<Of>, options?: Options] : [input: InputOf<Of>, options?: Options];
+
+/** What a client needs to know of a machine. Give `typeof machine`. */
+export interface MachineType {
+  readonly definition: { readonly commands: Handlers; readonly queries: Handlers };
+}
+
+/** What `machineClient` returns. */
+export interface MachineClient<Of extends MachineType> {
+  /**
+   * Each resolves with the result once the command is durable and applied. Calls that wait together with equal options
+   * travel as one log entry. Rejects with a `Refusal`; INVALID_INPUT with `issues`, before anything is logged;
+   * COMMAND_FAILED if the handler throws, which changes nothing; BAD_OPTION for an unknown name, a key that was used for
+   * another call, or a machine that is not typed; and like `LogService.propose`.
+   */
+  readonly commands: {
+    readonly [Name in keyof Of['definition']['commands']]: (
+      ...call: CallArguments<Of['definition']['commands'][Name], CommandOptions>
+    ) => Promise<ResultOf<Of['definition']['commands'][Name]>>;
+  };
+  /** Each is linearizable: it sees every command that was acknowledged before. Rejects like a command, or `LogService.read`. */
+  readonly queries: {
+    readonly [Name in keyof Of['definition']['queries']]: (
+      ...call: CallArguments<Of['definition']['queries'][Name], CallOptions>
+    ) => Promise<ResultOf<Of['definition']['queries'][Name]>>;
+  };
+  /**
+   * Each yields the present answer of a query, and then a newer one whenever it has changed. A slow reader skips answers,
+   * but always gets the last. It waits while the cluster is away, and throws what the query throws, or CLOSED.
+   */
+  readonly watch: {
+    readonly [Name in keyof Of['definition']['queries']]: (
+      ...call: CallArguments<Of['definition']['queries'][Name], WatchOptions>
+    ) => AsyncGenerator<ResultOf<Of['definition']['queries'][Name]>, void>;
+  };
+  /** The named logs of the cluster, with the events that commands have emitted. */
+  readonly logs: NamedLogs;
+}
+
+const SERVICE = withMethods('a Client or a WorkerNode', 'propose', 'read');
+const NAME = matching('1 to 200 characters of ASCII without spaces', CALL_NAME);
+const NO_OPTIONS = {};
+const checkWatchOptions = optionsCheck<WatchOptions>({ signal: SIGNAL });
+const checkCommandOptions = optionsCheck<CommandOptions>({
+  ...CALL_RULES,
+  evenIfFull: BOOLEAN,
+  idempotencyKey: rule(
+    `a string of 1 to ${MAX_KEY_BYTES} bytes`,
+    // In UTF-8, all lone surrogates become one character, so different keys would be the same.
+    (key) => typeof key === 'string' && /^\P{Cs}+$/u.test(key) && Buffer.byteLength(key) <= MAX_KEY_BYTES,
+  ),
+});
+
+/**
+ * Makes the client of a state machine from its type alone. `service` is a `Client` or a `WorkerNode`. Calls that wait at
+ * the same time travel together, so share the result. It has nothing to close, and this call does not ask the cluster.
+ * @example
+ * const seats = machineClient<typeof machine>(await Client.connect({ workers: ['127.0.0.1:7120'] }));
+ * await seats.commands.hold({ seat: 'A1', user: 'ann' }, { idempotencyKey: 'order-7' });
+ * @throws BAD_OPTION.
+ */
+export function machineClient<Of extends MachineType>(service: LogService): MachineClient<Of> {
+  checkArgument('service', service, SERVICE);
+  const sender = new CommandSender(service);
+  const watches = new Watches(service);
+
+  // Not an async function, which would cost every call a second promise.
+  function command(name: string, input: unknown, options: CommandOptions = NO_OPTIONS): Promise<unknown> {
+    try {
+      if (options !== NO_OPTIONS) checkCommandOptions(options);
+      return sender.send(callOf(name, input, options.idempotencyKey), input !== undefined, options);
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  async function query(name: string, input: unknown, options: CallOptions = NO_OPTIONS): Promise<unknown> {
+    checkCallOptions(options);
+    return await ask(service, name, queryOf(name, input), options);
+  }
+
+  function watch(name: string, input: unknown, options: WatchOptions = NO_OPTIONS): AsyncGenerator<unknown, void> {
+    checkWatchOptions(options);
+    const bytes = queryOf(name, input);
+    return interruptible(options.signal, async function* (signal) {
+      for await (const answer of watches.answers(bytes, signal)) yield answerOf(name, answer);
+    });
+  }
+
+  const client = { commands: byName(command), queries: byName(query), watch: byName(watch) };
+  return { ...client, logs: new NamedLogs(service) } as MachineClient<Of>;
+}
+
+function callOf(name: string, input: unknown, key = ''): Call {
+  checkArgument('name', name, NAME);
+  try {
+    return { name, key, input: encodeValue(input, 'input') };
+  } catch (error) {
+    throw invalidInput(name, [{ message: error instanceof Error ? error.message : String(error), path: [] }]);
+  }
+}
+
+const queryOf = (name: string, input: unknown): Uint8Array => encodeCalls(TYPED_QUERY.query, [callOf(name, input)]);
+
+/** An object that has a method of every name, but for those that `await` and `JSON.stringify` call by themselves. */
+const byName = <Options>(call: (name: string, input: unknown, options?: Options) => unknown): object =>
+  new Proxy(Object.freeze({}), {
+    get: (_, name) =>
+      typeof name === 'symbol' || name === 'then' || name === 'toJSON'
+        ? undefined
+        : (input: unknown, options?: Options) => call(name, input, options),
+  });
+
+/** A generator's own `return` waits for a pending `next`, which for a query that never changes would be for ever. */
+function interruptible<Item>(
+  signal: AbortSignal | undefined,
+  items: (signal: AbortSignal) => AsyncIterable<Item>,
+): AsyncGenerator<Item, void> {
+  const own = new AbortController();
+  const generator = (async function* () {
+    const cancel = onAbort(signal, () => own.abort());
+    try {
+      if (signal?.aborted !== true) yield* items(own.signal);
+    } finally {
+      cancel();
+    }
+  })();
+  const end = generator.return.bind(generator);
+  generator.return = (value) => {
+    own.abort();
+    return end(value);
+  };
+  return generator;
+}

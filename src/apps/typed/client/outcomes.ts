@@ -1,0 +1,78 @@
+/** Turns what a typed state machine answers into results and errors. */
+
+import { type InputIssue, isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import type { CallOptions, LogService } from '../../../node/client/log-service.ts';
+import { type CallOutcome, decodeOutcomes, OUTCOME, type RefusalFields } from '../format/calls.ts';
+import { Refusal } from '../format/refusal.ts';
+import { decodeValue } from '../values/index.ts';
+
+const NOT_EXECUTED = { outcome: 'not-executed' } as const;
+
+/** Returns the result of the call `name`, or throws its error. */
+export function resultOf(name: string, { status, value: bytes }: CallOutcome): unknown {
+  const value = decode(bytes);
+  switch (status) {
+    case OUTCOME.returned:
+      return value;
+    case OUTCOME.refused:
+      throw new Refusal((value as RefusalFields).code, (value as RefusalFields).data);
+    case OUTCOME.invalid:
+      throw invalidInput(name, value as InputIssue[]);
+    case OUTCOME.failed:
+      throw new ScriptoriumError('COMMAND_FAILED', String(value), NOT_EXECUTED);
+    case OUTCOME.unknown:
+    case OUTCOME.keyReused:
+      throw new ScriptoriumError('BAD_OPTION', String(value));
+    case OUTCOME.overloaded:
+      throw new ScriptoriumError('OVERLOADED', String(value));
+    default:
+      throw unreadable(new Error(`there is no status ${status}`));
+  }
+}
+
+export function invalidInput(name: string, issues: readonly InputIssue[]): ScriptoriumError {
+  const told = issues.map(({ path, message }) => (path.length === 0 ? message : `${path.join('.')}: ${message}`));
+  return new ScriptoriumError('INVALID_INPUT', `the input of ${name} is not valid: ${told.join('; ')}`, { issues });
+}
+
+/** Returns the result in the answer to the query `name`, or throws its error. */
+export function answerOf(name: string, answer: Uint8Array): unknown {
+  try {
+    return resultOf(name, decodeOutcomes(answer, 1)[0] as CallOutcome);
+  } catch (error) {
+    throw notTypedIfUnreadable(error);
+  }
+}
+
+export const ask = (service: LogService, name: string, query: Uint8Array, options: CallOptions): Promise<unknown> =>
+  service.read(query, options).then(
+    (answer) => answerOf(name, answer),
+    (error: unknown) => Promise.reject(readFailure(error)),
+  );
+
+/** For what a read has thrown. A typed machine reports a failure as an outcome, so one that throws is of another kind. */
+export const readFailure = (error: unknown): unknown =>
+  isScriptoriumError(error) && (error.code === 'COMMAND_FAILED' || error.code === 'BAD_FRAME')
+    ? notTyped(error)
+    : error;
+
+export const notTypedIfUnreadable = (error: unknown): unknown =>
+  isScriptoriumError(error) && error.code === 'BAD_FRAME' ? notTyped(error) : error;
+
+const notTyped = (cause: unknown): ScriptoriumError =>
+  new ScriptoriumError(
+    'BAD_OPTION',
+    'the state machine of this cluster was not made by defineMachine, so nothing was done; check the addresses, or call it with `propose` and `read`',
+    { cause },
+  );
+
+const unreadable = (cause: unknown): ScriptoriumError =>
+  new ScriptoriumError('BAD_FRAME', 'the answer of the state machine does not decode', { outcome: 'unknown', cause });
+
+function decode(bytes: Uint8Array): unknown {
+  try {
+    return decodeValue(bytes);
+  } catch (cause) {
+    throw unreadable(cause);
+  }
+}

@@ -1,0 +1,188 @@
+/** Runs the commands of a typed state machine. Each changes state, timers and events together, or none of them. */
+import type { EntryContext } from '../../../node/machine/contract.ts';
+import type { Entry } from '../../../node/machine/entry.ts';
+import { type Call, type CallOutcome, OUTCOME } from '../format/calls.ts';
+import type { CheckedDefinition, CommandContext, Handler, TimerOptions } from '../format/definition.ts';
+import type { Timer } from '../timers/queue.ts';
+import { decodeValue, encodeValue } from '../values/index.ts';
+import { fingerprintOf } from './keys.ts';
+import { describeThrown, outcomeOf, outcomeOfThrown, Rejection, returned, validated } from './outcomes.ts';
+import type { Parts } from './parts.ts';
+
+const FAILED_TIMERS = 'failed-timers';
+const MAX_OUTCOME_BYTES = 1024 * 1024;
+/** With one more outcome of the largest size, and short ones for all other calls, the result of an entry stays below its bound. */
+const ENOUGH_RESULT_BYTES = 2.5 * 1024 * 1024;
+
+const DEFERRED = outcomeOf(OUTCOME.deferred, 'the results before it have filled the entry');
+const overloaded = (why: string): CallOutcome => outcomeOf(OUTCOME.overloaded, why);
+
+export function unknownName(kind: string, name: string, known: object): Rejection {
+  const names = Object.keys(known).slice(0, 50).join(', ') || 'none';
+  return new Rejection(OUTCOME.unknown, `the state machine has no ${kind} ${name}; it has ${names}`);
+}
+
+export function timerHandler({ timers, commands }: CheckedDefinition, name: string): Handler {
+  const handler = timers[name] ?? commands[name];
+  if (handler === undefined) throw unknownName('timer or command', name, { ...timers, ...commands });
+  return handler;
+}
+
+export class Commands {
+  readonly #definition: CheckedDefinition;
+  readonly #parts: Parts;
+  readonly #context: CommandContext;
+  /** Null unless a handler runs. */
+  #entry: EntryContext | null = null;
+
+  constructor(definition: CheckedDefinition, parts: Parts) {
+    this.#definition = definition;
+    this.#parts = parts;
+    const entry = (): EntryContext => {
+      if (this.#entry === null) throw new Error('the context of a command is used after the command has ended');
+      return this.#entry;
+    };
+    // Arrow functions, so that a handler may destructure its context.
+    this.#context = Object.freeze({
+      get now() {
+        return entry().timestampMillis;
+      },
+      get index() {
+        return entry().index;
+      },
+      random: () => entry().random(),
+      after: (millis: number, name: string, input?: unknown, options?: TimerOptions) =>
+        this.#after(entry(), millis, name, input, options),
+      cancel: (id: string) => entry() && parts.timers.cancel(id),
+      emit: (log: string, event: unknown) => parts.events.emit(log, event, entry().timestampMillis),
+    });
+  }
+
+  call(calls: readonly Call[], entry: Entry): CallOutcome[] {
+    let bytes = 0;
+    return calls.map((call) => {
+      if (bytes > ENOUGH_RESULT_BYTES) return DEFERRED;
+      const outcome = this.#call(call, entry);
+      bytes += outcome.value.length;
+      return outcome;
+    });
+  }
+
+  fireDue(entry: Entry): void {
+    const fire = ({ command, input }: Timer): void => {
+      try {
+        this.#run(timerHandler(this.#definition, command), command, decodeValue(input), entry, true);
+      } catch (error) {
+        throw error instanceof Rejection ? error : new Error(describeThrown(error));
+      }
+    };
+    this.#parts.timers.fireDue(entry.timestampMillis, fire, (timer) => this.#noteFailure(timer, entry));
+  }
+
+  skipped(entry: EntryContext): void {
+    this.#parts.timers.skipped(entry.timestampMillis, (timer) => this.#noteFailure(timer, entry));
+  }
+
+  /** The error is left out: versions of Node.js word theirs differently, and all workers must have the same log. */
+  #noteFailure({ command, id, dueMillis, input }: Timer, entry: EntryContext): void {
+    const { events } = this.#parts;
+    const brief = { name: command, id, dueMillis };
+    for (const event of [{ ...brief, input: decodeValue(input) }, brief]) {
+      try {
+        events.emit(FAILED_TIMERS, event, entry.timestampMillis);
+        break;
+      } catch {
+        // JSON cannot hold the input, or somebody has closed the log. `status` counts the failure in any case.
+      }
+    }
+    events.commit(entry);
+  }
+
+  #call({ name, key, input }: Call, entry: Entry): CallOutcome {
+    if (key === '') return this.#attempt(name, input, entry);
+    const { keys } = this.#parts;
+    keys.forgetExpired(entry.timestampMillis);
+    const fingerprint = fingerprintOf(name, input);
+    const earlier = keys.recall(key, fingerprint);
+    if (earlier === 'other')
+      return outcomeOf(
+        OUTCOME.keyReused,
+        'this idempotency key was used with another command or input; take a new key',
+      );
+    if (earlier !== null) return earlier;
+    if (keys.isFull)
+      return overloaded('no more idempotency keys can be remembered; retry later, or raise idempotency.maxKeys');
+    const outcome = this.#attempt(name, input, entry);
+    // Other outcomes are no answer of the machine, so the call may be tried again, perhaps with mended code.
+    if (outcome.status === OUTCOME.returned || outcome.status === OUTCOME.refused)
+      keys.remember(key, fingerprint, outcome, entry.timestampMillis);
+    return outcome;
+  }
+
+  #attempt(name: string, input: Uint8Array, entry: Entry): CallOutcome {
+    const { commands } = this.#definition;
+    try {
+      const handler = commands[name];
+      if (handler === undefined) throw unknownName('command', name, commands);
+      return this.#run(handler, name, decodeValue(input), entry, false);
+    } catch (error) {
+      return error instanceof Ended ? error.outcome : outcomeOfThrown(error, name, MAX_OUTCOME_BYTES);
+    }
+  }
+
+  /** If it throws, nothing has changed. */
+  #run(handler: Handler, name: string, given: unknown, entry: Entry, isTimer: boolean): CallOutcome {
+    const { store, timers, events } = this.#parts;
+    const input = validated(handler, name, given);
+    let outcome: CallOutcome;
+    this.#entry = entry;
+    try {
+      outcome = store.transact((state) => {
+        let result: unknown;
+        try {
+          result = handler.run(state as never, input as never, this.#context as never);
+        } catch (error) {
+          throw isTimer ? error : new Ended(outcomeOfThrown(error, name, MAX_OUTCOME_BYTES));
+        }
+        // A timer cannot be sent again. The leader's throttle holds back the entries that fire it.
+        if (!isTimer && events.mustWait)
+          throw new Ended(overloaded('records of named logs wait to be packed; slow down and retry'));
+        // Nobody gets a timer's result, so it must not fail for it: `(state) => state.free.add(seat)` returns the whole Set.
+        return returned(isTimer && !(result instanceof Promise) ? undefined : result, MAX_OUTCOME_BYTES);
+      });
+    } catch (error) {
+      timers.rollBack();
+      events.discard();
+      // How much a handler has drawn before its stack overflowed depends on the host.
+      entry.reseed();
+      throw error;
+    } finally {
+      this.#entry = null;
+    }
+    timers.commit();
+    events.commit(entry);
+    return outcome;
+  }
+
+  #after(entry: EntryContext, millis: number, name: string, input: unknown, options: TimerOptions = {}): void {
+    const bytes = encodeValue(input, 'input');
+    try {
+      validated(timerHandler(this.#definition, name), name, decodeValue(bytes));
+    } catch (error) {
+      // The mistake is the machine's, not that of its caller's input.
+      throw error instanceof Rejection ? new TypeError(`after: ${error.message}`) : error;
+    }
+    if (typeof options !== 'object' || Object.keys(options).some((key) => key !== 'id'))
+      throw new TypeError('after: the options are { id }');
+    this.#parts.timers.after(entry.timestampMillis, millis, name, bytes, options.id);
+  }
+}
+
+/** Carries an outcome out of a transaction, which it undoes. It is no Error, because refusals are common and stacks are slow. */
+class Ended {
+  readonly outcome: CallOutcome;
+
+  constructor(outcome: CallOutcome) {
+    this.outcome = outcome;
+  }
+}

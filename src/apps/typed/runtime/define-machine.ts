@@ -1,0 +1,117 @@
+/** Checks the definition of a typed state machine. It changes nothing in the thread, so an app may import its machine. */
+import { types } from 'node:util';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { noteOrigin } from '../../../node/machine/programs/origin.ts';
+import { CALL_NAME } from '../format/calls.ts';
+import type { CheckedDefinition, Handler, Handlers, Machine, MachineDefinition } from '../format/definition.ts';
+import { TypedMachine } from './machine.ts';
+
+const FIELDS = ['name', 'version', 'state', 'migrations', 'idempotency', 'timers', 'commands', 'queries'];
+const DEFAULT_IDEMPOTENCY = { keepMillis: 24 * 60 * 60 * 1000, maxKeys: 1_000_000 };
+const MAX_IDEMPOTENCY = { keepMillis: 2 ** 45, maxKeys: 8_000_000 };
+const MAX_VERSION = 2 ** 31;
+
+/**
+ * Makes a state machine of plain data and functions. Export it as the default of its module.
+ * @throws BAD_OPTION, with what is wrong in the definition.
+ * @example
+ * export default defineMachine({
+ *   name: 'counter',
+ *   state: () => ({ count: 0 }),
+ *   commands: (command) => ({ add: command(z.number(), (state, amount) => (state.count += amount)) }),
+ *   queries: (query) => ({ count: query((state) => state.count) }),
+ * });
+ */
+export function defineMachine<
+  State extends object,
+  Commands extends Handlers,
+  Queries extends Handlers = Record<never, never>,
+  Timers extends Handlers = Handlers,
+>(definition: MachineDefinition<State, Commands, Queries, Timers>): Machine<State, Commands, Queries> {
+  const checked = check(definition) as CheckedDefinition<State, Commands, Queries>;
+  const machine = Object.assign(() => new TypedMachine(checked), { definition: checked });
+  noteOrigin(machine);
+  return machine;
+}
+
+function check(given: unknown): CheckedDefinition {
+  const fields = fieldsOf(given, 'the definition', FIELDS);
+  const { name, version = 1, state, migrations = {}, idempotency = {} } = fields;
+  if (typeof name !== 'string' || !CALL_NAME.test(name))
+    refuse('`name` must be 1 to 200 ASCII characters without spaces');
+  checkInteger(version, '`version`', MAX_VERSION);
+  checkFunction(state, '`state`', 'state: () => ({ count: 0 })');
+  for (const [to, migration] of Object.entries(fieldsOf(migrations, '`migrations`'))) {
+    if (!/^[1-9]\d*$/.test(to) || Number(to) < 2 || Number(to) > version)
+      refuse(
+        `migrations.${to}: a key is the version that the migration leads to, from 2 up to \`version\` (${version})`,
+      );
+    checkFunction(migration, `migrations.${to}`, '(old) => ({ ...old, prices: new Map() })');
+  }
+  const bounds = { ...DEFAULT_IDEMPOTENCY };
+  const givenBounds = fieldsOf(idempotency, '`idempotency`', Object.keys(bounds));
+  for (const key of ['keepMillis', 'maxKeys'] as const) {
+    const value = givenBounds[key] ?? bounds[key];
+    checkInteger(value, `idempotency.${key}`, MAX_IDEMPOTENCY[key]);
+    bounds[key] = value;
+  }
+  const commands = handlersOf(fields.commands, 'commands', 'command');
+  const timers = handlersOf(fields.timers ?? (() => ({})), 'timers', 'command');
+  const queries = handlersOf(fields.queries ?? (() => ({})), 'queries', 'query');
+  const twice = Object.keys(timers).find((one) => one in commands);
+  if (twice !== undefined)
+    refuse(`${twice} is in both \`timers\` and \`commands\`; a timer can run either, so keep one`);
+  return { name, version, state, migrations, idempotency: bounds, timers, commands, queries } as CheckedDefinition;
+}
+
+function handlersOf(make: unknown, section: string, builder: string): Handlers {
+  const example = `${builder}(Schema, (state, input) => …)`;
+  checkFunction(make, `\`${section}\``, `${section}: (${builder}) => ({ name: ${example} })`);
+  const built = new Map<unknown, readonly unknown[]>();
+  const build = (...parts: unknown[]): object => {
+    const token = {};
+    built.set(token, parts);
+    return token;
+  };
+  const handlers: Record<string, Handler> = Object.create(null);
+  for (const [name, token] of Object.entries(fieldsOf(make(build), `what \`${section}\` returns`))) {
+    const path = `${section}.${name}`;
+    if (!CALL_NAME.test(name)) refuse(`${path}: a name must be 1 to 200 ASCII characters without spaces`);
+    if (name === 'then') refuse(`${path}: \`await\` would take the client for a promise; choose another name`);
+    const parts = built.get(token) ?? refuse(`${path} must be made by the builder: ${name}: ${example}`);
+    const run = parts.at(-1);
+    checkFunction(run, `the handler of ${path}`, example);
+    if (parts.length > 2 || (parts.length === 2 && !isSchema(parts[0])))
+      refuse(`${path}: before the handler comes one Standard Schema (of zod, valibot, arktype…), or nothing`);
+    if (parts.length === 1 && isSchema(run)) refuse(`${path} has a schema but no handler: ${example}`);
+    const schema = parts.length === 2 ? (parts[0] as Handler['schema']) : null;
+    if (schema !== null && 'async' in schema && schema.async === true)
+      refuse(`the schema of ${path} is async; a state machine cannot wait, so make such checks before the call`);
+    handlers[name] = { schema, run };
+  }
+  return Object.freeze(handlers);
+}
+
+const isSchema = (value: unknown): boolean => typeof Object(value)['~standard']?.validate === 'function';
+
+function fieldsOf(value: unknown, what: string, known?: readonly string[]): Record<string, unknown> {
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) refuse(`${what} must be an object`);
+  const unknown = known && Object.keys(value).find((key) => !known.includes(key));
+  if (unknown !== undefined) refuse(`${what} has no field \`${unknown}\`; it has ${known?.join(', ')}`);
+  return value as Record<string, unknown>;
+}
+
+function checkInteger(value: unknown, what: string, max: number): asserts value is number {
+  if (typeof value !== 'number' || !Number.isInteger(value) || value < 1 || value > max)
+    refuse(`${what} must be an integer from 1 to ${max}`);
+}
+
+function checkFunction(value: unknown, what: string, example: string): asserts value is (given: unknown) => unknown {
+  if (typeof value !== 'function') refuse(`${what} must be a function, like ${example}`);
+  if (types.isAsyncFunction(value) || types.isGeneratorFunction(value))
+    refuse(`${what} is async or a generator; a state machine cannot wait, so emit an event and do the work outside`);
+}
+
+function refuse(why: string): never {
+  throw new ScriptoriumError('BAD_OPTION', `defineMachine: ${why}`);
+}

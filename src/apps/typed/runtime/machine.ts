@@ -1,0 +1,122 @@
+/** A typed state machine in the byte contract. It passes commands and queries of the lower kinds on to its named logs. */
+import type { TimerFigures } from '../../../core/types.ts';
+import type { EntryContext, StateMachine } from '../../../node/machine/contract.ts';
+import { Entry } from '../../../node/machine/entry.ts';
+import { guardAmbient, within } from '../../../node/machine/programs/ambient.ts';
+import { textOf } from '../../../node/machine/result-writer.ts';
+import { namedLogsOf } from '../../logs/state/machine.ts';
+import {
+  ALL_PASSED,
+  type CallOutcome,
+  decodeCalls,
+  encodeOutcomes,
+  FIRST_TYPED_KIND,
+  OUTCOME,
+  TYPED_COMMAND,
+  TYPED_QUERY,
+} from '../format/calls.ts';
+import type { CheckedDefinition } from '../format/definition.ts';
+import { Commands } from './commands.ts';
+import { Parts } from './parts.ts';
+import { answerQuery, checkCalls, checkFields, checkTimers, describe } from './queries.ts';
+import { allowCloningDrafts } from './structured-clone.ts';
+
+const REMEDY = 'call it with machineClient or `scriptorium call`';
+
+export class TypedMachine implements StateMachine {
+  readonly #definition: CheckedDefinition;
+  readonly #parts: Parts;
+  readonly #commands: Commands;
+  readonly #logs: StateMachine;
+  /** Since `takeChangedLogs`. No part of the state. */
+  #hasApplied = false;
+
+  constructor(definition: CheckedDefinition) {
+    guardAmbient();
+    allowCloningDrafts();
+    this.#definition = definition;
+    this.#parts = new Parts(definition);
+    this.#commands = new Commands(definition, this.#parts);
+    this.#logs = namedLogsOf(this.#parts.logs);
+  }
+
+  apply(command: Uint8Array, context: EntryContext): Uint8Array | undefined {
+    const kind = command[0] ?? 0;
+    if (kind < FIRST_TYPED_KIND) return ofLogs('command', () => this.#logs.apply(command, context));
+    if (kind !== TYPED_COMMAND.calls && kind !== TYPED_COMMAND.fire)
+      throw new Error(`a typed state machine has no command of kind ${kind}; ${REMEDY}`);
+    const calls = kind === TYPED_COMMAND.calls ? decodeCalls(command) : null;
+    this.#hasApplied = true;
+    const entry = new Entry(context.index, context.term, context.timestampMillis);
+    return within(entry, () => {
+      this.#commands.fireDue(entry);
+      if (calls === null) return this.#parts.timers.fired(entry.timestampMillis);
+      return encodeOutcomes(this.#commands.call(calls, entry));
+    });
+  }
+
+  skipped(entry: EntryContext): void {
+    this.#hasApplied = true;
+    this.#commands.skipped(entry);
+  }
+
+  read(query: Uint8Array): Uint8Array {
+    if ((query[0] ?? 0) < FIRST_TYPED_KIND) return ofLogs('query', () => this.#logs.read(query));
+    const outcomes = within('a query', () => this.#answer(query));
+    const hasPassed = query[0] === TYPED_QUERY.check && outcomes.every(({ status }) => status === OUTCOME.returned);
+    return hasPassed ? ALL_PASSED : encodeOutcomes(outcomes);
+  }
+
+  snapshot(): Iterable<Uint8Array> {
+    return this.#parts.snapshot();
+  }
+
+  restore(pieces: Iterable<Uint8Array>): void {
+    this.#parts.restore(pieces);
+    this.#hasApplied = true;
+  }
+
+  digest(): string {
+    return this.#parts.digest();
+  }
+
+  /** Never null if the state may have changed, so that the worker asks watched queries again. */
+  takeChangedLogs(): string | null {
+    const changed = this.#parts.logs.takeChanged() ?? (this.#hasApplied ? '' : null);
+    this.#hasApplied = false;
+    return changed;
+  }
+
+  timerFigures(): TimerFigures {
+    return this.#parts.timers.figures;
+  }
+
+  #answer(query: Uint8Array): CallOutcome[] {
+    switch (query[0]) {
+      case TYPED_QUERY.query: {
+        const [call, ...others] = decodeCalls(query);
+        if (call === undefined || others.length > 0) throw new Error('a query has one call');
+        return [answerQuery(this.#definition, this.#parts, call)];
+      }
+      case TYPED_QUERY.check:
+        return checkCalls(this.#definition, this.#parts, decodeCalls(query));
+      case TYPED_QUERY.fit:
+        checkTimers(this.#definition, this.#parts);
+        checkFields(this.#definition, this.#parts);
+        return [];
+      case TYPED_QUERY.describe:
+        return [describe(this.#definition)];
+      default:
+        throw new Error(`a typed state machine has no query of kind ${query[0]}; ${REMEDY}`);
+    }
+  }
+}
+
+/** Named logs throw only for bytes that are not theirs. Most likely these were meant for another kind of machine. */
+function ofLogs<Result>(what: string, run: () => Result): Result {
+  try {
+    return run();
+  } catch (error) {
+    throw new Error(`this is no ${what} of a typed state machine (${textOf(error)}); ${REMEDY}`);
+  }
+}

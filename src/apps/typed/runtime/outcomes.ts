@@ -1,0 +1,98 @@
+/** Turns what a schema or handler does into an outcome. Outcomes are results in the log, so nothing in them may depend on the host. */
+import { types } from 'node:util';
+import type { InputIssue } from '../../../base/errors.ts';
+import { framesOf } from '../../../node/machine/programs/frames.ts';
+import { MAX_ERROR_CHARACTERS, textOf } from '../../../node/machine/result-writer.ts';
+import { type CallOutcome, OUTCOME } from '../format/calls.ts';
+import type { Handler, SchemaIssue } from '../format/definition.ts';
+import { isRefusal } from '../format/refusal.ts';
+import { encodeValue } from '../values/index.ts';
+
+const MAX_ISSUES = 20;
+
+/** Ends a call with an outcome that the runtime has chosen. */
+export class Rejection extends Error {
+  readonly outcome: CallOutcome;
+
+  constructor(status: number, message: string, value: unknown = message) {
+    super(message);
+    this.outcome = outcomeOf(status, value);
+  }
+}
+
+export const outcomeOf = (status: number, value: unknown): CallOutcome => ({ status, value: encodeValue(value) });
+
+/** The input as the handler gets it. */
+export function validated({ schema }: Handler, name: string, input: unknown): unknown {
+  if (schema === null) {
+    if (input === undefined) return undefined;
+    throw invalid(name, [{ message: 'it takes no input; options come second, after `undefined`' }]);
+  }
+  const result = schema['~standard'].validate(input);
+  // zod also answers with a promise when one of its checks has thrown.
+  if (isAbandoned(result))
+    throw new Error(
+      `the schema of ${name} is async, or has thrown; a state machine cannot wait, so make such checks before the call`,
+    );
+  if (result.issues !== undefined) throw invalid(name, result.issues);
+  return result.value;
+}
+
+/** Must be called while `result` can still be read, which is within its transaction. */
+export function returned(result: unknown, maxBytes: number): CallOutcome {
+  if (isAbandoned(result))
+    throw new Error(
+      'the handler has returned a promise; a state machine cannot wait, so emit an event and do the work outside',
+    );
+  return { status: OUTCOME.returned, value: bounded(result, 'result', maxBytes) };
+}
+
+/** Like `returned`: the data of a refusal may be a part of the state. */
+export function outcomeOfThrown(thrown: unknown, name: string, maxBytes: number): CallOutcome {
+  if (thrown instanceof Rejection) return thrown.outcome;
+  try {
+    if (!isRefusal(thrown)) throw thrown;
+    return { status: OUTCOME.refused, value: bounded({ code: thrown.code, data: thrown.data }, 'refusal', maxBytes) };
+  } catch (error) {
+    return outcomeOf(OUTCOME.failed, `${name}: ${describeThrown(error)}`);
+  }
+}
+
+/** With file and line, if the stack has them. */
+export function describeThrown(thrown: unknown): string {
+  const text = textOf(thrown).slice(0, MAX_ERROR_CHARACTERS);
+  try {
+    // Where the stack overflows depends on the host.
+    if (!types.isNativeError(thrown) || text.includes('Maximum call stack')) return text;
+    const frames = framesOf(thrown);
+    const frame = frames.find(({ isLibrary }) => !isLibrary) ?? frames[0];
+    return frame === undefined ? text : `${text} (${frame.place})`;
+  } catch {
+    return text;
+  }
+}
+
+/** Whether `value` is a promise. Nobody will wait for it, and its rejection must not end the thread. */
+export function isAbandoned(value: unknown): value is Promise<unknown> {
+  if (typeof value !== 'object' || !(value instanceof Promise)) return false;
+  value.catch(() => {});
+  return true;
+}
+
+function bounded(value: unknown, what: string, maxBytes: number): Uint8Array {
+  const bytes = encodeValue(value, what);
+  if (bytes.length > maxBytes) throw new RangeError(`the ${what} has ${bytes.length} bytes, and may have ${maxBytes}`);
+  return bytes;
+}
+
+function invalid(name: string, found: readonly SchemaIssue[]): Rejection {
+  const issues: InputIssue[] = found.slice(0, MAX_ISSUES).map(({ message, path = [] }) => ({
+    message: String(message).slice(0, MAX_ERROR_CHARACTERS),
+    path: Array.from(path.slice(0, MAX_ISSUES), (step) => {
+      const key = typeof step === 'object' && step !== null ? step.key : step;
+      return typeof key === 'number' ? key : String(key).slice(0, 100);
+    }),
+  }));
+  const words = issues.map(({ message, path }) => (path.length === 0 ? message : `${path.join('.')}: ${message}`));
+  return new Rejection(OUTCOME.invalid, `the input of ${name} is invalid: ${words.join('; ')}`, issues);
+}

@@ -1,0 +1,18 @@
+/** The native `structuredClone` refuses proxies. Inside a machine, it is to copy parts of the state like any other data. */
+import { replace } from '../../../node/machine/programs/ambient.ts';
+import { decodeValue, encodeValue } from '../values/index.ts';
+
+let isInstalled = false;
+
+export function allowCloningDrafts(): void {
+  if (isInstalled) return;
+  isInstalled = true;
+  replace(globalThis, 'structuredClone', (self, given, original) => {
+    try {
+      return original.apply(self, given);
+    } catch (error) {
+      if ((error as Error | undefined)?.name !== 'DataCloneError') throw error;
+      return decodeValue(encodeValue(given[0], 'structuredClone: value'));
+    }
+  });
+}

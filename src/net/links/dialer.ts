@@ -1,0 +1,97 @@
+/** Keeps a link to one address. Retries back off with jitter, so that many nodes do not reconnect in step (N12). */
+
+import type { Clock } from '../../base/clock.ts';
+import { random } from '../../base/random.ts';
+import type { PeerKey } from '../../core/messages.ts';
+
+const FIRST_BACKOFF_MILLIS = 20;
+const MAX_BACKOFF_MILLIS = 1000;
+/** If a link has lasted at least this many milliseconds before it breaks, the first retry is immediate again. */
+const SETTLED_MILLIS = 1000;
+
+export type WantedState = 'dialling' | 'up' | 'waiting' | 'covered';
+
+/** Starts one attempt to connect. The returned function cancels the attempt or closes the link. */
+export type Attempt = (wanted: Dialer) => () => void;
+
+export class Dialer {
+  readonly address: string;
+  readonly #clock: Clock;
+  readonly #attempt: Attempt;
+  #state: WantedState = 'waiting';
+  #stopped = false;
+  #giveUp: () => void = () => undefined;
+  #failures = 0;
+  #upAt = 0;
+  #coveredBy: PeerKey | undefined;
+  #leadsTo: PeerKey | null = null;
+  #lastFailure: string | null = null;
+
+  constructor(address: string, clock: Clock, attempt: Attempt) {
+    this.address = address;
+    this.#clock = clock;
+    this.#attempt = attempt;
+    this.#dial();
+  }
+
+  get state(): WantedState {
+    return this.#state;
+  }
+
+  get lastFailure(): string | null {
+    return this.#lastFailure;
+  }
+
+  /** The peer that has answered at the address that is dialled; null if no peer answers there. */
+  get leadsTo(): PeerKey | null {
+    return this.#leadsTo;
+  }
+
+  up(by: PeerKey): void {
+    this.#state = 'up';
+    this.#leadsTo = by;
+    this.#upAt = this.#clock.now();
+  }
+
+  /** Called when connecting has failed or the link has ended. Returns true if `reason` is new and should be logged. */
+  ended(reason: string): boolean {
+    if (this.#stopped) return false;
+    if (this.#state === 'up' && this.#clock.now() - this.#upAt >= SETTLED_MILLIS) this.#failures = 0;
+    const shouldReport = reason !== this.#lastFailure;
+    this.#lastFailure = reason;
+    this.#dialLater();
+    return shouldReport;
+  }
+
+  /** Called when the peer `by` has connected to this node. No second link is needed, so dialling stops for now. */
+  covered(by: PeerKey): void {
+    if (this.#stopped) return;
+    this.#state = 'covered';
+    this.#coveredBy = by;
+  }
+
+  /** Called when the link to the peer `key` is lost. If the peer had opened that link, this node now dials instead. */
+  peerGone(key: PeerKey): void {
+    if (this.#stopped || this.#state !== 'covered' || this.#coveredBy !== key) return;
+    this.#dialLater();
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#giveUp();
+  }
+
+  #dialLater(): void {
+    this.#state = 'waiting';
+    this.#leadsTo = null;
+    const ceiling = Math.min(MAX_BACKOFF_MILLIS, FIRST_BACKOFF_MILLIS * 2 ** (this.#failures - 1));
+    const delay = this.#failures === 0 ? 0 : ceiling * (0.5 + random() / 2);
+    this.#failures += 1;
+    this.#giveUp = this.#clock.setTimer(delay, () => this.#dial());
+  }
+
+  #dial(): void {
+    this.#state = 'dialling';
+    this.#giveUp = this.#attempt(this);
+  }
+}

@@ -1,0 +1,111 @@
+/** The handshake for both sides of a link. It must end within 5 seconds (N11). A refusal tells the other side why. */
+
+import { type Clock, setStallAwareTimeout } from '../../base/clock.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import {
+  acceptAnswer,
+  answerHello,
+  decodeHandshake,
+  encodeHandshake,
+  hello,
+  type LinkIdentity,
+  refusal,
+  type Welcome,
+} from '../../wire/handshake.ts';
+import { CLOSE_POLICY, CLOSE_PROTOCOL_ERROR } from './transport/close-codes.ts';
+import type { Link, LinkHandlers } from './transport/transport.ts';
+
+const HANDSHAKE_MILLIS = 5000;
+
+/** What to do with a link after its handshake has succeeded. */
+export interface Admission {
+  readonly handlers: LinkHandlers;
+  /** Called when both sides have accepted each other. Frames may be sent from now on. */
+  begin(): void;
+}
+
+export interface HandshakeSide {
+  readonly clock: Clock;
+  readonly clusterId: string;
+  readonly identity: LinkIdentity;
+  /** Called when the other side has passed all handshake checks. Throw a ScriptoriumError to refuse the link anyway. */
+  admit(link: Link, other: Greeted): Admission;
+  /** Called at most once, when the handshake has failed: refused, malformed, too slow or disconnected. */
+  refused(error: ScriptoriumError): void;
+}
+
+type Greeted = Pick<Welcome, 'clusterId' | 'identity' | 'protocol'>;
+
+export function acceptHandshake(link: Link, side: HandshakeSide): LinkHandlers {
+  return new Handshake(link, side, (frame) => {
+    const greeting = decodeHandshake(frame);
+    if (greeting.kind !== 'hello') throw new ScriptoriumError('BAD_FRAME', 'the first frame is not a Hello');
+    const answer = answerHello(greeting, side.clusterId, side.identity);
+    try {
+      if (answer.kind === 'refusal') throw new ScriptoriumError(answer.code, answer.message);
+      const admission = side.admit(link, { ...greeting, protocol: answer.protocol });
+      link.send(encodeHandshake(answer));
+      return admission;
+    } catch (error) {
+      if (isScriptoriumError(error)) link.send(encodeHandshake(refusal(error.code, error.message)));
+      throw error;
+    }
+  });
+}
+
+/** `protocolMin`: the oldest protocol to offer. */
+export function dialHandshake(link: Link, side: HandshakeSide, protocolMin: number): LinkHandlers {
+  const greeting = hello(side.clusterId, side.identity, protocolMin);
+  link.send(encodeHandshake(greeting));
+  return new Handshake(link, side, (frame) => side.admit(link, acceptAnswer(greeting, decodeHandshake(frame))));
+}
+
+class Handshake implements LinkHandlers {
+  readonly #link: Link;
+  readonly #side: HandshakeSide;
+  readonly #first: (frame: Uint8Array) => Admission;
+  readonly #cancelDeadline: () => void;
+  #refused = false;
+
+  constructor(link: Link, side: HandshakeSide, first: (frame: Uint8Array) => Admission) {
+    this.#link = link;
+    this.#side = side;
+    this.#first = first;
+    this.#cancelDeadline = setStallAwareTimeout(side.clock, HANDSHAKE_MILLIS, () => {
+      this.#refuse(new ScriptoriumError('HANDSHAKE_FAILED', `no handshake within ${HANDSHAKE_MILLIS} ms`));
+    });
+  }
+
+  message(frame: Uint8Array): void {
+    if (this.#refused) return;
+    let admission: Admission;
+    try {
+      admission = this.#first(frame);
+    } catch (error) {
+      if (!isScriptoriumError(error)) throw error;
+      this.#refuse(error);
+      return;
+    }
+    this.#cancelDeadline();
+    this.#link.setHandlers(admission.handlers);
+    admission.begin();
+  }
+
+  closed(code: number, reason: string): void {
+    this.#cancelDeadline();
+    this.#tellRefused(new ScriptoriumError('HANDSHAKE_FAILED', `closed before the handshake: ${code} ${reason}`));
+  }
+
+  #refuse(error: ScriptoriumError): void {
+    this.#cancelDeadline();
+    const code = error.code === 'BAD_FRAME' ? CLOSE_PROTOCOL_ERROR : CLOSE_POLICY;
+    this.#link.close(code, `${error.code}: ${error.message}`);
+    this.#tellRefused(error);
+  }
+
+  #tellRefused(error: ScriptoriumError): void {
+    if (this.#refused) return;
+    this.#refused = true;
+    this.#side.refused(error);
+  }
+}

@@ -1,0 +1,467 @@
+/** All links of one node, at most one to each peer. Malformed input closes a link. `send` may lose a message (R15). */
+
+import type { Clock } from '../../base/clock.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
+import type { Logger } from '../../base/log.ts';
+import type { Peer } from '../../core/effects.ts';
+import { MAX_FRAME_BYTES } from '../../core/limits.ts';
+import { type Message, type PeerKey, scribeKey, workerKey } from '../../core/messages.ts';
+import { membersOf } from '../../core/quorum.ts';
+import type { Configuration, ScribeMember, WorkerIdentity } from '../../core/types.ts';
+import type { LinkIdentity } from '../../wire/handshake.ts';
+import { encodeMessage } from '../../wire/message.ts';
+import { entriesIn, PROTOCOL_MIN, protocolOfConfiguration, whyTooNew } from '../../wire/protocols.ts';
+import { addressOf, isAnyHost } from '../address.ts';
+import { ConnectionLimiter } from '../connection-limiter.ts';
+import { descriptorBudget } from '../descriptor-budget.ts';
+import { checkHost } from '../listen.ts';
+import { LOOPBACK_ONLY, type Security } from '../security.ts';
+import { ClientLimits } from './client-limits.ts';
+import { Dialer, type WantedState } from './dialer.ts';
+import { findDuplicate } from './duplicate-worker.ts';
+import { type Admission, acceptHandshake, dialHandshake, type HandshakeSide } from './handshaking.ts';
+import { type OlderWorker, OlderWorkers } from './older-workers.ts';
+import { PeerLink, SWEEP_MILLIS } from './peer-link.ts';
+import { checkCaller, checkServer, isOutsider, LOG_READER, type PeerRole } from './permission.ts';
+import { RateLimitedLog } from './rate-limited-log.ts';
+import type { TcpStatus } from './tcp-statistics.ts';
+import { CLOSE_GOING_AWAY, CLOSE_NORMAL, CLOSE_POLICY, CLOSE_TRY_LATER } from './transport/close-codes.ts';
+import type { Link, LinkHandlers, Listener, Transport } from './transport/transport.ts';
+
+/** Maximum number of unsent bytes on one link: eight frames of maximum size. A link with more is closed. */
+const MAX_OUTBOX_BYTES = 8 * MAX_FRAME_BYTES;
+const MAX_ACCEPTED_LINKS = 1024;
+/** Connections may exceed the maximum number of links by this share, to leave room for unfinished handshakes. */
+const UNAUTHENTICATED_SHARE = 1 / 8;
+const CLOSE_REPLACED = 4000;
+
+export interface LinksHandlers {
+  /** Called when a handshake with a peer succeeds. `linkDown` is not called for an older link that is replaced. */
+  linkUp(key: PeerKey, peer: Peer): void;
+  linkDown(key: PeerKey): void;
+  /** Called for each message from a peer. Without `copyFrames`, its log batches are valid only during the call. */
+  message(key: PeerKey, message: Message): void;
+  /** Offered each frame of a peer that has sent an append, before it is checked. True: it is dealt with. */
+  takes?(key: PeerKey, frame: Uint8Array): boolean;
+  /** Called repeatedly while a large message from a peer arrives, so that requests to this peer do not time out. */
+  moving?(key: PeerKey): void;
+  /** Called when a client has finished its handshake. Returns handlers for the client, or undefined to refuse it. */
+  client(link: Link, client: LinkIdentity, protocol: number): LinkHandlers | undefined;
+}
+
+export interface LinksOptions {
+  readonly transport: Transport;
+  /** Default: only this machine may connect. */
+  readonly security?: Security | undefined;
+  readonly clusterId: string;
+  /** The identity that this node sends in handshakes. The port in its address may be 0 until the node listens. */
+  readonly identity: LinkIdentity & { readonly role: PeerRole };
+  readonly log: Logger;
+  readonly clock: Clock;
+  /** True to copy received log batches. Needed if batches are used after the message handler has returned. */
+  readonly copyFrames: boolean;
+  readonly handlers: LinksHandlers;
+  /**
+   * The newest configuration that this node knows. No server may call whose protocol is too old for it, and with a certificate
+   * no scribe that is not in it.
+   */
+  configuration?(): Configuration | undefined;
+}
+
+export interface LinksStatus {
+  /** What serves the links of this node: `uws`, `ws`, or `tls`, which is ws with certificates. */
+  readonly transport: string;
+  /** Why this is `ws` although uWebSockets.js is faster; null if uWebSockets.js serves, or if `ws` was asked for. */
+  readonly uwsUnavailableReason: string | null;
+  readonly peers: readonly {
+    readonly key: PeerKey;
+    readonly remote: string;
+    readonly outboxBytes: number;
+    /** Of the last one or two minutes; null if this side cannot tell. The side that has dialled can. */
+    readonly line: TcpStatus | null;
+  }[];
+  readonly wanted: readonly {
+    readonly address: string;
+    readonly state: WantedState;
+    readonly failure: string | null;
+  }[];
+  /** Absent in the status of a server of protocol 16. */
+  readonly olderWorkers?: readonly OlderWorker[];
+  /** Number of open links that peers and clients dialled. */
+  readonly accepted: number;
+  /** Number of failed handshakes, both on dialled and on accepted links. */
+  readonly refusals: number;
+  /** Number of links closed because the peer broke the protocol. */
+  readonly violations: number;
+}
+
+/** Names the library that serves a node's links, and says why it is not the fastest. `links`: null before it listens. */
+export function describeTransport(links: LinksStatus | null): string {
+  if (links === null) return 'unknown';
+  return links.uwsUnavailableReason ? `${links.transport}, because ${links.uwsUnavailableReason}` : links.transport;
+}
+
+export class Links {
+  readonly #options: LinksOptions;
+  #identity: LinksOptions['identity'];
+  readonly #peers = new Map<PeerKey, PeerLink>();
+  readonly #wanted = new Map<string, Dialer>();
+  readonly #maxConnections = descriptorBudget('links', MAX_ACCEPTED_LINKS * (1 + UNAUTHENTICATED_SHARE));
+  readonly #maxLinks = Math.floor(this.#maxConnections / (1 + UNAUTHENTICATED_SHARE));
+  readonly #accepted = new Set<Link>();
+  readonly #limiter = new ConnectionLimiter<Link>({
+    capacity: this.#maxLinks,
+    evict: (link) => link.abort(),
+  });
+  readonly #clients = new ClientLimits(this.#maxLinks);
+  #listener: Listener | undefined;
+  #cancelSweep: () => void;
+  #closed = false;
+  readonly #rateLimitedLog: RateLimitedLog;
+  readonly #olderWorkers: OlderWorkers;
+  #refusals = 0;
+  #violations = 0;
+  /** A leader sends the same message to several peers, so the last encoded frame is kept and reused. */
+  #lastMessage: Message | undefined;
+  #lastFrame: Uint8Array = new Uint8Array(0);
+
+  constructor(options: LinksOptions) {
+    this.#options = options;
+    this.#identity = options.identity;
+    this.#rateLimitedLog = new RateLimitedLog(options.clock);
+    this.#olderWorkers = new OlderWorkers(options.clock);
+    this.#cancelSweep = this.#sweepLater();
+  }
+
+  /** Opens this node's port. Rejects with PORT_IN_USE, or with BAD_OPTION if it would let everybody in (N07). */
+  async listen(at: { readonly host: string; readonly port: number }): Promise<Listener> {
+    checkHost(at.host, `this ${this.#identity.role}`, this.#options.security ?? LOOPBACK_ONLY);
+    if (isAnyHost(at.host) && this.#identity.address === addressOf(at.host, at.port))
+      throw new ScriptoriumError('BAD_OPTION', `others cannot find a server at ${at.host}: advertise its address, too`);
+    const listener = await this.#options.transport.listen({
+      host: at.host,
+      port: at.port,
+      maxFrameBytes: MAX_FRAME_BYTES,
+      maxOutboxBytes: MAX_OUTBOX_BYTES,
+      maxConnections: this.#maxConnections,
+      accept: (link) => this.#accept(link),
+      closed: (link) => {
+        this.#accepted.delete(link);
+        this.#limiter.leave(link);
+        this.#clients.leave(link);
+      },
+      refused: (remote, error) => this.#refused(remote, error),
+    });
+    this.#listener = listener;
+    // With any other port, the address is where others reach this node, perhaps through a proxy.
+    if (this.#identity.address?.endsWith(':0') !== false)
+      this.#identity = { ...this.#identity, address: addressOf(at.host, listener.port) };
+    return listener;
+  }
+
+  /** Dials these addresses, and closes the links that this node has dialled to other addresses. */
+  want(addresses: ReadonlySet<string>): void {
+    if (this.#closed) return;
+    for (const [address, wanted] of this.#wanted) {
+      if (addresses.has(address)) continue;
+      this.#wanted.delete(address);
+      wanted.stop();
+    }
+    for (const address of addresses) {
+      if (this.#wanted.has(address)) continue;
+      this.#wanted.set(address, new Dialer(address, this.#options.clock, (wanted) => this.#dial(wanted)));
+    }
+  }
+
+  /** Sends a message to a peer. Returns false without an open link, with a full send queue, or if the peer is too old for it. */
+  send(to: PeerKey, wanted: Message): boolean {
+    const peer = this.#peers.get(to);
+    if (peer === undefined) return false;
+    const message = peer.isReader && wanted.kind === 'readReply' ? entriesIn(peer.protocol, wanted) : wanted;
+    const tooNew = whyTooNew(peer.protocol, message);
+    if (tooNew !== null) {
+      // The link's own close is reported later, so the caller gets no event in the middle of its step.
+      peer.link.close(CLOSE_POLICY, `${tooNew.code}: ${tooNew.message}`);
+      return false;
+    }
+    if (this.#lastMessage !== message) {
+      this.#lastFrame = encodeMessage(message);
+      this.#lastMessage = message;
+    }
+    return peer.link.send(this.#lastFrame);
+  }
+
+  /** Like `send`, for a message that is encoded already, and that every protocol has. */
+  sendFrame(to: PeerKey, frame: Uint8Array): boolean {
+    return this.#peers.get(to)?.link.send(frame) === true;
+  }
+
+  /** True if the operating system has taken all that was sent on the links that are up. */
+  get isAllSent(): boolean {
+    for (const { link } of this.#peers.values()) if (link.outboxBytes > 0) return false;
+    return true;
+  }
+
+  whereIs(key: PeerKey): string | null {
+    const peer = this.#peers.get(key);
+    return peer?.wanted?.address ?? peer?.listensAt ?? null;
+  }
+
+  leadsTo(address: string): PeerKey | null {
+    return this.#wanted.get(address)?.leadsTo ?? null;
+  }
+
+  get workers(): readonly WorkerIdentity[] {
+    return [...this.#peers.values()].flatMap(({ peer }) =>
+      peer.role === 'worker' && peer.identity.workerId !== LOG_READER ? peer.identity : [],
+    );
+  }
+
+  status(): LinksStatus {
+    return {
+      transport: this.#options.transport.name,
+      uwsUnavailableReason: this.#options.transport.uwsUnavailableReason ?? null,
+      peers: [...this.#peers.values()].map(({ key, link, line }) => ({
+        key,
+        remote: link.remote,
+        outboxBytes: link.outboxBytes,
+        line: line.status(),
+      })),
+      wanted: [...this.#wanted.values()].map(({ address, state, lastFailure }) => ({
+        address,
+        state,
+        failure: lastFailure,
+      })),
+      olderWorkers: this.#olderWorkers.all,
+      accepted: this.#accepted.size,
+      refusals: this.#refusals,
+      violations: this.#violations,
+    };
+  }
+
+  /** Closes every link and stops listening. No handler is called afterwards. May be called more than once. */
+  async close(): Promise<void> {
+    this.#closed = true;
+    this.#cancelSweep();
+    for (const wanted of this.#wanted.values()) wanted.stop();
+    this.#wanted.clear();
+    for (const peer of this.#peers.values()) peer.close(CLOSE_GOING_AWAY, 'closing');
+    this.#peers.clear();
+    for (const link of this.#accepted) link.close(CLOSE_GOING_AWAY, 'closing');
+    await this.#listener?.close();
+  }
+
+  get #members(): readonly ScribeMember[] {
+    const configuration = this.#options.configuration?.();
+    return configuration === undefined ? [] : membersOf(configuration);
+  }
+
+  /** The oldest protocol with which a server can take part. */
+  get #protocolMin(): number {
+    const configuration = this.#options.configuration?.();
+    return configuration === undefined ? PROTOCOL_MIN : protocolOfConfiguration(configuration);
+  }
+
+  #whyTooOld(protocol: number): string | null {
+    const needed = this.#protocolMin;
+    return protocol < needed ? `this cluster uses protocol ${needed}, you speak only ${protocol}: upgrade` : null;
+  }
+
+  #accept(link: Link): LinkHandlers {
+    if (this.#closed || !this.#limiter.enter(link)) {
+      link.close(CLOSE_TRY_LATER, 'too many links');
+      return { message: () => undefined, closed: () => undefined };
+    }
+    this.#accepted.add(link);
+    return acceptHandshake(link, {
+      ...this.#side(link.remote),
+      admit: (_link, { identity, protocol }) => {
+        const admission = this.#admit(link, identity, protocol);
+        this.#limiter.admit(link);
+        return admission;
+      },
+    });
+  }
+
+  #admit(link: Link, other: LinkIdentity, protocol: number): Admission {
+    checkCaller(link.certified, other, this.#members);
+    const isReader = other.role === 'worker' && other.id === LOG_READER;
+    if (isReader && this.#identity.role === 'worker')
+      throw new ScriptoriumError('HANDSHAKE_FAILED', 'a worker has no log to read; ask a scribe');
+    const tooOld = isReader || other.role === 'client' ? null : this.#whyTooOld(protocol);
+    if (tooOld !== null) throw new ScriptoriumError('WRONG_PROTOCOL', tooOld);
+    if (isReader || other.role === 'client') this.#clients.enter(link, other.key, this.#limiter.size);
+    if (other.role !== 'client') return this.#admitPeer(link, other, protocol, null);
+    const handlers = this.#options.handlers.client(link, other, protocol);
+    if (handlers === undefined) {
+      throw new ScriptoriumError('HANDSHAKE_FAILED', `this ${this.#identity.role} serves no clients`);
+    }
+    return { handlers, begin: () => undefined };
+  }
+
+  #dial(wanted: Dialer): () => void {
+    let peer: PeerLink | undefined;
+    const giveUp = this.#options.transport.dial({
+      address: wanted.address,
+      maxFrameBytes: MAX_FRAME_BYTES,
+      maxOutboxBytes: MAX_OUTBOX_BYTES,
+      failed: (reason) => wanted.ended(reason),
+      opened: (link) =>
+        dialHandshake(
+          link,
+          {
+            ...this.#side(wanted.address, wanted),
+            admit: (_link, { identity, protocol }) => {
+              checkServer(link.certified, identity, this.#members);
+              const admission = this.#admitPeer(link, identity, protocol, wanted);
+              peer = admission.handlers;
+              return admission;
+            },
+          },
+          this.#protocolMin,
+        ),
+    });
+    return () => (peer === undefined ? giveUp() : peer.close(CLOSE_NORMAL, 'no longer wanted'));
+  }
+
+  #side(remote: string, wanted?: Dialer): Omit<HandshakeSide, 'admit'> {
+    return {
+      clock: this.#options.clock,
+      clusterId: this.#options.clusterId,
+      identity: this.#identity,
+      refused: (error) => this.#refused(remote, error, wanted),
+    };
+  }
+
+  #refused(remote: string, error: ScriptoriumError, wanted?: Dialer): void {
+    if (this.#closed) return;
+    this.#refusals += 1;
+    const why = `${error.code}: ${error.message}`;
+    const shouldReport =
+      wanted === undefined ? this.#rateLimitedLog.shouldReport(`${hostOf(remote)} ${why}`) : wanted.ended(why);
+    const fields = { remote, code: error.code, reason: error.message };
+    // Log no warning if a connection ends before the handshake: cancelled clients and port probes cause this, too.
+    if (wanted === undefined && error.code === 'HANDSHAKE_FAILED') this.#options.log.debug(fields, 'no handshake');
+    else if (shouldReport) this.#options.log.warn(fields, 'no handshake');
+  }
+
+  #admitPeer(
+    link: Link,
+    other: LinkIdentity,
+    protocol: number,
+    wanted: Dialer | null,
+  ): { readonly handlers: PeerLink; begin(): void } {
+    const { clock, copyFrames, handlers, log } = this.#options;
+    const peer = new PeerLink({
+      ...identifyPeer(other),
+      link,
+      protocol,
+      wanted,
+      clock,
+      listensAt: other.address,
+      copyFrames,
+      ownRole: this.#identity.role,
+      message: (from, message) => handlers.message(from.key, message),
+      takes: handlers.takes,
+      moving: (from) => handlers.moving?.(from.key),
+      violated: (from, { code, message }) => {
+        this.#violations += 1;
+        if (this.#rateLimitedLog.shouldReport(`${from.key} ${code}: ${message}`))
+          log.warn({ peer: from.key, remote: link.remote, code, reason: message }, 'protocol violation');
+      },
+      ended: (from, code, reason) => this.#ended(from, code, reason),
+    });
+    return { handlers: peer, begin: () => this.#up(peer) };
+  }
+
+  #up(peer: PeerLink): void {
+    peer.wanted?.up(peer.key);
+    const older = this.#peers.get(peer.key);
+    if (older !== undefined && this.#isCopy(peer, older)) {
+      peer.close(CLOSE_REPLACED, `the disk of this scribe is in use at ${older.listensAt}`);
+      return;
+    }
+    if (older !== undefined && this.#staysOver(older, peer)) {
+      peer.close(CLOSE_REPLACED, 'the link dialled the other way stays');
+      return;
+    }
+    this.#peers.set(peer.key, peer);
+    older?.close(CLOSE_REPLACED, 'a newer link took its place');
+    this.#warnOfDuplicate(peer.peer);
+    if (peer.peer.role === 'worker' && !peer.isReader) this.#olderWorkers.came(peer.peer.identity, peer.protocol);
+    this.#options.handlers.linkUp(peer.key, peer.peer);
+  }
+
+  /** True if `nonVoter` runs on a copy of the directory of `older`. The copy must not replace that scribe (R26). */
+  #isCopy(nonVoter: PeerLink, older: PeerLink): boolean {
+    if (nonVoter.peer.role !== 'scribe' || nonVoter.listensAt === older.listensAt || !older.isAlive) return false;
+    const { scribeId, storageUuid } = nonVoter.peer;
+    const fields = { scribeId, storageUuid, addresses: [older.listensAt, nonVoter.listensAt] };
+    if (this.#rateLimitedLog.shouldReport(`copy ${storageUuid} ${nonVoter.listensAt}`))
+      this.#options.log.error(fields, 'two scribes run on copies of one directory; the second is not served');
+    return true;
+  }
+
+  #warnOfDuplicate(nonVoter: Peer): void {
+    if (nonVoter.role !== 'worker') return;
+    const own = identifyPeer(this.#identity).peer;
+    const duplicate = findDuplicate(nonVoter.identity, [own, ...[...this.#peers.values()].map(({ peer }) => peer)]);
+    if (duplicate === null) return;
+    const { workerId, address } = nonVoter.identity;
+    this.#options.log.error({ workerId, addresses: [duplicate.address, address] }, 'two workers run under one id');
+  }
+
+  /**
+   * True if the older of two links to the same peer is kept. If both nodes dialled at the same moment, they keep the
+   * link dialled by the node with the smaller key. Otherwise, they keep the newer link: the older may be dead.
+   */
+  #staysOver(older: PeerLink, newer: PeerLink): boolean {
+    const cross = (older.wanted === null) !== (newer.wanted === null);
+    if (!cross || !older.isFresh) return false;
+    const ownKey = this.#identity.role === 'scribe' ? scribeKey(this.#identity.key) : workerKey(this.#identity.key);
+    return older.wanted === null ? older.key < ownKey : ownKey < older.key;
+  }
+
+  #ended(peer: PeerLink, code: number, reason: string): void {
+    const wasCurrent = this.#peers.get(peer.key) === peer;
+    if (wasCurrent) this.#peers.delete(peer.key);
+    if (this.#closed) return;
+    if (code === CLOSE_REPLACED && this.#peers.has(peer.key)) peer.wanted?.covered(peer.key);
+    else peer.wanted?.ended(`closed: ${code} ${reason}`);
+    if (!wasCurrent) return;
+    if (peer.peer.role === 'worker') this.#olderWorkers.left(peer.peer.identity);
+    for (const wanted of this.#wanted.values()) wanted.peerGone(peer.key);
+    this.#options.handlers.linkDown(peer.key);
+  }
+
+  #sweepLater(): () => void {
+    return this.#options.clock.setTimer(SWEEP_MILLIS, () => {
+      this.#cancelSweep = this.#sweepLater();
+      for (const peer of this.#peers.values()) {
+        const tooOld = peer.isReader ? null : this.#whyTooOld(peer.protocol);
+        if (tooOld === null) peer.sweep();
+        else peer.close(CLOSE_POLICY, `WRONG_PROTOCOL: ${tooOld}`);
+      }
+      this.#clients.sweep();
+      const members = this.#members;
+      for (const link of this.#accepted)
+        if (isOutsider(link.certified, members))
+          link.close(CLOSE_POLICY, 'FORBIDDEN: this scribe is no member any more');
+    });
+  }
+}
+
+/** Returns the host of `host:port`. A caller is known by its host, because its port changes with each connection. */
+const hostOf = (remote: string): string => remote.slice(0, remote.lastIndexOf(':'));
+
+function identifyPeer(other: LinkIdentity): { key: PeerKey; peer: Peer } {
+  const { role, id, key, address } = other;
+  if (role === 'scribe') return { key: scribeKey(key), peer: { role, storageUuid: key, scribeId: id } };
+  if (role === 'client') throw new ScriptoriumError('HANDSHAKE_FAILED', 'a client cannot be a peer');
+  if (address === null) throw new ScriptoriumError('HANDSHAKE_FAILED', 'a worker has to say where it listens');
+  // A log reader must not be able to take the place of a worker whose key it has learned.
+  return {
+    key: workerKey(id === LOG_READER ? `${LOG_READER}:${key}` : key),
+    peer: { role, identity: { workerId: id, incarnation: key, address } },
+  };
+}

@@ -1,0 +1,170 @@
+/** A link to a peer after the handshake. A message that is invalid or not allowed (N08) closes only this link. */
+
+import type { Clock } from '../../base/clock.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import type { Peer } from '../../core/effects.ts';
+import type { Append, Message, PeerKey } from '../../core/messages.ts';
+import { livenessOf, PING, PONG } from '../../wire/liveness.ts';
+import { decodeMessage, framesBatches } from '../../wire/message.ts';
+import { whyTooNew } from '../../wire/protocols.ts';
+import type { Dialer } from './dialer.ts';
+import { kindsBetween, LOG_READER, type PeerRole } from './permission.ts';
+import { TcpStatistics } from './tcp-statistics.ts';
+import { CLOSE_POLICY, CLOSE_PROTOCOL_ERROR } from './transport/close-codes.ts';
+import { keptFrame, type Link, type LinkHandlers } from './transport/transport.ts';
+
+/** Milliseconds between checks for silent peers. Checks are counted, not time, because this process may have paused. */
+export const SWEEP_MILLIS = 500;
+const PING_AFTER_SWEEPS = 2;
+/** A dialler that hears the other side all the time never pings. So the other side does too, but later, to save pings. */
+const ACCEPTOR_PINGS_AFTER_SWEEPS = 4;
+const FRESH_SWEEPS = 2;
+/** One minute. */
+const TCP_STATISTICS_SWEEPS = 120;
+const DIALLER_GIVES_UP_SWEEPS = 8;
+const ACCEPTOR_GIVES_UP_SWEEPS = 16;
+/** Interval in milliseconds at which a large message that is still arriving counts as a heartbeat of the leader. */
+const REPEAT_MILLIS = 60;
+
+export interface PeerLinkOptions {
+  readonly key: PeerKey;
+  readonly peer: Peer;
+  readonly link: Link;
+  readonly protocol: number;
+  readonly ownRole: PeerRole;
+  /** The dialer that opened this link; null if the peer opened it. */
+  readonly wanted: Dialer | null;
+  /** The `host:port` at which the peer listens; null if it does not listen. */
+  readonly listensAt: string | null;
+  readonly copyFrames: boolean;
+  readonly clock: Clock;
+  readonly takes?: ((from: PeerKey, frame: Uint8Array) => boolean) | undefined;
+  message(from: PeerLink, message: Message): void;
+  moving(from: PeerLink): void;
+  violated(from: PeerLink, error: ScriptoriumError): void;
+  /** Called once, when the link has ended or starts to close. */
+  ended(from: PeerLink, code: number, reason: string): void;
+}
+
+export class PeerLink implements LinkHandlers {
+  readonly key: PeerKey;
+  readonly peer: Peer;
+  readonly link: Link;
+  readonly protocol: number;
+  /** True if the peer only reads the log, and is no server. */
+  readonly isReader: boolean;
+  readonly wanted: Dialer | null;
+  readonly listensAt: string | null;
+  readonly line: TcpStatistics;
+  readonly #options: PeerLinkOptions;
+  readonly #allowed: ReadonlySet<Message['kind']>;
+  /** Number of half-second checks since the peer's last complete message arrived. */
+  #quietSweeps = 0;
+  /** Number of half-second checks since any data arrived from the peer. */
+  #silentSweeps = 0;
+  #received = 0;
+  /** The leader's last decoded append, which is a heartbeat without its batches. Those are not valid any more. */
+  #lastAppend: Append | null = null;
+  /** Start of the current 60 ms interval. While a large message arrives, each such interval counts as a heartbeat. */
+  #partsSince = 0;
+  #sweeps = 0;
+  #ended = false;
+
+  constructor(options: PeerLinkOptions) {
+    this.key = options.key;
+    this.peer = options.peer;
+    this.link = options.link;
+    this.protocol = options.protocol;
+    this.wanted = options.wanted;
+    this.listensAt = options.listensAt;
+    this.line = new TcpStatistics(() => options.link.counts?.() ?? null);
+    this.#options = options;
+    const { peer, ownRole } = options;
+    this.isReader = peer.role === 'worker' && peer.identity.workerId === LOG_READER;
+    this.#allowed = kindsBetween(this.isReader ? 'reader' : peer.role, ownRole);
+  }
+
+  message(frame: Uint8Array): void {
+    if (this.#ended) return;
+    this.#quietSweeps = 0;
+    this.#silentSweeps = 0;
+    this.#received = this.link.received;
+    this.#partsSince = 0;
+    if (this.#lastAppend !== null && this.#options.takes?.(this.key, frame) === true) return;
+    const liveness = livenessOf(frame);
+    if (liveness !== undefined) {
+      if (liveness === 'ping') this.link.send(PONG);
+      return;
+    }
+    let message: Message;
+    try {
+      message = this.#decode(frame);
+    } catch (error) {
+      if (!isScriptoriumError(error)) throw error;
+      this.#options.violated(this, error);
+      this.close(CLOSE_PROTOCOL_ERROR, error.message);
+      return;
+    }
+    if (message.kind === 'append') this.#lastAppend = message;
+    this.#options.message(this, message);
+  }
+
+  /** While a large message from the leader arrives, no heartbeat gets through. So the arriving data counts as one. */
+  partial(): void {
+    if (this.#ended) return;
+    const now = this.#options.clock.now();
+    if (this.#partsSince === 0) this.#partsSince = now;
+    if (now - this.#partsSince < REPEAT_MILLIS) return;
+    this.#partsSince = now;
+    this.#options.moving(this);
+    if (this.#lastAppend !== null) this.#options.message(this, { ...this.#lastAppend, batches: [], echo: true });
+  }
+
+  closed(code: number, reason: string): void {
+    this.#end(code, reason);
+  }
+
+  get isAlive(): boolean {
+    return this.#silentSweeps <= PING_AFTER_SWEEPS;
+  }
+
+  /** True if the link is so new that the peer may have dialled this node at the same moment. */
+  get isFresh(): boolean {
+    return this.#sweeps < FRESH_SWEEPS;
+  }
+
+  /** Closes the link and reports its end at once, without waiting for the peer's close frame. */
+  close(code: number, reason: string): void {
+    this.link.close(code, reason);
+    this.#end(code, reason);
+  }
+
+  sweep(): void {
+    this.#sweeps += 1;
+    if (this.#sweeps % TCP_STATISTICS_SWEEPS === 0) this.line.nextInterval();
+    this.#quietSweeps += 1;
+    const { received } = this.link;
+    this.#silentSweeps = received === this.#received ? this.#silentSweeps + 1 : 0;
+    this.#received = received;
+    const dialled = this.wanted !== null;
+    if (this.#quietSweeps >= (dialled ? PING_AFTER_SWEEPS : ACCEPTOR_PINGS_AFTER_SWEEPS)) this.link.send(PING);
+    const limit = dialled ? DIALLER_GIVES_UP_SWEEPS : ACCEPTOR_GIVES_UP_SWEEPS;
+    if (this.#silentSweeps >= limit) this.close(CLOSE_POLICY, 'silent');
+  }
+
+  #decode(frame: Uint8Array): Message {
+    const message = decodeMessage(
+      this.#options.copyFrames && framesBatches(frame) ? keptFrame(this.link, frame) : frame,
+    );
+    const tooNew = whyTooNew(this.protocol, message);
+    if (tooNew !== null) throw tooNew;
+    if (this.#allowed.has(message.kind)) return message;
+    throw new ScriptoriumError('BAD_FRAME', `a ${this.peer.role} does not say ${message.kind} here`);
+  }
+
+  #end(code: number, reason: string): void {
+    if (this.#ended) return;
+    this.#ended = true;
+    this.#options.ended(this, code, reason);
+  }
+}

@@ -1,0 +1,103 @@
+/**
+ * The opening handshake of WebSocket (RFC 6455 §4), on a bare socket. It needs neither `node:http` nor a library, whose ways
+ * to hand over a socket differ in Bun and Deno.
+ */
+import { createHash } from 'node:crypto';
+import type { Socket } from 'node:net';
+import { randomHex } from '../../../base/random.ts';
+
+const MAX_HEAD_BYTES = 16 * 1024;
+const KEY_SUFFIX = '258EAFA5-E914-47DA-95CA-C5AB0DC85B11';
+/** In the answer to a caller without a fit certificate: why it is refused. */
+const REFUSAL_HEADER = 'scriptorium-refusal';
+const MAX_REFUSAL_CHARACTERS = 400;
+/** What a head of HTTP, or the beginning of one, can be. Anything else is refused at once, such as a TLS handshake. */
+const MAY_BE_HEAD = /^[A-Z][\t\r\n -~\x80-\xff]*$/;
+
+export interface Head {
+  readonly firstLine: string;
+  /** By their names in lower case. */
+  readonly headers: ReadonlyMap<string, string>;
+  /** What has arrived behind the head. */
+  readonly rest: Buffer;
+}
+
+/** Calls `done` at most once: with null if what arrives is no HTTP. `done` must take over the reading of `socket`. */
+export function readHead(socket: Socket, done: (head: Head | null) => void): void {
+  let text = '';
+  const read = (bytes: Buffer): void => {
+    const before = text.length;
+    text += bytes.toString('latin1', 0, MAX_HEAD_BYTES - before);
+    const end = text.indexOf('\r\n\r\n', Math.max(0, before - 3));
+    // The first character stands for all that were checked before.
+    const isText = MAY_BE_HEAD.test(text.slice(0, 1) + text.slice(before, end < 0 ? undefined : end));
+    if (isText && end < 0 && text.length < MAX_HEAD_BYTES) return;
+    socket.off('data', read);
+    done(isText && end >= 0 ? parse(text.slice(0, end), bytes.subarray(end + 4 - before)) : null);
+  };
+  socket.on('data', read);
+}
+
+function parse(text: string, rest: Buffer): Head {
+  const [firstLine = '', ...lines] = text.split('\r\n');
+  const headers = new Map<string, string>();
+  for (const line of lines) {
+    const colon = line.indexOf(':');
+    if (colon > 0) headers.set(line.slice(0, colon).toLowerCase(), line.slice(colon + 1).trim());
+  }
+  return { firstLine, headers, rest };
+}
+
+const message = (...lines: readonly string[]): string => `${lines.join('\r\n')}\r\n\r\n`;
+const UPGRADE = ['Upgrade: websocket', 'Connection: Upgrade'];
+const proofOf = (key: string): string => createHash('sha1').update(`${key}${KEY_SUFFIX}`).digest('base64');
+const printable = (text: string): string => text.slice(0, MAX_REFUSAL_CHARACTERS).replace(/[^ -~]/g, '?');
+
+export const newKey = (): string => Buffer.from(randomHex(16), 'hex').toString('base64');
+
+export const upgradeRequest = (address: string, key: string): string =>
+  message(
+    'GET / HTTP/1.1',
+    `Host: ${printable(address)}`,
+    ...UPGRADE,
+    `Sec-WebSocket-Key: ${key}`,
+    'Sec-WebSocket-Version: 13',
+  );
+
+export interface DialFailure {
+  readonly reason: string;
+  readonly isRefused: boolean;
+}
+
+/** Returns null if `head` accepts the request that had this key. */
+export function failureIn(head: Head | null, key: string): DialFailure | null {
+  const status = /^HTTP\/1\.[01] (\d{3})/.exec(head?.firstLine ?? '')?.[1];
+  if (head === null || status === undefined) return { reason: 'the answer is no HTTP', isRefused: false };
+  const why = head.headers.get(REFUSAL_HEADER);
+  if (why !== undefined) return { reason: `refused: ${printable(why)}`, isRefused: true };
+  if (status !== '101') return { reason: `Unexpected server response: ${status}`, isRefused: false };
+  const isProven = head.headers.get('sec-websocket-accept') === proofOf(key);
+  return isProven ? null : { reason: 'the answer is no upgrade to WebSocket', isRefused: false };
+}
+
+const rejection = (status: string, body: string, ...lines: readonly string[]): string =>
+  message(`HTTP/1.1 ${status}`, ...lines, 'Connection: close', `Content-Length: ${body.length}`) + body;
+
+/** The answer to a caller without a fit certificate. */
+export const refusal = (reason: string): string =>
+  rejection('403 Forbidden', '', `${REFUSAL_HEADER}: ${printable(reason)}`);
+
+/** Returns what to answer to a request, and whether the connection is a WebSocket after that. */
+export function answerTo(head: Head | null): { readonly text: string; readonly isUpgrade: boolean } {
+  const no = (status: string, body = '') => ({ text: rejection(status, body), isUpgrade: false });
+  if (head === null) return no('400 Bad Request');
+  const { firstLine, headers } = head;
+  if (firstLine !== 'GET / HTTP/1.1' || headers.get('upgrade')?.toLowerCase() !== 'websocket')
+    return no('426 Upgrade Required', 'this port speaks the Scriptorium protocol\n');
+  // Browsers send an Origin header: no web page may connect to a cluster.
+  if (headers.has('origin')) return no('403 Forbidden');
+  const key = headers.get('sec-websocket-key') ?? '';
+  if (!/^[+/0-9A-Za-z]{22}==$/.test(key) || headers.get('sec-websocket-version') !== '13') return no('400 Bad Request');
+  const text = message('HTTP/1.1 101 Switching Protocols', ...UPGRADE, `Sec-WebSocket-Accept: ${proofOf(key)}`);
+  return { text, isUpgrade: true };
+}

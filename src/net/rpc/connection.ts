@@ -1,0 +1,283 @@
+/** A client's link to one worker. If it ends, unanswered requests may have been executed: their outcome is unknown. */
+
+import { setStallAwareTimeout, systemClock } from '../../base/clock.ts';
+import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import { MAX_FRAME_BYTES } from '../../core/limits.ts';
+import {
+  type ClientReply,
+  decodeReply,
+  decodeRequest,
+  encodeRequest,
+  type Failure,
+} from '../../wire/client-protocol.ts';
+import { claimedType, FRAME_TYPES } from '../../wire/frame.ts';
+import {
+  acceptAnswer,
+  decodeHandshake,
+  encodeHandshake,
+  hello,
+  type LinkIdentity,
+  type Welcome,
+} from '../../wire/handshake.ts';
+import { livenessOf, PING } from '../../wire/liveness.ts';
+import { PROTOCOL_MAX, whyTooNew } from '../../wire/protocols.ts';
+import { checkServer } from '../links/permission.ts';
+import { CLOSE_NORMAL, CLOSE_POLICY, CLOSE_PROTOCOL_ERROR, CLOSE_TRY_LATER } from '../links/transport/close-codes.ts';
+import { keptFrame, type Link, type LinkHandlers, type Transport } from '../links/transport/transport.ts';
+import type { Access } from '../security.ts';
+
+/** Maximum bytes of requests that wait to be sent to one worker. Further requests are refused with OVERLOADED. */
+const MAX_QUEUED_BYTES = 64 * 1024 * 1024;
+/** Number of queued bytes at which the transport closes the link. The client refuses requests before this happens. */
+const MAX_OUTBOX_BYTES = MAX_QUEUED_BYTES + MAX_FRAME_BYTES;
+
+/** Maximum milliseconds for one attempt to connect. The limit is high, as other addresses are tried meanwhile. */
+export const DIAL_MILLIS = 10_000;
+
+/** Milliseconds between checks for a silent worker. A worker counts as lost after several checks in a row without
+ *  data. No check runs while this process is paused, so a pause is not mistaken for silence. */
+const SWEEP_MILLIS = 100;
+/** Round trips to wait in addition to `responseTimeoutMillis` before a silent worker counts as lost. */
+const SILENT_ROUND_TRIPS = 3;
+export const DEFAULT_RESPONSE_TIMEOUT_MILLIS = 400;
+
+export type Answer = Exclude<ClientReply, Failure>;
+
+const REFUSALS: readonly ErrorCode[] = ['FORBIDDEN', 'BAD_CERTIFICATE', 'WRONG_CLUSTER', 'WRONG_PROTOCOL'];
+
+/** Whether a server is there and turns the caller away. Waiting does not help against that. */
+export const isRefusal = (error: unknown): error is ScriptoriumError =>
+  isScriptoriumError(error) && REFUSALS.includes(error.code);
+
+export interface ConnectionOptions extends Pick<Access, 'clusterId' | 'keepTo'> {
+  readonly transport: Transport;
+  readonly address: string;
+  readonly identity: LinkIdentity;
+  /** Milliseconds of silence until a worker that owes an answer counts as lost. Default 400, plus 3 round trips. */
+  readonly responseTimeoutMillis?: number;
+  /** Receives the addresses of other workers whenever they change. If not set, the client does not ask for them. */
+  readonly toldOfWorkers?: (addresses: readonly string[]) => void;
+}
+
+interface Waiting {
+  resolve(reply: ClientReply): void;
+  reject(error: ScriptoriumError): void;
+}
+
+export class Connection {
+  readonly address: string;
+  readonly roundTripMillis: number;
+  /** True if the worker has another address than the one that was dialled, as behind a load balancer. */
+  readonly isIndirect: boolean;
+  /** The newest protocol that both sides speak. */
+  readonly protocol: number;
+  readonly #link: Link;
+  readonly #waiting = new Map<number, Waiting>();
+  /** Callers that wait for any frame from the worker, as proof that it is alive. */
+  readonly #listening = new Set<{ resolve(): void; reject(error: ScriptoriumError): void }>();
+  #nextRequest = 1;
+  #closed: ScriptoriumError | null = null;
+  #onClosed: () => void = () => {};
+  #closeWhenIdle = false;
+  #silentSweeps = 0;
+  readonly #givesUpSweeps: number;
+  #received = 0;
+  #cancelSweep: (() => void) | null = null;
+  readonly #toldOfWorkers: ConnectionOptions['toldOfWorkers'];
+
+  private constructor(options: ConnectionOptions, link: Link, welcome: Welcome, roundTripMillis: number) {
+    const { address, responseTimeoutMillis = DEFAULT_RESPONSE_TIMEOUT_MILLIS, toldOfWorkers } = options;
+    this.address = address;
+    this.roundTripMillis = roundTripMillis;
+    this.isIndirect = welcome.identity.address !== address;
+    this.protocol = welcome.protocol;
+    this.#link = link;
+    this.#givesUpSweeps = Math.ceil((responseTimeoutMillis + SILENT_ROUND_TRIPS * roundTripMillis) / SWEEP_MILLIS);
+    this.#toldOfWorkers = toldOfWorkers;
+    if (toldOfWorkers !== undefined) link.send(encodeRequest({ kind: 'watchWorkers', request: 0 }));
+  }
+
+  /** Connect to a worker. Rejects with UNREACHABLE or with the worker's refusal. Aborting `signal` ends the attempt. */
+  static open(options: ConnectionOptions, signal: AbortSignal): Promise<Connection> {
+    return new Promise((resolve, reject) => {
+      const greeting = hello(options.clusterId, options.identity);
+      const failure = (code: ErrorCode, why: string) => new ScriptoriumError(code, `${options.address}: ${why}`);
+      const giveUp = (): void => {
+        stop();
+        reject(failure('UNREACHABLE', 'no answer in time'));
+      };
+      const stop = options.transport.dial({
+        address: options.address,
+        maxFrameBytes: MAX_FRAME_BYTES,
+        maxOutboxBytes: MAX_OUTBOX_BYTES,
+        opened: (link): LinkHandlers => {
+          let connection: Connection | null = null;
+          const greetedAt = systemClock.now();
+          link.send(encodeHandshake(greeting));
+          return {
+            message: (frame) => {
+              try {
+                if (connection !== null) connection.#receive(frame);
+                else {
+                  const welcome = acceptAnswer(greeting, decodeHandshake(frame));
+                  checkServer(link.certified, welcome.identity);
+                  options.keepTo?.(welcome.clusterId);
+                  connection = new Connection(options, link, welcome, systemClock.now() - greetedAt);
+                  signal.removeEventListener('abort', giveUp);
+                  resolve(connection);
+                }
+              } catch (error) {
+                reject(isScriptoriumError(error) ? failure(error.code, error.message) : error);
+                link.close(CLOSE_PROTOCOL_ERROR, isScriptoriumError(error) ? error.message : 'malformed answer');
+              }
+            },
+            closed: (code, reason) => {
+              const isFull = code === CLOSE_TRY_LATER && reason !== '';
+              // A server also ends the links of outsiders from time to time, even before it has heard their greeting.
+              const otherwise = code === CLOSE_POLICY && reason.startsWith('FORBIDDEN') ? 'FORBIDDEN' : 'UNREACHABLE';
+              reject(
+                failure(
+                  isFull ? 'OVERLOADED' : otherwise,
+                  `the link closed (${code} ${reason}) before the handshake was over`,
+                ),
+              );
+              if (connection !== null) connection.#fail(`the link to ${options.address} closed (${code} ${reason})`);
+            },
+          };
+        },
+        failed: (reason, isRefused) => reject(failure(isRefused === true ? 'BAD_CERTIFICATE' : 'UNREACHABLE', reason)),
+      });
+      signal.addEventListener('abort', giveUp);
+    });
+  }
+
+  /**
+   * Send a request. The reply may report a failure. Rejects with CONNECTION_LOST if the link ends before the reply, and with
+   * WRONG_PROTOCOL, before anything is sent, if the server is too old for the request.
+   */
+  request(encode: (request: number) => Uint8Array): Promise<ClientReply> {
+    if (this.#closed !== null) return Promise.reject(new ScriptoriumError('UNREACHABLE', this.#closed.message));
+    const request = this.#nextRequest++;
+    const frame = encode(request);
+    const tooNew = this.#whyTooNew(frame);
+    if (tooNew !== null) return Promise.reject(new ScriptoriumError(tooNew.code, `${this.address}: ${tooNew.message}`));
+    if (this.#link.outboxBytes + frame.length > MAX_QUEUED_BYTES) {
+      const queued = `${this.#link.outboxBytes} bytes are queued to ${this.address}, the bound is ${MAX_QUEUED_BYTES}`;
+      return Promise.reject(new ScriptoriumError('OVERLOADED', queued));
+    }
+    return new Promise((resolve, reject) => {
+      this.#waiting.set(request, { resolve, reject });
+      this.#sweepLater();
+      // If the link is closing, the frame was not queued. Nothing was sent, so the request may be retried.
+      if (!this.#link.send(frame) && this.#waiting.delete(request)) {
+        reject(new ScriptoriumError('UNREACHABLE', `the link to ${this.address} is closing`));
+      }
+    });
+  }
+
+  /** Asks the worker to pass requests on to this leader, which the client cannot reach. Null ends that. */
+  askToRelay(leader: string | null): void {
+    if (this.#closed === null) this.#link.send(encodeRequest({ kind: 'relay', request: 0, leader }));
+  }
+
+  get isOpen(): boolean {
+    return this.#closed === null;
+  }
+
+  /** Check that the worker responds: send a ping and wait for any frame. Rejects if no frame arrives in time. */
+  answers(signal: AbortSignal): Promise<void> {
+    if (this.#closed !== null) return Promise.reject(this.#closed);
+    return new Promise((resolve, reject) => {
+      const giveUp = (): void => {
+        this.#listening.delete(heard);
+        heard.reject(new ScriptoriumError('UNREACHABLE', `${this.address}: no answer in time`));
+      };
+      const cancel = setStallAwareTimeout(systemClock, this.#givesUpSweeps * SWEEP_MILLIS, giveUp);
+      const end = (settle: () => void): void => {
+        cancel();
+        settle();
+      };
+      const heard = {
+        resolve: () => end(resolve),
+        reject: (error: ScriptoriumError) => end(() => reject(error)),
+      };
+      this.#listening.add(heard);
+      signal.addEventListener('abort', giveUp);
+      this.#link.send(PING);
+    });
+  }
+
+  onClosed(callback: () => void): void {
+    this.#onClosed = callback;
+    if (this.#closed !== null) callback();
+  }
+
+  closeWhenIdle(): void {
+    this.#closeWhenIdle = true;
+    if (this.#waiting.size === 0) this.close();
+  }
+
+  close(): void {
+    this.#link.close(CLOSE_NORMAL, 'bye');
+    this.#fail('the client was closed');
+  }
+
+  /** Proposals are large, and every protocol has them, so they are not decoded to find that out. */
+  #whyTooNew(frame: Uint8Array): ScriptoriumError | null {
+    if (this.protocol === PROTOCOL_MAX || claimedType(frame) === FRAME_TYPES.propose) return null;
+    return whyTooNew(this.protocol, decodeRequest(frame));
+  }
+
+  #receive(frame: Uint8Array): void {
+    this.#silentSweeps = 0;
+    this.#received = this.#link.received;
+    if (this.#listening.size > 0) {
+      for (const heard of this.#listening) heard.resolve();
+      this.#listening.clear();
+    }
+    if (livenessOf(frame) !== undefined) return;
+    const reply = decodeReply(keptFrame(this.#link, frame));
+    const tooNew = whyTooNew(this.protocol, reply);
+    if (tooNew !== null) throw tooNew;
+    if (reply.kind === 'workers') {
+      this.#toldOfWorkers?.(reply.addresses);
+      return;
+    }
+    const waiting = this.#waiting.get(reply.request);
+    this.#waiting.delete(reply.request);
+    waiting?.resolve(reply);
+    if (this.#closeWhenIdle && this.#waiting.size === 0) this.close();
+  }
+
+  #sweep(): void {
+    this.#cancelSweep = null;
+    if (this.#waiting.size === 0) return;
+    const { received } = this.#link;
+    this.#silentSweeps = received === this.#received ? this.#silentSweeps + 1 : 0;
+    this.#received = received;
+    if (this.#silentSweeps >= this.#givesUpSweeps) {
+      this.#link.close(CLOSE_POLICY, 'silent');
+      this.#fail(`${this.address} is silent`);
+      return;
+    }
+    if (this.#link.outboxBytes === 0) this.#link.send(PING); // the replies to queued requests make a ping unnecessary
+    this.#sweepLater();
+  }
+
+  #sweepLater(): void {
+    this.#cancelSweep ??= systemClock.setTimer(SWEEP_MILLIS, () => {
+      this.#cancelSweep = systemClock.soon(() => this.#sweep());
+    });
+  }
+
+  #fail(why: string): void {
+    if (this.#closed !== null) return;
+    this.#cancelSweep?.();
+    this.#closed = new ScriptoriumError('CONNECTION_LOST', `${why}; what was sent may still take effect`);
+    for (const { reject } of this.#waiting.values()) reject(this.#closed);
+    this.#waiting.clear();
+    for (const { reject } of this.#listening) reject(this.#closed);
+    this.#listening.clear();
+    this.#onClosed();
+  }
+}

@@ -1,0 +1,256 @@
+/**
+ * Reads the log over the network (R6). Each request names the last entry that was read, so the result has no gaps and
+ * no repeats, also if it comes from several scribes. A scribe keeps, within a bound, what follows that entry.
+ */
+
+import { pause, setStallAwareTimeout, systemClock } from '../../base/clock.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import type { ReadReply } from '../../core/messages.ts';
+import { type Batch, type EntryId, type Index, lastIndex, ORIGIN } from '../../core/types.ts';
+import { type LogReaderOptions, ReadLink } from './read-link.ts';
+import { ScribeSurvey } from './scribe-survey.ts';
+
+export type { LogReaderOptions };
+
+const PAUSE_MILLIS = 20;
+/** How long to wait for new entries at the end of a log: from the first to the second, twice as long each time. */
+const WAIT_MILLIS = { min: 5, max: 100 };
+/** A scribe is left if it has not delivered for this long what another one has. */
+const STALL_MILLIS = 1000;
+const RETRY_MILLIS = 100;
+/** A read that has an end fails after this long without progress. */
+const GIVE_UP_MILLIS = 15_000;
+/** A scribe that does not answer may have what the others have dropped. It is waited for this long. */
+const GONE_MILLIS = 2000;
+
+/**
+ * Yields the batches of one scribe's durable log, in order; the last may not be committed. Throws RANGE_GONE if the next
+ * entries were dropped, CORRUPT if its disk cannot read them, and BEYOND_TAIL if the log does not hold the entry `after`.
+ */
+export async function* readScribeLog(options: LogReaderOptions): AsyncGenerator<Batch, void, undefined> {
+  const link = await ReadLink.open(options);
+  try {
+    let prev = options.after ?? ORIGIN;
+    let next = link.read(1, prev);
+    for (let request = 2; ; request += 1) {
+      const reply = await next;
+      if (reply.outcome !== 'entries' && reply.outcome !== 'unable')
+        throw refusal(reply.outcome, options.address, prev.index);
+      const last = reply.batches.at(-1);
+      if (last !== undefined) prev = { index: lastIndex(last), term: last.term };
+      else if (reply.outcome === 'entries') return;
+      else await pause(PAUSE_MILLIS);
+      next = link.read(request, prev); // on its way while the caller uses these batches
+      next.catch(() => {}); // reported when it is awaited
+      yield* reply.batches;
+    }
+  } finally {
+    await link.close();
+  }
+}
+
+function refusal(outcome: 'gone' | 'unknown' | 'conflict', address: string, index: number): ScriptoriumError {
+  const scribe = `the scribe at ${address}`;
+  if (outcome === 'gone')
+    return new ScriptoriumError('RANGE_GONE', `${scribe} has dropped what follows entry ${index}`);
+  if (outcome === 'unknown')
+    return new ScriptoriumError('CORRUPT', `${scribe} cannot read what follows entry ${index}`);
+  return new ScriptoriumError('BEYOND_TAIL', `${scribe} does not hold entry ${index}`);
+}
+
+export interface ReadingEnd {
+  /**
+   * Read through the batch with this entry, and wait for it to be committed. Infinite: follow the log, and wait for
+   * scribes however long it takes. Default: what the scribes know to be committed now.
+   */
+  readonly until?: Index;
+  /** Ends the reading, without an error. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+type Reading = Omit<LogReaderOptions, 'address' | 'after'>;
+
+/**
+ * Yields the committed log of a running cluster after the entry `after`. It leaves a scribe that fails, hangs or lags,
+ * and finds new members by itself. Throws RANGE_GONE if the scribes have dropped the next entry; and, unless it follows
+ * the log, UNREACHABLE or like `readScribeLog` if none of them delivers it.
+ */
+export async function* readClusterLog(
+  access: Reading,
+  addresses: readonly string[],
+  after: EntryId = ORIGIN,
+  { until, signal }: ReadingEnd = {},
+): AsyncGenerator<Batch, void> {
+  if (signal?.aborted === true || (until !== undefined && until <= after.index)) return;
+  const reader = new ClusterReader(access, addresses, after);
+  const stop = (): void => reader.stop();
+  signal?.addEventListener('abort', stop);
+  try {
+    yield* reader.read(until);
+  } finally {
+    signal?.removeEventListener('abort', stop);
+    stop();
+  }
+}
+
+class ClusterReader {
+  readonly #access: Reading;
+  readonly #survey: ScribeSurvey;
+  #prev: EntryId;
+  /** When the caller asked for the next batch. The time that the caller takes is no scribe's fault. */
+  #waitsSince = systemClock.now();
+  /** Doubles when a request is given up, or a slow network would never get one through. */
+  #stallMillis = STALL_MILLIS;
+  /** The scribes that were left, and why; the most recent last. */
+  readonly #left = new Map<string, ScriptoriumError>();
+  /** True if all was read that the present scribe knows to be committed. */
+  #isLevel = false;
+  #visit = new AbortController();
+  #isStopped = false;
+
+  constructor(access: Reading, addresses: readonly string[], after: EntryId) {
+    this.#access = access;
+    this.#survey = new ScribeSurvey(access, addresses);
+    this.#prev = after;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#visit.abort();
+    this.#survey.close();
+  }
+
+  async *read(until: Index | undefined): AsyncGenerator<Batch, void> {
+    await this.#survey.ask();
+    const [furthest] = this.#survey.answers;
+    if (furthest === undefined && until === undefined && !this.#isStopped) throw this.#survey.silence;
+    const end = until ?? furthest?.status.commitIndex ?? 0;
+    while (!this.#isStopped && this.#prev.index < end) {
+      const address = this.#choose();
+      if (address !== null) yield* this.#readFrom(address, end);
+      if (this.#isStopped || this.#prev.index >= end) return;
+      await pause(RETRY_MILLIS);
+      await this.#survey.ask();
+      if (!this.#isStopped) this.#checkHope(end);
+    }
+  }
+
+  /** The scribes that have the next entry and know it to be committed, as far as they have told. */
+  #holders(): string[] {
+    const { index } = this.#prev;
+    return this.#survey.answers
+      .filter(({ status }) => status.logStart.index <= index && index < status.commitIndex)
+      .map(({ address }) => address);
+  }
+
+  /** Of the scribes that may help, one that was never left, or else the one that was left longest ago. */
+  #choose(): string | null {
+    const { answers } = this.#survey;
+    const isAtEnd = answers.every(({ status }) => status.commitIndex <= this.#prev.index);
+    const useful = isAtEnd ? answers.map(({ address }) => address) : this.#holders();
+    const left = [...this.#left.keys()];
+    return useful.sort((one, other) => left.indexOf(one) - left.indexOf(other))[0] ?? null;
+  }
+
+  /** Throws if there is no use in trying on. */
+  #checkHope(end: Index): void {
+    const { answers, refusal, isComplete } = this.#survey;
+    if (refusal !== null) throw refusal;
+    const { index } = this.#prev;
+    const waitedMillis = systemClock.now() - this.#waitsSince;
+    const isDropped = answers.some(({ status }) => status.logStart.index > index) && this.#holders().length === 0;
+    if (isDropped && (isComplete || waitedMillis > GONE_MILLIS))
+      throw new ScriptoriumError('RANGE_GONE', `the scribes have dropped what follows entry ${index}`);
+    if (end === Number.POSITIVE_INFINITY || waitedMillis < GIVE_UP_MILLIS) return;
+    throw answers.length === 0 ? this.#survey.silence : ([...this.#left.values()].at(-1) ?? this.#survey.silence);
+  }
+
+  /** Ends at `end`, or when this scribe is to be left. */
+  async *#readFrom(address: string, end: Index): AsyncGenerator<Batch, void> {
+    const visit = new AbortController();
+    this.#visit = visit;
+    this.#isLevel = false;
+    this.#watch(address, end, visit);
+    try {
+      const link = await ReadLink.open({ ...this.#access, address }, visit.signal);
+      try {
+        for await (const { batches, commit } of committedOver(link, address, this.#prev, end)) {
+          yield* this.#handOut(batches, end);
+          this.#isLevel = this.#prev.index >= commit.index;
+        }
+      } finally {
+        await link.close();
+      }
+    } catch (error) {
+      if (!isScriptoriumError(error)) throw error;
+      this.#left.delete(address);
+      this.#left.set(address, isScriptoriumError(visit.signal.reason) ? visit.signal.reason : error);
+    } finally {
+      visit.abort();
+    }
+  }
+
+  *#handOut(batches: readonly Batch[], end: Index): Generator<Batch, void> {
+    for (const batch of batches) {
+      if (this.#isStopped || this.#prev.index >= end) return;
+      this.#prev = { index: lastIndex(batch), term: batch.term };
+      if (batch.configuration !== undefined) this.#survey.learn(batch.firstIndex, batch.configuration);
+      this.#waitsSince = Number.POSITIVE_INFINITY;
+      yield batch;
+      this.#waitsSince = systemClock.now();
+    }
+  }
+
+  /** Ends the visit when this scribe does not deliver what another one had a while ago. */
+  #watch(address: string, end: Index, visit: AbortController): void {
+    let elsewhere: Index = 0;
+    const poll = async (): Promise<void> => {
+      const waitedMillis = systemClock.now() - this.#waitsSince;
+      const isStuck = waitedMillis >= this.#stallMillis;
+      const isHere = this.#holders().includes(address);
+      const isBehind = this.#prev.index < elsewhere && (isStuck || (this.#isLevel && waitedMillis >= 0));
+      if (isBehind || (end !== Number.POSITIVE_INFINITY && waitedMillis > GIVE_UP_MILLIS && !isHere)) {
+        if (isHere && isStuck) this.#stallMillis = Math.min(2 * this.#stallMillis, GIVE_UP_MILLIS);
+        const why = `the scribe at ${address} does not deliver entry ${this.#prev.index + 1}`;
+        visit.abort(new ScriptoriumError('UNREACHABLE', why));
+        return;
+      }
+      await this.#survey.ask();
+      if (visit.signal.aborted) return;
+      const [first, second] = this.#holders();
+      const isOnlyHere = first === address && second === undefined;
+      const other = this.#survey.answers.find((it) => it.address !== address);
+      elsewhere = isOnlyHere ? 0 : (other?.status.commitIndex ?? 0);
+      cancel = setStallAwareTimeout(systemClock, STALL_MILLIS, () => void poll());
+    };
+    let cancel = setStallAwareTimeout(systemClock, STALL_MILLIS, () => void poll());
+    visit.signal.addEventListener('abort', () => cancel(), { once: true });
+  }
+}
+
+/** Yields what a scribe knows to be committed, reply by reply, and waits for more. Throws like `readScribeLog`. */
+async function* committedOver(
+  link: ReadLink,
+  address: string,
+  after: EntryId,
+  end: Index,
+): AsyncGenerator<Pick<ReadReply, 'batches' | 'commit'>, void> {
+  let prev = after;
+  let waitMillis = WAIT_MILLIS.min;
+  let next = link.read(1, prev);
+  for (let request = 2; prev.index < end; request += 1) {
+    const { outcome, batches, commit } = await next;
+    if (outcome !== 'entries' && outcome !== 'unable') throw refusal(outcome, address, prev.index);
+    const committed = batches.filter((batch) => lastIndex(batch) <= commit.index);
+    for (const batch of committed) {
+      if (batch.firstIndex > prev.index + 1 || lastIndex(batch) <= prev.index)
+        throw refusal('conflict', address, prev.index);
+      prev = { index: lastIndex(batch), term: batch.term };
+    }
+    waitMillis = committed.length > 0 ? WAIT_MILLIS.min : Math.min(2 * waitMillis, WAIT_MILLIS.max);
+    if (committed.length === 0) await pause(waitMillis);
+    if (prev.index < end) next = link.read(request, prev); // on its way while the caller uses these batches
+    next.catch(() => {}); // reported when it is awaited
+    yield { batches: committed, commit };
+  }
+}

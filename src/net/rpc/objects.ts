@@ -1,0 +1,145 @@
+/**
+ * Stores objects on a quorum of scribes, and reads them from all that have them. `scribes` are addresses. Each function opens
+ * its own links and closes them. Aborting `signal` ends it with the signal's reason.
+ */
+
+import { ScriptoriumError } from '../../base/errors.ts';
+import { majority, quorumsOf, votersOf } from '../../core/quorum.ts';
+import type { Configuration } from '../../core/types.ts';
+import { BlockSums } from '../../wire/checked-blocks.ts';
+import type { ListedObject } from '../../wire/object-protocol.ts';
+import { idOf, MAX_META_BYTES, type ObjectId, type ObjectKind, type Totals } from '../../wire/objects.ts';
+import type { Access } from '../security.ts';
+import { ask, failure, type Gathered, gather, type ObjectHolder, ObjectLinks, withLinks } from './object-links.ts';
+import { ObjectReader } from './object-reader.ts';
+import { ObjectWriter } from './object-writer.ts';
+
+export type Blocks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+
+/** Where objects are stored. While members change, any `quorum` of `scribes` contains a commit quorum of both sets. */
+export function storageOf(configuration: Configuration): { scribes: string[]; quorum: number } {
+  const scribes = votersOf(configuration).map(({ address }) => address);
+  const sets = [configuration, configuration.outgoing ?? configuration];
+  const spare = Math.min(...sets.map((set) => set.scribes.length - quorumsOf(set).commit));
+  return { scribes, quorum: Math.max(1, scribes.length - spare) };
+}
+
+/**
+ * Resolves when `quorum` scribes have the object durably. `meta` may be made from the totals after the last block. Rejects
+ * with the errors of the scribes if too few can store it, such as NO_SPACE or UNREACHABLE, and with TOO_LARGE.
+ */
+export function writeObject(
+  access: Access,
+  scribes: readonly string[],
+  quorum: number,
+  kind: ObjectKind,
+  blocks: Blocks,
+  meta: Uint8Array | ((totals: Totals) => Uint8Array),
+  signal?: AbortSignal,
+): Promise<ObjectId> {
+  return withLinks(access, scribes, signal, async (links) => {
+    const writer = new ObjectWriter(links, quorum);
+    const sums = new BlockSums();
+    for await (const block of blocks) {
+      sums.add(block);
+      await writer.write(block);
+    }
+    const { totals } = sums;
+    const descriptor = { kind, ...totals, meta: typeof meta === 'function' ? meta(totals) : meta };
+    if (descriptor.meta.length > MAX_META_BYTES)
+      throw tooLarge('a description', descriptor.meta.length, MAX_META_BYTES);
+    await writer.complete(descriptor);
+    return idOf(descriptor);
+  });
+}
+
+/** Yields the blocks of an object in order, each after it was checked. Throws like `ObjectReader.open`. */
+export async function* readObject(
+  access: Access,
+  scribes: readonly string[],
+  id: ObjectId,
+  signal?: AbortSignal,
+): AsyncGenerator<Uint8Array, void> {
+  const links = new ObjectLinks(access, scribes, signal);
+  try {
+    yield* (await ObjectReader.open(links.all, id)).blocks();
+  } catch (error) {
+    signal?.throwIfAborted();
+    throw error;
+  } finally {
+    links.close();
+  }
+}
+
+/** Reads a whole object into memory. Rejects with TOO_LARGE if it has more than `maxBytes`, and like `readObject`. */
+export function loadObject(
+  access: Access,
+  scribes: readonly string[],
+  id: ObjectId,
+  maxBytes: number,
+  signal?: AbortSignal,
+): Promise<{ meta: Uint8Array; bytes: Uint8Array }> {
+  return withLinks(access, scribes, signal, async (links) => {
+    const reader = await ObjectReader.open(links, id);
+    const { meta, bytes } = reader.descriptor;
+    if (bytes > maxBytes) throw tooLarge('an object', bytes, maxBytes);
+    const blocks: Uint8Array[] = [];
+    for await (const block of reader.blocks()) blocks.push(block);
+    return { meta, bytes: Buffer.concat(blocks) };
+  });
+}
+
+/** The ids of the bundles whose `meta` begins with this hash, of 32 hex digits. Rejects like `checkAbsence` if there is none. */
+export async function findBundles(
+  access: Access,
+  scribes: readonly string[],
+  codeHash: string,
+  signal?: AbortSignal,
+): Promise<ObjectId[]> {
+  const listings = await withLinks(access, scribes, signal, listObjects);
+  const listed = listings.answers.flatMap(({ objects }) => objects);
+  const ids = new Set(listed.filter((object) => object.codeHash === codeHash).map(({ id }) => id));
+  if (ids.size === 0) checkAbsence(listings);
+  return [...ids];
+}
+
+/** Yields the bundles with this hash. One that cannot be read does not hide the others: its error is thrown at the end. */
+export async function* readBundles(
+  access: Access,
+  scribes: readonly string[],
+  codeHash: string,
+  maxBytes: number,
+  signal?: AbortSignal,
+): AsyncGenerator<{ meta: Uint8Array; bytes: Uint8Array }, void> {
+  const failures: unknown[] = [];
+  for (const id of await findBundles(access, scribes, codeHash, signal)) {
+    const bundle = await loadObject(access, scribes, id, maxBytes, signal).catch((error) => void failures.push(error));
+    if (bundle !== undefined) yield bundle;
+  }
+  if (failures.length > 0) throw failures[0];
+}
+
+export interface Listings extends Gathered<{ readonly address: string; readonly objects: readonly ListedObject[] }> {
+  readonly asked: number;
+}
+
+/** Asks scribes what they have. Waits only briefly for the others once `enough` have answered, or cannot. */
+export async function listObjects(
+  holders: readonly ObjectHolder[],
+  enough = majority(holders.length),
+): Promise<Listings> {
+  const gathered = await gather(holders, enough, async (holder) => {
+    const { objects } = await ask(holder, { kind: 'listObjects' }, 'objectList');
+    return { address: holder.address, objects };
+  });
+  return { ...gathered, asked: holders.length };
+}
+
+/** Call this before saying "there is none". Throws the errors of the scribes unless at least half of them have answered. */
+export function checkAbsence({ answers, failed, asked }: Listings): void {
+  if (answers.length === 0 || 2 * answers.length < asked)
+    throw failure('too few scribes tell what they have stored', failed, 'not-executed');
+}
+
+const tooLarge = (what: string, bytes: number, limit: number): ScriptoriumError =>
+  new ScriptoriumError('TOO_LARGE', `${what} of ${bytes} bytes; the limit is ${limit}`);

@@ -1,0 +1,20 @@
+/** Rules for the options that name servers and clusters. Without them, a wrong value would break a link much later. */
+
+import { matching, rule } from '../../base/options.ts';
+import { ADDRESS_PATTERN, HEX_128, ID_PATTERN } from '../../wire/fields.ts';
+import { LOG_READER } from '../links/permission.ts';
+
+export const ADDRESS = matching('host:port', ADDRESS_PATTERN);
+export const CLUSTER_ID = matching('a cluster id of 32 lower-case hex digits', HEX_128);
+
+export const ZONE = matching(`a name that matches ${ID_PATTERN.source}`, ID_PATTERN);
+
+export const ADDRESSES = rule(
+  'an array of at least one host:port',
+  (value) => Array.isArray(value) && value.length > 0 && value.every(ADDRESS.accepts),
+);
+
+export const WORKER_ID = rule(
+  `a name that matches ${ID_PATTERN.source} and is not ${LOG_READER}`,
+  (value) => typeof value === 'string' && ID_PATTERN.test(value) && value !== LOG_READER,
+);

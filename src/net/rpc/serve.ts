@@ -1,0 +1,34 @@
+/** The server's end of a client's link: answers pings, and closes the link after a malformed request. */
+import { isScriptoriumError } from '../../base/errors.ts';
+import { type ClientRequest, decodeRequest, encodeReply } from '../../wire/client-protocol.ts';
+import { livenessOf, PONG } from '../../wire/liveness.ts';
+import { whyTooNew } from '../../wire/protocols.ts';
+import { whyForbidden } from '../links/permission.ts';
+import { CLOSE_PROTOCOL_ERROR } from '../links/transport/close-codes.ts';
+import type { Link, LinkHandlers } from '../links/transport/transport.ts';
+
+/** `handle` must not use the bytes of a request after it has returned. */
+export const answerRequests = (
+  link: Link,
+  protocol: number,
+  handle: (request: ClientRequest) => void,
+  closed: () => void = () => {},
+): LinkHandlers => ({
+  message: (frame) => {
+    if (livenessOf(frame) === 'ping') {
+      link.send(PONG);
+      return;
+    }
+    try {
+      const request = decodeRequest(frame);
+      const tooNew = whyTooNew(protocol, request);
+      if (tooNew !== null) throw tooNew;
+      const refusal = whyForbidden(link.certified, request);
+      if (refusal === null) handle(request);
+      else link.send(encodeReply(refusal));
+    } catch (error) {
+      link.close(CLOSE_PROTOCOL_ERROR, isScriptoriumError(error) ? error.message : 'malformed request');
+    }
+  },
+  closed,
+});

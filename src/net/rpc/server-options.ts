@@ -1,0 +1,58 @@
+/** The options that scribes and workers have in common. */
+import type { Logger } from '../../base/log.ts';
+import { BOOLEAN, LOGGER, oneOf, type Rules, required, TEXT } from '../../base/options.ts';
+import type { TransportChoice } from '../links/transport/select.ts';
+import { type OpenedSecurity, openSecurity, type SharingSecurity, TLS } from '../security.ts';
+import { ADDRESS, ZONE } from './option-rules.ts';
+
+/** Where a scribe or a worker listens, who may connect, and where it logs. */
+export interface ServerOptions {
+  /** Address to listen on. Any but a loopback address needs `tls` or `insecure`. */
+  readonly host: string;
+  /**
+   * `host:port` at which others reach this server, for example through a proxy.
+   * @defaultValue `host` and `port`
+   */
+  readonly advertise?: string | undefined;
+  /**
+   * Label of the servers that can fail together with this one, such as a rack: letters, digits, `.`, `_`, `-`.
+   * @defaultValue none
+   */
+  readonly zone?: string | undefined;
+  /**
+   * Directory with this server's `tls.key`, `tls.crt` and `ca.crt`, as `scriptorium certificate` makes it.
+   * @defaultValue none: no TLS
+   */
+  readonly tls?: string | undefined;
+  /**
+   * Without `tls`, let every machine that reaches the port read and change everything.
+   * @defaultValue false
+   */
+  readonly insecure?: boolean;
+  /**
+   * WebSocket library that listens. `auto` is uWebSockets.js if it is installed and there is no TLS, otherwise ws.
+   * @defaultValue `auto`
+   */
+  readonly transport?: TransportChoice;
+  /**
+   * Receives diagnostic messages. A pino logger fits.
+   * @defaultValue none: nothing is logged
+   */
+  readonly logger?: Logger;
+}
+
+export const SERVER_RULES: Rules<ServerOptions> = {
+  host: required(TEXT),
+  advertise: ADDRESS,
+  zone: ZONE,
+  tls: TLS,
+  insecure: BOOLEAN,
+  transport: oneOf('auto', 'uws', 'ws'),
+  logger: LOGGER,
+};
+
+export async function openServerSecurity(options: SharingSecurity<ServerOptions>): Promise<OpenedSecurity> {
+  const { tls, insecure = false, logger } = options;
+  const { security, release } = await openSecurity(tls ?? { credentials: null, insecure }, logger);
+  return { security: { ...security, isServer: true }, release };
+}

@@ -1,0 +1,120 @@
+/**
+ * Changes settings of a running server for a while. They end unless they are renewed, and are never stored. So whatever
+ * becomes of the program that has set them, the server soon runs as it was configured.
+ */
+import type { Clock } from '../../base/clock.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
+import type { Logger } from '../../base/log.ts';
+import { integer, optionsCheck } from '../../base/options.ts';
+import type { Settings } from '../../wire/batch/settings.ts';
+import type { Access } from '../security.ts';
+import type { SettingsStatus } from '../status/status.ts';
+import { askOnce } from './status-queries.ts';
+
+const MAX_LEASE_MILLIS = 30_000;
+
+/** What fits on the wire. The server knows the bounds of each setting. */
+const SETTING = integer(1, 2 ** 32 - 1);
+const checkSettings = optionsCheck<Settings>({
+  maxBatchBytes: SETTING,
+  maxBatchesInFlight: SETTING,
+  maxBlockBytes: SETTING,
+  blocksInFlight: SETTING,
+});
+
+function checkLease(millis: number): void {
+  if (Number.isInteger(millis) && millis >= 1 && millis <= MAX_LEASE_MILLIS) return;
+  throw new ScriptoriumError('BAD_OPTION', `settings are changed for 1 to ${MAX_LEASE_MILLIS} ms, not for ${millis}`);
+}
+
+/**
+ * Replaces the last override of this server; `{}` ends it. Resolves with all its settings in force. Rejects with BAD_OPTION
+ * or FORBIDDEN if nothing was changed. After CONNECTION_LOST, it may hold until the lease ends.
+ */
+export async function overrideSettings(
+  address: string,
+  access: Access,
+  settings: Settings,
+  leaseMillis: number,
+): Promise<Settings> {
+  checkSettings(settings);
+  checkLease(leaseMillis);
+  return (await askOnce(address, access, (request) => ({
+    kind: 'override',
+    request,
+    leaseMillis,
+    settings,
+  }))) as Settings;
+}
+
+export interface SettingsLeaseOptions {
+  /** The settings that this kind of server has. */
+  readonly names: readonly (keyof Settings)[];
+  /** Lays these over the configured settings, and returns all that are in force. If it throws, nothing has changed. */
+  apply(override: Settings): Settings;
+  readonly clock: Pick<Clock, 'now' | 'setTimer'>;
+  readonly log: Logger;
+}
+
+/** The server's side. */
+export class SettingsLease {
+  readonly #options: SettingsLeaseOptions;
+  #configured: Settings;
+  #inForce: Settings;
+  #held: { readonly settings: Settings; readonly until: number; cancel(): void } | null = null;
+
+  constructor(options: SettingsLeaseOptions) {
+    this.#options = options;
+    this.#configured = options.apply({});
+    this.#inForce = this.#configured;
+  }
+
+  get status(): SettingsStatus {
+    const held = this.#held;
+    if (held === null) return { settings: this.#inForce, override: null };
+    const leftMillis = Math.max(0, Math.ceil(held.until - this.#options.clock.now()));
+    return { settings: this.#inForce, override: { settings: held.settings, configured: this.#configured, leftMillis } };
+  }
+
+  /** Returns the settings in force. Throws BAD_OPTION; an earlier override then goes on until its own end. */
+  override(settings: Settings, leaseMillis: number): Settings {
+    const { names, apply, clock, log } = this.#options;
+    checkLease(leaseMillis);
+    const given = Object.keys(settings) as (keyof Settings)[];
+    const foreign = given.find((name) => !names.includes(name));
+    if (foreign !== undefined)
+      throw new ScriptoriumError('BAD_OPTION', `this server has no setting ${foreign}, only ${names.join(' and ')}`);
+    if (given.length === 0) return this.#end('the configured settings hold again');
+    this.#inForce = apply(settings);
+    const before = this.#held;
+    before?.cancel();
+    if (names.some((name) => before?.settings[name] !== settings[name]))
+      log.info({ ...settings, leaseMillis }, 'an operator has changed settings for a while');
+    const cancel = clock.setTimer(
+      leaseMillis,
+      () => void this.#end('changed settings were not renewed, and have ended'),
+    );
+    this.#held = { settings, until: clock.now() + leaseMillis, cancel };
+    return this.#inForce;
+  }
+
+  /** The configured settings have changed. An override stays on top of them. */
+  reconfigured(): void {
+    this.#configured = this.#options.apply({});
+    this.#inForce = this.#options.apply(this.#held?.settings ?? {});
+  }
+
+  /** Call it when no request can come any more. */
+  stop(): void {
+    this.#held?.cancel();
+    this.#held = null;
+  }
+
+  #end(why: string): Settings {
+    if (this.#held === null) return this.#inForce;
+    this.stop();
+    this.#inForce = this.#options.apply({});
+    this.#options.log.info({ ...this.#inForce }, why);
+    return this.#inForce;
+  }
+}

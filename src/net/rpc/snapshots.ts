@@ -1,0 +1,123 @@
+/**
+ * Snapshots of the state machine as objects on the scribes (see objects.ts). A snapshot is first stored, then proven. Only a
+ * proven one is listed, spreads to the other scribes, and lets them drop their log.
+ */
+import { systemClock } from '../../base/clock.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
+import { badFrame } from '../../wire/byte-reader.ts';
+import { encodeRequest } from '../../wire/client-protocol.ts';
+import { idOfSnapshot, type ObjectId, type Retention, type Totals } from '../../wire/objects.ts';
+import { encodeSnapshot, type Snapshot } from '../../wire/snapshot.ts';
+import type { Access } from '../security.ts';
+import type { Connection } from './connection.ts';
+import { ask, failure, gather, withLinks } from './object-links.ts';
+import { type Blocks, checkAbsence, listObjects, readObject, storageOf, writeObject } from './objects.ts';
+
+/** A manifest without what the blocks tell. */
+export type Described = Omit<Snapshot, keyof Totals>;
+
+/** Resolves when a quorum has the snapshot. `check` may throw after the last block. Rejects like `writeObject`. */
+export async function storeSnapshot(
+  access: Access,
+  scribes: readonly string[],
+  quorum: number,
+  described: Described,
+  blocks: Blocks,
+  check: () => void = () => {},
+  signal?: AbortSignal,
+): Promise<Snapshot> {
+  let snapshot!: Snapshot;
+  const manifest = (totals: Totals): Uint8Array => {
+    check();
+    snapshot = { ...described, ...totals };
+    return encodeSnapshot(snapshot);
+  };
+  await writeObject(access, scribes, quorum, 'snapshot', blocks, manifest, signal);
+  return snapshot;
+}
+
+/**
+ * Resolves when a quorum durably knows that a stored snapshot restores the state. Another call replaces `retention`. After an
+ * error the outcome is unknown: a proof that has reached one scribe spreads to all.
+ */
+export function markProven(
+  access: Access,
+  scribes: readonly string[],
+  quorum: number,
+  snapshot: Snapshot,
+  { bytes, millis }: Retention,
+  signal?: AbortSignal,
+): Promise<void> {
+  const proof = { provenMillis: systemClock.wallMillis(), retention: { bytes: whole(bytes), millis: whole(millis) } };
+  const call = { kind: 'proveObject', id: idOfSnapshot(snapshot), proof } as const;
+  return withLinks(access, scribes, signal, async (links) => {
+    const { answers, failed } = await gather(links, quorum, (link) => ask(link, call, 'objectStored'));
+    if (answers.length < quorum)
+      throw failure(
+        `it takes ${quorum} of ${links.length} scribes to note that a snapshot is proven`,
+        failed,
+        'unknown',
+      );
+  });
+}
+
+/** Has the scribes drop the log before a proven snapshot now, also what readers hold. Rejects like `markProven`. */
+export function compactLog(access: Access, snapshot: Snapshot): Promise<void> {
+  const { scribes, quorum } = storageOf(snapshot.configuration.configuration);
+  return markProven(access, scribes, quorum, snapshot, { bytes: 0, millis: 0 });
+}
+
+const whole = (number: number): number => Math.min(Math.floor(number), Number.MAX_SAFE_INTEGER);
+
+/** Has the scribes drop a snapshot that is not proven. Never rejects: a scribe that misses this drops it later. */
+export async function discardSnapshot(access: Access, scribes: readonly string[], snapshot: Snapshot): Promise<void> {
+  const call = { kind: 'discardObject', id: idOfSnapshot(snapshot) } as const;
+  await withLinks(access, scribes, undefined, (links) => gather(links, 0, (link) => link.call(call)));
+}
+
+export interface ListedSnapshot {
+  readonly snapshot: Snapshot;
+  /** Addresses of the scribes that have it. */
+  readonly holders: readonly string[];
+  /** False if every holder knows of damage in its copy. Together they may still have every block. */
+  readonly isWhole: boolean;
+}
+
+/** The proven snapshots of the scribes that answer, newest first. Rejects like `checkAbsence` if they have none. */
+export async function listSnapshots(
+  access: Access,
+  scribes: readonly string[],
+  signal?: AbortSignal,
+): Promise<readonly ListedSnapshot[]> {
+  const found = new Map<ObjectId, ListedSnapshot>();
+  const listings = await withLinks(access, scribes, signal, listObjects);
+  for (const { address, objects } of listings.answers)
+    for (const { id, isWhole, proven } of objects) {
+      if (proven === null) continue;
+      const known = found.get(id);
+      const holders = [...(known?.holders ?? []), address];
+      found.set(id, { snapshot: proven.snapshot, holders, isWhole: isWhole || known?.isWhole === true });
+    }
+  if (found.size === 0) checkAbsence(listings);
+  return [...found.values()].sort(
+    (one, other) => other.snapshot.id.index - one.snapshot.id.index || Number(other.isWhole) - Number(one.isWhole),
+  );
+}
+
+/** Yields the checked blocks of a snapshot, proven or not. Throws like `readObject`. */
+export const readSnapshot = (
+  access: Access,
+  scribes: readonly string[],
+  snapshot: Snapshot,
+  signal?: AbortSignal,
+): AsyncGenerator<Uint8Array, void> => readObject(access, scribes, idOfSnapshot(snapshot), signal);
+
+/** Has a worker take a snapshot. Resolves when it is proven. Rejects with the worker's refusal. See `TakeSnapshotRequest`. */
+export async function requestSnapshot(connection: Connection, queries?: readonly Uint8Array[]): Promise<Snapshot> {
+  const reply = await connection.request((request) =>
+    encodeRequest({ kind: 'takeSnapshot', request, ...(queries && { queries }) }),
+  );
+  if (reply.kind === 'failure') throw new ScriptoriumError(reply.code, reply.message, { outcome: reply.outcome });
+  if (reply.kind !== 'snapshotDescription') throw badFrame('no snapshot in answer to takeSnapshot');
+  return reply.snapshot;
+}

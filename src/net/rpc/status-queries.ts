@@ -1,0 +1,280 @@
+/** Observes a running cluster without changing it: asks servers for their status and waits for a leader. */
+
+import { pause, setStallAwareTimeout, systemClock } from '../../base/clock.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import { type ClientRequest, encodeRequest } from '../../wire/client-protocol.ts';
+import { ANY_CLUSTER } from '../../wire/handshake.ts';
+import { callerKey } from '../links/client-limits.ts';
+import { selectTransport } from '../links/transport/select.ts';
+import type { Access, Security } from '../security.ts';
+import { type DiskTimes, type ScribeStatus, type WorkerStatus, WRONG_MACHINE } from '../status/status.ts';
+import { Connection, type ConnectionOptions, isRefusal } from './connection.ts';
+
+/** Milliseconds to wait for the status of a server. The time must suffice for four round trips between continents. */
+const ANSWER_MILLIS = 4000;
+const TIMEOUT_MILLIS = 15_000;
+/** Each question costs the workers time that they need for the log, so the pauses grow with the time that has passed. */
+const POLL_MILLIS = { min: 10, max: 100, share: 1 / 4 };
+
+/** To ask a server of whatever cluster. */
+export const ANYBODY: Access = { clusterId: ANY_CLUSTER };
+
+/** For a caller that was given only addresses. It keeps to the cluster that answers first: addresses get new owners. */
+export function firstCluster(security?: Security): Access {
+  let known = ANY_CLUSTER;
+  return {
+    get clusterId() {
+      return known;
+    },
+    security,
+    keepTo(clusterId) {
+      if (known === ANY_CLUSTER) known = clusterId;
+      if (known === clusterId) return;
+      throw new ScriptoriumError('WRONG_CLUSTER', `it belongs to cluster ${clusterId}, and ${known} answered first`);
+    },
+  };
+}
+
+/** Connects to one server. Rejects with UNREACHABLE after 4 s, or with the error that the server sent. */
+export async function connectTo(
+  address: string,
+  access: Access,
+  { signal, ...timeouts }: Pick<ConnectionOptions, 'responseTimeoutMillis'> & { signal?: AbortSignal } = {},
+): Promise<Connection> {
+  const transport = await selectTransport('ws', access.security);
+  const identity = { role: 'client', id: 'observer', key: callerKey(access.security), address: null } as const;
+  const controller = new AbortController();
+  const abort = (): void => controller.abort();
+  signal?.throwIfAborted();
+  signal?.addEventListener('abort', abort);
+  const cancel = setStallAwareTimeout(systemClock, ANSWER_MILLIS, abort);
+  try {
+    return await Connection.open({ ...access, transport, address, identity, ...timeouts }, controller.signal);
+  } finally {
+    cancel();
+    signal?.removeEventListener('abort', abort);
+  }
+}
+
+/** The clock of a server, compared with that of this machine. */
+export interface ClockReading {
+  /** How far the clock of the server is ahead, in milliseconds; negative if it is behind. */
+  readonly aheadMillis: number;
+  /** How wrong `aheadMillis` may be, because the answer was under way for some time. */
+  readonly withinMillis: number;
+}
+
+/** Returns the status of one server. Rejects with UNREACHABLE after 4 s, or with the error that the server sent. */
+export async function askStatus(address: string, access: Access): Promise<ScribeStatus | WorkerStatus> {
+  const connection = await connectTo(address, access);
+  return await statusOver(connection).finally(() => connection.close());
+}
+
+/** The same, and what the clock of the server says. Also rejects with UNREACHABLE if a part of the status is missing. */
+export async function askStatusAndClock(
+  address: string,
+  access: Access,
+): Promise<{ readonly status: ScribeStatus | WorkerStatus; readonly clock: ClockReading }> {
+  const connection = await connectTo(address, access);
+  const askedMillis = systemClock.wallMillis();
+  const status = await statusOver(connection).finally(() => connection.close());
+  if (!hasAllParts(status)) throw new ScriptoriumError('UNREACHABLE', `${address}: its status is malformed`);
+  const answeredMillis = systemClock.wallMillis();
+  const aheadMillis = status.host.wallMillis - (askedMillis + answeredMillis) / 2;
+  return { status, clock: { aheadMillis, withinMillis: Math.abs(answeredMillis - askedMillis) / 2 } };
+}
+
+const isObject = (value: unknown): boolean => typeof value === 'object' && value !== null;
+
+function hasAllParts(status: ScribeStatus | WorkerStatus): boolean {
+  const lists = isScribe(status)
+    ? [status.damaged, status.objects?.damaged, status.objects?.missing]
+    : [status.digests, status.scribes];
+  const parts = isScribe(status)
+    ? [status.logStart, status.tail, status.written, status.links]
+    : [status.lease, status.snapshots];
+  return (
+    [...lists, status.workers, status.configuration?.scribes, status.history?.events].every(Array.isArray) &&
+    [...parts, status.host, status.history.activity].every(isObject)
+  );
+}
+
+/** Returns the status of the server at the other end. If it gives none within 4 s, closes the connection and rejects. */
+export async function statusOver(connection: Connection): Promise<ScribeStatus | WorkerStatus> {
+  const cancel = setStallAwareTimeout(systemClock, ANSWER_MILLIS, () => connection.close());
+  const answer = await connection.request((request) => encodeRequest({ kind: 'status', request })).finally(cancel);
+  if (answer.kind === 'failure') throw new ScriptoriumError(answer.code, `${connection.address}: ${answer.message}`);
+  if (answer.kind !== 'statusReply' || !isObject(answer.status))
+    throw new ScriptoriumError('UNREACHABLE', `${connection.address} tells no status`);
+  return answer.status as ScribeStatus | WorkerStatus;
+}
+
+/** Opens a link for one request that is answered like one for the status. Rejects with the server's error, or the link's. */
+export async function askOnce(
+  address: string,
+  access: Access,
+  build: (request: number) => ClientRequest,
+  timeoutMillis = ANSWER_MILLIS,
+): Promise<object> {
+  const connection = await connectTo(address, access);
+  const cancel = setStallAwareTimeout(systemClock, timeoutMillis, () => connection.close());
+  try {
+    const answer = await connection.request((request) => encodeRequest(build(request)));
+    if (answer.kind === 'failure')
+      throw new ScriptoriumError(answer.code, `${address}: ${answer.message}`, { outcome: answer.outcome });
+    if (answer.kind === 'statusReply' && isObject(answer.status)) return answer.status as object;
+    throw new ScriptoriumError('BAD_FRAME', `${address} answers with ${answer.kind}`, { outcome: 'unknown' });
+  } finally {
+    cancel();
+    connection.close();
+  }
+}
+
+/** How fast the disk of a scribe is now. Returns null if the scribe does not tell. It takes 1 s at most, even if the disk hangs. */
+export async function measureDisk(address: string, access: Access): Promise<DiskTimes | null> {
+  const told = await askOnce(address, access, (request) => ({ kind: 'measureDisk', request })).catch(() => ({}));
+  const { p50Micros, maxMicros } = told as Partial<DiskTimes>;
+  return typeof p50Micros === 'number' && typeof maxMicros === 'number' ? { p50Micros, maxMicros } : null;
+}
+
+export const isScribe = (status: ScribeStatus | WorkerStatus): status is ScribeStatus => 'scribeId' in status;
+
+/** What came of asking an address for its status. */
+export interface Asked {
+  readonly address: string;
+  readonly status: ScribeStatus | WorkerStatus | null;
+  /** Set if a server is there, but gives no status. Only without both may the server be taken for absent. */
+  readonly refusal: ScriptoriumError | null;
+}
+
+export const askEach = (addresses: readonly string[], access: Access): Promise<Asked[]> =>
+  Promise.all(
+    addresses.map((address) =>
+      askStatus(address, access).then(
+        (status) => ({ address, status, refusal: null }),
+        (error: unknown) => {
+          const isAbsent =
+            !isScriptoriumError(error) || error.code === 'UNREACHABLE' || error.code === 'CONNECTION_LOST';
+          return { address, status: null, refusal: isAbsent ? null : error };
+        },
+      ),
+    ),
+  );
+
+export const scribeIn = ({ status }: Asked): ScribeStatus | null =>
+  status !== null && isScribe(status) ? status : null;
+export const workerIn = ({ status }: Asked): WorkerStatus | null =>
+  status === null || isScribe(status) ? null : status;
+export const refusalAmong = (asked: readonly Asked[]): ScriptoriumError | null =>
+  asked.find(({ refusal }) => refusal !== null)?.refusal ?? null;
+
+/** Throws the refusal if nobody has answered and somebody turns the caller away for good. */
+export function checkAdmitted(asked: readonly Asked[]): void {
+  const refusal = asked.map((one) => one.refusal).find(isRefusal);
+  if (refusal !== undefined && asked.every(({ status }) => status === null)) throw refusal;
+}
+
+/** Null for a refusal too, so this is only for those who ask again. Whoever concludes from silence needs `askEach`. */
+export async function scribeStatus(address: string, access: Access = ANYBODY): Promise<ScribeStatus | null> {
+  return await askStatus(address, access).then(
+    (status) => (isScribe(status) ? status : null),
+    () => null,
+  );
+}
+
+/** Like `scribeStatus`. */
+export async function workerStatus(address: string, access: Access = ANYBODY): Promise<WorkerStatus | null> {
+  return await askStatus(address, access).then(
+    (status) => (isScribe(status) ? null : status),
+    () => null,
+  );
+}
+
+export interface FoundScribe {
+  readonly address: string;
+  readonly status: ScribeStatus;
+}
+
+export const scribesAmong = (asked: readonly Asked[]): FoundScribe[] =>
+  asked.flatMap(({ address, status }) => (status !== null && isScribe(status) ? { address, status } : []));
+
+/** Returns the scribe that knows of most committed entries. If none answers, rejects with a refusal or UNREACHABLE. */
+export async function furthestScribe(access: Access, addresses: readonly string[]): Promise<FoundScribe> {
+  const asked = await askEach(addresses, access);
+  const found = scribesAmong(asked);
+  const [best] = found.toSorted((one, other) => other.status.commitIndex - one.status.commitIndex);
+  if (best === undefined)
+    throw refusalAmong(asked) ?? new ScriptoriumError('UNREACHABLE', `no scribe answers at ${addresses.join(', ')}`);
+  return best;
+}
+
+/** Returns the current leader: the worker with the highest term among those that report to be the leader. */
+export const leaderAmong = (workers: readonly WorkerStatus[]): WorkerStatus | null =>
+  workers.reduce<WorkerStatus | null>(
+    (best, worker) => (worker.role === 'leader' && worker.term > (best?.term ?? -1) ? worker : best),
+    null,
+  );
+
+/** How far the workers have read and applied the log. Each index is the highest that any worker has reported. */
+export interface Replay {
+  readonly appliedIndex: number;
+  /** Index of the last log entry that any worker knows. */
+  readonly tailIndex: number;
+}
+
+export interface AwaitLeaderOptions {
+  /** Default: the first cluster that answers without a certificate. */
+  readonly access?: Access;
+  /** Abort to stop waiting; `awaitLeader` then rejects with ABORTED. */
+  readonly signal?: AbortSignal;
+  /** Milliseconds without any progress after which `awaitLeader` gives up; default 15000. */
+  readonly timeoutMillis?: number;
+  /** Called whenever a worker has read or applied more of the log. */
+  readonly onReplay?: (replay: Replay) => void;
+}
+
+/**
+ * Wait for a leader that has applied all committed entries. The leader need not be listed in `workers`. Rejects with
+ * NO_LEADER if no worker reads or applies more of the log for `timeoutMillis`, and at once with HALTED if the log is
+ * for another state machine than the leader runs.
+ */
+export async function awaitLeader(
+  workers: readonly string[],
+  { access = firstCluster(), signal, timeoutMillis = TIMEOUT_MILLIS, onReplay }: AwaitLeaderOptions = {},
+): Promise<WorkerStatus> {
+  const known = new Set(workers);
+  let before: Replay = { appliedIndex: 0, tailIndex: 0 };
+  const since = systemClock.now();
+  let end = since + timeoutMillis;
+  let reasons = '';
+  let firstSeen: WorkerStatus | undefined;
+  while (systemClock.now() < end) {
+    if (signal?.aborted === true)
+      throw new ScriptoriumError('ABORTED', 'nobody waits for a leader any more', { outcome: 'not-executed' });
+    const asked = await askEach([...known], access);
+    checkAdmitted(asked);
+    const statuses = asked.flatMap((one) => workerIn(one) ?? []);
+    const leader = leaderAmong(statuses);
+    const [, mismatch] = leader?.notReady?.split(`${WRONG_MACHINE}: `) ?? [];
+    if (mismatch !== undefined) throw new ScriptoriumError('HALTED', mismatch, { outcome: 'not-executed' });
+    // A new leader does not know yet how much of its log is committed, so all that it had must be applied.
+    if (leader !== null && leader.term !== firstSeen?.term) firstSeen = leader;
+    if (leader !== null && leader.appliedIndex >= Math.max(leader.commitIndex, firstSeen?.tailIndex ?? 0))
+      return leader;
+    reasons = statuses.map(({ workerId, notReady }) => `; ${workerId}: ${notReady}`).join('');
+    for (const status of statuses) if (status.leader !== null) known.add(status.leader.address);
+    const appliedIndex = Math.max(0, ...statuses.map((status) => status.appliedIndex));
+    const tailIndex = Math.max(0, ...statuses.map((status) => status.tailIndex));
+    if (appliedIndex > before.appliedIndex || tailIndex > before.tailIndex) {
+      before = { appliedIndex, tailIndex };
+      end = systemClock.now() + timeoutMillis;
+      onReplay?.(before);
+    }
+    const { min, max, share } = POLL_MILLIS;
+    await pause(Math.min(max, min + share * (systemClock.now() - since)));
+  }
+  throw new ScriptoriumError(
+    'NO_LEADER',
+    `no worker of ${workers.join(', ')} leads, and nothing has moved for ${timeoutMillis / 1000} s${reasons}`,
+  );
+}

@@ -1,0 +1,63 @@
+/** What a server tells of its process and its machine. */
+import { readdirSync } from 'node:fs';
+import { availableParallelism, cpus, hostname, release, totalmem } from 'node:os';
+import { systemClock } from '../../base/clock.ts';
+import { VERSION } from '../../base/version.ts';
+import { PROTOCOL_MAX } from '../../wire/protocols.ts';
+import { descriptorLimit } from '../descriptor-budget.ts';
+import type { Security } from '../security.ts';
+
+export interface HostStatus {
+  /** The name of the machine, the model of its processor, and how many cores this process may use. */
+  readonly name: string;
+  readonly cpu: string;
+  readonly cores: number;
+  /** The memory of the machine, and the version of its kernel. */
+  readonly memoryBytes: number;
+  readonly kernel: string;
+  /** The version of Scriptorium, and that of Node. */
+  readonly version: string;
+  readonly node: string;
+  /** The newest protocol that the server speaks. One of protocol 16 does not say it. */
+  readonly protocol?: number;
+  /** The clock of the machine when the server answered, in milliseconds since 1970. */
+  readonly wallMillis: number;
+  /** File descriptors that the process has open, and how many it may have (`ulimit -n`); null if the system does not tell. */
+  readonly descriptors: { readonly open: number; readonly limit: number } | null;
+  /** When the certificate of the server began and when it ends, in milliseconds since 1970; null without TLS. */
+  readonly certificate: { readonly startsMillis: number; readonly endsMillis: number } | null;
+}
+
+function descriptors(): HostStatus['descriptors'] {
+  const limit = descriptorLimit();
+  if (limit === Number.POSITIVE_INFINITY) return null;
+  try {
+    return { open: readdirSync('/proc/self/fd').length, limit };
+  } catch {
+    return { open: limit, limit }; // none is left to look with
+  }
+}
+
+/** Read once: asking for the processors reads files for each of them. */
+let machine: Pick<HostStatus, 'name' | 'cpu' | 'cores' | 'memoryBytes' | 'kernel'> | undefined;
+
+export function hostStatus(security: Security | undefined): HostStatus {
+  machine ??= {
+    name: hostname(),
+    cpu: cpus()[0]?.model.trim() ?? 'unknown',
+    cores: availableParallelism(),
+    memoryBytes: totalmem(),
+    kernel: release(),
+  };
+  const credentials = security?.credentials ?? null;
+  return {
+    ...machine,
+    version: VERSION,
+    protocol: PROTOCOL_MAX,
+    node: process.versions.node,
+    wallMillis: systemClock.wallMillis(),
+    descriptors: descriptors(),
+    certificate:
+      credentials === null ? null : { startsMillis: credentials.startsMillis, endsMillis: credentials.endsMillis },
+  };
+}

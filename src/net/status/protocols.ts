@@ -1,0 +1,40 @@
+/** What the status of servers tells of their protocols. It may be the status of an older build, which tells less. */
+import { membersOf } from '../../core/quorum.ts';
+import type { Configuration } from '../../core/types.ts';
+import type { LinksStatus } from '../links/links.ts';
+import { REMEMBERED_MILLIS } from '../links/older-workers.ts';
+import type { ScribeStatus, WorkerStatus } from './status.ts';
+
+/** The last protocol whose servers do not name it in their status. */
+const UNNAMED_PROTOCOL = 16;
+
+/** The newest protocol that a server speaks. */
+export const protocolOfServer = ({ host }: Pick<ScribeStatus | WorkerStatus, 'host'>): number =>
+  host.protocol ?? UNNAMED_PROTOCOL;
+
+/**
+ * Names each server that is not known to speak `protocol`: every member, voter or not, that is older or is not among
+ * `scribes`, and every older worker that those scribes or the leader know of.
+ */
+export function whoIsBehind(
+  protocol: number,
+  configuration: Configuration,
+  scribes: readonly Pick<ScribeStatus, 'storageUuid' | 'host' | 'links'>[],
+  leader: LinksStatus,
+): string[] {
+  const members = membersOf(configuration).flatMap(({ scribeId, storageUuid, address }) => {
+    const status = scribes.find((scribe) => scribe.storageUuid === storageUuid);
+    if (status === undefined) return `scribe ${scribeId} at ${address} does not answer`;
+    const spoken = protocolOfServer(status);
+    return spoken < protocol ? `scribe ${scribeId} speaks ${spoken}` : [];
+  });
+  const workers = new Map<string, string>();
+  for (const links of [...scribes.map((scribe) => scribe.links), leader])
+    for (const { workerId, protocol: spoken, absentMillis } of links.olderWorkers ?? []) {
+      if (spoken >= protocol) continue;
+      const forgotten = `it is forgotten in ${Math.ceil((REMEMBERED_MILLIS - (absentMillis ?? 0)) / 1000)} s`;
+      const what = absentMillis === null ? `speaks ${spoken}` : `spoke ${spoken} and is absent (${forgotten})`;
+      workers.set(workerId, `worker ${workerId} ${what}`);
+    }
+  return [...members, ...workers.values()];
+}

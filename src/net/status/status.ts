@@ -1,0 +1,251 @@
+/** Status reports of scribes and workers. The command `status --json` and the HTTP path `/status` return them. */
+
+import type { MissingEntry, Role } from '../../core/effects.ts';
+import type { Configuration, EntryId, MemoryUse, Standing, StateDigest, TimerFigures } from '../../core/types.ts';
+import type { Settings } from '../../wire/batch/settings.ts';
+import type { Snapshot } from '../../wire/snapshot.ts';
+import type { LinksStatus } from '../links/links.ts';
+import type { ArchiveStatus } from './archive-status.ts';
+import type { HistoryStatus } from './event-history.ts';
+import type { LogsStatus } from './logs-status.ts';
+import type { HostStatus } from './process-status.ts';
+import type { SparesStatus } from './zones.ts';
+
+/** What a worker reports of the timers of its state machine. */
+export interface TimersStatus extends TimerFigures {
+  /** Only at the leader: for how many milliseconds the next timer has been due, and why it could not be fired. */
+  readonly lateMillis: number;
+  readonly firingError: string | null;
+}
+
+/** An object that a scribe does not have whole. */
+export interface IncompleteObject {
+  /** Empty, with the kind `snapshot`, if the damage does not let the scribe tell which object it is. */
+  readonly id: string;
+  readonly kind: 'snapshot' | 'bundle';
+  /** For a snapshot, the last log entry that it covers. */
+  readonly index: number | null;
+  /** Number of blocks that are damaged, or still lacking. */
+  readonly blocks: number;
+}
+
+/** The snapshots and bundles of code on a scribe's disk. */
+export interface ObjectsStatus {
+  readonly held: number;
+  readonly bytes: number;
+  /** At most 16. They are repaired from the other scribes. */
+  readonly damaged: readonly IncompleteObject[];
+  /** At most 16. Another scribe has them, and this one is fetching them. */
+  readonly missing: readonly IncompleteObject[];
+  /** Number of blocks that were repaired since this scribe started. */
+  readonly repairedBlocks: number;
+  /** Why the last attempt to fetch or repair has failed; null if it has not. */
+  readonly lastError: string | null;
+}
+
+/** The packs on a scribe's disk: files with the older records of named logs. */
+export interface PacksStatus {
+  readonly held: number;
+  readonly bytes: number;
+  /** How many bytes of packs fit beside the log, `bytes` included. Absent until it is measured, and in older versions. */
+  readonly spaceBytes?: number | undefined;
+  /** Number of packs that this scribe lacks, and of those that it cannot read whole. It gets both from the other scribes. */
+  readonly missing: number;
+  readonly damaged: number;
+  /** Number of damaged packs that were replaced since this scribe started. */
+  readonly repaired: number;
+  /** True if the last pack was refused for lack of space, and none was deleted since. */
+  readonly isFull: boolean;
+  /** Why the last attempt to fetch or repair has failed; null if it has not. */
+  readonly lastError: string | null;
+}
+
+/** Members and quorum sizes of the cluster. `index` is the log entry that holds them, or 0 if there is none. */
+export interface IndexedConfiguration extends Configuration {
+  readonly index: number;
+}
+
+/** The limits of batches or blocks with which a server runs. */
+export interface SettingsStatus {
+  /** Those in force. */
+  readonly settings: Settings;
+  /** Null unless `tune` has changed some. Unless it renews them, the `configured` ones hold again after `leftMillis`. */
+  readonly override: { readonly settings: Settings; readonly configured: Settings; readonly leftMillis: number } | null;
+}
+
+export interface ScribeStatus extends SettingsStatus {
+  readonly scribeId: string;
+  readonly storageUuid: string;
+  readonly address: string;
+  /** Absent if the scribe has no zone. */
+  readonly zone?: string;
+  readonly term: number;
+  /** Worker id and client address of the leader whose entries this scribe accepts; null if there is none. */
+  readonly leader: { readonly workerId: string; readonly address: string } | null;
+  /** The workers that are connected to this scribe. */
+  readonly workers: readonly { readonly workerId: string; readonly address: string }[];
+  /** The last entry that was dropped from the start of the log; 0 and 0 if the log has its first entry. */
+  readonly logStart: EntryId;
+  readonly tail: EntryId;
+  readonly durableIndex: number;
+  /** Size of the log on this disk. A snapshot lets the scribe drop the entries that it covers. */
+  readonly logBytes: number;
+  /** The part of it that follows the newest snapshot. For entries from before the scribe's start, it is an estimate. */
+  readonly logBytesSinceSnapshot: number;
+  /** True if this disk runs short of space, and has enough log for a snapshot to free it. */
+  readonly isShortOfSpace: boolean;
+  /** With an archive: it keeps what follows this entry, within a bound. 0 until a leader has reported. */
+  readonly archivedIndex?: number;
+  /** Free space in the file system of this disk; null if the system did not tell yet. */
+  readonly freeBytes: number | null;
+  readonly commitIndex: number;
+  /** Membership of this scribe in the cluster. `failed`: the scribe does not take part, because its journal failed. */
+  readonly state: Standing | 'failed';
+  /** Why this scribe does not count for the quorum now, as readable text; null if it does. */
+  readonly notReady: string | null;
+  /** The newest configuration (members and quorum sizes) in this scribe's log. */
+  readonly configuration: IndexedConfiguration;
+  /** `device`: as in `nvme0n1 (Samsung SSD 990, write back)`; null if the system does not tell. */
+  readonly disk: { readonly fileSystem: string; readonly device: string | null };
+  readonly directIo: boolean;
+  readonly writeMode: 'io_uring' | 'dsync' | 'fdatasync';
+  /** What this scribe has written to its disk since it started: the bytes, and how often it waited for the disk's cache. */
+  readonly written: { readonly bytes: number; readonly syncs: number };
+  /** True if the scribe has no space for another log file. It refuses new entries now, or will do so soon. */
+  readonly noSpace: boolean;
+  /** Reason for `noSpace`: NO_SPACE (the disk is full), RESOURCE_EXHAUSTED (no file can be opened) or null. */
+  readonly shortage: 'NO_SPACE' | 'RESOURCE_EXHAUSTED' | null;
+  /** Index ranges of log entries that the disk cannot read back. Other scribes provide the data to repair them. */
+  readonly damaged: readonly { readonly from: number; readonly to: number }[];
+  /** Number of damaged log batches repaired since this scribe started. */
+  readonly repaired: number;
+  /**
+   * The newest proven, undamaged snapshot here, or null if it has none. It replaces the log entries up to `index`, of which the
+   * last has the term `term`. `machine`: name of the state machine that made it. `bytes`: its size.
+   */
+  readonly snapshot: (EntryId & Pick<Snapshot, 'machine' | 'bytes'>) | null;
+  readonly objects: ObjectsStatus;
+  readonly packs: PacksStatus;
+  readonly links: LinksStatus;
+  /** Milliseconds of silence after which a leader counts as lost (R8). A leader may ask for a longer time. */
+  readonly electionTimeoutMillis: number;
+  /** Longest lease that this scribe promises to a leader, in milliseconds (R22); 0: no leases. */
+  readonly maxLeaseMillis: number;
+  readonly history: HistoryStatus;
+  readonly host: HostStatus;
+  /** Why a power cut may take from this disk what was acknowledged, as far as the kernel tells; null if nothing is known. */
+  readonly durabilityWarning: string | null;
+}
+
+/** How long small synced writes took on the disk of a scribe, one after the other. */
+export interface DiskTimes {
+  readonly p50Micros: number;
+  readonly maxMicros: number;
+}
+
+export interface FollowingScribe {
+  readonly scribeId: string;
+  /** The last entry that it has reported as durable. */
+  readonly durableIndex: number;
+  /** True if its disk has lost entries that it acknowledged, so that this leader no longer counts it. */
+  readonly isFenced: boolean;
+  /** The median time in which it reported a batch as durable, for each interval of `history.activity`; 0 without any. */
+  readonly delaysMicros: readonly number[];
+}
+
+/** How the snapshots fare that a worker takes, or has taken as the leader. */
+export interface SnapshotsStatus {
+  /** Why the last attempt failed; null if it did not. */
+  readonly lastError: string | null;
+  /** Number of attempts that have failed in a row. */
+  readonly failures: number;
+  /** Size of the log at which a snapshot is due; null if none is taken unasked. */
+  readonly logBytes: number | null;
+}
+
+export interface WorkerStatus extends SettingsStatus {
+  readonly workerId: string;
+  readonly incarnation: string;
+  readonly clusterId: string;
+  /** The zone of this worker, and the one in which it wants the leader. Absent if not set. */
+  readonly zone?: string;
+  readonly leaderZone?: string;
+  /** The zones that scribes have last told, by storage uuid. Absent if this worker has neither a zone nor spares. */
+  readonly scribeZones?: Readonly<Record<string, string | null>>;
+  /** Absent if this worker has no spares. */
+  readonly spares?: SparesStatus;
+  readonly machine: string;
+  /** The hash of the code that runs, which the log names. For a state machine of this package, its version. */
+  readonly code: string;
+  /** The same of the code that this worker was started with. */
+  readonly startedCode: string;
+  /** Null unless that code waits to be deployed. A leader that has tried in vain says why, with the remedy. */
+  readonly deploy: { readonly wanted: string; readonly refusal: string | null } | null;
+  /** The port for the clients of the worker's engine, and whether it asks for passwords. Absent with a state machine. */
+  readonly engine?: {
+    readonly address: string;
+    readonly hasUsers: boolean;
+    /** Its Sentinel port, and the name that clients ask for there; null without `--sentinel`. */
+    readonly sentinel: { readonly address: string; readonly name: string } | null;
+    /** Write commands that are not known to be replicated exactly, and that `--engine-allow` does not name. */
+    readonly refusedCommands?: readonly string[];
+    /** Absent while the engine's server is being replaced. */
+    readonly contents?: {
+      /** A count of writes, which tells only whether there were any. */
+      readonly changes: number;
+      /** Null unless the server was found to differ from the leader's: in what, and up to which log entry. */
+      readonly difference: { readonly index: number; readonly what: string } | null;
+    };
+  };
+  /** Absent unless the state machine has named logs. */
+  readonly logs?: LogsStatus;
+  /** Absent unless the state machine is a typed one. */
+  readonly timers?: TimersStatus;
+  /** Absent unless the log names an archive, or this worker was started with one. */
+  readonly archive?: ArchiveStatus;
+  /** How much memory the state needs, as last measured; null until garbage was collected for the first time. */
+  readonly memory: MemoryUse | null;
+  /** The newest checksums of all results, the oldest first, each followed by the state machine's `digest` if it has one. */
+  readonly digests: readonly StateDigest[];
+  /** Number of clients' sessions in the state (C01). */
+  readonly sessions: number;
+  readonly snapshots: SnapshotsStatus;
+  readonly role: Role;
+  readonly term: number;
+  /** True if this worker leads because the previous leader handed leadership over. */
+  readonly tookOver: boolean;
+  readonly leader: { readonly workerId: string; readonly address: string } | null;
+  /** Why this worker cannot serve calls now, as readable text; null if it can. */
+  readonly notReady: string | null;
+  /** Other workers that have a connection to this worker. On the leader, these are all other running workers. */
+  readonly workers: readonly { readonly workerId: string; readonly address: string }[];
+  readonly configuration: IndexedConfiguration;
+  /** Index of a log entry that this worker needs but no scribe can deliver (R31). Null unless the worker has halted. */
+  readonly haltedAt: number | null;
+  /** A committed entry that this leader's log lacks, as reported by the server `knownBy`; null if none is known. */
+  readonly missing: MissingEntry | null;
+  readonly tailIndex: number;
+  readonly commitIndex: number;
+  /** The commit index of up to two seconds ago. A scribe that lacks this entry lags. */
+  readonly settledIndex: number;
+  readonly appliedIndex: number;
+  /** Timing as leader, in milliseconds: heartbeat interval, and silence after which this leader counts as lost (R8). */
+  readonly heartbeatMillis: number;
+  readonly electionTimeoutMillis: number;
+  /** Leader lease in milliseconds (R22); 0: no lease. `held`: the leader can now serve reads without asking scribes. */
+  readonly lease: { readonly millis: number; readonly held: boolean };
+  /** Network connections of this worker, and why other servers cannot be reached; null while the worker restarts. */
+  readonly links: LinksStatus | null;
+  /** Batches that this leader has sent and that are not committed yet, and how many there may be. */
+  readonly batchesInFlight: number;
+  readonly maxBatchesInFlight: number;
+  /** What this leader knows of each scribe; empty unless this worker leads. */
+  readonly scribes: readonly FollowingScribe[];
+  /** For each stage of a write: microseconds → how many batches have spent about that long in it since the start. */
+  readonly stages: Readonly<Record<string, Readonly<Record<number, number>>>>;
+  readonly history: HistoryStatus;
+  readonly host: HostStatus;
+}
+
+/** Part of `notReady` if the log is for another state machine than the worker runs. Waiting does not change that. */
+export const WRONG_MACHINE = 'this worker applies nothing';

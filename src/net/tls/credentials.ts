@@ -1,0 +1,357 @@
+/**
+ * The key, the certificate and the authorities of one server or client, read from a directory: `tls.key`, `tls.crt` and
+ * `ca.crt`, and the serial numbers of withdrawn certificates in `revoked`. While there is a file `optional`, connections
+ * without TLS are allowed too. When the files change, they are read again.
+ */
+import { createPrivateKey, type X509Certificate } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { createSecureContext, type SecureContext, type SecureContextOptions, type TLSSocket } from 'node:tls';
+import { idleClock, pause, systemClock } from '../../base/clock.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
+import { followFiles, timesOf } from '../../base/follow-files.ts';
+import type { Logger } from '../../base/log.ts';
+import { random } from '../../base/random.ts';
+import { type CertifiedName, nameIn, uriOf } from './certified-name.ts';
+import {
+  type Chain,
+  chainOf,
+  endOf,
+  firstToEnd,
+  isTrusted,
+  missingPurpose,
+  shownWith,
+  startOf,
+  whyNotNow,
+} from './chain.ts';
+import { certificatesIn, serialOf, serialsIn } from './signatures.ts';
+
+/** Whoever replaces the files has replaced all of them after this time. */
+const REPLACED_MILLIS = 200;
+/**
+ * When an authority is removed, all older connections must be opened again. A leader that lost all its links at once would be
+ * replaced. So the side that has dialled ends them one at a time, this long apart.
+ */
+const TURN_MILLIS = 100;
+/** The other side leaves it at least this long to do so, and at most twice as long. */
+const GRACE_MILLIS = 1000;
+/**
+ * A connection keeps the certificate with which it was opened, also after a renewal. So that a server does not lose all its
+ * links at once, each is ended at some moment in this last span of the certificate's life.
+ */
+const LAST_SPAN_MILLIS = 60_000;
+/** Timers do not follow the wall clock, which may jump. So the end of a certificate is looked for again after this long. */
+const LONGEST_WAIT_MILLIS = 10_000;
+const REQUIRED = ['tls.key', 'tls.crt', 'ca.crt'] as const;
+const REVOKED = 'revoked';
+const OPTIONAL = 'optional';
+const MEMORY = 'memory';
+
+/** The texts of `tls.key`, `tls.crt` and `ca.crt`. */
+export interface CertificateFiles {
+  readonly key: string;
+  readonly certificates: string;
+  readonly bundle: string;
+}
+
+/** One consistent state of the files. */
+interface Material {
+  readonly name: CertifiedName;
+  readonly chain: Chain;
+  readonly authorities: readonly X509Certificate[];
+  /** As `serialOf` gives them. */
+  readonly revoked: ReadonlySet<string>;
+  readonly isOptional: boolean;
+  readonly settings: SecureContextOptions;
+  readonly context: SecureContext;
+}
+
+/** The other side of an open connection. Node gives out its certificate with the issuers only once, so it is kept. */
+interface Guarded {
+  readonly shown: Chain;
+  readonly isDialled: boolean;
+  /** When the connection is ended, in milliseconds since 1970. */
+  endsMillis: number;
+}
+
+export class Credentials {
+  readonly directory: string;
+  readonly #log: Logger;
+  #material: Material;
+  readonly #stop: () => void;
+  readonly #guarded = new Map<TLSSocket, Guarded>();
+  readonly #listeners = new Set<() => void>();
+  #expiryTimer: { readonly atMillis: number; cancel(): void } | null = null;
+
+  private constructor(directory: string, log: Logger, material: Material, seen: string | null) {
+    this.directory = directory;
+    this.#log = log;
+    this.#material = material;
+    this.#stop = seen === null ? () => {} : followFiles(filesIn(directory), seen, () => this.#readAgain());
+  }
+
+  /** Rejects with BAD_CERTIFICATE if a file is missing or malformed, or if key, dates or purposes rule out its use. */
+  static async open(directory: string, log: Logger): Promise<Credentials> {
+    const seen = await timesOf(filesIn(directory));
+    const material = await read(directory).catch(async () => {
+      await pause(REPLACED_MILLIS);
+      return await read(directory);
+    });
+    checkUsable(directory, material);
+    return new Credentials(directory, log, material, seen);
+  }
+
+  /** For a holder that makes its own certificates, and renews them with `replace`. */
+  static inMemory(files: CertificateFiles, log: Logger): Credentials {
+    return new Credentials(MEMORY, log, materialOf(MEMORY, files), null);
+  }
+
+  replace(files: CertificateFiles): void {
+    this.#material = materialOf(MEMORY, files);
+    this.#changed();
+  }
+
+  /** Whom the certificate names. */
+  get name(): CertifiedName {
+    return this.#material.name;
+  }
+
+  /** When the certificate of the chain that ends first began, in milliseconds since 1970. */
+  get startsMillis(): number {
+    return startOf(firstToEnd(this.#material.chain));
+  }
+
+  /** When the certificate or one of its authorities ends, in milliseconds since 1970. */
+  get endsMillis(): number {
+    return endOf(firstToEnd(this.#material.chain));
+  }
+
+  /** Whether a cluster is changing over to certificates, so that connections without TLS are allowed too. */
+  get isOptional(): boolean {
+    return this.#material.isOptional;
+  }
+
+  /** Key, certificate and authorities for the TLS handshakes of a server. */
+  get settings(): SecureContextOptions {
+    return this.#material.settings;
+  }
+
+  /** The same for connections that this process opens. */
+  get context(): SecureContext {
+    return this.#material.context;
+  }
+
+  /** Throws BAD_CERTIFICATE unless the other servers will accept the certificate for this server. */
+  checkServes(server: CertifiedName): void {
+    const { chain } = this.#material;
+    const { role, id } = this.name;
+    this.checkCluster(server.clusterId);
+    if (role !== server.role || id !== server.id)
+      throw unusable(
+        this.directory,
+        `tls.crt is for ${role} ${id}; \`scriptorium certificate ${server.role} ${server.id}\` makes one for this server`,
+      );
+    const why = this.#whyNot(chain);
+    if (why !== null) throw unusable(this.directory, why);
+  }
+
+  /** Throws BAD_CERTIFICATE if the certificate is for another cluster. */
+  checkCluster(clusterId: string): void {
+    if (this.name.clusterId !== clusterId)
+      throw unusable(this.directory, `tls.crt is for the cluster ${this.name.clusterId}, not for ${clusterId}`);
+  }
+
+  /**
+   * Whom the other side's certificate names. The handshake must have verified it. Keeps the connection under observation:
+   * it is ended at once when the certificate is withdrawn, within two seconds when its authority is removed, and at the latest
+   * when one of its chain ends. Throws BAD_CERTIFICATE if the certificate is not a valid one of this cluster.
+   */
+  identify(
+    socket: TLSSocket,
+    side: 'dialled' | 'accepted',
+    certificate = socket.getPeerX509Certificate(),
+  ): CertifiedName {
+    if (certificate === undefined) throw bad('there is no certificate');
+    const name = nameIn(certificate);
+    const shown = shownWith(certificate);
+    const chain = this.#chainOf(shown);
+    const why = this.#whyNot(chain); // the handshake of a resumed session looks at no dates
+    if (why !== null || name === null) throw bad(`${why}`);
+    const endsMillis = endOfConnection(chain);
+    this.#guarded.set(socket, { shown, isDialled: side === 'dialled', endsMillis });
+    this.#scheduleExpiry(endsMillis);
+    socket.once('close', () => this.#guarded.delete(socket));
+    return name;
+  }
+
+  /** Calls `listener` after each change of the files. Returns a function that ends this. */
+  onChange(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  /** Stops looking for changes. Connections stay open. */
+  close(): void {
+    this.#stop();
+  }
+
+  #chainOf(shown: Chain): Chain {
+    return chainOf(shown, this.#material.authorities, systemClock.wallMillis());
+  }
+
+  #scheduleExpiry(endsMillis: number): void {
+    const now = systemClock.wallMillis();
+    const atMillis = Math.min(endsMillis, now + LONGEST_WAIT_MILLIS);
+    if (this.#expiryTimer !== null && this.#expiryTimer.atMillis <= atMillis) return;
+    this.#expiryTimer?.cancel();
+    this.#expiryTimer = { atMillis, cancel: idleClock.setTimer(Math.max(0, atMillis - now), () => this.#endExpired()) };
+  }
+
+  #endExpired(): void {
+    this.#expiryTimer = null;
+    const now = systemClock.wallMillis();
+    for (const [socket, { endsMillis }] of this.#guarded)
+      if (endsMillis <= now) this.#end(socket, 'the certificate with which it was opened, or its authority, ends');
+      else this.#scheduleExpiry(endsMillis);
+  }
+
+  /** Why a signature by the first of these certificates does not count; otherwise null. Dates do not matter for one. */
+  whyNotSigner(shown: Chain): string | null {
+    const chain = this.#chainOf(shown);
+    // No handshake has looked at this chain, and any holder can sign a certificate that names a worker.
+    return chain.slice(1).every(({ ca }) => ca) ? this.#whyNotTrusted(chain) : 'its signer has no authority as issuer';
+  }
+
+  #whyNot(chain: Chain): string | null {
+    const name = nameIn(chain[0] as X509Certificate);
+    const subject = `the certificate of ${name?.role} ${name?.id}`;
+    return this.#whyNotTrusted(chain) ?? whyNotNow(chain, subject, systemClock.wallMillis());
+  }
+
+  #whyNotTrusted(chain: Chain): string | null {
+    const certificate = chain[0] as X509Certificate;
+    const name = nameIn(certificate);
+    const { authorities, revoked } = this.#material;
+    if (name === null) return 'the certificate names nobody; `scriptorium certificate` makes one that does';
+    const { clusterId, role, id } = name;
+    if (clusterId !== this.name.clusterId) return `the certificate of ${role} ${id} is for the cluster ${clusterId}`;
+    if (revoked.has(serialOf(certificate))) return `the certificate of ${role} ${id} was withdrawn`;
+    if (!isTrusted(chain, authorities))
+      return `the authority that signed the certificate of ${role} ${id} is not in ca.crt`;
+    return null;
+  }
+
+  async #readAgain(): Promise<void> {
+    try {
+      const material = await read(this.directory);
+      if (uriOf(material.name) !== uriOf(this.name)) throw bad(`tls.crt is for ${uriOf(material.name)} now`);
+      // With the same certificate, the other files count whatever its state: they may withdraw somebody.
+      if (material.settings.cert !== this.#material.settings.cert) checkUsable(this.directory, material);
+      this.#material = material;
+    } catch (error) {
+      // The files may be half replaced. The former ones are used until the new ones fit together.
+      this.#complain(String(error));
+      throw error;
+    }
+    this.#changed();
+  }
+
+  #complaint = '';
+
+  #complain(complaint: string): void {
+    if (complaint === this.#complaint) return;
+    this.#complaint = complaint;
+    this.#log.warn({ directory: this.directory, error: complaint }, 'changed certificates are not used');
+  }
+
+  #changed(): void {
+    this.#complaint = '';
+    this.#log.info({ directory: this.directory, ends: new Date(this.endsMillis) }, 'certificates were read again');
+    let turn = 0;
+    for (const [socket, guarded] of this.#guarded) {
+      const { shown, isDialled } = guarded;
+      const chain = this.#chainOf(shown);
+      guarded.endsMillis = endOfConnection(chain);
+      this.#scheduleExpiry(guarded.endsMillis);
+      const why = this.#whyNot(chain);
+      if (why === null) continue;
+      const end = (): void => this.#end(socket, why);
+      if (this.#material.revoked.has(serialOf(shown[0] as X509Certificate))) end();
+      else if (isDialled) idleClock.setTimer(Math.min(GRACE_MILLIS, TURN_MILLIS * turn++), end);
+      else idleClock.setTimer(GRACE_MILLIS * (1 + random()), end);
+    }
+    for (const listener of this.#listeners) listener();
+  }
+
+  #end(socket: TLSSocket, why: string): void {
+    if (socket.destroyed) return;
+    this.#log.warn({ remote: socket.remoteAddress, why }, 'a connection was ended');
+    socket.destroy();
+  }
+}
+
+const bad = (message: string, cause?: unknown): ScriptoriumError =>
+  new ScriptoriumError('BAD_CERTIFICATE', message, { cause });
+
+const unusable = (directory: string, why: string, cause?: unknown): ScriptoriumError =>
+  bad(`the files in ${directory} cannot be used: ${why}`, cause);
+
+function endOfConnection(chain: Chain): number {
+  const end = endOf(firstToEnd(chain));
+  return end - systemClock.wallMillis() > LAST_SPAN_MILLIS ? end - random() * LAST_SPAN_MILLIS : end;
+}
+
+function checkUsable(directory: string, { chain, name }: Material): void {
+  const why = whyNotNow(chain, 'tls.crt', systemClock.wallMillis());
+  if (why !== null) {
+    const remedy = why.startsWith('tls.crt has ended') ? '; `scriptorium certificate renew` makes a new one' : '';
+    throw unusable(directory, why + remedy);
+  }
+  const purpose = missingPurpose(chain, name);
+  if (purpose !== null) throw unusable(directory, `a ${name.role} needs the extended key usage ${purpose} in tls.crt`);
+}
+
+const filesIn = (directory: string): readonly string[] =>
+  [...REQUIRED, REVOKED, OPTIONAL].map((file) => join(directory, file));
+
+async function read(directory: string): Promise<Material> {
+  const load = (file: string): Promise<string> =>
+    readFile(join(directory, file), 'utf8').catch((cause: Error) => {
+      throw bad(`cannot read ${join(directory, file)}: ${cause.message}`, cause);
+    });
+  // One after the other, so that the same missing files always give the same error.
+  const [key, certificates, bundle] = [await load('tls.key'), await load('tls.crt'), await load('ca.crt')];
+  const revoked = await readFile(join(directory, REVOKED), 'utf8').catch((cause: NodeJS.ErrnoException) => {
+    if (cause.code === 'ENOENT') return '';
+    throw bad(`cannot read ${join(directory, REVOKED)}: ${cause.message}`, cause);
+  });
+  const isOptional = existsSync(join(directory, OPTIONAL));
+  return { ...materialOf(directory, { key, certificates, bundle }), isOptional, revoked: serialsIn(revoked) };
+}
+
+function materialOf(directory: string, { key, certificates, bundle }: CertificateFiles): Material {
+  try {
+    const chain = certificatesIn(certificates);
+    const [own] = chain;
+    const authorities = certificatesIn(bundle);
+    if (own === undefined || authorities.length === 0) throw new Error('tls.crt or ca.crt holds no certificate');
+    if (!own.checkPrivateKey(createPrivateKey(key))) throw new Error('tls.key does not fit tls.crt');
+    const name = nameIn(own);
+    if (name === null) throw new Error('tls.crt names nobody; `scriptorium certificate` makes one that does');
+    // Where two files were joined without a line break, OpenSSL silently stops at the first certificate.
+    const cert = chain.map(String).join('');
+    const settings: SecureContextOptions = { key, cert, ca: authorities.map(String), minVersion: 'TLSv1.3' };
+    return {
+      name,
+      chain: chainOf(chain, authorities, systemClock.wallMillis()),
+      isOptional: false,
+      authorities,
+      revoked: new Set(),
+      settings,
+      context: createSecureContext(settings),
+    };
+  } catch (cause) {
+    throw unusable(directory, (cause as Error).message, cause);
+  }
+}

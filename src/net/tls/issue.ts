@@ -1,0 +1,144 @@
+/**
+ * Makes the certificates of a cluster. A certificate names whom it is for as a URI, so a server may move to another host
+ * and keep it.
+ */
+import 'reflect-metadata';
+import { createECDH, hkdfSync, webcrypto } from 'node:crypto';
+import { isIP } from 'node:net';
+import {
+  AuthorityKeyIdentifierExtension,
+  BasicConstraintsExtension,
+  ExtendedKeyUsage,
+  ExtendedKeyUsageExtension,
+  type Extension,
+  type JsonGeneralName,
+  KeyUsageFlags,
+  KeyUsagesExtension,
+  PemConverter,
+  SubjectAlternativeNameExtension,
+  SubjectKeyIdentifierExtension,
+  X509Certificate,
+  X509CertificateGenerator,
+} from '@peculiar/x509';
+import { systemClock } from '../../base/clock.ts';
+import { type CertifiedName, uriOf } from './certified-name.ts';
+
+const KEY = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' } as const;
+const DAY_MILLIS = 24 * 3600 * 1000;
+/** Certificates are valid from an hour ago, because clocks differ. */
+const CLOCK_MILLIS = 3600 * 1000;
+
+const P256_ORDER = 0xffffffff00000000ffffffffffffffffbce6faada7179e84f3b9cac2fc632551n;
+
+interface Validity {
+  readonly notBefore: Date;
+  readonly notAfter: Date;
+}
+
+const ALWAYS: Validity = { notBefore: new Date('2000-01-01'), notAfter: new Date('2200-01-01') };
+
+/** A certificate and its private key, both as PEM text. */
+export interface CertificateWithKey {
+  readonly certificate: string;
+  readonly key: string;
+}
+
+export interface CertificateRequest {
+  readonly name: CertifiedName;
+  /** DNS names and IP addresses for clients that check them, such as browsers and Redis clients. */
+  readonly hosts: readonly string[];
+  readonly days: number;
+}
+
+/** Makes a certificate authority that signs its own certificate. */
+export async function createAuthority(clusterId: string, days: number): Promise<CertificateWithKey> {
+  const keys = await webcrypto.subtle.generateKey(KEY, true, ['sign', 'verify']);
+  return await selfSigned(`CN=Scriptorium cluster ${clusterId.slice(0, 8)}`, keys, validFor(days));
+}
+
+/**
+ * Makes the authority that a secret stands for. All holders come to the same key and name, so each accepts what the others
+ * sign. This derivation must never change: servers of two versions would refuse each other.
+ */
+export async function deriveAuthority(secret: Uint8Array): Promise<CertificateWithKey> {
+  // 128 bits more than the order has, so that the remainder is uniform (FIPS 186-5, A.2.1).
+  const bits = Buffer.from(hkdfSync('sha256', secret, '', 'scriptorium: certificate authority 1', 48)).toString('hex');
+  const scalar = Buffer.from(((BigInt(`0x${bits}`) % (P256_ORDER - 1n)) + 1n).toString(16).padStart(64, '0'), 'hex');
+  const curve = createECDH('prime256v1');
+  curve.setPrivateKey(scalar);
+  const point = curve.getPublicKey();
+  const open = { kty: 'EC', crv: 'P-256', x: point.toString('base64url', 1, 33), y: point.toString('base64url', 33) };
+  const keys = {
+    publicKey: await webcrypto.subtle.importKey('jwk', open, KEY, true, ['verify']),
+    privateKey: await webcrypto.subtle.importKey('jwk', { ...open, d: scalar.toString('base64url') }, KEY, true, [
+      'sign',
+    ]),
+  };
+  return await selfSigned('CN=Scriptorium shared secret', keys, ALWAYS);
+}
+
+async function selfSigned(
+  name: string,
+  keys: webcrypto.CryptoKeyPair,
+  validity: Validity,
+): Promise<CertificateWithKey> {
+  const certificate = await X509CertificateGenerator.createSelfSigned({
+    name,
+    keys,
+    signingAlgorithm: KEY,
+    ...validity,
+    extensions: [
+      new BasicConstraintsExtension(true, 0, true),
+      new KeyUsagesExtension(KeyUsageFlags.keyCertSign | KeyUsageFlags.cRLSign, true),
+      await SubjectKeyIdentifierExtension.create(keys.publicKey),
+    ],
+  });
+  return { certificate: `${certificate.toString('pem')}\n`, key: await keyText(keys.privateKey) };
+}
+
+/** Signs a certificate for a new key. */
+export async function issueCertificate(
+  authority: CertificateWithKey,
+  { name, hosts, days }: CertificateRequest,
+): Promise<CertificateWithKey> {
+  const issuer = new X509Certificate(authority.certificate);
+  const keys = await webcrypto.subtle.generateKey(KEY, true, ['sign', 'verify']);
+  const certificate = await X509CertificateGenerator.create({
+    subject: [{ CN: [name.id] }, { OU: [name.role] }],
+    issuer: issuer.subject,
+    publicKey: keys.publicKey,
+    signingKey: await webcrypto.subtle.importKey('pkcs8', PemConverter.decodeFirst(authority.key), KEY, false, [
+      'sign',
+    ]),
+    signingAlgorithm: KEY,
+    ...validFor(days),
+    extensions: await extensionsOf(name, hosts, issuer, keys.publicKey),
+  });
+  return { certificate: `${certificate.toString('pem')}\n`, key: await keyText(keys.privateKey) };
+}
+
+async function extensionsOf(
+  name: CertifiedName,
+  hosts: readonly string[],
+  issuer: X509Certificate,
+  publicKey: webcrypto.CryptoKey,
+): Promise<Extension[]> {
+  const isServer = name.role === 'scribe' || name.role === 'worker';
+  const names: JsonGeneralName[] = hosts.map((host) => ({ type: isIP(host) === 0 ? 'dns' : 'ip', value: host }));
+  return [
+    new BasicConstraintsExtension(false, undefined, true),
+    new KeyUsagesExtension(KeyUsageFlags.digitalSignature, true),
+    new ExtendedKeyUsageExtension([ExtendedKeyUsage.clientAuth, ...(isServer ? [ExtendedKeyUsage.serverAuth] : [])]),
+    new SubjectAlternativeNameExtension([{ type: 'url', value: uriOf(name) }, ...names]),
+    await SubjectKeyIdentifierExtension.create(publicKey),
+    await AuthorityKeyIdentifierExtension.create(issuer.publicKey),
+  ];
+}
+
+function validFor(days: number): Validity {
+  const now = systemClock.wallMillis();
+  return { notBefore: new Date(now - CLOCK_MILLIS), notAfter: new Date(now + days * DAY_MILLIS) };
+}
+
+const keyText = async (key: webcrypto.CryptoKey): Promise<string> =>
+  `${PemConverter.encode(await webcrypto.subtle.exportKey('pkcs8', key), 'PRIVATE KEY')}\n`;

@@ -1,0 +1,324 @@
+/** Client calls that wait for an answer. One timer checks all deadlines: a timer per call would cost too much. */
+
+import { type Clock, systemClock } from '../../base/clock.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import type { OptionsCheck } from '../../base/options.ts';
+import { random } from '../../base/random.ts';
+import { isRefusal } from '../../net/rpc/connection.ts';
+import type { SessionHeader } from '../../wire/batch/session-header.ts';
+import { checkCallOptions, type ProposeOptions } from './log-service.ts';
+import type { Session } from './session.ts';
+
+export const DEFAULT_DEADLINE_MILLIS = 5_000;
+const SWEEP_MILLIS = 20;
+const FIRST_PAUSE_MILLIS = 2;
+const LONGEST_PAUSE_MILLIS = 25;
+
+/** Maximum number of redirects to follow without a pause, in case two workers keep naming each other as leader. */
+const REDIRECTS = 2;
+
+/** Computes the pause before a retry. The pause grows with each round of refusals, so that clients do not flood the cluster. */
+export class Backoff {
+  readonly #clock: Pick<Clock, 'now'>;
+  #pauseMillis = 0;
+  /** Calls that fail before this time belong to the same round: a lost connection fails many at once. */
+  #roundEndsAt = Number.NEGATIVE_INFINITY;
+  #redirects = 0;
+  #isRedirected = false;
+
+  constructor(clock: Pick<Clock, 'now'> = systemClock) {
+    this.#clock = clock;
+  }
+
+  redirected(): void {
+    this.#redirects += 1;
+    this.#isRedirected = this.#redirects <= REDIRECTS;
+  }
+
+  next(): number {
+    if (this.#isRedirected) {
+      this.#isRedirected = false;
+      return 0;
+    }
+    const now = this.#clock.now();
+    if (now >= this.#roundEndsAt) {
+      this.#pauseMillis = Math.min(Math.max(this.#pauseMillis * 2, FIRST_PAUSE_MILLIS), LONGEST_PAUSE_MILLIS);
+      this.#roundEndsAt = now + this.#pauseMillis;
+    }
+    return this.#pauseMillis * (0.5 + random());
+  }
+
+  reset(): void {
+    this.#pauseMillis = 0;
+    this.#roundEndsAt = Number.NEGATIVE_INFINITY;
+    this.#redirects = 0;
+  }
+}
+
+let resolveNewest: (value: unknown) => void;
+let rejectNewest: (error: unknown) => void;
+/** All calls pass this function to `new Promise`. One function per call would double the time to create a promise. */
+const keepSettlers = (resolve: (value: never) => void, reject: (error: unknown) => void): void => {
+  resolveNewest = resolve as (value: unknown) => void;
+  rejectNewest = reject;
+};
+
+export class Call<T> {
+  previous: Call<never> | null = null;
+  next: Call<never> | null = null;
+  beganAt = 0;
+  deadlineAt = 0;
+  /** True if the commands are to be appended even if the leader's memory is full. */
+  evenIfFull = false;
+  /** True if no state machine is to see the entries. They need no session: it does no harm if they are logged twice. */
+  isFiller = false;
+  /** True if the latest attempt was sent and may change something. */
+  sent = false;
+  /** Called when the call ends, however it does. */
+  ended: (() => void) | null = null;
+  /** True if an earlier attempt was sent and never answered, so that it may have taken effect. */
+  #isInDoubt = false;
+  #session: Session | null = null;
+  #sequence = 0;
+  readonly #calls: Calls;
+  readonly #convert: (answer: T) => unknown;
+  readonly #resolve = resolveNewest;
+  readonly #reject = rejectNewest;
+  #signal: AbortSignal | undefined;
+  #abort: (() => void) | undefined;
+  #settled = false;
+  #refusal: ScriptoriumError | null = null;
+  #awaited: Call<never> | null = null;
+
+  /** Create the promise first. This constructor takes the functions that resolve and reject the newest promise. */
+  constructor(calls: Calls, convert: (answer: T) => unknown) {
+    this.#calls = calls;
+    this.#convert = convert;
+  }
+
+  /** Applies the caller's deadline and abort signal. Throws DEADLINE_BEFORE_SEND. */
+  expect({ deadlineMillis = DEFAULT_DEADLINE_MILLIS, signal, evenIfFull = false }: ProposeOptions): void {
+    if (deadlineMillis === 0 || signal?.aborted === true) {
+      const message = 'the deadline had passed, or the call was aborted, before anything was sent';
+      throw new ScriptoriumError('DEADLINE_BEFORE_SEND', message);
+    }
+    this.evenIfFull = evenIfFull;
+    this.beganAt = systemClock.now();
+    this.deadlineAt = this.beganAt + deadlineMillis;
+    this.#signal = signal;
+    if (this.#signal === undefined) return;
+    const abort = (): void => this.giveUp('aborted', 'ABORTED');
+    this.#signal.addEventListener('abort', abort);
+    this.#abort = abort;
+  }
+
+  get settled(): boolean {
+    return this.#settled;
+  }
+
+  /** True if the call may have taken effect, or may still do so. Otherwise its outcome is `not-executed`. */
+  get mayTakeEffect(): boolean {
+    return this.sent || this.#isInDoubt;
+  }
+
+  /** Give the call a number in a session. It can then be sent again even if it may have taken effect. */
+  assignNumber(session: Session): void {
+    this.#session = session;
+    this.#sequence = session.begin();
+  }
+
+  /** Marks this call as waiting for `other`. If it times out, it reports NO_QUORUM if `other` has met that. */
+  waitFor(other: Call<never>): void {
+    this.#refusal ??= this.#awaited === null ? null : this.#awaited.#refusal;
+    this.#awaited = other;
+  }
+
+  /** The session header for the `count` commands of a numbered call. */
+  sessionHeader(count: number): SessionHeader | null {
+    return this.#session?.header(this.#sequence, count) ?? null;
+  }
+
+  get remainingMillis(): number {
+    return Math.max(1, Math.ceil(this.deadlineAt - systemClock.now()));
+  }
+
+  resolve(answer: T): void {
+    if (!this.#end()) return;
+    try {
+      this.#resolve(this.#convert(answer));
+    } catch (error) {
+      if (isScriptoriumError(error) && error.code === 'SESSION_EXPIRED') {
+        this.#expired();
+        return;
+      }
+      this.#reject(error);
+    }
+  }
+
+  reject(error: unknown): void {
+    if (!this.#end()) return;
+    // A call that may have taken effect earlier must not be reported as not executed.
+    const isWrong = this.#isInDoubt && isScriptoriumError(error) && error.outcome === 'not-executed';
+    this.#reject(isWrong ? inDoubt(error) : error);
+  }
+
+  /**
+   * Retries a call that failed without effect, and a numbered call also if its answer was lost. STATE_MACHINE_FAILED is
+   * final: a retry could crash other workers.
+   */
+  retry(error: unknown, pauseMillis: number, again: () => void): void {
+    if (this.#settled) return;
+    const typed = isScriptoriumError(error) ? error : null;
+    const harmless = !this.sent || typed?.outcome === 'not-executed';
+    const lostAnswer = typed?.code === 'CONNECTION_LOST' || typed?.code === 'LEADERSHIP_LOST';
+    const passing = typed?.retriable === true || lostAnswer;
+    const mayRepeat = this.#session !== null || this.isFiller;
+    if (!(harmless || (lostAnswer && mayRepeat)) || !passing || typed?.code === 'STATE_MACHINE_FAILED') {
+      this.reject(error);
+      return;
+    }
+    this.#isInDoubt ||= !harmless;
+    this.sent = false;
+    this.#refusal = typed;
+    if (pauseMillis === 0) again();
+    else if (systemClock.now() + pauseMillis < this.deadlineAt) systemClock.setTimer(pauseMillis, again);
+    else this.giveUp('the deadline passed', 'DEADLINE_EXCEEDED', error);
+  }
+
+  /** The workers refused the call, because they have forgotten its session. The next call opens another one. */
+  #expired(): void {
+    if (this.#session !== null) this.#session.isExpired = true;
+    const outcome = this.#isInDoubt ? 'unknown' : 'not-executed';
+    const effect = this.#isInDoubt ? 'the command may have taken effect' : 'the command was not executed: call again';
+    this.#reject(
+      new ScriptoriumError('SESSION_EXPIRED', `the workers have forgotten this client's session; ${effect}`, {
+        outcome,
+      }),
+    );
+  }
+
+  /** End the call without an answer. The outcome is `unknown` if the call may take effect, else `not-executed`. */
+  giveUp(why: string, sentCode: 'ABORTED' | 'DEADLINE_EXCEEDED', cause?: unknown): void {
+    // If no quorum was reachable or the log is halted, say so: the user then knows why the deadline was missed.
+    const { mayTakeEffect } = this;
+    const refusal = this.#refusal ?? (this.#awaited === null ? null : this.#awaited.#refusal);
+    if (
+      !mayTakeEffect &&
+      sentCode === 'DEADLINE_EXCEEDED' &&
+      (refusal?.code === 'NO_QUORUM' || refusal?.code === 'HALTED')
+    ) {
+      this.reject(refusal);
+      return;
+    }
+    if (!mayTakeEffect && sentCode === 'DEADLINE_EXCEEDED' && isRefusal(refusal?.cause)) {
+      this.reject(refusal.cause);
+      return;
+    }
+    const known = refusal === null ? '' : `: ${refusal.message}`;
+    this.reject(
+      mayTakeEffect
+        ? new ScriptoriumError(sentCode, `${why} before an answer came; the command may still take effect`, { cause })
+        : new ScriptoriumError('DEADLINE_BEFORE_SEND', `${why} before the command could be sent${known}`, {
+            cause: cause ?? refusal ?? undefined,
+          }),
+    );
+  }
+
+  #end(): boolean {
+    if (this.#settled) return false;
+    this.#settled = true;
+    this.#calls.delete(this);
+    this.#session?.end(this.#sequence);
+    this.ended?.();
+    if (this.#abort !== undefined) this.#signal?.removeEventListener('abort', this.#abort);
+    return true;
+  }
+}
+
+export class Calls {
+  /** First and last of the open calls, which form a list: a Set would cost more time than the rest of a call. */
+  #first: Call<never> | null = null;
+  #last: Call<never> | null = null;
+  #cancelSweep: (() => void) | null = null;
+
+  /** Starts a call. `convert` turns the answer into the caller's result, or throws the error in the answer. */
+  start<T, Result = T>(
+    options: ProposeOptions,
+    begin: (call: Call<T>) => void,
+    convert: (answer: T) => Result = unchanged as (answer: T) => Result,
+    check: OptionsCheck = checkCallOptions,
+  ): Promise<Result> {
+    const promise = new Promise<Result>(keepSettlers);
+    const call = new Call<T>(this, convert);
+    this.#add(call as Call<never>);
+    if (this.#cancelSweep === null) this.#sweepLater();
+    try {
+      check(options);
+      call.expect(options);
+      begin(call);
+    } catch (error) {
+      call.reject(error);
+    }
+    return promise;
+  }
+
+  #add(call: Call<never>): void {
+    call.previous = this.#last;
+    if (this.#last === null) this.#first = call;
+    else this.#last.next = call;
+    this.#last = call;
+  }
+
+  delete(call: Call<never>): void {
+    if (call.previous === null) this.#first = call.next;
+    else call.previous.next = call.next;
+    if (call.next === null) this.#last = call.previous;
+    else call.next.previous = call.previous;
+    // An ended call must not point to newer calls: in V8's old generation, it would keep them alive through scavenges.
+    call.previous = null;
+    call.next = null;
+  }
+
+  /** Visits every open call. The visitor may end the call that it is given. */
+  #each(visit: (call: Call<never>) => void): void {
+    for (let call = this.#first; call !== null; ) {
+      const { next } = call;
+      visit(call);
+      call = next;
+    }
+  }
+
+  /** Reject every open call with CLOSED, because no answer can arrive any more. */
+  rejectAll(why: string): void {
+    this.#each((call) => {
+      const outcome = call.mayTakeEffect ? 'unknown' : 'not-executed';
+      call.reject(new ScriptoriumError('CLOSED', why, { outcome }));
+    });
+    this.#cancelSweep?.();
+    this.#cancelSweep = null;
+  }
+
+  /** Schedule the next deadline check. Answers that have arrived are processed first, so their calls do not expire. */
+  #sweepLater(): void {
+    this.#cancelSweep = systemClock.setTimer(SWEEP_MILLIS, () => {
+      this.#cancelSweep = systemClock.soon(() => this.#sweep());
+    });
+  }
+
+  #sweep(): void {
+    const now = systemClock.now();
+    this.#each((call) => {
+      if (call.deadlineAt <= now) call.giveUp('the deadline passed', 'DEADLINE_EXCEEDED');
+    });
+    if (this.#first === null) this.#cancelSweep = null;
+    else this.#sweepLater();
+  }
+}
+
+const inDoubt = (error: ScriptoriumError): ScriptoriumError =>
+  new ScriptoriumError(error.code, `${error.message}; an earlier attempt may have taken effect`, {
+    cause: error,
+    outcome: 'unknown',
+  });
+
+const unchanged = (answer: unknown): unknown => answer;

@@ -1,0 +1,404 @@
+/** Sends calls to the leader, and sends them again until they are answered or their deadline passes. */
+
+import { BufferPool } from '../../base/buffer-pool.ts';
+import { type ErrorCode, ScriptoriumError } from '../../base/errors.ts';
+import { BOOLEAN, optionsCheck, required, rule } from '../../base/options.ts';
+import type { MembershipChange } from '../../core/membership.ts';
+import { callerKey } from '../../net/links/client-limits.ts';
+import { selectTransport } from '../../net/links/transport/select.ts';
+import type { Transport } from '../../net/links/transport/transport.ts';
+import { type Answer, type Connection, DEFAULT_RESPONSE_TIMEOUT_MILLIS } from '../../net/rpc/connection.ts';
+import { ADDRESSES, CLUSTER_ID, ZONE } from '../../net/rpc/option-rules.ts';
+import { firstCluster } from '../../net/rpc/status-queries.ts';
+import { type Access, openSecurity, type SharingSecurity, TLS } from '../../net/security.ts';
+import type { WorkerStatus } from '../../net/status/status.ts';
+import { EntryWriter } from '../../wire/batch/entries.ts';
+import { type ClientRequest, encodeRequest, PROPOSAL_HEAD_BYTES } from '../../wire/client-protocol.ts';
+import { ANY_CLUSTER } from '../../wire/handshake.ts';
+import { splitResults } from '../../wire/results.ts';
+import { causeOf } from '../../wire/thrown-error.ts';
+import { Backoff, type Call, Calls } from './calls.ts';
+import { checkChange, checkQuery } from './commands.ts';
+import type { EncodedCommands } from './encoded-commands.ts';
+import { LeaderFinder } from './leader-finder.ts';
+import {
+  type Applied,
+  type AppliedBatch,
+  type CallOptions,
+  checkCallOptions,
+  type LogService,
+  type ProposeOptions,
+} from './log-service.ts';
+import { NearWorker } from './near-worker.ts';
+import { Proposer } from './proposer.ts';
+import type { Proposed } from './results.ts';
+
+/** Options of `Client.connect`. */
+export interface ClientOptions {
+  /** Workers to contact first, as `host:port`; at least one. The client finds the leader from any of them. */
+  readonly workers: readonly string[];
+  /**
+   * Learn up to 32 other workers, in case all of `workers` are gone. If false, the client learns only the leader.
+   * @defaultValue true
+   */
+  readonly discover?: boolean;
+  /**
+   * A worker that owes an answer counts as lost after this many milliseconds of silence, plus 3 round trips: 100 to 60000.
+   * @defaultValue 400 ms
+   */
+  readonly responseTimeoutMillis?: number;
+  /**
+   * Cluster id, 32 lower-case hex digits. Workers of other clusters are refused, also those of a cluster that was
+   * restored from a backup of this one: calls then reject with WRONG_CLUSTER.
+   * @defaultValue the cluster that answers first
+   */
+  readonly clusterId?: string;
+  /**
+   * Directory with this client's `tls.key`, `tls.crt` and `ca.crt`.
+   * @defaultValue none: no TLS
+   */
+  readonly tls?: string | undefined;
+  /**
+   * Zone of this client. Reads, followers of logs and watched queries go to a ready worker in it, once one is found.
+   * They stay linearizable.
+   * @defaultValue none: any worker serves them
+   */
+  readonly zone?: string | undefined;
+}
+
+/** The commands of one call. They are kept until the call ends, so that refused commands can be sent again. */
+interface Outgoing {
+  readonly call: Call<Proposed>;
+  readonly commands: EncodedCommands;
+  failed(error: unknown, pauseMillis: number): void;
+}
+
+/** Maximum bytes of commands when several callers share one frame. A call with more bytes gets its own frame. */
+const MAX_FRAME_FILL_BYTES = 128 * 1024;
+const framePool = new BufferPool(8 * 1024 * 1024);
+/** Error codes after which the client tries another worker, which may know the leader or reach more scribes. */
+const ASKS_WRONG_ONE: ReadonlySet<ErrorCode> = new Set(['NOT_LEADER', 'NO_LEADER', 'NO_QUORUM', 'HALTED']);
+const CHANGE_DEADLINE_MILLIS = 60_000;
+
+const checkOptions = optionsCheck<ClientOptions>({
+  workers: required(ADDRESSES),
+  discover: BOOLEAN,
+  responseTimeoutMillis: rule(
+    'a number of milliseconds, 100 to 60000',
+    (value) => typeof value === 'number' && value >= 100 && value <= 60_000,
+  ),
+  clusterId: CLUSTER_ID,
+  tls: TLS,
+  zone: ZONE,
+});
+
+/**
+ * A client for programs outside the workers. It finds the leader and retries calls until their deadline. A command takes
+ * effect once, even if it is sent again because its answer was lost.
+ */
+export class Client implements LogService {
+  readonly #calls = new Calls();
+  readonly #proposer = new Proposer(
+    this.#calls,
+    () => MAX_FRAME_FILL_BYTES,
+    (call, commands) => this.#propose(call, commands),
+  );
+  readonly #filler = new Proposer(
+    this.#calls,
+    () => MAX_FRAME_FILL_BYTES,
+    (call, commands) => this.#propose(call, commands),
+    'filler',
+  );
+  readonly #finder: LeaderFinder;
+  readonly #near: NearWorker | null;
+  readonly #releaseSecurity: () => void;
+  readonly #backoff = new Backoff();
+  #gathering: Outgoing[] = [];
+  #closed = false;
+
+  private constructor(
+    options: SharingSecurity<ClientOptions>,
+    transport: Transport,
+    access: Access,
+    release: () => void,
+  ) {
+    this.#releaseSecurity = release;
+    const { zone, responseTimeoutMillis = DEFAULT_RESPONSE_TIMEOUT_MILLIS } = options;
+    const addresses = (): readonly string[] => this.#finder.addresses;
+    this.#near = zone === undefined ? null : new NearWorker({ zone, access, responseTimeoutMillis, addresses });
+    this.#finder = new LeaderFinder(options.workers, {
+      transport,
+      access,
+      discover: options.discover ?? true,
+      responseTimeoutMillis,
+      identity: { role: 'client', id: 'client', key: callerKey(access.security), address: null },
+    });
+  }
+
+  /**
+   * Creates a client. It is lazy: it connects with its first call, so this resolves even if no worker runs. Call
+   * `ready` to wait for the cluster.
+   * @example const client = await Client.connect({ workers: ['127.0.0.1:7120', '127.0.0.1:7130'] });
+   * @throws BAD_OPTION, BAD_CERTIFICATE.
+   */
+  static connect(options: ClientOptions): Promise<Client>;
+  /** @internal */
+  static connect(options: SharingSecurity<ClientOptions>): Promise<Client>;
+  static async connect(options: SharingSecurity<ClientOptions>): Promise<Client> {
+    checkOptions(options);
+    const { security, release } = await openSecurity(options.tls);
+    try {
+      const { clusterId } = options;
+      if (clusterId !== undefined && clusterId !== ANY_CLUSTER) security.credentials?.checkCluster(clusterId);
+      const access = clusterId === undefined ? firstCluster(security) : { clusterId, security };
+      return new Client(options, await selectTransport('ws', security), access, release); // only ws can dial
+    } catch (error) {
+      release();
+      throw error;
+    }
+  }
+
+  propose(command: Uint8Array, options?: ProposeOptions): Promise<Applied> {
+    return this.#proposer.propose(command, options);
+  }
+
+  proposeBatch(commands: readonly Uint8Array[], options?: ProposeOptions): Promise<AppliedBatch> {
+    return this.#proposer.proposeBatch(commands, options);
+  }
+
+  proposePacked(records: Uint8Array, options?: ProposeOptions): Promise<AppliedBatch> {
+    return this.#proposer.proposePacked(records, options);
+  }
+
+  /**
+   * Like `propose`, for an entry that is replicated and fsynced, but that no state machine sees. It needs an operator's
+   * certificate. Without `evenIfFull`, a cluster that cannot compact its log refuses it with SNAPSHOT_REFUSED.
+   * @internal
+   */
+  fill(bytes: Uint8Array, options?: ProposeOptions): Promise<Applied> {
+    return this.#filler.propose(bytes, options);
+  }
+
+  /**
+   * Like `fill`, for entries as in `proposeBatch`.
+   * @internal
+   */
+  fillBatch(entries: readonly Uint8Array[], options?: ProposeOptions): Promise<AppliedBatch> {
+    return this.#filler.proposeBatch(entries, options);
+  }
+
+  /**
+   * Resolves when a quorum has answered and opened this caller's session. Once there is one, it resolves at once.
+   * @example await client.ready({ deadlineMillis: 30_000 });
+   * @throws NO_QUORUM or DEADLINE_BEFORE_SEND at the deadline; BAD_OPTION, CLOSED.
+   */
+  async ready(options?: CallOptions): Promise<void> {
+    this.#checkOpen();
+    await this.#proposer.ready(options);
+  }
+
+  async read(query: Uint8Array, options: CallOptions = {}): Promise<Uint8Array> {
+    checkQuery(query);
+    const build = (request: number, deadlineMillis: number) =>
+      ({ kind: 'query', request, deadlineMillis, query }) as const;
+    const answer = await this.#ask(options, 'at-will', build, this.#near);
+    if (answer.kind !== 'queryReply') throw mismatch('a query', answer);
+    return answer.result;
+  }
+
+  /**
+   * The status of the worker that the client is connected to, which may or may not be the leader.
+   * @example const { role, commitIndex } = await client.status();
+   * @throws DEADLINE_BEFORE_SEND if no worker answers in time; BAD_OPTION, CLOSED.
+   */
+  async status(options: CallOptions = {}): Promise<WorkerStatus> {
+    const answer = await this.#ask(options, 'at-will', (request) => ({ kind: 'status', request }));
+    if (answer.kind !== 'statusReply') throw mismatch('a status request', answer);
+    return answer.status as WorkerStatus;
+  }
+
+  /**
+   * Changes the scribes or the quorum sizes, one change at a time, and resolves when the change is committed. A new
+   * scribe must be running, empty and reachable, and votes only once it has the log. Repeating a completed change has
+   * no effect. The default deadline is 60 s, because copying a long log takes time.
+   * @example await client.changeMembers({ kind: 'remove', scribeId: 'c' });
+   * @throws CHANGE_REFUSED, FORBIDDEN, BAD_OPTION or CLOSED if nothing was changed. After DEADLINE_EXCEEDED,
+   * LEADERSHIP_LOST or CONNECTION_LOST, the change may still complete: check the members or repeat the call.
+   */
+  async changeMembers(change: MembershipChange, options: CallOptions = {}): Promise<void> {
+    checkChange(change);
+    checkCallOptions(options);
+    const withDeadline = { ...options, deadlineMillis: options.deadlineMillis ?? CHANGE_DEADLINE_MILLIS };
+    const answer = await this.#ask(withDeadline, 'once', (request) => ({ kind: 'changeMembers', request, change }));
+    if (answer.kind !== 'membersChanged') throw mismatch('a change of the members', answer);
+  }
+
+  /**
+   * Closes the connections. Open calls reject with CLOSED; a command that was sent may still take effect.
+   * @example await client.close();
+   * @throws Never.
+   */
+  async close(): Promise<void> {
+    this.#closed = true;
+    this.#proposer.flush();
+    this.#filler.flush();
+    this.#calls.rejectAll('the client was closed');
+    this.#near?.close();
+    await this.#finder.close();
+    this.#releaseSecurity();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  /**
+   * Sends the commands of `call` once. An error is passed to `failed`, and the caller decides whether to retry.
+   * @internal
+   */
+  passOn(call: Call<Proposed>, commands: EncodedCommands, failed: (error: unknown) => void): void {
+    this.#gather({ call, commands, failed });
+  }
+
+  /**
+   * Closes the client after all requests that were already sent are answered. All other calls are refused.
+   * @internal
+   */
+  closeWhenIdle(): void {
+    this.#closed = true;
+    this.#finder.closeWhenIdle();
+  }
+
+  #propose(call: Call<Proposed>, commands: EncodedCommands): void {
+    this.#checkOpen();
+    const gather = (): void => this.#gather({ call, commands, failed });
+    const failed = (error: unknown, pauseMillis: number): void => call.retry(error, pauseMillis, gather);
+    gather();
+  }
+
+  /** Queue a call. All calls queued in one turn of the event loop are sent together. */
+  #gather(outgoing: Outgoing): void {
+    this.#gathering.push(outgoing);
+    if (this.#gathering.length === 1) process.nextTick(() => this.#depart());
+  }
+
+  #depart(): void {
+    const waiting = this.#gathering.filter(({ call }) => !call.settled);
+    this.#gathering = [];
+    for (let start = 0; start < waiting.length; ) {
+      const { commands, call: first } = waiting[start] as Outgoing;
+      let { bytes } = commands;
+      let end = start + 1;
+      for (; end < waiting.length; end++) {
+        const next = waiting[end] as Outgoing;
+        bytes += next.commands.bytes;
+        if (bytes > MAX_FRAME_FILL_BYTES || !areAlike(next.call, first)) break;
+      }
+      void this.#send(waiting.slice(start, end));
+      start = end;
+    }
+  }
+
+  async #send(gathered: readonly Outgoing[]): Promise<void> {
+    try {
+      const connection = await this.#finder.connection();
+      // Do not send the commands of a call that has already ended: its caller was told that nothing was executed.
+      const frame = gathered.filter(({ call }) => !call.settled);
+      if (frame.length === 0) return;
+      const memory = framePool.take(frame.reduce((bytes, { commands }) => bytes + commands.bytes, PROPOSAL_HEAD_BYTES));
+      const answer = await this.#exchange(connection, proposalOf(frame, memory), frame, memory);
+      framePool.give(memory); // only an answer shows that the link has sent it
+      settle(frame, answer);
+    } catch (error) {
+      const pause = this.#backoff.next();
+      for (const outgoing of gathered) outgoing.failed(error, pause);
+    }
+  }
+
+  /** Send a request, and retry it if the worker refuses it. With `at-will`, retry also if the answer was lost. */
+  async #ask(
+    options: CallOptions,
+    repeats: 'at-will' | 'once',
+    build: (request: number, deadlineMillis: number) => ClientRequest,
+    near: NearWorker | null = null,
+  ): Promise<Answer> {
+    this.#checkOpen();
+    return await this.#calls.start<Answer>(options, (call) => {
+      const attempt = async (): Promise<void> => {
+        if (call.settled) return;
+        try {
+          const connection = near?.connection() ?? (await this.#finder.connection());
+          if (call.settled) return;
+          const sent = repeats === 'once' ? [{ call }] : [];
+          call.resolve(await this.#exchange(connection, (request) => build(request, call.remainingMillis), sent));
+        } catch (error) {
+          call.retry(error, this.#backoff.next(), () => void attempt());
+        }
+      };
+      void attempt();
+    });
+  }
+
+  async #exchange(
+    connection: Connection,
+    build: (request: number) => ClientRequest,
+    frame: readonly { readonly call: { sent: boolean } }[],
+    memory?: Buffer,
+  ): Promise<Answer> {
+    for (const { call } of frame) call.sent = true;
+    const reply = await connection.request((request) => encodeRequest(build(request), memory));
+    if (reply.kind !== 'failure') {
+      this.#backoff.reset();
+      return reply;
+    }
+    if (reply.outcome === 'not-executed') for (const { call } of frame) call.sent = false;
+    const asksWrongOne = ASKS_WRONG_ONE.has(reply.code);
+    if (asksWrongOne) this.#near?.leave(connection);
+    if (asksWrongOne && this.#finder.moveOn(connection, reply.leader)) this.#backoff.redirected();
+    throw new ScriptoriumError(reply.code, reply.message, {
+      outcome: reply.outcome,
+      cause: causeOf(reply.message, reply.thrownCode),
+    });
+  }
+
+  #checkOpen(): void {
+    if (this.#closed) throw new ScriptoriumError('CLOSED', 'the client was closed');
+  }
+}
+
+/** Only such calls can share a frame. */
+const areAlike = (one: Call<Proposed>, other: Call<Proposed>): boolean =>
+  one.evenIfFull === other.evenIfFull && one.isFiller === other.isFiller;
+
+function proposalOf(frame: readonly Outgoing[], memory: Buffer): (request: number) => ClientRequest {
+  const writer = EntryWriter.into(memory, PROPOSAL_HEAD_BYTES);
+  for (const { call, commands } of frame) commands.writeTo(writer, call.sessionHeader(commands.count));
+  const { count, section } = writer.take();
+  const deadlineMillis = Math.max(...frame.map(({ call }) => call.remainingMillis));
+  const { evenIfFull, isFiller } = (frame[0] as Outgoing).call;
+  return (request) => ({ kind: isFiller ? 'fill' : 'propose', request, deadlineMillis, evenIfFull, count, section });
+}
+
+function settle(frame: readonly Outgoing[], answer: Answer): void {
+  if (answer.kind !== 'proposed') throw mismatch('a proposal', answer);
+  let { firstIndex } = answer;
+  const parts = resultsOf(frame, answer.results);
+  for (const [position, { call, commands }] of frame.entries()) {
+    call.resolve({ firstIndex, results: parts[position] as Uint8Array });
+    firstIndex += commands.count;
+  }
+}
+
+function resultsOf(frame: readonly Outgoing[], results: Uint8Array): Uint8Array[] {
+  try {
+    return splitResults(
+      results,
+      frame.map(({ commands }) => commands),
+    );
+  } catch (cause) {
+    throw new ScriptoriumError('BAD_FRAME', 'the results are not those of the proposal', { cause, outcome: 'unknown' });
+  }
+}
+
+const mismatch = (asked: string, answer: Answer): ScriptoriumError =>
+  new ScriptoriumError('BAD_FRAME', `${asked} was answered with ${answer.kind}`, { outcome: 'unknown' });

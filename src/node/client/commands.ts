@@ -1,0 +1,73 @@
+/** Checks commands, queries and membership changes before they are queued (C04). */
+
+import { types } from 'node:util';
+import { ScriptoriumError } from '../../base/errors.ts';
+import { ANYTHING, optionsCheck } from '../../base/options.ts';
+import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
+import type { MembershipChange } from '../../core/membership.ts';
+import { MAX_BODY_BYTES } from '../../wire/batch/batch.ts';
+import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
+import { SESSION_HEADER_BYTES } from '../../wire/batch/session-header.ts';
+import { decodeRequest, encodeRequest, MAX_QUERY_BYTES } from '../../wire/client-protocol.ts';
+
+/** Throws BAD_OPTION or TOO_LARGE. */
+export function checkCommand(command: Uint8Array): void {
+  checkBytes('a command', command);
+  const { length } = command;
+  if (length > MAX_ENTRY_BYTES)
+    throw new ScriptoriumError('TOO_LARGE', `a command has ${length} bytes, the bound is ${MAX_ENTRY_BYTES}; split it`);
+}
+
+/** Checks the commands of a call and returns their encoded size in bytes. Throws BAD_OPTION or TOO_LARGE. */
+export function checkCommands(commands: readonly Uint8Array[]): number {
+  if (!Array.isArray(commands) || commands.length === 0)
+    throw new ScriptoriumError('BAD_OPTION', 'a batch needs at least one command, in an array');
+  let bytes = SESSION_HEADER_BYTES;
+  for (const command of commands) {
+    checkCommand(command);
+    bytes += ENTRY_HEADER_BYTES + command.length;
+  }
+  if (bytes > MAX_BODY_BYTES) {
+    throw new ScriptoriumError('TOO_LARGE', `a batch takes ${bytes} bytes, the bound is ${MAX_BODY_BYTES}; split it`);
+  }
+  return bytes;
+}
+
+/** Throws TOO_LARGE for an oversized query. If sent, the query would make the worker close the link to this client. */
+export function checkQuery(query: Uint8Array): void {
+  checkBytes('a query', query);
+  const { length } = query;
+  if (length > MAX_QUERY_BYTES)
+    throw new ScriptoriumError('TOO_LARGE', `a query has ${length} bytes, the bound is ${MAX_QUERY_BYTES}`);
+}
+
+const checkChangeNames = optionsCheck({
+  kind: ANYTHING,
+  scribeId: ANYTHING,
+  member: ANYTHING,
+  quorums: ANYTHING,
+  archive: ANYTHING,
+});
+
+/** Throws BAD_OPTION for a malformed membership change. The leader would close the link on receiving such a change. */
+export function checkChange(change: MembershipChange): void {
+  try {
+    checkChangeNames(change, 'change');
+    decodeRequest(encodeRequest({ kind: 'changeMembers', request: 1, change }));
+  } catch (cause) {
+    const rule =
+      'a change is { kind: add | remove | replace | quorums | archive } with the scribeId, member, quorums or archive that go with it';
+    throw new ScriptoriumError('BAD_OPTION', `${rule}: ${(cause as Error).message}`, { cause });
+  }
+}
+
+/** Throws BAD_OPTION if the value is not a Uint8Array. Without this check, a string would be stored as zeros. */
+function checkBytes(what: string, value: unknown): void {
+  if (types.isUint8Array(value)) return;
+  throw new ScriptoriumError(
+    'BAD_OPTION',
+    `${what} is a Uint8Array, such as Buffer.from(text); it was given as ${kindOf(value)}`,
+  );
+}
+
+const kindOf = (value: unknown): string => (value === null ? 'null' : `a value of type ${typeof value}`);

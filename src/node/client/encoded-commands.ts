@@ -1,0 +1,76 @@
+/** The commands of one call, copied when they are proposed, and kept until the call ends so that it can be sent again. */
+import { BufferPool } from '../../base/buffer-pool.ts';
+import { assert } from '../../core/assert.ts';
+import { MAX_BODY_BYTES } from '../../wire/batch/batch.ts';
+import { ENTRY_HEADER_BYTES, type EntryWriter } from '../../wire/batch/entries.ts';
+import { checkPackedSize, countPacked } from '../../wire/batch/packed.ts';
+import { SESSION_HEADER_BYTES, type SessionHeader } from '../../wire/batch/session-header.ts';
+import { putU32 } from '../../wire/byte-writer.ts';
+import { checkCommands } from './commands.ts';
+
+const pool = new BufferPool(8 * 1024 * 1024);
+const RELEASED = Buffer.alloc(0);
+
+export class EncodedCommands {
+  #buffer: Buffer;
+  #end = 0;
+  count = 0;
+
+  /** `expectedBytes`: the size to begin with. It grows as needed. */
+  constructor(expectedBytes: number) {
+    this.#buffer = pool.take(expectedBytes);
+  }
+
+  /** Throws BAD_OPTION or TOO_LARGE. */
+  static of(commands: readonly Uint8Array[]): EncodedCommands {
+    const encoded = new EncodedCommands(checkCommands(commands) - SESSION_HEADER_BYTES);
+    for (const command of commands) encoded.add(command);
+    return encoded;
+  }
+
+  /** Throws BAD_OPTION or TOO_LARGE. The copy is checked, because another thread could change shared memory. */
+  static ofPacked(records: Uint8Array): EncodedCommands {
+    checkPackedSize(records, MAX_BODY_BYTES - SESSION_HEADER_BYTES);
+    const encoded = new EncodedCommands(records.length);
+    encoded.#buffer.set(records);
+    encoded.#end = records.length;
+    encoded.count = countPacked(encoded.#buffer.subarray(0, encoded.#end));
+    return encoded;
+  }
+
+  /** Size in a frame or batch, with the session header. */
+  get bytes(): number {
+    return SESSION_HEADER_BYTES + this.#end;
+  }
+
+  /** `command` must have been checked. */
+  add(command: Uint8Array): void {
+    const { length } = command;
+    const start = this.#end;
+    const end = start + ENTRY_HEADER_BYTES + length;
+    if (end > this.#buffer.length) this.#grow(end);
+    const buffer = this.#buffer;
+    putU32(buffer, start, length);
+    if (length > 0) buffer.set(command, start + ENTRY_HEADER_BYTES);
+    this.#end = end;
+    this.count++;
+  }
+
+  writeTo(writer: EntryWriter, session: SessionHeader | null): void {
+    assert(this.#buffer !== RELEASED, 'the commands of a call that has ended are not sent');
+    writer.appendSection(this.#buffer.subarray(0, this.#end), this.count, session);
+  }
+
+  /** Gives the memory to later calls. */
+  release(): void {
+    pool.give(this.#buffer);
+    this.#buffer = RELEASED;
+  }
+
+  #grow(bytes: number): void {
+    const grown = pool.take(Math.max(bytes, 2 * this.#buffer.length));
+    this.#buffer.copy(grown, 0, 0, this.#end);
+    pool.give(this.#buffer);
+    this.#buffer = grown;
+  }
+}

@@ -1,0 +1,85 @@
+/** The calls that a `Client` and a `WorkerNode` have in common. */
+import { BOOLEAN, optionsCheck, type Rules, rule, SIGNAL } from '../../base/options.ts';
+
+/** Options of a call to the cluster. */
+export interface CallOptions {
+  /**
+   * Milliseconds to wait for the answer: 1 to 600000. After that, the call rejects with DEADLINE_EXCEEDED, or with
+   * DEADLINE_BEFORE_SEND if nothing was sent. 0 rejects at once.
+   * @defaultValue 5000 ms
+   */
+  readonly deadlineMillis?: number;
+  /**
+   * Signal to stop waiting. A command that was already sent may still take effect (ABORTED, outcome `unknown`).
+   * @defaultValue none
+   */
+  readonly signal?: AbortSignal;
+}
+
+/** Options of a call that appends commands. */
+export interface ProposeOptions extends CallOptions {
+  /**
+   * Append the command even if the leader refuses others with MEMORY_FULL. For commands that remove data.
+   * @defaultValue false
+   */
+  readonly evenIfFull?: boolean;
+}
+
+/** The log index of a committed command, and the result that the state machine returned for it. */
+export interface Applied {
+  readonly index: number;
+  readonly result: Uint8Array;
+}
+
+/** The log index of the first of several committed commands, and their results. */
+export interface AppliedBatch {
+  readonly firstIndex: number;
+  /** For each command its result, or its COMMAND_FAILED or TOO_LARGE error. */
+  readonly results: readonly (Uint8Array | Error)[];
+}
+
+/** The replicated log. Commands are copied at once. Do not change a query during its call: a retry sends it again. */
+export interface LogService {
+  /**
+   * Appends one command of at most 1 MiB. Resolves when a quorum of scribes has fsynced it and the state machine has
+   * applied it. Commands that are proposed in one tick with equal options are sent together, which is much faster.
+   * Commands sent together may have 8 MiB of results in total, and all commands of a log batch 16 MiB.
+   * @example const { index, result } = await client.propose(Buffer.from('add 5'), { deadlineMillis: 2000 });
+   * @throws COMMAND_FAILED with the state machine's message, and its `code` as `cause.code`; TOO_LARGE, with outcome
+   * `executed` if only the result was dropped; MEMORY_FULL, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,
+   * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, ABORTED, BAD_OPTION, CLOSED. The error's `outcome` says whether the command took effect.
+   */
+  propose(command: Uint8Array, options?: ProposeOptions): Promise<Applied>;
+  /**
+   * Appends commands of at most 4 MiB in total, in order and with no others between them.
+   * @example const { results } = await client.proposeBatch([Buffer.from('add 1'), Buffer.from('add 2')]);
+   * @throws BAD_OPTION for an empty array, and like `propose`; but the errors of single commands are in `results`.
+   */
+  proposeBatch(commands: readonly Uint8Array[], options?: ProposeOptions): Promise<AppliedBatch>;
+  /**
+   * Like `proposeBatch`, for commands in one buffer: each as a u32 length (little-endian) and its bytes, 4 MiB in total.
+   * This is the fastest way for small commands. `results` is decoded when it is first read.
+   * @example const { firstIndex } = await client.proposePacked(Buffer.from('\x02\0\0\0hi\x03\0\0\0you'));
+   * @throws BAD_OPTION if a command is empty or the lengths do not add up to the buffer's, and like `proposeBatch`.
+   */
+  proposePacked(records: Uint8Array, options?: ProposeOptions): Promise<AppliedBatch>;
+  /**
+   * Linearizable read: the answer reflects every command that was acknowledged before the call.
+   * @example const answer = await client.read(Buffer.from('total'));
+   * @throws COMMAND_FAILED if the state machine throws; TOO_LARGE if query or answer exceeds 4 MiB; NO_QUORUM, HALTED,
+   * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, ABORTED, BAD_OPTION, CLOSED.
+   */
+  read(query: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
+}
+
+const MAX_DEADLINE_MILLIS = 600_000;
+
+export const CALL_RULES: Rules<CallOptions> = {
+  deadlineMillis: rule(
+    `a number of milliseconds, 1 to ${MAX_DEADLINE_MILLIS}`,
+    (value) => typeof value === 'number' && value >= 0 && value <= MAX_DEADLINE_MILLIS,
+  ),
+  signal: SIGNAL,
+};
+export const checkCallOptions = optionsCheck<CallOptions>(CALL_RULES);
+export const checkProposeOptions = optionsCheck<ProposeOptions>({ ...CALL_RULES, evenIfFull: BOOLEAN });

@@ -1,0 +1,200 @@
+/**
+ * Starts the calls that change something, the same in a client and in a worker that a program calls directly. The first
+ * call opens a session, in which all calls are numbered: a call can then be sent again if its answer is lost (C01).
+ */
+import { systemClock } from '../../base/clock.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import { randomHex } from '../../base/random.ts';
+import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
+import { SESSION_HEADER_BYTES } from '../../wire/batch/session-header.ts';
+import type { Call, Calls } from './calls.ts';
+import { CommandGroup } from './command-group.ts';
+import { checkCommand } from './commands.ts';
+import { EncodedCommands } from './encoded-commands.ts';
+import {
+  type Applied,
+  type AppliedBatch,
+  type CallOptions,
+  checkProposeOptions,
+  type ProposeOptions,
+} from './log-service.ts';
+import { asBatchResult, asPackedResult, type Proposed } from './results.ts';
+import { Session } from './session.ts';
+
+/** Sends the commands of a call. If it throws, the call rejects with that error. */
+type Send = (call: Call<Proposed>, commands: EncodedCommands) => void;
+
+interface Waiting {
+  readonly call: Call<never>;
+  begin(session: Session): void;
+}
+
+const NO_OPTIONS: CallOptions = {};
+const NO_COMMAND: readonly Uint8Array[] = [new Uint8Array(0)];
+/** A client that was idle for this long opens a new session, as the workers may have forgotten the old one. */
+const MAX_IDLE_MILLIS = 600_000;
+/** Open a new session at this `span`. The workers refuse calls beyond their own, higher limit. */
+const RENEW_AT_SPAN = 150_000;
+const MIN_OPENING_MILLIS = 5_000;
+
+export class Proposer {
+  readonly #calls: Calls;
+  readonly #send: Send;
+  readonly #isFiller: boolean;
+  readonly #maxGroupBytes: () => number;
+  /** The commands that were proposed in this tick and are not sent yet. */
+  #group: CommandGroup | null = null;
+  #lastGroupBytes = 0;
+  #session: Session | null = null;
+  /** Calls that wait until a session is open. */
+  #waiting: Waiting[] = [];
+  /** Length of `#waiting` after the last removal of calls that have ended. */
+  #stillWaiting = 0;
+  /** The call that opens a session. */
+  #opening: Call<Proposed> | null = null;
+
+  /** `maxGroupBytes`: the size at which a group of commands leaves before the end of its tick. */
+  constructor(calls: Calls, maxGroupBytes: () => number, send: Send, kind: 'command' | 'filler' = 'command') {
+    this.#isFiller = kind === 'filler';
+    this.#calls = calls;
+    this.#maxGroupBytes = maxGroupBytes;
+    this.#send = send;
+  }
+
+  propose(command: Uint8Array, options: ProposeOptions = NO_OPTIONS): Promise<Applied> {
+    try {
+      if (options !== NO_OPTIONS) checkProposeOptions(options);
+      checkCommand(command);
+    } catch (refusal) {
+      return Promise.reject(refusal); // not an async function, which would cost every command a second promise
+    }
+    return this.#groupFor(ENTRY_HEADER_BYTES + command.length, options).add(command);
+  }
+
+  async proposeBatch(commands: readonly Uint8Array[], options: ProposeOptions = NO_OPTIONS): Promise<AppliedBatch> {
+    const encoded = EncodedCommands.of(commands);
+    this.flush();
+    return await this.#start(encoded, options, (proposed) => asBatchResult(proposed, encoded.count));
+  }
+
+  async proposePacked(records: Uint8Array, options: ProposeOptions = NO_OPTIONS): Promise<AppliedBatch> {
+    const encoded = EncodedCommands.ofPacked(records);
+    this.flush();
+    return await this.#start(encoded, options, (proposed) => asPackedResult(proposed, encoded.count));
+  }
+
+  /** Sends the commands of this tick now. Their deadline counts from here, so none expires early. */
+  readonly flush = (): void => {
+    const group = this.#group;
+    if (group === null) return;
+    this.#group = null;
+    this.#lastGroupBytes = group.commands.bytes - SESSION_HEADER_BYTES;
+    const answered = this.#start(group.commands, group.options, (proposed) => group.resolve(proposed));
+    answered.catch((error: unknown) => group.reject(error));
+  };
+
+  #groupFor(bytes: number, options: ProposeOptions): CommandGroup {
+    const group = this.#group;
+    if (group === null) systemClock.afterThis(this.flush);
+    else if (group.commands.bytes + bytes <= this.#maxGroupBytes() && group.hasOptions(options)) return group;
+    else this.flush();
+    this.#group = new CommandGroup(options, Math.max(bytes, this.#lastGroupBytes));
+    return this.#group;
+  }
+
+  #start<T>(commands: EncodedCommands, options: ProposeOptions, convert: (proposed: Proposed) => T): Promise<T> {
+    const begin = (call: Call<Proposed>): void => {
+      call.ended = () => commands.release();
+      call.isFiller = this.#isFiller;
+      if (call.isFiller) this.#send(call, commands);
+      else if (!this.#usable(call.beganAt))
+        this.#wait({ call, begin: (opened) => this.#number(opened, call, commands) });
+      else this.#number(this.#session as Session, call, commands);
+    };
+    return this.#calls.start(options, begin, convert, checkProposeOptions);
+  }
+
+  /** Resolves when a session is open. Does not ask the cluster if an earlier call has opened one. */
+  ready(options: CallOptions = NO_OPTIONS): Promise<void> {
+    return this.#calls.start<void>(options, (call) => {
+      if (this.#usable(call.beganAt)) call.resolve();
+      else this.#wait({ call, begin: () => call.resolve() });
+    });
+  }
+
+  #number(session: Session, call: Call<Proposed>, commands: EncodedCommands): void {
+    session.usedAt = Math.max(session.usedAt, call.beganAt);
+    call.assignNumber(session);
+    this.#send(call, commands);
+  }
+
+  #usable(now: number): boolean {
+    const session = this.#session;
+    return (
+      session !== null && !session.isExpired && session.span < RENEW_AT_SPAN && now - session.usedAt < MAX_IDLE_MILLIS
+    );
+  }
+
+  #wait(waiting: Waiting): void {
+    this.#waiting.push(waiting);
+    if (this.#waiting.length > 2 * this.#stillWaiting + 1024) {
+      this.#waiting = this.#waiting.filter(({ call }) => !call.settled);
+      this.#stillWaiting = this.#waiting.length;
+    }
+    if (this.#opening === null) this.#open();
+    else waiting.call.waitFor(this.#opening);
+  }
+
+  #open(): void {
+    const key = Number.parseInt(randomHex(4), 16);
+    let deadlineMillis = MIN_OPENING_MILLIS;
+    for (const { call } of this.#waiting) deadlineMillis = Math.max(deadlineMillis, call.remainingMillis);
+    const opened = this.#calls.start<Proposed>({ deadlineMillis }, (opening) => {
+      opening.evenIfFull = true; // the call that waits for the session may be one that removes data
+      this.#opening = opening;
+      for (const { call } of this.#waiting) call.waitFor(opening);
+      opening.assignNumber(new Session(0, key, 0));
+      this.#send(opening, EncodedCommands.of(NO_COMMAND));
+    });
+    opened.then(
+      ({ firstIndex }) => {
+        const session = new Session(firstIndex, key, systemClock.now());
+        this.#session = session;
+        for (const waiting of this.#takeWaiting()) {
+          const { call, begin } = waiting;
+          try {
+            if (session.span < RENEW_AT_SPAN) begin(session);
+            else this.#wait(waiting);
+          } catch (error) {
+            call.reject(error); // CLOSED: the client or worker was stopped meanwhile
+          }
+        }
+      },
+      (error: unknown) => {
+        const waiting = this.#takeWaiting();
+        if (isPassing(error)) {
+          this.#waiting = waiting;
+          if (waiting.length > 0) this.#open();
+        } else for (const { call } of waiting) call.reject(notExecuted(error));
+      },
+    );
+  }
+
+  #takeWaiting(): Waiting[] {
+    const waiting = this.#waiting.filter(({ call }) => !call.settled);
+    this.#waiting = [];
+    this.#opening = null;
+    return waiting;
+  }
+}
+
+/** True if opening a session may succeed later. It never reaches the state machine, so its death does not matter. */
+const isPassing = (error: unknown): boolean =>
+  isScriptoriumError(error) &&
+  ['DEADLINE_EXCEEDED', 'DEADLINE_BEFORE_SEND', 'NO_QUORUM', 'STATE_MACHINE_FAILED'].includes(error.code);
+
+/** No session could be opened, so the calls that waited for it were never sent. */
+const notExecuted = (error: unknown): unknown =>
+  isScriptoriumError(error) && error.outcome !== 'not-executed'
+    ? new ScriptoriumError(error.code, error.message, { cause: error, outcome: 'not-executed' })
+    : error;

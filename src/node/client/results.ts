@@ -1,0 +1,60 @@
+/** Converts the answer to a proposal into the values that the caller receives. */
+import { ScriptoriumError } from '../../base/errors.ts';
+import { ResultReader } from '../../wire/results.ts';
+import { decodeThrown } from '../../wire/thrown-error.ts';
+import type { AppliedBatch } from './log-service.ts';
+
+/** Reply of the leader after it has committed and applied the commands of a call. */
+export interface Proposed {
+  readonly firstIndex: number;
+  /** Encoded as in wire/results.ts, one for each command. */
+  readonly results: Uint8Array;
+}
+
+/** Where the call took effect: for one that was sent again, at an earlier index. Throws SESSION_EXPIRED. */
+export function firstIndexOf({ firstIndex, results }: Proposed): number {
+  const first = new ResultReader(results);
+  first.next();
+  if (!first.isExpired) return first.repeatedFrom ?? firstIndex;
+  throw new ScriptoriumError(
+    'SESSION_EXPIRED',
+    "the workers have forgotten this client's session; the command may have taken effect",
+  );
+}
+
+export const asBatchResult = (proposed: Proposed, count: number): AppliedBatch => ({
+  firstIndex: firstIndexOf(proposed),
+  results: decodeEach(proposed, count),
+});
+
+/** An object for each result would cost more than all the rest of a packed record, so they are made when asked for. */
+export function asPackedResult(proposed: Proposed, count: number): AppliedBatch {
+  let results: AppliedBatch['results'] | undefined;
+  return {
+    firstIndex: firstIndexOf(proposed),
+    get results() {
+      results ??= decodeEach(proposed, count);
+      return results;
+    },
+  };
+}
+
+function decodeEach({ results }: Proposed, count: number): (Uint8Array | Error)[] {
+  const reader = new ResultReader(results);
+  const each: (Uint8Array | Error)[] = [];
+  while (each.length < count) {
+    const result = reader.next();
+    each.push(reader.failed ? failureOf(result) : result);
+  }
+  return each;
+}
+
+/** A worker sends an empty error text if a command took effect but its result was too large for the reply. */
+export function failureOf(bytes: Uint8Array): ScriptoriumError {
+  if (bytes.length > 0) return decodeThrown(bytes);
+  return new ScriptoriumError(
+    'TOO_LARGE',
+    'the command took effect, but its result did not fit beside those of the commands it travelled with; ask for less at a time',
+    { outcome: 'executed' },
+  );
+}

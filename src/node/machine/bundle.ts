@@ -1,0 +1,162 @@
+/**
+ * Bundles a state machine's module with all that it imports. Nothing in the text of a bundle may depend on the directory or
+ * the host: workers compare its hash.
+ */
+
+import { realpathSync } from 'node:fs';
+import { createRequire, isBuiltin } from 'node:module';
+import { dirname, join, relative, resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import type * as Esbuild from 'esbuild';
+import { ScriptoriumError } from '../../base/errors.ts';
+import { restoreNonBlocking } from '../../base/line-output.ts';
+import { type Bundle, HOST_REQUIRE, hashOf, isOwnPackage, type NativePackage, NOWHERE } from './code.ts';
+import { nativePackageAt } from './programs/native-packages.ts';
+import { markIfTyped } from './programs/typed-bundle.ts';
+
+const EXTERNAL = 'external';
+
+/**
+ * Rejects with STATE_MACHINE_FAILED if a file is missing or has an error; the message says where. `onPath` hears of each
+ * file before it is read, and of each that a relative import may mean, even if it is missing.
+ */
+export async function bundleModule(module: URL, onPath?: (path: string) => void): Promise<Bundle> {
+  const esbuild = privateEsbuild();
+  let directory = '';
+  try {
+    const entry = realpathSync(fileURLToPath(module));
+    directory = dirname(entry);
+    const packages = new Map<string, NativePackage>();
+    const { outputFiles, metafile } = await esbuild.build({
+      ...SETTINGS,
+      absWorkingDir: directory,
+      entryPoints: [entry],
+      plugins: [externals(directory, packages), ...(onPath ? [reportPaths(onPath)] : [])],
+    });
+    const output = (ending: string): string => outputFiles.find(({ path }) => path.endsWith(ending))?.text ?? '';
+    const map = output('.js.map');
+    const text = markIfTyped(withoutPaths(output('.js'), Object.keys(metafile.inputs)), map);
+    return { hash: hashOf(text), text, map, packages: [...packages.values()] };
+  } catch (cause) {
+    const message = `the state machine ${module.href} cannot be loaded: ${reasonOf(cause, directory)}`;
+    throw new ScriptoriumError('STATE_MACHINE_FAILED', message, { outcome: 'not-executed', cause });
+  } finally {
+    await esbuild.stop();
+    restoreNonBlocking();
+  }
+}
+
+/** A bundle as the body of a CommonJS module. Null if it cannot be one, because it has `await` at the top level. */
+export async function asCommonJs({ text }: Bundle): Promise<string | null> {
+  const esbuild = privateEsbuild();
+  try {
+    return (await esbuild.transform(text, { format: 'cjs', supported: { 'dynamic-import': false } })).code;
+  } catch {
+    return null;
+  } finally {
+    await esbuild.stop();
+    restoreNonBlocking();
+  }
+}
+
+const SETTINGS = {
+  bundle: true,
+  write: false,
+  metafile: true,
+  platform: 'node',
+  format: 'esm',
+  // A fixed target, so that workers on different versions of Node.js make the same bundle and can run each other's.
+  target: 'node20.19',
+  // What Node.js itself would load; the default also has the condition `module`.
+  conditions: [] as string[],
+  outfile: 'bundle.js',
+  sourcemap: 'external',
+  sourcesContent: false,
+  legalComments: 'none',
+  logLevel: 'silent',
+  ignoreAnnotations: true,
+  loader: { '.wasm': 'binary' },
+  banner: { js: `const require = globalThis.${HOST_REQUIRE};` },
+  // Files beside the module are not covered by the hash, so the module is not told where it lies.
+  define: {
+    'import.meta.url': JSON.stringify(`file://${NOWHERE}/module.js`),
+    'import.meta.filename': JSON.stringify(`${NOWHERE}/module.js`),
+    'import.meta.dirname': JSON.stringify(NOWHERE),
+    __filename: JSON.stringify(`${NOWHERE}/module.js`),
+    __dirname: JSON.stringify(NOWHERE),
+  },
+} as const satisfies Esbuild.BuildOptions;
+
+/** esbuild keeps a child process. This instance can be stopped without harm to other users of esbuild in this process. */
+function privateEsbuild(): typeof Esbuild {
+  const require = createRequire(import.meta.url);
+  const path = require.resolve('esbuild');
+  const shared = require.cache[path];
+  delete require.cache[path];
+  const own: typeof Esbuild = require('esbuild');
+  if (shared === undefined) delete require.cache[path];
+  else require.cache[path] = shared;
+  return own;
+}
+
+/** Leaves out this package and native ones. In their place, the bundle has a line with their name and version. */
+function externals(directory: string, packages: Map<string, NativePackage>): Esbuild.Plugin {
+  const natives = new Map<string, ReturnType<typeof nativePackageAt>>();
+  const setup = (build: Esbuild.PluginBuild): void => {
+    build.onResolve({ filter: /^[^./]/ }, async ({ path, resolveDir, kind, pluginData, namespace }) => {
+      if (pluginData === EXTERNAL || kind === 'entry-point' || isBuiltin(path)) return undefined;
+      if (namespace === EXTERNAL) return { external: true };
+      if (isOwnPackage(path)) return { path, namespace: EXTERNAL };
+      if (path.startsWith('file:')) return { path: realpathSync(fileURLToPath(path)) };
+      const found = await build.resolve(path, { resolveDir, kind, pluginData: EXTERNAL });
+      const [, root, installedAs = ''] = /^(.*\/node_modules\/((?:@[^/]+\/)?[^/]+))\//.exec(found.path) ?? [];
+      if (root === undefined || !`${path}/`.startsWith(`${installedAs}/`)) return undefined;
+      if (!natives.has(root)) natives.set(root, nativePackageAt(root));
+      const native = natives.get(root);
+      if (!native) return undefined;
+      const id = `${native.name}@${native.version}`;
+      packages.set(id, { ...native, directory: relative(directory, root) });
+      return { path: `${id}${path.slice(installedAs.length)}`, namespace: EXTERNAL };
+    });
+    build.onLoad({ filter: /^/, namespace: EXTERNAL }, ({ path }) => ({
+      contents: `module.exports = require(${JSON.stringify(path)});`,
+    }));
+  };
+  return { name: EXTERNAL, setup };
+}
+
+function reportPaths(onPath: (path: string) => void): Esbuild.Plugin {
+  const setup = (build: Esbuild.PluginBuild): void => {
+    build.onResolve(
+      { filter: /^[./]/ },
+      ({ path, resolveDir }) => void onPath(join(resolve(resolveDir, path), 'index')),
+    );
+    build.onLoad({ filter: /^/, namespace: 'file' }, ({ path }) => void onPath(path));
+  };
+  return { name: 'paths', setup };
+}
+
+/** esbuild names each file's path in a comment, and in the label of its wrapper. Lines keep their numbers. */
+function withoutPaths(text: string, paths: readonly string[]): string {
+  const known = new Set(paths);
+  return text
+    .replaceAll(/^\/\/ (.+)$/gm, (line, path) => (known.has(path) ? '//' : line))
+    .replaceAll(/^( {2}(?:async )?)("(?:[^"\\\n]|\\.)+")(?=\(.*\) \{$)/gm, (line, start, label) =>
+      known.has(labelled(label)) ? `${start}"module"` : line,
+    );
+}
+
+function labelled(label: string): string {
+  try {
+    return JSON.parse(label);
+  } catch {
+    return label;
+  }
+}
+
+function reasonOf(error: unknown, directory: string): string {
+  const first = (error as Partial<Esbuild.BuildFailure>).errors?.[0];
+  if (first === undefined) return error instanceof Error ? error.message : String(error);
+  const { text, location } = first;
+  return location === null ? text : `${text} (${directory}/${location.file}:${location.line}:${location.column + 1})`;
+}

@@ -1,0 +1,64 @@
+/** The identity of a state machine's code, and the forms in which a thread is given code to run. */
+import { createHash } from 'node:crypto';
+import { ANY_HASH, type MachineCode, type Swap } from '../../core/types.ts';
+
+const HEX_DIGITS = 32;
+const VERSION_DIGITS = 8;
+
+/** The name of a global function by which a bundle gets what it does not contain. */
+export const HOST_REQUIRE = '__scriptoriumRequire';
+/** The directory in which a bundle believes it lies. It does not exist. */
+export const NOWHERE = '/bundled-state-machine';
+
+/** A module with all that it imports. */
+export interface Bundle {
+  /** Of `text`, which also names the versions of `packages`. */
+  readonly hash: string;
+  /** One ECMAScript module. */
+  readonly text: string;
+  /** Its source map, with paths relative to the module's directory. */
+  readonly map: string;
+  readonly packages: readonly NativePackage[];
+}
+
+/** A package that cannot be bundled. Each worker needs it installed in this version. */
+export interface NativePackage {
+  readonly name: string;
+  readonly version: string;
+  /** Where it was when the bundle was made, relative to the module's directory. */
+  readonly directory: string;
+}
+
+/** What a thread runs: a bundle, or the URL of a state machine of this package. */
+export type Program = Bundle | { readonly module: string };
+
+export const hashOf = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, HEX_DIGITS);
+
+/** A state machine of this package has a declared version in place of a hash. */
+export const hashOfVersion = (version: number): string => String(version).padStart(HEX_DIGITS, '0');
+
+/** The declared version; null for the code of a bundle. */
+export const versionOf = ({ hash }: MachineCode): number | null =>
+  hash.startsWith('0'.repeat(HEX_DIGITS - VERSION_DIGITS)) ? Number(hash) : null;
+
+export const isOwnPackage = (specifier: string): boolean => /^scriptorium(\/|$)/.test(specifier);
+
+export const isSameCode = (one: MachineCode, other: MachineCode): boolean => one.hash === other.hash;
+
+export const describeCode = (code: MachineCode): string =>
+  versionOf(code) === null ? `${code.file} with the hash ${code.hash}` : `version ${versionOf(code)} of ${code.file}`;
+
+/** A name as it stands in the log, where it must not look like a path. */
+export function plainName(name: string): string {
+  const plain = [...name.replaceAll(/[\p{C}/\\]/gu, '-')].slice(0, 60).join('');
+  return /^\.*$/.test(plain) ? `(${plain})` : plain;
+}
+
+/**
+ * The entry that says which state machine the log is for, and which code answers first. It comes before all commands. An
+ * engine has no `code`: any version of it may go on.
+ */
+export function namingCommand(name: string, code?: MachineCode): Swap {
+  const from = { file: plainName(name), hash: ANY_HASH };
+  return { from, to: code ?? from };
+}

@@ -1,0 +1,68 @@
+/**
+ * The contract of a state machine, which applies each committed entry once, in log order. It must give the same state
+ * and results on every worker, so it must not use a clock, I/O, or randomness other than `EntryContext.random`.
+ */
+import type { TimerFigures } from '../../core/types.ts';
+
+/** What a state machine may know of the log entry that it applies. */
+export interface EntryContext {
+  readonly index: number;
+  readonly term: number;
+  /** The leader's timestamp of this entry in milliseconds since 1970. It never decreases. Use it instead of a clock. */
+  readonly timestampMillis: number;
+  /**
+   * Returns a number in [0, 1), the next one with each call, and the same numbers on every worker. Use it instead of other
+   * randomness, but never for secrets: who knows the log can compute them.
+   */
+  random(): number;
+}
+
+export interface StateMachine {
+  /**
+   * Applies one committed command, valid only during the call, and returns its result, if any. A thrown error becomes
+   * the result (R33), so it must be deterministic too. A result has at most 4 MiB. All results of one log batch have at
+   * most 16 MiB: a result beyond that is dropped, and its caller gets TOO_LARGE with outcome `executed`.
+   */
+  apply(command: Uint8Array, context: EntryContext): Uint8Array | undefined;
+  /**
+   * Answers a query from the current state alone, without changing it: no clock, and no counters of this instance.
+   * Snapshots are verified by comparing answers. The answer has at most 4 MiB.
+   */
+  read(query: Uint8Array): Uint8Array;
+  /**
+   * Yields the whole state in pieces of up to 1 GiB, usually as a generator. Each piece is copied before the next is
+   * asked for. No command is applied until the last one, but queries may be. With `snapshot`, there must be `restore`.
+   * A snapshot may be given up midway. Its iterator is then closed before the next command, so clean up in `finally`.
+   */
+  snapshot?(): Iterable<Uint8Array>;
+  /**
+   * Takes the state from a snapshot. Called at most once, before any command, with all pieces as they were yielded. From
+   * then on, the state machine must answer exactly like the one that made the snapshot. It may keep the pieces.
+   */
+  restore?(pieces: Iterable<Uint8Array>): void;
+  /**
+   * Returns a text that stands for the whole state, such as a hash that `apply` keeps up to date. Only the first 64
+   * characters count. Called about once a second, after the same log entries on all workers, so that they notice if their
+   * states differ, and to prove each snapshot. It must take much less than a millisecond, and change nothing.
+   */
+  digest?(): string;
+  /**
+   * Only for a state machine that has named logs. Returns the names of those that have changed since the last call, with
+   * spaces between them; null if no command was applied.
+   * @internal
+   */
+  takeChangedLogs?(): string | null;
+  /**
+   * Only for a typed state machine. Called whenever entries were applied, so that the leader knows how long it may sleep.
+   * @internal
+   */
+  timerFigures?(): TimerFigures;
+  /**
+   * Called instead of `apply` for a command that an operator has had skipped.
+   * @internal
+   */
+  skipped?(context: EntryContext): void;
+}
+
+/** The default export of a state machine's module: creates it in its initial state, from `machine.options`. */
+export type StateMachineFactory = (options: unknown) => StateMachine;

@@ -1,0 +1,111 @@
+/**
+ * The state machine's thread. Its pool (piscina) starts and ends it, and replaces a dead thread silently, so this class
+ * reports each death. The pool's only task hands the thread a port. All other tasks go through that, in order.
+ */
+import { MessageChannel, type MessagePort, type ResourceLimits, receiveMessageOnPort } from 'node:worker_threads';
+import { Piscina } from 'piscina';
+import { releaseFreedMemory } from '../../base/addon/addon.ts';
+import { type Mailbox, send } from './mailbox.ts';
+import type { MemoryGauge } from './memory/memory-gauge.ts';
+import type { PackedTask } from './packing.ts';
+import type { Reply, Task } from './tasks.ts';
+
+/** Node's default of 48 MiB makes pauses of up to 40 ms when a state machine stores values of a few KiB. */
+const YOUNG_GENERATION_MEBIBYTES = 12;
+
+/** The threads of this process that hold a second copy of a state. */
+const copies = new Set<MachineThread>();
+
+export interface MachineThreadOptions {
+  readonly gauge: MemoryGauge;
+  readonly isCopy: boolean;
+  readonly resourceLimits?: ResourceLimits;
+  /** Flags of Node.js for the thread. Default: those of the process. */
+  readonly execArgv?: readonly string[] | undefined;
+  replied(reply: Reply): void;
+  /** Called when the thread has died and its state is lost. The thread pool is already starting a new thread. */
+  died(cause: unknown): void;
+}
+
+export class MachineThread {
+  readonly #pool: Piscina;
+  readonly #gauge: MemoryGauge;
+  readonly #mailbox: Mailbox;
+  #cause: unknown = null;
+  #stopping: Promise<void> | null = null;
+
+  constructor({ gauge, isCopy, resourceLimits, execArgv, replied, died }: MachineThreadOptions) {
+    this.#gauge = gauge;
+    if (isCopy) copies.add(this);
+    this.#pool = new Piscina({
+      filename: new URL('./thread.js', import.meta.url).href,
+      minThreads: 1,
+      maxThreads: 1,
+      atomics: 'disabled', // the thread waits at its mailbox instead
+      recordTiming: false,
+      ...(execArgv && { execArgv: [...execArgv] }),
+      resourceLimits: { maxYoungGenerationSizeMb: YOUNG_GENERATION_MEBIBYTES, ...resourceLimits },
+    });
+    const { port1: port, port2 } = new MessageChannel();
+    const sent = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
+    this.#mailbox = { port, sent };
+    port.on('message', replied);
+    // The port closes before the pool tells of a death, and the process must live until then.
+    port.on('close', () => {
+      for (const thread of this.#pool.threads) thread.ref();
+    });
+    const report = (cause: unknown): void => {
+      if (this.#stopping !== null) return;
+      // What the thread answered before its death still counts.
+      for (let last = receiveMessageOnPort(port); last !== undefined; last = receiveMessageOnPort(port))
+        replied(last.message);
+      died(cause);
+    };
+    this.#pool.on('workerCreate', () => this.#watch());
+    this.#pool.on('workerDestroy', () => report(this.#cause));
+    this.#pool.on('error', () => {}); // ignored: the 'workerDestroy' handler reports why a thread died
+    this.#pool.run({ port: port2, sent } satisfies Mailbox, { transferList: [port2] }).catch(report);
+  }
+
+  post(task: Task | PackedTask, transfer: readonly (ArrayBuffer | MessagePort)[]): void {
+    this.#gauge.tell(copies.size > 0);
+    send(this.#mailbox, task, transfer);
+  }
+
+  /** An idle thread does not keep the process alive. */
+  keepAlive(isBusy: boolean): void {
+    if (isBusy) this.#mailbox.port.ref();
+    else this.#mailbox.port.unref();
+  }
+
+  /** Ends the thread, even in the middle of an endless loop. The `died` handler is then called with `cause`. */
+  terminate(cause: unknown): void {
+    this.#cause = cause;
+    for (const thread of this.#pool.threads) void thread.terminate();
+  }
+
+  stop(): Promise<void> {
+    this.#mailbox.port.close();
+    this.#stopping ??= Promise.resolve()
+      .then(() => this.#pool.destroy())
+      .finally(() => this.#forgetCopy());
+    return this.#stopping;
+  }
+
+  /** What the allocator has kept of a copy would count as native memory of the state, and so twice. */
+  #forgetCopy(): void {
+    if (copies.delete(this)) releaseFreedMemory();
+  }
+
+  /** Records why a thread died. Must run before the thread pool announces the death, as the reason is reported then. */
+  #watch(): void {
+    for (const thread of this.#pool.threads) {
+      thread.prependListener('error', (error) => {
+        this.#cause ??= error;
+      });
+      thread.prependListener('exit', (code) => {
+        this.#cause ??= new Error(`the thread exited with code ${code}`);
+      });
+    }
+  }
+}

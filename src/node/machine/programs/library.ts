@@ -1,0 +1,89 @@
+/** The code that one worker can run. All its threads take their bytes from here, and only by their hash. */
+import { basename } from 'node:path';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import type { Index, MachineCode, Swap } from '../../../core/types.ts';
+import { bundleModule } from '../bundle.ts';
+import { type Bundle, describeCode, hashOfVersion, isSameCode, type Program, plainName, versionOf } from '../code.ts';
+
+/** Besides the worker's own. Others can be fetched again. */
+const KEPT_BUNDLES = 8;
+
+export interface CodeSource {
+  readonly module: URL;
+  readonly name?: string;
+  readonly version?: number;
+  /** The module, if it is bundled already. */
+  readonly bundle?: Bundle | undefined;
+}
+
+/** `to` applies what `from` has answered before the entry `index`. See `Swap.replays`. */
+export interface StandIn extends Swap {
+  readonly index: Index;
+}
+
+/** The code that really runs where the log names `code` at the entry `index`. `standIns` are in the order of the log. */
+export const codeInPlaceOf = (code: MachineCode, index: Index, standIns: readonly StandIn[]): MachineCode =>
+  standIns.reduce((now, one) => (index < one.index && isSameCode(now, one.from) ? one.to : now), code);
+
+export class CodeLibrary {
+  /** The code that the worker was started with. */
+  readonly own: MachineCode;
+  /** The module that it was made of. */
+  readonly home: URL;
+  /** Gets a bundle from the scribes. Rejects with CODE_MISSING if they have none that can be trusted. */
+  fetch: (code: MachineCode) => Promise<Bundle> = (code) => Promise.reject(codeMissing(code, 'it is not here'));
+  /** The orders to replay that a thread of this worker has come to. */
+  readonly standIns: StandIn[] = [];
+  readonly #program: Program;
+  readonly #others = new Map<string, Bundle>();
+
+  private constructor(own: MachineCode, home: URL, program: Program) {
+    this.own = own;
+    this.home = home;
+    this.#program = program;
+  }
+
+  /** Rejects like `bundleModule`. */
+  static async open(
+    { module, name, version, bundle: given }: CodeSource,
+    onPath?: (path: string) => void,
+  ): Promise<CodeLibrary> {
+    const file = plainName(name ?? decodeURIComponent(basename(module.pathname)));
+    if (version !== undefined)
+      return new CodeLibrary({ file, hash: hashOfVersion(version) }, module, { module: module.href });
+    const bundle = given ?? (await bundleModule(module, onPath));
+    return new CodeLibrary({ file, hash: bundle.hash }, module, bundle);
+  }
+
+  /** Rejects like `fetch`. */
+  async programOf(code: MachineCode): Promise<Program> {
+    if (isSameCode(code, this.own)) return this.#program;
+    if (versionOf(code) !== null || versionOf(this.own) !== null) {
+      const message = `the log is for ${describeCode(code)}, and this worker has ${describeCode(this.own)}`;
+      throw new ScriptoriumError('CODE_MISSING', `${message}; start it with the program that wrote the log`);
+    }
+    const bundle = this.#others.get(code.hash) ?? (await this.#find(code));
+    this.#others.delete(code.hash);
+    this.#others.set(code.hash, bundle);
+    for (const hash of [...this.#others.keys()].slice(0, -KEPT_BUNDLES)) this.#others.delete(hash);
+    return bundle;
+  }
+
+  /** Code that an operator swaps in is not on the scribes at first: it lies beside the worker's own module. */
+  async #find(code: MachineCode): Promise<Bundle> {
+    try {
+      return await this.fetch(code);
+    } catch (error) {
+      const beside = await bundleModule(new URL(encodeURIComponent(code.file), this.home)).catch(() => null);
+      if (beside?.hash !== code.hash) throw error;
+      return beside;
+    }
+  }
+}
+
+export const codeMissing = (code: MachineCode, why: string): ScriptoriumError =>
+  new ScriptoriumError(
+    'CODE_MISSING',
+    `the state machine is ${describeCode(code)}, and ${why}; start a worker with that module, or put it beside this worker's, and try again`,
+    { outcome: 'not-executed' },
+  );

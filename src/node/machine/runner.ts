@@ -1,0 +1,243 @@
+/**
+ * Applies committed log entries in order, but not calls that come again. An error that a command throws becomes the
+ * result of the command (R33).
+ */
+import { crc32 } from 'node:zlib';
+import { assert } from '../../core/assert.ts';
+import { MAX_BATCH_RESULTS_BYTES } from '../../core/limits.ts';
+import { commandStart, ENTRY_HEADER_BYTES, entryLength, sessionHeaderAt } from '../../wire/batch/entries.ts';
+import type { SessionHeader } from '../../wire/batch/session-header.ts';
+import { ByteReader } from '../../wire/byte-reader.ts';
+import { ByteWriter } from '../../wire/byte-writer.ts';
+import { encodeResults } from '../../wire/results.ts';
+import type { Checkpoint } from './checkpoint.ts';
+import type { EntryContext, StateMachine } from './contract.ts';
+import type { CrashLocation } from './crash-location.ts';
+import { Entry } from './entry.ts';
+import { ResultWriter, textOf } from './result-writer.ts';
+import { Sessions, type Verdict } from './sessions.ts';
+import { encodeBlocks, PieceReader } from './snapshot-format.ts';
+import type { ApplyOutcome, ApplyTask, PlacedBatch, ReadOutcome, ReadTask } from './tasks.ts';
+import { ThrownErrors } from './thrown-errors.ts';
+
+/** Stop answering a group of queries when the answers reach this many bytes. The caller sends the rest again. */
+const ENOUGH_ANSWER_BYTES = 16 * 1024 * 1024;
+
+/** A checkpoint is due after the first log batch in each such span of the log's own time, alike on all workers. */
+const CHECKPOINT_MILLIS = 1000;
+const MAX_DIGEST_CHARACTERS = 64;
+
+/** The encoded result of an entry that opens a session. */
+const NOTHING = encodeResults([{ failed: false, bytes: new Uint8Array(0) }]);
+
+const SKIPPED = 'this command was not applied: it ended the state machine, and an operator had it skipped';
+
+/** The pieces of a snapshot that the state machine has yielded, without the sessions and the checksum before them. */
+export function* machinePieces(blocks: Iterable<Uint8Array>): Generator<Uint8Array, void> {
+  const pieces = new PieceReader(blocks);
+  new Sessions().restore(pieces);
+  pieces.next();
+  yield* pieces.rest();
+}
+
+export class Runner {
+  #machine: StateMachine;
+  readonly #crashLocation: CrashLocation;
+  readonly #results = new ResultWriter();
+  readonly #thrown = new ThrownErrors();
+  readonly #sessions = new Sessions();
+  #appliedIndex = 0;
+  /** See `Checkpoint.results`. It is part of the state. */
+  #checksum = 0;
+  /** The span of CHECKPOINT_MILLIS in which the last batch was written; null before the first one. */
+  #span: number | null = null;
+
+  constructor(machine: StateMachine, crashLocation: CrashLocation) {
+    this.#machine = machine;
+    this.#crashLocation = crashLocation;
+  }
+
+  get sessions(): number {
+    return this.#sessions.size;
+  }
+
+  apply({ run, batches, bytes }: ApplyTask): ApplyOutcome {
+    const sectionBytes: (number | null)[] = [];
+    let offset = 0;
+    let checkpoint: Checkpoint | null = null;
+    const checkpointAfter = this.#lastInNewSpan(batches);
+    for (const batch of batches) {
+      assert(batch.firstIndex === this.#appliedIndex + 1, `index ${batch.firstIndex} follows ${this.#appliedIndex}`);
+      if (batch.sectionBytes === null) {
+        sectionBytes.push(null);
+      } else {
+        const before = this.#results.byteLength;
+        this.#results.allow(MAX_BATCH_RESULTS_BYTES);
+        this.#thrown.advance(batch.timestampMillis);
+        this.#applySection(run, batch, bytes.subarray(offset, offset + batch.sectionBytes));
+        this.#checksum = crc32(this.#results.bytes.subarray(before, this.#results.byteLength), this.#checksum);
+        if (!batch.wantsResults) this.#results.cut(before);
+        sectionBytes.push(batch.wantsResults ? this.#results.byteLength - before : null);
+        offset += batch.sectionBytes;
+      }
+      this.#appliedIndex += batch.count;
+      if (batch === checkpointAfter) checkpoint = this.checkpoint();
+    }
+    this.#crashLocation.end();
+    const changedLogs = this.#machine.takeChangedLogs?.() ?? null;
+    const timers = this.#machine.timerFigures?.() ?? null;
+    return { bytes: this.#results.take(), sectionBytes, checkpoint, thrown: this.#thrown.take(), changedLogs, timers };
+  }
+
+  checkpoint(): Checkpoint {
+    const digest = this.#machine.digest === undefined ? null : this.#digest();
+    return { index: this.#appliedIndex, results: this.#checksum, digest };
+  }
+
+  read({ run, minimumIndex, queries }: ReadTask): ReadOutcome {
+    assert(this.#appliedIndex >= minimumIndex, `a read at ${minimumIndex} on the state of ${this.#appliedIndex}`);
+    this.#results.allow(Number.POSITIVE_INFINITY);
+    let count = 0;
+    for (const query of queries) {
+      if (this.#results.byteLength >= ENOUGH_ANSWER_BYTES) break;
+      this.#crashLocation.begin(run, count++);
+      this.#read(query);
+    }
+    this.#crashLocation.end();
+    return { bytes: this.#results.take(), count, thrown: this.#thrown.take() };
+  }
+
+  /**
+   * Yields the sessions, the checksum and the state machine's state as blocks of BLOCK_BYTES; the last one is shorter. `apply` must not
+   * be called before it has ended. Throws what the state machine throws.
+   */
+  snapshot(): Generator<Uint8Array<ArrayBuffer>, void> {
+    return encodeBlocks(this.#pieces());
+  }
+
+  *#pieces(): Generator<Uint8Array, void> {
+    assert(this.#machine.snapshot !== undefined, 'only a state machine with `snapshot` is asked for one');
+    yield* this.#sessions.snapshot();
+    const checksum = new ByteWriter(4);
+    checksum.u32(this.#checksum);
+    yield checksum.written();
+    yield* this.#machine.snapshot();
+  }
+
+  /** Takes the state after the entry `index` from a snapshot. Must come before `apply`. After an error, the state is lost. */
+  restore(index: number, blocks: Iterable<Uint8Array>): void {
+    assert(this.#machine.restore !== undefined && this.#appliedIndex === 0, 'a new state machine is restored');
+    const pieces = new PieceReader(blocks);
+    this.#sessions.restore(pieces);
+    this.#checksum = new ByteReader(pieces.next() ?? new Uint8Array(0)).u32();
+    this.#machine.restore(pieces.rest());
+    pieces.end();
+    this.#appliedIndex = index;
+  }
+
+  /** Takes only the sessions from the first blocks of a snapshot, for a reader of the log that has no other state. */
+  restoreSessions(index: number, blocks: Iterable<Uint8Array>): void {
+    this.#sessions.restore(new PieceReader(blocks));
+    this.#appliedIndex = index;
+  }
+
+  /** Hands the state over to another state machine. Throws what either of them throws; the old one then still has it. */
+  swap(machine: StateMachine, isFirst = false): void {
+    if (!isFirst && this.#appliedIndex > 0) {
+      assert(machine.restore !== undefined, 'the new state machine has `restore`');
+      assert(this.#machine.snapshot !== undefined, 'the old state machine has `snapshot`');
+      const pieces = new PieceReader(encodeBlocks(this.#machine.snapshot()));
+      machine.restore(pieces.rest());
+      pieces.end();
+    }
+    this.#machine = machine;
+  }
+
+  /** The last of these batches after which a checkpoint is due. While a long log is applied, the others are not worth the time. */
+  #lastInNewSpan(batches: readonly PlacedBatch[]): PlacedBatch | undefined {
+    let last: PlacedBatch | undefined;
+    for (const batch of batches) {
+      const span = Math.floor(batch.timestampMillis / CHECKPOINT_MILLIS);
+      if (this.#span !== null && span > this.#span) last = batch;
+      this.#span = span;
+    }
+    return last;
+  }
+
+  /** If the state machine throws, its error is the digest: this too should be the same on all workers. */
+  #digest(): string {
+    try {
+      return String(this.#machine.digest?.()).slice(0, MAX_DIGEST_CHARACTERS);
+    } catch (error) {
+      return textOf(error).slice(0, MAX_DIGEST_CHARACTERS);
+    }
+  }
+
+  #applySection(run: number, batch: PlacedBatch, section: Uint8Array): void {
+    const { firstIndex, term, timestampMillis, count, skipped } = batch;
+    const { buffer, byteOffset } = section; // `subarray` would look up a constructor for each entry
+    const end = firstIndex + count;
+    let index = firstIndex;
+    let offset = 0;
+    while (index < end && offset < section.length) {
+      const header = sessionHeaderAt(section, offset);
+      const verdict = header === null ? 'apply' : this.#begin(header, index);
+      const before = this.#results.byteLength;
+      const callStart = index;
+      for (const callEnd = index + (header?.count ?? 1); index < callEnd; index++) {
+        const start = commandStart(section, offset);
+        offset += ENTRY_HEADER_BYTES + entryLength(section, offset);
+        if (verdict !== 'apply') continue;
+        if (skipped?.includes(index) === true) this.#skip(new Entry(index, term, timestampMillis));
+        else
+          this.#apply(
+            run,
+            new Uint8Array(buffer, byteOffset + start, offset - start),
+            new Entry(index, term, timestampMillis),
+          );
+      }
+      if (header === null) continue;
+      if (verdict === 'apply')
+        this.#sessions.applied(header, callStart, this.#results.bytes, before, this.#results.byteLength);
+      else if (verdict === 'expired') this.#results.refuse(header.count);
+      else this.#results.repeat(verdict, header.count);
+    }
+    assert(index === end && offset === section.length, `the batch at ${firstIndex} does not have ${count} entries`);
+  }
+
+  #begin(header: SessionHeader, index: number): Verdict {
+    if (header.session > 0) return this.#sessions.begin(header);
+    this.#sessions.open(index, header.key);
+    return { firstIndex: index, count: 1, results: NOTHING };
+  }
+
+  #skip(context: EntryContext): void {
+    this.#machine.skipped?.(context);
+    this.#results.threw(SKIPPED);
+  }
+
+  #apply(run: number, command: Uint8Array, context: EntryContext): void {
+    this.#crashLocation.begin(run, context.index);
+    let result: unknown;
+    try {
+      result = this.#machine.apply(command, context);
+    } catch (error) {
+      this.#results.threw(error);
+      this.#thrown.note(error, context.index);
+      return;
+    }
+    this.#results.returned(result);
+  }
+
+  #read(query: Uint8Array): void {
+    let answer: unknown;
+    try {
+      answer = this.#machine.read(query);
+    } catch (error) {
+      this.#results.threw(error);
+      this.#thrown.note(error, null);
+      return;
+    }
+    this.#results.returned(answer);
+  }
+}

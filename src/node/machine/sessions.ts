@@ -1,0 +1,224 @@
+/**
+ * The session table. It knows which calls have taken effect, so that a call that a client sends again is not applied a
+ * second time and gets its first answer (C01). Every worker has the same table, because only log entries change it.
+ */
+
+import type { SessionHeader } from '../../wire/batch/session-header.ts';
+import { ByteReader } from '../../wire/byte-reader.ts';
+import { ByteWriter } from '../../wire/byte-writer.ts';
+import { withoutLargeResults } from '../../wire/results.ts';
+import type { PieceReader } from './snapshot-format.ts';
+
+/** Maximum number of sessions. */
+export const MAX_SESSIONS = 65_536;
+/**
+ * Maximum memory for answers without their results. Beyond either limit, the least recently used session is forgotten.
+ * This must depend on the log alone, not on results: another version of the state machine may answer at greater length.
+ */
+const MAX_TABLE_BYTES = 64 * 1024 * 1024;
+/** Memory of an answer without its results. */
+const ANSWER_BYTES = 200;
+/** Memory for each number between the oldest and the newest answer of a session. */
+const SLOT_BYTES = 8;
+/** Maximum distance between the number of a call and the oldest that its client still waits for. */
+const MAX_SPAN = 256 * 1024;
+
+/** Maximum size of all results. Beyond it, those of the least recently used sessions are dropped, but not their calls. */
+export const MAX_RESULTS_BYTES = 64 * 1024 * 1024;
+/** A larger result of one command is not kept. The command is still not applied twice. */
+export const MAX_KEPT_ANSWER_BYTES = 64 * 1024;
+const MAX_SHARED_BYTES = 32;
+/** The array of a session is shortened once this many answers at its start are forgotten. */
+const COMPACT_AFTER = 4096;
+
+export interface KeptAnswer {
+  /** Log index of the first entry of the call. */
+  readonly firstIndex: number;
+  /** Number of log entries of the call. */
+  readonly count: number;
+  /** The encoded results of the call; null if they take too much memory. */
+  results: Uint8Array | null;
+}
+
+interface Session {
+  readonly key: number;
+  /** All earlier calls have ended: their answers are not needed any more. */
+  firstOpen: number;
+  /** The answers to the calls from number `base` on. An array, because a Map would cost more than the command. */
+  answers: (KeptAnswer | undefined)[];
+  base: number;
+}
+
+/**
+ * What to do with a call: apply it, repeat its answer because it has taken effect before, or refuse it because its
+ * session was forgotten, and with it whether the call has taken effect.
+ */
+export type Verdict = 'apply' | 'expired' | KeptAnswer;
+
+/** Stands for the answer to a call that the client no longer waits for. */
+const NO_ANSWER: KeptAnswer = { firstIndex: 0, count: 0, results: null };
+const NO_BYTES = new Uint8Array(0);
+
+export class Sessions {
+  /** By log index of the entry that opened the session, the least recently used first. */
+  readonly #sessions = new Map<number, Session>();
+  #lastUsed: Session | null = null;
+  #tableBytes = 0;
+  #resultsBytes = 0;
+  #lastKept: Uint8Array = NO_BYTES;
+
+  get size(): number {
+    return this.#sessions.size;
+  }
+
+  open(index: number, key: number): void {
+    this.#sessions.set(index, { key, firstOpen: 1, answers: [], base: 1 });
+    this.#lastUsed = null;
+    this.#shrink();
+  }
+
+  /** Decides about the call that `header` numbers. After `apply`, the caller must call `applied`. */
+  begin({ session: number, key, sequence, firstOpen, count }: SessionHeader): Verdict {
+    const session = this.#sessions.get(number);
+    if (session === undefined || session.key !== key) return 'expired';
+    if (session !== this.#lastUsed) {
+      this.#lastUsed = session;
+      this.#sessions.delete(number);
+      this.#sessions.set(number, session);
+    }
+    if (sequence < session.firstOpen) return NO_ANSWER;
+    const answer = session.answers[sequence - session.base];
+    if (answer !== undefined) return answer.count === count ? answer : NO_ANSWER;
+    this.#forget(session, firstOpen);
+    return sequence - session.base < MAX_SPAN ? 'apply' : 'expired';
+  }
+
+  /** The results of the call are the bytes of `results` from `start` to `end`. */
+  applied(header: SessionHeader, firstIndex: number, results: Buffer, start = 0, end = results.length): void {
+    const { session: number, sequence, count } = header;
+    const session = this.#sessions.get(number);
+    if (session === undefined) return;
+    let kept: Uint8Array | null = null;
+    if (end - start <= MAX_KEPT_ANSWER_BYTES) kept = this.#keep(results, start, end);
+    // The commands of a call may have different callers: none loses its result because of the others.
+    else if (count > 1)
+      kept = this.#keep(withoutLargeResults(results.subarray(start, end), count, MAX_KEPT_ANSWER_BYTES));
+    this.#add(session, sequence - session.base, { firstIndex, count, results: kept });
+    if (this.#tableBytes > MAX_TABLE_BYTES) this.#shrink();
+  }
+
+  /** Yields the table in pieces: the number of sessions, then each session, followed by its answers. */
+  *snapshot(): Generator<Uint8Array, void> {
+    const size = new ByteWriter(4);
+    size.u32(this.#sessions.size);
+    yield size.written();
+    for (const [number, { key, firstOpen, base, answers }] of this.#sessions) {
+      const head = new ByteWriter(32);
+      head.u64(number);
+      head.u32(key);
+      head.u64(firstOpen);
+      head.u64(base);
+      head.u32(answers.filter((answer) => answer !== undefined).length);
+      yield head.written();
+      for (const [position, answer] of answers.entries()) {
+        if (answer !== undefined) yield encodeAnswer(position, answer);
+      }
+    }
+  }
+
+  /** Fills a new table with the pieces of another one. From then on, both decide alike about every call. */
+  restore(pieces: PieceReader): void {
+    const next = (): ByteReader => new ByteReader(pieces.next() ?? NO_BYTES);
+    const count = next().u32();
+    while (this.#sessions.size < count) {
+      const head = next();
+      const number = head.u64();
+      const session: Session = { key: head.u32(), firstOpen: head.u64(), base: head.u64(), answers: [] };
+      if (count > MAX_SESSIONS || this.#sessions.has(number) || session.base > session.firstOpen) throw damaged();
+      this.#sessions.set(number, session);
+      for (let left = head.u32(); left > 0; left--) {
+        const { position, answer } = decodeAnswer(next());
+        if (position < session.answers.length || position >= MAX_SPAN) throw damaged();
+        const { results } = answer;
+        this.#add(session, position, { ...answer, results: results === null ? null : this.#keep(results) });
+      }
+      if (this.#tableBytes > MAX_TABLE_BYTES) throw damaged();
+    }
+  }
+
+  #add(session: Session, position: number, answer: KeptAnswer): void {
+    this.#tableBytes += ANSWER_BYTES + SLOT_BYTES * Math.max(0, position + 1 - session.answers.length);
+    while (session.answers.length < position) session.answers.push(undefined);
+    session.answers[position] = answer;
+    this.#resultsBytes += answer.results?.length ?? 0;
+    if (this.#resultsBytes > MAX_RESULTS_BYTES) this.#dropResults();
+  }
+
+  /** Copies results. Successive calls often have equal short results, such as OK, and can share the copy. */
+  #keep(results: Uint8Array, start = 0, end = results.length): Uint8Array {
+    const last = this.#lastKept;
+    let equal = end - start === last.length && last.length <= MAX_SHARED_BYTES;
+    for (let at = 0; equal && at < last.length; at++) equal = results[start + at] === last[at];
+    if (!equal) this.#lastKept = new Uint8Array(results.subarray(start, end)); // a Buffer would keep 8 KiB of a pool
+    return this.#lastKept;
+  }
+
+  #shrink(): void {
+    while (this.#sessions.size > MAX_SESSIONS || (this.#tableBytes > MAX_TABLE_BYTES && this.#sessions.size > 0)) {
+      const [oldest, session] = this.#sessions.entries().next().value as [number, Session];
+      this.#forget(session, Number.POSITIVE_INFINITY);
+      this.#sessions.delete(oldest);
+      this.#lastUsed = null;
+    }
+  }
+
+  /** Drops results until a quarter of their memory is free, so that this is seldom needed. */
+  #dropResults(): void {
+    for (const { answers } of this.#sessions.values()) {
+      for (const answer of answers) {
+        if (answer === undefined || answer.results === null) continue;
+        this.#resultsBytes -= answer.results.length;
+        answer.results = null;
+        if (this.#resultsBytes <= (MAX_RESULTS_BYTES * 3) / 4) return;
+      }
+    }
+  }
+
+  /** Forget the answers to all calls before `firstOpen`. */
+  #forget(session: Session, firstOpen: number): void {
+    if (firstOpen <= session.firstOpen) return;
+    const { answers, base } = session;
+    const end = Math.min(firstOpen - base, answers.length);
+    for (let position = session.firstOpen - base; position < end; position++) {
+      const answer = answers[position];
+      if (answer === undefined) continue;
+      this.#tableBytes -= ANSWER_BYTES;
+      this.#resultsBytes -= answer.results?.length ?? 0;
+      answers[position] = undefined;
+    }
+    session.firstOpen = firstOpen;
+    if (end < answers.length && end < COMPACT_AFTER) return;
+    session.answers = answers.slice(end);
+    this.#tableBytes -= SLOT_BYTES * end;
+    session.base = end < answers.length ? base + end : firstOpen;
+  }
+}
+
+function encodeAnswer(position: number, { firstIndex, count, results }: KeptAnswer): Uint8Array {
+  const writer = new ByteWriter(32 + (results?.length ?? 0));
+  writer.u32(position);
+  writer.u64(firstIndex);
+  writer.u32(count);
+  writer.u8(results === null ? 0 : 1);
+  writer.raw(results ?? NO_BYTES);
+  return writer.written();
+}
+
+function decodeAnswer(reader: ByteReader): { readonly position: number; readonly answer: KeptAnswer } {
+  const position = reader.u32();
+  const firstIndex = reader.u64();
+  const count = reader.u32();
+  return { position, answer: { firstIndex, count, results: reader.flag() ? reader.rest() : null } };
+}
+
+const damaged = (): Error => new Error('the snapshot has an impossible table of sessions');

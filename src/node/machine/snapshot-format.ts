@@ -1,0 +1,137 @@
+/**
+ * Format of a snapshot: a `u8` version, then pieces, each as a `u32` length (little-endian) and its bytes, then END in
+ * place of a length. These bytes are cut into blocks of BLOCK_BYTES; the last block is shorter. The last four bytes of
+ * each block are the CRC32 of everything before them, so that missing, swapped and damaged blocks are noticed.
+ */
+import { types } from 'node:util';
+import { crc32 } from 'node:zlib';
+import { u32At } from '../../wire/byte-reader.ts';
+
+export const BLOCK_BYTES = 256 * 1024;
+const VERSION = 2;
+const LENGTH_BYTES = 4;
+const CHECKSUM_BYTES = 4;
+const MAX_PIECE_BYTES = 1024 * 1024 * 1024;
+const END = 0xffff_ffff;
+const NO_BYTES = new Uint8Array(0);
+
+/** Encodes pieces as blocks. Each piece is copied before the next is asked for. Every block has its own memory. */
+export function* encodeBlocks(pieces: Iterable<Uint8Array>): Generator<Uint8Array<ArrayBuffer>, void> {
+  const writer = new BlockWriter();
+  for (const part of encode(pieces)) {
+    for (let done = writer.add(part, 0); done < part.byteLength; done += writer.add(part, done)) yield writer.take();
+  }
+  yield writer.take();
+}
+
+function* encode(pieces: Iterable<Uint8Array>): Generator<Uint8Array, void> {
+  const length = Buffer.alloc(LENGTH_BYTES);
+  yield Uint8Array.of(VERSION);
+  for (const piece of pieces) {
+    if (!types.isUint8Array(piece)) throw new Error('a piece of the snapshot is not a Uint8Array');
+    const { byteLength } = piece;
+    if (byteLength > MAX_PIECE_BYTES)
+      throw new Error(`a piece has ${byteLength} bytes; the limit is ${MAX_PIECE_BYTES}`);
+    length.writeUInt32LE(byteLength);
+    yield length;
+    yield piece;
+  }
+  length.writeUInt32LE(END);
+  yield length;
+}
+
+class BlockWriter {
+  #block = Buffer.allocUnsafeSlow(BLOCK_BYTES);
+  #end = 0;
+  #checksum = 0;
+
+  /** Adds the bytes from `start` on, as far as there is room. Returns their number. */
+  add(bytes: Uint8Array, start: number): number {
+    const count = Math.min(bytes.byteLength - start, BLOCK_BYTES - CHECKSUM_BYTES - this.#end);
+    this.#block.set(count === bytes.byteLength ? bytes : bytes.subarray(start, start + count), this.#end);
+    this.#end += count;
+    return count;
+  }
+
+  take(): Uint8Array<ArrayBuffer> {
+    const block = this.#block;
+    const end = this.#end;
+    this.#checksum = crc32(block.subarray(0, end), this.#checksum);
+    block.writeUInt32LE(this.#checksum, end);
+    this.#block = Buffer.allocUnsafeSlow(BLOCK_BYTES);
+    this.#end = 0;
+    return block.subarray(0, end + CHECKSUM_BYTES);
+  }
+}
+
+/** Reads the pieces from blocks. Checks each block before it is used, and allocates no more than has arrived. */
+export class PieceReader {
+  readonly #blocks: Iterator<Uint8Array>;
+  /** The current block without its checksum. */
+  #block: Uint8Array = NO_BYTES;
+  #offset = 0;
+  #checksum = 0;
+  #isAtEnd = false;
+
+  constructor(blocks: Iterable<Uint8Array>) {
+    this.#blocks = blocks[Symbol.iterator]();
+    const version = this.#take(1)[0];
+    if (version !== VERSION) throw new Error(`the snapshot has format ${version}; this program reads ${VERSION}`);
+  }
+
+  /** Returns the next piece, or null after the last one. */
+  next(): Uint8Array | null {
+    if (this.#isAtEnd) return null;
+    const length = u32At(this.#take(LENGTH_BYTES), 0);
+    this.#isAtEnd = length === END;
+    if (this.#isAtEnd) return null;
+    if (length > MAX_PIECE_BYTES) throw damaged('a piece is too long');
+    return this.#take(length);
+  }
+
+  *rest(): Generator<Uint8Array, void> {
+    for (let piece = this.next(); piece !== null; piece = this.next()) yield piece;
+  }
+
+  /** Throws if a piece has not been read, or if anything follows the last one. */
+  end(): void {
+    if (this.next() !== null) throw new Error('a piece of the snapshot was not read');
+    if (this.#offset < this.#block.length || this.#blocks.next().done !== true) throw damaged('bytes follow its end');
+  }
+
+  #take(length: number): Uint8Array {
+    const start = this.#offset;
+    if (length <= this.#block.length - start) {
+      this.#offset += length;
+      return this.#block.subarray(start, this.#offset);
+    }
+    const parts: Uint8Array[] = [];
+    for (let missing = length; missing > 0; ) {
+      if (this.#offset === this.#block.length) this.#nextBlock();
+      const part = this.#block.subarray(this.#offset, this.#offset + missing);
+      parts.push(part);
+      this.#offset += part.length;
+      missing -= part.length;
+    }
+    const joined = new Uint8Array(length);
+    let end = 0;
+    for (const part of parts) {
+      joined.set(part, end);
+      end += part.length;
+    }
+    return joined;
+  }
+
+  #nextBlock(): void {
+    const { done, value } = this.#blocks.next();
+    if (done === true) throw damaged('it ends too early');
+    const end = value.length - CHECKSUM_BYTES;
+    if (end <= 0 || value.length > BLOCK_BYTES) throw damaged(`a block has ${value.length} bytes`);
+    this.#block = new Uint8Array(value.buffer, value.byteOffset, end);
+    this.#offset = 0;
+    this.#checksum = crc32(this.#block, this.#checksum);
+    if (this.#checksum !== u32At(value, end)) throw damaged('a checksum does not match');
+  }
+}
+
+const damaged = (why: string): Error => new Error(`the snapshot is damaged: ${why}`);

@@ -1,0 +1,169 @@
+/** Messages between the host and the state machine's thread. Their buffer is moved to the other thread, not copied. */
+import type { Batch, Configuration, TimerFigures } from '../../core/types.ts';
+import { batchBody } from '../../wire/batch/batch.ts';
+import type { BlockSource } from './block-feed.ts';
+import type { Checkpoint } from './checkpoint.ts';
+import type { Program } from './code.ts';
+import type { ThrownError } from './thrown-errors.ts';
+
+export interface MachineBatch {
+  readonly firstIndex: number;
+  readonly term: number;
+  readonly timestampMillis: number;
+  readonly count: number;
+  /** The encoded entries; null for a batch without commands, such as a no-op or a configuration. */
+  readonly section: Uint8Array | null;
+  readonly wantsResults: boolean;
+  /** Indexes of entries that are not to be applied. Their result is an error. */
+  readonly skipped?: readonly number[] | undefined;
+  /** The members that this batch names, if it is a configuration. */
+  readonly configuration?: Configuration | undefined;
+}
+
+export const machineBatch = (
+  { kind, bytes, firstIndex, term, timestampMillis, count, configuration }: Batch,
+  wantsResults: boolean,
+  skipped?: readonly number[],
+): MachineBatch => ({
+  firstIndex,
+  term,
+  timestampMillis,
+  count,
+  section: kind === 'command' ? batchBody(bytes) : null,
+  wantsResults,
+  skipped,
+  configuration,
+});
+
+export interface PlacedBatch extends Omit<MachineBatch, 'section' | 'configuration'> {
+  /** Bytes of this batch's commands, in a buffer shared with other batches. Null if it has none, as in a no-op. */
+  readonly sectionBytes: number | null;
+}
+
+export interface LoadTask {
+  readonly kind: 'load';
+  readonly run: number;
+  readonly program: Program;
+  /** URL of the module that the worker was started with. */
+  readonly home: string;
+  readonly options: unknown;
+  /** True if the thread is to get less processor time than others. */
+  readonly isBackground: boolean;
+  /** Shared memory where the thread records which command or query it is working on. */
+  readonly crashLocation: SharedArrayBuffer;
+  /** Shared memory where the thread shows how much memory the state needs. */
+  readonly gauge: SharedArrayBuffer;
+}
+
+export interface ApplyTask {
+  readonly kind: 'apply';
+  /** Number of this task, at least 1. After a crash, it shows which task was running. */
+  readonly run: number;
+  readonly batches: readonly PlacedBatch[];
+  readonly bytes: Uint8Array;
+}
+
+export interface ReadTask {
+  readonly kind: 'read';
+  readonly run: number;
+  readonly minimumIndex: number;
+  readonly queries: readonly Uint8Array[];
+}
+
+/** Asks for the next block of a snapshot. */
+export interface SnapshotTask {
+  readonly kind: 'snapshot';
+  readonly run: number;
+  /** Number of the task that asked for the first block. The snapshot begins if this is `run`. */
+  readonly firstRun: number;
+}
+
+export interface RestoreTask {
+  readonly kind: 'restore';
+  readonly run: number;
+  /** Index of the last log entry whose effects the snapshot contains. */
+  readonly index: number;
+  readonly source: BlockSource;
+}
+
+/** Loads other code, and hands the state over to it. Its outcome is a `LoadOutcome`. Must not overlap with an `ApplyTask`. */
+export interface SwapTask {
+  readonly kind: 'swap';
+  readonly run: number;
+  /** Index of the log entry that orders this; 0 before the first one. */
+  readonly index: number;
+  readonly program: Program;
+  readonly home: string;
+  readonly options: unknown;
+  /** True if no command has come yet, so that the new state machine begins in its own initial state. */
+  readonly isFirst: boolean;
+}
+
+/** Asks for a garbage collection, after which the thread shows how much memory the state needs now. */
+interface CollectTask {
+  readonly kind: 'collect';
+  readonly run: number;
+}
+
+interface CheckpointTask {
+  readonly kind: 'checkpoint';
+  readonly run: number;
+}
+
+export type Task =
+  | LoadTask
+  | ApplyTask
+  | ReadTask
+  | SnapshotTask
+  | RestoreTask
+  | SwapTask
+  | CollectTask
+  | CheckpointTask;
+
+/** An `ApplyOutcome` on its way to the host. */
+export type PackedResults = [
+  bytes: ArrayBuffer,
+  checkpoint: Checkpoint | null,
+  thrown: readonly ThrownError[] | null,
+  changedLogs: string | null,
+  timers: TimerFigures | null,
+  ...sectionBytes: (number | null)[],
+];
+
+/**
+ * The outcome of a task, or what the thread has thrown; it then takes no more tasks. Results carry no number: they belong
+ * to the oldest unanswered `ApplyTask`.
+ */
+export type Reply =
+  | PackedResults
+  | { readonly run: number; readonly outcome: unknown; readonly moved?: ArrayBuffer | undefined }
+  | { readonly error: unknown };
+
+export interface LoadOutcome {
+  /** Why the module has no usable state machine; null if it is loaded. */
+  readonly refusal: string | null;
+  readonly canSnapshot: boolean;
+  readonly hasLogs: boolean;
+}
+
+/** The results of all batches, joined in `bytes`. `sectionBytes[i]`: size of the results of batch i; null if none. */
+export interface ApplyOutcome {
+  readonly bytes: Uint8Array<ArrayBuffer>;
+  readonly sectionBytes: readonly (number | null)[];
+  /** The newest checkpoint, if one was due. */
+  readonly checkpoint: Checkpoint | null;
+  readonly thrown: readonly ThrownError[];
+  /** See `StateMachine.takeChangedLogs`. */
+  readonly changedLogs: string | null;
+  readonly timers: TimerFigures | null;
+}
+
+/** The answers to the first `count` queries of a `ReadTask`, at least one. The caller must resend the other queries. */
+export interface ReadOutcome {
+  readonly count: number;
+  readonly bytes: Uint8Array<ArrayBuffer>;
+  readonly thrown: readonly ThrownError[];
+}
+
+/** The next block of a snapshot, null after the last one; or why there is none. */
+export type SnapshotOutcome = { readonly block: Uint8Array<ArrayBuffer> | null } | { readonly failure: string };

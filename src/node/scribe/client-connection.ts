@@ -1,0 +1,89 @@
+/**
+ * A scribe's side of the client protocol, one instance per client link. Reports the scribe's status, stores objects and
+ * packs, and sends them. Refuses what only workers can do.
+ */
+
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import type { Link, LinkHandlers } from '../../net/links/transport/transport.ts';
+import { answerRequests } from '../../net/rpc/serve.ts';
+import type { DiskTimes } from '../../net/status/status.ts';
+import type { DiskProbe } from '../../storage/disk-probe.ts';
+import type { Settings } from '../../wire/batch/settings.ts';
+import { type ClientReply, type ClientRequest, encodeReply } from '../../wire/client-protocol.ts';
+import { isAboutObjects } from '../../wire/object-protocol.ts';
+import { isAboutPacks } from '../../wire/packs/protocol.ts';
+import { PROTOCOL_MAX, replyIn } from '../../wire/protocols.ts';
+import { MAX_BLOCK_REQUESTS, SNAPSHOT_BLOCK_BYTES } from '../../wire/snapshot.ts';
+import type { ObjectService } from './objects/service.ts';
+import type { PackService } from './packs/service.ts';
+
+/** If more bytes than this wait to be sent to a client, it gets no blocks: a full send queue closes the link. */
+const MAX_ANSWERS_BYTES = MAX_BLOCK_REQUESTS * SNAPSHOT_BLOCK_BYTES;
+
+export interface ScribeBackend {
+  /** Serves this link alone. */
+  readonly objects: Pick<ObjectService, 'call' | 'close'>;
+  readonly packs: Pick<PackService, 'call' | 'close'>;
+  status(): object;
+  measureDisk(): Promise<DiskTimes>;
+  probeDisk(): Promise<DiskProbe>;
+  /** See `SettingsLease.override`. */
+  override(settings: Settings, leaseMillis: number): Settings;
+}
+
+export function openClientConnection(link: Link, backend: ScribeBackend, protocol = PROTOCOL_MAX): LinkHandlers {
+  const { objects, packs, status, measureDisk, probeDisk, override } = backend;
+  /** Number of unanswered requests that wait for the disk. */
+  let outstanding = 0;
+
+  const answer = (reply: ClientReply): void => void link.send(encodeReply(replyIn(protocol, reply)));
+  const refuse = (request: number, error: unknown): void => {
+    const typed = isScriptoriumError(error)
+      ? error
+      : new ScriptoriumError('IO_ERROR', String(error), { outcome: 'unknown' });
+    const { code, outcome, message } = typed;
+    answer({ kind: 'failure', request, code, outcome, message, leader: null });
+  };
+  const answerLater = (request: number, work: () => Promise<ClientReply>): void => {
+    if (outstanding >= MAX_BLOCK_REQUESTS || link.outboxBytes > MAX_ANSWERS_BYTES) {
+      refuse(request, new ScriptoriumError('OVERLOADED', `${outstanding} requests are unanswered on this link`));
+      return;
+    }
+    outstanding++;
+    work()
+      .finally(() => outstanding--)
+      .then(answer, (error: unknown) => refuse(request, error));
+  };
+
+  const handle = (message: ClientRequest): void => {
+    const { request } = message;
+    switch (message.kind) {
+      case 'status':
+        answer({ kind: 'statusReply', request, status: status() });
+        break;
+      case 'measureDisk':
+        answerLater(request, async () => ({ kind: 'statusReply', request, status: await measureDisk() }));
+        break;
+      case 'probeDisk':
+        answerLater(request, async () => ({ kind: 'statusReply', request, status: await probeDisk() }));
+        break;
+      case 'override':
+        answerLater(request, async () => ({
+          kind: 'statusReply',
+          request,
+          status: override(message.settings, message.leaseMillis),
+        }));
+        break;
+      default:
+        if (isAboutPacks(message)) answerLater(request, async () => ({ ...(await packs.call(message)), request }));
+        else if (isAboutObjects(message))
+          answerLater(request, async () => ({ ...(await objects.call(message)), request }));
+        else refuse(request, new ScriptoriumError('NOT_LEADER', 'this is a scribe; ask a worker'));
+    }
+  };
+
+  return answerRequests(link, protocol, handle, () => {
+    objects.close();
+    packs.close();
+  });
+}

@@ -1,0 +1,50 @@
+/** Runs `probe-disk` on the disk of a running scribe, in a folder beside its journal. */
+import { mkdir, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { ScriptoriumError } from '../../base/errors.ts';
+import { type DiskProbe, probeDisk } from '../../storage/disk-probe.ts';
+import { cannotMake } from '../../storage/file-errors.ts';
+import { freeBytes } from '../../storage/free-space.ts';
+
+const FOLDER = 'probe-disk';
+const WRITES = 20;
+/** The probe's file has 64 MiB. The log must not run out of space for it. */
+const MIN_FREE_BYTES = 256 * 1024 * 1024;
+
+export class DiskProber {
+  readonly #directory: string;
+  readonly #folder: string;
+  /** Those who ask meanwhile share it: two probes would measure each other. */
+  #work: Promise<DiskProbe> | null = null;
+
+  constructor(directory: string) {
+    this.#directory = directory;
+    this.#folder = join(directory, FOLDER);
+  }
+
+  /** Removes what a probe has left, also one of a scribe that was killed. The directory must be locked. */
+  async clean(): Promise<void> {
+    await rm(this.#folder, { recursive: true, force: true }).catch(() => {}); // the next probe tries again
+  }
+
+  /** Rejects with NO_SPACE, READ_ONLY or BAD_OPTION if the scribe cannot write beside its journal. */
+  probe(): Promise<DiskProbe> {
+    this.#work ??= this.#run().finally(() => {
+      this.#work = null;
+    });
+    return this.#work;
+  }
+
+  async #run(): Promise<DiskProbe> {
+    if (((await freeBytes(this.#directory)) ?? MIN_FREE_BYTES) < MIN_FREE_BYTES)
+      throw new ScriptoriumError('NO_SPACE', 'the disk was not measured, as less than 256 MiB are free; make room');
+    try {
+      await mkdir(this.#folder, { recursive: true, mode: 0o700 }).catch((cause: unknown) => {
+        throw cannotMake(this.#folder, cause);
+      });
+      return await probeDisk(this.#folder, WRITES);
+    } finally {
+      await this.clean();
+    }
+  }
+}

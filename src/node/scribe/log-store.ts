@@ -1,0 +1,128 @@
+/** Stores the log of one scribe in a journal on disk. The simulator replaces this store with a simulated disk. */
+
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import type { Persist, ReadLog, ScribeStart } from '../../core/effects.ts';
+import {
+  type Batch,
+  type FoundConfiguration,
+  type Index,
+  lastIndex,
+  type SnapshotBase,
+  type Term,
+} from '../../core/types.ts';
+import type { Journal } from '../../storage/journal.ts';
+import { CLUSTER_GROUP } from '../../storage/journal-types.ts';
+import { decodeBatches } from '../../wire/batch/batch.ts';
+import { APPEND_HEAD_BYTES } from '../../wire/lane-frames.ts';
+import { LogSizes } from './retention/log-sizes.ts';
+import type { FreeSpace } from './space-queue.ts';
+
+/** The first and the last index of consecutive log entries. */
+export interface IndexRange {
+  readonly from: Index;
+  readonly to: Index;
+}
+
+export interface LogStore extends FreeSpace {
+  /** Write one record and return its number. Records become durable in order. Throws as `Journal.append` does. */
+  write(persist: Persist): number;
+  /** Write a good copy of a damaged log batch and return the copy's record number. Throws as `Journal.repair` does. */
+  repair(batch: Batch): number;
+  /** Read durable batches from the log. `done` is called later. If the read failed, it gets an empty list. */
+  read(request: ReadLog, done: (batches: readonly Batch[]) => void): void;
+  /** The log entries that cannot be read from the disk now (R29). */
+  damage(): readonly IndexRange[];
+}
+
+export class JournalStore implements LogStore {
+  readonly sizes: LogSizes;
+  headroomBytes = 0;
+  readonly #journal: Journal;
+
+  constructor(journal: Journal) {
+    const { logStart, tail, bytes } = journal.group(CLUSTER_GROUP);
+    this.#journal = journal;
+    this.sizes = new LogSizes(logStart.index, tail.index, bytes);
+  }
+
+  write(persist: Persist): number {
+    const ticket = this.#write(persist);
+    if (persist.kind === 'append') this.sizes.appended(lastIndex(persist.batch), persist.batch.bytes.length);
+    else if (persist.kind === 'truncateSuffix') this.sizes.truncatedFrom(persist.from);
+    else if (persist.kind === 'truncatePrefix') this.sizes.droppedThrough(persist.through.index);
+    return ticket;
+  }
+
+  #write(persist: Persist): number {
+    switch (persist.kind) {
+      case 'append':
+        return this.#journal.append(persist.batch.bytes);
+      case 'hardState':
+        return this.#journal.saveHardState(CLUSTER_GROUP, persist.hardState);
+      case 'truncateSuffix':
+        return this.#journal.truncateSuffix(CLUSTER_GROUP, persist.from);
+      case 'truncatePrefix':
+        return this.#journal.truncatePrefix(CLUSTER_GROUP, persist.through.index, persist.through.term);
+      case 'commitHint':
+        return this.#journal.saveCommitHint(CLUSTER_GROUP, persist.commit);
+    }
+  }
+
+  /** Writes the batches of an append that ends with entry `tail`. Returns and throws as `Journal.appendReceived` does. */
+  writeFrame(frame: Uint8Array, tail: Index, commit: Index, term: Term): number {
+    const ticket = this.#journal.appendReceived(frame, APPEND_HEAD_BYTES, this.headroomBytes, commit, term);
+    if (ticket !== 0) this.sizes.appended(tail, frame.length - APPEND_HEAD_BYTES);
+    return ticket;
+  }
+
+  repair(batch: Batch): number {
+    return this.#journal.repair(batch.bytes);
+  }
+
+  read({ from, to, maxBytes }: ReadLog, done: (batches: readonly Batch[]) => void): void {
+    this.#journal.read(CLUSTER_GROUP, from, maxBytes).then(
+      (bytes) => done(decodeBatches(bytes).filter((batch) => batch.firstIndex + batch.count - 1 <= to)),
+      () => done([]),
+    );
+  }
+
+  damage(): readonly IndexRange[] {
+    return this.#journal.damage().filter(({ group }) => group === CLUSTER_GROUP);
+  }
+
+  admits(batches: number, bytes: number): boolean {
+    return this.#journal.admits(batches, bytes);
+  }
+
+  stats(): { readonly noSpace: boolean } {
+    return this.#journal.stats();
+  }
+}
+
+/** Reads a scribe's state from its journal at startup. The configurations tell whether the scribe is a member (R26). */
+export async function recoverLog(journal: Journal, snapshot: SnapshotBase | null): Promise<ScribeStart> {
+  const { logStart, tail, hardState, termRuns, commitHint: commit, configurations } = journal.group(CLUSTER_GROUP);
+  const found: FoundConfiguration[] = [];
+  for (const index of configurations) {
+    const term = termRuns.findLast(({ firstIndex }) => firstIndex <= index)?.term ?? 0;
+    found.push({ id: { index, term }, configuration: await readConfiguration(journal, index) });
+  }
+  const { scribeId, storageUuid } = journal.identity;
+  return { scribeId, storageUuid, snapshot, hardState, logStart, tail, termRuns, commit, configurations: found };
+}
+
+/** Read a cluster configuration from the log. Returns null if it is damaged: another scribe then sends a copy (R29). */
+async function readConfiguration(journal: Journal, index: Index): Promise<FoundConfiguration['configuration']> {
+  try {
+    const [batch] = decodeBatches(await journal.read(CLUSTER_GROUP, index, 1));
+    return batch?.configuration ?? null;
+  } catch (error) {
+    // The journal has verified the checksum, so these bytes are what was written.
+    if (isScriptoriumError(error) && error.code === 'BAD_BATCH') {
+      const why = `a newer version has written the configuration at entry ${index}; start that version on this directory`;
+      throw new ScriptoriumError('UNSUPPORTED_FORMAT', why, { cause: error });
+    }
+    if (!new JournalStore(journal).damage().some(({ from, to }) => from <= index && index <= to)) throw error;
+    return null;
+  }
+}

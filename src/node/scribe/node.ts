@@ -1,0 +1,479 @@
+/** A complete scribe: its journal, its protocol machine and its links, started and stopped together. */
+
+import { systemClock } from '../../base/clock.ts';
+import { silentLogger } from '../../base/log.ts';
+import { checkServerRuntime } from '../../base/runtime.ts';
+import { isNonVoter, membersOf } from '../../core/quorum.ts';
+import { scribeTiming } from '../../core/timing.ts';
+import { addressOf } from '../../net/address.ts';
+import { Links } from '../../net/links/links.ts';
+import { selectTransport } from '../../net/links/transport/select.ts';
+import type { Listener } from '../../net/links/transport/transport.ts';
+import { openServerSecurity } from '../../net/rpc/server-options.ts';
+import { SettingsLease } from '../../net/rpc/settings.ts';
+import type { OpenedSecurity, SharingSecurity } from '../../net/security.ts';
+import { hostStatus } from '../../net/status/process-status.ts';
+import type { ScribeStatus } from '../../net/status/status.ts';
+import { deviceOf } from '../../storage/device.ts';
+import { freeBytes } from '../../storage/free-space.ts';
+import { Journal, type RecoveryReport } from '../../storage/journal.ts';
+import { CLUSTER_GROUP, type JournalOptions } from '../../storage/journal-types.ts';
+import { ObjectStore } from '../../storage/objects/object-store.ts';
+import { PackFiles } from '../../storage/packs/pack-files.ts';
+import { retry } from '../../storage/retry.ts';
+import { assertFinished } from '../../storage/unfinished-restore.ts';
+import { openClientConnection } from './client-connection.ts';
+import { DiskProber } from './disk-prober.ts';
+import { DiskTimer } from './disk-timer.ts';
+import { ScribeDriver } from './driver.ts';
+import { KnownWorkers } from './known-workers.ts';
+import { JournalStore, recoverLog } from './log-store.ts';
+import { ScribeMetrics } from './metrics.ts';
+import { Intake } from './objects/intake.ts';
+import { Mender } from './objects/mender.ts';
+import { ObjectService } from './objects/service.ts';
+import { checkScribeOptions, type ScribeNodeOptions } from './options.ts';
+import { coldByLog } from './packs/cold.ts';
+import { PackKeeper } from './packs/keeper.ts';
+import { PackMender } from './packs/mender.ts';
+import { PackService } from './packs/service.ts';
+import { ArchiveMark } from './retention/archive-mark.ts';
+import { Holds } from './retention/holds.ts';
+import { LogStart } from './retention/log-start.ts';
+import { WorkerSearch } from './worker-search.ts';
+
+/** A scribe in this process: it keeps a copy of the log in one directory, and votes in elections. */
+export class ScribeNode {
+  /** `host:port` on which this scribe listens. */
+  readonly address: string;
+  readonly #reachedAt: string;
+  readonly #zone: string | undefined;
+  /** What recovery found in the directory. */
+  readonly report: RecoveryReport;
+  /** @internal */
+  readonly metrics: ScribeMetrics;
+  /** Resolves with the error when the journal has failed. The scribe acknowledges nothing after that (R30). */
+  readonly failed: Promise<unknown>;
+  readonly #journal: Journal;
+  readonly #links: Links;
+  readonly #listener: Listener;
+  readonly #driver: ScribeDriver;
+  readonly #objects: ObjectStore;
+  readonly #mender: Mender;
+  readonly #packs: PackKeeper;
+  readonly #packMender: PackMender;
+  readonly #logStart: LogStart;
+  readonly #timing: Pick<ScribeStatus, 'electionTimeoutMillis' | 'maxLeaseMillis'>;
+  readonly #search: WorkerSearch;
+  readonly #settings: SettingsLease;
+  readonly #device: string | null;
+  readonly #opened: OpenedSecurity;
+
+  private constructor(parts: {
+    directory: string;
+    journal: Journal;
+    links: Links;
+    listener: Listener;
+    driver: ScribeDriver;
+    objects: ObjectStore;
+    mender: Mender;
+    packs: PackKeeper;
+    packMender: PackMender;
+    logStart: LogStart;
+    settings: SettingsLease;
+    metrics: ScribeMetrics;
+    call(workers: readonly string[]): void;
+    failed: Promise<unknown>;
+    timing: Pick<ScribeStatus, 'electionTimeoutMillis' | 'maxLeaseMillis'>;
+    advertise: string | undefined;
+    zone: string | undefined;
+    opened: OpenedSecurity;
+  }) {
+    this.#journal = parts.journal;
+    this.#links = parts.links;
+    this.#listener = parts.listener;
+    this.#driver = parts.driver;
+    this.#objects = parts.objects;
+    this.#mender = parts.mender;
+    this.#packs = parts.packs;
+    this.#packMender = parts.packMender;
+    this.#logStart = parts.logStart;
+    this.#settings = parts.settings;
+    this.#device = deviceOf(parts.directory);
+    this.metrics = parts.metrics;
+    this.failed = parts.failed;
+    this.#timing = parts.timing;
+    this.report = parts.journal.report;
+    this.address = addressOf(parts.listener.host, parts.listener.port);
+    this.#reachedAt = parts.advertise ?? this.address;
+    const { clusterId, storageUuid } = parts.journal.identity;
+    this.#opened = parts.opened;
+    this.#zone = parts.zone;
+    this.#search = new WorkerSearch({
+      access: { clusterId, security: parts.opened.security },
+      storageUuid,
+      address: this.#reachedAt,
+      configuration: () => this.#driver.core.configuration,
+      isLed: () => this.#driver.core.leader !== null,
+      workers: () => this.#links.workers,
+      known: new KnownWorkers(parts.directory),
+      call: parts.call,
+    });
+  }
+
+  /**
+   * Locks the directory, recovers its log and listens.
+   * @example await ScribeNode.start({ directory: './data/a', host: '127.0.0.1', port: 7101 });
+   * @throws BAD_OPTION, BAD_CERTIFICATE, PORT_IN_USE, NOT_FORMATTED, WRONG_IDENTITY, LOCKED, CORRUPT, UNCERTAIN_TAIL,
+   * UNSUPPORTED_FORMAT, NO_DIRECT_IO, NO_SPACE, READ_ONLY, IO_ERROR, ADDRESS_UNAVAILABLE, NOT_BUILT.
+   */
+  static start(options: ScribeNodeOptions): Promise<ScribeNode>;
+  /** @internal */
+  static start(options: SharingSecurity<ScribeNodeOptions>): Promise<ScribeNode>;
+  static async start(options: SharingSecurity<ScribeNodeOptions>): Promise<ScribeNode> {
+    checkScribeOptions(options);
+    checkServerRuntime();
+    const opened = await openServerSecurity(options);
+    try {
+      return await ScribeNode.#start(options, opened);
+    } catch (error) {
+      opened.release();
+      throw error;
+    }
+  }
+
+  static async #start(options: SharingSecurity<ScribeNodeOptions>, opened: OpenedSecurity): Promise<ScribeNode> {
+    const log = options.logger ?? silentLogger;
+    // Reject bad options before any file or port is opened.
+    const { electionTimeoutMinMillis: electionTimeoutMillis, maxLeaseMillis } = scribeTiming(options, 0);
+    const transport = await selectTransport(options.transport ?? 'auto', opened.security);
+    const reachedAt = options.advertise ?? addressOf(options.host, options.port);
+    let fail: (error: unknown) => void = () => {};
+    const failed = new Promise<unknown>((resolve) => {
+      fail = resolve;
+    });
+    let driver: ScribeDriver | null = null;
+    let objects: ObjectStore | null = null;
+    let mender: Mender | null = null;
+    let packs: PackKeeper | null = null;
+    let packMender: PackMender | null = null;
+    const mendSoon = (): void => {
+      mender?.soon();
+      packMender?.soon();
+    };
+    let logStart: LogStart | null = null;
+    const metrics = new ScribeMetrics(options.directory, systemClock, log);
+    const holds = new Holds(systemClock);
+    const archive = new ArchiveMark(() => driver?.core.configuration.configuration, options.maxUnarchivedBytes);
+    const diskTimer = new DiskTimer(options.directory);
+    const journalOptions: JournalOptions = {
+      // Under full load, one snapshot frees about this many segments. A reused one needs no second flush and no zeros.
+      spareSegments: 16,
+      directory: options.directory,
+      ...(options.identity === undefined ? {} : { identity: options.identity }),
+      ...(options.allowBuffered === undefined ? {} : { allowBuffered: options.allowBuffered }),
+      ...options.writing,
+      onDurable: (ticket, micros) => {
+        metrics.syncs.record(micros);
+        driver?.durable(ticket, micros);
+        objects?.durable(ticket);
+        logStart?.durable();
+      },
+      onDamage: (range) => {
+        if (range.group !== CLUSTER_GROUP) {
+          log.error({ ...range }, 'a bundle or snapshot is damaged on this disk; it is asked of the other scribes');
+          metrics.history.note('fault', { detail: 'an object is damaged on its disk' });
+          objects?.damaged();
+          mender?.soon();
+          return;
+        }
+        log.error({ ...range }, 'a batch is damaged on this disk; it is asked of the other scribes');
+        metrics.history.note('fault', { detail: 'a batch is damaged on its disk' });
+        driver?.damaged(range);
+      },
+      onSpace: (shortage) => {
+        const why = shortage?.code === 'NO_SPACE' ? 'the disk is full' : 'no further file can be opened';
+        if (shortage === null) log.info({}, 'there is room for the log again');
+        else
+          log.error(
+            { error: shortage.message, code: shortage.code },
+            `${why}; soon nothing new is stored until there is room`,
+          );
+        metrics.history.note('fault', { detail: shortage === null ? 'there is room for the log again' : why });
+        void metrics.measureSpace();
+      },
+      onBlockedOnSpace: (shortage) => objects?.fail(shortage),
+      onWaiting: (reason) => log.warn({ reason }, 'waiting for the disk before the log is read'),
+      onFailure: (error) => {
+        log.error({ error: error.message, code: error.code }, 'the journal failed; this scribe is silent from now on');
+        metrics.history.note('fault', { detail: 'its journal failed' });
+        driver?.stop();
+        mender?.stop();
+        packMender?.stop();
+        objects?.fail(error);
+        fail(error);
+      },
+    };
+    assertFinished(options.directory);
+    const journal: Journal = await retry(() => Journal.open(journalOptions));
+    let node: ScribeNode | null = null;
+    let begun: Links | null = null;
+    try {
+      const { clusterId, scribeId, storageUuid } = journal.identity;
+      opened.security.credentials?.checkServes({ clusterId, role: 'scribe', id: scribeId });
+      const prober = new DiskProber(options.directory);
+      await prober.clean();
+      const settings = new SettingsLease({
+        names: ['maxBlockBytes', 'blocksInFlight'],
+        apply: (override) => journal.limitBlocks(override),
+        clock: systemClock,
+        log,
+      });
+      const store = await ObjectStore.open(journal);
+      objects = store;
+      store.damaged(); // found while the labels were read
+      const packFiles = await PackFiles.open(options.directory, clusterId);
+      await packFiles.recover();
+      const links = new Links({
+        transport,
+        security: opened.security,
+        clusterId,
+        identity: { role: 'scribe', id: scribeId, key: storageUuid, address: reachedAt },
+        log,
+        clock: systemClock,
+        configuration: () => driver?.core.configuration.configuration,
+        copyFrames: false, // no copy is needed here: the journal copies received batches at once
+        handlers: {
+          linkUp: (from, peer) => {
+            metrics.history.linkUp(from, peer);
+            driver?.step({ kind: 'linkUp', from, peer });
+            mendSoon();
+          },
+          linkDown: (from) => {
+            metrics.history.linkDown(from);
+            holds.left(from);
+            driver?.step({ kind: 'linkDown', from });
+            if (driver?.core.leader === null) metrics.readiness.forget();
+          },
+          takes: (from, frame) => driver?.takes(from, frame) === true,
+          message: (from, message) => {
+            driver?.step({ kind: 'message', from, message });
+            if (driver !== null) metrics.heard(driver.core);
+            packs?.heardLog();
+            if (message.kind === 'read') holds.reads(from, message.prev.index);
+            if (message.kind === 'readReply' && message.outcome === 'gone') mender?.soon();
+            if (message.kind === 'configurationNotice' && driver?.core.standing === 'unsure') mendSoon();
+          },
+          moving: (from) => driver?.step({ kind: 'moving', from }),
+          client: (link, _client, protocol) =>
+            openClientConnection(
+              link,
+              {
+                objects: new ObjectService(intake, () => mender?.soon(), holds),
+                packs: new PackService(keeper, () => packMender?.soon(), archive.hear),
+                status: () => node?.status() ?? {},
+                measureDisk: () => diskTimer.measure(),
+                probeDisk: () => prober.probe(),
+                override: (...wanted) => settings.override(...wanted),
+              },
+              protocol,
+            ),
+        },
+      });
+      begun = links;
+      let peers: ReadonlySet<string> = new Set();
+      let called: readonly string[] = [];
+      const wantLinks = (): void => links.want(new Set([...peers, ...called]));
+      const logStore = new JournalStore(journal);
+      // The log is of no use without the code and the packs that it names. So a new scribe has them before it tells the leader
+      // that it has the log: once it is a voter, the scribes that it replaces may go.
+      const isJoining = (): boolean => driver !== null && isNonVoter(driver.core.peers.configuration, storageUuid);
+      const awaitsCopies = (): boolean =>
+        (mender?.hasBundles === false || packMender?.hasCaughtUp === false) && isJoining();
+      driver = new ScribeDriver({
+        store: logStore,
+        start: await recoverLog(journal, store.atStart(journal.group(CLUSTER_GROUP).logStart.index)),
+        timing: scribeTiming(options, journal.group(CLUSTER_GROUP).hardState.term),
+        clock: systemClock,
+        send: (to, message) => {
+          if (message.kind !== 'appendReply' || !awaitsCopies()) return links.send(to, message);
+          mendSoon();
+          return true;
+        },
+        frames: {
+          store: logStore,
+          reply: (to, frame) => (awaitsCopies() ? mendSoon() : links.sendFrame(to, frame)),
+        },
+        want: (addresses) => {
+          peers = addresses;
+          wantLinks();
+        },
+        failed: (error) => fail(error),
+        repaired: (from, to) => log.info({ from, to }, 'a damaged batch was repaired from another scribe'),
+      });
+      const packBytes = (): number => packs?.wantedBytes ?? 0;
+      logStart = new LogStart({
+        journal,
+        log: logStore,
+        store,
+        driver,
+        metrics,
+        holds,
+        archive,
+        clock: systemClock,
+        packBytes,
+      });
+      logStart.moveUp();
+      const { core } = driver;
+      const intake: Intake = new Intake({ store, core, logStart, history: metrics.history });
+      const others = () => membersOf(core.peers.configuration).filter((member) => member.storageUuid !== storageUuid);
+      const mending = {
+        access: { clusterId, security: opened.security },
+        log,
+        peers: () => (core.mayStore ? others().map(({ address }) => address) : null),
+      };
+      mender = new Mender({
+        ...mending,
+        intake,
+        logStart: () => journal.group(CLUSTER_GROUP).logStart.index,
+        tail: () => core.tail.index,
+      });
+      const start = logStart;
+      const keeper: PackKeeper = new PackKeeper({
+        files: packFiles,
+        archive,
+        log,
+        mayStore: () => core.mayStore,
+        reached: () => Math.min(core.commit.index, core.durableTail.index),
+        ...coldByLog(core),
+        spareBytes: async () => start.spareForPacks((await freeBytes(options.directory)) ?? Number.POSITIVE_INFINITY),
+      });
+      packs = keeper;
+      packMender = new PackMender({ ...mending, keeper, isJoining });
+      driver.damaged();
+      const listener = await links.listen({ host: options.host, port: options.port });
+      const call = (workers: readonly string[]): void => {
+        called = workers;
+        wantLinks();
+      };
+      const timing = { electionTimeoutMillis, maxLeaseMillis };
+      const { advertise, zone } = options;
+      node = new ScribeNode({
+        directory: options.directory,
+        journal,
+        links,
+        listener,
+        driver,
+        objects,
+        mender,
+        packs,
+        packMender,
+        logStart,
+        settings,
+        metrics,
+        call,
+        failed,
+        timing,
+        advertise,
+        zone,
+        opened,
+      });
+      void metrics.start(core, () => {
+        start.moveUp();
+        keeper.measured(start.spareForPacks(metrics.freeBytes ?? Number.POSITIVE_INFINITY));
+      });
+      const { durabilityWarning } = journal.stats();
+      if (durabilityWarning !== null)
+        log.warn({ durabilityWarning }, 'a power cut may take from this disk what was acknowledged');
+      log.debug({ scribeId, storageUuid, address: node.address, recovery: journal.report }, 'scribe listens');
+      return node;
+    } catch (error) {
+      mender?.stop();
+      packMender?.stop();
+      driver?.stop();
+      await begun?.close();
+      await packs?.stop();
+      await journal.close();
+      throw error;
+    }
+  }
+
+  /** Id of the cluster that the directory belongs to. */
+  get clusterId(): string {
+    return this.#journal.identity.clusterId;
+  }
+
+  /**
+   * What `scriptorium status --json` shows of this scribe.
+   * @example const { durableIndex, freeBytes } = scribe.status();
+   * @throws Never.
+   */
+  status(): ScribeStatus {
+    const { hardState, tail, durableTail, commit, configuration, standing, leader, damaged } = this.#driver.core;
+    const { scribeId, storageUuid } = this.#journal.identity;
+    const { newest } = this.#objects;
+    const { logStart, bytes: logBytes } = this.#journal.group(CLUSTER_GROUP);
+    const { fileSystem, directIo, writeMode, blockBytes, syncs, noSpace, shortage, repaired, durabilityWarning } =
+      this.#journal.stats();
+    const state = this.#driver.stopped ? 'failed' : standing;
+    return {
+      scribeId,
+      storageUuid,
+      address: this.#reachedAt,
+      ...(this.#zone !== undefined && { zone: this.#zone }),
+      term: hardState.term,
+      leader: leader === null ? null : { workerId: leader.workerId, address: leader.address },
+      workers: this.#links.workers.map(({ workerId, address }) => ({ workerId, address })),
+      logStart,
+      tail,
+      durableIndex: durableTail.index,
+      logBytes,
+      ...this.#logStart.status,
+      freeBytes: this.metrics.freeBytes,
+      commitIndex: commit.index,
+      state,
+      notReady: this.metrics.readiness.whyNot({ state, noSpace }, this.#driver.core.following, systemClock.now()),
+      configuration: { index: configuration.id.index, ...configuration.configuration },
+      disk: { fileSystem, device: this.#device },
+      ...this.#settings.status,
+      directIo,
+      writeMode,
+      written: { bytes: blockBytes, syncs },
+      noSpace,
+      shortage,
+      damaged,
+      repaired,
+      snapshot: newest === null ? null : { ...newest.id, machine: newest.machine, bytes: newest.bytes },
+      objects: this.#mender.status(),
+      packs: this.#packMender.status(),
+      links: this.#links.status(),
+      ...this.#timing,
+      history: this.metrics.history.status(),
+      host: hostStatus(this.#opened.security),
+      durabilityWarning,
+    };
+  }
+
+  /**
+   * Closes the links, writes out what is pending and unlocks the directory. Calling it again is harmless.
+   * @example await scribe.stop();
+   * @throws JOURNAL_FAILED if a write has failed.
+   */
+  async stop(): Promise<void> {
+    this.#search.stop();
+    this.#mender.stop();
+    this.#packMender.stop();
+    this.metrics.stop();
+    this.#driver.stop();
+    await this.#links.close();
+    await this.#listener.close();
+    this.#settings.stop();
+    await this.#packs.stop();
+    await this.#journal.close();
+    this.#opened.release();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+}

@@ -1,0 +1,244 @@
+/** Decides which packs a scribe takes, and when it deletes those that are dead or cold. */
+import { systemClock } from '../../../base/clock.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/log.ts';
+import type { PackFiles } from '../../../storage/packs/pack-files.ts';
+import { deadBy, MAX_PACKS, type PackCatalog, type Piece } from '../../../wire/packs/pack.ts';
+import type { Unarchived } from '../retention/plan.ts';
+import { WaitingCatalogs } from './waiting-catalogs.ts';
+
+/** A backup that has not renewed its hold for this long is taken for dead, even if its link stays. */
+const HOLD_MILLIS = 60_000;
+/** How often a catalog that has to wait is tried again. */
+const RETRY_MILLIS = 250;
+
+export interface KeeperOptions {
+  readonly files: PackFiles;
+  readonly log: Logger;
+  readonly archive: Unarchived;
+  /** False for a disk that is no member's. */
+  mayStore(): boolean;
+  /** The index up to which the log on this disk is durable and known to be committed. */
+  reached(): number;
+  /** The packs up to this id are left to the archive, by the newest configuration that this scribe has heard of. */
+  coldThrough(): number;
+  /** The same by the log on this disk; null while its newest configuration is not known to be committed. */
+  committedColdThrough(): number | null;
+  /** Measures how many bytes packs may still take. Negative if the journal is short of space. */
+  spareBytes(): Promise<number>;
+}
+
+export class PackKeeper {
+  readonly files: PackFiles;
+  readonly #options: KeeperOptions;
+  /** When each hold ends. */
+  readonly #holds = new Map<object, number>();
+  /** The packs that are being stored. */
+  readonly #arriving = new Map<number, Promise<void>>();
+  /** Space that was promised to them and is not written yet. */
+  #promisedBytes = 0;
+  readonly #waiting = new WaitingCatalogs();
+  #newest: PackCatalog;
+  #isDead: (id: number) => boolean;
+  #pruning: Promise<void> = Promise.resolve();
+  #cancelRetry = (): void => {};
+  #isStopped = false;
+  #isFull = false;
+  #evictsThrough = 0;
+  #lastSize = 0;
+  #spaceBytes: number | undefined;
+
+  constructor(options: KeeperOptions) {
+    this.files = options.files;
+    this.#options = options;
+    this.#newest = this.files.catalog;
+    this.#isDead = deadBy(this.#newest);
+    this.#prune();
+  }
+
+  /** The newest catalog that has taken effect on this scribe. It may not have deleted by it yet. */
+  get catalog(): PackCatalog {
+    return this.#newest;
+  }
+
+  /** True if the last pack was refused for lack of space, and none was deleted since. */
+  get isFull(): boolean {
+    return this.#isFull;
+  }
+
+  /** How many bytes of packs fit in all, as last measured. */
+  get spaceBytes(): number | undefined {
+    return this.#spaceBytes;
+  }
+
+  /** Free space without which the next packs would be refused. */
+  get wantedBytes(): number {
+    return 2 * this.#lastSize;
+  }
+
+  /** Call this when the free space was just measured. */
+  measured(spareBytes: number): void {
+    const spaceBytes = this.files.all.reduce((sum, { size }) => sum + size, spareBytes);
+    this.#spaceBytes = Number.isFinite(spaceBytes) ? Math.max(0, spaceBytes) : undefined;
+    this.heardLog();
+    if (this.#evictsThrough > 0) this.#prune();
+  }
+
+  /** Call this when a configuration may have been committed. It only compares. */
+  heardLog(): void {
+    const through = this.#options.committedColdThrough();
+    if (through === null || through === this.#evictsThrough) return;
+    this.#evictsThrough = through;
+    this.#prune();
+  }
+
+  isArriving(id: number): boolean {
+    return this.#arriving.has(id);
+  }
+
+  /** False for a pack that is dead or cold. */
+  wants(id: number): boolean {
+    return !this.#isDead(id) && id > this.#options.coldThrough();
+  }
+
+  /** Any committed catalog is safe, however old: what is dead stays dead. Returns whether this one tells something new. */
+  hear(catalog: PackCatalog): boolean {
+    this.#checkMember();
+    if (catalog.index <= this.#newest.index || isSame(catalog, this.#newest)) return false;
+    if (catalog.index <= this.#options.archive.archived) this.#heed(catalog);
+    else if (!this.#waiting.add(catalog)) return false;
+    this.#prune();
+    return true;
+  }
+
+  hold(holder: object): void {
+    this.#holds.set(holder, systemClock.now() + HOLD_MILLIS);
+  }
+
+  release(holder: object): void {
+    if (this.#holds.delete(holder)) this.#prune();
+  }
+
+  /** Like `PackFiles.store`. Also rejects with NO_SPACE before the journal's headroom is touched, and with SNAPSHOT_REFUSED. */
+  async store(id: number, size: number, pieces: AsyncIterable<Piece>): Promise<void> {
+    this.#checkMember();
+    this.#lastSize = size;
+    const stored = this.#store(id, size, pieces);
+    this.#arriving.set(id, stored);
+    try {
+      await stored;
+      this.#isFull = false;
+    } catch (error) {
+      this.#isFull ||= (error as ScriptoriumError).code === 'NO_SPACE';
+      throw error;
+    } finally {
+      if (this.#arriving.get(id) === stored) this.#arriving.delete(id);
+    }
+    if (this.#isDead(id)) this.#prune();
+  }
+
+  /** Resolves when nothing writes to the folder any more. Whatever feeds `store` must have been ended. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#cancelRetry();
+    await Promise.allSettled([this.#pruning, ...this.#arriving.values()]);
+  }
+
+  async #store(id: number, size: number, pieces: AsyncIterable<Piece>): Promise<void> {
+    let left = size;
+    const written = (bytes: number): void => {
+      left -= bytes;
+      this.#promisedBytes -= bytes;
+    };
+    async function* counted(): AsyncGenerator<Piece, void> {
+      for await (const piece of pieces) {
+        yield piece;
+        written(piece.data.length);
+      }
+    }
+    this.#promisedBytes += size;
+    try {
+      if ((await this.#options.spareBytes()) < this.#promisedBytes || this.#count >= MAX_PACKS)
+        throw new ScriptoriumError('NO_SPACE', `this disk has no room for a pack of ${size} bytes beside its log`);
+      await this.files.store(id, counted());
+    } finally {
+      written(left);
+    }
+  }
+
+  #checkMember(): void {
+    if (this.#isStopped) throw new ScriptoriumError('UNREACHABLE', 'this scribe is stopping');
+    if (!this.#options.mayStore())
+      throw new ScriptoriumError('SNAPSHOT_REFUSED', 'this disk belongs to no member of the cluster');
+  }
+
+  /** Cold packs take no space here, but a catalog must be able to list them. */
+  get #count(): number {
+    return this.#newest.live.reduce((sum, id) => sum + Number(this.files.find(id) === undefined), this.files.count);
+  }
+
+  get #isHeld(): boolean {
+    return [...this.#holds.values()].some((until) => until > systemClock.now());
+  }
+
+  async #evict(): Promise<void> {
+    if (this.#isStopped || this.#evictsThrough === 0 || (this.#isHeld && !this.#isFull)) return;
+    const before = this.files.count;
+    // A scribe that catches up passes configurations that are no longer true, such as those from before a restore.
+    await this.files.evict(Math.min(this.#evictsThrough, this.#options.coldThrough()));
+    this.#isFull &&= this.files.count >= before;
+  }
+
+  #heed(catalog: PackCatalog | null): void {
+    if (catalog === null || catalog.index <= this.#newest.index) return;
+    this.#newest = catalog;
+    this.#isDead = deadBy(catalog);
+  }
+
+  async #heedWaiting(): Promise<void> {
+    const { newest } = this.#waiting;
+    if (newest === null) return;
+    const isShortOfSpace = this.#isFull || (await this.#options.spareBytes()) < 0;
+    const isDead = deadBy(newest);
+    const deadBytes = this.files.all.reduce((sum, { id, size }) => (isDead(id) ? sum + size : sum), 0);
+    const { archived, maxUnarchivedBytes } = this.#options.archive;
+    this.#heed(this.#waiting.takeDue({ archived, maxUnarchivedBytes, deadBytes, isShortOfSpace }));
+  }
+
+  #pruneLater(): void {
+    this.#cancelRetry();
+    if (!this.#isStopped) this.#cancelRetry = systemClock.setTimer(RETRY_MILLIS, () => this.#prune());
+  }
+
+  #prune(): void {
+    this.#pruning = this.#pruning
+      .then(() => this.#pruneIfDue())
+      .then(() => this.#evict())
+      .catch((error: unknown) => this.#options.log.warn({ error: String(error) }, 'packs could not be deleted'));
+  }
+
+  /**
+   * Deleting waits for backups, and for this disk's own log: should it be the last one, it must have the packs that its log
+   * names. A disk that is short of space waits for neither, or its log might never get there.
+   */
+  async #pruneIfDue(): Promise<void> {
+    this.#cancelRetry();
+    if (this.#isStopped) return;
+    await this.#heedWaiting();
+    if (this.#waiting.newest !== null) this.#pruneLater();
+    const catalog = this.#newest;
+    const mustWait = catalog !== this.files.catalog && (this.#isHeld || this.#options.reached() < catalog.index);
+    if (mustWait && !this.#isFull && (await this.#options.spareBytes()) >= 0) {
+      this.#pruneLater();
+      return;
+    }
+    const before = this.files.count;
+    await this.files.retain(catalog);
+    this.#isFull &&= this.files.count >= before;
+  }
+}
+
+const isSame = (one: PackCatalog, other: PackCatalog): boolean =>
+  one.through === other.through &&
+  one.live.length === other.live.length &&
+  one.live.every((id, at) => id === other.live[at]);

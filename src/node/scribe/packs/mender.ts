@@ -1,0 +1,203 @@
+/**
+ * Fetches the packs that a scribe lacks, and new copies of damaged ones, from the other scribes; and reads all of its own now
+ * and then, to find damage before the last good copy has some too. Like the mender of objects, it needs no leader.
+ */
+import { pause, systemClock } from '../../../base/clock.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/log.ts';
+import { withLinks } from '../../../net/rpc/object-links.ts';
+import { type FoundPack, findPacks, listPacks, newestCatalog } from '../../../net/rpc/pack-lists.ts';
+import { ownDisk, readPack, salvagePack } from '../../../net/rpc/pack-reader.ts';
+import { Source } from '../../../net/rpc/sources.ts';
+import type { Access } from '../../../net/security.ts';
+import type { PacksStatus } from '../../../net/status/status.ts';
+import type { Piece } from '../../../wire/packs/pack.ts';
+import type { PackKeeper } from './keeper.ts';
+
+/** The peers may need a moment to make durable what this scribe has missed. The pause then doubles after each round. */
+const SOON_MILLIS = 200;
+const MAX_PAUSE_MILLIS = 10_000;
+/** After a failed round. A full disk stays full for a while. */
+const RETRY_MILLIS = 2000;
+/** Leaves most of a disk and of a gigabit link to the log. */
+const FETCH_BYTES_PER_MILLI = (48 * 1024 * 1024) / 1000;
+const SCRUB_BYTES_PER_MILLI = (8 * 1024 * 1024) / 1000;
+const SCRUB_PAUSE_MILLIS = 6 * 3600_000;
+
+export interface PackMenderOptions {
+  readonly access: Access;
+  readonly keeper: PackKeeper;
+  readonly log: Logger;
+  /** Addresses of the other scribes; null while this disk may store nothing. */
+  peers(): readonly string[] | null;
+  /** A scribe that is to become a voter is not throttled, or it might never catch up with the writers. */
+  isJoining(): boolean;
+}
+
+export class PackMender {
+  readonly #options: PackMenderOptions;
+  readonly #stopping = new AbortController();
+  #missing: readonly number[] = [];
+  #repaired = 0;
+  #lastError: string | null = null;
+  #hasCaughtUp = false;
+  #pauseMillis = SOON_MILLIS;
+  #isMending = false;
+  #cancelRound = (): void => {};
+  #cancelScrub = (): void => {};
+
+  constructor(options: PackMenderOptions) {
+    this.#options = options;
+    options.keeper.files.onDamage = (id, why) => {
+      options.log.error({ id, why }, 'a pack is damaged on this disk; it is asked of the other scribes');
+      this.soon();
+    };
+    this.#later();
+    void this.#scrub();
+  }
+
+  /** Call this when a pack may be missing or damaged. */
+  soon(): void {
+    if (this.#pauseMillis === SOON_MILLIS) return;
+    this.#pauseMillis = SOON_MILLIS;
+    if (!this.#isMending) this.#later();
+  }
+
+  /** True if the last round has left this scribe with all that its peers had, and was too short for them to get much more. */
+  get hasCaughtUp(): boolean {
+    return this.#hasCaughtUp;
+  }
+
+  status(): PacksStatus {
+    const { keeper } = this.#options;
+    const { all } = keeper.files;
+    return {
+      held: all.length,
+      bytes: all.reduce((sum, { size }) => sum + size, 0),
+      spaceBytes: keeper.spaceBytes,
+      missing: this.#missing.filter((id) => keeper.files.find(id) === undefined && keeper.wants(id)).length,
+      damaged: all.filter(({ isDamaged }) => isDamaged).length,
+      repaired: this.#repaired,
+      isFull: keeper.isFull,
+      lastError: this.#lastError,
+    };
+  }
+
+  stop(): void {
+    this.#stopping.abort(new ScriptoriumError('CLOSED', 'this scribe is stopping'));
+    this.#cancelRound();
+    this.#cancelScrub();
+  }
+
+  #later(): void {
+    this.#cancelRound();
+    if (this.#stopping.signal.aborted) return;
+    const { keeper, isJoining, log } = this.#options;
+    const millis = Math.max(this.#pauseMillis, this.#lastError === null ? 0 : RETRY_MILLIS);
+    this.#cancelRound = systemClock.setTimer(millis, async () => {
+      // A cluster without packs is not asked again until there is a sign of one.
+      const hasSign = this.#pauseMillis === SOON_MILLIS || keeper.catalog.index > 0 || keeper.files.count > 0;
+      this.#pauseMillis = Math.min(2 * this.#pauseMillis, MAX_PAUSE_MILLIS);
+      if (this.#hasCaughtUp && !hasSign) return this.#later();
+      this.#isMending = true;
+      const [error] = await this.#mend().catch((error: Error) => [error]);
+      this.#isMending = false;
+      if (error !== undefined && this.#lastError === null && !this.#stopping.signal.aborted)
+        log.warn({ error: error.message }, 'a pack could not be fetched or repaired; this is tried again');
+      this.#lastError = error?.message ?? null;
+      if (isJoining()) this.#pauseMillis = SOON_MILLIS;
+      this.#later();
+    });
+  }
+
+  /** One round. What fails does not keep the rest from being done. Resolves with the errors. */
+  async #mend(): Promise<readonly Error[]> {
+    const { access, keeper, peers } = this.#options;
+    const { files } = keeper;
+    const addresses = peers();
+    if (addresses === null) return [];
+    return await withLinks(access, addresses, this.#stopping.signal, async (links) => {
+      const enough = Math.ceil(links.length / 2);
+      const { answers } = await listPacks(links, enough);
+      keeper.hear(newestCatalog(answers));
+      const { found, lost } = findPacks(answers, keeper.catalog);
+      const isAbsent = (id: number): boolean => files.find(id) === undefined && !keeper.isArriving(id);
+      const isWanted = (id: number): boolean =>
+        keeper.wants(id) && (isAbsent(id) || files.find(id)?.isDamaged === true);
+      this.#missing = [...found.map(({ id }) => id), ...lost].filter(isAbsent);
+      const errors: Error[] = [];
+      const nowhere = [
+        ...lost.filter(isAbsent),
+        ...files.all.flatMap(({ id, isDamaged }) => (isDamaged ? id : [])),
+      ].find((id) => isWanted(id) && !found.some((pack) => pack.id === id));
+      if (nowhere !== undefined)
+        errors.push(new ScriptoriumError('CORRUPT', `no other scribe that answers has pack ${nowhere}`));
+      const wanted = found.filter(({ id }) => isWanted(id));
+      const absent = wanted.filter(({ id }) => isAbsent(id)).length;
+      this.#hasCaughtUp &&= absent <= 1;
+      for (const pack of wanted) {
+        this.#stopping.signal.throwIfAborted();
+        if (isWanted(pack.id)) await this.#fetch(pack).catch((error: Error) => errors.push(error));
+      }
+      // A pack that its holders no longer have was deleted meanwhile.
+      const failures = errors.filter((error) => !hasCode(error, 'RANGE_GONE'));
+      this.#hasCaughtUp = answers.length >= enough && absent <= 1 && failures.every((it) => hasCode(it, 'CORRUPT'));
+      return failures;
+    });
+  }
+
+  /** A first copy is worth having even with blocks that are lost everywhere. A damaged one is replaced only by a whole one. */
+  async #fetch({ id, size, sources }: FoundPack): Promise<void> {
+    const { keeper, log } = this.#options;
+    const { files } = keeper;
+    const name = { clusterId: files.clusterId, id };
+    if (files.find(id) !== undefined) {
+      await keeper.store(
+        id,
+        size,
+        this.#throttled(readPack([...sources, new Source(ownDisk('this disk', files))], name)),
+      );
+      this.#repaired++;
+      log.info({ id }, 'a damaged pack was repaired from the other scribes');
+      return;
+    }
+    let isWhole = true;
+    const pieces = salvagePack(sources, name, size, () => {
+      isWhole = false;
+    });
+    await keeper.store(id, size, this.#throttled(pieces));
+    if (!isWhole) await files.verify(id); // notes the damage
+  }
+
+  async *#throttled(pieces: AsyncIterable<Piece>): AsyncGenerator<Piece, void> {
+    let since = systemClock.now();
+    for await (const piece of pieces) {
+      if (!this.#options.isJoining()) await this.#throttle(since, piece.data.length / FETCH_BYTES_PER_MILLI);
+      since = systemClock.now();
+      yield piece;
+    }
+  }
+
+  async #throttle(since: number, millis: number): Promise<void> {
+    const early = since + millis - systemClock.now();
+    if (early >= 1) await pause(early);
+    this.#stopping.signal.throwIfAborted();
+  }
+
+  /** Begins at another pack each time, so that a scribe which is often restarted still reads them all. */
+  async #scrub(): Promise<void> {
+    const { files } = this.#options.keeper;
+    const { all } = files;
+    const first = systemClock.wallMillis() % Math.max(1, all.length);
+    for (const { id } of [...all.slice(first), ...all.slice(0, first)]) {
+      // Damage is reported through `onDamage`.
+      await files
+        .verify(id, (bytes) => this.#throttle(systemClock.now(), bytes / SCRUB_BYTES_PER_MILLI))
+        .catch(() => {});
+      if (this.#stopping.signal.aborted) return;
+    }
+    this.#cancelScrub = systemClock.setTimer(SCRUB_PAUSE_MILLIS, () => void this.#scrub());
+  }
+}
+
+const hasCode = (error: unknown, code: string): boolean => isScriptoriumError(error) && error.code === code;

@@ -1,0 +1,81 @@
+/**
+ * After a scribe has moved to a new address, workers still look for it at the old address. So the scribe asks the other
+ * scribes which workers they know, and connects to those workers and to those that it knew before. The leader then writes
+ * the new address into the configuration, which ends the search.
+ */
+
+import { systemClock } from '../../base/clock.ts';
+import { membersOf } from '../../core/quorum.ts';
+import type { LoggedConfiguration, StorageUuid, WorkerIdentity } from '../../core/types.ts';
+import { PeerStatus } from '../../net/rpc/peer-status.ts';
+import type { Access } from '../../net/security.ts';
+import { type KnownWorkers, MAX_KNOWN_WORKERS } from './known-workers.ts';
+
+const POLL_MILLIS = 1000;
+/** Seconds to wait for a connected worker to become the leader, before this scribe searches for other workers. */
+const POLLS_BEFORE_SEARCH = 5;
+
+export interface Searching {
+  readonly access: Access;
+  readonly storageUuid: StorageUuid;
+  /** `host:port` at which this scribe can be reached now. */
+  readonly address: string;
+  configuration(): LoggedConfiguration;
+  isLed(): boolean;
+  workers(): readonly WorkerIdentity[];
+  readonly known: KnownWorkers;
+  /** Keep links to the workers at these addresses. */
+  call(addresses: readonly string[]): void;
+}
+
+export class WorkerSearch {
+  readonly #searching: Searching;
+  readonly #peers: PeerStatus;
+  #cancel: () => void;
+  #failedSearches = 0;
+  #calls = false;
+  #stopped = false;
+
+  constructor(searching: Searching) {
+    this.#searching = searching;
+    this.#peers = new PeerStatus(searching.access);
+    this.#cancel = this.#later();
+  }
+
+  stop(): void {
+    this.#stopped = true;
+    this.#peers.close();
+    this.#cancel();
+  }
+
+  #later(): () => void {
+    return systemClock.setTimer(POLL_MILLIS, () => {
+      void this.#poll().then(() => {
+        if (!this.#stopped) this.#cancel = this.#later();
+      });
+    });
+  }
+
+  async #poll(): Promise<void> {
+    const { storageUuid, address, known } = this.#searching;
+    const members = membersOf(this.#searching.configuration().configuration);
+    const hasMoved = members.some((member) => member.storageUuid === storageUuid && member.address !== address);
+    const isLed = this.#searching.isLed();
+    const workers = this.#searching.workers().map((worker) => worker.address);
+    if (isLed) known.note(workers);
+    this.#failedSearches = hasMoved && !isLed ? this.#failedSearches + 1 : 0;
+    if (!hasMoved && this.#calls) this.#call([]);
+    const timeout = workers.length === 0 ? 1 : POLLS_BEFORE_SEARCH;
+    if (this.#failedSearches < timeout) return;
+    const others = members.filter((member) => member.storageUuid !== storageUuid);
+    const told = await this.#peers.scribes(others.map((other) => other.address));
+    const toldOf = told.flatMap(({ status }) => [...(status.leader ? [status.leader] : []), ...(status.workers ?? [])]);
+    const found = new Set([...toldOf.map((worker) => worker.address), ...known.addresses]);
+    if (found.size > 0 && !this.#stopped) this.#call([...found].slice(0, MAX_KNOWN_WORKERS));
+  }
+
+  #call(addresses: readonly string[]): void {
+    this.#calls = addresses.length > 0;
+    this.#searching.call(addresses);
+  }
+}

@@ -1,0 +1,77 @@
+/**
+ * Log entries that end the state machine. If one does so again and again, the worker stops before it, but goes on to lead
+ * and to store the log. An operator can have all workers skip the entry (R33).
+ */
+
+import { ScriptoriumError } from '../../../base/errors.ts';
+import type { Index } from '../../../core/types.ts';
+import { WRONG_MACHINE } from '../../../net/status/status.ts';
+
+export class PoisonEntries {
+  readonly #skipped = new Set<Index>();
+  #stuckAt: Index | null = null;
+  #cause = '';
+  #maySkip = true;
+
+  get skipped(): ReadonlySet<Index> {
+    return this.#skipped;
+  }
+
+  /** The entry before which this worker has stopped; null if there is none. */
+  get stuckAt(): Index | null {
+    return this.#stuckAt;
+  }
+
+  /**
+   * Does nothing if the entry is skipped: the state machine may have died over it while the order to skip it came. Without
+   * `maySkip`, the fault is this worker's own, and no order to skip the entry is accepted.
+   */
+  stopBefore(index: Index, cause: string, maySkip = true): void {
+    if (this.#skipped.has(index)) return;
+    this.#stuckAt = index;
+    this.#cause = cause;
+    this.#maySkip = maySkip;
+  }
+
+  /** The state machine has come past this entry, for example by a snapshot. */
+  passed(index: Index): void {
+    if (this.#stuckAt !== null && this.#stuckAt <= index) this.#stuckAt = null;
+  }
+
+  /** Returns false if the entry was to be skipped already. */
+  skip(index: Index): boolean {
+    if (this.#skipped.has(index)) return false;
+    this.#skipped.add(index);
+    if (this.#stuckAt === index) this.#stuckAt = null;
+    return true;
+  }
+
+  /** Why this worker may not have the entry skipped; null if it may, as it has stopped before that very entry. */
+  whyNotSkip(index: Index): ScriptoriumError | null {
+    const at = this.#stuckAt;
+    if (at === index)
+      return this.#maySkip
+        ? null
+        : new ScriptoriumError('CHANGE_REFUSED', `nothing is wrong with the entry: ${this.#cause}`);
+    const reason =
+      at === null ? 'this worker has not stopped, so there is nothing to skip' : `it has stopped before entry ${at}`;
+    return new ScriptoriumError('CHANGE_REFUSED', reason);
+  }
+
+  /** The entries to skip among these; undefined if there are none. */
+  skippedIn(from: Index, to: Index): readonly Index[] | undefined {
+    if (this.#skipped.size === 0) return undefined;
+    const found = [...this.#skipped].filter((index) => from <= index && index <= to);
+    return found.length > 0 ? found : undefined;
+  }
+
+  /** Why this worker serves nothing; null if it does. */
+  get unavailableReason(): ScriptoriumError | null {
+    const at = this.#stuckAt;
+    if (at === null) return null;
+    if (!this.#maySkip) return new ScriptoriumError('HALTED', `${WRONG_MACHINE}: ${this.#cause}`);
+    const remedy = `have it skipped with \`scriptorium skip --index ${at}\`, or correct what is named here`;
+    const message = `the state machine does not get past the entry at index ${at} (${this.#cause}); ${remedy}`;
+    return new ScriptoriumError('HALTED', message);
+  }
+}

@@ -1,0 +1,59 @@
+/** Reads that wait for their read index, the log index that must be applied before they are answered (R19). */
+import type { Clock } from '../../../base/clock.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import type { Reader } from './applier.ts';
+
+interface Waiting {
+  readonly query: Uint8Array;
+  readonly until: number;
+  readonly reader: Reader;
+}
+
+export class WaitingReads {
+  readonly #maxBytes: number;
+  readonly #clock: Pick<Clock, 'now'>;
+  readonly #waiting = new Map<number, Waiting>();
+  #next = 1;
+  #queryBytes = 0;
+
+  /** `maxBytes` bounds the size of all queries without an answer. */
+  constructor(maxBytes: number, clock: Pick<Clock, 'now'>) {
+    this.#maxBytes = maxBytes;
+    this.#clock = clock;
+  }
+
+  /** Returns the number of the request for a read index. Returns null if there are too many; the reader then knows. */
+  add(query: Uint8Array, timeoutMillis: number, reader: Reader): number | null {
+    if (this.#queryBytes + query.length > this.#maxBytes) {
+      const waiting = `${this.#queryBytes} bytes of queries wait, the bound is ${this.#maxBytes}; slow down and retry`;
+      reader.reject(new ScriptoriumError('OVERLOADED', waiting));
+      return null;
+    }
+    this.#queryBytes += query.length;
+    const answered = (tell: () => void): void => {
+      this.#queryBytes -= query.length;
+      tell();
+    };
+    const counted: Reader = {
+      resolve: (answer) => answered(() => reader.resolve(answer)),
+      reject: (error) => answered(() => reader.reject(error)),
+    };
+    this.#waiting.set(this.#next, { query, until: this.#clock.now() + timeoutMillis, reader: counted });
+    return this.#next++;
+  }
+
+  /** Hands the read to `ask`, now that its read index is known. */
+  readable(request: number, ask: (query: Uint8Array, until: number, reader: Reader) => void): void {
+    const waiting = this.#waiting.get(request);
+    this.#waiting.delete(request);
+    if (waiting !== undefined) ask(waiting.query, waiting.until, waiting.reader);
+  }
+
+  refuse(requests: Iterable<number>, error: () => ScriptoriumError): void {
+    for (const request of requests) this.readable(request, (_query, _until, reader) => reader.reject(error()));
+  }
+
+  refuseAll(error: () => ScriptoriumError): void {
+    this.refuse([...this.#waiting.keys()], error);
+  }
+}

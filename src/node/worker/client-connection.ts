@@ -1,0 +1,204 @@
+/**
+ * A worker's side of the client protocol, one instance per client link. Answers each request once. Does not use the
+ * bytes of a request after the message handler has returned.
+ */
+
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import { MAX_FRAME_BYTES } from '../../core/limits.ts';
+import type { MembershipChange } from '../../core/membership.ts';
+import type { Index, MachineCode } from '../../core/types.ts';
+import type { Link, LinkHandlers } from '../../net/links/transport/transport.ts';
+import type { Connection } from '../../net/rpc/connection.ts';
+import { answerRequests } from '../../net/rpc/serve.ts';
+import type { EntryWriter } from '../../wire/batch/entries.ts';
+import type { SwapStep } from '../../wire/batch/machine-code.ts';
+import type { Settings } from '../../wire/batch/settings.ts';
+import {
+  type ClientReply,
+  type ClientRequest,
+  encodeReply,
+  encodeRequest,
+  MAX_RESULTS_BYTES,
+} from '../../wire/client-protocol.ts';
+import { PROTOCOL_MAX, replyIn } from '../../wire/protocols.ts';
+import { fitResults } from '../../wire/results.ts';
+import type { Snapshot } from '../../wire/snapshot.ts';
+import { codeOfThrown } from '../../wire/thrown-error.ts';
+import type { Proposal, Settlement } from './proposals/proposals.ts';
+
+/** Most unanswered queries of a link, and most other requests. Queries may wait for long, and must not keep those out. */
+const MAX_OUTSTANDING = 4096;
+/** If more bytes than this wait to be sent to a client, it gets no large answers: a full send queue closes the link. */
+const MAX_ANSWERS_BYTES = 4 * MAX_FRAME_BYTES;
+/** Results up to this size are sent even if more than MAX_ANSWERS_BYTES wait to be sent to the client. */
+const SMALL_RESULTS_BYTES = 64 * 1024;
+
+/** The requests of a `Client` that only the leader can serve. Every worker serves reads. */
+const RELAYED: ReadonlySet<ClientRequest['kind']> = new Set(['propose', 'fill', 'changeMembers']);
+
+export interface ClientBackend {
+  leaderAddress(): string | null;
+  /** An open connection to the worker at this address, if it leads and is not this one. */
+  relayTo?(leader: string): Connection | null;
+  propose(proposal: Proposal): void;
+  /** `closed` is aborted when the link has closed. */
+  read(query: Uint8Array, timeoutMillis: number, closed: AbortSignal): Promise<Uint8Array>;
+  /** Resolves when the membership change is committed and complete. */
+  changeMembers(change: MembershipChange): Promise<void>;
+  /** Resolves when the order to skip a log entry is committed. */
+  skip(index: Index): Promise<void>;
+  /** Resolves when all of the log is applied up to the order to replace the state machine, and this worker has replaced it. */
+  swap(to: MachineCode, step: SwapStep): Promise<void>;
+  /** Resolves when a new snapshot is proven. `queries`: see `TakeSnapshotRequest`. */
+  takeSnapshot(queries?: readonly Uint8Array[]): Promise<Snapshot>;
+  status(): object;
+  /** See `SettingsLease.override`. */
+  override(settings: Settings, leaseMillis: number): Settings;
+  /** Calls `tell` with the addresses of other workers, now and when one connects. Returns a function to unsubscribe. */
+  watchWorkers(tell: (addresses: readonly string[]) => void): () => void;
+}
+
+export function openClientConnection(link: Link, backend: ClientBackend, protocol = PROTOCOL_MAX): LinkHandlers {
+  let outstanding = 0;
+  /** How many of the unanswered requests are queries. */
+  let queries = 0;
+  const closing = new AbortController();
+  let unwatch = (): void => {};
+  /** The leader that this client cannot reach. */
+  let unreached: string | null = null;
+
+  const isCrowded = (): boolean => link.outboxBytes > MAX_ANSWERS_BYTES;
+  const answer = (reply: ClientReply): void => {
+    outstanding--;
+    link.send(encodeReply(replyIn(protocol, reply)));
+  };
+  const refuse = (request: number, error: unknown): void => {
+    // An unexpected error does not tell whether the command took effect, so report the outcome as unknown.
+    const typed = isScriptoriumError(error)
+      ? error
+      : new ScriptoriumError('COMMAND_FAILED', String(error), { outcome: 'unknown' });
+    const { code, outcome, message } = typed;
+    const thrownCode = code === 'COMMAND_FAILED' ? codeOfThrown(typed.cause) : undefined;
+    const leader = backend.leaderAddress();
+    answer({
+      kind: 'failure',
+      request,
+      code,
+      outcome,
+      message,
+      leader,
+      ...(thrownCode !== undefined && { thrownCode }),
+    });
+  };
+
+  // Drop results that do not fit into a frame: an oversized frame closes the link, and all calls on it fail.
+  const fitted = (results: Uint8Array, count: number): Uint8Array =>
+    fitResults(results, count, isCrowded() ? SMALL_RESULTS_BYTES : MAX_RESULTS_BYTES);
+
+  /** The leader sees this worker's certificate. `answerRequests` has checked the client's, by the leader's own table. */
+  const relay = (leader: Connection, message: ClientRequest): void => {
+    const { request } = message;
+    leader
+      .request((number) => encodeRequest({ ...message, request: number }))
+      .then((reply) => (reply.kind === 'proposed' ? { ...reply, results: fitted(reply.results, reply.count) } : reply))
+      .then(
+        (reply) => answer({ ...reply, request }),
+        (error: unknown) => refuse(request, error),
+      );
+  };
+
+  const read = (request: number, query: Uint8Array, deadlineMillis: number): void => {
+    queries++;
+    backend.read(query, deadlineMillis, closing.signal).then(
+      (result) => {
+        queries--;
+        if (!isCrowded()) answer({ kind: 'queryReply', request, result });
+        else refuse(request, new ScriptoriumError('OVERLOADED', 'answers come faster than this client reads them'));
+      },
+      (error: unknown) => {
+        queries--;
+        refuse(request, error);
+      },
+    );
+  };
+
+  const handle = (message: ClientRequest): void => {
+    const { request } = message;
+    if (message.kind === 'relay') {
+      unreached = message.leader;
+      return;
+    }
+    const leader = unreached !== null && RELAYED.has(message.kind) ? (backend.relayTo?.(unreached) ?? null) : null;
+    outstanding++;
+    if ((message.kind === 'query' ? queries + 1 : outstanding - queries) > MAX_OUTSTANDING) {
+      refuse(request, new ScriptoriumError('OVERLOADED', `${MAX_OUTSTANDING} requests are unanswered on this link`));
+    } else if (leader !== null) {
+      relay(leader, message);
+    } else if (message.kind === 'status') {
+      answer({ kind: 'statusReply', request, status: backend.status() });
+    } else if (message.kind === 'watchWorkers') {
+      outstanding--; // a subscription does not count as an unanswered request
+      unwatch();
+      unwatch = backend.watchWorkers((addresses) => {
+        if (!isCrowded()) link.send(encodeReply({ kind: 'workers', request, addresses }));
+      });
+    } else if (message.kind === 'query') {
+      read(request, new Uint8Array(message.query), message.deadlineMillis);
+    } else if (message.kind === 'skip') {
+      backend.skip(message.index).then(
+        () => answer({ kind: 'skipped', request }),
+        (error: unknown) => refuse(request, error),
+      );
+    } else if (message.kind === 'swap') {
+      backend.swap(message.code, message.step).then(
+        () => answer({ kind: 'swapped', request }),
+        (error: unknown) => refuse(request, error),
+      );
+    } else if (message.kind === 'takeSnapshot') {
+      backend.takeSnapshot(message.queries?.map((query) => new Uint8Array(query))).then(
+        (snapshot) => answer({ kind: 'snapshotDescription', request, snapshot }),
+        (error: unknown) => refuse(request, error),
+      );
+    } else if (message.kind === 'changeMembers') {
+      backend.changeMembers(message.change).then(
+        () => answer({ kind: 'membersChanged', request }),
+        (error: unknown) => refuse(request, error),
+      );
+    } else if (message.kind === 'override') {
+      try {
+        answer({ kind: 'statusReply', request, status: backend.override(message.settings, message.leaseMillis) });
+      } catch (error) {
+        refuse(request, error);
+      }
+    } else if (message.kind === 'measureDisk' || message.kind === 'probeDisk') {
+      refuse(request, new ScriptoriumError('NOT_LEADER', 'this is a worker; only scribes have a disk'));
+    } else if (message.kind !== 'propose' && message.kind !== 'fill') {
+      refuse(request, new ScriptoriumError('SNAPSHOT_REFUSED', 'this is a worker; scribes store the snapshots'));
+    } else {
+      const { count, section, deadlineMillis, evenIfFull } = message;
+      const settle = (settlement: Settlement): void => {
+        if (settlement.kind === 'failed') refuse(request, settlement.error);
+        else {
+          const { firstIndex } = settlement;
+          answer({ kind: 'proposed', request, firstIndex, count, results: fitted(settlement.results, count) });
+        }
+      };
+      const write = (writer: EntryWriter): void => writer.appendSection(section, count);
+      // A proposal waits for a leader for at most half of the client's deadline, so that a refusal arrives in time.
+      backend.propose({
+        count,
+        bytes: section.length,
+        evenIfFull,
+        isFiller: message.kind === 'fill',
+        timeoutMillis: deadlineMillis / 2,
+        write,
+        settle,
+      });
+    }
+  };
+
+  return answerRequests(link, protocol, handle, () => {
+    unwatch();
+    closing.abort();
+  });
+}

@@ -1,0 +1,71 @@
+/** Keeps bundles on the scribes. With TLS, it must never hand out one that no worker has signed. */
+
+import { ScriptoriumError } from '../../../base/errors.ts';
+import type { Configuration, MachineCode } from '../../../core/types.ts';
+import { readBundles, storageOf, writeObject } from '../../../net/rpc/objects.ts';
+import type { Access } from '../../../net/security.ts';
+import { hasOwnIssuer, signCode, whyNotSigned } from '../../../net/tls/code-signature.ts';
+import { blocksOf } from '../../../wire/objects.ts';
+import type { Bundle } from '../../machine/code.ts';
+import { codeMissing } from '../../machine/programs/library.ts';
+import {
+  decodeBundle,
+  encodeBundle,
+  MAX_BUNDLE_BYTES,
+  type StoredBundle,
+  signatureOf,
+} from '../../machine/programs/stored-bundle.ts';
+
+export interface BundlePlace {
+  readonly access: Access;
+  readonly scribes: readonly string[];
+  readonly signal: AbortSignal;
+}
+
+/** Null if this worker may run the bundle. */
+export function whyDistrusted({ security }: Access, stored: StoredBundle): string | null {
+  const credentials = security?.credentials ?? null;
+  if (credentials === null || credentials.isOptional) return null;
+  return whyNotSigned(credentials, stored.bytes, signatureOf(stored));
+}
+
+/** Rejects with CODE_MISSING if the scribes have no such bundle that can be trusted, and with their errors if they do not tell. */
+export async function fetchBundle(place: BundlePlace, code: MachineCode): Promise<Bundle> {
+  let why = 'no scribe has its bundle';
+  for await (const stored of candidates(place, code.hash)) {
+    const distrust = whyDistrusted(place.access, stored);
+    const bundle = distrust === null ? decodeBundle(stored, code.hash) : null;
+    if (bundle !== null) return bundle;
+    why = `its bundle on the scribes is not trusted: ${distrust ?? 'it has another hash'}`;
+  }
+  throw codeMissing(code, why);
+}
+
+/** Resolves when a quorum has the bundle, with a signature under this worker's authority. Rejects like `writeObject`. */
+export async function storeBundle(place: BundlePlace, configuration: Configuration, bundle: Bundle): Promise<void> {
+  const { access, scribes, signal } = place;
+  const credentials = access.security?.credentials ?? null;
+  // Signatures differ each time, so a good one is used again: otherwise every leader would add an object.
+  const { meta, bytes } =
+    (await signedBefore(place, bundle).catch(() => null)) ??
+    encodeBundle(bundle, (content) => (credentials === null ? '' : signCode(credentials, content)));
+  if (bytes.length > MAX_BUNDLE_BYTES) {
+    const message = `the bundle has ${bytes.length} bytes, and the limit is ${MAX_BUNDLE_BYTES}; import less`;
+    throw new ScriptoriumError('TOO_LARGE', message, { outcome: 'not-executed' });
+  }
+  await writeObject(access, scribes, storageOf(configuration).quorum, 'bundle', blocksOf(bytes), meta, signal);
+}
+
+async function signedBefore(place: BundlePlace, { hash }: Bundle): Promise<StoredBundle | null> {
+  const credentials = place.access.security?.credentials ?? null;
+  if (credentials === null) return null;
+  for await (const stored of candidates(place, hash)) {
+    const signature = signatureOf(stored);
+    const isGood = whyNotSigned(credentials, stored.bytes, signature) === null && hasOwnIssuer(credentials, signature);
+    if (isGood && decodeBundle(stored, hash) !== null) return stored;
+  }
+  return null;
+}
+
+const candidates = ({ access, scribes, signal }: BundlePlace, hash: string): AsyncIterable<StoredBundle> =>
+  readBundles(access, scribes, hash, MAX_BUNDLE_BYTES, signal);

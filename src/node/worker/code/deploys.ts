@@ -1,0 +1,261 @@
+/**
+ * While this worker leads, sees that the log names the code before the first command, and deploys the code that all workers
+ * were started with. It must never order code that has not taken over a copy of the state, unless an operator does.
+ */
+import { systemClock } from '../../../base/clock.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { PeriodicTask, warnIn } from '../../../base/periodic-task.ts';
+import type { Index, MachineCode } from '../../../core/types.ts';
+import type { WorkerStatus } from '../../../net/status/status.ts';
+import { MAX_OVERRIDES, type SwapStep } from '../../../wire/batch/machine-code.ts';
+import { HEX_128 } from '../../../wire/fields.ts';
+import { isSameCode, namingCommand, versionOf } from '../../machine/code.ts';
+import type { MachineHost } from '../../machine/host.ts';
+import { onlyByEngine, type RunningWorker } from '../running-worker.ts';
+import type { Snapshots } from '../snapshots/snapshots.ts';
+import { storeBundle } from './bundles.ts';
+import { isTypedCode, proveOldCode, tryCode, tryOnLastState, withReplay } from './trial.ts';
+
+const POLL_MILLIS = 500;
+/** A new leader has not heard of all workers yet, so they must agree in this many polls in a row. */
+const AGREEING_POLLS = 3;
+/** A trial costs a copy of the state, so the pause after a refusal doubles. */
+const MIN_RETRY_MILLIS = 2000;
+const MAX_RETRY_MILLIS = 600_000;
+
+/** The outcome of such an error is that of a snapshot, not of the order. */
+function notOrdered(cause: unknown): never {
+  throw isScriptoriumError(cause)
+    ? new ScriptoriumError(cause.code, cause.message, { outcome: 'not-executed' })
+    : cause;
+}
+
+export class Deploys {
+  readonly #worker: RunningWorker;
+  readonly #snapshots: Snapshots;
+  readonly #polls: PeriodicTask;
+  #isNaming = false;
+  #agreeing = 0;
+  /** For which term, members and code the bundle is known to be on the scribes. */
+  #stored: string | null = null;
+  #storeAt = 0;
+  /** For which of these a trial has shown that the running code passes on its whole state. */
+  #proven: string | null = null;
+  readonly #unwatch: (() => void) | undefined;
+  /** True while other code is tried on the last entries. */
+  holdsWrites = false;
+  #refusal: { readonly message: string; readonly pauseMillis: number; readonly at: number } | null = null;
+
+  constructor(worker: RunningWorker, snapshots: Snapshots) {
+    this.#worker = worker;
+    this.#snapshots = snapshots;
+    this.#polls = new PeriodicTask(POLL_MILLIS, () => this.#poll(), warnIn(worker.options.log));
+    this.#unwatch = worker.options.access.security?.credentials?.onChange(() => {
+      this.#stored = null;
+    });
+  }
+
+  stop(): void {
+    this.#polls.stop();
+    this.#unwatch?.();
+  }
+
+  get status(): WorkerStatus['deploy'] {
+    const { host } = this.#worker;
+    const refusal = this.#refusal?.message ?? null;
+    if (!host.isNamed) return refusal === null ? null : { wanted: host.code.hash, refusal };
+    const wanted = this.#wanted;
+    return wanted === null || isSameCode(wanted, host.code) ? null : { wanted: wanted.hash, refusal };
+  }
+
+  /** The role has changed, or entries are applied while proposals wait for the name. */
+  changed(): void {
+    void this.#nameMachine();
+  }
+
+  /** An operator's order. It stays in force although workers are started with the code that they name now. */
+  async swap({ file, hash }: MachineCode, step: SwapStep): Promise<void> {
+    const { code, library } = this.#thread;
+    if (step === 'try') return await this.#try({ file, hash });
+    const started = (await this.#startedCodes()).map((one) => ({ file: library.own.file, hash: one }));
+    const named = [library.own, ...started, ...(code.overrides ?? []), { file: code.file, hash: code.hash }];
+    const overrides = named.filter((one, position) => named.findIndex((it) => isSameCode(it, one)) === position);
+    const to = { file, hash, overrides: overrides.slice(0, MAX_OVERRIDES) };
+    if (step === 'replay') return await this.#replay(to);
+    // The trial may have met this worker before it was in charge, and then nobody has looked at the old code.
+    if (this.#proven !== this.#keyOf(code)) await this.#prove(to).catch(notOrdered);
+    await this.#store(to);
+    await this.#order(to);
+  }
+
+  get #thread(): MachineHost {
+    const { thread, host } = this.#worker;
+    if (thread === null) throw onlyByEngine(host.machineName);
+    if (versionOf(thread.code) === null) return thread;
+    throw new ScriptoriumError('CHANGE_REFUSED', `the ${host.machineName} of this program cannot be replaced`);
+  }
+
+  /** This worker's own code if the log does not name it. Once command lines have caught up with a swap, it overrides nothing. */
+  get #wanted(): MachineCode | null {
+    const logged = this.#worker.thread?.loggedCode ?? null;
+    if (logged === null || versionOf(logged) !== null) return null;
+    const { own } = this.#thread.library;
+    if (isSameCode(own, logged)) return logged.overrides !== undefined && own.file === logged.file ? own : null;
+    return logged.overrides?.some((one) => isSameCode(one, own)) === true ? null : own;
+  }
+
+  /** Whether this worker leads, and has applied all that it took over from earlier leaders. */
+  get #isInCharge(): boolean {
+    const { driver, options, signal } = this.#worker;
+    const isServing = !signal.aborted && options.poison.stuckAt === null && driver.core.missingEntry === null;
+    return isServing && driver.core.role === 'leader' && driver.appliedTerm === driver.core.term;
+  }
+
+  async #poll(): Promise<void> {
+    if (!this.#worker.host.isNamed) return await this.#nameMachine();
+    const wanted = this.#wanted;
+    this.#agreeing = wanted !== null && (await this.#allWant(wanted)) ? this.#agreeing + 1 : 0;
+    if (this.#agreeing === 0) this.#refusal = null;
+    const isDue = this.#refusal === null || systemClock.now() >= this.#refusal.at + this.#refusal.pauseMillis;
+    if (wanted !== null && this.#agreeing >= AGREEING_POLLS && isDue) await this.#attempt(() => this.#deploy(wanted));
+    await this.#keepStored();
+  }
+
+  /** Signs the running code anew if its signer or authority is going, and stores it again if the scribes have lost it. */
+  async #keepStored(): Promise<void> {
+    const { host } = this.#worker;
+    if (this.#keyOf(host.code) === this.#stored || !this.#isInCharge || systemClock.now() < this.#storeAt) return;
+    this.#storeAt = systemClock.now() + MIN_RETRY_MILLIS;
+    await this.#store(host.code);
+  }
+
+  #keyOf({ hash }: MachineCode): string {
+    const { term, configuration } = this.#worker.driver.core;
+    return `${term} ${configuration.id.index} ${hash}`;
+  }
+
+  async #store(code: MachineCode): Promise<void> {
+    const { thread, driver, options, signal } = this.#worker;
+    const key = this.#keyOf(code);
+    const program = await thread?.library.programOf(code);
+    if (program !== undefined && 'text' in program)
+      await storeBundle(
+        { access: options.access, scribes: driver.voterAddresses, signal },
+        driver.core.configuration.configuration,
+        program,
+      );
+    this.#stored = key;
+  }
+
+  /** Rejects with the reason unless `to` takes over a copy of the state. */
+  async #try(to: MachineCode): Promise<void> {
+    const isLeader = this.#isInCharge;
+    await this.#thread.library.programOf(to);
+    await tryCode(this.#worker, this.#snapshots, to);
+    if (!isLeader) return;
+    await this.#prove(to);
+    await this.#store(to);
+  }
+
+  async #prove(to: MachineCode): Promise<void> {
+    const key = this.#keyOf(this.#worker.host.code);
+    await proveOldCode(this.#snapshots, to);
+    this.#proven = key;
+  }
+
+  /** Orders `to` right after the last entry that it has answered like the running code. All workers then restart. */
+  async #replay(to: MachineCode): Promise<void> {
+    const { driver, host } = this.#worker;
+    if (!this.#isInCharge) throw driver.notLeader();
+    const from = { file: host.code.file, hash: host.code.hash };
+    await withReplay(this.#worker, this.#snapshots, { from, to }, async (compare) => {
+      await this.#store(to);
+      try {
+        await this.#holdWrites(compare);
+        await driver.swap({ from, to, replays: true });
+      } finally {
+        this.#releaseWrites();
+      }
+    });
+  }
+
+  /** Resolves when `follow` has reached the end of the log, which then stays there until `releaseWrites`. */
+  async #holdWrites(follow: () => Promise<Index>): Promise<void> {
+    const { driver } = this.#worker;
+    this.holdsWrites = true;
+    // Batches were on their way when the hold began.
+    for (let reached = 0; reached !== driver.core.tail.index; reached = await follow())
+      if (!this.#isInCharge) throw driver.notLeader();
+  }
+
+  #releaseWrites(): void {
+    if (!this.holdsWrites) return;
+    this.holdsWrites = false;
+    this.#worker.driver.step({ kind: 'tick' });
+  }
+
+  async #nameMachine(): Promise<void> {
+    const { host, thread, driver } = this.#worker;
+    if (host.isNamed || this.#isNaming || !this.#isInCharge) return;
+    this.#isNaming = true;
+    await this.#attempt(async () => {
+      await this.#store(host.code);
+      await driver.swap(namingCommand(host.machineName, thread?.code));
+    });
+    this.#isNaming = false;
+  }
+
+  async #deploy(to: MachineCode): Promise<void> {
+    const { host } = this.#worker;
+    if (isSameCode(host.code, to)) return await this.#order(to);
+    await this.#try(to);
+    if (!(await this.#allWant(to))) return;
+    await this.#order(to);
+    // Workers that start from this snapshot do not need the old code. If it fails, `status` says so.
+    this.#snapshots.order(0).catch(() => {});
+  }
+
+  async #order(to: MachineCode): Promise<void> {
+    const { host, driver } = this.#worker;
+    const from = { file: host.code.file, hash: host.code.hash };
+    try {
+      // A migration may throw on what was written since the trial, and the order would then be a poison entry.
+      if (!isSameCode(from, to) && (await isTypedCode(this.#thread, to)))
+        await tryOnLastState(this.#worker, this.#snapshots, to, (follow) => this.#holdWrites(follow)).catch(notOrdered);
+      await driver.swap({ from, to });
+    } finally {
+      this.#releaseWrites();
+    }
+    if (isSameCode(host.code, to)) return;
+    const message = `another order came first; the state machine is ${host.code.file} now`;
+    throw new ScriptoriumError('CHANGE_REFUSED', message);
+  }
+
+  async #attempt(work: () => Promise<void>): Promise<void> {
+    try {
+      await work();
+      this.#refusal = null;
+    } catch (error) {
+      if (!this.#isInCharge) return; // the next leader tries
+      const message = error instanceof Error ? error.message : String(error);
+      if (message !== this.#refusal?.message)
+        this.#worker.options.log.error(
+          { error: message },
+          'the code that the workers were started with is not deployed',
+        );
+      const pauseMillis = Math.min(MAX_RETRY_MILLIS, 2 * (this.#refusal?.pauseMillis ?? MIN_RETRY_MILLIS / 2));
+      this.#refusal = { message, pauseMillis, at: systemClock.now() };
+    }
+  }
+
+  async #allWant({ hash }: MachineCode): Promise<boolean> {
+    return this.#isInCharge && (await this.#startedCodes()).every((started) => started === hash) && this.#isInCharge;
+  }
+
+  /** Of the other workers. A silent one has no say: it runs whatever the log names when it comes back. */
+  async #startedCodes(): Promise<readonly string[]> {
+    const { peers, followers } = this.#worker;
+    const hashes = (await peers.workers(followers())).map(({ status }) => status.startedCode);
+    return hashes.filter((hash) => HEX_128.test(hash));
+  }
+}

@@ -1,0 +1,85 @@
+/** One worker's view of the cluster. A leader that has been silent for too long is left out. */
+
+import { ScriptoriumError } from '../../../base/errors.ts';
+import type { MissingEntry } from '../../../core/effects.ts';
+import { scribeKey } from '../../../core/messages.ts';
+import { isVoteQuorum, votersOf } from '../../../core/quorum.ts';
+import type { ScribeMember, StorageUuid, WorkerIdentity } from '../../../core/types.ts';
+import type { WorkerCore } from '../../../core/worker/core.ts';
+
+export interface ClusterView {
+  readonly scribes: readonly (ScribeMember & { readonly isReached: boolean })[];
+  /** Why this worker cannot serve reads and writes; null when it can. */
+  readonly unavailableReason: ScriptoriumError | null;
+  /** The current leader, which may be this worker itself; null if this worker knows of none. */
+  readonly leader: (WorkerIdentity & { readonly term: number }) | null;
+  readonly leads: boolean;
+  /** True if this worker became leader because the previous leader handed over its leadership. */
+  readonly tookOver: boolean;
+  /** The highest log index that is known to be committed. `tail` is the last index in this worker's log. */
+  readonly commit: number;
+  readonly tail: number;
+}
+
+/** A worker's view of the cluster before any scribe has answered. */
+export const unavailableView = (unavailableReason: ScriptoriumError): ClusterView => ({
+  scribes: [],
+  unavailableReason,
+  leader: null,
+  leads: false,
+  tookOver: false,
+  commit: 0,
+  tail: 0,
+});
+
+/** After this many election timeouts without a leader, a worker reports the problem. Most elections end sooner. */
+const SILENCES = 4;
+
+export function clusterViewOf(core: WorkerCore, now: number): ClusterView {
+  const { configuration, leader, role, halted, missingEntry, heard, tookOver, commit, tail } = core;
+  const leads = role === 'leader';
+  const isLed = leads || now - heard.at < SILENCES * heard.leaderTimeoutMillis;
+  return {
+    scribes: votersOf(configuration.configuration).map((scribe) => ({
+      ...scribe,
+      isReached: core.linked(scribeKey(scribe.storageUuid)),
+    })),
+    unavailableReason: isLed && halted === null && missingEntry === null ? null : whyNobodyServes(core),
+    leader: isLed && leader !== null ? { ...leader.identity, term: leader.term } : null,
+    leads,
+    tookOver,
+    commit: Math.max(commit, heard.commit),
+    tail: tail.index,
+  };
+}
+
+const whatIsMissing = ({ index, term, knownBy }: MissingEntry): string =>
+  `${knownBy} knows that entry ${index} of term ${term} is committed, and the scribes that elected this leader lack it`;
+
+/** The error if no worker can serve: committed entries are lost or unreadable (R31), or quorum or leader is missing. */
+export function whyNobodyServes(core: WorkerCore): ScriptoriumError {
+  const { configuration, halted, missingEntry } = core;
+  if (missingEntry !== null) return new ScriptoriumError('HALTED', whatIsMissing(missingEntry));
+  if (halted !== null)
+    return new ScriptoriumError('HALTED', `no scribe that answers can read entry ${halted}; nothing is skipped`);
+  const isReached = (uuid: StorageUuid): boolean => core.linked(scribeKey(uuid));
+  if (isVoteQuorum(configuration.configuration, isReached))
+    return new ScriptoriumError('NO_LEADER', 'no worker is known to lead at the moment');
+  const voters = votersOf(configuration.configuration);
+  const missing = voters.filter(({ storageUuid }) => !isReached(storageUuid));
+  const names = missing.map(({ scribeId, address }) => `${scribeId} at ${address}`).join(', ');
+  const counted = `only ${voters.length - missing.length} of ${voters.length} scribes are reached`;
+  return new ScriptoriumError('NO_QUORUM', `no quorum: ${counted}, not ${names}; start them on their directories`);
+}
+
+/** The outcome of a command or an order that was in the log, but not committed, when this worker stopped leading. */
+export const unsettled = (): ScriptoriumError =>
+  new ScriptoriumError(
+    'LEADERSHIP_LOST',
+    'another worker may lead now; the order may still take effect, which `status` shows',
+  );
+
+export const stillUnknown = (): ScriptoriumError => {
+  const message = 'acknowledged entries are missing, so nothing more is committed; this command may still take effect';
+  return new ScriptoriumError('HALTED', message, { outcome: 'unknown' });
+};

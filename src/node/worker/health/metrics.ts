@@ -1,0 +1,100 @@
+/**
+ * What a worker counts and remembers, for `/metrics`, `status` and the dashboard. Counting is an addition in code that runs
+ * anyway. A crash of the state machine does not end the record.
+ */
+
+import type { Clock } from '../../../base/clock.ts';
+import type { Role } from '../../../core/effects.ts';
+import { type AppendReply, type PeerKey, scribeKey } from '../../../core/messages.ts';
+import { membersOf } from '../../../core/quorum.ts';
+import { type Batch, lastIndex, type Term } from '../../../core/types.ts';
+import type { WorkerCore } from '../../../core/worker/core.ts';
+import type { KnownLeader } from '../../../core/worker/state.ts';
+import { History } from '../../../net/status/event-history.ts';
+import type { FollowingScribe } from '../../../net/status/status.ts';
+import { Outcomes } from '../proposals/proposals.ts';
+import { ScribeDelays } from './scribe-delays.ts';
+import { Stages } from './stages.ts';
+
+interface Position {
+  readonly workerId: string;
+  readonly role: Role;
+  readonly term: Term;
+  readonly tookOver: boolean;
+  readonly leader: KnownLeader | null;
+}
+
+export class WorkerMetrics {
+  readonly stages = new Stages();
+  readonly proposals = new Outcomes();
+  readonly delays = new ScribeDelays();
+  readonly history: History;
+  /** Log entries that this worker has committed as leader. */
+  committedEntries = 0;
+  /** Linearizable reads that were handed to the state machine. */
+  reads = 0;
+  elections = 0;
+  /** How often this worker has become leader. */
+  leaderships = 0;
+  /** How often the state machine was started again, after a crash or because the log that it needed was dropped. */
+  restarts = 0;
+  /** How often this worker, as leader, has logged checks of its whole engine. */
+  comparisons = 0;
+  /** How often its engine was found to differ from the leader's. */
+  differences = 0;
+
+  #role: Role = 'learner';
+  #term: Term = 0;
+
+  constructor(clock: Pick<Clock, 'now' | 'setTimer'>) {
+    this.history = new History(clock);
+  }
+
+  start(): void {
+    const { history, stages, delays } = this;
+    history.sample(
+      () => this.committedEntries,
+      stages.durations.quorum,
+      () => delays.sample(),
+    );
+  }
+
+  /** A batch that waited since `queuedSince` was encoded from `encodedAt` to `now`, and goes to the scribes. Times in ms. */
+  sent(batch: Batch, queuedSince: number, encodedAt: number, now: number): void {
+    this.stages.record('queue', (encodedAt - queuedSince) * 1000);
+    this.stages.record('encode', (now - encodedAt) * 1000);
+    this.delays.sent(lastIndex(batch), now);
+  }
+
+  /** A follower has answered. Only scribes write to a disk. */
+  heard(from: PeerKey, { fsyncMicros, durable }: AppendReply, now: number): void {
+    if (fsyncMicros === 0) return;
+    this.stages.record('fsync', fsyncMicros);
+    this.delays.heard(from, durable.index, now);
+  }
+
+  /** What a leader has learned of each scribe. */
+  followingScribes(core: Pick<WorkerCore, 'configuration' | 'durableOn' | 'isFenced'>): FollowingScribe[] {
+    return membersOf(core.configuration.configuration).map(({ scribeId, storageUuid }) => ({
+      scribeId,
+      durableIndex: core.durableOn(storageUuid),
+      isFenced: core.isFenced(storageUuid),
+      delaysMicros: this.delays.mediansOf(scribeKey(storageUuid)),
+    }));
+  }
+
+  /** Notes elections and leaders. Called when the role, the term or the leader of this worker may have changed. */
+  changed({ workerId, role, term, tookOver, leader }: Position): void {
+    const shouldReport = role !== this.#role || term !== this.#term;
+    this.#role = role;
+    this.#term = term;
+    if (shouldReport) this.delays.forget();
+    if (shouldReport && role === 'candidate') {
+      this.elections += 1;
+      this.history.note('election', { term });
+    }
+    if (shouldReport && role === 'leader') this.leaderships += 1;
+    if (role === 'leader') this.history.led(workerId, term, tookOver ? 'handed over' : 'elected');
+    else if (leader !== null) this.history.led(leader.identity.workerId, leader.term);
+  }
+}

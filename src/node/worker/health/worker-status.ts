@@ -1,0 +1,88 @@
+/** Puts together what `status` shows of a worker. Changes nothing. */
+import { basename } from 'node:path';
+import { workerTiming } from '../../../core/timing.ts';
+import type { WorkerIdentity } from '../../../core/types.ts';
+import type { Links } from '../../../net/links/links.ts';
+import { hostStatus } from '../../../net/status/process-status.ts';
+import type { WorkerStatus } from '../../../net/status/status.ts';
+import { isEngine } from '../apply/engine.ts';
+import type { BackgroundJobs } from '../background-jobs.ts';
+import type { WorkerDriver } from '../driver.ts';
+import type { WorkerIncarnationOptions } from '../options.ts';
+import type { RunningWorker } from '../running-worker.ts';
+
+interface Incarnation extends Pick<RunningWorker, 'host' | 'thread' | 'engine'> {
+  readonly identity: WorkerIdentity;
+  readonly driver: WorkerDriver | null;
+  readonly jobs: BackgroundJobs | null;
+  readonly links: Pick<Links, 'workers' | 'status'>;
+}
+
+/** `current` is null between two incarnations. */
+export function statusOf(options: WorkerIncarnationOptions, current: Incarnation | null): WorkerStatus {
+  const { machine, readiness, proposals, metrics, access } = options;
+  const driver = current?.driver ?? null;
+  const leader = driver?.clusterView.leader ?? null;
+  const core = driver?.core;
+  const timers = current?.jobs?.timers?.status;
+  const archive = current?.jobs?.archiver.status;
+  const { heartbeatMillis, electionTimeoutMinMillis, leaseMillis } = workerTiming(options);
+  return {
+    workerId: options.workerId,
+    incarnation: current?.identity.incarnation ?? '',
+    clusterId: options.clusterId,
+    ...(options.zone !== undefined && { zone: options.zone }),
+    ...(options.leaderZone !== undefined && { leaderZone: options.leaderZone }),
+    ...current?.jobs?.scribeWatch?.status,
+    machine:
+      current?.host.machineName ??
+      (isEngine(machine) ? machine.name : (machine.name ?? basename(machine.module.pathname))),
+    code: current?.host.code.hash ?? '',
+    startedCode: (isEngine(machine) ? current?.host.code : machine.library?.own)?.hash ?? '',
+    deploy: current?.jobs?.deploys.status ?? null,
+    ...(isEngine(machine) && {
+      engine: {
+        address: machine.address,
+        hasUsers: machine.hasUsers,
+        sentinel: machine.sentinel,
+        refusedCommands: machine.refusedCommands ?? [],
+        ...(current?.engine && { contents: current.engine.contents }),
+      },
+    }),
+    ...(current?.jobs?.logs && { logs: current.jobs.logs.status }),
+    ...(timers && { timers }),
+    ...(archive && { archive }),
+    memory: current?.thread?.memory ?? null,
+    // Until the log names its code, each worker has the initial state of the code that it was started with.
+    digests: current?.thread?.isNamed === true ? current.thread.digests : [],
+    sessions: current?.thread?.sessions ?? 0,
+    snapshots: current?.jobs?.snapshots.status ?? { lastError: null, failures: 0, logBytes: null },
+    role: core?.role ?? 'learner',
+    term: core?.term ?? 0,
+    tookOver: core?.tookOver ?? false,
+    leader: leader === null ? null : { workerId: leader.workerId, address: leader.address },
+    notReady: readiness.whyNot(),
+    workers: (current?.links.workers ?? []).map(({ workerId, address }) => ({ workerId, address })),
+    configuration: {
+      index: core?.configuration.id.index ?? 0,
+      ...(core?.configuration.configuration ?? { scribes: [] }),
+    },
+    tailIndex: core?.tail.index ?? 0,
+    haltedAt: core?.halted ?? null,
+    missing: core?.missingEntry ?? null,
+    commitIndex: core?.commit ?? 0,
+    settledIndex: readiness.settledIndex ?? core?.commit ?? 0,
+    appliedIndex: driver?.applied ?? 0,
+    heartbeatMillis,
+    electionTimeoutMillis: electionTimeoutMinMillis,
+    lease: { millis: leaseMillis, held: driver?.holdsLease === true },
+    links: current?.links.status() ?? null,
+    batchesInFlight: driver?.batchesInFlight ?? 0,
+    maxBatchesInFlight: proposals.maxBatchesInFlight,
+    ...options.settings.status,
+    scribes: core?.role === 'leader' ? metrics.followingScribes(core) : [],
+    stages: metrics.stages.histograms(),
+    history: metrics.history.status(),
+    host: hostStatus(access.security),
+  };
+}

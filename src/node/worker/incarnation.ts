@@ -1,0 +1,343 @@
+/** One incarnation of a worker. When its state machine's thread dies, it ends, and `WorkerNode` starts the next one. */
+
+import { FIRST_TYPED_KIND } from '../../apps/typed/format/calls.ts';
+import { systemClock } from '../../base/clock.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
+import { random, randomHex } from '../../base/random.ts';
+import type { Peer } from '../../core/effects.ts';
+import type { Message, PeerKey, ProbeReply } from '../../core/messages.ts';
+import { membersOf } from '../../core/quorum.ts';
+import { workerTiming } from '../../core/timing.ts';
+import type { Index, WorkerIdentity } from '../../core/types.ts';
+import { addressOf } from '../../net/address.ts';
+import { Links } from '../../net/links/links.ts';
+import { isFull, memoryFull } from '../../net/status/memory-full.ts';
+import { MAX_WORKERS_TOLD } from '../../wire/client-protocol.ts';
+import type { Snapshot } from '../../wire/snapshot.ts';
+import { MachineHost } from '../machine/host.ts';
+import { type EngineHost, isEngine, type StateHost } from './apply/engine.ts';
+import { logThrown } from './apply/thrown-log.ts';
+import { BackgroundJobs } from './background-jobs.ts';
+import { changeMembers } from './change-members.ts';
+import { type ClientBackend, openClientConnection } from './client-connection.ts';
+import { type BundlePlace, fetchBundle } from './code/bundles.ts';
+import { WorkerDriver } from './driver.ts';
+import { engineLog } from './engine-log.ts';
+import { statusOf } from './health/worker-status.ts';
+import type { WorkerIncarnationOptions } from './options.ts';
+import { BatchMemory } from './proposals/batch-memory.ts';
+import { fillerRefusal } from './proposals/filler-refusal.ts';
+import { heldProposal } from './proposals/held-proposal.ts';
+import { LeaderRelay } from './proposals/leader-relay.ts';
+import type { Proposal } from './proposals/proposals.ts';
+import { onlyByEngine } from './running-worker.ts';
+import { Bootstrap, type InitialState } from './snapshots/bootstrap.ts';
+
+export class WorkerIncarnation {
+  readonly identity: WorkerIdentity;
+  readonly #options: WorkerIncarnationOptions;
+  readonly host: StateHost;
+  /** The thread of the state machine; null if the worker has an engine. */
+  readonly thread: MachineHost | null;
+  /** The server of the engine; null if the worker has a state machine. */
+  readonly engine: EngineHost | null;
+  readonly #links: Links;
+  readonly #memory = new BatchMemory(() => this.#links.isAllSent);
+  readonly #relay: LeaderRelay;
+  readonly #peers = new Map<PeerKey, Peer>();
+  /** Clients that subscribed to the list of workers. */
+  readonly #watching = new Set<() => void>();
+  #driver: WorkerDriver | null = null;
+  #contacts: readonly string[];
+  /** Addresses of the scribes as one of them has told, before the driver knows better. */
+  #heardMembers: readonly string[] = [];
+  #ended = false;
+  readonly #ending = new AbortController();
+  readonly #search: Bootstrap;
+  #jobs: BackgroundJobs | null = null;
+
+  private constructor(options: WorkerIncarnationOptions, host: MachineHost | EngineHost) {
+    this.#options = options;
+    this.#contacts = options.scribes;
+    this.#relay = new LeaderRelay(options.access);
+    this.host = host;
+    this.thread = host instanceof MachineHost ? host : null;
+    this.engine = host instanceof MachineHost ? null : host;
+    const incarnation = randomHex(16);
+    const address = options.advertise ?? addressOf(options.host, options.port);
+    this.identity = { workerId: options.workerId, incarnation, address };
+    this.#links = new Links({
+      transport: options.transport,
+      ...options.access,
+      identity: { role: 'worker', id: options.workerId, key: incarnation, address },
+      log: options.log,
+      clock: systemClock,
+      configuration: () => this.#driver?.core.configuration.configuration,
+      copyFrames: true, // copy received batches: the worker keeps them, but the receive buffer is reused
+      handlers: {
+        linkUp: (from, peer) => this.#linkUp(from, peer),
+        linkDown: (from) => this.#linkDown(from),
+        message: (from, message) => this.#receive(from, message),
+        moving: (from) => this.#driver?.step({ kind: 'moving', from }),
+        client: (link, _client, protocol) => openClientConnection(link, this.#backend(), protocol),
+      },
+    });
+    if (this.thread !== null) this.thread.library.fetch = (code) => fetchBundle(this.#bundlePlace, code);
+    this.#search = new Bootstrap({
+      access: options.access,
+      host,
+      needs: options.needs,
+      unusable: options.unusable,
+      log: options.log,
+      whereIs: (scribe) => this.#links.whereIs(scribe),
+      probe: () => this.#probe(),
+    });
+  }
+
+  static async start(options: WorkerIncarnationOptions): Promise<WorkerIncarnation> {
+    const { machine, crashes } = options;
+    const host = await (isEngine(machine)
+      ? machine.start(crashes)
+      : MachineHost.start({ ...machine, threw: logThrown(options.log) }, crashes));
+    const current = new WorkerIncarnation(options, host);
+    try {
+      await current.#links.listen({ host: options.host, port: options.port });
+    } catch (error) {
+      await current.stop();
+      throw error;
+    }
+    current.#links.want(new Set(options.scribes));
+    return current;
+  }
+
+  get driver(): WorkerDriver | null {
+    return this.#driver;
+  }
+
+  /** Null unless the state machine is being restored from a snapshot; then the error for those who want it to serve. */
+  get restoring(): ScriptoriumError | null {
+    return this.#search.underWay;
+  }
+
+  setScribeAddresses(contacts: readonly string[]): void {
+    this.#contacts = contacts;
+    if (this.#driver !== null) this.#driver.wantLinks();
+    else if (!this.#ended) this.#links.want(new Set(contacts));
+  }
+
+  /** Null until the state machine has its first state. */
+  get jobs(): BackgroundJobs | null {
+    return this.#jobs;
+  }
+
+  takeSnapshot(): Promise<Snapshot> {
+    return this.#withJobs(({ snapshots }) => snapshots.take());
+  }
+
+  get links(): Pick<Links, 'workers' | 'status'> {
+    return this.#links;
+  }
+
+  get takesProposals(): boolean {
+    const core = this.#driver?.core;
+    return core !== undefined && (core.role === 'leader' || core.awaitsLeader);
+  }
+
+  propose(proposal: Proposal): void {
+    const refusal = proposal.evenIfFull ? null : this.#whyFull(proposal);
+    const { proposals } = this.#options.metrics;
+    if (this.engine !== null && proposal.isFiller !== true)
+      proposals.fail(proposal, onlyByEngine(this.host.machineName));
+    else if (this.#driver === null) proposals.fail(proposal, this.#notBegun());
+    else if (refusal !== null) {
+      // A command must not wait here for the end of an election: if this worker wins it, it has no room.
+      const isLeader = this.#driver.core.role === 'leader';
+      proposals.fail(proposal, isLeader ? refusal : this.#driver.notLeader());
+    } else this.#admit(proposal, this.#driver);
+  }
+
+  #admit(proposal: Proposal, driver: WorkerDriver): void {
+    const throttle = proposal.evenIfFull || proposal.isFiller === true ? undefined : this.#jobs?.logs?.throttle;
+    if (throttle === undefined || throttle.passes(proposal.bytes)) driver.propose(proposal);
+    else throttle.hold(heldProposal(proposal, this.#options.metrics.proposals, (copy) => driver.propose(copy)));
+  }
+
+  #whyFull({ isFiller }: Proposal): ScriptoriumError | null {
+    const memory = this.thread?.memory ?? null;
+    if (isFull(memory)) return memoryFull(memory);
+    return isFiller === true && this.#jobs !== null ? fillerRefusal(this.#jobs.snapshots.status) : null;
+  }
+
+  read(query: Uint8Array, timeoutMillis: number, signal?: AbortSignal): Promise<Uint8Array> {
+    const driver = this.#driver;
+    if (this.engine !== null) return Promise.reject(onlyByEngine(this.host.machineName));
+    if (driver === null) return Promise.reject(this.#notBegun());
+    const jobs = this.#jobs;
+    if (jobs?.logs)
+      return (query[0] ?? 0) < FIRST_TYPED_KIND
+        ? jobs.logs.read(query, timeoutMillis, signal)
+        : jobs.typedQueries.read(query, { timeoutMillis, signal });
+    return new Promise((resolve, reject) => driver.read(query, timeoutMillis, { resolve, reject }));
+  }
+
+  /** Transfer leadership before a planned stop, so that the other workers need not detect a failure. */
+  async transferLeadership(): Promise<void> {
+    await this.#jobs?.archiver.flush();
+    await this.#driver?.transferLeadership();
+  }
+
+  async stop(): Promise<void> {
+    this.#ended = true;
+    this.#ending.abort(new ScriptoriumError('CLOSED', 'the worker stopped or restarted'));
+    this.#search.stop();
+    this.#relay.close();
+    const jobsEnded = this.#jobs?.stop();
+    this.#driver?.stop();
+    await this.#links.close();
+    await this.host.stop();
+    await jobsEnded;
+  }
+
+  get #bundlePlace(): BundlePlace {
+    const scribes = this.#driver?.scribeAddresses ?? [...new Set([...this.#contacts, ...this.#heardMembers])];
+    return { access: this.#options.access, scribes, signal: this.#ending.signal };
+  }
+
+  #withJobs<T>(use: (jobs: BackgroundJobs) => Promise<T>): Promise<T> {
+    return this.#jobs === null ? Promise.reject(this.#notBegun()) : use(this.#jobs);
+  }
+
+  #notBegun(): ScriptoriumError {
+    return this.restoring ?? new ScriptoriumError('NO_LEADER', 'this worker has not reached any scribe yet');
+  }
+
+  #linkUp(from: PeerKey, peer: Peer): void {
+    if (this.#peers.has(from)) this.#memory.linkEnded();
+    this.#peers.set(from, peer);
+    this.#options.metrics.history.linkUp(from, peer);
+    if (peer.role === 'worker') for (const tell of this.#watching) tell();
+    if (this.#driver !== null) this.#driver.step({ kind: 'linkUp', from, peer });
+    else if (peer.role === 'scribe') this.#links.send(from, { kind: 'probe', round: 0 });
+  }
+
+  #linkDown(from: PeerKey): void {
+    this.#memory.linkEnded();
+    this.#peers.delete(from);
+    this.#options.metrics.history.linkDown(from);
+    this.#driver?.step({ kind: 'linkDown', from });
+  }
+
+  #receive(from: PeerKey, message: Message): void {
+    if (this.#driver !== null) this.#driver.step({ kind: 'message', from, message });
+    else if (message.kind === 'probeReply') void this.#heardScribe(from, message);
+  }
+
+  async #heardScribe(from: PeerKey, reply: ProbeReply): Promise<void> {
+    this.#heardMembers = membersOf(reply.configuration.configuration).map(({ address }) => address);
+    try {
+      const first = await this.#search.heard(from, reply);
+      if (first !== null) this.#begin(first);
+    } catch (cause) {
+      await this.#end(cause, 0);
+    }
+  }
+
+  #probe(): void {
+    for (const [key, { role }] of this.#peers)
+      if (role === 'scribe') this.#links.send(key, { kind: 'probe', round: 0 });
+  }
+
+  /** Start Raft with the first cluster configuration that a scribe sends. Newer ones may follow later (R28). */
+  #begin({ configuration, snapshot }: InitialState): void {
+    if (this.#ended) return;
+    if (snapshot !== null) this.#options.poison.passed(snapshot.id.index);
+    this.#driver = new WorkerDriver({
+      identity: this.identity,
+      configuration,
+      snapshot,
+      contacts: () => this.#contacts,
+      routes: this.#links,
+      timing: workerTiming(this.#options),
+      proposals: this.#options.proposals,
+      memory: this.thread === null ? undefined : this.#memory,
+      host: this.host,
+      poison: this.#options.poison,
+      metrics: this.#options.metrics,
+      clock: systemClock,
+      random,
+      loggedClock: this.#options.loggedClock,
+      log: this.#options.log,
+      send: (to, message) => this.#links.send(to, message),
+      want: (addresses) => this.#links.want(addresses),
+      failed: (cause) => void this.#end(cause, 0),
+      outdated: (index) => {
+        const cause = new ScriptoriumError('RANGE_GONE', `the scribes have dropped the log up to ${index}`);
+        void this.#end(cause, index);
+      },
+      restart: () => void this.#end(new ScriptoriumError('STATE_MACHINE_FAILED', 'an entry is skipped'), 0),
+      isHeld: () => !this.host.isNamed || this.#jobs?.deploys.holdsWrites === true,
+      changed: () =>
+        systemClock.afterThis(() => {
+          this.engine?.changed();
+          this.#jobs?.deploys.changed();
+          this.#jobs?.archiver.changed();
+          this.#jobs?.logs?.roleChanged();
+        }),
+    });
+    this.engine?.begin(engineLog(this.#driver, snapshot));
+    for (const [from, peer] of this.#peers) this.#driver.step({ kind: 'linkUp', from, peer });
+    this.#jobs = new BackgroundJobs({
+      options: this.#options,
+      driver: this.#driver,
+      host: this.host,
+      incarnation: this.identity.incarnation,
+      thread: this.thread,
+      engine: this.engine,
+      followers: () => this.#followers,
+      changeMembers: this.#backend().changeMembers,
+      restart: (cause, needs) => void this.#end(cause, needs),
+    });
+  }
+
+  /** Addresses of the other workers; none while this one does not lead. */
+  get #followers(): readonly string[] {
+    return this.#driver?.core.role === 'leader' ? this.#links.workers.map(({ address }) => address) : [];
+  }
+
+  async #end(cause: unknown, needs: Index): Promise<void> {
+    if (this.#ended) return;
+    await this.stop();
+    this.#options.ended(cause, needs);
+  }
+
+  #backend(): ClientBackend {
+    return {
+      leaderAddress: () => this.#driver?.core.leader?.identity.address ?? null,
+      relayTo: (leader) => (this.#driver?.otherLeader?.identity.address === leader ? this.#relay.to(leader) : null),
+      propose: (proposal) => this.propose(proposal),
+      read: (query, timeoutMillis, signal) => this.read(query, timeoutMillis, signal),
+      changeMembers: (change) =>
+        this.#driver === null
+          ? Promise.reject(this.#notBegun())
+          : changeMembers(this.#driver, this.#options.access, this.#links, change),
+      takeSnapshot: (queries) =>
+        this.#withJobs(({ snapshots, scheduler }) => (queries ? snapshots.take(queries) : scheduler.takeNow())),
+      skip: (index) => this.#withJobs(({ poisonWatch }) => poisonWatch.skip(index)),
+      swap: (to, step) => this.#withJobs(({ deploys }) => deploys.swap(to, step)),
+      status: () => statusOf(this.#options, this),
+      override: (settings, leaseMillis) => this.#options.settings.override(settings, leaseMillis),
+      watchWorkers: (tell) => {
+        const watching = (): void => tell(this.#otherWorkers());
+        this.#watching.add(watching);
+        watching();
+        return () => this.#watching.delete(watching);
+      },
+    };
+  }
+
+  /** Addresses of all connected workers. A leader is connected to all followers, and a follower to its leader. */
+  #otherWorkers(): string[] {
+    const linked = [...this.#peers.values()].flatMap((peer) => (peer.role === 'worker' ? peer.identity.address : []));
+    return [...new Set(linked)].slice(-MAX_WORKERS_TOLD);
+  }
+}

@@ -1,0 +1,451 @@
+/** Supervises the incarnations of a worker, and takes the calls of the program that embeds it. */
+
+import { type Clock, systemClock } from '../../base/clock.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import { type Logger, silentLogger } from '../../base/log.ts';
+import { LoggedClock } from '../../base/logged-clock.ts';
+import { checkArgument } from '../../base/options.ts';
+import { checkServerRuntime } from '../../base/runtime.ts';
+import type { Index } from '../../core/types.ts';
+import { addressOf } from '../../net/address.ts';
+import { selectTransport } from '../../net/links/transport/select.ts';
+import type { Transport } from '../../net/links/transport/transport.ts';
+import { ADDRESSES } from '../../net/rpc/option-rules.ts';
+import { openServerSecurity } from '../../net/rpc/server-options.ts';
+import { SettingsLease } from '../../net/rpc/settings.ts';
+import { compactLog } from '../../net/rpc/snapshots.ts';
+import type { Access, OpenedSecurity, Security } from '../../net/security.ts';
+import type { WorkerStatus } from '../../net/status/status.ts';
+import { type OwnArchive, readArchiveOptions } from '../../ops/archive/service/open.ts';
+import type { Settings } from '../../wire/batch/settings.ts';
+import type { ObjectId } from '../../wire/objects.ts';
+import type { Snapshot } from '../../wire/snapshot.ts';
+import { Backoff, type Call, Calls } from '../client/calls.ts';
+import { checkQuery } from '../client/commands.ts';
+import type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from '../client/log-service.ts';
+import { Proposer } from '../client/proposer.ts';
+import type { Bundle } from '../machine/code.ts';
+import { CrashHistory } from '../machine/crash-history.ts';
+import { CodeLibrary } from '../machine/programs/library.ts';
+import { isEngine } from './apply/engine.ts';
+import { PoisonEntries } from './apply/poison-entries.ts';
+import { unavailableView } from './health/cluster-view.ts';
+import { WorkerMetrics } from './health/metrics.ts';
+import { Readiness } from './health/readiness.ts';
+import { statusOf } from './health/worker-status.ts';
+import { WorkerIncarnation } from './incarnation.ts';
+import {
+  checkBatchLimits,
+  checkSnapshotOptions,
+  checkWorkerOptions,
+  type SnapshotOptions,
+  type WorkerIncarnationOptions,
+  type WorkerNodeOptions,
+  type WorkerSettings,
+} from './options.ts';
+import { type BatchLimits, proposalLimits } from './proposals/batch-limits.ts';
+import { ForwardingClients } from './proposals/forwarding-clients.ts';
+import { OwnProposal } from './proposals/own-proposal.ts';
+import type { ProposalLimits, Settlement } from './proposals/proposals.ts';
+import { decideRestart } from './restart-policy.ts';
+
+const RESTART_PAUSE_MILLIS = 50;
+
+/**
+ * What the workers of a test cluster share.
+ * @internal
+ */
+export interface SharedParts {
+  /** The source of logged time. Timeouts keep to the system's clock. */
+  readonly clock?: Clock;
+  /** The state machine's module, bundled already. */
+  readonly bundle?: Bundle;
+  /** Flags of Node.js for the state machine's threads. */
+  readonly execArgv?: readonly string[];
+}
+
+/**
+ * A worker in this process: it runs the state machine, and may lead. If it does not lead, it forwards proposals to the
+ * leader. When the state machine's thread dies, it rebuilds the state from the log in a new thread.
+ */
+export class WorkerNode implements LogService {
+  /** `host:port` at which others reach this worker. */
+  readonly address: string;
+  /** Resolves with the cause when the state machine cannot be kept alive. End the process then. */
+  readonly failed: Promise<unknown>;
+  readonly #options: WorkerSettings & { readonly ownArchive: OwnArchive };
+  readonly #access: Required<Omit<Access, 'keepTo'>>;
+  /** @internal */
+  readonly security: Security;
+  readonly #releaseSecurity: () => void;
+  readonly #transport: Transport;
+  readonly #log: Logger;
+  /** All incarnations of this worker share this object, so a change takes effect at once. */
+  readonly #proposals: ProposalLimits;
+  /** As the program has set them. An operator's override lies on top. */
+  #batchLimits: BatchLimits;
+  readonly #settings: SettingsLease;
+  readonly #calls = new Calls();
+  readonly #proposer = new Proposer(
+    this.#calls,
+    () => this.#proposals.baseBatchBytes,
+    (call, commands) => {
+      this.#checkRunning();
+      this.#tryPropose(new OwnProposal(call, commands, this.#proposalSettled));
+    },
+  );
+  readonly #backoff = new Backoff();
+  #contacts: readonly string[];
+  #fail: (cause: unknown) => void = () => {};
+  #current: WorkerIncarnation | null = null;
+  readonly #forwarding: ForwardingClients;
+  readonly #readiness: Readiness;
+  readonly #crashes = new CrashHistory();
+  readonly #poison = new PoisonEntries();
+  readonly #unusable = new Set<ObjectId>();
+  /** @internal */
+  readonly metrics = new WorkerMetrics(systemClock);
+  /**
+   * The clock for the timestamps of log entries. It never goes back.
+   * @internal
+   */
+  readonly loggedClock: LoggedClock;
+  /** Promise of the latest restart after a crash of the state machine. Null if the worker has never restarted. */
+  #restart: Promise<void> | null = null;
+  #cancelRestart: () => void = () => {};
+  #stopping: Promise<void> | null = null;
+  /** The index that the next snapshot must cover from which the state machine starts. */
+  #needs: Index = 0;
+
+  private constructor(
+    options: WorkerSettings & { readonly ownArchive: OwnArchive },
+    transport: Transport,
+    { security, release }: OpenedSecurity,
+    clock: Clock,
+  ) {
+    this.#options = options;
+    this.#access = { clusterId: options.clusterId, security, zone: options.zone };
+    this.security = security;
+    this.#releaseSecurity = release;
+    this.#contacts = options.scribes;
+    this.#transport = transport;
+    this.#proposals = proposalLimits(options);
+    this.#log = options.logger ?? silentLogger;
+    this.#batchLimits = options;
+    this.#settings = new SettingsLease({
+      names: ['maxBatchBytes', 'maxBatchesInFlight'],
+      apply: (override) => this.#limit(override),
+      clock: systemClock,
+      log: this.#log,
+    });
+    this.loggedClock = new LoggedClock(clock, this.#log);
+    this.#forwarding = new ForwardingClients(this.#access);
+    this.#readiness = new Readiness(() => {
+      const driver = this.#current?.driver ?? null;
+      const view = driver?.clusterView ?? unavailableView(this.#noContact());
+      return { ...view, applied: driver?.applied ?? 0, engineFault: this.#current?.engine?.whyNotReady };
+    }, this.#log);
+    this.address = options.advertise ?? addressOf(options.host, options.port);
+    this.failed = new Promise((resolve) => {
+      this.#fail = resolve;
+    });
+  }
+
+  /**
+   * Loads the state machine and listens. It does not wait for scribes: `ready` does.
+   * @example
+   *   const machine = { module: new URL('./machine.js', import.meta.url) };
+   *   const [clusterId, scribes] = [cluster.clusterId, cluster.scribes.map(({ address }) => address)];
+   *   await WorkerNode.start({ workerId: 'w1', clusterId, scribes, host: '127.0.0.1', port: 7120, machine });
+   * @throws BAD_OPTION, BAD_CERTIFICATE, PORT_IN_USE, ADDRESS_UNAVAILABLE, NOT_BUILT; STATE_MACHINE_FAILED
+   * if the module cannot be loaded.
+   */
+  static start(options: WorkerNodeOptions): Promise<WorkerNode>;
+  /** @internal */
+  static start(options: WorkerSettings, shared?: SharedParts): Promise<WorkerNode>;
+  static async start(
+    options: WorkerSettings,
+    { clock = systemClock, bundle, execArgv }: SharedParts = {},
+  ): Promise<WorkerNode> {
+    checkWorkerOptions(options);
+    checkServerRuntime();
+    const ownArchive = await readArchiveOptions(options.archive);
+    const opened = await openServerSecurity(options);
+    try {
+      opened.security.credentials?.checkServes({ clusterId: options.clusterId, role: 'worker', id: options.workerId });
+      const transport = await selectTransport(options.transport ?? 'auto', opened.security);
+      const given = options.machine;
+      const machine = isEngine(given)
+        ? given
+        : { ...given, execArgv, library: await CodeLibrary.open({ ...given, bundle }) };
+      const node = new WorkerNode({ ...options, machine, ownArchive }, transport, opened, clock);
+      await node.#live();
+      node.#readiness.start();
+      node.metrics.start();
+      return node;
+    } catch (error) {
+      opened.release();
+      throw error;
+    }
+  }
+
+  /** @internal */
+  get hasLogs(): boolean {
+    return this.#current?.thread?.hasLogs === true;
+  }
+
+  propose(command: Uint8Array, options?: ProposeOptions): Promise<Applied> {
+    return this.#proposer.propose(command, options);
+  }
+
+  proposeBatch(commands: readonly Uint8Array[], options?: ProposeOptions): Promise<AppliedBatch> {
+    return this.#proposer.proposeBatch(commands, options);
+  }
+
+  proposePacked(records: Uint8Array, options?: ProposeOptions): Promise<AppliedBatch> {
+    return this.#proposer.proposePacked(records, options);
+  }
+
+  /**
+   * Resolves when a quorum has answered and opened this caller's session. Once there is one, it resolves at once.
+   * @example await worker.ready({ deadlineMillis: 30_000 });
+   * @throws NO_QUORUM or DEADLINE_BEFORE_SEND at the deadline; BAD_OPTION, CLOSED.
+   */
+  async ready(options?: CallOptions): Promise<void> {
+    this.#checkRunning();
+    await this.#proposer.ready(options);
+  }
+
+  async read(query: Uint8Array, options: CallOptions = {}): Promise<Uint8Array> {
+    this.#checkRunning();
+    checkQuery(query);
+    return await this.#calls.start<Uint8Array>(options, (call) => this.#tryRead(call, query, options.signal));
+  }
+
+  /**
+   * Takes a snapshot with every write that was acknowledged before the call. Resolves when a quorum of scribes has it, and
+   * it is proven to restore the state. They drop the log before it later (see `retainLogBytes`), or with `compact` at once.
+   * @example const { id, bytes } = await worker.takeSnapshot();
+   * @throws SNAPSHOT_REFUSED without `snapshot`, or if the proof fails; BAD_OPTION, NO_LEADER, CLOSED, or a scribe's error.
+   */
+  async takeSnapshot(options: SnapshotOptions = {}): Promise<Snapshot> {
+    checkSnapshotOptions(options);
+    this.#checkRunning();
+    const snapshot = await (this.#current?.takeSnapshot() ?? Promise.reject(this.#noContact()));
+    if (options.compact === true) await compactLog(this.#access, snapshot);
+    return snapshot;
+  }
+
+  /**
+   * Why this worker cannot serve now, such as a missing leader or quorum; null if it can. For a readiness probe.
+   * @example const httpStatus = worker.whyNotReady() === null ? 200 : 503;
+   * @throws Never.
+   */
+  whyNotReady(): string | null {
+    return this.#readiness.whyNot();
+  }
+
+  /**
+   * Sets new `host:port` addresses at which to look for scribes, if all scribes have moved.
+   * @example worker.setScribeAddresses(['10.0.0.1:7101', '10.0.0.2:7101']);
+   * @throws BAD_OPTION.
+   */
+  setScribeAddresses(scribes: readonly string[]): void {
+    checkArgument('scribes', scribes, ADDRESSES);
+    this.#contacts = scribes;
+    this.#current?.setScribeAddresses(scribes);
+  }
+
+  /**
+   * Changes the limits of batches while the worker runs. A limit that is left out gets its default.
+   * @example worker.limitBatches({ maxBatchesInFlight: 8 });
+   * @throws BAD_OPTION.
+   */
+  limitBatches(limits: BatchLimits): void {
+    checkBatchLimits(limits);
+    proposalLimits(limits);
+    this.#batchLimits = { ...limits };
+    this.#settings.reconfigured();
+  }
+
+  #limit(override: Settings): Settings {
+    const { maxBatchBytes, maxBatchesInFlight } = { ...this.#batchLimits, ...override };
+    Object.assign(this.#proposals, proposalLimits({ maxBatchBytes, maxBatchesInFlight }));
+    return {
+      ...(maxBatchBytes !== undefined && { maxBatchBytes }),
+      maxBatchesInFlight: this.#proposals.maxBatchesInFlight,
+    };
+  }
+
+  #noContact(): ScriptoriumError {
+    return this.#current === null
+      ? new ScriptoriumError('STATE_MACHINE_FAILED', 'the state machine is being rebuilt', { outcome: 'not-executed' })
+      : (this.#current.restoring ??
+          new ScriptoriumError('UNREACHABLE', `no scribe answers at ${this.#contacts.join(', ')}`));
+  }
+
+  /**
+   * What `scriptorium status --json` shows of this worker.
+   * @example const { role, appliedIndex } = worker.status();
+   * @throws Never.
+   */
+  status(): WorkerStatus {
+    return statusOf(this.#incarnationOptions(), this.#current);
+  }
+
+  /**
+   * Transfers leadership and stops. Later calls are refused with CLOSED. The port is free when this resolves.
+   * @example await worker.stop();
+   * @throws Never.
+   */
+  stop(): Promise<void> {
+    this.#proposer.flush();
+    this.#stopping ??= this.#stop(true);
+    return this.#stopping;
+  }
+
+  /**
+   * Stops as a crash would: nobody is asked to take over, and calls under way get no answer.
+   * @internal
+   */
+  kill(): Promise<void> {
+    this.#stopping ??= this.#stop(false);
+    return this.#stopping;
+  }
+
+  async #stop(isPlanned: boolean): Promise<void> {
+    this.#cancelRestart();
+    this.#readiness.stop();
+    this.metrics.history.stop();
+    await this.#restart;
+    if (isPlanned) await this.#current?.transferLeadership();
+    await this.#current?.stop();
+    this.#settings.stop();
+    this.#calls.rejectAll('the worker was stopped');
+    await this.#forwarding.close();
+    this.#releaseSecurity();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.stop();
+  }
+
+  #checkRunning(): void {
+    if (this.#stopping !== null) throw new ScriptoriumError('CLOSED', 'the worker was stopped');
+  }
+
+  #tryPropose(proposal: OwnProposal): void {
+    const { call } = proposal;
+    if (call.settled) return;
+    const current = this.#current;
+    if (current?.takesProposals !== true) {
+      this.#passOn(proposal);
+      return;
+    }
+    call.sent = true;
+    current.propose(proposal);
+  }
+
+  readonly #proposalSettled = (proposal: OwnProposal, settlement: Settlement): void => {
+    if (settlement.kind === 'failed') {
+      this.#proposalFailed(proposal, settlement.error);
+      return;
+    }
+    this.#backoff.reset();
+    proposal.call.resolve(settlement);
+  };
+
+  #proposalFailed(proposal: OwnProposal, error: unknown): void {
+    this.#again(proposal.call, error, () => this.#tryPropose(proposal));
+  }
+
+  /** Forward a proposal to the leader. If the leader refuses, start over: this worker may have become the leader. */
+  #passOn(proposal: OwnProposal): void {
+    const again = (error: unknown): void => this.#proposalFailed(proposal, error);
+    const address = this.#current?.driver?.core.leader?.identity.address;
+    if (address === undefined || address === this.address) {
+      const driver = this.#current?.driver;
+      again(
+        driver?.notLeader() ??
+          this.#current?.restoring ??
+          new ScriptoriumError('NO_LEADER', 'this worker is not linked yet'),
+      );
+      return;
+    }
+    const { call, commands } = proposal;
+    this.#forwarding.to(address).then((client) => client.passOn(call, commands, again), again);
+  }
+
+  #tryRead(call: Call<Uint8Array>, query: Uint8Array, signal: AbortSignal | undefined): void {
+    if (call.settled) return;
+    const current = this.#current;
+    const reading =
+      current === null
+        ? Promise.reject(new ScriptoriumError('NO_LEADER', 'the state machine is being rebuilt'))
+        : current.read(query, call.remainingMillis, signal);
+    reading.then(
+      (answer) => call.resolve(answer),
+      (error: unknown) => this.#again(call, error, () => this.#tryRead(call, query, signal)),
+    );
+  }
+
+  /** Retry a failed call later. But if this worker knows that the log is halted (R31), only an operator can help. */
+  #again<T>(call: Call<T>, error: unknown, attempt: () => void): void {
+    const isHalted = this.#current?.driver?.clusterView.unavailableReason?.code === 'HALTED';
+    if (isHalted && isScriptoriumError(error) && error.code === 'HALTED') call.reject(error);
+    else call.retry(error, this.#backoff.next(), attempt);
+  }
+
+  #incarnationOptions(): WorkerIncarnationOptions {
+    return {
+      ...this.#options,
+      scribes: this.#contacts,
+      transport: this.#transport,
+      access: this.#access,
+      log: this.#log,
+      loggedClock: this.loggedClock,
+      proposals: this.#proposals,
+      settings: this.#settings,
+      crashes: this.#crashes,
+      poison: this.#poison,
+      unusable: this.#unusable,
+      metrics: this.metrics,
+      service: this,
+      readiness: this.#readiness,
+      needs: this.#needs,
+      ended: (cause, needs) => this.#ended(cause, needs),
+    };
+  }
+
+  async #live(): Promise<void> {
+    const current = await WorkerIncarnation.start(this.#incarnationOptions());
+    if (this.#stopping !== null) await current.stop();
+    else this.#current = current;
+  }
+
+  #ended(cause: unknown, dropped: Index): void {
+    const appliedIndex = this.#current?.driver?.applied ?? 0;
+    this.#contacts = [...new Set([...this.#contacts, ...(this.#current?.driver?.scribeAddresses ?? [])])];
+    this.#current = null;
+    if (this.#stopping !== null) return;
+    this.metrics.restarts += 1;
+    const error = cause instanceof Error ? cause.message : String(cause);
+    const next = decideRestart(cause, dropped, this.#crashes, this.#poison);
+    if ('whyNot' in next) {
+      this.#log.error({ error, appliedIndex }, `${next.whyNot}; giving up`);
+      this.#fail(cause);
+      return;
+    }
+    this.#needs = next.needs;
+    if (dropped > 0)
+      this.#log.info({ needs: dropped, appliedIndex, reason: error }, 'this worker starts again from a snapshot');
+    else {
+      this.#log.warn({ error, appliedIndex }, 'the state machine died; rebuilding it');
+      this.metrics.history.note('fault', { detail: 'the state machine died' });
+    }
+    if (next.needs !== dropped) this.#log.error({ index: next.needs }, `${this.#poison.unavailableReason?.message}`);
+    this.#cancelRestart = systemClock.setTimer(RESTART_PAUSE_MILLIS, () => {
+      this.#restart = this.#live().catch((failure: unknown) => this.#fail(failure));
+    });
+  }
+}

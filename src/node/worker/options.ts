@@ -1,0 +1,205 @@
+/** The options of a worker, and their check. */
+import type { Logger } from '../../base/log.ts';
+import type { LoggedClock } from '../../base/logged-clock.ts';
+import {
+  ANYTHING,
+  BOOLEAN,
+  integer,
+  NUMBER,
+  nested,
+  OBJECT,
+  optionsCheck,
+  required,
+  rule,
+  TEXT,
+} from '../../base/options.ts';
+import { REPLACE_AFTER_MILLIS, workerTiming } from '../../core/timing.ts';
+import type { Index } from '../../core/types.ts';
+import type { Transport } from '../../net/links/transport/transport.ts';
+import { ADDRESSES, CLUSTER_ID, WORKER_ID, ZONE } from '../../net/rpc/option-rules.ts';
+import { SERVER_RULES, type ServerOptions } from '../../net/rpc/server-options.ts';
+import type { SettingsLease } from '../../net/rpc/settings.ts';
+import type { Access, SharingSecurity } from '../../net/security.ts';
+import { type ArchiveOptions, checkArchiveOptions, type OwnArchive } from '../../ops/archive/service/open.ts';
+import type { ObjectId } from '../../wire/objects.ts';
+import type { LogService } from '../client/log-service.ts';
+import type { CrashHistory } from '../machine/crash-history.ts';
+import type { MachineHostOptions, MachineOptions } from '../machine/host.ts';
+import { type Engine, isEngine } from './apply/engine.ts';
+import type { PoisonEntries } from './apply/poison-entries.ts';
+import type { WorkerMetrics } from './health/metrics.ts';
+import type { Readiness } from './health/readiness.ts';
+import type { BatchLimits } from './proposals/batch-limits.ts';
+import type { ProposalLimits } from './proposals/proposals.ts';
+
+/** Options of `WorkerNode.start`. */
+export interface WorkerNodeOptions extends ServerOptions, BatchLimits {
+  /** Name of the worker, for people: letters, digits, `.`, `_`, `-`. */
+  readonly workerId: string;
+  /** Id of the cluster, as in its cluster file: 32 hex digits. */
+  readonly clusterId: string;
+  /** Scribes to contact at startup, at least one, as `host:port`. Later, the configuration in the log applies. */
+  readonly scribes: readonly string[];
+  /** Port to listen on. It must not be 0: other servers find this worker by its port. */
+  readonly port: number;
+  /** The state machine. */
+  readonly machine: MachineOptions;
+  /**
+   * Bytes of log since the last snapshot at which the leader has the next one taken: 1 MiB or more, or 0 for never. It
+   * is taken earlier if disks run short. Needs a state machine with `snapshot` and `restore`.
+   * @defaultValue 256 MiB
+   */
+  readonly snapshotLogBytes?: number | undefined;
+  /**
+   * Scribes keep the log before a snapshot, for readers that are behind, until this many bytes follow the snapshot or
+   * `retainLogMillis` have passed. For a reader that is reading, they wait for three times as many bytes.
+   * @defaultValue 1/4 of `snapshotLogBytes`: 64 MiB
+   */
+  readonly retainLogBytes?: number | undefined;
+  /**
+   * Milliseconds after a snapshot at which scribes drop the log before it, however little has followed.
+   * @defaultValue 24 hours
+   */
+  readonly retainLogMillis?: number | undefined;
+  /**
+   * Election timeout in milliseconds: 100 to 60,000. While this worker leads, other workers also wait this long before
+   * they replace it. Choose more than the usual pauses of a healthy server, and one value for all servers.
+   * @defaultValue 300 ms
+   */
+  readonly electionTimeoutMillis?: number | undefined;
+  /**
+   * Milliseconds between heartbeats of a leader: at least 10, at most 1/3 of the election timeout.
+   * @defaultValue 1/5 of the election timeout: 60 ms
+   */
+  readonly heartbeatMillis?: number | undefined;
+  /**
+   * Leader lease in milliseconds: 100 to 300, or 0 for none. A leader with a lease serves reads without asking a quorum.
+   * In return, replacing a failed leader takes longer by the length of the lease.
+   * @defaultValue 0 ms
+   */
+  readonly leaseMillis?: number;
+  /**
+   * A copy of the cluster's history in an S3 bucket or a folder, which the leader keeps up to date about once a second.
+   * @example const archive = { url: 's3://backups/orders', keyFile: '/secret/archive.key', retentionDays: 30 };
+   * @defaultValue none, unless the log names one
+   */
+  readonly archive?: ArchiveOptions | undefined;
+  /**
+   * Zone in which the leader should be. If this worker leads elsewhere, it transfers leadership to a ready worker there.
+   * @defaultValue none
+   */
+  readonly leaderZone?: string | undefined;
+  /**
+   * Blank scribes, as `host:port`. While this worker leads, one of them replaces a dead scribe, if all others are well.
+   * @defaultValue none
+   */
+  readonly spares?: readonly string[] | undefined;
+  /**
+   * Milliseconds for which a scribe must be dead before a spare replaces it: at least 5000.
+   * @defaultValue 10 minutes
+   */
+  readonly replaceAfterMillis?: number | undefined;
+}
+
+/** Inside this package, an engine may hold the state in place of a state machine. */
+export interface WorkerSettings extends Omit<SharingSecurity<WorkerNodeOptions>, 'machine'> {
+  readonly machine: MachineHostOptions | Engine;
+}
+
+/** What `WorkerNode` gives to each of its incarnations. */
+export interface WorkerIncarnationOptions extends Omit<WorkerSettings, 'transport'> {
+  readonly transport: Transport;
+  readonly access: Access;
+  readonly log: Logger;
+  readonly ownArchive: OwnArchive;
+  /** May change while the worker runs. */
+  readonly proposals: ProposalLimits;
+  readonly settings: SettingsLease;
+  readonly readiness: Pick<Readiness, 'whyNot' | 'settledIndex'>;
+  /** The state machine must start from a snapshot that covers this index: scribes have dropped the log before it. */
+  readonly needs: Index;
+  readonly loggedClock: LoggedClock;
+  /** History of state machine crashes, shared by all incarnations of this worker. */
+  readonly crashes: CrashHistory;
+  readonly poison: PoisonEntries;
+  /** See `BootstrapOptions.unusable`. */
+  readonly unusable: Set<ObjectId>;
+  readonly metrics: WorkerMetrics;
+  /** The worker as its own client. */
+  readonly service: LogService;
+  /** Called when the worker has stopped, because its state machine crashed or because scribes have dropped log entries
+   *  that it needs. The worker can then be started again, with these `needs`. */
+  ended(cause: unknown, needs: Index): void;
+}
+
+export const DEFAULT_SNAPSHOT_LOG_BYTES = 256 * 1024 * 1024;
+const MIN_SNAPSHOT_LOG_BYTES = 1024 * 1024;
+
+const DEFAULT_RETAIN_MILLIS = 24 * 60 * 60 * 1000;
+
+/** How long the scribes keep the log before a snapshot of this worker. */
+export const retentionOf = ({
+  snapshotLogBytes,
+  retainLogBytes = Math.ceil((snapshotLogBytes || DEFAULT_SNAPSHOT_LOG_BYTES) / 4),
+  retainLogMillis = DEFAULT_RETAIN_MILLIS,
+}: Pick<WorkerNodeOptions, 'snapshotLogBytes' | 'retainLogBytes' | 'retainLogMillis'>): {
+  bytes: number;
+  millis: number;
+} => ({ bytes: retainLogBytes, millis: retainLogMillis });
+
+const checkMachine = optionsCheck<MachineOptions>({
+  module: required(
+    rule("a URL, such as new URL('./machine.js', import.meta.url)", (value) => TEXT.accepts((value as URL)?.href)),
+  ),
+  name: TEXT,
+  options: ANYTHING,
+  resourceLimits: OBJECT,
+  runDeadlineMillis: NUMBER,
+  version: integer(1, 99_999_999),
+});
+
+/** Options of `WorkerNode.takeSnapshot`. */
+export interface SnapshotOptions {
+  /**
+   * Drop the log before the snapshot at once, even if readers still need it.
+   * @defaultValue false
+   */
+  readonly compact?: boolean;
+}
+
+export const checkSnapshotOptions = optionsCheck<SnapshotOptions>({ compact: BOOLEAN });
+
+const BATCH_RULES = { maxBatchBytes: NUMBER, maxBatchesInFlight: NUMBER };
+export const checkBatchLimits = optionsCheck<BatchLimits>(BATCH_RULES);
+
+const checkEach = optionsCheck<WorkerNodeOptions>({
+  ...SERVER_RULES,
+  ...BATCH_RULES,
+  workerId: required(WORKER_ID),
+  clusterId: required(CLUSTER_ID),
+  scribes: required(ADDRESSES),
+  port: required({ ...integer(1, 65_535), expected: 'a fixed port from 1 to 65535: others find the worker by it' }),
+  machine: required({
+    ...nested((machine, path) => isEngine(machine as object) || checkMachine(machine, path)),
+    expected: "an object such as { module: new URL('./machine.js', import.meta.url) }",
+  }),
+  snapshotLogBytes: rule(
+    '0, or a number of bytes from 1 MiB on',
+    (value) => typeof value === 'number' && (value === 0 || value >= MIN_SNAPSHOT_LOG_BYTES),
+  ),
+  retainLogBytes: integer(0),
+  retainLogMillis: integer(0),
+  electionTimeoutMillis: NUMBER,
+  heartbeatMillis: NUMBER,
+  leaseMillis: NUMBER,
+  archive: nested(checkArchiveOptions),
+  leaderZone: ZONE,
+  spares: ADDRESSES,
+  replaceAfterMillis: integer(REPLACE_AFTER_MILLIS.min),
+});
+
+/** Throws BAD_OPTION. Raft uses its timing only once a scribe has answered, which is too late to refuse it. */
+export function checkWorkerOptions(options: WorkerSettings): void {
+  checkEach(options);
+  workerTiming(options);
+}

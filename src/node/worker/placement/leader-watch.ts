@@ -1,0 +1,34 @@
+/** Tells `LeaderZone` how the other workers are, and transfers leadership when it says so. */
+import { systemClock } from '../../../base/clock.ts';
+import { PeriodicTask, warnIn } from '../../../base/periodic-task.ts';
+import { isVoteQuorum } from '../../../core/quorum.ts';
+import { LeaderZone, type Successor } from '../../../core/worker/leader-zone.ts';
+import { isFull } from '../../../net/status/memory-full.ts';
+import type { WorkerStatus } from '../../../net/status/status.ts';
+import { reaches } from '../../../net/status/zones.ts';
+import type { RunningWorker } from '../running-worker.ts';
+
+const POLL_MILLIS = 1000;
+
+export function watchLeaderZone({ options, driver, peers, followers }: RunningWorker): PeriodicTask {
+  const { log, leaderZone } = options;
+  const preference = new LeaderZone(options);
+  const successor = (it: WorkerStatus): Successor => ({
+    incarnation: it.incarnation,
+    zone: it.zone,
+    leaderZone: it.leaderZone,
+    isFit:
+      it.notReady === null &&
+      !isFull(it.memory) &&
+      isVoteQuorum(driver.core.configuration.configuration, (storageUuid) => reaches(it, storageUuid)),
+  });
+  const poll = async (): Promise<void> => {
+    const statuses = (await peers.workers(followers())).map(({ status }) => status);
+    const chosen = preference.observe(statuses.map(successor), systemClock.now());
+    if (chosen === null) return;
+    const to = statuses.find(({ incarnation }) => incarnation === chosen)?.workerId;
+    log.info({ to, leaderZone }, 'transferring leadership into the preferred zone');
+    await driver.transferLeadership(chosen);
+  };
+  return new PeriodicTask(POLL_MILLIS, poll, warnIn(log));
+}

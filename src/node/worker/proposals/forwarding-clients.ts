@@ -1,0 +1,39 @@
+/**
+ * Connections over which a worker forwards proposals to the leader. A connection to a former leader stays open until
+ * its calls are answered. Retrying a call at the new leader might execute its command twice.
+ */
+
+import type { Access } from '../../../net/security.ts';
+import { Client } from '../../client/client.ts';
+
+/** Maximum connections to former leaders. Beyond it, the oldest is closed, and the outcome of its calls is unknown. */
+const MAX_FORMER = 8;
+
+export class ForwardingClients {
+  readonly #access: Access;
+  #present: { readonly address: string; readonly client: Promise<Client> } | null = null;
+  readonly #former: Promise<Client>[] = [];
+
+  constructor(access: Access) {
+    this.#access = access;
+  }
+
+  to(address: string): Promise<Client> {
+    if (this.#present?.address === address) return this.#present.client;
+    if (this.#present !== null) this.#leave(this.#present.client);
+    const { clusterId, security: tls } = this.#access;
+    const client = Client.connect({ workers: [address], clusterId, tls, discover: false });
+    this.#present = { address, client };
+    return client;
+  }
+
+  async close(): Promise<void> {
+    for (const client of [this.#present?.client, ...this.#former]) await (await client)?.close();
+  }
+
+  #leave(client: Promise<Client>): void {
+    void client.then((left) => left.closeWhenIdle());
+    this.#former.push(client);
+    if (this.#former.length > MAX_FORMER) void this.#former.shift()?.then((oldest) => oldest.close());
+  }
+}

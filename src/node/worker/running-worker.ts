@@ -1,0 +1,32 @@
+/** What the background jobs of an incarnation work with. They never call the incarnation or the node. */
+
+import { ScriptoriumError } from '../../base/errors.ts';
+import type { MembershipChange } from '../../core/membership.ts';
+import type { Incarnation, Index } from '../../core/types.ts';
+import type { PeerStatus } from '../../net/rpc/peer-status.ts';
+import type { MachineHost } from '../machine/host.ts';
+import type { EngineHost, StateHost } from './apply/engine.ts';
+import type { WorkerDriver } from './driver.ts';
+import type { WorkerIncarnationOptions } from './options.ts';
+
+export interface RunningWorker {
+  readonly options: WorkerIncarnationOptions;
+  readonly incarnation: Incarnation;
+  readonly driver: WorkerDriver;
+  /** What holds the state: it is either `thread` or `engine`, and the other one is null. */
+  readonly host: StateHost;
+  readonly thread: MachineHost | null;
+  readonly engine: EngineHost | null;
+  readonly peers: PeerStatus;
+  /** Aborted when the incarnation ends. */
+  readonly signal: AbortSignal;
+  /** Addresses of the other workers; none while this one does not lead. */
+  followers(): readonly string[];
+  /** As if a client had asked for it. */
+  changeMembers(change: MembershipChange): Promise<void>;
+  /** Ends the incarnation. The next one starts from a snapshot that covers `needs`. */
+  restart(cause: unknown, needs: Index): void;
+}
+
+export const onlyByEngine = (name: string): ScriptoriumError =>
+  new ScriptoriumError('BAD_OPTION', `this worker runs ${name} and no state machine; connect a client of ${name}`);

@@ -1,0 +1,163 @@
+/**
+ * Finds the state with which a worker starts: the newest proven snapshot. If that cannot be restored, the next
+ * incarnation tries the one before it, and at last the log from its first entry on, if a scribe still has it.
+ */
+import { pause, systemClock } from '../../../base/clock.ts';
+import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { formatBytes } from '../../../base/format.ts';
+import type { Logger } from '../../../base/log.ts';
+import type { PeerKey, ProbeReply } from '../../../core/messages.ts';
+import { membersOf } from '../../../core/quorum.ts';
+import type { Index, LoggedConfiguration } from '../../../core/types.ts';
+import { listSnapshots } from '../../../net/rpc/snapshots.ts';
+import type { Access } from '../../../net/security.ts';
+import { idOfSnapshot, type ObjectId } from '../../../wire/objects.ts';
+import type { Snapshot } from '../../../wire/snapshot.ts';
+import type { StateHost } from '../apply/engine.ts';
+import { restoreFrom } from './restore.ts';
+
+/** After this time, all scribes are asked again, and any of them will do. */
+const AGAIN_MILLIS = 1000;
+/** Errors that no other scribe can cure. */
+const OWN_ERRORS: readonly ErrorCode[] = ['STATE_MACHINE_FAILED', 'SNAPSHOT_REFUSED', 'CODE_MISSING', 'CLOSED'];
+
+export interface InitialState {
+  readonly configuration: LoggedConfiguration;
+  /** The snapshot from which the state machine was restored; null if it is to apply the log from its first entry on. */
+  readonly snapshot: Snapshot | null;
+}
+
+export interface BootstrapOptions {
+  readonly access: Access;
+  readonly host: StateHost;
+  /** Index that the snapshot must cover: scribes have dropped the log up to there. 0: any state will do. */
+  readonly needs: Index;
+  /** The snapshots that earlier incarnations could not restore. Kept up to date here. */
+  readonly unusable: Set<ObjectId>;
+  readonly log: Logger;
+  /** Returns the address at which a scribe is reached. */
+  whereIs(scribe: PeerKey): string | null;
+  /** Asks all linked scribes for a `ProbeReply`. */
+  probe(): void;
+}
+
+interface Restoring {
+  readonly snapshot: Snapshot;
+  readonly address: string;
+  readBytes: number;
+}
+
+export class Bootstrap {
+  readonly #options: BootstrapOptions;
+  readonly #useless = new Set<PeerKey>();
+  #needs: Index;
+  #isBusy = false;
+  #restoring: Restoring | null = null;
+  #cancel: () => void = () => {};
+  readonly #ending = new AbortController();
+
+  constructor(options: BootstrapOptions) {
+    this.#options = options;
+    this.#needs = options.needs;
+    this.#askLater();
+  }
+
+  /** Says how far the restoring of a snapshot has come, which takes long for a large state. Null if none is under way. */
+  get underWay(): ScriptoriumError | null {
+    if (this.#restoring === null) return null;
+    const { snapshot, address, readBytes } = this.#restoring;
+    const read = `${formatBytes(readBytes)} of ${formatBytes(snapshot.bytes)} are read from ${address}`;
+    const message = `this worker is restoring the snapshot up to entry ${snapshot.id.index}: ${read}; wait, or ask another worker`;
+    return new ScriptoriumError('NO_LEADER', message);
+  }
+
+  stop(): void {
+    this.#cancel();
+    this.#isBusy = true;
+    this.#ending.abort(new ScriptoriumError('CLOSED', 'the worker was stopped'));
+  }
+
+  /**
+   * Resolves with null if this scribe does not help. Rejects with STATE_MACHINE_FAILED if the state machine cannot be
+   * restored, with SNAPSHOT_REFUSED if it has no `restore`, and with CODE_MISSING if the log names another module.
+   */
+  async heard(from: PeerKey, { configuration, logStart }: ProbeReply): Promise<InitialState | null> {
+    if (this.#isBusy || this.#useless.has(from) || configuration.id.index === 0) return null;
+    this.#isBusy = true;
+    const address = this.#options.whereIs(from) ?? '';
+    const scribes = [...new Set([address, ...membersOf(configuration.configuration).map((member) => member.address)])];
+    const snapshot = await this.#choose(scribes, logStart.index);
+    if (snapshot === undefined) {
+      this.#isBusy = this.#ending.signal.aborted;
+      this.#useless.add(from);
+      this.#options.probe();
+      return null;
+    }
+    if (snapshot !== null) await this.#restore(snapshot, address, scribes);
+    this.#cancel();
+    return { configuration, snapshot };
+  }
+
+  /** Returns null for the log from its first entry on, and undefined if there is nothing to start from now. */
+  async #choose(scribes: readonly string[], logStart: Index): Promise<Snapshot | null | undefined> {
+    const { access, host, log, unusable } = this.#options;
+    const whole = logStart === 0 && this.#needs === 0 ? null : undefined;
+    if (!host.canSnapshot && logStart === 0) return whole;
+    if (!host.canSnapshot) {
+      const why = 'the scribes have dropped the start of the log, and the state machine has no `restore` for snapshots';
+      throw new ScriptoriumError('SNAPSHOT_REFUSED', why);
+    }
+    const listed = await listSnapshots(access, scribes, this.#ending.signal).catch((error: Error) => {
+      if (logStart > 0) log.warn({ error: error.message }, 'a scribe does not deliver its snapshot');
+      return [];
+    });
+    const fitting = listed
+      .map(({ snapshot }) => snapshot)
+      .filter(({ id }) => id.index >= Math.max(this.#needs, logStart));
+    const untried = fitting.find((snapshot) => !unusable.has(idOfSnapshot(snapshot)));
+    if (untried !== undefined) return untried;
+    if (whole === null) return null;
+    unusable.clear();
+    return fitting[0];
+  }
+
+  #askLater(): void {
+    this.#cancel = systemClock.setTimer(AGAIN_MILLIS, () => {
+      this.#askLater();
+      if (this.#isBusy) return;
+      this.#needs = 0;
+      this.#useless.clear();
+      this.#options.probe();
+    });
+  }
+
+  async #restore(snapshot: Snapshot, address: string, scribes: readonly string[]): Promise<void> {
+    const { access, host, log, unusable } = this.#options;
+    const { signal } = this.#ending;
+    log.info(
+      { index: snapshot.id.index, bytes: snapshot.bytes, scribe: address },
+      'restoring the state machine from a snapshot',
+    );
+    const restoring = { snapshot, address, readBytes: 0 };
+    this.#restoring = restoring;
+    try {
+      await restoreFrom({ access, scribes, signal }, snapshot, host, (blocks) => counted(blocks, restoring));
+      unusable.clear();
+    } catch (error) {
+      unusable.add(idOfSnapshot(snapshot));
+      if (!isScriptoriumError(error) || OWN_ERRORS.includes(error.code)) throw error;
+      log.warn({ index: snapshot.id.index, error: error.message }, 'a scribe does not deliver its snapshot');
+      await pause(AGAIN_MILLIS); // the state machine has a part of it, so only a new one can try again
+      throw error;
+    } finally {
+      this.#restoring = null;
+    }
+  }
+}
+
+async function* counted(blocks: AsyncIterable<Uint8Array>, restoring: Restoring): AsyncGenerator<Uint8Array, void> {
+  for await (const block of blocks) {
+    restoring.readBytes += block.length;
+    yield block;
+  }
+}

@@ -1,0 +1,40 @@
+/** Waits until a worker has applied every write that was acknowledged before (R19). */
+import { pause, systemClock } from '../../../base/clock.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { BARRIER } from '../apply/applier.ts';
+import type { RunningWorker } from '../running-worker.ts';
+
+/** A worker that applies nothing for so long gives up. */
+const STALLED_MILLIS = 5000;
+const RETRY_MILLIS = 100;
+
+/**
+ * Resolves with null then, or with the reason why no leader tells what was acknowledged. Rejects if the worker does not
+ * even apply what it knows to be committed.
+ */
+export async function catchUp(worker: RunningWorker): Promise<Error | null> {
+  const { driver, options, signal } = worker;
+  let progress = { applied: driver.applied, at: systemClock.now() };
+  for (;;) {
+    signal.throwIfAborted();
+    if (options.poison.unavailableReason !== null) throw options.poison.unavailableReason;
+    const reason = await barrier(worker);
+    if (reason === null) return null;
+    if (driver.applied > progress.applied) progress = { applied: driver.applied, at: systemClock.now() };
+    if (systemClock.now() - progress.at < STALLED_MILLIS) await pause(RETRY_MILLIS);
+    else if (driver.applied < driver.core.commit) throw reason;
+    else return reason;
+  }
+}
+
+function barrier({ driver }: RunningWorker): Promise<Error | null> {
+  return new Promise((resolve) => {
+    const late = (): void => resolve(new ScriptoriumError('NO_LEADER', 'no leader tells what is committed'));
+    const cancel = systemClock.setTimer(STALLED_MILLIS, late);
+    const end = (reason: Error | null): void => {
+      cancel();
+      resolve(reason);
+    };
+    driver.read(BARRIER, STALLED_MILLIS, { resolve: () => end(null), reject: (error) => end(error as Error) });
+  });
+}

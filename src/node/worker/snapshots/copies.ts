@@ -1,0 +1,118 @@
+/** Makes throw-away copies of a worker's state machine, and checks them against the state that serves. */
+import { systemClock } from '../../../base/clock.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import type { Index } from '../../../core/types.ts';
+import { listSnapshots } from '../../../net/rpc/snapshots.ts';
+import type { Snapshot } from '../../../wire/snapshot.ts';
+import { type Checkpoint, differenceOf } from '../../machine/checkpoint.ts';
+import type { MachineHost } from '../../machine/host.ts';
+import type { StandIn } from '../../machine/programs/library.ts';
+import { isEngine } from '../apply/engine.ts';
+import { onlyByEngine, type RunningWorker } from '../running-worker.ts';
+import { DutyCycle } from './duty-cycle.ts';
+import { describe, Shadow } from './shadow.ts';
+
+/** The state that the scribes hold is not the one that this worker has. */
+export class CopyDiffers extends Error {}
+
+/** A copy could not be brought to the state that serves; `cause` says why. */
+export class NoCopy extends Error {}
+
+export interface Rebuilt {
+  readonly copy: Shadow;
+  /** Of the copy and of the state that serves. */
+  readonly checkpoint: Checkpoint;
+  /** The snapshot from which the copy started, if some scribe has it without damage. */
+  readonly start: Snapshot | null;
+}
+
+export class Copies {
+  readonly worker: RunningWorker;
+  readonly live: MachineHost;
+  readonly #duty: DutyCycle;
+
+  /** The work is spread over time until the log has grown by `urgentBytes`. */
+  constructor(worker: RunningWorker, urgentBytes: number) {
+    const { driver, options, thread, host } = worker;
+    if (thread === null) throw onlyByEngine(host.machineName);
+    this.worker = worker;
+    this.live = thread;
+    const before = driver.committedBytes;
+    this.#duty = new DutyCycle(systemClock, {
+      isUrgent: () => driver.committedBytes - before > urgentBytes,
+      served: () => driver.committedBytes + options.metrics.reads,
+    });
+  }
+
+  liveCheckpoint(): Promise<Checkpoint> {
+    return this.worker.driver.live.whilePaused(() => this.live.checkpoint());
+  }
+
+  /** Calls `use` with a state machine that has no state yet. */
+  async withEmpty<T>(use: (copy: Shadow) => Promise<T>, standIn?: StandIn): Promise<T> {
+    const { options, driver, signal } = this.worker;
+    const { machine, access, poison } = options;
+    if (isEngine(machine)) throw onlyByEngine(machine.name);
+    const source = { access, scribes: driver.scribeAddresses, signal };
+    const copy = await Shadow.start({ ...machine, standIn }, { source, poison, duty: this.#duty });
+    const end = (): void => void copy.stop();
+    signal.addEventListener('abort', end);
+    try {
+      signal.throwIfAborted();
+      return await use(copy);
+    } finally {
+      signal.removeEventListener('abort', end);
+      await copy.stop();
+    }
+  }
+
+  /** Calls `use` with a copy that was built from what the scribes hold. Rejects with `NoCopy` if there can be none. */
+  withRebuilt<T>(use: (rebuilt: Rebuilt) => Promise<T>, standIn?: StandIn): Promise<T> {
+    return this.withEmpty(async (copy) => {
+      const rebuilt = await this.#rebuild(copy).catch((cause: Error) => {
+        this.worker.signal.throwIfAborted();
+        throw new NoCopy(cause.message, { cause });
+      });
+      return await use(rebuilt);
+    }, standIn);
+  }
+
+  /** Calls `use` with a copy that was restored from the state that serves, which applies no entry meanwhile. */
+  withCloned<T>(use: (copy: Shadow) => Promise<T>): Promise<T> {
+    return this.withEmpty(async (copy) => {
+      const checkpoint = await this.worker.driver.live.whilePaused(async (base) => {
+        if (base === null) throw emptyLog();
+        const expected = await this.live.checkpoint();
+        await copy.load(describe(this.live, base), this.live.snapshot());
+        return expected;
+      });
+      const difference = differenceOf(checkpoint, await copy.host.checkpoint());
+      if (difference !== null) throw notRestored(difference);
+      return await use(copy);
+    });
+  }
+
+  async #rebuild(copy: Shadow): Promise<Rebuilt> {
+    const { options, driver, signal } = this.worker;
+    const proven = await listSnapshots(options.access, driver.scribeAddresses, signal);
+    const checkpoint = await this.liveCheckpoint();
+    const start = proven.find(({ snapshot }) => snapshot.id.index <= checkpoint.index);
+    if (start !== undefined) await copy.restore(start.snapshot);
+    await copy.catchUp(checkpoint.index);
+    const difference = differenceOf(checkpoint, await copy.host.checkpoint());
+    if (difference !== null)
+      throw new CopyDiffers(`the state that is rebuilt from ${originOf(start?.snapshot.id.index)} ${difference}`);
+    return { copy, checkpoint, start: start?.isWhole === true ? start.snapshot : null };
+  }
+}
+
+const originOf = (index: Index | undefined): string =>
+  index === undefined ? 'the log' : `the snapshot of entry ${index} and the log`;
+
+export const emptyLog = (): ScriptoriumError => new ScriptoriumError('SNAPSHOT_REFUSED', 'the log is empty');
+
+export const notRestored = (how: string): ScriptoriumError =>
+  new ScriptoriumError(
+    'SNAPSHOT_REFUSED',
+    `a state machine that is restored from the new snapshot ${how}; the snapshot is not used, and the log is kept; see that \`snapshot\` and \`restore\` cover the whole state, and that \`apply\` and \`read\` depend on the log alone, then deploy the correction with \`scriptorium swap --replay\``,
+  );

@@ -1,0 +1,66 @@
+/**
+ * Spreads the work on a second state machine over time. Where processors are few, or limited as in a container, steady
+ * work makes every process wait for up to a tenth of a second, at whatever priority it runs.
+ */
+import type { Clock } from '../../../base/clock.ts';
+
+/** A rest lasts this many times as long as the work before it. */
+const REST_SHARE = 4;
+/** Shorter work goes on without a rest, since timers are no finer than this. */
+const MIN_WORK_MILLIS = 2;
+/** Work that took longer has mostly waited, for a disk or another server. */
+const LONGEST_REST_MILLIS = 200;
+/** A worker that has served nothing for so long is idle: rests would make room for nobody. */
+const IDLE_MILLIS = 500;
+
+export interface Demand {
+  /** Whether the work must take as little time as possible. */
+  isUrgent(): boolean;
+  /** A number that changes whenever the worker commits a write or answers a read. */
+  served(): number;
+}
+
+export class DutyCycle {
+  readonly #clock: Pick<Clock, 'now' | 'setTimer'>;
+  readonly #demand: Demand;
+  #served: number;
+  #servedAt: number;
+
+  /** There are no rests while the work is urgent, or the worker is idle. */
+  constructor(clock: Pick<Clock, 'now' | 'setTimer'>, demand: Demand) {
+    this.#clock = clock;
+    this.#demand = demand;
+    this.#served = demand.served();
+    this.#servedAt = clock.now();
+  }
+
+  /** True while the work is spread, because the worker serves others and nothing is urgent. */
+  get yields(): boolean {
+    return !this.#demand.isUrgent() && !this.#isIdle();
+  }
+
+  /** Yields the same items. Rests when producing and using them has taken long enough. */
+  async *spread<T>(items: AsyncIterable<T>): AsyncGenerator<T, void> {
+    let since = this.#clock.now();
+    for await (const item of items) {
+      yield item;
+      const worked = this.#clock.now() - since;
+      if (worked < MIN_WORK_MILLIS) continue;
+      if (this.yields) await this.#rest(Math.min(REST_SHARE * worked, LONGEST_REST_MILLIS));
+      since = this.#clock.now();
+    }
+  }
+
+  #isIdle(): boolean {
+    const served = this.#demand.served();
+    if (served !== this.#served) this.#servedAt = this.#clock.now();
+    this.#served = served;
+    return this.#clock.now() - this.#servedAt >= IDLE_MILLIS;
+  }
+
+  #rest(millis: number): Promise<void> {
+    return new Promise((resolve) => {
+      this.#clock.setTimer(millis, resolve);
+    });
+  }
+}

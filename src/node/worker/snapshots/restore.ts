@@ -1,0 +1,34 @@
+/** Restores a new state machine from a snapshot on the scribes. */
+
+import { type Described, readSnapshot } from '../../../net/rpc/snapshots.ts';
+import type { Access } from '../../../net/security.ts';
+import type { Snapshot } from '../../../wire/snapshot.ts';
+import { namingCommand } from '../../machine/code.ts';
+import type { StateHost } from '../apply/engine.ts';
+
+export interface SnapshotSource {
+  readonly access: Access;
+  readonly scribes: readonly string[];
+  readonly signal?: AbortSignal;
+}
+
+/** Rejects like `MachineHost.swap` if the snapshot is of another state machine, and like `MachineHost.restore`. */
+export async function restoreBlocks(
+  host: StateHost,
+  { id, code, machine }: Described,
+  blocks: AsyncIterable<Uint8Array>,
+): Promise<void> {
+  // Without a name, any state machine that can read the state may go on.
+  if (code !== null || machine !== '') await host.swap(namingCommand(machine, code ?? undefined), 0, id.index);
+  await host.restore(id.index, blocks);
+}
+
+/** The blocks pass `through` on their way, which may count or delay them. Rejects like `restoreBlocks`. */
+export function restoreFrom(
+  { access, scribes, signal }: SnapshotSource,
+  snapshot: Snapshot,
+  host: StateHost,
+  through: (blocks: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>,
+): Promise<void> {
+  return restoreBlocks(host, snapshot, through(readSnapshot(access, scribes, snapshot, signal)));
+}

@@ -1,0 +1,168 @@
+/**
+ * A throw-away copy of the state machine, in a thread of its own. It reads snapshots and the log from the scribes, so the
+ * copy that serves clients never waits for it.
+ */
+
+import { type Index, lastIndex, type SnapshotBase, type Swap } from '../../../core/types.ts';
+import { readClusterLog } from '../../../net/rpc/log-reader.ts';
+import type { Described } from '../../../net/rpc/snapshots.ts';
+import {
+  commandStart,
+  ENTRY_HEADER_BYTES,
+  EntryWriter,
+  entryLength,
+  sessionHeaderAt,
+} from '../../../wire/batch/entries.ts';
+import type { Snapshot } from '../../../wire/snapshot.ts';
+import type { Checkpoint } from '../../machine/checkpoint.ts';
+import { MachineHost, type MachineHostOptions } from '../../machine/host.ts';
+import { type MachineBatch, machineBatch } from '../../machine/tasks.ts';
+import type { PoisonEntries } from '../apply/poison-entries.ts';
+import { baseAfter } from '../apply/snapshot-base.ts';
+import type { DutyCycle } from './duty-cycle.ts';
+import { restoreBlocks, restoreFrom, type SnapshotSource } from './restore.ts';
+
+/**
+ * Maximum size in bytes of the log entries in one `apply` call. A larger batch gets a call of its own. On a busy machine, the
+ * thread waits long for its turn, so it then needs much to do.
+ */
+const RUN_BYTES = 256 * 1024;
+/** So many of the last batches are remembered, as far as they fit into one run. The last one always is. */
+const LAST_BATCHES = 1000;
+
+interface ShadowOptions {
+  readonly source: SnapshotSource;
+  readonly poison: PoisonEntries;
+  readonly duty: DutyCycle;
+}
+
+/** The manifest for a snapshot of `host`, whose state stands for `base`. */
+export const describe = ({ machineName, loggedCode }: MachineHost, base: SnapshotBase): Described => ({
+  id: base.id,
+  timestampMillis: base.timestampMillis,
+  configuration: base.configuration,
+  machine: loggedCode?.file ?? machineName,
+  code: loggedCode,
+});
+
+export class Shadow {
+  readonly host: MachineHost;
+  readonly #options: ShadowOptions;
+  #base: SnapshotBase | null = null;
+  #waiting: MachineBatch[] = [];
+  #waitingBytes = 0;
+  #applying: Promise<unknown> = Promise.resolve();
+  /** The commands of the last batches that the present code has applied. */
+  #sections: Uint8Array[] = [];
+  #sectionsBytes = 0;
+
+  private constructor(host: MachineHost, options: ShadowOptions) {
+    this.host = host;
+    this.#options = options;
+  }
+
+  /** Rejects like `MachineHost.start`. */
+  static async start(machine: MachineHostOptions, options: ShadowOptions): Promise<Shadow> {
+    return new Shadow(await MachineHost.start({ ...machine, isBackground: true }), options);
+  }
+
+  /** What the state stands for; null before the first log entry. */
+  get base(): SnapshotBase | null {
+    return this.#base;
+  }
+
+  async restore(snapshot: Snapshot): Promise<void> {
+    const { source, duty } = this.#options;
+    await restoreFrom(source, snapshot, this.host, (blocks) => duty.spread(blocks));
+    this.#base = snapshot;
+  }
+
+  /** Like `restore`, from blocks that no scribe has. */
+  async load(described: Described, blocks: AsyncIterable<Uint8Array>): Promise<void> {
+    await restoreBlocks(this.host, described, blocks);
+    this.#base = described;
+  }
+
+  /** Applies the log up to the entry `until`, which ends a batch. */
+  async catchUp(until: Index): Promise<void> {
+    const { source, duty, poison } = this.#options;
+    const { access, scribes, signal } = source;
+    const reading = { ...access, isThrottled: () => duty.yields };
+    for await (const batch of duty.spread(
+      readClusterLog(reading, scribes, this.#base?.id, { until, ...(signal && { signal }) }),
+    )) {
+      if (this.#waitingBytes + batch.bytes.length > RUN_BYTES) await this.#apply();
+      const skipped = poison.skippedIn(batch.firstIndex, lastIndex(batch));
+      if (batch.swap !== undefined && skipped === undefined) await this.#swap(batch.swap, batch.firstIndex);
+      const runnable = machineBatch(batch, false, skipped);
+      this.#waiting.push(runnable);
+      this.#waitingBytes += batch.bytes.length;
+      if (runnable.section !== null && skipped === undefined) this.#remember(runnable.section);
+      this.#base = baseAfter(batch, this.#base);
+    }
+    signal?.throwIfAborted();
+    await this.#apply();
+    await this.#applying;
+  }
+
+  /** The last commands that `catchUp` has applied, without their sessions. */
+  lastCommands(): Uint8Array[] {
+    const commands: Uint8Array[] = [];
+    for (const section of this.#sections) {
+      for (let offset = 0; offset < section.length; ) {
+        const end = offset + ENTRY_HEADER_BYTES + entryLength(section, offset);
+        const opensSession = sessionHeaderAt(section, offset)?.session === 0;
+        if (!opensSession) commands.push(section.subarray(commandStart(section, offset), end));
+        offset = end;
+      }
+    }
+    return commands;
+  }
+
+  /** Applies commands as if they came next in the log. The copy cannot follow the log afterwards. */
+  async rehearse(commands: readonly Uint8Array[]): Promise<Checkpoint> {
+    const writer = new EntryWriter();
+    for (const command of commands) writer.append(command);
+    if (this.#base !== null && commands.length > 0) {
+      const { id, timestampMillis } = this.#base;
+      const place = { firstIndex: this.host.appliedIndex + 1, term: id.term, timestampMillis };
+      await this.host.apply([{ ...place, wantsResults: false, ...writer.take() }]);
+    }
+    return await this.host.checkpoint();
+  }
+
+  async #swap(swap: Swap, index: Index): Promise<void> {
+    await this.#apply();
+    await this.#applying;
+    await this.host.swap(swap, index);
+    this.#sections = [];
+    this.#sectionsBytes = 0;
+  }
+
+  /** Yields the state in blocks. */
+  blocks(): AsyncGenerator<Uint8Array, void> {
+    return this.#options.duty.spread(this.host.snapshot());
+  }
+
+  async stop(): Promise<void> {
+    await this.host.stop();
+  }
+
+  #remember(section: Uint8Array): void {
+    this.#sections.push(section);
+    this.#sectionsBytes += section.length;
+    while (this.#sections.length > (this.#sectionsBytes > RUN_BYTES ? 1 : LAST_BATCHES))
+      this.#sectionsBytes -= (this.#sections.shift() as Uint8Array).length;
+  }
+
+  /** Hands over the collected batches. Resolves when the call before this one has ended. */
+  async #apply(): Promise<void> {
+    if (this.#waiting.length === 0) return;
+    const before = this.#applying;
+    this.#applying = this.host.apply(this.#waiting);
+    this.#applying.catch(() => {}); // reported by the next call
+    this.#waiting = [];
+    this.#waitingBytes = 0;
+    await before;
+  }
+}

@@ -1,0 +1,102 @@
+/**
+ * Copies a small state straight from the state machine that serves. Rebuilding it from the log would read and apply every
+ * command a second time, which under a heavy load costs as much as the load itself (decision 0052).
+ */
+import { pause, systemClock } from '../../../base/clock.ts';
+import type { Index, MachineCode } from '../../../core/types.ts';
+import { type Described, listSnapshots, readSnapshot } from '../../../net/rpc/snapshots.ts';
+import type { Snapshot } from '../../../wire/snapshot.ts';
+import type { Checkpoint } from '../../machine/checkpoint.ts';
+import { isSameCode } from '../../machine/code.ts';
+import type { Copies } from './copies.ts';
+import { answersOf, EMPTY_QUERY, type Evidence, FOLLOWING_BYTES } from './evidence.ts';
+import { describe } from './shadow.ts';
+
+export const SMALL_STATE_BYTES = 1024 * 1024;
+/** The state machine applies nothing meanwhile. It is asked for no further block or answer after this time. */
+const MAX_PAUSE_MILLIS = 50;
+/** How long to wait for the commands that prove the snapshot, and how often to look. */
+const FOLLOWING_MILLIS = { max: 2000, step: 20 };
+
+export interface Captured extends Pick<Evidence, 'checkpoint' | 'answers'> {
+  readonly described: Described;
+  readonly blocks: readonly Uint8Array[];
+  /** Of the state that serves, at least FOLLOWING_BYTES later, unless the blocks were proven before. */
+  readonly later: Checkpoint;
+}
+
+/** The blocks of the newest snapshot, if no command has come since. Under filler, they only need a later index. */
+async function provenBlocks({ worker }: Copies, code: MachineCode, index: Index): Promise<Uint8Array[] | null> {
+  const { options, driver, signal } = worker;
+  const snapshot = await newestBy(worker, code);
+  if (snapshot === null || snapshot.bytes > SMALL_STATE_BYTES) return null;
+  if (snapshot.id.index < driver.tally.lastChange || snapshot.id.index > index) return null;
+  const blocks: Uint8Array[] = [];
+  for await (const block of readSnapshot(options.access, driver.scribeAddresses, snapshot, signal))
+    blocks.push(new Uint8Array(block));
+  return blocks;
+}
+
+/** The newest proven snapshot; null if there is none, or if other code has made it. */
+async function newestBy({ options, driver, signal }: Copies['worker'], code: MachineCode): Promise<Snapshot | null> {
+  const snapshot = (await listSnapshots(options.access, driver.scribeAddresses, signal))[0]?.snapshot;
+  return snapshot?.code != null && isSameCode(snapshot.code, code) ? snapshot : null;
+}
+
+export class SmallState {
+  /** The code of the last trial, and whether it has survived what the log never asks of it. */
+  #tried: { readonly code: MachineCode; readonly survives: boolean } | null = null;
+
+  /**
+   * Resolves with null if the state is too large or too slow, if asking for it might end the state machine, or if too few
+   * commands follow: the state that serves cannot rehearse any in their place.
+   */
+  async capture(copies: Copies): Promise<Captured | null> {
+    const { driver, signal } = copies.worker;
+    const { code } = copies.live;
+    const copied = (await this.#survives(copies, code)) ? await this.#copy(copies, code) : null;
+    if (copied === null) return null;
+    const { index } = copied.checkpoint;
+    // Under a load of commands, the scribes need not be asked.
+    const proven = driver.tally.lastChange < index ? await provenBlocks(copies, code, index) : null;
+    if (proven !== null) return { ...copied, blocks: proven, later: copied.checkpoint };
+    const enough = driver.tally.commandBytes + FOLLOWING_BYTES;
+    for (let waited = 0; driver.tally.commandBytes < enough; waited += FOLLOWING_MILLIS.step) {
+      if (waited >= FOLLOWING_MILLIS.max || signal.aborted) return null;
+      await pause(FOLLOWING_MILLIS.step);
+    }
+    return { ...copied, later: await copies.liveCheckpoint() };
+  }
+
+  #copy({ live, worker }: Copies, code: MachineCode): Promise<Omit<Captured, 'later'> | null> {
+    return worker.driver.live.whilePaused(async (base) => {
+      if (base === null || !isSameCode(live.code, code)) return null;
+      const until = systemClock.now() + MAX_PAUSE_MILLIS;
+      const isLate = (): boolean => systemClock.now() > until;
+      const checkpoint = await live.checkpoint();
+      const blocks: Uint8Array[] = [];
+      let bytes = 0;
+      for await (const block of live.snapshot()) {
+        bytes += block.length;
+        if (bytes > SMALL_STATE_BYTES || isLate()) return null;
+        blocks.push(block);
+      }
+      const answers = await answersOf(live, [...worker.driver.live.recentQueries, EMPTY_QUERY], isLate);
+      return isLate() ? null : { described: describe(live, base), blocks, checkpoint, answers };
+    });
+  }
+
+  /** Tries the empty query on a copy, once for each code. That code must have made a proven snapshot before. */
+  async #survives(copies: Copies, code: MachineCode): Promise<boolean> {
+    if (this.#tried !== null && isSameCode(this.#tried.code, code)) return this.#tried.survives;
+    const snapshot = await newestBy(copies.worker, code);
+    if (snapshot === null) return false;
+    const survives = await copies.withEmpty(async (copy) => {
+      await copy.restore(snapshot);
+      const [answer] = await copy.host.read([EMPTY_QUERY]);
+      return answer instanceof Uint8Array || answer?.code === 'COMMAND_FAILED';
+    });
+    this.#tried = { code, survives };
+    return survives;
+  }
+}

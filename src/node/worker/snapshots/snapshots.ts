@@ -1,0 +1,168 @@
+/** Takes the snapshots of one incarnation, keeps count of those that fail, and lends out second copies of its state. */
+
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import type { Index } from '../../../core/types.ts';
+import type { SnapshotsStatus } from '../../../net/status/status.ts';
+import type { Snapshot } from '../../../wire/snapshot.ts';
+import type { StandIn } from '../../machine/programs/library.ts';
+import { DEFAULT_SNAPSHOT_LOG_BYTES } from '../options.ts';
+import type { RunningWorker } from '../running-worker.ts';
+import { catchUp } from './catch-up.ts';
+import { Copies, NoCopy } from './copies.ts';
+import { Delegation } from './delegation.ts';
+import { takeEngineSnapshot } from './engine-snapshot.ts';
+import type { Shadow } from './shadow.ts';
+import { SmallState } from './small-state.ts';
+import { SnapshotStorage } from './storage.ts';
+import { SnapshotAttempt } from './take-snapshot.ts';
+
+/** A snapshot hurries once the log has grown by this part of its bound meanwhile, to keep it within twice the bound. */
+const URGENT_GROWTH = 1 / 4;
+
+export class Snapshots {
+  readonly #worker: RunningWorker;
+  readonly #delegation: Delegation;
+  readonly #small = new SmallState();
+  #turn: Promise<unknown> = Promise.resolve();
+  /** The attempt that waits for its turn. It serves all who ask until then; one that has begun may be too old. */
+  #next: Promise<Snapshot> | null = null;
+  /** The failures in a row, and the entry that the last attempt was to cover. */
+  #failed: { readonly error: string; readonly count: number; readonly index: Index } | null = null;
+
+  constructor(worker: RunningWorker) {
+    this.#worker = worker;
+    this.#delegation = new Delegation(worker);
+  }
+
+  get status(): SnapshotsStatus {
+    const { host, options } = this.#worker;
+    const { snapshotLogBytes = DEFAULT_SNAPSHOT_LOG_BYTES } = options;
+    const logBytes = snapshotLogBytes > 0 && host.canSnapshot ? snapshotLogBytes : null;
+    return { lastError: this.#failed?.error ?? null, failures: this.#failed?.count ?? 0, logBytes };
+  }
+
+  /** Some worker has proven a snapshot up to this entry. That ends the failures of attempts that it covers. */
+  proven(index: Index): void {
+    if (this.#failed !== null && index >= this.#failed.index) this.#failed = null;
+  }
+
+  /**
+   * Takes a snapshot here, with every write that was acknowledged before the call. Resolves when it is proven, and a
+   * quorum has it. `queries` help to prove it.
+   */
+  async take(queries: readonly Uint8Array[] = []): Promise<Snapshot> {
+    this.#check();
+    const isUnsure = (await catchUp(this.#worker)) !== null;
+    const snapshot = await this.#takeNext(queries);
+    if (!isUnsure) return snapshot;
+    // Full disks commit nothing until a snapshot has freed them.
+    const reason = await catchUp(this.#worker);
+    if (reason === null) return await this.#takeNext(queries);
+    const message = `a snapshot up to entry ${snapshot.id.index} was stored, but later writes may have been acknowledged (${reason.message}); take another one when the cluster serves`;
+    throw new ScriptoriumError('NO_LEADER', message, { outcome: 'executed' });
+  }
+
+  /** Like `take`, but a leader leaves the work to another worker if it can. `bytes`: about so much is to be read. */
+  async order(bytes: number, takeHere = (): Promise<Snapshot> => this.take()): Promise<Snapshot> {
+    this.#check();
+    const snapshot = await this.#delegation.take(bytes, takeHere);
+    this.#failed = null;
+    return snapshot;
+  }
+
+  /** Like `take`, of whatever this worker has applied. */
+  takeApplied(): Promise<Snapshot> {
+    return this.#takeNext([]);
+  }
+
+  /** For a leader under a heavy load: like `takeApplied`, without rebuilding the state. Null if `SmallState` declines. */
+  takeSmall(): Promise<Snapshot | null> {
+    return this.#inTurn(async () => {
+      this.#check();
+      const copies = this.#copies();
+      // The usual way meets the same trouble, and reports it.
+      const captured = await this.#small.capture(copies).catch(() => null);
+      if (captured === null || this.#worker.driver.core.role !== 'leader') return null;
+      return await this.#counted((storage) => new SnapshotAttempt(copies, storage, []).run(captured));
+    });
+  }
+
+  /** Calls `use` with a second copy of the state that serves, which is thrown away afterwards. */
+  withCopy<T>(use: (copy: Shadow) => Promise<T>): Promise<T> {
+    return this.#inTurn(async () => {
+      this.#check();
+      const copies = this.#copies();
+      try {
+        return await copies.withRebuilt(({ copy }) => use(copy));
+      } catch (error) {
+        if (!(error instanceof NoCopy)) throw error;
+        this.#worker.options.log.warn(
+          { error: error.message },
+          'the state cannot be rebuilt; copying the one that serves',
+        );
+        return await copies.withCloned(use);
+      }
+    });
+  }
+
+  /** Like `withCopy`, with a copy that other code has built from the scribes. Rejects with `NoCopy` if it differs. */
+  withReplayed<T>(standIn: StandIn, use: (copy: Shadow) => Promise<T>): Promise<T> {
+    return this.#inTurn(() => this.#copies().withRebuilt(({ copy }) => use(copy), standIn));
+  }
+
+  /** Resolves when all work that was begun has ended. */
+  async ended(): Promise<void> {
+    await this.#turn;
+  }
+
+  #check(): void {
+    const { host, driver } = this.#worker;
+    // Which of the logs is right is for an operator to decide. A snapshot would decide it.
+    if (driver.core.missingEntry !== null) throw driver.notLeader();
+    if (host.canSnapshot) return;
+    const message = `${host.machineName} has no \`snapshot\` and \`restore\`, so its state can only be built from the whole log`;
+    throw new ScriptoriumError('SNAPSHOT_REFUSED', message);
+  }
+
+  #takeNext(queries: readonly Uint8Array[]): Promise<Snapshot> {
+    const worker = this.#worker;
+    this.#next ??= this.#inTurn(() => {
+      this.#next = null;
+      return this.#counted((storage) =>
+        worker.engine === null
+          ? new SnapshotAttempt(this.#copies(), storage, queries).run()
+          : takeEngineSnapshot(worker, worker.engine, storage),
+      );
+    });
+    return this.#next;
+  }
+
+  /** Makes one attempt, and counts it if it fails. */
+  async #counted(attempt: (storage: SnapshotStorage) => Promise<Snapshot>): Promise<Snapshot> {
+    const index = this.#worker.driver.applied;
+    try {
+      this.#check();
+      const snapshot = await SnapshotStorage.marking(this.#worker, attempt);
+      this.#failed = null;
+      return snapshot;
+    } catch (error) {
+      const text = isScriptoriumError(error) ? `${error.code}: ${error.message}` : String(error);
+      this.#failed = { error: text, count: (this.#failed?.count ?? 0) + 1, index };
+      throw error;
+    }
+  }
+
+  #copies(): Copies {
+    return new Copies(this.#worker, URGENT_GROWTH * (this.status.logBytes ?? Number.POSITIVE_INFINITY));
+  }
+
+  /** There is one second copy of the state machine at a time, since it needs the memory of the state again. */
+  #inTurn<T>(work: () => Promise<T>): Promise<T> {
+    const turn = this.#turn.then(() => {
+      this.#worker.signal.throwIfAborted();
+      return work();
+    });
+    this.#turn = turn.catch(() => {});
+    return turn;
+  }
+}

@@ -1,0 +1,50 @@
+/** The scribes, as one attempt at a snapshot uses them. What was stored and not proven is discarded. */
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { type Blocks, storageOf } from '../../../net/rpc/objects.ts';
+import { type Described, discardSnapshot, markProven, storeSnapshot } from '../../../net/rpc/snapshots.ts';
+import type { Snapshot } from '../../../wire/snapshot.ts';
+import { retentionOf } from '../options.ts';
+import type { RunningWorker } from '../running-worker.ts';
+
+export class SnapshotStorage {
+  readonly #worker: RunningWorker;
+  #stored: Snapshot | null = null;
+
+  private constructor(worker: RunningWorker) {
+    this.#worker = worker;
+  }
+
+  /** Marks the snapshot with which `prove` resolves. From then on, the scribes may drop what it replaces. */
+  static async marking(
+    worker: RunningWorker,
+    prove: (storage: SnapshotStorage) => Promise<Snapshot>,
+  ): Promise<Snapshot> {
+    const { options, driver, signal } = worker;
+    const storage = new SnapshotStorage(worker);
+    try {
+      const snapshot = await prove(storage);
+      if (driver.live.isOutdated)
+        throw new ScriptoriumError('SNAPSHOT_REFUSED', 'an entry is skipped from now on; take the snapshot again');
+      const { scribes, quorum } = storage.#members;
+      await markProven(options.access, scribes, quorum, snapshot, retentionOf(options), signal);
+      return snapshot;
+    } catch (error) {
+      signal.throwIfAborted(); // the scribes discard it by themselves, though later
+      if (storage.#stored !== null) await discardSnapshot(options.access, storage.#members.scribes, storage.#stored);
+      throw error;
+    }
+  }
+
+  /** Resolves when a quorum has the snapshot. */
+  async store(described: Described, blocks: Blocks): Promise<Snapshot> {
+    const { options, signal } = this.#worker;
+    const { scribes, quorum } = this.#members;
+    this.#stored = await storeSnapshot(options.access, scribes, quorum, described, blocks, undefined, signal);
+    return this.#stored;
+  }
+
+  get #members(): ReturnType<typeof storageOf> {
+    const { driver } = this.#worker;
+    return { ...storageOf(driver.core.configuration.configuration), scribes: [...driver.voterAddresses] };
+  }
+}

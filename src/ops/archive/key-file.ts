@@ -1,0 +1,35 @@
+/** The file that holds the key of an archive. One that exists is never overwritten. */
+import { open, writeFile } from 'node:fs/promises';
+import { dirname } from 'node:path';
+import { ScriptoriumError } from '../../base/errors.ts';
+import { ArchiveKey, newKeyText } from './format/key.ts';
+
+const MAX_FILE_BYTES = 256;
+
+/** Rejects with BAD_OPTION if the file cannot be read or holds no key. */
+export async function readKeyFile(path: string): Promise<ArchiveKey> {
+  const read = async (): Promise<string> => {
+    await using file = await open(path);
+    const { buffer, bytesRead } = await file.read(Buffer.alloc(MAX_FILE_BYTES));
+    return buffer.toString('latin1', 0, bytesRead);
+  };
+  const text = await read().catch((cause: Error) => {
+    throw new ScriptoriumError('BAD_OPTION', `cannot read the key of the archive: ${cause.message}`, { cause });
+  });
+  return new ArchiveKey(text, path);
+}
+
+/** Makes a new key, in a file that only its owner can read. Rejects with NOT_EMPTY if there is such a file, or with BAD_OPTION. */
+export async function createKeyFile(path: string): Promise<ArchiveKey> {
+  const text = newKeyText();
+  try {
+    await writeFile(path, text, { flag: 'wx', mode: 0o600, flush: true });
+    await using directory = await open(dirname(path));
+    await directory.sync();
+  } catch (cause) {
+    const { code, message } = cause as NodeJS.ErrnoException;
+    if (code === 'EEXIST') throw new ScriptoriumError('NOT_EMPTY', `${path} exists, and an archive may need it`);
+    throw new ScriptoriumError('BAD_OPTION', `cannot write the key: ${message}`, { cause });
+  }
+  return new ArchiveKey(text);
+}

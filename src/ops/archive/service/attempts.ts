@@ -1,0 +1,86 @@
+/** Repeats what fails, and remembers why, for the status. */
+import { onAbort } from '../../../base/abort.ts';
+import { systemClock } from '../../../base/clock.ts';
+import { isScriptoriumError } from '../../../base/errors.ts';
+import type { Logger } from '../../../base/log.ts';
+
+export type Job =
+  | 'opening'
+  | 'reading the log'
+  | 'log'
+  | 'packs and code'
+  | 'snapshots'
+  | 'looking for gaps'
+  | 'looking for losses'
+  | 'retention';
+
+/** The pause doubles. It stays short, since the archive should go on soon after the store is back. */
+const RETRY_MILLIS = { min: 50, max: 1000 };
+
+export const isGone = (error: unknown): boolean => isScriptoriumError(error) && error.code === 'RANGE_GONE';
+
+/** Rejects with the signal's reason when it is aborted. */
+export function sleep(millis: number, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve, reject) => {
+    signal.throwIfAborted();
+    const cancel = systemClock.setTimer(millis, () => {
+      unlisten();
+      resolve();
+    });
+    const unlisten = onAbort(signal, () => {
+      cancel();
+      reject(signal.reason);
+    });
+  });
+}
+
+export class Attempts {
+  readonly #log: Logger;
+  readonly #errors = new Map<Job, string>();
+
+  constructor(log: Logger) {
+    this.#log = log;
+  }
+
+  /** What keeps failing; null if nothing does. */
+  get error(): string | null {
+    return this.#errors.size === 0 ? null : Array.from(this.#errors, ([job, why]) => `${job}: ${why}`).join('; ');
+  }
+
+  /** The jobs begin anew, and some may have nothing to do that would show them to succeed. */
+  forget(): void {
+    this.#errors.clear();
+  }
+
+  /** Notes how `work` ends, and ends like it. */
+  async once<T>(job: Job, signal: AbortSignal, work: () => Promise<T>): Promise<T> {
+    try {
+      const result = await work();
+      this.#errors.delete(job);
+      return result;
+    } catch (error) {
+      signal.throwIfAborted();
+      const why = error instanceof Error ? error.message : String(error);
+      if (!this.#errors.has(job)) this.#log.warn({ job, why }, 'archiving has failed, and is tried again');
+      this.#errors.set(job, why);
+      throw error;
+    }
+  }
+
+  /** Repeats `work` until it succeeds, `signal` is aborted, or its error `isFinal`. */
+  async repeat<T>(
+    job: Job,
+    signal: AbortSignal,
+    work: () => Promise<T>,
+    isFinal: (error: unknown) => boolean = () => false,
+  ): Promise<T> {
+    for (let millis = RETRY_MILLIS.min; ; millis = Math.min(2 * millis, RETRY_MILLIS.max)) {
+      try {
+        return await this.once(job, signal, work);
+      } catch (error) {
+        if (isFinal(error)) throw error;
+      }
+      await sleep(millis, signal);
+    }
+  }
+}

@@ -1,0 +1,75 @@
+/** The archive that the log names, as this worker can use it. Without the right key it must never be opened. */
+
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { integer, optionsCheck, TEXT } from '../../../base/options.ts';
+import type { ArchiveSetting } from '../../../core/types.ts';
+import type { ArchiveStatus } from '../../../net/status/archive-status.ts';
+import { MAX_RETENTION_DAYS, MAX_URL_BYTES } from '../../../wire/configuration.ts';
+import { Archive } from '../archive.ts';
+import type { ArchiveKey } from '../format/key.ts';
+import { readKeyFile } from '../key-file.ts';
+import { checkStoreUrl, openStore } from '../store/open.ts';
+
+export { MAX_RETENTION_DAYS };
+
+/** The option `archive` of a worker. */
+export interface ArchiveOptions {
+  /**
+   * `s3://BUCKET/PREFIX`, or a folder that all workers share. The leader writes it into the log if the cluster has never had an
+   * archive. From then on the log decides, and `scriptorium archive set` changes it.
+   * @defaultValue what the log says
+   */
+  readonly url?: string | undefined;
+  /**
+   * File with the key that encrypts the archive: 64 hex digits.
+   * @defaultValue none: no encryption
+   */
+  readonly keyFile?: string | undefined;
+  /**
+   * So many days back must stay restorable, 1 to 65,535; what is older is deleted. It goes into the log with `url`.
+   * @defaultValue nothing is ever deleted
+   */
+  readonly retentionDays?: number | undefined;
+}
+
+export const checkArchiveOptions = optionsCheck<ArchiveOptions>({
+  url: TEXT,
+  keyFile: TEXT,
+  retentionDays: integer(1, MAX_RETENTION_DAYS),
+});
+
+/** What a worker was started with. */
+export interface OwnArchive {
+  readonly wanted: ArchiveSetting | null;
+  readonly key: ArchiveKey | null;
+}
+
+/** Rejects with BAD_OPTION. */
+export async function readArchiveOptions({ url, keyFile, retentionDays }: ArchiveOptions = {}): Promise<OwnArchive> {
+  if (url === undefined && retentionDays !== undefined)
+    throw new ScriptoriumError('BAD_OPTION', "the archive's days of retention need its URL");
+  const key = keyFile === undefined ? null : await readKeyFile(keyFile);
+  if (url === undefined) return { wanted: null, key };
+  const checked = checkStoreUrl(url);
+  if (Buffer.byteLength(checked) > MAX_URL_BYTES)
+    throw new ScriptoriumError('BAD_OPTION', `the archive's URL has more than ${MAX_URL_BYTES} bytes`);
+  const wanted = { url: checked, ...(key && { keyId: key.id }), ...(retentionDays && { retentionDays }) };
+  return { wanted, key };
+}
+
+export function keyState({ keyId }: ArchiveSetting, { key }: OwnArchive): ArchiveStatus['key'] {
+  if (keyId === undefined) return key === null ? 'none' : 'unused';
+  return keyId === key?.id ? 'fits' : 'missing';
+}
+
+/** Does no I/O. The caller closes it. Throws WRONG_KEY if the archive is encrypted with a key that this worker lacks. */
+export function openArchive(
+  setting: ArchiveSetting,
+  { clusterId, ownArchive }: { readonly clusterId: string; readonly ownArchive: OwnArchive },
+): Archive {
+  const state = keyState(setting, ownArchive);
+  if (state !== 'missing')
+    return new Archive(openStore(setting.url), clusterId, state === 'fits' ? ownArchive.key : null);
+  const message = `the archive is encrypted with the key ${setting.keyId}; start this worker with it (--archive-key)`;
+  throw new ScriptoriumError('WRONG_KEY', message);
+}

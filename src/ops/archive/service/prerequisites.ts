@@ -1,0 +1,117 @@
+/** Uploads the packs and bundles that a segment or a snapshot needs. Neither may be put before this has resolved for it. */
+
+import { decodeCatalog, encodeCatalogQuery } from '../../../apps/logs/format/catalog.ts';
+import { allEnded } from '../../../base/all-ended.ts';
+import { systemClock } from '../../../base/clock.ts';
+import { type Batch, type Index, lastIndex, type MachineCode } from '../../../core/types.ts';
+import { versionOf } from '../../../node/machine/code.ts';
+import { BARRIER } from '../../../node/worker/apply/applier.ts';
+import type { RunningWorker } from '../../../node/worker/running-worker.ts';
+import type { Snapshot } from '../../../wire/snapshot.ts';
+import type { Archive } from '../archive.ts';
+import type { SnapshotPacks } from '../format/contents.ts';
+import type { Listing } from '../plan/spans.ts';
+import { PackTable } from './pack-table.ts';
+import type { Scribes } from './scribes.ts';
+
+const APPLY_MILLIS = 10_000;
+/** Each is in memory as a whole. */
+const PACKS_AT_ONCE = 3;
+
+export interface PrerequisiteParts {
+  readonly worker: RunningWorker;
+  readonly archive: Archive;
+  readonly scribes: Scribes;
+  readonly signal: AbortSignal;
+  /** The packs that were dead by this entry are of no interest, or archived. */
+  since(): Index;
+}
+
+export class Prerequisites {
+  readonly #parts: PrerequisiteParts;
+  readonly #table = new PackTable();
+  readonly #bundles: Set<string>;
+  /** The packs that the archive has, and that may be asked for again. */
+  readonly #packs: Set<number>;
+  #learning: Promise<unknown> = Promise.resolve();
+
+  constructor(parts: PrerequisiteParts, listing: Listing) {
+    this.#parts = parts;
+    this.#bundles = new Set(listing.bundles);
+    this.#packs = new Set(listing.packs.keys());
+  }
+
+  /** Resolves with the packs for the segment's header. */
+  async ofSegment(batches: readonly Batch[]): Promise<readonly number[]> {
+    const [first, last] = [batches[0]!.firstIndex, lastIndex(batches.at(-1)!)];
+    const swaps = batches.filter(({ swap }) => swap !== undefined);
+    for (const { swap } of swaps) await this.#putBundle(swap!.to);
+    await this.#learn(swaps.at(-1)?.firstIndex ?? first - 1, last);
+    const needed = this.#table.committedIn(first, last);
+    await this.#putPacks(needed);
+    return needed;
+  }
+
+  async ofSnapshot({ id: { index }, code }: Snapshot): Promise<SnapshotPacks> {
+    if (code !== null) await this.#putBundle(code);
+    await this.#learn(index, index);
+    const needed = { live: this.#table.liveAt(index), through: Math.min(index, this.#table.through) };
+    await this.#putPacks(needed.live);
+    return needed;
+  }
+
+  /** The archive has the log up to this entry, and a snapshot of it. */
+  forgetBefore(index: Index): void {
+    for (const id of this.#table.forgetBefore(index)) this.#packs.delete(id);
+  }
+
+  /** Learns of the packs that were committed up to `index`. Only the code that runs from `swappedAt` on tells if there can be any. */
+  #learn(swappedAt: Index, index: Index): Promise<void> {
+    const { worker, scribes, since } = this.#parts;
+    const { thread } = worker;
+    const learn = async (): Promise<void> => {
+      if (thread === null) return;
+      if (worker.driver.applied < swappedAt) await this.#ask(swappedAt, BARRIER);
+      if (!thread.hasLogs) return;
+      const catalog = decodeCatalog(await this.#ask(index, encodeCatalogQuery()));
+      const known = this.#table.through;
+      if (catalog.through <= known) return this.#table.learn(catalog, []);
+      const found = await scribes.packIds((deleted) => deleted.index <= since() || deleted.through <= known);
+      this.#table.learn(catalog, [...found, ...catalog.live, ...(known === 0 ? this.#packs : [])]);
+    };
+    const learning = this.#learning.then(learn);
+    this.#learning = learning.catch(() => {});
+    return learning;
+  }
+
+  #ask(index: Index, query: Uint8Array): Promise<Uint8Array> {
+    const { applier } = this.#parts.worker.driver;
+    return new Promise((resolve, reject) =>
+      applier.query(index, query, systemClock.now() + APPLY_MILLIS, { resolve, reject }),
+    );
+  }
+
+  /** Every lane has ended when this settles, so that attempts do not pile up. */
+  async #putPacks(ids: readonly number[]): Promise<void> {
+    const { archive, scribes, signal } = this.#parts;
+    const left = ids.filter((id) => !this.#packs.has(id)).values();
+    const lane = async (): Promise<void> => {
+      for (const id of left) {
+        await archive.putPack(id, await scribes.pack(id), signal);
+        this.#packs.add(id);
+      }
+    };
+    await allEnded(Array.from({ length: PACKS_AT_ONCE }, lane));
+  }
+
+  /** If the scribes have lost a bundle, the archive is still good for workers that are started with that code. */
+  async #putBundle(code: MachineCode): Promise<void> {
+    const { worker, archive, scribes, signal } = this.#parts;
+    if (versionOf(code) !== null || this.#bundles.has(code.hash)) return;
+    const bundle = await scribes.bundle(code.hash, signal);
+    if (bundle === null)
+      return worker.options.log.warn(code, 'no scribe has a trusted copy of this code, so the archive lacks it too');
+    await archive.putBundle(code.hash, bundle, signal);
+    this.#bundles.add(code.hash);
+  }
+}

@@ -1,0 +1,129 @@
+/** What the archiver asks of the scribes, and tells them. Links that are used every second stay open. */
+
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { type Batch, type EntryId, type Index, lastIndex } from '../../../core/types.ts';
+import { readClusterLog } from '../../../net/rpc/log-reader.ts';
+import { ask, failure, ObjectLink } from '../../../net/rpc/object-links.ts';
+import { listObjects, readBundles, storageOf } from '../../../net/rpc/objects.ts';
+import { listPacks } from '../../../net/rpc/pack-lists.ts';
+import { readPack } from '../../../net/rpc/pack-reader.ts';
+import { readSnapshot } from '../../../net/rpc/snapshots.ts';
+import { Source } from '../../../net/rpc/sources.ts';
+import { decodeBundle, MAX_BUNDLE_BYTES, type StoredBundle } from '../../../node/machine/programs/stored-bundle.ts';
+import { whyDistrusted } from '../../../node/worker/code/bundles.ts';
+import type { RunningWorker } from '../../../node/worker/running-worker.ts';
+import type { PackCatalog } from '../../../wire/packs/pack.ts';
+import type { Snapshot } from '../../../wire/snapshot.ts';
+
+export class Scribes {
+  readonly #worker: RunningWorker;
+  readonly #signal: AbortSignal;
+  readonly #sources = new Map<string, Source<ObjectLink>>();
+  /** Those that have not answered the last report yet. */
+  readonly #busy = new Set<ObjectLink>();
+
+  /** Aborting `signal` closes the links. */
+  constructor(worker: RunningWorker, signal: AbortSignal) {
+    this.#worker = worker;
+    this.#signal = signal;
+    signal.addEventListener('abort', () => this.#keepOnly([]));
+  }
+
+  /** The highest index that an earlier leader has reported of the archive; 0 if none is known. */
+  async reported(): Promise<Index> {
+    const answers = await this.#worker.peers.scribes(this.#worker.driver.memberAddresses);
+    return Math.max(0, ...answers.map(({ status }) => status.archivedIndex ?? 0));
+  }
+
+  /** Waits for nobody: a scribe that misses a report only keeps more until the next one. */
+  report(url: string, index: Index): void {
+    for (const { holder } of this.#at(this.#worker.driver.memberAddresses)) {
+      if (this.#busy.has(holder)) continue;
+      this.#busy.add(holder);
+      const done = (): boolean => this.#busy.delete(holder);
+      ask(holder, { kind: 'archived', report: { url, index } }, 'packsNoted').then(done, done);
+    }
+  }
+
+  /** The committed batches after an entry, up to `until` or about `maxBytes`. Rejects like `readClusterLog`. */
+  async log(after: EntryId, until: Index, maxBytes: number, signal: AbortSignal): Promise<readonly Batch[]> {
+    const { options, driver } = this.#worker;
+    const batches: Batch[] = [];
+    let bytes = 0;
+    for await (const batch of readClusterLog(options.access, driver.memberAddresses, after, { until, signal })) {
+      batches.push(batch);
+      bytes += batch.bytes.length;
+      if (bytes >= maxBytes || lastIndex(batch) >= until) break;
+    }
+    signal.throwIfAborted();
+    return batches;
+  }
+
+  /** The proven snapshots, oldest first; one for each index. */
+  async snapshots(): Promise<readonly Snapshot[]> {
+    const { answers } = await listObjects(this.#voters.map(({ holder }) => holder));
+    const proven = answers.flatMap(({ objects }) => objects.flatMap((object) => object.proven?.snapshot ?? []));
+    return [...new Map(proven.map((snapshot) => [snapshot.id.index, snapshot])).values()].sort(
+      (one, other) => one.id.index - other.id.index,
+    );
+  }
+
+  blocks(snapshot: Snapshot, signal: AbortSignal): AsyncIterable<Uint8Array> {
+    return readSnapshot(this.#worker.options.access, this.#worker.driver.memberAddresses, snapshot, signal);
+  }
+
+  /** Null if the scribes have none that this worker would run: a restore vouches for what is archived. */
+  async bundle(hash: string, signal: AbortSignal): Promise<StoredBundle | null> {
+    const { options, driver } = this.#worker;
+    for await (const stored of readBundles(options.access, driver.memberAddresses, hash, MAX_BUNDLE_BYTES, signal))
+      if (whyDistrusted(options.access, stored) === null && decodeBundle(stored, hash) !== null) return stored;
+    return null;
+  }
+
+  /**
+   * The ids of all packs that were stored before this call and are still needed. `isHarmless` tells whether a scribe that has
+   * deleted by a catalog still has those. Rejects with RANGE_GONE if too few do.
+   */
+  async packIds(isHarmless: (catalog: PackCatalog) => boolean): Promise<readonly number[]> {
+    const holders = this.#voters.map(({ holder }) => holder);
+    // So many scribes include one of each quorum.
+    const enough = holders.length - storageOf(this.#worker.driver.core.configuration.configuration).quorum + 1;
+    const { answers, failed } = await listPacks(holders, enough);
+    if (answers.length < enough) {
+      const { message } = failure(`it takes ${enough} scribes to find all packs`, failed, 'not-executed');
+      throw new ScriptoriumError('UNREACHABLE', message);
+    }
+    if (answers.filter(({ catalog }) => isHarmless(catalog)).length < enough)
+      throw new ScriptoriumError('RANGE_GONE', 'the scribes have deleted packs that are not archived');
+    return answers.flatMap(({ packs }) => packs.map(({ id }) => id));
+  }
+
+  /** Rejects like `readPack`. */
+  async pack(id: number): Promise<readonly Uint8Array[]> {
+    const parts: Uint8Array[] = [];
+    for await (const { data } of readPack(this.#voters, { clusterId: this.#worker.options.clusterId, id }))
+      parts.push(data);
+    return parts;
+  }
+
+  get #voters(): readonly Source<ObjectLink>[] {
+    return this.#at(this.#worker.driver.voterAddresses);
+  }
+
+  #at(addresses: readonly string[]): readonly Source<ObjectLink>[] {
+    this.#signal.throwIfAborted();
+    const { options, driver } = this.#worker;
+    this.#keepOnly([...driver.memberAddresses, ...addresses]);
+    for (const address of addresses)
+      if (!this.#sources.has(address)) this.#sources.set(address, new Source(new ObjectLink(options.access, address)));
+    return addresses.map((address) => this.#sources.get(address)!);
+  }
+
+  #keepOnly(addresses: readonly string[]): void {
+    for (const [address, { holder }] of this.#sources) {
+      if (addresses.includes(address)) continue;
+      holder.close();
+      this.#sources.delete(address);
+    }
+  }
+}

@@ -1,0 +1,317 @@
+/**
+ * Keeps one archive up to date while this worker leads. It keeps nothing that matters: the next leader goes on from what the
+ * store has. Segments are put in order, and a snapshot only when the log has reached it, so the archive is whole at all times.
+ */
+
+import { systemClock } from '../../../base/clock.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { type ArchiveSetting, type Batch, type EntryId, type Index, lastIndex } from '../../../core/types.ts';
+import type { ArchiveProgress } from '../../../net/status/archive-status.ts';
+import type { RunningWorker } from '../../../node/worker/running-worker.ts';
+import type { Snapshot } from '../../../wire/snapshot.ts';
+import type { Archive } from '../archive.ts';
+import { segmentKey, snapshotKey } from '../format/names.ts';
+import { DAY_MILLIS } from '../plan/retention.ts';
+import { prune } from '../prune.ts';
+import { Attempts, isGone, sleep } from './attempts.ts';
+import { type End, findEnd, findGaps, type Gap } from './end.ts';
+import { Landmarks } from './landmarks.ts';
+import { openArchive } from './open.ts';
+import { Prerequisites } from './prerequisites.ts';
+import { Scribes } from './scribes.ts';
+import { otherHistory, SEGMENT_BYTES, Tail } from './tail.ts';
+
+const POLL_MILLIS = 1000;
+/** A snapshot is costly, so one is ordered for the archive only so often. */
+const ORDER_MILLIS = 30_000;
+/** Leaders may change more often than every hour, so each prunes soon after its start. */
+const PRUNE_MILLIS = { first: 60_000, next: 3_600_000 };
+const MAX_GAPS = 16;
+const WATCH_MILLIS = 5000;
+
+/** From an end of the archive until the scribes turn out to lack what follows. */
+interface Run {
+  readonly archive: Archive;
+  readonly prerequisites: Prerequisites;
+  readonly landmarks: Landmarks;
+  readonly signal: AbortSignal;
+}
+
+export class Uploader {
+  /** Only its days of retention may change. */
+  setting: ArchiveSetting;
+  readonly #worker: RunningWorker;
+  readonly #takeSnapshot: () => Promise<Snapshot>;
+  readonly #stopping = new AbortController();
+  readonly #tail = new Tail(systemClock);
+  readonly #scribes: Scribes;
+  readonly #attempts: Attempts;
+  #archive: Archive | null = null;
+  /** The last entry that can be restored; null until the store has told. */
+  #index: Index | null = null;
+  #snapshotIndex: Index = 0;
+  /** The scribes lack something that follows this entry; -1 if nothing is known to be lacking. */
+  #lostAfter: Index = -1;
+  /** Timestamp of the oldest entry that is known not to be archived. */
+  #oldestMillis: number | null = null;
+  #gaps: readonly Gap[] = [];
+  #orderAt = 0;
+  /** Timestamps of the last archived entry, and of the newest snapshot or else of some early entry. */
+  #lastMillis = 0;
+  #snapshotMillis: number | null = null;
+  #pruneAt = systemClock.now() + PRUNE_MILLIS.first;
+  #advanced: () => void = () => {};
+
+  constructor(worker: RunningWorker, setting: ArchiveSetting, takeSnapshot: () => Promise<Snapshot>) {
+    this.setting = setting;
+    this.#worker = worker;
+    this.#takeSnapshot = takeSnapshot;
+    this.#scribes = new Scribes(worker, this.#stopping.signal);
+    this.#attempts = new Attempts(worker.options.log);
+    this.#oldestMillis = worker.options.loggedClock.now();
+    void this.#keepRunning();
+  }
+
+  get progress(): ArchiveProgress {
+    const now = this.#worker.options.loggedClock.now();
+    const isLevel = this.#index !== null && this.#index >= this.#worker.driver.core.commit;
+    return {
+      index: this.#index,
+      lagMillis: isLevel ? 0 : Math.max(1, now - (this.#oldestMillis ?? now)),
+      snapshotIndex: this.#snapshotIndex,
+      gaps: this.#gaps.filter(({ millis }) => now - millis < DAY_MILLIS).map(({ from, to }) => ({ from, to })),
+      lastError: this.#attempts.error,
+    };
+  }
+
+  committed(batch: Batch): void {
+    if (lastIndex(batch) > (this.#index ?? 0)) this.#oldestMillis ??= batch.timestampMillis;
+    this.#tail.add(batch);
+  }
+
+  /** Resolves when all that is committed now is archived, or after `millis`. */
+  flush(millis: number): Promise<void> {
+    const { commit } = this.#worker.driver.core;
+    return new Promise((resolve) => {
+      const cancel = systemClock.setTimer(this.#attempts.error === null ? millis : 0, resolve);
+      this.#advanced = () => {
+        if ((this.#index ?? 0) < commit && !this.#stopping.signal.aborted) return this.#tail.hurry();
+        cancel();
+        resolve();
+      };
+      this.#advanced();
+    });
+  }
+
+  stop(): void {
+    this.#stopping.abort(new ScriptoriumError('CLOSED', 'this worker no longer writes to this archive'));
+    this.#tail.hurry();
+    this.#archive?.close();
+    this.#advanced();
+  }
+
+  async #keepRunning(): Promise<void> {
+    const stopping = this.#stopping.signal;
+    while (!stopping.aborted) {
+      const ending = new AbortController();
+      const end = (): void => ending.abort(stopping.reason);
+      stopping.addEventListener('abort', end);
+      let hasLost = false;
+      try {
+        const [run, after] = await this.#attempts.repeat('opening', ending.signal, () => this.#open(ending.signal));
+        this.#attempts.forget();
+        this.#uploadSnapshots(run).catch(() => {}); // it ends with the run, as do these
+        this.#report(run).catch(() => {});
+        this.#untilLoss(run).then(
+          () => {
+            hasLost = true;
+            end();
+            this.#tail.hurry();
+          },
+          () => {},
+        );
+        await this.#uploadLog(run, after);
+      } catch (error) {
+        if (isGone(error)) this.#lostAfter = this.#index ?? 0;
+      }
+      if (hasLost) [this.#index, this.#lostAfter] = [0, -1];
+      stopping.removeEventListener('abort', end);
+      end();
+    }
+  }
+
+  async #open(signal: AbortSignal): Promise<[Run, EntryId]> {
+    const worker = this.#worker;
+    this.#archive ??= openArchive(this.setting, worker.options);
+    const archive = this.#archive;
+    const end = await findEnd(archive, this.#index ?? (await this.#scribes.reported()), signal);
+    if (end.id.index > worker.driver.core.tail.index) throw otherHistory(end.id.index);
+    this.#tail.skipThrough(end.id);
+    this.#snapshotIndex = end.listing.snapshots.at(-1)?.index ?? 0;
+    this.#snapshotMillis = end.listing.snapshots.at(-1)?.millis ?? end.listing.segments[0]?.firstMillis ?? null;
+    this.#index = end.id.index;
+    // Another leader may have come further since the loss was noticed.
+    if (end.id.index <= this.#lostAfter) return await this.#beginAtSnapshot(archive, end, signal);
+    const run = this.#newRun(archive, end, 0, signal);
+    const sinceMillis = worker.options.loggedClock.now() - DAY_MILLIS;
+    this.#attempts
+      .repeat('looking for gaps', signal, async () => {
+        this.#gaps = (await findGaps(archive, end.listing.snapshots, sinceMillis, signal)).slice(-MAX_GAPS);
+      })
+      .catch(() => {});
+    return [run, end.id];
+  }
+
+  #newRun(archive: Archive, { listing, keys }: End, start: Index, signal: AbortSignal): Run {
+    const since = (): Index => Math.max(start, this.#index ?? 0);
+    const parts = { worker: this.#worker, archive, scribes: this.#scribes, signal, since };
+    return { archive, signal, prerequisites: new Prerequisites(parts, listing), landmarks: new Landmarks(keys) };
+  }
+
+  /** The newest snapshot will do, unless the scribes have deleted packs that it needs. */
+  async #beginAtSnapshot(archive: Archive, end: End, signal: AbortSignal): Promise<[Run, EntryId]> {
+    const beginAt = async (snapshot: Snapshot | undefined): Promise<[Run, EntryId]> => {
+      if (snapshot === undefined || snapshot.id.index <= end.id.index)
+        throw new ScriptoriumError('RANGE_GONE', `no snapshot after entry ${end.id.index} is there to begin at`);
+      const run = this.#newRun(archive, end, snapshot.id.index, signal);
+      this.#oldestMillis = Math.min(this.#oldestMillis ?? snapshot.timestampMillis, snapshot.timestampMillis);
+      await this.#putSnapshot(run, snapshot);
+      this.#noteGap(end.id.index, snapshot);
+      this.#advance(snapshot.id.index, snapshot.timestampMillis);
+      return [run, snapshot.id];
+    };
+    try {
+      return await beginAt((await this.#scribes.snapshots()).at(-1));
+    } catch (error) {
+      if (!isGone(error) || systemClock.now() < this.#orderAt) throw error;
+      this.#orderAt = systemClock.now() + ORDER_MILLIS;
+      return await beginAt(await this.#takeSnapshot());
+    }
+  }
+
+  #noteGap(last: Index, { id: { index }, timestampMillis: millis }: Snapshot): void {
+    const { log } = this.#worker.options;
+    const [from, to] = [last + 1, index - 1];
+    log.info({ index }, 'the archive begins at a snapshot');
+    if (last === 0 || from > to) return;
+    log.error({ from, to }, 'entries were dropped before they were archived; no restore can end among them');
+    this.#gaps = [...this.#gaps, { from, to, millis }].slice(-MAX_GAPS);
+  }
+
+  /** While one segment is put, the next is gathered, and what it needs is uploaded. Ends with RANGE_GONE or the signal. */
+  async #uploadLog(run: Run, start: EntryId): Promise<never> {
+    const { archive, prerequisites, landmarks, signal } = run;
+    let putting: Promise<unknown> = Promise.resolve();
+    try {
+      for (let after = start; ; ) {
+        const batches = await this.#attempts.repeat(
+          'reading the log',
+          signal,
+          () => this.#gather(after, signal),
+          isGone,
+        );
+        const [first, last] = [batches[0]!, batches.at(-1)!];
+        this.#oldestMillis = Math.min(this.#oldestMillis ?? first.timestampMillis, first.timestampMillis);
+        const needing = () => prerequisites.ofSegment(batches);
+        const packs = await this.#attempts.repeat('packs and code', signal, needing, isGone);
+        await putting;
+        putting = this.#attempts
+          .repeat('log', signal, () => archive.putSegment({ batches, packs }, signal))
+          .then((name) => landmarks.putSegment(segmentKey(name)))
+          .then(() => this.#advance(lastIndex(last), last.timestampMillis));
+        putting.catch(() => {}); // reported when it is awaited
+        after = { index: lastIndex(last), term: last.term };
+      }
+    } finally {
+      await putting;
+    }
+  }
+
+  /** The next segment: from memory if that has it, else from the scribes. */
+  async #gather(after: EntryId, signal: AbortSignal): Promise<readonly Batch[]> {
+    for (const tail = this.#tail; ; await tail.changed()) {
+      signal.throwIfAborted();
+      tail.skipThrough(after);
+      const until = tail.first === undefined ? this.#worker.driver.core.commit : tail.first.firstIndex - 1;
+      if (until > after.index) return await this.#scribes.log(after, until, SEGMENT_BYTES, signal);
+      const batches = tail.take();
+      if (batches.length > 0) return batches;
+    }
+  }
+
+  #advance(index: Index, millis: number): void {
+    const { first } = this.#tail;
+    const isLevel = index >= this.#worker.driver.core.commit;
+    this.#oldestMillis = isLevel ? null : first?.firstIndex === index + 1 ? first.timestampMillis : millis;
+    this.#index = index;
+    this.#lastMillis = millis;
+    this.#snapshotMillis ??= millis;
+    this.#tail.release(index);
+    this.#advanced();
+  }
+
+  /** It goes on while nothing changes, for the sake of scribes that restart. */
+  async #report({ signal }: Run): Promise<never> {
+    for (; ; await sleep(POLL_MILLIS, signal)) this.#scribes.report(this.setting.url, this.#index ?? 0);
+  }
+
+  /** Resolves when the store has lost objects. Puts may still succeed then, but what they add cannot be restored. */
+  async #untilLoss({ archive, landmarks, signal }: Run): Promise<void> {
+    for (;;) {
+      await sleep(WATCH_MILLIS, signal);
+      const key = await this.#attempts.repeat('looking for losses', signal, () => landmarks.missing(archive, signal));
+      if (key !== null)
+        return this.#worker.options.log.error({ key }, 'the archive has lost objects; it is filled again');
+    }
+  }
+
+  /** Any worker may prove a snapshot, so the scribes are asked for them. Retention takes turns with this. */
+  async #uploadSnapshots(run: Run): Promise<never> {
+    const { signal } = run;
+    const upload = async (): Promise<void> => {
+      const isDue = ({ id }: Snapshot): boolean => id.index > this.#snapshotIndex && id.index <= (this.#index ?? 0);
+      const due = (await this.#scribes.snapshots()).filter(isDue);
+      // One that cannot be read, or was dropped meanwhile, must not keep the newest out.
+      for (const older of due.slice(0, -1)) await this.#putSnapshot(run, older).catch(() => {});
+      if (due.length > 0) await this.#putSnapshot(run, due.at(-1)!);
+      await this.#snapshotDaily();
+    };
+    for (;;) {
+      await sleep(POLL_MILLIS, signal);
+      await this.#attempts.once('snapshots', signal, upload).catch(() => {});
+      if (systemClock.now() >= this.#pruneAt)
+        await this.#attempts.once('retention', signal, () => this.#prune(run)).catch(() => {});
+    }
+  }
+
+  /** A log that grows slowly has few snapshots. Retention needs one to delete anything, and a restore reads each segment after it. */
+  async #snapshotDaily(): Promise<void> {
+    const { options, host } = this.#worker;
+    const isDue = this.#lastMillis - (this.#snapshotMillis ?? this.#lastMillis) >= DAY_MILLIS;
+    if (!isDue || !host.canSnapshot || options.snapshotLogBytes === 0) return;
+    this.#snapshotMillis = this.#lastMillis;
+    await this.#takeSnapshot();
+  }
+
+  async #putSnapshot({ archive, prerequisites, landmarks, signal }: Run, snapshot: Snapshot): Promise<void> {
+    const packs = await prerequisites.ofSnapshot(snapshot);
+    const name = await archive.putSnapshot({ snapshot, packs }, this.#scribes.blocks(snapshot, signal), signal);
+    landmarks.putSnapshot(snapshotKey(name), name.index >= (this.#index ?? 0));
+    this.#snapshotIndex = snapshot.id.index;
+    this.#snapshotMillis = snapshot.timestampMillis;
+    prerequisites.forgetBefore(snapshot.id.index);
+  }
+
+  async #prune({ archive, signal }: Run): Promise<void> {
+    const { log, loggedClock } = this.#worker.options;
+    const days = this.setting.retentionDays;
+    this.#pruneAt = systemClock.now() + PRUNE_MILLIS.first;
+    if (days === undefined) return;
+    // Whichever clock is behind: one that has leapt must not delete the history.
+    const nowMillis = Math.min(loggedClock.now(), systemClock.wallMillis());
+    const { deletedObjects, damage } = await prune(archive, { days, nowMillis, signal });
+    this.#pruneAt = systemClock.now() + PRUNE_MILLIS.next;
+    if (deletedObjects > 0) log.info({ deletedObjects, days }, 'old objects were deleted from the archive');
+    if (damage.length > 0) throw new ScriptoriumError('CORRUPT', damage.join('; '));
+  }
+}

@@ -1,0 +1,120 @@
+/** A folder as a store. An object gets its name only when it is whole and fsynced. */
+import { mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { randomHex } from '../../../base/random.ts';
+import { FileWriter } from './file-writer.ts';
+import { Lanes } from './lanes.ts';
+import { type Deadline, Requests, type Verb } from './requests.ts';
+import { type ByteRange, type Store, type StoredObject, type StoreOptions, UNFINISHED } from './store.ts';
+
+const PAGE_KEYS = 256;
+
+export class FolderStore implements Store {
+  readonly url: string;
+  readonly #requests: Requests;
+  readonly #files = new FileWriter();
+  /** Directories whose own names are known to be durable. */
+  readonly #durable = new Set<string>();
+
+  constructor(path: string, options: StoreOptions) {
+    this.url = path;
+    this.#requests = new Requests(path, options);
+  }
+
+  put(key: string, parts: readonly Uint8Array[], signal?: AbortSignal): Promise<void> {
+    return this.#run('write', key, signal, async (deadline) => {
+      const bytes = parts.length === 1 ? parts[0]! : Buffer.concat(parts);
+      deadline.allow(bytes.length);
+      const path = join(this.url, key);
+      const beside = `${path}.${randomHex(8)}${UNFINISHED}`;
+      await this.#makeDirectory(dirname(path));
+      try {
+        await this.#files.write(beside, bytes, deadline.signal);
+        await rename(beside, path);
+      } catch (error) {
+        await rm(beside, { force: true }).catch(() => {});
+        throw error;
+      }
+      await syncDirectory(dirname(path));
+    });
+  }
+
+  get(key: string, { offset, length }: ByteRange, signal?: AbortSignal): Promise<Uint8Array | null> {
+    return this.#run('read', key, signal, async (deadline) => {
+      await using file = await open(join(this.url, key)).catch(nullIfMissing);
+      if (file === null) return null;
+      const bytes = Buffer.allocUnsafe(Math.max(0, Math.min(length, (await file.stat()).size - offset)));
+      deadline.allow(bytes.length);
+      let end = 0;
+      while (end < bytes.length) {
+        const { bytesRead } = await file.read(bytes, end, bytes.length - end, offset + end);
+        if (bytesRead === 0) break;
+        end += bytesRead;
+      }
+      return bytes.subarray(0, end);
+    });
+  }
+
+  async *list(folder: string, startAfter = '', signal?: AbortSignal): AsyncGenerator<StoredObject, void> {
+    const names = await this.#run('list', folder, signal, () => readdir(join(this.url, folder)).catch(nullIfMissing));
+    const keys = (names ?? []).map((name) => folder + name).filter((key) => key > startAfter);
+    keys.sort();
+    for (let start = 0; start < keys.length; start += PAGE_KEYS) {
+      yield* await this.#run('list', folder, signal, async () => {
+        const page: StoredObject[] = [];
+        for (const key of keys.slice(start, start + PAGE_KEYS)) {
+          const file = await stat(join(this.url, key)).catch(nullIfMissing);
+          if (file?.isFile()) page.push({ key, bytes: file.size, writtenMillis: Math.floor(file.mtimeMs) });
+        }
+        return page;
+      });
+    }
+  }
+
+  folders(signal?: AbortSignal): Promise<string[]> {
+    return this.#run('list', '', signal, async () => {
+      const entries = (await readdir(this.url, { withFileTypes: true }).catch(nullIfMissing)) ?? [];
+      return entries.flatMap((entry) => (entry.isFile() ? [] : [entry.name])).sort();
+    });
+  }
+
+  async delete(keys: readonly string[], signal?: AbortSignal): Promise<void> {
+    for (const key of keys) await this.#run('delete', key, signal, () => rm(join(this.url, key), { force: true }));
+    // Callers delete in steps, and a crash must not undo an earlier step while it keeps a later one.
+    for (const folder of new Set(keys.map((key) => dirname(key))))
+      await this.#run('delete', folder, signal, () => syncDirectory(join(this.url, folder)).catch(nullIfMissing));
+  }
+
+  close(): void {
+    this.#requests.close();
+  }
+
+  #run<T>(verb: Verb, key: string, signal: AbortSignal | undefined, work: (deadline: Deadline) => Promise<T>) {
+    return this.#requests.run(verb, key, signal, (deadline) =>
+      Lanes.of(this.url).run(deadline.signal, () => work(deadline)),
+    );
+  }
+
+  /** Another writer may have made the directories and not yet synced their names, so each writer syncs them once. */
+  async #makeDirectory(path: string): Promise<void> {
+    // What was there is never made again: the share is unmounted then, and objects would go to the disk below it.
+    if (this.#durable.has(path)) return;
+    const [known] = this.#durable;
+    if (known !== undefined) await stat(known);
+    const firstMade = await mkdir(path, { recursive: true });
+    const top = firstMade !== undefined && firstMade.length <= this.url.length ? dirname(firstMade) : this.url;
+    for (let directory = path; directory.length > top.length; directory = dirname(directory))
+      await syncDirectory(dirname(directory));
+    this.#durable.add(path);
+  }
+}
+
+async function syncDirectory(path: string): Promise<void> {
+  await using directory = await open(path);
+  await directory.sync();
+}
+
+function nullIfMissing(error: NodeJS.ErrnoException): null {
+  if (error.code === 'ENOENT') return null;
+  throw error;
+}

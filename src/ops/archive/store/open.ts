@@ -1,0 +1,33 @@
+/** Which store a URL means. A URL goes into the log, the status and messages, so it must never hold a secret. */
+import { resolve } from 'node:path';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { FolderStore } from './folder.ts';
+import { S3Store } from './s3.ts';
+import type { Store, StoreOptions } from './store.ts';
+
+const S3_URL = /^s3:\/\/[a-z0-9][a-z0-9._-]{1,62}(\/(?!\.\.?(\/|$))[\w!.*'()=+-]+)*$/;
+
+/**
+ * Returns `s3://BUCKET[/PREFIX]` or the absolute path of a folder, without a slash at the end. Throws BAD_OPTION for anything
+ * else, and never repeats the URL in its message.
+ */
+export function checkStoreUrl(url: string): string {
+  if (url === '' || /\p{Cc}/u.test(url)) throw refused('is empty or has control characters');
+  if (!/^[a-z][a-z0-9+.-]*:/i.test(url)) return resolve(url);
+  if (/^file:\/\/\/[^%?#]*$/.test(url)) return resolve(url.slice('file://'.length));
+  if (/[@?#]/.test(url))
+    throw refused('must hold no credentials or parameters; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY');
+  const trimmed = url.replace(/\/$/, '');
+  if (S3_URL.test(trimmed)) return trimmed;
+  throw refused(
+    "is neither s3://BUCKET/PREFIX nor a folder; a server other than Amazon's is named by AWS_ENDPOINT_URL",
+  );
+}
+
+/** Does no I/O. Throws like `checkStoreUrl`. */
+export function openStore(url: string, options: StoreOptions = {}): Store {
+  const checked = checkStoreUrl(url);
+  return checked.startsWith('s3://') ? new S3Store(checked, options) : new FolderStore(checked, options);
+}
+
+const refused = (why: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', `the archive's URL ${why}`);

@@ -1,0 +1,205 @@
+/** A bucket as a store. It uses only the four requests that every S3 server has: put, get, list and delete of one object. */
+import type { Readable } from 'node:stream';
+import type * as Sdk from '@aws-sdk/client-s3';
+import { pause } from '../../../base/clock.ts';
+import { random } from '../../../base/random.ts';
+import { type Deadline, Requests, type Verb } from './requests.ts';
+import type { ByteRange, Store, StoredObject, StoreOptions } from './store.ts';
+
+const DEFAULT_REGION = 'us-east-1';
+const DELETES_AT_ONCE = 16;
+const MAX_RETRIES = 6;
+const FIRST_PAUSE_MILLIS = 20;
+const UNAUTHORIZED = 401;
+const FORBIDDEN = 403;
+const RANGE_NOT_SATISFIABLE = 416;
+
+interface Connection {
+  readonly sdk: typeof Sdk;
+  readonly client: Sdk.S3Client;
+}
+
+type Attempt<T> = (connection: Connection, deadline: Deadline) => Promise<T>;
+
+export class S3Store implements Store {
+  readonly url: string;
+  readonly #bucket: string;
+  /** Empty, or ends with a slash. */
+  readonly #prefix: string;
+  readonly #requests: Requests;
+  readonly #endpoint = process.env.AWS_ENDPOINT_URL_S3 || process.env.AWS_ENDPOINT_URL || undefined;
+  #connection: Promise<Connection> | undefined;
+
+  /** `url` as `checkStoreUrl` returns it. */
+  constructor(url: string, options: StoreOptions) {
+    const [bucket = '', ...folders] = url.slice('s3://'.length).split('/');
+    this.url = url;
+    this.#bucket = bucket;
+    this.#prefix = folders.map((folder) => `${folder}/`).join('');
+    this.#requests = new Requests(url, options);
+  }
+
+  put(key: string, parts: readonly Uint8Array[], signal?: AbortSignal): Promise<void> {
+    const body = parts.length === 1 ? parts[0]! : Buffer.concat(parts);
+    return this.#ask('write', key, signal, async ({ sdk, client }, deadline) => {
+      deadline.allow(body.length);
+      const command = new sdk.PutObjectCommand({ ...this.#address(key), Body: body });
+      const { ETag } = await client.send(command, { abortSignal: deadline.signal });
+      // The client takes any status 200 for success, also that of a web server which is no store.
+      if (ETag === undefined) throw new Error('the answer is not that of an S3 server');
+    });
+  }
+
+  get(key: string, range: ByteRange, signal?: AbortSignal): Promise<Uint8Array | null> {
+    return this.#ask('read', key, signal, async ({ sdk, client }, deadline) => {
+      const Range = `bytes=${range.offset}-${range.offset + range.length - 1}`;
+      try {
+        const command = new sdk.GetObjectCommand({ ...this.#address(key), Range });
+        return await readBody(await client.send(command, { abortSignal: deadline.signal }), range, deadline);
+      } catch (error) {
+        // Not every 404: that of a missing bucket, or of a proxy, says nothing about the object.
+        if (error instanceof sdk.NoSuchKey) return null;
+        if (statusOf(error) === RANGE_NOT_SATISFIABLE) return new Uint8Array(0);
+        throw error;
+      }
+    });
+  }
+
+  async *list(folder: string, startAfter = '', signal?: AbortSignal): AsyncGenerator<StoredObject, void> {
+    for await (const { Contents = [] } of this.#pages(folder, startAfter, signal))
+      for (const { Key = '', Size = 0, LastModified } of Contents) {
+        const key = Key.slice(this.#prefix.length);
+        if (key.startsWith(folder) && key > startAfter && key !== folder)
+          yield { key, bytes: Size, writtenMillis: LastModified?.getTime() ?? Number.POSITIVE_INFINITY };
+      }
+  }
+
+  async folders(signal?: AbortSignal): Promise<string[]> {
+    const names: string[] = [];
+    for await (const { CommonPrefixes = [] } of this.#pages('', '', signal))
+      for (const { Prefix = '' } of CommonPrefixes) names.push(Prefix.slice(this.#prefix.length, -1));
+    return names.sort();
+  }
+
+  async delete(keys: readonly string[], signal?: AbortSignal): Promise<void> {
+    const remove = (key: string): Promise<unknown> =>
+      this.#ask('delete', key, signal, ({ sdk, client }, deadline) =>
+        client.send(new sdk.DeleteObjectCommand(this.#address(key)), { abortSignal: deadline.signal }),
+      );
+    for (let start = 0; start < keys.length; start += DELETES_AT_ONCE)
+      await Promise.all(keys.slice(start, start + DELETES_AT_ONCE).map(remove));
+  }
+
+  close(): void {
+    this.#requests.close();
+    this.#connection?.then(
+      ({ client }) => client.destroy(),
+      () => {},
+    );
+  }
+
+  async *#pages(folder: string, startAfter: string, signal?: AbortSignal) {
+    const tokens = new Set(['']);
+    let token: string | undefined;
+    do {
+      const page = await this.#ask('list', folder, signal, async ({ sdk, client }, deadline) => {
+        const command = new sdk.ListObjectsV2Command({
+          Bucket: this.#bucket,
+          Prefix: this.#prefix + folder,
+          Delimiter: '/',
+          ContinuationToken: token,
+          StartAfter: token === undefined && startAfter !== '' ? this.#prefix + startAfter : undefined,
+        });
+        const answer = await client.send(command, { abortSignal: deadline.signal });
+        // The client takes any answer with status 200, also an empty one, for a listing without objects.
+        if (answer.IsTruncated === undefined) throw new Error('the answer is no listing');
+        if (answer.IsTruncated && tokens.has(answer.NextContinuationToken ?? ''))
+          throw new Error('the listing does not go on');
+        return answer;
+      });
+      token = page.IsTruncated ? page.NextContinuationToken : undefined;
+      if (token !== undefined) tokens.add(token);
+      yield page;
+    } while (token !== undefined);
+  }
+
+  #address(key: string): { Bucket: string; Key: string } {
+    return { Bucket: this.#bucket, Key: this.#prefix + key };
+  }
+
+  #ask<T>(verb: Verb, key: string, signal: AbortSignal | undefined, attempt: Attempt<T>): Promise<T> {
+    return this.#requests.run(verb, key, signal, (deadline) => this.#withRetries(deadline, attempt));
+  }
+
+  /** The client's own retries end when an answer begins, so they would not cover a body that is cut. */
+  async #withRetries<T>(deadline: Deadline, attempt: Attempt<T>): Promise<T> {
+    this.#connection ??= connect(this.#endpoint);
+    const connection = await this.#connection;
+    for (let retries = 0; ; retries++) {
+      try {
+        return await attempt(connection, deadline);
+      } catch (error) {
+        if (retries === MAX_RETRIES || isRefusal(error) || deadline.signal.aborted) throw withRemedy(error);
+      }
+      await pause(FIRST_PAUSE_MILLIS * 2 ** retries * (0.5 + random()));
+    }
+  }
+}
+
+const metadataOf = (error: unknown): { httpStatusCode?: number; clockSkewCorrected?: true } =>
+  Object(error).$metadata ?? {};
+
+const statusOf = (error: unknown): number => metadataOf(error).httpStatusCode ?? 0;
+
+/** True if asking again would get the same answer. */
+const isRefusal = (error: unknown): boolean =>
+  ['NoSuchBucket', 'CredentialsProviderError'].includes(Object(error).name) ||
+  ([UNAUTHORIZED, FORBIDDEN].includes(statusOf(error)) && metadataOf(error).clockSkewCorrected !== true);
+
+/** A server's "check your key" would be taken to mean the key of the archive. */
+function withRemedy(error: unknown): unknown {
+  const { name } = Object(error);
+  if (!['CredentialsProviderError', 'InvalidAccessKeyId', 'SignatureDoesNotMatch'].includes(name)) return error;
+  const variables = "AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and, if the server is not Amazon's, AWS_ENDPOINT_URL";
+  return new Error(`${name}: the credentials are missing or wrong; check ${variables}`, { cause: error });
+}
+
+/** The client takes long to load and much memory, so only a process that uses a bucket loads it. */
+async function connect(endpoint: string | undefined): Promise<Connection> {
+  // It warns of what its later versions will need, but this package fixes its version.
+  process.env.AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED ??= 'true';
+  const sdk = await import('@aws-sdk/client-s3');
+  const region = await new sdk.S3Client().config.region().catch(() => process.env.AWS_DEFAULT_REGION || DEFAULT_REGION);
+  const client = new sdk.S3Client({
+    region,
+    maxAttempts: 1,
+    followRegionRedirects: true,
+    // Servers other than Amazon's seldom have a host name for each bucket.
+    ...(endpoint !== undefined && { endpoint, forcePathStyle: true }),
+    // Objects have checksums of their own, and many servers do not know the client's newer ones.
+    requestChecksumCalculation: 'WHEN_REQUIRED',
+    responseChecksumValidation: 'WHEN_REQUIRED',
+  });
+  return { sdk, client };
+}
+
+async function readBody(answer: Sdk.GetObjectCommandOutput, range: ByteRange, deadline: Deadline): Promise<Uint8Array> {
+  const body = answer.Body as Readable;
+  const destroy = (): void => void body.destroy();
+  deadline.signal.addEventListener('abort', destroy);
+  try {
+    const offset = Number(/^bytes (\d+)-/.exec(answer.ContentRange ?? '')?.[1]);
+    if (offset !== range.offset) throw new Error('the answer is not the range of bytes that was asked for');
+    const chunks: Buffer[] = [];
+    let length = 0;
+    for await (const chunk of body as AsyncIterable<Buffer>) {
+      chunks.push(chunk);
+      length += chunk.length;
+      deadline.allow(chunk.length);
+      if (length > range.length) break;
+    }
+    return Buffer.concat(chunks, Math.min(length, range.length));
+  } finally {
+    if (!body.readableEnded) destroy();
+  }
+}

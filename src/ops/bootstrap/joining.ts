@@ -1,0 +1,70 @@
+/** A scribe that began with a blank directory asks the leader for the place of its former self (R26). */
+
+import { isScriptoriumError } from '../../base/errors.ts';
+import type { MembershipChange } from '../../core/membership.ts';
+import { isCommitQuorum, isMember, isVoteQuorum, votersOf } from '../../core/quorum.ts';
+import type { Configuration, ScribeMember } from '../../core/types.ts';
+import { askEach, scribesAmong } from '../../net/rpc/status-queries.ts';
+import type { ScribeStatus } from '../../net/status/status.ts';
+import { Client } from '../../node/client/client.ts';
+import { type Contacts, findLeader, newestAmong } from '../operator/control/members.ts';
+import type { Waiting } from './waiting.ts';
+
+/** The leader goes on with a change that takes longer. */
+const DEADLINE_MILLIS = 3000;
+
+/** What makes `own` a member; null if it is on its way. `isEmpty`: false if it has a log, as after its removal. */
+export function changeFor(own: ScribeMember, isEmpty: boolean, configuration: Configuration): MembershipChange | null {
+  const { scribeId } = own;
+  if (isMember(configuration, own.storageUuid)) return null;
+  const [former, joining] = [configuration, configuration.target].map((set) =>
+    set?.scribes.find((member) => member.scribeId === scribeId),
+  );
+  // The directory before this one was lost while it caught up. That change would never end, so it is called off.
+  if (joining !== undefined && joining.storageUuid !== former?.storageUuid) return { kind: 'remove', scribeId };
+  if (former !== undefined) return { kind: 'replace', scribeId, member: own };
+  return isEmpty ? { kind: 'add', member: own } : null;
+}
+
+export const wantsToJoin = ({ state }: ScribeStatus): boolean => state === 'not-member' || state === 'joining';
+
+/** Resolves when the scribe votes. `contacts` must have an operator's certificate. */
+export async function join(status: () => ScribeStatus, contacts: Contacts, waiting: Waiting): Promise<void> {
+  while (wantsToJoin(status())) {
+    const why = await askToJoin(status(), contacts).catch(async (error: unknown) => {
+      const isLeaderless = isScriptoriumError(error) && error.code === 'NO_LEADER';
+      return (isLeaderless ? await whyLost(contacts) : null) ?? `it is no member yet: ${(error as Error).message}`;
+    });
+    if (wantsToJoin(status())) await waiting.pause(why);
+  }
+}
+
+async function askToJoin({ scribeId, storageUuid, address, tail }: ScribeStatus, contacts: Contacts): Promise<string> {
+  const leader = await findLeader(contacts, 0);
+  const { configuration } = leader.status;
+  const change = changeFor({ scribeId, storageUuid, address }, tail.index === 0, configuration);
+  if (change === null)
+    return isMember(configuration, storageUuid)
+      ? 'it copies the log'
+      : 'it was removed; on a blank volume it joins again';
+  const { clusterId, security } = contacts;
+  await using client = await Client.connect({ workers: [leader.address], clusterId, tls: security });
+  await client.changeMembers(change, { deadlineMillis: DEADLINE_MILLIS });
+  return 'the leader changes the members';
+}
+
+/** Null unless so many volumes are gone that waiting will not help. */
+async function whyLost(contacts: Contacts): Promise<string | null> {
+  const met = scribesAmong(await askEach(contacts.scribes, contacts));
+  const configuration = newestAmong(met);
+  if (configuration === null || configuration.index === 0) return null;
+  const lost = votersOf(configuration).filter(({ scribeId, storageUuid }) =>
+    met.some(({ status }) => status.scribeId === scribeId && status.storageUuid !== storageUuid),
+  );
+  const remains = (uuid: string): boolean => !lost.some(({ storageUuid }) => storageUuid === uuid);
+  if (isVoteQuorum(configuration, remains) && isCommitQuorum(configuration, remains)) return null;
+  return (
+    `the volumes of ${lost.map(({ scribeId }) => scribeId).join(', ')} are lost, and the others are no quorum. Nothing is ` +
+    'formed anew, because writes would be lost: bring a volume back, or see docs/operating/lost-quorum.md'
+  );
+}

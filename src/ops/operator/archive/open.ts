@@ -1,0 +1,109 @@
+/** Opens the archive that an operator names, to read it. */
+
+import { pause } from '../../../base/clock.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { Archive, clustersIn } from '../../archive/archive.ts';
+import type { ArchiveKey } from '../../archive/format/key.ts';
+import { readKeyFile } from '../../archive/key-file.ts';
+import { spansOf } from '../../archive/plan/spans.ts';
+import { checkStoreUrl, openStore } from '../../archive/store/open.ts';
+import type { Store } from '../../archive/store/store.ts';
+import { describeSpan } from './wording.ts';
+
+/** The pauses before a failed request is sent again: hours of reading must not end at one bad answer. */
+const RETRY_MILLIS = [50, 100, 200, 400, 800, 1600, 3200];
+
+export interface ArchivePlace {
+  /** As given to `--archive`, or that with `/CLUSTER-ID` after it. */
+  readonly url: string;
+  readonly keyFile?: string | undefined;
+  /** Whose archive is wanted, if that is known. */
+  readonly clusterId?: string | undefined;
+}
+
+/** Rejects with BAD_OPTION unless exactly one cluster is meant, with WRONG_CLUSTER, and with STORE_FAILED. Close the result. */
+export async function openArchive({ url, keyFile, clusterId }: ArchivePlace): Promise<Archive> {
+  const key = keyFile === undefined ? null : await readKeyFile(keyFile);
+  const whole = checkStoreUrl(url);
+  const [, parent, named] = /^(.+)\/([0-9a-f]{32})$/.exec(whole) ?? [];
+  const store = withRetries(openStore(whole));
+  try {
+    const found = await clustersIn(store);
+    if (found.length > 0 || parent === undefined || named === undefined)
+      return new Archive(store, await choose(store, found, clusterId), key);
+    store.close();
+    if ((clusterId ?? named) !== named)
+      throw new ScriptoriumError('WRONG_CLUSTER', `${whole} is not the archive of cluster ${clusterId}`);
+    return new Archive(withRetries(openStore(parent)), named, key);
+  } catch (error) {
+    store.close();
+    throw error;
+  }
+}
+
+/** The archive of a cluster that is being restored, to put packs there. Close the result. */
+export const openOwnArchive = (url: string, clusterId: string, key: ArchiveKey | null): Archive =>
+  new Archive(withRetries(openStore(url)), clusterId, key);
+
+export async function withArchive<T>(place: ArchivePlace, use: (archive: Archive) => Promise<T>): Promise<T> {
+  const archive = await openArchive(place);
+  return await use(archive).finally(() => archive.close());
+}
+
+async function choose(store: Store, found: readonly string[], wanted: string | undefined): Promise<string> {
+  if (wanted !== undefined) {
+    if (found.includes(wanted) || found.length === 0) return wanted;
+    throw new ScriptoriumError('WRONG_CLUSTER', `${store.url} has no archive of cluster ${wanted}`);
+  }
+  if (found.length === 1) return found[0]!;
+  if (found.length === 0) throw new ScriptoriumError('BAD_OPTION', `there is no archive at ${store.url}`);
+  const choices: string[] = [];
+  for (const clusterId of found) {
+    const archive = new Archive(store, clusterId);
+    const spans = spansOf(await archive.list());
+    choices.push(`${archive.url} (${spans.map(describeSpan).join(' and ') || 'nothing to restore'})`);
+  }
+  const several = `${store.url} has the archives of ${found.length} clusters`;
+  throw new ScriptoriumError('BAD_OPTION', `${several}; give one of these in its place: ${choices.join('; ')}`);
+}
+
+/** `folders` is the first request, and is not repeated: a wrong URL or credential is reported at once. */
+function withRetries(store: Store): Store {
+  return {
+    url: store.url,
+    put: (...given) => retried(() => store.put(...given)),
+    delete: (...given) => store.delete(...given),
+    folders: (...given) => store.folders(...given),
+    close: () => store.close(),
+    get: (...given) => retried(() => store.get(...given)),
+    async *list(folder, startAfter, signal) {
+      for (let attempt = 0, last = startAfter; ; attempt++) {
+        try {
+          for await (const object of store.list(folder, last, signal)) {
+            [attempt, last] = [0, object.key];
+            yield object;
+          }
+          return;
+        } catch (error) {
+          await pauseOrThrow(error, attempt);
+        }
+      }
+    },
+  };
+}
+
+async function retried<T>(request: () => Promise<T>): Promise<T> {
+  for (let attempt = 0; ; attempt++) {
+    try {
+      return await request();
+    } catch (error) {
+      await pauseOrThrow(error, attempt);
+    }
+  }
+}
+
+async function pauseOrThrow(error: unknown, attempt: number): Promise<void> {
+  const millis = RETRY_MILLIS[attempt];
+  if (millis === undefined || !isScriptoriumError(error) || error.code !== 'STORE_FAILED') throw error;
+  await pause(millis);
+}

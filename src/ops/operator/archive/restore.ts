@@ -1,0 +1,273 @@
+/**
+ * Makes the first scribes of a new cluster from an archive. Their log is the old one up to the chosen moment, with the new members
+ * wherever it named members. Then the indexes leap.
+ */
+
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import {
+  type ArchiveSetting,
+  type Batch,
+  type EntryId,
+  lastIndex,
+  type MachineCode,
+  ORIGIN,
+} from '../../../core/types.ts';
+import { withSignature } from '../../../node/machine/programs/stored-bundle.ts';
+import { encodeConfigurationBatch, encodeSkipBatch } from '../../../wire/batch/batch.ts';
+import { checkPiece, deadBy, piecesOf } from '../../../wire/packs/pack.ts';
+import type { Archive } from '../../archive/archive.ts';
+import type { SnapshotName } from '../../archive/format/names.ts';
+import type { Until } from '../../archive/plan/restore.ts';
+import { endOf, type Listing, type Point } from '../../archive/plan/spans.ts';
+import {
+  type ClusterFile,
+  type FormatOptions,
+  firstEntry,
+  firstMembers,
+  type RestoredFrom,
+} from '../files/cluster-file.ts';
+import { indexLeap, leapBatches } from '../offline/index-leap.ts';
+import { type Home, NewScribes } from '../offline/new-scribes.ts';
+import { lateSkips } from './late-skips.ts';
+import { goCold } from './pack-homes.ts';
+import { checkedBundle, hasBundle, isFault, orFault } from './reading.ts';
+import { Route } from './route.ts';
+
+export interface RestoreOptions {
+  /** Default: the end of the archive. If the cluster file says where its history ends, that holds. */
+  readonly until?: Until | undefined;
+  readonly format?: FormatOptions;
+  /** The archive that the new cluster begins with. It takes the packs if the disks are too small. Only for the first host. */
+  readonly own?: { readonly setting: ArchiveSetting; readonly archive: Archive } | undefined;
+  /**
+   * Signs the bytes of a bundle for the new cluster, whose workers trust no signature of the old one. Only for the first host:
+   * the others find the signatures in the cluster file.
+   */
+  readonly vouch?: ((code: Uint8Array) => Promise<string>) | undefined;
+  /** Told what is being done, and which share of that is done. */
+  readonly progress?: (step: string, share: number) => void;
+  readonly signal?: AbortSignal;
+}
+
+export interface Restored {
+  /** With a note of where its history ends, from which other hosts restore the very same log. */
+  readonly cluster: ClusterFile;
+  readonly reached: Point;
+  /** The last entry in the snapshot that the log begins with; 0 if it has entry 1. */
+  readonly snapshotIndex: number;
+  /** The code in the restored history, oldest first. */
+  readonly codes: readonly MachineCode[];
+  /** Damaged or missing objects that the restore did without. */
+  readonly warnings: readonly string[];
+}
+
+/**
+ * After any error the directories are blank. If the moment cannot be had, it rejects with BAD_OPTION (outside the archive),
+ * RANGE_GONE, CORRUPT or WRONG_KEY, and the message says which one can. Also rejects with STORE_FAILED, and like `formatScribe`.
+ */
+export async function restoreFromArchive(
+  archive: Archive,
+  cluster: ClusterFile,
+  homes: readonly Home[],
+  options: RestoreOptions = {},
+): Promise<Restored> {
+  const { format = {}, signal } = options;
+  const listing = await archive.list({ signal });
+  const route = new Route(archive, listing, cluster.restored?.id ?? options.until, signal);
+  for (;;) {
+    const { snapshot } = route.plan();
+    const outcome = await NewScribes.make(cluster, homes, format, (scribes) =>
+      new Copy({ archive, listing, route, cluster, homes, scribes, options }).run(snapshot),
+    ).catch((error: unknown) => (error instanceof BadStart ? error : Promise.reject(error)));
+    if (!(outcome instanceof BadStart)) return outcome;
+    route.avoid(snapshot!, outcome.fault);
+  }
+}
+
+/** The snapshot or one of its packs cannot be read. An older one may do. */
+class BadStart extends Error {
+  readonly fault: ScriptoriumError;
+
+  constructor(fault: ScriptoriumError) {
+    super(fault.message);
+    this.fault = fault;
+  }
+}
+
+interface Parts {
+  readonly archive: Archive;
+  readonly listing: Listing;
+  readonly route: Route;
+  readonly cluster: ClusterFile;
+  readonly homes: readonly Home[];
+  readonly scribes: NewScribes;
+  readonly options: RestoreOptions;
+}
+
+/** One attempt, from one start. */
+class Copy {
+  readonly #parts: Parts;
+  readonly #packs = new Set<number>();
+  readonly #codes = new Map<string, MachineCode>();
+  readonly #signatures = new Map<string, string>();
+  readonly #warnings: string[] = [];
+  #isDead = (_id: number): boolean => false;
+  #isCold = false;
+  #last: EntryId = ORIGIN;
+  #millis = 0;
+
+  constructor(parts: Parts) {
+    this.#parts = parts;
+  }
+
+  async run(start: SnapshotName | null): Promise<Restored> {
+    const { route, scribes } = this.#parts;
+    if (start === null) await this.#placePacks();
+    else
+      await this.#copySnapshot(start).catch((error: unknown) => {
+        // With a wrong key, older snapshots would only hide the reason.
+        throw isFault(error) && error.code !== 'WRONG_KEY' ? new BadStart(error) : error;
+      });
+    await this.#copyLog(start);
+    const cluster = { ...this.#parts.cluster, restored: await this.#ending() };
+    scribes.enterTerm(firstEntry(cluster).term);
+    await scribes.append(opening(cluster, this.#millis));
+    return {
+      cluster,
+      reached: { index: this.#last.index, millis: this.#millis },
+      snapshotIndex: start?.index ?? 0,
+      codes: [...this.#codes.values()],
+      warnings: [...route.faults.map(({ message }) => `${message}; other objects had the same`), ...this.#warnings],
+    };
+  }
+
+  async #copySnapshot(name: SnapshotName): Promise<void> {
+    const { archive, cluster, scribes, options } = this.#parts;
+    const { snapshot, packs, blocks } = await archive.getSnapshot(name, options.signal);
+    this.#isDead = deadBy({ index: name.index, ...packs });
+    await this.#placePacks();
+    async function* counted(): AsyncGenerator<Uint8Array, void> {
+      let done = 0;
+      for await (const block of blocks()) {
+        yield block;
+        options.progress?.(`restoring the snapshot up to entry ${name.index}`, ++done / snapshot.blocks);
+      }
+    }
+    const configuration = { id: snapshot.configuration.id, configuration: firstMembers(cluster) };
+    scribes.enterTerm(snapshot.id.term);
+    await scribes.beginWith({ snapshot: { ...snapshot, configuration }, blocks: counted });
+    for (const [position, id] of packs.live.entries()) {
+      await this.#copyPack(id);
+      options.progress?.('restoring the packs of named logs', (position + 1) / packs.live.length);
+    }
+    await this.#copyBundle(snapshot.code);
+    [this.#last, this.#millis] = [snapshot.id, snapshot.timestampMillis];
+  }
+
+  async #copyLog(start: SnapshotName | null): Promise<void> {
+    const { route, cluster, scribes, options } = this.#parts;
+    const total = route.plan().segments.length;
+    let done = 0;
+    for await (const batches of route.log(start, this.#last, (ids) => this.#copyPacks(ids))) {
+      for (const { swap } of batches) await this.#copyBundle(swap?.to);
+      const last = batches.at(-1)!;
+      if (last.term > this.#last.term) scribes.enterTerm(last.term);
+      await scribes.append(batches.map((batch) => withMembers(batch, cluster)));
+      [this.#last, this.#millis] = [{ index: lastIndex(last), term: last.term }, last.timestampMillis];
+      options.progress?.('restoring the log', Math.min(1, ++done / total));
+    }
+  }
+
+  /** The first host decides for all. A pack's id is the index of the entry that opened it. */
+  async #placePacks(): Promise<void> {
+    const { listing, route, cluster, homes, options } = this.#parts;
+    const { snapshot, segments } = route.plan();
+    const end = segments.at(-1)?.lastIndex ?? snapshot?.index ?? 0;
+    let bytes = 0;
+    for (const [id, size] of listing.packs) if (id <= end && !this.#isDead(id)) bytes += size;
+    this.#isCold =
+      cluster.restored?.coldThrough !== undefined || (await goCold(bytes, homes, options.own !== undefined));
+  }
+
+  async #copyPacks(ids: readonly number[]): Promise<ScriptoriumError | null> {
+    for (const id of ids) {
+      const fault = await orFault(this.#copyPack(id));
+      if (fault !== undefined) return fault;
+    }
+    return null;
+  }
+
+  async #copyPack(id: number): Promise<undefined> {
+    if (this.#packs.has(id) || this.#isDead(id)) return;
+    const { archive, cluster, scribes, options } = this.#parts;
+    if (this.#isCold && options.own === undefined) return; // the first host has done it
+    const bytes = await archive.getPack(id, options.signal);
+    const name = { clusterId: cluster.clusterId, id };
+    async function* pieces() {
+      for (const piece of piecesOf(name, [bytes])) yield checkPiece(name, piece);
+    }
+    if (this.#isCold) await options.own?.archive.putPack(id, [bytes], options.signal);
+    else await scribes.storePack({ ...name, size: bytes.length, pieces });
+    this.#packs.add(id);
+  }
+
+  /** Without its bundle the history is still whole, and a worker can bring the code. */
+  async #copyBundle(code: MachineCode | null | undefined): Promise<void> {
+    if (!hasBundle(code) || this.#codes.has(code.hash)) return;
+    const { archive, cluster, scribes, options } = this.#parts;
+    this.#codes.set(code.hash, { file: code.file, hash: code.hash });
+    const bundle = await orFault(checkedBundle(archive, code.hash, options.signal));
+    if (isScriptoriumError(bundle)) {
+      this.#warnings.push(`${bundle.message}; start a worker with that version of ${code.file}`);
+      return;
+    }
+    const signature = cluster.restored?.signatures?.[code.hash] ?? (await options.vouch?.(bundle.bytes));
+    if (signature !== undefined) this.#signatures.set(code.hash, signature);
+    await scribes.storeBundle(signature === undefined ? bundle : withSignature(bundle, signature));
+  }
+
+  /** The first host decides where the history ends. The others check that they have come to the same. */
+  async #ending(): Promise<RestoredFrom> {
+    const { archive, listing, cluster, options } = this.#parts;
+    const id = this.#last;
+    if (cluster.restored !== undefined) {
+      if (cluster.restored.id.index === id.index && cluster.restored.id.term === id.term) return cluster.restored;
+      throw new ScriptoriumError(
+        'WRONG_CLUSTER',
+        `${archive.url} has another entry ${id.index} than the cluster began with`,
+      );
+    }
+    const progress = (share: number): void => options.progress?.('checking what came after it', share);
+    const skipped = await lateSkips(archive, listing, id.index, progress, options.signal);
+    // The old cluster may have leapt itself after this entry, so the leap must also clear the end of its archive.
+    const known = [
+      { index: id.index, millis: this.#millis },
+      ...listing.segments.slice(-1).map(endOf),
+      ...listing.snapshots.slice(-1),
+    ];
+    const leapt = known.map(({ index, millis }) => index + indexLeap(millis, cluster.createdMillis));
+    const firstIndex = Math.max(...leapt) + 1;
+    const own = {
+      ...(options.own && { archive: options.own.setting }),
+      ...(this.#isCold && { coldThrough: id.index }),
+      ...(this.#signatures.size > 0 && { signatures: Object.fromEntries(this.#signatures) }),
+    };
+    return { clusterId: archive.clusterId, id, ...(skipped.length > 0 && { skipped }), ...own, firstIndex };
+  }
+}
+
+/** An old configuration would send servers to the old members, and the new cluster's writes to the old archive. */
+const withMembers = (batch: Batch, cluster: ClusterFile): Batch =>
+  batch.kind === 'configuration' ? encodeConfigurationBatch(batch, firstMembers(cluster)) : batch;
+
+/** The entries that the new cluster adds before it starts. They depend on nothing but its file and the old log. */
+function* opening(cluster: ClusterFile & { restored: RestoredFrom }, lastMillis: number): Generator<Batch, void> {
+  const { id, skipped = [], archive, coldThrough } = cluster.restored;
+  const { index, term } = firstEntry(cluster);
+  let firstIndex = id.index + 1;
+  const next = () => ({ term, firstIndex: firstIndex++, timestampMillis: Math.max(cluster.createdMillis, lastMillis) });
+  const own = { ...(archive && { archive }), ...(coldThrough && { coldThrough }) };
+  yield encodeConfigurationBatch(next(), { ...firstMembers(cluster), ...own });
+  for (const entry of skipped) yield encodeSkipBatch(next(), entry);
+  yield* leapBatches(next(), index);
+}

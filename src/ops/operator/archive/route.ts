@@ -1,0 +1,102 @@
+/**
+ * The way through an archive to one moment: a snapshot, and the log after it. It goes around objects that turn out to be damaged
+ * where others have the same, and fails where they do not. It never ends before the moment.
+ */
+
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { type Batch, type EntryId, lastIndex } from '../../../core/types.ts';
+import { cutBatch } from '../../../wire/batch/cut.ts';
+import type { Archive } from '../../archive/archive.ts';
+import type { Segment } from '../../archive/format/contents.ts';
+import { type SegmentName, type SnapshotName, snapshotKey } from '../../archive/format/names.ts';
+import { planRestore, type RestorePlan, type Until } from '../../archive/plan/restore.ts';
+import type { Listing, Restorable } from '../../archive/plan/spans.ts';
+import { orFault, readAhead } from './reading.ts';
+import { notRestorable } from './wording.ts';
+
+/** Gets the packs that some entries need. Resolves with the fault if one cannot be had. */
+type TakePacks = (ids: readonly number[]) => Promise<ScriptoriumError | null>;
+
+export class Route {
+  readonly until: Until;
+  /** What is wrong with the objects that were left out. */
+  readonly faults: ScriptoriumError[] = [];
+  readonly #archive: Archive;
+  readonly #signal: AbortSignal | undefined;
+  #usable: Restorable;
+
+  /** Without `until`, the end of the archive: that stays the aim even if the objects at the end are damaged. */
+  constructor(archive: Archive, listing: Listing, until: Until | undefined, signal?: AbortSignal) {
+    this.#archive = archive;
+    this.#signal = signal;
+    this.#usable = listing;
+    const index = lastListed(listing);
+    if (index === 0) throw new ScriptoriumError('BAD_OPTION', `${archive.url} holds nothing to restore`);
+    this.until = until ?? { index };
+    const newest = listing.snapshots.findLast((name) => this.#isWanted(name.index, name.millis))?.index ?? 0;
+    for (const name of listing.incompleteSnapshots)
+      if (name.index > newest && this.#isWanted(name.index, name.millis))
+        this.faults.push(new ScriptoriumError('CORRUPT', `a part of ${snapshotKey(name)} is missing from the archive`));
+  }
+
+  /** Throws an error that says what can be had instead. */
+  plan(snapshots = this.#usable.snapshots): RestorePlan {
+    const plan = planRestore({ segments: this.#usable.segments, snapshots }, this.until);
+    if (plan.kind === 'plan') return plan;
+    throw notRestorable(this.#archive.url, this.until, plan, this.faults);
+  }
+
+  avoid(name: SnapshotName | SegmentName, fault: ScriptoriumError): void {
+    const { segments, snapshots } = this.#usable;
+    this.#usable = { segments: segments.filter((it) => it !== name), snapshots: snapshots.filter((it) => it !== name) };
+    if (!this.faults.some(({ message }) => message === fault.message)) this.faults.push(fault);
+  }
+
+  /** Yields the entries after the snapshot `start`, whose last one is `after`, a segment at a time. Throws like `plan`. */
+  async *log(
+    start: SnapshotName | null,
+    after: EntryId,
+    takePacks?: TakePacks,
+  ): AsyncGenerator<readonly Batch[], void> {
+    let last = after;
+    for (let isWhole = false; !isWhole; ) {
+      isWhole = true;
+      const names = this.plan(start === null ? [] : [start]).segments.filter((name) => name.lastIndex > last.index);
+      const get = (name: SegmentName) => orFault(this.#archive.getSegment(name, this.#signal));
+      for await (const [name, segment] of readAhead(names, get)) {
+        const batches = isScriptoriumError(segment) ? segment : await this.#take(segment, last, takePacks);
+        if (isScriptoriumError(batches)) {
+          this.avoid(name, batches);
+          isWhole = false;
+          break;
+        }
+        const end = batches.at(-1);
+        if (end === undefined) continue;
+        last = { index: lastIndex(end), term: end.term };
+        yield batches;
+      }
+    }
+  }
+
+  async #take(segment: Segment, last: EntryId, takePacks?: TakePacks): Promise<Batch[] | ScriptoriumError> {
+    const { until } = this;
+    const batches = segment.batches
+      .filter((batch) => lastIndex(batch) > last.index && this.#isWanted(batch.firstIndex, batch.timestampMillis))
+      .map((batch) => ('index' in until ? cutBatch(batch, until.index) : batch));
+    const [first] = batches;
+    if (first === undefined) return batches;
+    if (first.firstIndex !== last.index + 1 || first.term < last.term)
+      return new ScriptoriumError('CORRUPT', `the batch at ${first.firstIndex} does not follow entry ${last.index}`);
+    // A pack is named by the index of the entry that opens it.
+    const end = lastIndex(batches.at(-1)!);
+    return (await takePacks?.(segment.packs.filter((id) => id <= end))) ?? batches;
+  }
+
+  #isWanted(index: number, millis: number): boolean {
+    return 'index' in this.until ? index <= this.until.index : millis <= this.until.millis;
+  }
+}
+
+/** The highest index of which the archive has any trace. */
+export const lastListed = ({ segments, snapshots, incompleteSnapshots }: Listing): number =>
+  Math.max(segments.at(-1)?.lastIndex ?? 0, snapshots.at(-1)?.index ?? 0, incompleteSnapshots.at(-1)?.index ?? 0);

@@ -1,0 +1,48 @@
+/** Places in an archive, and what cannot be had from it, in words. */
+
+import { ScriptoriumError } from '../../../base/errors.ts';
+import type { NoPlan, Until } from '../../archive/plan/restore.ts';
+import type { Hole, Point, Span } from '../../archive/plan/spans.ts';
+
+const LAST_DATE_MILLIS = 8.64e15;
+
+const describeTime = (millis: number): string => new Date(Math.min(millis, LAST_DATE_MILLIS)).toISOString();
+
+export const describePoint = ({ index, millis }: Point): string => `entry ${index} of ${describeTime(millis)}`;
+
+export const describeSpan = ({ first, last }: Span): string => `from ${describePoint(first)} to ${describePoint(last)}`;
+
+export const describeHole = ({ firstIndex, lastIndex }: Hole): string =>
+  `the archive has a hole: entries ${firstIndex} to ${lastIndex} are missing`;
+
+const NOTHING_BEFORE = 'nothing before that can be had';
+
+const describeUntil = (until: Until): string =>
+  'index' in until ? `entry ${until.index}` : describeTime(until.millis);
+
+/** The error for a moment that cannot be had. `faults` are those of the objects that the plan had to do without. */
+export function notRestorable(
+  url: string,
+  until: Until,
+  why: NoPlan,
+  faults: readonly ScriptoriumError[],
+): ScriptoriumError {
+  const offer = (which: string, point: Point | null): string =>
+    point === null || point.index === 0
+      ? NOTHING_BEFORE
+      : `the ${which} moment that can be had is ${describePoint(point)}: ` +
+        `run the same command with \`--from ${url} --until ${point.index}\``;
+  const reasons = faults.map(({ message }) => message);
+  if (why.kind === 'empty' && faults.length === 0) reasons.push(`${url} is empty`);
+  if (why.kind === 'hole' && faults.length === 0) reasons.push(describeHole(why.hole));
+  if (why.kind === 'tooLate' && faults.length === 0) reasons.push('the archive ends before it');
+  if (why.kind === 'tooEarly' && faults.length === 0) reasons.push('the archive begins after it');
+  const remedy =
+    why.kind === 'tooEarly' ? offer('first', why.first) : offer('last', why.kind === 'empty' ? null : why.last);
+  const code = faults[0]?.code ?? (why.kind === 'hole' ? 'RANGE_GONE' : 'BAD_OPTION');
+  // A wrong key loses nothing, and its message has the remedy.
+  if (code !== 'WRONG_KEY' || remedy !== NOTHING_BEFORE) reasons.push(remedy);
+  return new ScriptoriumError(code, `${describeUntil(until)} cannot be had: ${reasons.join('; ')}`, {
+    outcome: 'not-executed',
+  });
+}

@@ -1,0 +1,110 @@
+/** Reads what has happened in a cluster: its log, and the snapshot that stands for the start of the log if that was dropped. */
+
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { type Batch, lastIndex, ORIGIN } from '../../../core/types.ts';
+import { readClusterLog } from '../../../net/rpc/log-reader.ts';
+import { listSnapshots, readSnapshot } from '../../../net/rpc/snapshots.ts';
+import { furthestScribe } from '../../../net/rpc/status-queries.ts';
+import type { Access } from '../../../net/security.ts';
+import { decodeBatches } from '../../../wire/batch/batch.ts';
+import type { Archive } from '../../archive/archive.ts';
+import { type ArchivedHistory, historyOfOneCode } from '../archive/history.ts';
+import { openArchive } from '../archive/open.ts';
+import { OfflineJournal } from '../offline/offline-journal.ts';
+import { StoppedScribe } from '../offline/stopped-scribe.ts';
+import type { History } from './history.ts';
+
+const READ_BYTES = 1024 * 1024;
+
+/**
+ * Passes the history of a scribe that is not running to `use`. The last entries may not have been committed. Rejects with
+ * CORRUPT if the start of the log was dropped and the snapshot cannot be read.
+ */
+export const withDirectoryHistory = <T>(
+  directory: string,
+  allowBuffered: boolean,
+  use: (history: History) => Promise<T>,
+): Promise<T> =>
+  OfflineJournal.withAll([directory], allowBuffered, async ([opened]) => {
+    const scribe = await StoppedScribe.of(opened!);
+    const { logStart } = scribe.log;
+    if (logStart.index === 0) return await use({ start: null, batches: () => readEntries(scribe, 0) });
+    const start = scribe.snapshots.find(({ snapshot }) => snapshot.id.index >= logStart.index);
+    if (start === undefined)
+      throw new ScriptoriumError('CORRUPT', `the snapshot up to entry ${logStart.index} is damaged in ${directory}`);
+    return await use({ start, batches: () => readEntries(scribe, start.snapshot.id.index) });
+  });
+
+async function* readEntries(scribe: StoppedScribe, after: number): AsyncGenerator<Batch, void> {
+  for (let next = after + 1; next <= scribe.log.tail.index; )
+    for (const batch of decodeBatches(await scribe.read(next, READ_BYTES))) {
+      yield batch;
+      next = batch.firstIndex + batch.count;
+    }
+}
+
+/** How to read a running cluster's archive, if it has one. */
+export interface ArchiveReading {
+  readonly keyFile?: string | undefined;
+  readonly progress?: (step: string, share: number) => void;
+  /** Told why the history begins with what the scribes have, although there is an archive. */
+  readonly unused?: (why: string) => void;
+}
+
+/**
+ * Passes the committed history of a running cluster to `use`. What the scribes have dropped comes from the archive. If they drop
+ * what was not read yet, reading fails with RANGE_GONE. Rejects with UNREACHABLE if no scribe answers at `addresses`.
+ */
+export async function withClusterHistory<T>(
+  access: Access,
+  addresses: readonly string[],
+  use: (history: History) => Promise<T>,
+  { keyFile, progress, unused }: ArchiveReading = {},
+): Promise<T> {
+  const { address, status } = await furthestScribe(access, addresses);
+  if (status.logStart.index === 0) return await use({ start: null, batches: () => readClusterLog(access, addresses) });
+  const url = status.configuration.archive?.url;
+  let archive: Archive | undefined;
+  const archived = async (): Promise<History | null> => {
+    if (url === undefined) return null;
+    archive = await openArchive({ url, keyFile, clusterId: access.clusterId });
+    const found = await historyOfOneCode(archive, undefined, progress);
+    if (found.lastIndex >= status.logStart.index) return continued(found, access, addresses);
+    throw new ScriptoriumError('RANGE_GONE', `it ends at entry ${found.lastIndex}, before the scribes' log begins`);
+  };
+  try {
+    const history = await archived().catch((error: unknown) => {
+      if (!isScriptoriumError(error)) throw error;
+      unused?.(error.message);
+      return null;
+    });
+    return await use(history ?? (await keptHistory(access, addresses, address, status.logStart.index)));
+  } finally {
+    archive?.close();
+  }
+}
+
+const continued = ({ start, batches }: ArchivedHistory, access: Access, addresses: readonly string[]): History => ({
+  start,
+  async *batches() {
+    let last = start?.snapshot.id ?? ORIGIN;
+    for await (const batch of batches()) {
+      yield batch;
+      last = { index: lastIndex(batch), term: batch.term };
+    }
+    yield* readClusterLog(access, addresses, last);
+  },
+});
+
+async function keptHistory(
+  access: Access,
+  addresses: readonly string[],
+  address: string,
+  logStart: number,
+): Promise<History> {
+  const oldest = (await listSnapshots(access, addresses)).findLast(({ snapshot }) => snapshot.id.index >= logStart);
+  if (oldest === undefined) throw new ScriptoriumError('CORRUPT', `the scribe at ${address} has lost its snapshot`);
+  const { snapshot } = oldest;
+  const start = { snapshot, blocks: () => readSnapshot(access, addresses, snapshot) };
+  return { start, batches: () => readClusterLog(access, addresses, snapshot.id) };
+}

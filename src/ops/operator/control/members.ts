@@ -1,0 +1,215 @@
+/** Finds the leader of a running cluster and changes its scribes, even if the leader changes meanwhile. */
+
+import { pause, systemClock } from '../../../base/clock.ts';
+import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { archivesTo, decidesBy, isStable, type MembershipChange, withAddress } from '../../../core/membership.ts';
+import { isMember, isVoter, membersOf } from '../../../core/quorum.ts';
+import type { ScribeMember, StorageUuid } from '../../../core/types.ts';
+import {
+  type Asked,
+  askEach,
+  askStatus,
+  checkAdmitted,
+  isScribe,
+  leaderAmong,
+  refusalAmong,
+  scribeIn,
+  scribesAmong,
+  workerIn,
+} from '../../../net/rpc/status-queries.ts';
+import type { Access } from '../../../net/security.ts';
+import type { IndexedConfiguration, ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';
+import { Client } from '../../../node/client/client.ts';
+
+export interface Contacts extends Access {
+  readonly scribes: readonly string[];
+  readonly workers: readonly string[];
+}
+
+export interface Leader {
+  readonly address: string;
+  readonly status: WorkerStatus;
+}
+
+/** Milliseconds to look for a leader, because an election may be in progress. */
+const TIMEOUT_MILLIS = 5_000;
+const POLL_MILLIS = 50;
+
+/** Errors that leave the outcome of a membership change unknown. The next leader knows the outcome. */
+const LOST_SIGHT: ReadonlySet<ErrorCode> = new Set(['LEADERSHIP_LOST', 'CONNECTION_LOST', 'UNREACHABLE']);
+
+/**
+ * Finds the leader. If there is none for so long, rejects with NO_LEADER, or with UNREACHABLE if no server answers. If the
+ * servers or the leader turn the caller away, rejects with their refusal.
+ */
+export async function findLeader(contacts: Contacts, timeoutMillis = TIMEOUT_MILLIS): Promise<Leader> {
+  const { scribes, workers } = contacts;
+  const end = systemClock.now() + timeoutMillis;
+  for (;;) {
+    const told = await askEach([...scribes, ...workers], contacts);
+    checkAdmitted(told);
+    const addresses = new Set([...told.flatMap(({ status }) => status?.leader?.address ?? []), ...workers]);
+    const asked = await askEach([...addresses], contacts);
+    const leader = leaderAmong(asked.flatMap((one) => workerIn(one) ?? []));
+    const at = asked.find(({ status }) => status === leader);
+    if (leader !== null && at !== undefined) return { address: at.address, status: leader };
+    if (systemClock.now() >= end) throw refusalAmong(asked) ?? nobodyLeads(told);
+    await pause(POLL_MILLIS);
+  }
+}
+
+function nobodyLeads(asked: readonly Asked[]): ScriptoriumError {
+  return asked.some(({ status }) => status !== null)
+    ? new ScriptoriumError(
+        'NO_LEADER',
+        'no worker leads: start a worker, and see that a vote quorum of the scribes runs, a majority if no other is configured',
+      )
+    : (refusalAmong(asked) ??
+        new ScriptoriumError('UNREACHABLE', `nobody answers at ${asked.map(({ address }) => address).join(', ')}`));
+}
+
+/**
+ * Returns the newest configuration that these scribes know, or null if none is there. Rejects if they refuse. Only a leader
+ * knows which configuration is in force.
+ */
+export async function newestConfiguration(
+  addresses: readonly string[],
+  access: Access,
+): Promise<IndexedConfiguration | null> {
+  const told = await askEach(addresses, access);
+  const newest = newestAmong(scribesAmong(told));
+  const refusal = refusalAmong(told);
+  if (newest === null && refusal !== null) throw refusal;
+  return newest;
+}
+
+/** Returns the newest configuration that one of these scribes has, with the addresses at which they have answered. */
+export function newestAmong(met: readonly MetScribe[]): IndexedConfiguration | null {
+  const newest = met
+    .map(({ status }) => status.configuration)
+    .reduce<IndexedConfiguration | null>((best, one) => (best === null || one.index > best.index ? one : best), null);
+  return newest === null ? null : whereMet(newest, met);
+}
+
+export interface MetScribe {
+  readonly address: string;
+  readonly status: ScribeStatus;
+}
+
+/** Returns the configuration with updated addresses of those scribes that answered at a new address. */
+function whereMet(configuration: IndexedConfiguration, met: readonly MetScribe[]): IndexedConfiguration {
+  return met.reduce((known, { address, status: { scribeId, storageUuid } }) => {
+    return withAddress(known, { scribeId, storageUuid, address }) ?? known;
+  }, configuration);
+}
+
+/** Returns the scribe with its disk. Rejects unless it answers at this address, and is a member by its own log. */
+export async function movedScribe(
+  { scribeId, address }: Pick<ScribeMember, 'scribeId' | 'address'>,
+  access: Access,
+): Promise<ScribeMember> {
+  const status = await askStatus(address, access);
+  const found = isScribe(status) ? `scribe ${status.scribeId}` : `worker ${status.workerId}`;
+  if (!isScribe(status) || status.scribeId !== scribeId)
+    throw new ScriptoriumError('BAD_OPTION', `${found} is at ${address}, not scribe ${scribeId}`);
+  const { storageUuid, configuration } = status;
+  if (!isMember(configuration, storageUuid))
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      `${found} at ${address} has a disk that is no member; see \`members replace\``,
+    );
+  return { scribeId, storageUuid, address };
+}
+
+/** Role of a scribe in the cluster. `joining` and `leaving`: a membership change is adding or removing the scribe. */
+type Part = 'voter' | 'joining' | 'leaving';
+
+export interface Member extends ScribeMember {
+  readonly part: Part;
+  /** Status of the scribe at this member's address, which may be a different scribe by now; null without an answer. */
+  readonly status: ScribeStatus | null;
+  /** Why a server that is there gives no status. */
+  readonly refusal: string | null;
+}
+
+export async function describeMembers(access: Access, configuration: IndexedConfiguration): Promise<Member[]> {
+  const goal = (configuration.target ?? configuration).scribes;
+  const members = membersOf(configuration);
+  const asked = await askEach(
+    members.map(({ address }) => address),
+    access,
+  );
+  return members.map((member, position) => {
+    const told = asked[position] as Asked;
+    const stays = goal.some(({ storageUuid }) => storageUuid === member.storageUuid);
+    const part = !stays ? 'leaving' : isVoter(configuration, member.storageUuid) ? 'voter' : 'joining';
+    return { ...member, part, status: scribeIn(told), refusal: told.refusal?.message ?? null };
+  });
+}
+
+export const isChanging = (configuration: IndexedConfiguration): boolean => !isStable(configuration);
+
+/** Returns the scribe at `address` as a new member. Accepts a current member, so that a change can be repeated. */
+export async function nonVoterAt(
+  address: string,
+  access: Access,
+  configuration: IndexedConfiguration,
+): Promise<ScribeMember> {
+  const status = await askStatus(address, access);
+  if (!isScribe(status)) throw new ScriptoriumError('BAD_OPTION', `${address} is a worker, ${status.workerId}`);
+  const { scribeId, storageUuid, state } = status;
+  const isKnown = membersOf(configuration).some((member) => member.storageUuid === storageUuid);
+  if (!isKnown && state !== 'not-member' && state !== 'joining') {
+    const why = state === 'failed' ? 'its journal has failed' : 'its directory holds the log of an earlier member';
+    throw new ScriptoriumError(
+      'NOT_EMPTY',
+      `scribe ${scribeId} at ${address} is no non-voter: ${why}; start it on a blank one`,
+    );
+  }
+  return { scribeId, storageUuid, address };
+}
+
+function isOver(
+  change: MembershipChange,
+  leavingUuid: string | undefined,
+  configuration: IndexedConfiguration,
+): boolean {
+  if (change.kind === 'archive') return archivesTo(configuration, change.archive);
+  const has = (storageUuid: StorageUuid | undefined): boolean =>
+    configuration.scribes.some((member) => member.storageUuid === storageUuid);
+  const isMove = change.kind === 'replace' && change.member.storageUuid === leavingUuid;
+  if (isMove) return has(leavingUuid) && withAddress(configuration, change.member) === null;
+  return (
+    isStable(configuration) &&
+    decidesBy(configuration, change) &&
+    (!('scribeId' in change) || !has(leavingUuid)) &&
+    (!('member' in change) || has(change.member.storageUuid))
+  );
+}
+
+/**
+ * Requests a membership change and waits until it is complete. If the leader is lost, asks the next one again. This is
+ * safe, because a completed change has no further effect. Rejects like `Client.changeMembers`.
+ */
+export async function seeThrough(
+  contacts: Contacts,
+  { leader, change, deadlineMillis }: { leader: Leader; change: MembershipChange; deadlineMillis: number },
+): Promise<Leader> {
+  const end = systemClock.now() + deadlineMillis;
+  const leaving = 'scribeId' in change ? change.scribeId : undefined;
+  const leavingUuid = leader.status.configuration.scribes.find(({ scribeId }) => scribeId === leaving)?.storageUuid;
+  for (let asked = leader; ; asked = await findLeader(contacts)) {
+    if (asked !== leader && isOver(change, leavingUuid, asked.status.configuration)) return asked;
+    await using client = await Client.connect({
+      workers: [asked.address],
+      clusterId: contacts.clusterId,
+      tls: contacts.security,
+    });
+    try {
+      await client.changeMembers(change, { deadlineMillis: Math.max(1, end - systemClock.now()) });
+      return await findLeader(contacts);
+    } catch (error) {
+      if (!isScriptoriumError(error) || !LOST_SIGHT.has(error.code) || systemClock.now() >= end) throw error;
+    }
+  }
+}

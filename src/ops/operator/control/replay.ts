@@ -1,0 +1,105 @@
+/**
+ * Applies a log to a state machine outside the cluster, in its own thread as a worker does. This shows before a
+ * deployment whether new code accepts old commands, and whether it answers them as the old code does.
+ */
+
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { type Index, isNamingCommand, lastIndex } from '../../../core/types.ts';
+import { MachineHost, type MachineOptions } from '../../../node/machine/host.ts';
+import { machineBatch } from '../../../node/machine/tasks.ts';
+import { type CommandResult, decodeResults } from '../../../wire/results.ts';
+import { codeOfThrown, decodeThrown } from '../../../wire/thrown-error.ts';
+import type { History } from './history.ts';
+
+export interface Replay {
+  /** The state machines were restored from a snapshot of the state after this entry. 0: they began with the first entry. */
+  readonly restoredIndex: number;
+  readonly entries: number;
+  readonly commands: number;
+  /** Failed results: the state machine threw, or the session of the call was forgotten. And the first of them. */
+  readonly thrown: number;
+  readonly firstThrown: { readonly index: number; readonly error: string } | null;
+  /** The first command that the two state machines answer differently. Null without `against`. */
+  readonly firstDifference: { readonly index: number; readonly before: string; readonly now: string } | null;
+}
+
+/**
+ * Rejects with STATE_MACHINE_FAILED if a state machine dies or cannot read the snapshot; the message says where. Rejects with
+ * SNAPSHOT_REFUSED if there is a snapshot, and a state machine has no `restore`.
+ */
+export async function replay(
+  history: History,
+  machine: MachineOptions,
+  against: MachineOptions | null,
+): Promise<Replay> {
+  const hosts: MachineHost[] = [];
+  const restoredIndex = history.start?.snapshot.id.index ?? 0;
+  const found = { restoredIndex, entries: 0, commands: 0, thrown: 0, firstThrown: null, firstDifference: null } as {
+    -readonly [field in keyof Replay]: Replay[field];
+  };
+  try {
+    for (const options of against === null ? [machine] : [machine, against])
+      hosts.push(await MachineHost.start(options));
+    await Promise.all(hosts.map((host) => restore(host, history)));
+    const skipped = await skippedIn(history);
+    for await (const batch of history.batches()) {
+      const left = skipped.filter((index) => batch.firstIndex <= index && index <= lastIndex(batch));
+      if (batch.swap !== undefined && !isNamingCommand(batch.swap) && left.length === 0)
+        throw writtenByTwo(batch.firstIndex);
+      const task = machineBatch(batch, true, left.length > 0 ? left : undefined);
+      const answers = await Promise.all(hosts.map((host) => host.apply([task])));
+      found.entries += batch.count;
+      if (batch.kind !== 'command') continue;
+      const [results = [], before = null] = answers.map(([section]) =>
+        decodeResults(section as Uint8Array, batch.count),
+      );
+      found.commands += batch.count;
+      for (const [position, result] of results.entries()) {
+        const index = batch.firstIndex + position;
+        if (result.failed) {
+          found.thrown++;
+          found.firstThrown ??= { index, error: textOf(result) };
+        }
+        const other = before?.[position];
+        if (other === undefined || isSame(result, other)) continue;
+        found.firstDifference ??= { index, before: textOf(other), now: textOf(result) };
+      }
+    }
+  } finally {
+    for (const host of hosts) await host.stop();
+  }
+  return found;
+}
+
+/** The entries that an operator has had skipped. The order to skip an entry is in the log after it. */
+async function skippedIn(history: History): Promise<readonly Index[]> {
+  const skipped: Index[] = [];
+  for await (const batch of history.batches()) if (batch.skipped !== undefined) skipped.push(batch.skipped);
+  return skipped;
+}
+
+async function restore(host: MachineHost, { start }: History): Promise<void> {
+  if (start === null) return;
+  const { index } = start.snapshot.id;
+  if (host.canSnapshot) return await host.restore(index, start.blocks());
+  const message = `the log begins after entry ${index}, and a state machine has no \`restore\` for the snapshot of what was before`;
+  throw new ScriptoriumError('SNAPSHOT_REFUSED', message);
+}
+
+const writtenByTwo = (index: Index): ScriptoriumError =>
+  new ScriptoriumError(
+    'SNAPSHOT_REFUSED',
+    `entry ${index} replaced the state machine; run \`snapshot take --compact\`, after which the log begins later`,
+  );
+
+const isSame = (one: CommandResult, other: CommandResult): boolean =>
+  one.failed === other.failed && Buffer.compare(one.bytes, other.bytes) === 0;
+
+const MAX_TEXT_BYTES = 200;
+
+function textOf({ failed, bytes }: CommandResult): string {
+  if (!failed) return Buffer.from(bytes).toString('utf8', 0, MAX_TEXT_BYTES);
+  const { message, cause } = decodeThrown(bytes);
+  const code = codeOfThrown(cause);
+  return `error: ${code === undefined ? '' : `${code}: `}${message.slice(0, MAX_TEXT_BYTES)}`;
+}

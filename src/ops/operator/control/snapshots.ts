@@ -1,0 +1,90 @@
+/** Has a running cluster take a snapshot, and finds the snapshots that its scribes have. */
+
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { membersOf } from '../../../core/quorum.ts';
+import type { Configuration } from '../../../core/types.ts';
+import { readBundles, storageOf } from '../../../net/rpc/objects.ts';
+import { readPack } from '../../../net/rpc/pack-reader.ts';
+import { listSnapshots, readSnapshot, requestSnapshot } from '../../../net/rpc/snapshots.ts';
+import { type Asked, askEach, connectTo } from '../../../net/rpc/status-queries.ts';
+import type { Access } from '../../../net/security.ts';
+import { versionOf } from '../../../node/machine/code.ts';
+import { decodeBundle, MAX_BUNDLE_BYTES, type StoredBundle } from '../../../node/machine/programs/stored-bundle.ts';
+import type { PackProgress } from '../../../wire/packs/pack.ts';
+import type { Snapshot } from '../../../wire/snapshot.ts';
+import { writeSnapshotFile } from '../files/snapshot-file.ts';
+import { withHeldPacks } from './held-packs.ts';
+import { type Contacts, findLeader, newestConfiguration } from './members.ts';
+
+/**
+ * Resolves when a quorum has a proven snapshot with every write that was acknowledged before. The leader chooses the
+ * worker that takes it. Rejects like `findLeader` and `WorkerNode.takeSnapshot`.
+ */
+export async function takeSnapshot(contacts: Contacts): Promise<Snapshot> {
+  const leader = await connectTo((await findLeader(contacts)).address, contacts);
+  return await requestSnapshot(leader).finally(() => leader.close());
+}
+
+async function configurationOf(contacts: Contacts): Promise<Configuration> {
+  const configuration = await newestConfiguration(contacts.scribes, contacts);
+  if (configuration === null)
+    throw new ScriptoriumError('UNREACHABLE', `no scribe answers at ${contacts.scribes.join(', ')}`);
+  return configuration;
+}
+
+/** Asks every scribe. If none answers, rejects with a refusal or UNREACHABLE. */
+export async function findSnapshots(contacts: Contacts): Promise<readonly Asked[]> {
+  return await askEach(
+    membersOf(await configurationOf(contacts)).map(({ address }) => address),
+    contacts,
+  );
+}
+
+/**
+ * Writes the newest snapshot on any scribe to a new file, with its packs. If packs may have been deleted since, it has a new one
+ * taken. Rejects like `findSnapshots`, `takeSnapshot` and `writeSnapshotFile`, and with SNAPSHOT_REFUSED if no scribe has one,
+ * or packs are only in the archive.
+ */
+export async function exportSnapshot(
+  contacts: Contacts,
+  path: string,
+  progress?: PackProgress,
+): Promise<Snapshot & { readonly packBytes: number }> {
+  const configuration = await configurationOf(contacts);
+  const scribes = membersOf(configuration).map(({ address }) => address);
+  return await withHeldPacks(contacts, { ...configuration, ...storageOf(configuration) }, async (packsAt) => {
+    let snapshot = (await listSnapshots(contacts, scribes))[0]?.snapshot;
+    if (snapshot === undefined)
+      throw new ScriptoriumError('SNAPSHOT_REFUSED', 'no scribe has a snapshot yet; `snapshot take` makes one');
+    let found = await packsAt(snapshot.id.index);
+    if (found === null) {
+      snapshot = await takeSnapshot(contacts);
+      found = await packsAt(snapshot.id.index);
+    }
+    if (found === null)
+      throw new ScriptoriumError(
+        'SNAPSHOT_REFUSED',
+        'scribes that were restarted or are full have deleted packs meanwhile; try again',
+      );
+    const { clusterId } = contacts;
+    const packs = found.map(({ id, size, sources }) => {
+      return { clusterId, id, size, pieces: () => readPack(sources, { clusterId, id }) };
+    });
+    const bundle = await bundleOf(snapshot, contacts, scribes);
+    const blocks = readSnapshot.bind(null, contacts, scribes, snapshot);
+    await writeSnapshotFile(path, clusterId, { snapshot, bundle, blocks, packs }, progress);
+    return { ...snapshot, packBytes: packs.reduce((sum, { size }) => sum + size, 0) };
+  });
+}
+
+/** If the scribes have lost the bundle, the backup is still good for workers that are started with that code. */
+async function bundleOf(
+  { code }: Snapshot,
+  access: Access,
+  scribes: readonly string[],
+): Promise<StoredBundle | undefined> {
+  if (code === null || versionOf(code) !== null) return undefined;
+  for await (const stored of readBundles(access, scribes, code.hash, MAX_BUNDLE_BYTES))
+    if (decodeBundle(stored, code.hash) !== null) return stored;
+  return undefined;
+}

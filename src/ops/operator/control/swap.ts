@@ -1,0 +1,84 @@
+/** Replaces the state machine of a running cluster by that of another module. */
+import { pathToFileURL } from 'node:url';
+import { pause, systemClock } from '../../../base/clock.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import type { MachineCode } from '../../../core/types.ts';
+import { connectTo } from '../../../net/rpc/status-queries.ts';
+import type { Access } from '../../../net/security.ts';
+import { CodeLibrary } from '../../../node/machine/programs/library.ts';
+import type { SwapStep } from '../../../wire/batch/machine-code.ts';
+import { encodeRequest } from '../../../wire/client-protocol.ts';
+import type { Snapshot } from '../../../wire/snapshot.ts';
+import { type Contacts, findLeader } from './members.ts';
+import { takeSnapshot } from './snapshots.ts';
+
+const ATTEMPTS = 5;
+const RESTART_MILLIS = 30_000;
+const POLL_MILLIS = 200;
+
+/**
+ * Has each worker try the new module on a copy of the state, one after another. Then orders all of them to replace the state
+ * machine at one place in the log, and stores a snapshot of the new one. The module must lie beside the old one on the
+ * leader's host: no client can bring code to a worker. Rejects like `findLeader` and `takeSnapshot`, with
+ * CODE_MISSING, and with CHANGE_REFUSED if the new state machine does not accept the state. If the outcome is
+ * `unknown`, the `code` in the status of the workers tells it.
+ */
+export async function swapMachine(contacts: Contacts, path: string, replays = false): Promise<Snapshot> {
+  const { own } = await CodeLibrary.open({ module: pathToFileURL(path) });
+  return await swapCode(contacts, own, replays);
+}
+
+/** Like `swapMachine`, for a module that is bundled already. */
+export async function swapCode(contacts: Contacts, code: MachineCode, replays = false): Promise<Snapshot> {
+  const leader = await findLeader(contacts);
+  if (replays) await replay(leader.address, contacts, code);
+  else {
+    // The leader comes first, and stores the bundle for the others.
+    for (const { address } of [leader, ...leader.status.workers]) await ask(address, contacts, code, 'try');
+    await ask((await findLeader(contacts)).address, contacts, code, 'order');
+  }
+  return await snapshotOf(code, contacts, leader.status.heartbeatMillis);
+}
+
+/** The order restarts all workers, so the leader cannot answer. They need about as long as its trial did. */
+async function replay(address: string, contacts: Contacts, code: MachineCode): Promise<void> {
+  const start = systemClock.now();
+  await ask(address, contacts, code, 'replay').catch(async (error: unknown) => {
+    if (!isScriptoriumError(error) || error.outcome !== 'unknown') throw error;
+    const deadline = systemClock.now() + 2 * (systemClock.now() - start) + RESTART_MILLIS;
+    while ((await findLeader(contacts).catch(() => null))?.status.code !== code.hash) {
+      if (systemClock.now() > deadline) throw error;
+      await pause(POLL_MILLIS);
+    }
+  });
+}
+
+/** Workers that start from this snapshot need only the new module. */
+async function snapshotOf(code: MachineCode, contacts: Contacts, heartbeatMillis: number): Promise<Snapshot> {
+  let reason = 'the snapshots were begun before';
+  for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
+    try {
+      const snapshot = await takeSnapshot(contacts);
+      if (snapshot.code?.hash === code.hash) return snapshot;
+    } catch (error) {
+      reason = error instanceof Error ? error.message : String(error);
+    }
+    await pause(heartbeatMillis); // scribes hear of the last commit with the next heartbeat
+  }
+  const message = `the state machine is ${code.file} now, but no snapshot of its state was stored: ${reason}; run \`snapshot take\``;
+  throw new ScriptoriumError('SNAPSHOT_REFUSED', message, { outcome: 'executed' });
+}
+
+async function ask(address: string, access: Access, code: MachineCode, step: SwapStep): Promise<void> {
+  const worker = await connectTo(address, access);
+  try {
+    const answer = await worker.request((request) => encodeRequest({ kind: 'swap', request, step, code }));
+    if (answer.kind !== 'failure') return;
+    const { outcome, message } = answer;
+    throw new ScriptoriumError(answer.code, `the worker at ${address}: ${message}`, {
+      outcome: step === 'try' ? 'not-executed' : outcome, // a trial has no effect
+    });
+  } finally {
+    worker.close();
+  }
+}

@@ -1,0 +1,343 @@
+/**
+ * The cluster file holds the cluster id and the initial scribes. `init` writes it once, so that every scribe starts
+ * with the same first log entry. Later, only the log defines the members. The file then serves to find the scribes.
+ */
+import { readFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { systemClock } from '../../../base/clock.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { BOOLEAN, checkArgument, NUMBER, OBJECT, optionsCheck, rule, TEXT } from '../../../base/options.ts';
+import { randomHex } from '../../../base/random.ts';
+import { MAX_SCRIBES } from '../../../core/limits.ts';
+import { whyNotQuorums } from '../../../core/quorum.ts';
+import {
+  type ArchiveSetting,
+  type Batch,
+  type Configuration,
+  type EntryId,
+  FIRST_TERM,
+  type Quorums,
+  type ScribeId,
+  type ScribeMember,
+  type StorageUuid,
+} from '../../../core/types.ts';
+import { Journal } from '../../../storage/journal.ts';
+import { encodeConfigurationBatch } from '../../../wire/batch/batch.ts';
+import { ADDRESS_PATTERN, HEX_128, ID_PATTERN } from '../../../wire/fields.ts';
+import { createFile, makeDirectory, replaceFile } from './directories.ts';
+
+/** The id and the first scribes of a cluster: what every server and every operator starts from. */
+export interface ClusterFile {
+  readonly schema: 1;
+  readonly clusterId: string;
+  /** When the cluster was created, in milliseconds since 1970. The first log entry has the same timestamp. */
+  readonly createdMillis: number;
+  readonly scribes: readonly ScribeMember[];
+  /** Initial quorum sizes. If absent, every quorum is a majority. */
+  readonly quorums?: Quorums;
+  /** Set if an unsafe recovery made this cluster. Acknowledged entries of the old cluster may be missing. */
+  readonly recovered?: RecoveredFrom;
+  /** Set if the cluster began with a snapshot or the archive of another one. Each initial scribe needs the same. */
+  readonly restored?: RestoredFrom;
+  /** Latest known scribe addresses, recorded by membership commands. `scribes` keeps the original addresses. */
+  readonly contacts?: readonly string[];
+}
+
+/** The log that this cluster was recovered from: the old cluster's id, the disk's uuid, and the last copied entry. */
+export interface RecoveredFrom {
+  readonly clusterId: string;
+  readonly storageUuid: StorageUuid;
+  readonly tail: EntryId;
+}
+
+/** The history that this cluster began with: the old cluster's id, and the last entry that was taken over. */
+export interface RestoredFrom {
+  readonly clusterId: string;
+  readonly id: EntryId;
+  /** Digest of the snapshot, if the history came from a snapshot file. Absent if it came from an archive. */
+  readonly digest?: string;
+  /** Entries up to `id` that the old cluster ordered to be skipped only after `id`. */
+  readonly skipped?: readonly number[];
+  /** The new cluster's own archive, if it began with one. */
+  readonly archive?: ArchiveSetting;
+  /** The packs up to this id went to that archive, and not to the scribes. */
+  readonly coldThrough?: number;
+  /** By the hash of each version of the code in that history: its signature under this cluster's authority. */
+  readonly signatures?: Readonly<Record<string, string>>;
+  /** Index of the first entry of this cluster. It is above all that the old one can have reached. */
+  readonly firstIndex: number;
+}
+
+/** Options of `formatScribe`. */
+export interface FormatOptions {
+  /**
+   * Size of a segment file in bytes: a multiple of 64 KiB from 16 MiB to 1 GiB.
+   * @defaultValue 64 MiB
+   */
+  readonly segmentBytes?: number;
+  /**
+   * Allow a file system without direct I/O (O_DIRECT), such as tmpfs.
+   * @defaultValue false
+   */
+  readonly allowBuffered?: boolean;
+}
+
+const checkFormatOptions = optionsCheck<FormatOptions>({ segmentBytes: NUMBER, allowBuffered: BOOLEAN });
+const NEW_SCRIBES = rule(
+  'an array of { scribeId, address }',
+  (value) => Array.isArray(value) && value.every(OBJECT.accepts),
+);
+
+/**
+ * Makes the ids of a new cluster of 1 to 15 scribes. Without `quorums`, every quorum is a majority. Writes nothing.
+ * @example const file = createCluster([{ scribeId: 'a', address: '127.0.0.1:7101' }]);
+ * @throws BAD_OPTION.
+ */
+export function createCluster(
+  scribes: readonly Pick<ScribeMember, 'scribeId' | 'address'>[],
+  quorums: Quorums | null = null,
+): ClusterFile {
+  checkArgument('scribes', scribes, NEW_SCRIBES);
+  const members = scribes.map(({ scribeId, address }) => ({ scribeId, address, storageUuid: randomHex(16) }));
+  return parseCluster(
+    {
+      schema: 1,
+      clusterId: randomHex(16),
+      createdMillis: systemClock.wallMillis(),
+      scribes: members,
+      ...(quorums && { quorums }),
+    },
+    'the cluster',
+  );
+}
+
+/**
+ * Reads and checks a cluster file.
+ * @example const { clusterId, scribes } = await readClusterFile('./data/cluster.json');
+ * @throws BAD_OPTION if the file cannot be read or is malformed.
+ */
+export async function readClusterFile(path: string): Promise<ClusterFile> {
+  let text: string;
+  try {
+    text = await readFile(path, 'utf8');
+  } catch (cause) {
+    const { code, message } = cause as NodeJS.ErrnoException;
+    const why = code === 'EISDIR' ? `it is a directory; name the file, such as ${join(path, 'cluster.json')}` : message;
+    throw new ScriptoriumError('BAD_OPTION', `cannot read the cluster file ${path}: ${why}`, { cause });
+  }
+  let value: unknown;
+  try {
+    value = JSON.parse(text);
+  } catch (cause) {
+    throw new ScriptoriumError('BAD_OPTION', `${path} is not JSON: ${(cause as Error).message}`, { cause });
+  }
+  return parseCluster(value, path);
+}
+
+/**
+ * Writes a new cluster file. An existing file is never replaced, because its cluster would be lost.
+ * @example await writeClusterFile('./data/cluster.json', cluster);
+ * @throws NOT_EMPTY if the file exists; BAD_OPTION, READ_ONLY, NO_SPACE, IO_ERROR.
+ */
+export async function writeClusterFile(path: string, file: ClusterFile): Promise<void> {
+  checkArgument('path', path, TEXT);
+  await createFile(path, print(parseCluster(file, 'file')));
+}
+
+const print = (file: ClusterFile): string => `${JSON.stringify(file, null, 2)}\n`;
+
+export const contactsOf = ({ contacts = [], scribes }: ClusterFile): readonly string[] => [
+  ...new Set([...contacts, ...scribes.map(({ address }) => address)]),
+];
+
+export async function writeContacts(path: string, contacts: readonly string[]): Promise<void> {
+  await replaceFile(path, print({ ...(await readClusterFile(path)), contacts }));
+}
+
+/** Formats a blank `directory` for a scribe that has no vote until a membership change adds it (R26). */
+export async function formatNonVoter(
+  { clusterId }: Pick<ClusterFile, 'clusterId'>,
+  scribeId: ScribeId,
+  directory: string,
+  options: FormatOptions = {},
+): Promise<void> {
+  makeDirectory(directory);
+  await Journal.format({ directory, identity: { clusterId, scribeId, storageUuid: randomHex(16) }, ...options });
+}
+
+/**
+ * Formats `directory` for one of the first scribes of a cluster. Do it once: a scribe that has lost its disk must be
+ * replaced with `changeMembers`, not formatted again.
+ * @example await formatScribe(cluster, 'a', './data/a');
+ * @throws NOT_EMPTY, because nothing is ever formatted over; BAD_OPTION, NO_DIRECT_IO, READ_ONLY, NO_SPACE, IO_ERROR.
+ */
+export async function formatScribe(
+  file: ClusterFile,
+  scribeId: ScribeId,
+  directory: string,
+  options: FormatOptions = {},
+): Promise<void> {
+  parseCluster(file, 'file');
+  checkArgument('directory', directory, TEXT);
+  checkFormatOptions(options);
+  if (file.recovered !== undefined)
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      'the log of a recovered cluster is not made anew; run `scriptorium scribe --join`',
+    );
+  if (file.restored !== undefined)
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      file.restored.digest === undefined
+        ? 'the cluster began with an archive, and each of its first scribes needs it: run `scriptorium init --from`'
+        : 'the cluster began with a snapshot, and each of its first scribes needs it: run `scriptorium init --snapshot`',
+    );
+  const member = memberOf(file, scribeId);
+  makeDirectory(directory);
+  await Journal.format({
+    directory,
+    identity: { clusterId: file.clusterId, scribeId, storageUuid: member.storageUuid },
+    genesis: [genesis(file).bytes],
+    hardState: { group: 0, term: FIRST_TERM },
+    ...options,
+  });
+}
+
+/** The scribe with this id in the cluster file. Throws BAD_OPTION if there is none. */
+export function memberOf({ scribes }: ClusterFile, scribeId: ScribeId): ScribeMember {
+  const member = scribes.find((scribe) => scribe.scribeId === scribeId);
+  if (member !== undefined) return member;
+  const known = scribes.map((scribe) => scribe.scribeId).join(', ');
+  throw new ScriptoriumError('BAD_OPTION', `scribe ${scribeId} is not in the cluster file; it has ${known}`);
+}
+
+/**
+ * The entry at which the log ends before the cluster has started. After a restore, it lies far beyond those of the old
+ * cluster: state machines may rely on indexes that never come again.
+ */
+export const firstEntry = ({ restored }: ClusterFile): EntryId =>
+  restored === undefined ? { index: 1, term: FIRST_TERM } : { index: restored.firstIndex, term: restored.id.term + 1 };
+
+export const firstMembers = ({ scribes, quorums }: ClusterFile): Configuration =>
+  quorums === undefined ? { scribes } : { scribes, quorums };
+
+const genesis = (file: ClusterFile): Batch =>
+  encodeConfigurationBatch(
+    { term: FIRST_TERM, firstIndex: 1, timestampMillis: file.createdMillis },
+    firstMembers(file),
+  );
+
+function parseCluster(value: unknown, source: string): ClusterFile {
+  const bad = (rule: string): ScriptoriumError => new ScriptoriumError('BAD_OPTION', `${source}: ${rule}`);
+  if (typeof value !== 'object' || value === null) throw bad('must be a JSON object');
+  const { schema, clusterId, createdMillis, scribes, quorums, recovered, restored, contacts } = value as Partial<
+    Record<keyof ClusterFile, unknown>
+  >;
+  if (schema !== 1) throw bad(`schema is ${String(schema)}, this build reads 1`);
+  if (typeof clusterId !== 'string' || !HEX_128.test(clusterId)) throw bad('clusterId must be 32 hex digits');
+  if (!Number.isSafeInteger(createdMillis) || (createdMillis as number) < 0)
+    throw bad('createdMillis must be an integer');
+  if (!Array.isArray(scribes) || scribes.length === 0 || scribes.length > MAX_SCRIBES) {
+    throw bad(`scribes must be a list of 1 to ${MAX_SCRIBES}`);
+  }
+  const members = scribes.map((scribe: unknown, position) => parseMember(scribe, `scribes[${position}]`, bad));
+  for (const key of ['scribeId', 'storageUuid', 'address'] as const) {
+    const values = members.map((member) => member[key]);
+    const twice = values.find((candidate, position) => values.indexOf(candidate) !== position);
+    if (twice !== undefined) throw bad(`two scribes have the same ${key}, ${twice}`);
+  }
+  const file: ClusterFile = {
+    schema,
+    clusterId,
+    createdMillis: createdMillis as number,
+    scribes: members,
+    ...(quorums === undefined ? {} : { quorums: parseQuorums(quorums, members.length, bad) }),
+    ...(recovered === undefined ? {} : { recovered: parseRecovered(recovered, bad) }),
+    ...(restored === undefined ? {} : { restored: parseRestored(restored, bad) }),
+  };
+  if (contacts === undefined) return file;
+  if (!Array.isArray(contacts) || contacts.length > MAX_SCRIBES || !contacts.every(isAddress))
+    throw bad(`contacts must be a list of at most ${MAX_SCRIBES} addresses`);
+  return { ...file, contacts };
+}
+
+const isHex = (it: unknown): it is string => typeof it === 'string' && HEX_128.test(it);
+
+function parseEntryId(value: unknown): EntryId | null {
+  const { index, term } = (value ?? {}) as Partial<Record<keyof EntryId, unknown>>;
+  return Number.isSafeInteger(index) && Number.isSafeInteger(term)
+    ? { index: index as number, term: term as number }
+    : null;
+}
+
+function parseRecovered(value: unknown, bad: (rule: string) => ScriptoriumError): RecoveredFrom {
+  const { clusterId, storageUuid, ...rest } = (value ?? {}) as Partial<Record<keyof RecoveredFrom, unknown>>;
+  const tail = parseEntryId(rest.tail);
+  if (isHex(clusterId) && isHex(storageUuid) && tail !== null) return { clusterId, storageUuid, tail };
+  throw bad('recovered must have clusterId, storageUuid, and tail with index and term');
+}
+
+function parseRestored(value: unknown, bad: (rule: string) => ScriptoriumError): RestoredFrom {
+  const { clusterId, digest, skipped, signatures, firstIndex, ...rest } = (value ?? {}) as Partial<
+    Record<keyof RestoredFrom, unknown>
+  >;
+  const id = parseEntryId(rest.id);
+  const isAfter = id !== null && Number.isSafeInteger(firstIndex) && (firstIndex as number) > id.index;
+  if (!isHex(clusterId) || !isAfter)
+    throw bad('restored must have clusterId, id with index and term, and a higher firstIndex');
+  if (digest !== undefined && typeof digest !== 'string') throw bad('restored.digest must be text');
+  const isEntry = (index: number): boolean => Number.isSafeInteger(index) && index > 0 && index <= id.index;
+  if (skipped !== undefined && !(Array.isArray(skipped) && skipped.every(isEntry)))
+    throw bad('restored.skipped must be a list of indexes up to that of id');
+  if (signatures !== undefined && !isTexts(signatures)) throw bad('restored.signatures must have a text for each hash');
+  return {
+    clusterId,
+    id,
+    ...(digest !== undefined && { digest }),
+    ...(skipped !== undefined && { skipped }),
+    ...parseOwnArchive(rest, bad),
+    ...(signatures !== undefined && { signatures }),
+    firstIndex: firstIndex as number,
+  };
+}
+
+const isTexts = (value: unknown): value is Record<string, string> =>
+  OBJECT.accepts(value) && Object.values(value as object).every((one) => typeof one === 'string');
+
+function parseOwnArchive(
+  { archive, coldThrough }: { readonly archive?: unknown; readonly coldThrough?: unknown },
+  bad: (rule: string) => ScriptoriumError,
+): Pick<RestoredFrom, 'archive' | 'coldThrough'> {
+  if (archive === undefined && coldThrough === undefined) return {};
+  const { url, keyId, retentionDays } = (archive ?? {}) as Partial<ArchiveSetting>;
+  const isCount = (it: unknown): boolean => it === undefined || (Number.isSafeInteger(it) && (it as number) > 0);
+  if (typeof url !== 'string' || typeof (keyId ?? '') !== 'string' || !isCount(retentionDays) || !isCount(coldThrough))
+    throw bad('restored.archive must have a url; its retentionDays and restored.coldThrough must be positive integers');
+  return {
+    archive: { url, ...(keyId && { keyId }), ...(retentionDays && { retentionDays }) },
+    ...(coldThrough !== undefined && { coldThrough: coldThrough as number }),
+  };
+}
+
+function parseQuorums(value: unknown, scribes: number, bad: (rule: string) => ScriptoriumError): Quorums {
+  const { commit, vote } = (value ?? {}) as Partial<Record<keyof Quorums, unknown>>;
+  if (typeof commit !== 'number' || typeof vote !== 'number')
+    throw bad('quorums must have the numbers commit and vote');
+  const why = whyNotQuorums({ commit, vote }, scribes);
+  if (why !== null) throw bad(`quorums: ${why}`);
+  return { commit, vote };
+}
+
+const isAddress = (value: unknown): value is string => typeof value === 'string' && ADDRESS_PATTERN.test(value);
+
+function parseMember(value: unknown, place: string, bad: (rule: string) => ScriptoriumError): ScribeMember {
+  const { scribeId, storageUuid, address } = (value ?? {}) as Partial<Record<keyof ScribeMember, unknown>>;
+  if (typeof scribeId !== 'string' || !ID_PATTERN.test(scribeId))
+    throw bad(`${place}.scribeId must match ${ID_PATTERN.source}`);
+  // The scribe id is also the name of a directory, so it must not be `.` or `..`.
+  if (/^\.{1,2}$/.test(scribeId)) throw bad(`${place}.scribeId must not be ${scribeId}`);
+  if (typeof storageUuid !== 'string' || !HEX_128.test(storageUuid))
+    throw bad(`${place}.storageUuid must be 32 hex digits`);
+  if (typeof address !== 'string' || !ADDRESS_PATTERN.test(address)) throw bad(`${place}.address must be host:port`);
+  return { scribeId, storageUuid, address };
+}

@@ -1,0 +1,84 @@
+/** Clocks, versions, descriptors and certificates of the servers. */
+import { formatSpan } from '../../../base/format.ts';
+import { median } from '../../../base/median.ts';
+import type { HostStatus } from '../../../net/status/process-status.ts';
+import { type Facts, serversIn, titleOf } from './facts.ts';
+import type { Found } from './findings.ts';
+
+/** Keys expire so much too early or too late. Clocks that are kept right differ by a hundredth of it. */
+const WRONG_MILLIS = 1000;
+/** With fewer descriptors, a server accepts only a few hundred clients. */
+const FEW_DESCRIPTORS = 1024;
+const FULL_SHARE = 0.8;
+/** Servers renew a certificate when a third of its life is left. Below this share, that has failed for some time. */
+const ENDING_SHARE = 1 / 4;
+/** A weekend. */
+const ENDING_MILLIS = 3 * 24 * 3600 * 1000;
+
+const HERE = 'this machine';
+
+/** The clock in the middle is taken to be right. This machine has one voice, like each server. */
+function checkClocks({ cluster }: Facts): readonly Found[] {
+  const clocks = [{ server: HERE, aheadMillis: 0, withinMillis: 0 }, ...cluster.clocks];
+  const right = median(clocks.map(({ aheadMillis }) => aheadMillis)) ?? 0;
+  const middle = clocks.find(({ aheadMillis }) => aheadMillis === right);
+  return clocks.flatMap(({ server, aheadMillis, withinMillis }) => {
+    const off = aheadMillis - right;
+    if (Math.abs(off) - withinMillis - (middle?.withinMillis ?? 0) < WRONG_MILLIS) return [];
+    const what = `it is ${formatSpan(Math.abs(off))} ${off > 0 ? 'ahead of' : 'behind'} the others`;
+    return [{ code: 'wrong-clock', where: `clock of ${server}`, what }];
+  });
+}
+
+const numbersOf = (version: string): readonly number[] => version.split(/[.-]/, 3).map(Number);
+
+function isOlder(one: string, other: string): boolean {
+  const [left, right] = [numbersOf(one), numbersOf(other)];
+  const at = left.findIndex((number, place) => number !== right[place]);
+  return at >= 0 && left[at]! < right[at]!;
+}
+
+function checkVersion({ version }: HostStatus, newest: string, where: string): readonly Found[] {
+  return isOlder(version, newest) ? [{ code: 'old-version', where, what: `it runs ${version}, not ${newest}` }] : [];
+}
+
+function checkDescriptors({ descriptors }: HostStatus, where: string): readonly Found[] {
+  if (descriptors === null) return [];
+  const { open, limit } = descriptors;
+  const what =
+    open >= FULL_SHARE * limit
+      ? `${open} of ${limit} file descriptors are open`
+      : `only ${limit} file descriptors are allowed`;
+  return limit < FEW_DESCRIPTORS || open >= FULL_SHARE * limit ? [{ code: 'few-descriptors', where, what }] : [];
+}
+
+function checkCertificate({ certificate, wallMillis }: HostStatus, where: string): readonly Found[] {
+  if (certificate === null) return [];
+  const { startsMillis, endsMillis } = certificate;
+  const left = endsMillis - wallMillis;
+  if (left >= Math.max(ENDING_MILLIS, ENDING_SHARE * (endsMillis - startsMillis))) return [];
+  const what = left > 0 ? `it ends in ${formatSpan(left)}` : 'it has ended';
+  return [{ code: 'ending-certificate', where: `certificate of ${where}`, what }];
+}
+
+export function checkHosts(facts: Facts): readonly Found[] {
+  const { own } = facts;
+  const servers = serversIn(facts);
+  const newest = servers.reduce(
+    (best, { host }) => (isOlder(best, host.version) ? host.version : best),
+    own?.version ?? '0.0.0',
+  );
+  return [
+    ...checkClocks(facts),
+    ...(own === undefined ? [] : [...checkVersion(own, newest, HERE), ...checkCertificate(own, HERE)]),
+    ...servers.flatMap((it) => {
+      const { host } = it;
+      const server = titleOf(it);
+      return [
+        ...checkVersion(host, newest, server),
+        ...checkDescriptors(host, server),
+        ...checkCertificate(host, server),
+      ].map((found) => ({ ...found, server }));
+    }),
+  ];
+}

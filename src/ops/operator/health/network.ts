@@ -1,0 +1,129 @@
+/** Whether servers answer where they are looked for, and whether they reach one another. */
+import { formatCount, formatMicros } from '../../../base/format.ts';
+import { scribeKey } from '../../../core/messages.ts';
+import { answered, type SilentScribe } from '../monitor/cluster-status.ts';
+import {
+  about,
+  type Facts,
+  foundAt,
+  idOf,
+  keyOf,
+  leaderIn,
+  membersIn,
+  scribesIn,
+  serversIn,
+  titleOf,
+} from './facts.ts';
+import type { Found } from './findings.ts';
+
+/** From this share on, clients notice the losses. */
+const LOSSY_SHARE = 0.01;
+/** Fewer losses may have been a moment. */
+const FEW_LOSSES = 5;
+
+const HERE = 'this command';
+
+/** A server that hangs, or has lost its network, still has links for some seconds. Its address is not wrong. */
+const IS_SILENT = /in time|timed out|ETIMEDOUT|hang up/;
+
+/** Ids of the servers that have reached this address themselves. */
+const whoReaches = (facts: Facts, address: string): readonly string[] =>
+  serversIn(facts).flatMap((server) =>
+    server.links?.wanted.some((wanted) => wanted.address === address && wanted.state === 'up') === true
+      ? idOf(server)
+      : [],
+  );
+
+interface Silent {
+  readonly title: string;
+  readonly address: string;
+  readonly why: string;
+  readonly answersAt: string | null;
+  /** Ids of the servers that have a link to it, whoever has dialled. */
+  readonly linkedTo: readonly string[];
+}
+
+function judgeSilent(facts: Facts, { title, address, why, answersAt, linkedTo }: Silent): Found {
+  if (why.startsWith('WRONG_PROTOCOL')) return { code: 'wrong-protocol', where: `${title} at ${address}`, what: why };
+  if (answersAt !== null)
+    return { code: 'wrong-address', where: title, what: `it is at ${answersAt}, but looked for at ${address}` };
+  const reaching = whoReaches(facts, address);
+  if (reaching.length > 0)
+    return { code: 'cut-link', where: `${HERE} → ${title}`, what: `${reaching.join(', ')} reach ${address}: ${why}` };
+  if (linkedTo.length > 0 && !IS_SILENT.test(why))
+    return {
+      code: 'wrong-address',
+      where: title,
+      what: `it is linked to ${linkedTo.join(', ')}, but does not answer at ${address}: ${why}`,
+    };
+  return { code: 'silent-server', where: title, what: `it does not answer at ${address}: ${why}` };
+}
+
+function silentScribe(facts: Facts, { scribeId, address, why, answersAt }: SilentScribe): Silent {
+  const uuid = membersIn(facts.cluster).find((member) => member.address === address)?.storageUuid;
+  const linked = serversIn(facts).filter(
+    (server) => uuid !== undefined && server.links?.peers.some(({ key }) => key === scribeKey(uuid)) === true,
+  );
+  return { title: `scribe ${scribeId ?? '?'}`, address, why, answersAt, linkedTo: linked.map(idOf) };
+}
+
+function silentWorker(facts: Facts, address: string): Silent {
+  const why = facts.cluster.brokenLinks.find((link) => link.from === null && link.address === address)?.why ?? '';
+  const linked = serversIn(facts).filter(({ workers }) => workers.some((worker) => worker.address === address));
+  return { title: `worker at ${address}`, address, why, answersAt: null, linkedTo: linked.map(idOf) };
+}
+
+/** An address to listen at, where nobody can connect to from another machine. */
+const ANY_HOST = /^(0\.0\.0\.0|\[::\]):/;
+
+const checkAddresses = (facts: Facts): readonly Found[] =>
+  scribesIn(facts).flatMap((it) => {
+    if (!ANY_HOST.test(it.address)) return [];
+    const what = `it tells others to connect to ${it.address}; it answers at ${foundAt(facts.cluster, it)}`;
+    return [{ code: 'wrong-address', ...about(it), what }];
+  });
+
+function checkCuts(facts: Facts): readonly Found[] {
+  const { brokenLinks } = facts.cluster;
+  const silent = new Set(brokenLinks.flatMap(({ from, address }) => (from === null ? address : [])));
+  const titles = new Map([
+    ...scribesIn(facts).map((scribe) => [foundAt(facts.cluster, scribe), titleOf(scribe)] as const),
+    ...serversIn(facts).flatMap(({ workers }) => workers.map((it) => [it.address, `worker ${it.workerId}`] as const)),
+  ]);
+  return brokenLinks.flatMap(({ from, address, why }) => {
+    const to = titles.get(address);
+    if (from === null || to === undefined || silent.has(address)) return [];
+    // The leader's links to scribes are judged with the scribes.
+    if (from === leaderIn(facts)?.workerId && to.startsWith('scribe ')) return [];
+    return [
+      { code: 'cut-link', where: `${from} → ${to}`, server: to, what: `${from} does not reach ${address}: ${why}` },
+    ];
+  });
+}
+
+function checkLosses(facts: Facts): readonly Found[] {
+  const titles = new Map(serversIn(facts).map((server) => [keyOf(server), titleOf(server)]));
+  return serversIn(facts).flatMap((server) =>
+    (server.links?.peers ?? []).flatMap(({ key, line }) => {
+      if (line == null || line.lostPackets < FEW_LOSSES || line.lostPackets < LOSSY_SHARE * line.packets) return [];
+      const { lostPackets, packets, roundTripMicros } = line;
+      const share = `${formatCount(lostPackets)} of ${formatCount(packets)} packets were lost in the last minutes`;
+      const where = `${idOf(server)} → ${titles.get(key) ?? key}`;
+      return [{ code: 'lossy-link', where, what: `${share}; a round trip takes ${formatMicros(roundTripMicros)}` }];
+    }),
+  );
+}
+
+export function checkNetwork(facts: Facts): readonly Found[] {
+  const { scribes, unreachableWorkers } = facts.cluster;
+  const silent = [
+    ...scribes.flatMap((it) => (answered(it) ? [] : silentScribe(facts, it))),
+    ...unreachableWorkers.map((address) => silentWorker(facts, address)),
+  ];
+  return [
+    ...silent.map((one) => ({ ...judgeSilent(facts, one), server: one.title, state: 'unreachable' })),
+    ...checkAddresses(facts),
+    ...checkCuts(facts),
+    ...checkLosses(facts),
+  ];
+}

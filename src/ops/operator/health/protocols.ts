@@ -1,0 +1,36 @@
+/** Which versions and protocols the servers have, and whether the cluster can still go back to an older one. */
+import { protocolOfServer } from '../../../net/status/protocols.ts';
+import { PROTOCOL_MIN, protocolOfConfiguration } from '../../../wire/protocols.ts';
+import { CLUSTER, type Facts, idOf, serversIn } from './facts.ts';
+import type { Found } from './findings.ts';
+
+function goingBack({ cluster: { configuration } }: Facts, newest: number): string {
+  if (configuration === null) return 'whether going back is possible is not known';
+  const needed = protocolOfConfiguration(configuration);
+  return needed < newest
+    ? `going back to protocol ${needed} is possible`
+    : `the log needs protocol ${needed}, so there is no going back to an older one`;
+}
+
+export function checkProtocols(facts: Facts): readonly Found[] {
+  const servers = serversIn(facts);
+  const newest = Math.max(...servers.map(protocolOfServer));
+  const older = servers.filter((server) => protocolOfServer(server) < newest);
+  if (older.length === 0) return [];
+  const names = older.map((server) => `${idOf(server)} ${protocolOfServer(server)}`).join(', ');
+  const what = `not all servers speak protocol ${newest} (${names}); ${goingBack(facts, newest)}`;
+  return [{ code: 'mixed-protocols', where: CLUSTER, what }];
+}
+
+/** One line for each version that runs, and one on going back unless all servers are of the oldest protocol. */
+export function describeVersions(facts: Facts): readonly string[] {
+  const servers = serversIn(facts);
+  const ids = new Map<string, string[]>();
+  for (const server of servers) {
+    const version = `${server.host.version}, protocol ${protocolOfServer(server)}`;
+    ids.set(version, [...(ids.get(version) ?? []), idOf(server)]);
+  }
+  const newest = Math.max(...servers.map(protocolOfServer));
+  const lines = [...ids].map(([version, names]) => `version of ${names.join(', ')}: ${version}`);
+  return newest > PROTOCOL_MIN ? [...lines, goingBack(facts, newest)] : lines;
+}

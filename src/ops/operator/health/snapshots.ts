@@ -1,0 +1,86 @@
+/** Whether snapshots are taken in time, and whether the scribes have their snapshots, bundles and packs whole. */
+import { formatBytes, formatCount } from '../../../base/format.ts';
+import { median } from '../../../base/median.ts';
+import type { ObjectsStatus, ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';
+import { about, CLUSTER, type Facts, leaderIn, scribesIn } from './facts.ts';
+import type { Found } from './findings.ts';
+
+/** The log grows while a snapshot is made. It is overdue beyond this many times its bound, and this much more. */
+const OVERDUE_RATIO = 2;
+const OVERDUE_BYTES = 16 * 1024 ** 2;
+
+/** Only the leader's attempts count: a former leader makes no further one, so its last error would stay for ever. */
+function checkTaking({ snapshots, logs }: WorkerStatus, scribes: readonly ScribeStatus[]): readonly Found[] {
+  const { failures, lastError, logBytes: bound } = snapshots;
+  const found: Found[] = [];
+  if (lastError !== null) {
+    const what = `${failures === 1 ? 'the last snapshot' : `the last ${failures} snapshots`} failed`;
+    found.push({ code: 'failing-snapshots', where: CLUSTER, what, detail: lastError });
+  }
+  if (logs?.packingError !== undefined)
+    found.push({
+      code: 'failing-packing',
+      where: CLUSTER,
+      what: 'packing named logs fails',
+      detail: logs.packingError,
+    });
+  const sizes = scribes.flatMap((it) => (it.state === 'ok' ? it.logBytesSinceSnapshot : []));
+  if (bound === null || sizes.length === 0) return found;
+  // A scribe with more lacks only a copy. One with less may lag, so the middle one counts.
+  const bytes = median(sizes) ?? 0;
+  if (bytes > Math.max(OVERDUE_RATIO * bound, bound + OVERDUE_BYTES)) {
+    const what = `${formatBytes(bytes)} of log follow the last snapshot; one was due after ${formatBytes(bound)}`;
+    found.push({ code: 'overdue-snapshot', where: CLUSTER, what });
+  }
+  return found;
+}
+
+const describe = (objects: ObjectsStatus['damaged']): string =>
+  objects
+    .map(({ id, kind, index, blocks }) => {
+      const name = index === null ? `${kind} ${id.slice(0, 6)}` : `the ${kind} at entry ${index}`;
+      return `${formatCount(blocks)} block${blocks === 1 ? '' : 's'} of ${name}`;
+    })
+    .join(', ');
+
+function checkObjects(it: ScribeStatus): readonly Found[] {
+  const { damaged, missing, lastError } = it.objects;
+  const why = lastError === null ? {} : { detail: lastError };
+  const found: Found[] = [];
+  if (damaged.length > 0) {
+    const what = `its disk cannot read ${describe(damaged)}`;
+    found.push({ code: 'damaged-object', ...about(it), state: 'damaged', what, ...why });
+  }
+  if (missing.length > 0)
+    found.push({ code: 'missing-object', ...about(it), what: `it lacks ${describe(missing)}`, ...why });
+  return found;
+}
+
+function checkPacks(it: ScribeStatus): readonly Found[] {
+  const { damaged, missing, isFull, bytes, lastError } = it.packs;
+  const why = lastError === null ? {} : { detail: lastError };
+  const packs = (count: number): string => `${formatCount(count)} pack${count === 1 ? '' : 's'}`;
+  const found: Found[] = [];
+  if (damaged > 0) {
+    const what = `its disk cannot read all of ${packs(damaged)}`;
+    found.push({ code: 'damaged-pack', ...about(it), state: 'damaged', what, ...why });
+  }
+  if (isFull)
+    found.push({
+      code: 'full-of-packs',
+      ...about(it),
+      what: `it has no room for more than ${formatBytes(bytes)} of packs`,
+    });
+  if (missing > 0) found.push({ code: 'missing-pack', ...about(it), what: `it lacks ${packs(missing)}`, ...why });
+  return found;
+}
+
+export function checkSnapshots(facts: Facts): readonly Found[] {
+  const leader = leaderIn(facts);
+  const scribes = scribesIn(facts);
+  return [
+    ...(leader === null ? [] : checkTaking(leader, scribes)),
+    ...scribes.flatMap(checkObjects),
+    ...scribes.flatMap(checkPacks),
+  ];
+}

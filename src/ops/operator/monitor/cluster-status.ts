@@ -1,0 +1,236 @@
+/** Asks all servers of a running cluster for their status, whichever of them are known at first. */
+import { pause } from '../../../base/clock.ts';
+import type { ErrorCode } from '../../../base/errors.ts';
+import { isCommitQuorum, membersOf } from '../../../core/quorum.ts';
+import type { ScribeMember } from '../../../core/types.ts';
+import { isRefusal } from '../../../net/rpc/connection.ts';
+import {
+  ANYBODY,
+  askStatusAndClock,
+  type ClockReading,
+  isScribe,
+  leaderAmong,
+} from '../../../net/rpc/status-queries.ts';
+import type { Access } from '../../../net/security.ts';
+import type { IndexedConfiguration, ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';
+import { ANY_CLUSTER } from '../../../wire/handshake.ts';
+import { newestAmong } from '../control/members.ts';
+
+export interface SilentScribe {
+  /** Its name in the configuration; null if it has none there. */
+  readonly scribeId: string | null;
+  readonly address: string;
+  readonly state: 'unreachable';
+  /** Why it did not answer. */
+  readonly why: string;
+  /** Another address at which this scribe answers; null if none is known. */
+  readonly answersAt: string | null;
+}
+
+export type ScribeReport = ScribeStatus | SilentScribe;
+
+/** A connection that fails. `from`: id of the server that tries; null if the program that asked for the status tried. */
+export interface BrokenLink {
+  readonly from: string | null;
+  readonly address: string;
+  readonly why: string;
+  /** Set if the server is there, and turns the program that asked away. */
+  readonly refusal?: ErrorCode;
+}
+
+export interface ClusterStatus {
+  readonly clusterId: string | null;
+  readonly term: number;
+  readonly leader: string | null;
+  /** True if a quorum of scribes answers and has disk space, so that new log entries can be committed. */
+  readonly quorum: boolean;
+  readonly commitIndex: number;
+  readonly appliedIndex: number | null;
+  readonly configuration: IndexedConfiguration | null;
+  readonly scribes: readonly ScribeReport[];
+  readonly workers: readonly WorkerStatus[];
+  readonly unreachableWorkers: readonly string[];
+  readonly brokenLinks: readonly BrokenLink[];
+  /** Clocks of servers, compared with that of this machine. */
+  readonly clocks: readonly ServerClock[];
+}
+
+interface ServerClock extends ClockReading {
+  /** Id of the scribe or worker. */
+  readonly server: string;
+}
+
+export interface ClusterContacts {
+  /** Without it, any cluster is asked, and without TLS. */
+  readonly access?: Access | undefined;
+  /** Addresses of some scribes and workers. The others are learned from them. */
+  readonly scribes: readonly string[];
+  readonly workers: readonly string[];
+}
+
+type Status = ScribeStatus | WorkerStatus;
+type Answer = Status | Pick<BrokenLink, 'why' | 'refusal'>;
+
+/** True if the leader no longer counts this scribe, because its disk has lost entries that it acknowledged (R26). */
+export const isFenced = ({ scribeId }: ScribeStatus, leader: WorkerStatus | null): boolean =>
+  leader?.scribes.some((it) => it.scribeId === scribeId && it.isFenced) === true;
+
+/** True if the scribe can store new entries, and the leader counts them. */
+export const canStore = (it: ScribeStatus, leader: WorkerStatus | null): boolean =>
+  it.state === 'ok' && !it.noSpace && !isFenced(it, leader);
+
+export const answered = (report: ScribeReport): report is ScribeStatus => report.state !== 'unreachable';
+
+const linkedTo = ({ leader, workers }: Pick<ScribeStatus, 'leader' | 'workers'>): readonly string[] =>
+  [...(leader === null ? [] : [leader]), ...workers].map(({ address }) => address);
+
+/** Looks at a cluster, once or again and again. A server that is slow to answer does not hold up the others. */
+export class ClusterWatch {
+  readonly #timeoutMillis: number;
+  /** Questions without an answer yet, by address: a server that hangs is asked once. */
+  readonly #asked = new Map<string, Promise<Answer>>();
+  readonly #clocks = new WeakMap<Status, ClockReading>();
+
+  /** `timeoutMillis`: how long to wait for each server. Without it, 4 s. */
+  constructor(timeoutMillis = Number.POSITIVE_INFINITY) {
+    this.#timeoutMillis = timeoutMillis;
+  }
+
+  async poll({ access = ANYBODY, scribes: listed, workers: named }: ClusterContacts): Promise<ClusterStatus> {
+    const answers = new Map<string, Answer>();
+    const ask = async (addresses: readonly string[]): Promise<void> => {
+      const others = [...new Set(addresses)].filter((address) => !answers.has(address));
+      const told = await Promise.all(others.map((address) => this.#ask(address, access)));
+      for (const [at, address] of others.entries()) answers.set(address, told[at] as Answer);
+    };
+    const statuses = (): (ScribeStatus | WorkerStatus)[] =>
+      [...answers.values()].flatMap((answer) => ('why' in answer ? [] : answer));
+    await ask([...listed, ...named]);
+    const configuration = newestKnown(answers);
+    const scribes = configuration === null ? listed : membersOf(configuration).map(({ address }) => address);
+    // Scribes and workers report the workers that are connected to them. These may know of more workers.
+    await ask([...scribes, ...statuses().flatMap(linkedTo)]);
+    await ask(statuses().flatMap(linkedTo));
+    const elsewhere = new Map<string, Answer>();
+    for (const address of listed)
+      if (!scribes.includes(address)) {
+        elsewhere.set(address, answers.get(address)!);
+        answers.delete(address); // it has moved, or has left
+      }
+    const clusterId = access.clusterId === ANY_CLUSTER ? undefined : access.clusterId;
+    const clocks = statuses().map((status) => ({ server: nameOf(status), ...this.#clocks.get(status)! }));
+    return { ...summarize({ clusterId, configuration, scribes, answers, elsewhere }), clocks };
+  }
+
+  #ask(address: string, access: Access): Promise<Answer> {
+    let asked = this.#asked.get(address);
+    if (asked === undefined) {
+      asked = askStatusAndClock(address, access)
+        .then(({ status, clock }) => {
+          this.#clocks.set(status, clock);
+          return status;
+        })
+        .catch((error: unknown) => ({ why: whyNot(address, error), ...(isRefusal(error) && { refusal: error.code }) }))
+        .finally(() => this.#asked.delete(address));
+      this.#asked.set(address, asked);
+    }
+    if (this.#timeoutMillis === Number.POSITIVE_INFINITY) return asked;
+    const why = `no answer within ${this.#timeoutMillis} ms`;
+    return Promise.race([asked, pause(this.#timeoutMillis).then(() => ({ why }))]);
+  }
+}
+
+/** The address stands beside the reason already. */
+function whyNot(address: string, error: unknown): string {
+  const why = error instanceof Error ? error.message : String(error);
+  return why.startsWith(`${address}: `) ? why.slice(address.length + 2) : why;
+}
+
+function newestKnown(answers: ReadonlyMap<string, Answer>): IndexedConfiguration | null {
+  const told = [...answers].flatMap(([address, status]) => ('why' in status ? [] : { address, status }));
+  const met = told.flatMap(({ address, status }) => (isScribe(status) ? { address, status } : []));
+  const configurations = told.flatMap(({ status }) => (isScribe(status) ? [] : status.configuration));
+  return [newestAmong(met), ...configurations].reduce(
+    (best, one) => ((one?.index ?? 0) > (best?.index ?? 0) ? one : best),
+    null,
+  );
+}
+
+interface Found {
+  readonly clusterId: string | undefined;
+  readonly configuration: IndexedConfiguration | null;
+  /** Addresses of the scribes. All other answers are those of workers. */
+  readonly scribes: readonly string[];
+  readonly answers: ReadonlyMap<string, Answer>;
+  /** Answers from addresses that the configuration does not have. */
+  readonly elsewhere: ReadonlyMap<string, Answer>;
+}
+
+const memberAt = (configuration: IndexedConfiguration | null, address: string): ScribeMember | undefined =>
+  (configuration === null ? [] : membersOf(configuration)).find((member) => member.address === address);
+
+function summarize({
+  clusterId,
+  configuration,
+  scribes: addresses,
+  answers,
+  elsewhere,
+}: Found): Omit<ClusterStatus, 'clocks'> {
+  const scribes = addresses.map((address): ScribeReport => {
+    const answer = answers.get(address);
+    if (answer !== undefined && !('why' in answer) && isScribe(answer)) return answer;
+    const why = answer !== undefined && 'why' in answer ? answer.why : 'no scribe answers there';
+    const member = memberAt(configuration, address);
+    const answersAt = [...elsewhere].find(
+      ([, other]) => !('why' in other) && isScribe(other) && other.storageUuid === member?.storageUuid,
+    )?.[0];
+    return {
+      scribeId: member?.scribeId ?? null,
+      address,
+      state: 'unreachable',
+      why,
+      answersAt: answersAt ?? null,
+    };
+  });
+  const others = [...answers].filter(([address]) => !addresses.includes(address));
+  const workers = others
+    .flatMap(([, answer]) => ('why' in answer || isScribe(answer) ? [] : answer))
+    .toSorted((one, other) => one.workerId.localeCompare(other.workerId));
+  const reports = scribes.filter(answered);
+  const leader = leaderAmong(workers);
+  const storing = new Set(reports.filter((it) => canStore(it, leader)).map((it) => it.storageUuid));
+  const silent = others.flatMap(([address, answer]) => ('why' in answer ? { address, why: answer.why } : []));
+  return {
+    clusterId: clusterId ?? workers[0]?.clusterId ?? null,
+    term: Math.max(0, ...reports.map(({ term }) => term), ...workers.map(({ term }) => term)),
+    leader: leader?.workerId ?? null,
+    quorum: configuration !== null && isCommitQuorum(configuration, (uuid) => storing.has(uuid)),
+    commitIndex: Math.max(0, ...reports.map((it) => it.commitIndex), ...workers.map((it) => it.commitIndex)),
+    appliedIndex: workers.length === 0 ? null : Math.max(...workers.map((it) => it.appliedIndex)),
+    configuration,
+    scribes,
+    workers,
+    unreachableWorkers: silent.map(({ address }) => address),
+    brokenLinks: [
+      ...[...scribes.flatMap((it) => (answered(it) ? [] : it)), ...silent].map(({ address, why }) => ({
+        from: null,
+        address,
+        why,
+        ...refusalIn(answers.get(address)),
+      })),
+      ...[...reports, ...workers].flatMap(brokenLinksOf),
+    ],
+  };
+}
+
+const refusalIn = (answer: Answer | undefined): Pick<BrokenLink, 'refusal'> =>
+  answer !== undefined && 'why' in answer && answer.refusal !== undefined ? { refusal: answer.refusal } : {};
+
+const nameOf = (status: Status): string => (isScribe(status) ? status.scribeId : status.workerId);
+
+function brokenLinksOf(status: Status): readonly BrokenLink[] {
+  const from = nameOf(status);
+  return (status.links?.wanted ?? []).flatMap(({ address, state, failure }) =>
+    failure === null || state === 'up' || state === 'covered' ? [] : { from, address, why: failure },
+  );
+}

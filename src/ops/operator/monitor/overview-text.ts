@@ -1,0 +1,239 @@
+/** The figures of an overview as texts, so that the dashboard and `top` say the same in the same words. */
+
+import { formatBytes, formatCount, formatMicros, formatSpan } from '../../../base/format.ts';
+import type { GroupFigures, LogFigures, LogsStatus } from '../../../net/status/logs-status.ts';
+import { CLUSTER } from '../health/facts.ts';
+import { describe, type Finding } from '../health/findings.ts';
+import type { Health } from '../health/judge.ts';
+import type { Charts } from './charts.ts';
+import { describePacks } from './logs-text.ts';
+import type { Overview } from './overview.ts';
+import { describeChange, type TimelineEvent } from './timeline.ts';
+import { zoneColumn } from './zones-text.ts';
+
+interface Figure {
+  readonly label: string;
+  readonly value: string;
+  readonly note: string;
+  readonly health: Health;
+  /** When it happened, for what happened once. */
+  readonly ageMillis: number | null;
+}
+
+export interface TextTable {
+  readonly title: string;
+  readonly head: readonly string[];
+  /** `why`: more about what is wrong, or nothing. */
+  readonly rows: readonly { readonly health: Health; readonly cells: readonly string[]; readonly why: string }[];
+}
+
+/** All that the dashboard shows. */
+export interface OverviewText {
+  readonly clusterId: string;
+  readonly health: Health;
+  readonly problems: readonly string[];
+  readonly figures: readonly Figure[];
+  /** The scribes, the workers, and then what there is to say of named logs. */
+  readonly tables: readonly TextTable[];
+  readonly charts: Charts;
+  readonly events: readonly (TimelineEvent & { readonly ago: string })[];
+}
+
+const NONE = '–';
+const orNone = <T>(value: T | null, format: (value: T) => string): string => (value === null ? NONE : format(value));
+
+function leaderFigure({ leader, term }: Overview): Figure {
+  const label = 'Leader';
+  if (leader === null) return { label, value: 'none', note: 'no worker leads', health: 'bad', ageMillis: null };
+  const { change } = leader;
+  const note = change === null ? `term ${term}` : `for ${formatSpan(change.ageMillis)}`;
+  return { label, value: leader.id, note, health: 'good', ageMillis: change?.ageMillis ?? null };
+}
+
+function failoverFigure({ lastFailover, knownMillis }: Overview): Figure {
+  const label = 'Last failover';
+  if (lastFailover === null)
+    return { label, value: 'none', note: `in the last ${formatSpan(knownMillis)}`, health: 'good', ageMillis: null };
+  const { ageMillis } = lastFailover;
+  return {
+    label,
+    value: `${formatSpan(ageMillis)} ago`,
+    note: describeChange(lastFailover),
+    health: 'good',
+    ageMillis,
+  };
+}
+
+/** Nothing if the servers remember none. */
+function outageFigure({ events }: Overview): readonly Figure[] {
+  const outage = events.find(({ kind }) => kind === 'outage');
+  if (outage === undefined) return [];
+  const { ageMillis, label } = outage;
+  return [{ label: 'Last outage', value: `${formatSpan(ageMillis)} ago`, note: label, health: 'good', ageMillis }];
+}
+
+function scribesFigure({ scribes }: Overview): Figure {
+  const label = 'Scribes';
+  const wrong = scribes.filter(({ state }) => state !== 'ok');
+  if (wrong.length === 0)
+    return { label, value: `all ${scribes.length} well`, note: 'none is slow', health: 'good', ageMillis: null };
+  const health = wrong.some((one) => one.health === 'bad') ? 'bad' : 'warning';
+  const value = wrong.map(({ id, state }) => `${id}: ${state}`).join(', ');
+  const note = `${scribes.length - wrong.length} of ${scribes.length} are well`;
+  return { label, value, note, health, ageMillis: null };
+}
+
+function writesFigure({ writes, batchesInFlight, maxBatchesInFlight, sessions }: Overview): readonly Figure[] {
+  const plain = { health: 'good', ageMillis: null } as const;
+  return [
+    {
+      ...plain,
+      label: 'Writes',
+      value: writes === null ? NONE : `${formatCount(writes.perSecond)}/s`,
+      note:
+        writes === null || writes.p50Micros === 0
+          ? 'none in the last seconds'
+          : `durable on a quorum in ${formatMicros(writes.p50Micros)}, 99 % in ${formatMicros(writes.p99Micros)}`,
+    },
+    {
+      ...plain,
+      label: 'Window',
+      value: `${batchesInFlight} of ${maxBatchesInFlight}`,
+      note: `batches in flight; sessions of clients: ${formatCount(sessions)}`,
+    },
+  ];
+}
+
+function logsFigure({ logs }: Overview): readonly Figure[] {
+  if (logs === null) return [];
+  const { count, bytes, storage, packingError } = logs;
+  const figure = { label: 'Named logs', value: formatCount(count), ageMillis: null };
+  if (packingError !== undefined) return [{ ...figure, note: `packing fails: ${packingError}`, health: 'warning' }];
+  const note =
+    storage === undefined || storage.packs === 0 ? `${formatBytes(bytes)} in memory` : describePacks(storage);
+  return [{ ...figure, note, health: 'good' }];
+}
+
+const NAME_END_LENGTH = 24;
+
+/** A name has up to 200 characters. Names mostly differ at one of their ends. */
+const shortened = (name: string): string =>
+  name.length <= 2 * NAME_END_LENGTH + 1 ? name : `${name.slice(0, NAME_END_LENGTH)}…${name.slice(-NAME_END_LENGTH)}`;
+
+const logTable = (
+  title: string,
+  column: string,
+  logs: readonly LogFigures[],
+  cellOf: (log: LogFigures) => string,
+): TextTable => ({
+  title,
+  head: ['log', column],
+  rows: logs.map((log) => ({ health: 'good', why: '', cells: [shortened(log.name), cellOf(log)] })),
+});
+
+const groupTable = (groups: readonly GroupFigures[]): TextTable => ({
+  title: 'Consumer groups that lag most',
+  head: ['group', 'lag', 'pending'],
+  rows: groups.map(({ log, name, lag, pending, trimmed }) => ({
+    health: trimmed > 0 ? 'warning' : 'good',
+    why: '',
+    cells: [
+      `${shortened(name)} of ${shortened(log)}${trimmed > 0 ? `: stopped, ${formatCount(trimmed)} trimmed under it` : ''}`,
+      ...[lag, pending].map(formatCount),
+    ],
+  })),
+});
+
+export const logTables = (logs: LogsStatus): readonly TextTable[] => [
+  logTable('Largest logs', 'size', logs.largest, ({ bytes }) => formatBytes(bytes)),
+  logTable('Busiest logs', 'records', logs.busiest, (log) => `${formatCount(log.recordsPerSecond)}/s`),
+  ...(logs.groups === undefined ? [] : [groupTable(logs.groups.lagging)]),
+];
+
+/** The row of a server tells the rest of what is about that server. */
+function problemOf(finding: Finding): string {
+  const { where, server, state, code } = finding;
+  if (server !== undefined) return `${server}: ${state ?? code}`;
+  return where === CLUSTER ? describe(finding) : `${where}: ${describe(finding)}`;
+}
+
+export function describeOverview(overview: Overview): OverviewText {
+  const { clusterId, health, findings, scribes, workers, charts, events } = overview;
+  const withZone = zoneColumn([...scribes, ...workers].map(({ zone }) => zone));
+  return {
+    clusterId,
+    health,
+    problems: [...new Set(findings.map(problemOf))],
+    figures: [
+      leaderFigure(overview),
+      failoverFigure(overview),
+      ...outageFigure(overview),
+      scribesFigure(overview),
+      ...writesFigure(overview),
+      ...logsFigure(overview),
+    ],
+    tables: [
+      {
+        title: 'Scribes',
+        head: withZone(
+          [
+            'scribe',
+            'state',
+            'tail',
+            'behind',
+            'confirms in',
+            'disk p50',
+            'disk p99',
+            'log',
+            'free',
+            'snapshot',
+            'address',
+          ],
+          'zone',
+        ),
+        rows: scribes.map((it) => ({
+          health: it.health,
+          why: it.why,
+          cells: withZone(
+            [
+              it.id,
+              it.state,
+              orNone(it.tailIndex, formatCount),
+              orNone(it.behindEntries, formatCount),
+              orNone(it.delayMicros, formatMicros),
+              orNone(it.p50Micros, formatMicros),
+              orNone(it.p99Micros, formatMicros),
+              orNone(it.logBytes, formatBytes),
+              orNone(it.freeBytes, formatBytes),
+              orNone(it.snapshotIndex, formatCount),
+              it.address,
+            ],
+            it.zone,
+          ),
+        })),
+      },
+      {
+        title: 'Workers',
+        head: withZone(['worker', 'role', 'state', 'applied', 'behind', 'memory'], 'zone'),
+        rows: workers.map((it) => ({
+          health: it.health,
+          why: it.why,
+          cells: withZone(
+            [
+              it.id,
+              it.role,
+              it.state,
+              orNone(it.appliedIndex, formatCount),
+              orNone(it.behindEntries, formatCount),
+              it.memory || NONE,
+            ],
+            it.zone,
+          ),
+        })),
+      },
+      ...(overview.logs === null ? [] : logTables(overview.logs)),
+    ],
+    charts,
+    events: events.map((event) => ({ ...event, ago: formatSpan(event.ageMillis) })),
+  };
+}

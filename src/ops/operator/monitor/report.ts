@@ -1,0 +1,41 @@
+/**
+ * Writes what a bug report needs into one file of JSON. Servers tell neither keys nor commands, with one exception: errors of
+ * the state machine may quote a command. So of an error only the code is kept. A digest is left out, because a short state
+ * can be guessed from it. For the same reasons there are no logs, but the events that the servers remember.
+ */
+import { systemClock } from '../../../base/clock.ts';
+import { hostStatus } from '../../../net/status/process-status.ts';
+import type { WorkerStatus } from '../../../net/status/status.ts';
+import type { ClusterFile } from '../files/cluster-file.ts';
+import { createFile } from '../files/directories.ts';
+import { codeOf } from '../health/facts.ts';
+import type { Verdict } from './check.ts';
+
+const codeOnly = (error: string | null): string | null => (error === null ? null : codeOf(error));
+
+const withoutQuotes = ({ digests: _, notReady, snapshots, deploy, logs, ...rest }: WorkerStatus): object => ({
+  ...rest,
+  // The names of logs are the user's data, as keys are.
+  ...(logs && { logs: { count: logs.count, bytes: logs.bytes } }),
+  notReady: codeOnly(notReady),
+  snapshots: { ...snapshots, lastError: codeOnly(snapshots.lastError) },
+  deploy: deploy && { ...deploy, refusal: codeOnly(deploy.refusal) },
+});
+
+/** Rejects if the file exists or cannot be made. `file`: the cluster file, if there is one. */
+export async function writeReport(path: string, verdict: Verdict, file: ClusterFile | null): Promise<void> {
+  const { findings, unknown, cluster, diskTimes } = verdict;
+  const { version, node } = hostStatus(undefined);
+  const report = {
+    made: new Date(systemClock.wallMillis()).toISOString(),
+    version,
+    node,
+    system: `${process.platform} ${process.arch}`,
+    findings: findings.map(({ detail: _, ...finding }) => finding),
+    unknown,
+    diskTimes,
+    cluster: { ...cluster, workers: cluster.workers.map(withoutQuotes) },
+    clusterFile: file,
+  };
+  await createFile(path, `${JSON.stringify(report, null, 2)}\n`);
+}

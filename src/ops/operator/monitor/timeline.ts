@@ -1,0 +1,141 @@
+/** Joins what the servers of a cluster remember into one timeline. Several servers see the same event, and tell it once. */
+import { formatSpan } from '../../../base/format.ts';
+import type { EventKind, PastEvent } from '../../../net/status/event-history.ts';
+import { joinLinkEvents } from './link-events.ts';
+
+/** What one server remembers. `by`: its id. */
+export interface Witness {
+  readonly by: string;
+  readonly events: readonly PastEvent[];
+}
+
+interface Told {
+  readonly by: string;
+  readonly event: PastEvent;
+}
+
+export interface LeaderChange {
+  readonly to: string;
+  readonly term: number;
+  readonly ageMillis: number;
+  /** The leader before; null if it is not remembered. */
+  readonly from: string | null;
+  /** `unknown` if the new leader does not run any more, so that nobody knows. */
+  readonly how: 'elected' | 'handed over' | 'unknown';
+  /** How long nobody led, from the loss of the old leader on; null if its loss was not seen. */
+  readonly gapMillis: number | null;
+}
+
+export interface TimelineEvent {
+  readonly kind: EventKind | 'outage';
+  /** Of an outage: since its beginning. */
+  readonly ageMillis: number;
+  /** Only of an outage. */
+  readonly lastedMillis?: number;
+  /** A few words, for a chart. */
+  readonly label: string;
+  readonly text: string;
+}
+
+/** Reports of one event differ by less than this. */
+const SAME_EVENT_MILLIS = 3000;
+/** The loss of a leader explains an election that begins within this time. */
+const LOSS_MILLIS = 60_000;
+const MAX_EVENTS = 60;
+
+/** All changes of the leader that any server remembers, the newest first. */
+export function leaderChanges(witnesses: readonly Witness[]): readonly LeaderChange[] {
+  const byTerm = new Map<number, { readonly event: PastEvent; readonly told: readonly PastEvent[] }>();
+  for (const { events: told } of witnesses)
+    for (const event of told.filter(({ kind }) => kind === 'leader')) {
+      const known = byTerm.get(event.term)?.event;
+      // The leader itself knows best. Of the others, the first to hear of it does.
+      const isBetter = known === undefined || (known.detail === '' && event.ageMillis > known.ageMillis);
+      if (isBetter || event.detail !== '') byTerm.set(event.term, { event, told });
+    }
+  const leaders = [...byTerm.values()].toSorted((one, other) => one.event.term - other.event.term);
+  return leaders
+    .map(({ event: { who, term, ageMillis, detail }, told }, at): LeaderChange => {
+      const from = leaders[at - 1]?.event.who ?? null;
+      // Only the ages of one server can be compared to the millisecond.
+      const gaps = told
+        .filter((lost) => lost.kind === 'lost' && lost.who === from)
+        .map((lost) => lost.ageMillis - ageMillis)
+        .filter((gap) => gap >= 0 && gap < LOSS_MILLIS);
+      const how = detail === 'elected' || detail === 'handed over' ? detail : 'unknown';
+      return { to: who, term, ageMillis, from, how, gapMillis: gaps.length === 0 ? null : Math.min(...gaps) };
+    })
+    .reverse();
+}
+
+export function describeChange({ to, from, how, gapMillis }: LeaderChange): string {
+  if (from === null) return `${to} leads`;
+  if (how === 'handed over') return `${to} leads: ${from} handed over`;
+  const gap = gapMillis === null ? '' : `, ${formatSpan(gapMillis)} after ${from} was lost`;
+  return `${to} leads instead of ${from}${gap}`;
+}
+
+/** Joins reports of snapshots, or of faults, that say the same at about the same time. */
+function joinReports(told: readonly Told[]): readonly TimelineEvent[] {
+  const groups: { readonly event: PastEvent; readonly by: string[] }[] = [];
+  for (const { by, event } of told.toSorted((one, other) => other.event.ageMillis - one.event.ageMillis)) {
+    const { kind, detail, ageMillis } = event;
+    const isSame = (known: PastEvent): boolean =>
+      known.kind === kind && known.detail === detail && known.ageMillis - ageMillis < SAME_EVENT_MILLIS;
+    const same = groups.find((group) => isSame(group.event));
+    if (same === undefined) groups.push({ event, by: [by] });
+    else same.by.push(by);
+  }
+  return groups.map(({ event: { kind, ageMillis, detail }, by }) => {
+    const servers = by.toSorted().join(', ');
+    return {
+      kind,
+      ageMillis,
+      label: kind === 'snapshot' ? kind : `${servers}: fault`,
+      text: kind === 'snapshot' ? `snapshot ${detail} stored by ${servers}` : `${servers}: ${detail}`,
+    };
+  });
+}
+
+/** The newest first. */
+export function timelineOf(
+  witnesses: readonly Witness[],
+  outages: readonly TimelineEvent[] = [],
+): readonly TimelineEvent[] {
+  const all = witnesses.flatMap(({ by, events }) => events.map((event) => ({ by, event })));
+  const of = (...kinds: readonly EventKind[]): readonly Told[] => all.filter(({ event }) => kinds.includes(event.kind));
+  const changes = leaderChanges(witnesses);
+  const isSettled = ({ event }: Told): boolean =>
+    changes.some(({ term, ageMillis }) => {
+      return term === event.term || Math.abs(event.ageMillis - ageMillis) < SAME_EVENT_MILLIS;
+    });
+  const links = [...joinLinkEvents('lost', of('lost')), ...joinLinkEvents('linked', of('linked'))];
+  const events: readonly TimelineEvent[] = [
+    ...changes.map(
+      (change) =>
+        ({
+          kind: 'leader',
+          ageMillis: change.ageMillis,
+          label: `${change.to} leads`,
+          text: describeChange(change),
+        }) as const,
+    ),
+    ...of('election')
+      .filter((election) => !isSettled(election))
+      .map(({ by, event: { kind, ageMillis } }) => ({
+        kind,
+        ageMillis,
+        label: `${by} not elected`,
+        text: `${by} asked for votes in vain`,
+      })),
+    ...links.map(({ kind, ageMillis, server, others }) => {
+      const what = kind === 'lost' ? 'lost' : 'up again';
+      // Of a single link, nobody knows which end is at fault.
+      const who = others.length === 1 ? `link ${server}–${others[0]}` : server;
+      return { kind, ageMillis, label: `${who} ${what}`, text: `${server}: links to ${others.join(', ')} ${what}` };
+    }),
+    ...outages,
+    ...joinReports(of('snapshot', 'fault')),
+  ];
+  return events.toSorted((one, other) => one.ageMillis - other.ageMillis).slice(0, MAX_EVENTS);
+}

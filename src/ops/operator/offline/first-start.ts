@@ -1,0 +1,37 @@
+/**
+ * Prevents `init` from formatting a scribe again when its cluster already runs. The scribe would forget its votes, but
+ * keep its identity, which comes from the cluster file. So it could vote twice in one term (R26).
+ */
+
+import { ScriptoriumError } from '../../../base/errors.ts';
+import type { ScribeId } from '../../../core/types.ts';
+import { askEach, refusalAmong, scribeIn } from '../../../net/rpc/status-queries.ts';
+import type { Access } from '../../../net/security.ts';
+import { type ClusterFile, contactsOf, firstEntry } from '../files/cluster-file.ts';
+
+/**
+ * Rejects with CHANGE_REFUSED if a scribe reports a newer term or more log entries than a new cluster has, or refuses to
+ * tell. If no scribe is there, it resolves: nothing then tells whether the cluster was in use.
+ */
+export async function assertNotStarted(file: ClusterFile, scribeId: ScribeId, access: Access): Promise<void> {
+  const asked = await askEach(contactsOf(file), access);
+  const { index, term } = firstEntry(file);
+  const living = asked
+    .map(scribeIn)
+    .find((status) => status !== null && (status.term > term || status.tail.index > index));
+  if (living === undefined || living === null) {
+    const refusal = refusalAmong(asked);
+    if (refusal === null) return;
+    throw new ScriptoriumError(
+      'CHANGE_REFUSED',
+      `a server runs, but does not tell whether the cluster has been in use (${refusal.message}); nothing was formatted; ` +
+        '--tls names the directory with a certificate of this cluster',
+      { cause: refusal },
+    );
+  }
+  throw new ScriptoriumError(
+    'CHANGE_REFUSED',
+    `the cluster lives (${living.scribeId} at ${living.address} is in term ${living.term}), and ${scribeId} on a blank disk would ` +
+      `have forgotten what it promised; start it as a non-voter, scribe --join, and then members replace --id ${scribeId}`,
+  );
+}

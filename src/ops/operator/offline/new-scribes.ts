@@ -1,0 +1,105 @@
+/** Fills the directories of a new cluster's first scribes with the history of another cluster. All get the same. */
+import type { Batch, ScribeId } from '../../../core/types.ts';
+import type { StoredBundle } from '../../../node/machine/programs/stored-bundle.ts';
+import { Journal } from '../../../storage/journal.ts';
+import { CLUSTER_GROUP } from '../../../storage/journal-types.ts';
+import { PackFiles } from '../../../storage/packs/pack-files.ts';
+import { assertFinished, markUnfinished } from '../../../storage/unfinished-restore.ts';
+import type { SnapshotSource } from '../../../wire/checked-blocks.ts';
+import { type PackSource, withSumsOf } from '../../../wire/packs/pack.ts';
+import { type ClusterFile, type FormatOptions, memberOf } from '../files/cluster-file.ts';
+import { emptyDirectory, makeDirectory } from '../files/directories.ts';
+import { OfflineJournal } from './offline-journal.ts';
+import { StoppedScribe } from './stopped-scribe.ts';
+
+/** Appends wait for the disks after so many bytes or batches, well before the journal would refuse more. */
+const MAX_UNSYNCED = { bytes: 8 * 1024 * 1024, batches: 2048 };
+
+/** A first scribe of the cluster, and where its files go. */
+export interface Home {
+  readonly scribeId: ScribeId;
+  readonly directory: string;
+}
+
+export class NewScribes {
+  readonly #journals: readonly OfflineJournal[];
+  readonly #packs: readonly PackFiles[];
+  #tickets: readonly number[] = [];
+  #unsynced = { bytes: 0, batches: 0 };
+
+  private constructor(journals: readonly OfflineJournal[], packs: readonly PackFiles[]) {
+    this.#journals = journals;
+    this.#packs = packs;
+  }
+
+  /**
+   * Formats the directories and lets `fill` write to them. Resolves when all is durable. After any error they are blank, and
+   * if the process is killed, no scribe starts on them. Rejects with NOT_EMPTY, and like `fill`.
+   */
+  static async make<T>(
+    cluster: ClusterFile,
+    homes: readonly Home[],
+    options: FormatOptions,
+    fill: (scribes: NewScribes) => Promise<T>,
+  ): Promise<T> {
+    const { clusterId } = cluster;
+    const formatted: string[] = [];
+    try {
+      for (const { scribeId, directory } of homes) {
+        const { storageUuid } = memberOf(cluster, scribeId);
+        makeDirectory(directory);
+        assertFinished(directory);
+        await Journal.format({ directory, identity: { clusterId, scribeId, storageUuid }, ...options });
+        formatted.push(directory);
+        await markUnfinished(directory, true);
+      }
+      const packs = await Promise.all(formatted.map((directory) => PackFiles.open(directory, clusterId)));
+      const result = await OfflineJournal.withAll(formatted, options.allowBuffered === true, async (journals) => {
+        const scribes = new NewScribes(journals, packs);
+        const filled = await fill(scribes);
+        await scribes.#sync();
+        return filled;
+      });
+      for (const directory of formatted) await markUnfinished(directory, false);
+      return result;
+    } catch (error) {
+      for (const directory of formatted) await emptyDirectory(directory);
+      throw error;
+    }
+  }
+
+  /** Must come before the entries of that term. */
+  enterTerm(term: number): void {
+    this.#tickets = this.#journals.map(({ journal }) => journal.saveHardState(CLUSTER_GROUP, { term, votedFor: null }));
+  }
+
+  /** Reads `source` once: the other scribes copy from the first. */
+  async beginWith(source: SnapshotSource): Promise<void> {
+    const [first, ...others] = this.#journals;
+    await first!.beginWith(source);
+    const [stored] = (await StoppedScribe.of(first!)).snapshots;
+    for (const other of others) await other.beginWith(stored!);
+  }
+
+  async storeBundle(bundle: StoredBundle): Promise<void> {
+    for (const journal of this.#journals) await journal.storeBundle(bundle);
+  }
+
+  async storePack(pack: PackSource): Promise<void> {
+    for (const files of this.#packs) await files.store(pack.id, withSumsOf(files.clusterId, pack));
+  }
+
+  async append(batches: Iterable<Batch>): Promise<void> {
+    for (const { bytes } of batches) {
+      this.#tickets = this.#journals.map(({ journal }) => journal.append(bytes));
+      this.#unsynced.bytes += bytes.length;
+      if (++this.#unsynced.batches >= MAX_UNSYNCED.batches || this.#unsynced.bytes >= MAX_UNSYNCED.bytes)
+        await this.#sync();
+    }
+  }
+
+  async #sync(): Promise<void> {
+    for (const [position, ticket] of this.#tickets.entries()) await this.#journals[position]!.durable(ticket);
+    this.#unsynced = { bytes: 0, batches: 0 };
+  }
+}

@@ -1,0 +1,107 @@
+/** Opens the journal (the log storage) of a scribe that is not running, to read or write its log. */
+
+import { systemClock } from '../../../base/clock.ts';
+import type { ScriptoriumError } from '../../../base/errors.ts';
+import { Journal } from '../../../storage/journal.ts';
+import { CLUSTER_GROUP } from '../../../storage/journal-types.ts';
+import { ObjectStore } from '../../../storage/objects/object-store.ts';
+import type { SnapshotSource } from '../../../wire/checked-blocks.ts';
+import { blocksOf, descriptorOf, type Label, type Totals } from '../../../wire/objects.ts';
+
+export class OfflineJournal {
+  readonly journal: Journal;
+  readonly directory: string;
+  readonly #progress: Progress;
+
+  private constructor(journal: Journal, directory: string, progress: Progress) {
+    this.journal = journal;
+    this.directory = directory;
+    this.#progress = progress;
+  }
+
+  static async open(directory: string, allowBuffered: boolean): Promise<OfflineJournal> {
+    const progress = new Progress();
+    const journal = await Journal.open({
+      directory,
+      allowBuffered,
+      scrubBytesPerSecond: 0,
+      onDurable: (ticket) => progress.moveTo(ticket),
+      onFailure: (error) => progress.end(error),
+    });
+    return new OfflineJournal(journal, directory, progress);
+  }
+
+  static async withAll<T>(
+    directories: readonly string[],
+    allowBuffered: boolean,
+    use: (opened: readonly OfflineJournal[]) => Promise<T>,
+  ): Promise<T> {
+    const opened: OfflineJournal[] = [];
+    try {
+      for (const directory of directories) opened.push(await OfflineJournal.open(directory, allowBuffered));
+      return await use(opened);
+    } finally {
+      for (const { journal } of opened) await journal.close();
+    }
+  }
+
+  durable(ticket: number): Promise<void> {
+    return this.#progress.reach(ticket);
+  }
+
+  /**
+   * Stores a snapshot as proven, and lets the log begin after it. Resolves when both are durable. Rejects like
+   * `ObjectStore.complete`, and with the errors of `blocks`.
+   */
+  async beginWith({ snapshot, blocks }: SnapshotSource): Promise<void> {
+    const proof = { provenMillis: systemClock.wallMillis(), retention: { bytes: 0, millis: 0 } };
+    await this.#store(blocks(), () => ({ descriptor: descriptorOf(snapshot), proof }));
+    const { index, term } = snapshot.id;
+    await this.durable(this.journal.truncatePrefix(CLUSTER_GROUP, index, term));
+  }
+
+  /** Resolves when the bundle is durable. Rejects like `ObjectStore.complete`. */
+  storeBundle({ meta, bytes }: { readonly meta: Uint8Array; readonly bytes: Uint8Array }): Promise<void> {
+    return this.#store(blocksOf(bytes), (totals) => ({ descriptor: { kind: 'bundle', ...totals, meta }, proof: null }));
+  }
+
+  async #store(
+    blocks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
+    label: (totals: Totals) => Label,
+  ): Promise<void> {
+    this.#progress.store ??= await ObjectStore.open(this.journal);
+    const { store } = this.#progress;
+    const upload = store.begin();
+    for await (const bytes of blocks) await store.write(upload, bytes);
+    await store.complete(upload, label(upload.sums.totals));
+  }
+}
+
+/** Tracks the number of the last durable journal write (the ticket). Only one caller can wait at a time. */
+class Progress {
+  /** Waits for durable writes too, if set. */
+  store: ObjectStore | null = null;
+  #reached = 0;
+  #failure: ScriptoriumError | null = null;
+  #wake = (): void => {};
+
+  moveTo(ticket: number): void {
+    this.#reached = ticket;
+    this.store?.durable(ticket);
+    this.#wake();
+  }
+
+  end(failure: ScriptoriumError): void {
+    this.#failure = failure;
+    this.store?.fail(failure);
+    this.#wake();
+  }
+
+  async reach(ticket: number): Promise<void> {
+    while (this.#reached < ticket && this.#failure === null)
+      await new Promise<void>((resolve) => {
+        this.#wake = resolve;
+      });
+    if (this.#failure !== null) throw this.#failure;
+  }
+}

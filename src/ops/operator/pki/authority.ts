@@ -1,0 +1,248 @@
+/**
+ * The certificate authority of a cluster: a directory with `ca.key`, the bundle `ca.crt`, the serial numbers in
+ * `revoked`, and every certificate that has a holder, in `issued.crt`. While a cluster changes over to certificates, there is a
+ * file `optional`. Servers need copies of the bundle, of `revoked` and of `optional`.
+ */
+import { createPrivateKey, type X509Certificate } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { open, readFile, rm } from 'node:fs/promises';
+import { join } from 'node:path';
+import { systemClock } from '../../../base/clock.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { type CertifiedName, nameIn } from '../../../net/tls/certified-name.ts';
+import { signCode } from '../../../net/tls/code-signature.ts';
+import type { CertificateRequest, CertificateWithKey } from '../../../net/tls/issue.ts';
+import { certificatesIn, isSignedBy, serialOf, serialsIn } from '../../../net/tls/signatures.ts';
+import { cannotMake } from '../../../storage/file-errors.ts';
+import { createDirectory, OWNER_ONLY, replaceFile } from '../files/directories.ts';
+
+const AUTHORITY_DAYS = 3650;
+
+/** Servers and clients whose directory has this file also talk to others without TLS. */
+export const OPTIONAL_FILE = { optional: { content: 'until `scriptorium certificate require`\n' } };
+
+/** A certificate that was made for a holder, and what has become of it. */
+export interface IssuedCertificate {
+  readonly name: CertifiedName;
+  readonly certificate: X509Certificate;
+  readonly isRevoked: boolean;
+  readonly hasEnded: boolean;
+  /** False if a former authority has signed it, which is being replaced. */
+  readonly isCurrent: boolean;
+}
+
+export const holderOf = ({ role, id }: CertifiedName): string => `${role}/${id}`;
+
+export const hasAuthority = (directory: string): boolean => existsSync(join(directory, 'ca.key'));
+
+/** Rejects with NOT_EMPTY if the directory holds anything. */
+export async function createAuthorityDirectory(
+  directory: string,
+  clusterId: string,
+  isOptional: boolean,
+): Promise<Authority> {
+  await createDirectory(directory, async () => {
+    const { createAuthority } = await import('../../../net/tls/issue.ts');
+    const { certificate, key } = await createAuthority(clusterId, AUTHORITY_DAYS);
+    return {
+      'ca.crt': { content: certificate },
+      'ca.key': { content: key, mode: OWNER_ONLY },
+      ...(isOptional && OPTIONAL_FILE),
+    };
+  });
+  return await Authority.open(directory);
+}
+
+/** Opens the authority, or makes it. One that was made for `use` is removed again if that fails. */
+export async function withAuthority<T>(
+  directory: string,
+  clusterId: string,
+  use: (authority: Authority) => Promise<T>,
+): Promise<T> {
+  if (hasAuthority(directory)) return await use(await Authority.open(directory));
+  const authority = await createAuthorityDirectory(directory, clusterId, false);
+  try {
+    return await use(authority);
+  } catch (error) {
+    await rm(directory, { recursive: true, force: true });
+    throw error;
+  }
+}
+
+export class Authority {
+  readonly directory: string;
+  readonly #key: string;
+  /** The certificate that belongs to the key. */
+  readonly #own: X509Certificate;
+  readonly #bundle: string;
+  #revoked: string;
+
+  private constructor(directory: string, key: string, own: X509Certificate, bundle: string, revoked: string) {
+    this.directory = directory;
+    this.#key = key;
+    this.#own = own;
+    this.#bundle = bundle;
+    this.#revoked = revoked;
+  }
+
+  /** Rejects with BAD_OPTION if the directory holds no authority. */
+  static async open(directory: string): Promise<Authority> {
+    const bad = (why: string, cause?: unknown): ScriptoriumError =>
+      new ScriptoriumError('BAD_OPTION', `no certificate authority in ${directory}: ${why}`, { cause });
+    if (!hasAuthority(directory)) throw bad('`scriptorium certificate init` makes one, --ca names another directory');
+    try {
+      const [key, bundle] = await Promise.all(
+        ['ca.key', 'ca.crt'].map((name) => readFile(join(directory, name), 'utf8')),
+      );
+      const privateKey = createPrivateKey(key!);
+      const own = certificatesIn(bundle!).find((certificate) => certificate.checkPrivateKey(privateKey));
+      if (own === undefined) throw new Error('ca.key fits no certificate in ca.crt');
+      return new Authority(directory, key!, own, bundle!, await readIfThere(join(directory, 'revoked')));
+    } catch (cause) {
+      throw bad((cause as Error).message, cause);
+    }
+  }
+
+  /** The certificates that servers and clients shall trust, as PEM text. There are two while one replaces the other. */
+  get bundle(): string {
+    return this.#bundle;
+  }
+
+  /** The serial numbers of withdrawn certificates, one a line, with comments after `#`. */
+  get revoked(): string {
+    return this.#revoked;
+  }
+
+  /** Whether connections without certificates are still accepted. */
+  get isOptional(): boolean {
+    return existsSync(join(this.directory, 'optional'));
+  }
+
+  /** Ends the time in which connections without certificates are accepted. */
+  async require(): Promise<void> {
+    await rm(join(this.directory, 'optional'), { force: true });
+  }
+
+  /** The certificate of the key that signs now. */
+  get certificate(): X509Certificate {
+    return this.#own;
+  }
+
+  /** Signs a certificate for a new key. The certificate is on the disk in `issued.crt` when this resolves. */
+  async issue(request: CertificateRequest): Promise<CertificateWithKey> {
+    const { issueCertificate } = await import('../../../net/tls/issue.ts');
+    const made = await issueCertificate({ certificate: this.#own.toString(), key: this.#key }, request);
+    await appendSynced(join(this.directory, 'issued.crt'), made.certificate);
+    return made;
+  }
+
+  /** Signs code as a worker of the cluster would. The key is stored nowhere, so there is no holder to list, renew or withdraw. */
+  async vouchFor(clusterId: string, code: Uint8Array): Promise<string> {
+    const { issueCertificate } = await import('../../../net/tls/issue.ts');
+    const request = { name: { clusterId, role: 'worker', id: 'restore' } as const, hosts: [], days: 0 };
+    const { certificate, key } = await issueCertificate({ certificate: this.#own.toString(), key: this.#key }, request);
+    return signCode({ settings: { cert: certificate, key } }, code);
+  }
+
+  /** Whether this authority has signed the certificate, before or after its key was replaced. */
+  hasSigned(certificate: X509Certificate): boolean {
+    return certificatesIn(this.#bundle).some((authority) => isSignedBy(certificate, authority));
+  }
+
+  hasRevoked(certificate: X509Certificate): boolean {
+    return serialsIn(this.#revoked).has(serialOf(certificate));
+  }
+
+  /** Every certificate that was made, the oldest first. Rejects with BAD_OPTION if the list cannot be read. */
+  async issued(): Promise<readonly IssuedCertificate[]> {
+    const now = systemClock.wallMillis();
+    return (await certificatesAt(join(this.directory, 'issued.crt'))).flatMap((certificate) => {
+      const name = nameIn(certificate);
+      if (name === null) return [];
+      const hasEnded = Date.parse(certificate.validTo) <= now;
+      const isCurrent = isSignedBy(certificate, this.#own);
+      return { name, certificate, isRevoked: this.hasRevoked(certificate), hasEnded, isCurrent };
+    });
+  }
+
+  /** The last certificate of each holder. */
+  async newest(): Promise<readonly IssuedCertificate[]> {
+    return [...new Map((await this.issued()).map((issued) => [holderOf(issued.name), issued])).values()];
+  }
+
+  /** Withdraws all certificates that a holder has. Returns how many; those withdrawn before do not count. */
+  async revoke(holder: string): Promise<number> {
+    const all = (await this.issued()).filter(({ name }) => holderOf(name) === holder);
+    if (all.length === 0) {
+      const known = (await this.newest()).map(({ name }) => holderOf(name)).join(', ');
+      throw new ScriptoriumError('BAD_OPTION', `no certificate was made for ${holder}; there are some for ${known}`);
+    }
+    // Those that have ended too: otherwise they would be renewed.
+    const valid = all.filter(({ isRevoked }) => !isRevoked);
+    const lines = valid.map(({ certificate }) => `${certificate.serialNumber} # ${holder}\n`);
+    if (/[^\n]$/.test(this.#revoked)) this.#revoked += '\n'; // the file may have been edited by hand
+    this.#revoked += lines.join('');
+    await replaceFile(join(this.directory, 'revoked'), this.#revoked);
+    return valid.length;
+  }
+
+  /**
+   * Makes a new key, which signs all further certificates. The bundle has both certificates until `dropFormer`. Rejects
+   * with CHANGE_REFUSED if it has more than one already.
+   */
+  async replace(clusterId: string): Promise<Authority> {
+    if (certificatesIn(this.#bundle).length > 1)
+      throw refused('a replacement is under way; `certificate replace-ca --finish` ends it');
+    const { createAuthority } = await import('../../../net/tls/issue.ts');
+    const { certificate, key } = await createAuthority(clusterId, AUTHORITY_DAYS);
+    // In this order a crash leaves a bundle that has the certificate of the present key.
+    await replaceFile(join(this.directory, 'ca.crt'), `${certificate.trimEnd()}\n${this.#bundle}`);
+    await replaceFile(join(this.directory, 'ca.key'), key);
+    return await Authority.open(this.directory);
+  }
+
+  /** Removes former authorities from the bundle. Rejects with CHANGE_REFUSED while somebody depends on them. */
+  async dropFormer(): Promise<Authority> {
+    const dependent = (await this.newest()).filter((one) => !one.isCurrent && !one.isRevoked && !one.hasEnded);
+    if (dependent.length > 0)
+      throw refused(
+        `the former authority has signed the certificates of ${dependent.map(({ name }) => holderOf(name)).join(', ')}; ` +
+          'make them anew with `certificate renew --all`, or withdraw them with `certificate revoke`',
+      );
+    await replaceFile(join(this.directory, 'ca.crt'), this.#own.toString());
+    return await Authority.open(this.directory);
+  }
+}
+
+const refused = (why: string): ScriptoriumError => new ScriptoriumError('CHANGE_REFUSED', why);
+
+async function certificatesAt(path: string): Promise<readonly X509Certificate[]> {
+  try {
+    return certificatesIn(await readIfThere(path));
+  } catch (cause) {
+    throw new ScriptoriumError('BAD_OPTION', `cannot read ${path}: ${(cause as Error).message}`, { cause });
+  }
+}
+
+async function readIfThere(path: string): Promise<string> {
+  try {
+    return await readFile(path, 'utf8');
+  } catch (cause) {
+    if ((cause as NodeJS.ErrnoException).code === 'ENOENT') return '';
+    throw cause;
+  }
+}
+
+async function appendSynced(path: string, text: string): Promise<void> {
+  try {
+    const file = await open(path, 'a');
+    try {
+      await file.appendFile(`${text.trimEnd()}\n`);
+      await file.sync();
+    } finally {
+      await file.close();
+    }
+  } catch (cause) {
+    throw cannotMake(path, cause);
+  }
+}

@@ -1,0 +1,181 @@
+/**
+ * The directories with the certificates of servers, clients and operators: `tls.key`, `tls.crt`, `ca.crt` and `revoked`.
+ * Those below the directory of the cluster file are kept up to date together, and copied from there to other hosts.
+ */
+import { createPrivateKey, type X509Certificate } from 'node:crypto';
+import { readdir, readFile, rm } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { systemClock } from '../../../base/clock.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { type CertifiedName, hostsIn, nameIn } from '../../../net/tls/certified-name.ts';
+import type { CertificateRequest } from '../../../net/tls/issue.ts';
+import { certificatesIn } from '../../../net/tls/signatures.ts';
+import type { ClusterFile } from '../files/cluster-file.ts';
+import { createDirectory, makeDirectory, OWNER_ONLY, replaceFile } from '../files/directories.ts';
+import { Authority, createAuthorityDirectory, hasAuthority, holderOf, OPTIONAL_FILE } from './authority.ts';
+
+const DAY_MILLIS = 24 * 3600 * 1000;
+export const DEFAULT_DAYS = 90;
+
+/** A directory with a certificate that names somebody. */
+export interface CertificateDirectory {
+  readonly directory: string;
+  readonly name: CertifiedName;
+  readonly certificate: X509Certificate;
+}
+
+/**
+ * Makes a certificate in `directory`, or a new key and certificate if the holder has one there. Rejects with NOT_EMPTY if
+ * the directory holds anything else.
+ */
+export async function certify(
+  authority: Authority,
+  directory: string,
+  request: CertificateRequest,
+): Promise<CertificateDirectory> {
+  const before = await certificateAt(directory);
+  if (before?.name.clusterId === request.name.clusterId && holderOf(before.name) === holderOf(request.name)) {
+    await distributeTo(authority, directory);
+    const { certificate, key } = await authority.issue(request);
+    await replaceFile(join(directory, 'tls.key'), key, OWNER_ONLY);
+    await replaceFile(join(directory, 'tls.crt'), certificate);
+  } else {
+    makeDirectory(dirname(directory));
+    await createDirectory(directory, async () => {
+      const { certificate, key } = await authority.issue(request);
+      return {
+        'tls.key': { content: key, mode: OWNER_ONLY },
+        'tls.crt': { content: certificate },
+        'ca.crt': { content: authority.bundle },
+        revoked: { content: authority.revoked },
+        ...(authority.isOptional && OPTIONAL_FILE),
+      };
+    });
+  }
+  return (await certificateAt(directory))!;
+}
+
+/**
+ * Makes what a cluster with TLS needs and does not have yet: an authority, a certificate for each scribe in its directory,
+ * and one for the operator in `root` itself. With `isOptional`, connections without TLS are accepted until
+ * `Authority.require`. Returns the directories of new certificates.
+ */
+export async function certifyCluster(
+  { clusterId, scribes }: ClusterFile,
+  root: string,
+  authorityDirectory: string,
+  isOptional = false,
+): Promise<readonly string[]> {
+  const wanted = [
+    ...scribes.map(({ scribeId, address }) => ({
+      directory: join(root, scribeId, 'tls'),
+      name: { clusterId, role: 'scribe', id: scribeId } as const,
+      hosts: [hostOf(address)],
+    })),
+    { directory: join(root, 'tls'), name: { clusterId, role: 'admin', id: 'operator' } as const, hosts: [] },
+  ];
+  const known = await Promise.all(wanted.map(({ directory }) => certificateAt(directory)));
+  const missing = wanted.filter((_, position) => known[position] === null);
+  const other = known.find((one) => one !== null);
+  if (other != null && !hasAuthority(authorityDirectory))
+    throw new ScriptoriumError(
+      'BAD_OPTION',
+      `${other.directory} has a certificate already, but ${authorityDirectory} no authority; --ca says where it is`,
+    );
+  const authority = hasAuthority(authorityDirectory)
+    ? await Authority.open(authorityDirectory)
+    : await createAuthorityDirectory(authorityDirectory, clusterId, isOptional);
+  for (const { directory, name, hosts } of missing)
+    await certify(authority, directory, { name, hosts, days: DEFAULT_DAYS });
+  return missing.map(({ directory }) => directory);
+}
+
+/** The host of a valid address, without the brackets around an IPv6 address. */
+export const hostOf = (address: string): string => address.slice(0, address.lastIndexOf(':')).replace(/^\[|\]$/g, '');
+
+/** Returns null if the directory has no certificate, or one that names nobody. */
+export async function certificateAt(directory: string): Promise<CertificateDirectory | null> {
+  const text = await readIfThere(join(directory, 'tls.crt'));
+  if (text === null) return null;
+  try {
+    const [certificate] = certificatesIn(text);
+    const name = certificate === undefined ? null : nameIn(certificate);
+    return certificate === undefined || name === null ? null : { directory, name, certificate };
+  } catch (cause) {
+    throw cannotRead(join(directory, 'tls.crt'), cause);
+  }
+}
+
+/** All directories below `root`, and `root` itself, whose certificate this authority has signed. */
+export async function certificatesBelow(root: string, authority: Authority): Promise<readonly CertificateDirectory[]> {
+  const own = await certificateAt(root);
+  const found = own !== null && authority.hasSigned(own.certificate) ? [own] : [];
+  const entries = await readdir(root, { withFileTypes: true }).catch((cause) => {
+    throw cannotRead(root, cause);
+  });
+  // A name that ends in `.new` is left of a directory that was not completed.
+  for (const entry of entries)
+    if (entry.isDirectory() && entry.name !== 'lost+found' && !entry.name.endsWith('.new'))
+      found.push(...(await certificatesBelow(join(root, entry.name), authority)));
+  return found;
+}
+
+/** Copies to all directories what has changed of the bundle, of the list of withdrawn certificates and of `optional`. */
+export async function distribute(authority: Authority, root: string): Promise<void> {
+  for (const { directory } of await certificatesBelow(root, authority)) await distributeTo(authority, directory);
+}
+
+async function distributeTo(authority: Authority, directory: string): Promise<void> {
+  for (const [name, text] of [['ca.crt', authority.bundle] as const, ['revoked', authority.revoked] as const]) {
+    const path = join(directory, name);
+    if ((await readIfThere(path)) !== text) await replaceFile(path, text);
+  }
+  const optional = join(directory, 'optional');
+  if (authority.isOptional) await replaceFile(optional, OPTIONAL_FILE.optional.content);
+  else await rm(optional, { force: true });
+}
+
+/** Whether a certificate should be renewed: a third of its life is left, or a crash has left a key that does not fit. */
+export const isDue = async (known: CertificateDirectory): Promise<boolean> =>
+  endsSoon(known.certificate) || !(await hasItsKey(known));
+
+/**
+ * Makes a new key and certificate for the same holder, hosts and length of time. Returns null if the certificate was
+ * withdrawn, or if another authority has signed it.
+ */
+export async function renew(authority: Authority, known: CertificateDirectory): Promise<CertificateDirectory | null> {
+  const { directory, name, certificate } = known;
+  if (!authority.hasSigned(certificate) || authority.hasRevoked(certificate)) return null;
+  const days = Math.max(1, Math.floor(validityOf(certificate) / DAY_MILLIS));
+  return await certify(authority, directory, { name, hosts: hostsIn(certificate), days });
+}
+
+const validityOf = ({ validFrom, validTo }: X509Certificate): number => Date.parse(validTo) - Date.parse(validFrom);
+
+/** Whether less than a third of the certificate's life is left. */
+export const endsSoon = (certificate: X509Certificate): boolean => endsWithin(certificate, validityOf(certificate) / 3);
+
+export const endsWithin = (certificate: X509Certificate, millis: number): boolean =>
+  Date.parse(certificate.validTo) - systemClock.wallMillis() < millis;
+
+async function hasItsKey({ directory, certificate }: CertificateDirectory): Promise<boolean> {
+  const key = await readIfThere(join(directory, 'tls.key'));
+  try {
+    return key !== null && certificate.checkPrivateKey(createPrivateKey(key));
+  } catch {
+    return false;
+  }
+}
+
+async function readIfThere(path: string): Promise<string | null> {
+  try {
+    return await readFile(path, 'utf8');
+  } catch (cause) {
+    const { code } = cause as NodeJS.ErrnoException;
+    if (code === 'ENOENT' || code === 'ENOTDIR') return null;
+    throw cannotRead(path, cause);
+  }
+}
+
+const cannotRead = (path: string, cause: unknown): ScriptoriumError =>
+  new ScriptoriumError('BAD_OPTION', `cannot read ${path}: ${(cause as Error).message}`, { cause });

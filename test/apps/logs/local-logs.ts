@@ -1,0 +1,101 @@
+/** Named logs without a cluster: one state machine in this process, with a clock that the test moves. */
+
+import { NamedLogs } from '../../../src/apps/logs/client/named-logs.ts';
+import { Sender } from '../../../src/apps/logs/client/sender.ts';
+import { GROUP_QUERY } from '../../../src/apps/logs/format/groups.ts';
+import { QUERY } from '../../../src/apps/logs/format/queries.ts';
+import { SURVEY_QUERY } from '../../../src/apps/logs/format/survey.ts';
+import type { LogHost } from '../../../src/apps/logs/server/host.ts';
+import { LogServer } from '../../../src/apps/logs/server/server.ts';
+import { packingOf } from '../../../src/apps/logs/server/tiers/packing.ts';
+import createNamedLogs from '../../../src/apps/logs/state/machine.ts';
+import { systemClock } from '../../../src/base/clock.ts';
+import { ScriptoriumError } from '../../../src/base/errors.ts';
+import { silentLogger } from '../../../src/base/log.ts';
+import type { LogService } from '../../../src/node/client/log-service.ts';
+import { Entry } from '../../../src/node/machine/entry.ts';
+import { MemoryPacks } from './memory-packs.ts';
+
+export class LocalLogs {
+  #machine = createNamedLogs();
+  now = 1000;
+  /** Number of commands so far. */
+  index = 0;
+  /** Whether the leader's memory is full. */
+  isFull = false;
+  /** Number of queries that the state machine has answered, but for those of the summary. */
+  asked = 0;
+  readonly packs = new MemoryPacks();
+  readonly logs: NamedLogs;
+  readonly service: LogService;
+  server: LogServer;
+
+  constructor() {
+    const service: Partial<LogService> = {
+      propose: async (command, options) => {
+        if (this.isFull && options?.evenIfFull !== true) throw new ScriptoriumError('MEMORY_FULL', 'full');
+        return { index: this.index + 1, result: this.apply(command) };
+      },
+      proposeBatch: async (commands) => ({
+        firstIndex: this.index + 1,
+        results: commands.map((command) => this.apply(command)),
+      }),
+      read: (query, options) => this.server.read(query, options?.deadlineMillis ?? 5000, options?.signal),
+    };
+    this.service = service as LogService;
+    this.logs = new NamedLogs(this.service);
+    this.server = this.#serve();
+  }
+
+  #serve(): LogServer {
+    const read = async (query: Uint8Array): Promise<Uint8Array> => {
+      if (query[0] !== SURVEY_QUERY && query[0] !== GROUP_QUERY.lagging && query[0] !== QUERY.catalog) this.asked++;
+      return new Uint8Array(this.#machine.read(query));
+    };
+    const host: Partial<LogHost> = {
+      read,
+      readApplied: read,
+      barrier: () => Promise.resolve(),
+      sender: new Sender(this.service, {}),
+      packs: this.packs,
+      packing: packingOf(undefined),
+      leads: () => false,
+      loggedMillis: () => this.now,
+      log: silentLogger,
+      signal: new AbortController().signal,
+    };
+    return new LogServer(host as LogHost, { ...systemClock, wallMillis: () => this.now });
+  }
+
+  apply(command: Uint8Array): Uint8Array {
+    const context = new Entry(++this.index, 1, this.now);
+    try {
+      return this.#machine.apply(command, context) as Uint8Array;
+    } catch (cause) {
+      throw new ScriptoriumError('COMMAND_FAILED', (cause as Error).message, { cause });
+    } finally {
+      this.server.applied(this.#machine.takeChangedLogs?.() ?? '');
+    }
+  }
+
+  ask(query: Uint8Array): Uint8Array {
+    return this.#machine.read(query);
+  }
+
+  snapshot(): Buffer {
+    return Buffer.concat([...this.#pieces()].flatMap((piece) => [Buffer.from(`${piece.length} `), piece]));
+  }
+
+  /** Goes on with a new state machine from a snapshot of the old one. */
+  restart(): void {
+    const pieces = this.#pieces();
+    this.#machine = createNamedLogs();
+    this.#machine.restore?.(pieces);
+    this.server.stop();
+    this.server = this.#serve();
+  }
+
+  #pieces(): Uint8Array[] {
+    return Array.from(this.#machine.snapshot?.() ?? [], (piece) => new Uint8Array(piece));
+  }
+}

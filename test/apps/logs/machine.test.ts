@@ -1,0 +1,116 @@
+/**
+ * The state machine of named logs: compared with simple lists, replaced by one from its snapshot, and fed with any
+ * bytes.
+ */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import type { AppendOptions, NamedLog } from '../../../src/apps/logs/client/named-log.ts';
+import { encodeOperation, OPERATION } from '../../../src/apps/logs/format/operations.ts';
+import { LocalLogs } from './local-logs.ts';
+
+const NAMES = ['a', 'b', 'c'] as const;
+
+/** What a log should have. */
+interface Expected {
+  firstIndex: number;
+  records: { readonly size: number; readonly timestampMillis: number }[];
+  fence: number;
+}
+
+const nextOf = ({ firstIndex, records }: Expected): number => firstIndex + records.length;
+
+async function assertHas(log: NamedLog, expected: Expected, since: number): Promise<void> {
+  const { firstIndex, lastIndex, fence } = await log.status();
+  assert.deepEqual([firstIndex, lastIndex + 1, fence], [expected.firstIndex, nextOf(expected), expected.fence]);
+  const all = expected.records.map((record, position) => ({ index: firstIndex + position, ...record }));
+  const found = [];
+  for await (const { index, timestampMillis, bytes } of log.read({ since })) {
+    assert.ok(bytes.every((byte) => byte === bytes.length % 256));
+    found.push({ index, size: bytes.length, timestampMillis });
+  }
+  const wanted = all.filter(({ timestampMillis }) => timestampMillis >= since);
+  assert.deepEqual(found, wanted);
+}
+
+const step = fc.record({
+  kind: fc.constantFrom(
+    'append',
+    'append',
+    'append',
+    'acquire',
+    'truncatePrefix',
+    'delete',
+    'setCursor',
+    'restart',
+    'wait',
+  ),
+  name: fc.constantFrom(...NAMES),
+  sizes: fc.array(fc.oneof(fc.nat(300), fc.nat(70_000)), { maxLength: 5 }),
+  number: fc.nat(12),
+});
+
+test('logs from a snapshot answer like those that made it, and both like simple lists', async () => {
+  await fc.assert(
+    fc.asyncProperty(fc.array(step, { maxLength: 60 }), async (steps) => {
+      const sites = [new LocalLogs(), new LocalLogs()] as const;
+      const all: Record<string, Expected> = {};
+      for (const name of NAMES) all[name] = { firstIndex: 1, records: [], fence: 0 };
+      for (const { kind, name, sizes, number } of steps) {
+        const expected = all[name] as Expected;
+        const nextIndex = nextOf(expected);
+        const onBoth = async <Result>(call: (log: NamedLog) => Promise<Result>): Promise<Result> => {
+          const [result, other] = [await call(sites[0].logs.log(name)), await call(sites[1].logs.log(name))];
+          assert.deepEqual(result, other);
+          return result;
+        };
+        const timestampMillis = sites[0].now;
+        const { fence } = expected;
+        if (kind === 'restart') sites[0].restart();
+        else if (kind === 'wait') for (const site of sites) site.now += number;
+        else if (kind === 'setCursor') await onBoth((log) => log.setCursor(`reader-${number % 3}`, number, { fence }));
+        else if (kind === 'acquire') expected.fence = await onBoth((log) => log.acquire());
+        else if (kind === 'delete') {
+          await onBoth((log) => log.delete({ fence }));
+          all[name] = { firstIndex: 1, records: [], fence: 0 };
+        } else if (kind === 'truncatePrefix') {
+          await onBoth((log) => log.truncatePrefix(expected.firstIndex + number, { fence }));
+          const dropped = expected.records.splice(0, number + 1);
+          expected.firstIndex += dropped.length;
+        } else {
+          const options: AppendOptions = { fence, ...(number % 2 === 0 ? {} : { at: nextIndex }) };
+          const records = sizes.map((size) => Buffer.alloc(size, size));
+          assert.equal(await onBoth((log) => log.appendBatch(records, options)), nextIndex);
+          expected.records.push(...sizes.map((size) => ({ size, timestampMillis })));
+        }
+        await assertHas(sites[0].logs.log(name), all[name] as Expected, timestampMillis - number);
+      }
+      assert.ok(sites[0].snapshot().equals(sites[1].snapshot()));
+    }),
+    { numRuns: 50 },
+  );
+});
+
+test('a malformed command or query changes nothing', () => {
+  const operation = (log: string): Uint8Array =>
+    encodeOperation({ kind: OPERATION.append, log, at: 0, fence: 0, cursor: null, records: [Buffer.from('record')] });
+  const whole = Buffer.concat([operation('a'), operation('b')]);
+  fc.assert(
+    fc.property(fc.nat(whole.length - 1), fc.nat(255), fc.uint8Array({ maxLength: 40 }), (at, byte, any) => {
+      const local = new LocalLogs();
+      const before = local.snapshot();
+      const changed = Buffer.from(whole);
+      changed[at] = byte;
+      for (const command of [any, whole.subarray(0, at), changed]) {
+        let isRefused = false;
+        try {
+          local.apply(command);
+        } catch {
+          isRefused = true;
+        }
+        if (!isRefused) return;
+        assert.ok(local.snapshot().equals(before));
+      }
+    }),
+  );
+});

@@ -1,0 +1,183 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { NamedLog, ReadOptions } from '../../../src/apps/logs/client/named-log.ts';
+import { LocalLogs } from './local-logs.ts';
+
+const MEBIBYTE = 1024 * 1024;
+const bytes = (...texts: readonly string[]): Buffer[] => texts.map((text) => Buffer.from(text));
+
+/** What a log has, as `index:text`. */
+async function textsOf(log: NamedLog, options?: ReadOptions): Promise<string> {
+  const texts: string[] = [];
+  for await (const record of log.read(options)) texts.push(`${record.index}:${Buffer.from(record.bytes)}`);
+  return texts.join(' ');
+}
+
+test('an append for an index that another writer has taken is refused, and learns the next one', async () => {
+  const { logs } = new LocalLogs();
+  const log = logs.log('order-17');
+  const appends = ['a', 'b', 'c'].map((text) => log.append(Buffer.from(text), { at: 1 }));
+  const other = logs.log('order-18').appendBatch(bytes('x', 'y'), { at: 1 });
+  const [first, ...refused] = await Promise.allSettled(appends);
+  assert.deepEqual(first, { status: 'fulfilled', value: 1 });
+  for (const one of refused) {
+    assert.ok(one.status === 'rejected');
+    const { code, outcome, nextIndex } = one.reason;
+    assert.deepEqual([code, outcome, nextIndex], ['INDEX_TAKEN', 'not-executed', 2]);
+  }
+  assert.equal(await other, 1);
+  assert.equal(await log.append(Buffer.from('d')), 2);
+  assert.deepEqual([await textsOf(log), await textsOf(logs.log('order-18'))], ['1:a 2:d', '1:x 2:y']);
+});
+
+test('appends that wait at the same time travel in one command, as many as fit', async () => {
+  const local = new LocalLogs();
+  const appendTo = (count: number, size: number): Promise<number[]> =>
+    Promise.all(Array.from({ length: count }, (_, at) => local.logs.log(`log-${at}`).append(Buffer.alloc(size))));
+  await appendTo(64, 100);
+  assert.equal(local.index, 1);
+  await appendTo(4097, 0);
+  assert.equal(local.index, 3, 'one command has at most 4096 operations');
+  await appendTo(5, 0.4 * MEBIBYTE);
+  assert.equal(local.index, 6, 'and 1 MiB');
+});
+
+test('only who acquired a log last can change it, also after it was deleted', async () => {
+  const { logs } = new LocalLogs();
+  const log = logs.log('order-17');
+  const [old, fence] = await Promise.all([log.acquire(), log.acquire()]);
+  assert.ok(fence > old);
+  const fenced = { code: 'FENCED', outcome: 'not-executed' };
+  await assert.rejects(log.append(Buffer.from('a'), { fence: old }), fenced);
+  await assert.rejects(log.append(Buffer.from('a')), fenced);
+  assert.equal(await log.append(Buffer.from('b'), { fence, at: 1 }), 1);
+  await log.setCursor('mailer', 1, { fence });
+  const before = await log.status();
+  for (const options of [{ fence: old }, {}]) {
+    await assert.rejects(log.setCursor('mailer', 0, options), fenced);
+    await assert.rejects(log.truncatePrefix(1, options), fenced);
+    await assert.rejects(log.delete(options), fenced);
+  }
+  assert.deepEqual(await log.status(), before);
+  await log.delete({ fence });
+  await assert.rejects(log.append(Buffer.from('c'), { fence }), fenced);
+  assert.ok((await log.acquire()) > fence);
+  assert.equal(await textsOf(log), '');
+});
+
+test('after the indexes of the cluster have leapt, fences are above all that were lost with them', async () => {
+  const [lost, restored] = [new LocalLogs(), new LocalLogs()];
+  const fences = await Promise.all(Array.from({ length: 100 }, () => lost.logs.log('a').acquire()));
+  restored.index = 2 ** 32;
+  assert.ok((await restored.logs.log('a').acquire()) > Math.max(...fences));
+});
+
+test('an append is refused if its cursor has moved, so a late one does no work twice', async () => {
+  const log = new LocalLogs().logs.log('invoices');
+  const append = (text: string, cursor: { from?: number; position: number }): Promise<number> =>
+    log.append(Buffer.from(text), { cursor: { name: 'orders', ...cursor } });
+  const moved = { code: 'CURSOR_MOVED', outcome: 'not-executed', message: /is at 3/ };
+  await append('a', { from: 0, position: 3 });
+  await assert.rejects(append('b', { position: 3 }), moved);
+  await assert.rejects(append('c', { position: 2 }), moved);
+  await assert.rejects(append('d', { from: 0, position: 5 }), moved);
+  assert.equal(await append('e', { from: 3, position: 1 }), 2);
+  assert.equal(await append('f', { position: 2 }), 3);
+});
+
+test('a cursor moves with an append or not at all', async () => {
+  const { logs } = new LocalLogs();
+  const log = logs.log('invoices');
+  await log.append(Buffer.from('a'), { cursor: { name: 'orders', position: 7 } });
+  await assert.rejects(log.append(Buffer.from('b'), { at: 1, cursor: { name: 'orders', position: 8 } }));
+  await log.setCursor('mailer', 1);
+  assert.deepEqual(
+    (await log.status()).cursors,
+    new Map([
+      ['orders', 7],
+      ['mailer', 1],
+    ]),
+  );
+  await log.setCursor('orders', 0);
+  assert.deepEqual((await log.status()).cursors, new Map([['mailer', 1]]));
+  await Promise.all(Array.from({ length: 999 }, (_, at) => log.setCursor(`reader-${at}`, 1)));
+  await assert.rejects(log.setCursor('one more', 1), { code: 'BAD_OPTION' });
+  await assert.rejects(log.setCursor('one-more', 1), { code: 'FULL', outcome: 'not-executed' });
+});
+
+test('records are read from an index or from a time, and a reader is told what is not there', async () => {
+  const local = new LocalLogs();
+  const log = local.logs.log('order-17');
+  for (const text of ['a', 'b', 'c', 'd']) {
+    await log.appendBatch(bytes(text, text.toUpperCase()));
+    local.now += 10;
+  }
+  assert.equal(await textsOf(log, { from: 3, limit: 2 }), '3:b 4:B');
+  assert.equal(await textsOf(log, { since: 1011 }), '5:c 6:C 7:d 8:D');
+  assert.equal(await textsOf(log, { since: new Date(1030), from: 8 }), '8:D');
+  assert.equal(await textsOf(log, { since: 1031 }), '');
+  assert.equal(await textsOf(log, { from: 9 }), '');
+  await assert.rejects(textsOf(log, { from: 10 }), { code: 'BEYOND_TAIL' });
+  await log.truncatePrefix(2);
+  await assert.rejects(textsOf(log, { from: 2 }), { code: 'RANGE_GONE' });
+  assert.equal(await textsOf(log, { limit: 1 }), '3:b');
+  await log.truncatePrefix(100);
+  const { firstIndex, lastIndex, bytes: left } = await log.status();
+  assert.deepEqual([firstIndex, lastIndex, left], [9, 8, 0]);
+});
+
+test('a long log is read in pages', async () => {
+  const { logs } = new LocalLogs();
+  const log = logs.log('films');
+  const sizes = [0.9, 0.9, 0.1, 0, 0.9, 0.5, 0.6].map((share) => Math.floor(share * MEBIBYTE));
+  for (const size of sizes) await log.append(Buffer.alloc(size, size));
+  const found: number[] = [];
+  for await (const record of log.read()) {
+    found.push(record.bytes.length);
+    assert.ok(record.bytes.every((byte) => byte === record.bytes.length % 256));
+  }
+  assert.deepEqual(found, sizes);
+});
+
+test('a follower gets what was there and what comes later, until it is told to stop', async () => {
+  const { logs } = new LocalLogs();
+  const log = logs.log('order-17');
+  await log.append(Buffer.from('a'));
+  const stop = new AbortController();
+  const found: string[] = [];
+  for await (const record of log.follow({ signal: stop.signal })) {
+    found.push(`${record.index}:${Buffer.from(record.bytes)}`);
+    if (found.length < 3) await log.append(Buffer.from(`after ${record.index}`));
+    else stop.abort();
+  }
+  assert.deepEqual(found, ['1:a', '2:after 1', '3:after 2']);
+});
+
+test('logs are listed in order and in pages', async () => {
+  const { logs } = new LocalLogs();
+  const names = Array.from({ length: 2500 }, (_, at) => `order-${at}`);
+  await Promise.all([...names, 'order', 'p', 'a'].map((name) => logs.log(name).appendBatch([])));
+  for (const name of names.splice(1000, 1200)) await logs.log(name).delete();
+  const list = async (options = {}): Promise<string[]> => {
+    const found: string[] = [];
+    for await (const name of logs.list(options)) found.push(name);
+    return found;
+  };
+  const sorted = [...names, 'order', 'p', 'a'].sort();
+  assert.deepEqual(await list(), sorted);
+  assert.deepEqual(await list({ prefix: 'order-' }), names.toSorted());
+  assert.deepEqual(
+    await list({ prefix: 'order-', after: 'order-5' }),
+    names.toSorted().filter((name) => name > 'order-5'),
+  );
+});
+
+test("M15: when the leader's memory is full, appends are refused, and what is called beside them is done", async () => {
+  const local = new LocalLogs();
+  const log = local.logs.log('events');
+  await log.appendBatch(bytes('a', 'b'));
+  local.isFull = true;
+  const append = () => assert.rejects(log.append(Buffer.from('c')), { code: 'MEMORY_FULL', outcome: 'not-executed' });
+  await Promise.all([append(), log.truncatePrefix(1), append()]);
+  assert.equal(await textsOf(log), '2:b');
+});

@@ -1,0 +1,104 @@
+/** A state machine of named logs with a packer and a reader, on a clock that leaps to the next timer. */
+import type { TestContext } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
+import { NamedLogs } from '../../../src/apps/logs/client/named-logs.ts';
+import { Sender } from '../../../src/apps/logs/client/sender.ts';
+import { decodeCatalog, encodeCatalogQuery } from '../../../src/apps/logs/format/catalog.ts';
+import { decodeRead, QUERY } from '../../../src/apps/logs/format/queries.ts';
+import { PageReader } from '../../../src/apps/logs/server/page-reader.ts';
+import type { ColdTier } from '../../../src/apps/logs/server/tiers/cold-tier.ts';
+import { Packer } from '../../../src/apps/logs/server/tiers/packer.ts';
+import createNamedLogs from '../../../src/apps/logs/state/machine.ts';
+import { systemClock } from '../../../src/base/clock.ts';
+import { silentLogger } from '../../../src/base/log.ts';
+import type { LogService } from '../../../src/node/client/log-service.ts';
+import { Entry } from '../../../src/node/machine/entry.ts';
+import { MemoryPacks } from './memory-packs.ts';
+
+export class PackedLogs {
+  now = 1_000_000;
+  index = 0;
+  readonly packs = new MemoryPacks();
+  readonly logs: NamedLogs;
+  readonly sender: Sender;
+  packer: Packer;
+  cold: ColdTier | null = null;
+  #machine = createNamedLogs();
+  #pages = this.#newReader();
+  readonly #packBytes: number;
+  readonly #timers = new Set<{ at: number; callback(): void }>();
+
+  constructor(context: TestContext, packBytes: number) {
+    const real = { ...systemClock };
+    context.after(() => Object.assign(systemClock, real));
+    systemClock.now = () => this.now;
+    systemClock.wallMillis = () => this.now;
+    systemClock.setTimer = (millis, callback) => {
+      const timer = { at: this.now + millis, callback };
+      this.#timers.add(timer);
+      return () => this.#timers.delete(timer);
+    };
+    const service: Partial<LogService> = {
+      propose: async (command) => {
+        const result = this.#machine.apply(command, new Entry(++this.index, 1, this.now)) as Uint8Array;
+        this.packer.applied();
+        return { index: this.index, result };
+      },
+      read: (query) => (query[0] === QUERY.read ? this.#pages.page(decodeRead(query), this.ask) : this.ask(query)),
+    };
+    this.logs = new NamedLogs(service as LogService);
+    this.sender = new Sender(service as LogService, {});
+    this.#packBytes = packBytes;
+    this.packer = this.#newPacker();
+  }
+
+  readonly ask = async (query: Uint8Array): Promise<Uint8Array> => new Uint8Array(this.#machine.read(query));
+
+  get catalog(): ReturnType<typeof decodeCatalog> {
+    return decodeCatalog(this.#machine.read(encodeCatalogQuery()));
+  }
+
+  get isAsleep(): boolean {
+    return this.#timers.size === 0;
+  }
+
+  /** Lets time pass, and runs what is due meanwhile. */
+  async pass(millis: number): Promise<void> {
+    const end = this.now + millis;
+    for (;;) {
+      await turn();
+      const [next] = [...this.#timers].sort((one, other) => one.at - other.at);
+      if (next === undefined || next.at > end) break;
+      this.#timers.delete(next);
+      this.now = Math.max(this.now, next.at);
+      next.callback();
+    }
+    this.now = end;
+  }
+
+  snapshot(): Uint8Array[] {
+    return Array.from(this.#machine.snapshot?.() ?? [], (piece) => new Uint8Array(piece));
+  }
+
+  /** Another worker takes over from a snapshot. What the old packer has begun goes on. */
+  failOver(): void {
+    const pieces = this.snapshot();
+    this.#machine = createNamedLogs();
+    this.#machine.restore?.(pieces);
+    this.#pages = this.#newReader();
+    this.packer.stop();
+    this.packer = this.#newPacker();
+  }
+
+  #newReader(): PageReader {
+    return new PageReader(this.packs, () => Promise.resolve());
+  }
+
+  #newPacker(): Packer {
+    const { sender, packs, ask: readApplied } = this;
+    const packing = { packBytes: this.#packBytes, packMillis: 1000 };
+    const loggedMillis = () => this.now;
+    const host = { sender, packs, packing, readApplied, loggedMillis, leads: () => true, log: silentLogger };
+    return new Packer({ ...host, cold: () => this.cold });
+  }
+}

@@ -1,0 +1,82 @@
+/** The summary of the named logs: that it comes true, and what it costs. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { setImmediate as turn } from 'node:timers/promises';
+import { SLICE_LOGS } from '../../../src/apps/logs/format/survey.ts';
+import { LogSummary } from '../../../src/apps/logs/server/summary.ts';
+import { ManualClock } from '../../harness/manual-clock.ts';
+import { LocalLogs } from './local-logs.ts';
+
+function watched(local: LocalLogs) {
+  const clock = new ManualClock();
+  const machine = { asked: 0, isDown: false };
+  const ask = async (query: Uint8Array): Promise<Uint8Array> => {
+    machine.asked++;
+    if (machine.isDown) throw new Error('down');
+    return await local.ask(query);
+  };
+  const summary = new LogSummary(ask, [], clock);
+  const refresh = async (): Promise<void> => {
+    clock.advance(clock.pending[0] ?? 0);
+    await turn();
+  };
+  const settle = async (): Promise<void> => {
+    for (let left = 20; clock.pending.length > 0; await refresh()) assert.ok(left-- > 0, 'it never rests');
+  };
+  const append = async (name: string, count: number): Promise<void> => {
+    await local.logs.log(name).appendBatch(Array.from({ length: count }, () => Buffer.alloc(88)));
+    summary.applied(name);
+  };
+  return { summary, machine, refresh, settle, append };
+}
+
+test('the largest logs are found among more than one slice, also after the largest is deleted', async () => {
+  const local = new LocalLogs();
+  const count = 2 * SLICE_LOGS + 7;
+  const sizes = Array.from({ length: count }, (_, at) => (at % 800 === 0 ? 100 + at : 1));
+  await Promise.all(sizes.map((size, at) => local.logs.log(`log-${at}`).append(Buffer.alloc(size))));
+  const { summary, machine, settle } = watched(local);
+  const largestFrom = (top: number): string[] => Array.from({ length: 10 }, (_, at) => `log-${top - 800 * at}`);
+  const shown = (): string[] => summary.status.largest.map(({ name }) => name);
+  await settle();
+  assert.equal(machine.asked, 3, 'one question for each slice');
+  assert.deepEqual(
+    [summary.status.count, summary.status.bytes],
+    [count, sizes.reduce((sum, size) => sum + 12 + size, 0)],
+  );
+  assert.deepEqual(shown(), largestFrom(9600));
+  await local.logs.log('log-9600').delete();
+  summary.applied('log-9600');
+  await settle();
+  assert.deepEqual([summary.status.count, shown()], [count - 1, largestFrom(8800)]);
+});
+
+test('the busiest logs are shown with their rates, and no longer when they rest', async () => {
+  const { summary, refresh, settle, append } = watched(new LocalLogs());
+  await settle();
+  for (let second = 0; second < 3; second++) {
+    for (let call = 0; call < 101; call++) await append('hot', 2);
+    await append('warm', 5);
+    await refresh();
+  }
+  assert.deepEqual(summary.status.busiest, [
+    { name: 'hot', records: 606, bytes: 60_600, recordsPerSecond: 202 },
+    { name: 'warm', records: 15, bytes: 1500, recordsPerSecond: 5 },
+  ]);
+  await settle();
+  assert.deepEqual(summary.status.busiest, []);
+});
+
+test('a refresh that fails is repeated, but not after the stop', async () => {
+  const { summary, machine, refresh, settle, append } = watched(new LocalLogs());
+  await append('one', 1);
+  machine.isDown = true;
+  await refresh();
+  machine.isDown = false;
+  await settle();
+  assert.equal(summary.status.bytes, 100);
+  summary.stop();
+  await append('one', 1);
+  await settle();
+  assert.equal(machine.asked, 2);
+});

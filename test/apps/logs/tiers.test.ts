@@ -1,0 +1,284 @@
+/** Records move to packs and between them, and readers never notice. */
+import assert from 'node:assert/strict';
+import { type TestContext, test } from 'node:test';
+import fc from 'fast-check';
+import type { NamedLog, ReadOptions } from '../../../src/apps/logs/client/named-log.ts';
+import { decodePackedPage } from '../../../src/apps/logs/format/packed-page.ts';
+import { decodePage, encodeRead } from '../../../src/apps/logs/format/queries.ts';
+import { DEFAULT_SETTINGS, encodeStreamOperation, STREAM_OPERATION } from '../../../src/apps/logs/format/streams.ts';
+import { encodeTierOperation, type Move, TIER_OPERATION, TIER_STATUS } from '../../../src/apps/logs/format/tiers.ts';
+import { Throttle } from '../../../src/apps/logs/server/tiers/throttle.ts';
+import { Records } from '../../../src/apps/logs/state/records.ts';
+import { Ledger } from '../../../src/apps/logs/state/tiers/ledger.ts';
+import { pause, systemClock } from '../../../src/base/clock.ts';
+import { ScriptoriumError } from '../../../src/base/errors.ts';
+import { PackedLogs } from './packed-logs.ts';
+
+interface Written {
+  readonly index: number;
+  readonly timestampMillis: number;
+  readonly text: string;
+}
+
+async function readAll(log: NamedLog, options: ReadOptions = {}): Promise<Written[]> {
+  const records: Written[] = [];
+  for await (const { index, timestampMillis, bytes } of log.read(options))
+    records.push({ index, timestampMillis, text: Buffer.from(bytes).toString() });
+  return records;
+}
+
+const sizeOf = (records: readonly Written[]): number => records.reduce((sum, { text }) => sum + 12 + text.length, 0);
+const NAMES = ['a', 'b', 'c', 'd'];
+const name = fc.constantFrom(...NAMES);
+const sizes = fc.array(fc.oneof({ weight: 9, arbitrary: fc.nat(40) }, fc.nat(900)), { minLength: 1, maxLength: 9 });
+const step = fc.oneof(
+  { weight: 12, arbitrary: fc.record({ kind: fc.constant('append'), name, sizes }) },
+  { weight: 8, arbitrary: fc.record({ kind: fc.constant('pass'), millis: fc.constantFrom(0, 3, 20, 150, 1200) }) },
+  { weight: 3, arbitrary: fc.record({ kind: fc.constant('read'), name, at: fc.nat(), limit: fc.nat(20) }) },
+  { weight: 3, arbitrary: fc.record({ kind: fc.constant('trim'), name, count: fc.nat(8) }) },
+  fc.record({ kind: fc.constant('delete'), name }),
+  fc.record({ kind: fc.constant('fork'), name, at: fc.nat() }),
+  fc.record({ kind: fc.constant('failOver') }),
+);
+/** What happens to the calls to the scribes, in turn: an error, or so many milliseconds of delay. */
+const faults = fc.array(fc.constantFrom(0, 0, 0, 2, 30, 400, 'error'), { minLength: 1, maxLength: 23 });
+
+test('whatever fails, logs read as they were written, and in the end only their bytes are kept', async (context) => {
+  const steps = fc.array(step, { minLength: 60, maxLength: 150 });
+  await fc.assert(
+    fc.asyncProperty(steps, faults, (steps, faults) =>
+      inOwnWorld(context, 2048, async (world) => {
+        const model = new Map(NAMES.map((name) => [name, { next: 1, records: [] as Written[] }]));
+        const reads: Promise<void>[] = [];
+        world.packs.disturb = () => {
+          const fault = faults[world.packs.calls % faults.length];
+          if (fault === 'error') throw new ScriptoriumError('UNREACHABLE', 'a fault');
+          return fault === 0 ? undefined : pause(Number(fault));
+        };
+        for (const step of steps) {
+          if (step.kind === 'pass') await world.pass(step.millis);
+          if (step.kind === 'failOver') world.failOver();
+          if (!('name' in step)) continue;
+          const [log, expected] = [world.logs.log(step.name), model.get(step.name)!];
+          if (step.kind === 'append') {
+            const texts = step.sizes.map((size, at) => `${world.index}.${at}`.padEnd(size, '-').slice(0, size));
+            await log.appendBatch(texts.map((text) => Buffer.from(text)));
+            for (const text of texts)
+              expected.records.push({ index: expected.next++, timestampMillis: world.now, text });
+          } else if (step.kind === 'trim') {
+            await log.truncatePrefix(expected.records.splice(0, step.count).at(-1)?.index ?? 0);
+          } else if (step.kind === 'fork') {
+            const records = expected.records.slice(0, 1 + (step.at % expected.records.length));
+            const lastIndex = records.at(-1)?.index;
+            if (lastIndex === undefined) continue;
+            model.set(await fork(world, step.name, lastIndex), { next: lastIndex + 1, records });
+          } else if (step.kind === 'delete') {
+            await log.delete();
+            Object.assign(expected, { next: 1, records: [] });
+          } else if (expected.records.length > 0) {
+            const [wanted, all] = [expected.records[step.at % expected.records.length]!, expected.records];
+            const read = readAll(log, { from: wanted.index, limit: 1 }).then(
+              // A read that had to ask again may see a log that was deleted and made anew.
+              (found) => void (expected.records === all && assert.deepEqual(found, [wanted])),
+              ({ code }) => assert.ok(code === 'UNREACHABLE' || !expected.records.includes(wanted), code),
+            );
+            read.catch(() => {});
+            reads.push(read);
+          }
+        }
+        world.packs.disturb = () => {};
+        await world.pass(20_000);
+        await Promise.all(reads);
+        for (const [name, { records }] of model) {
+          const log = world.logs.log(name);
+          assert.deepEqual(await readAll(log), records);
+          assert.equal((await log.status()).bytes, sizeOf(records));
+          for (const since of new Set(records.flatMap(({ timestampMillis: time }) => [time, time + 1])))
+            assert.deepEqual(
+              await readAll(log, { since, limit: 7 }),
+              records.filter(({ timestampMillis }) => timestampMillis >= since).slice(0, 7),
+            );
+        }
+        const { tailBytes, storedBytes, live } = world.catalog;
+        assert.deepEqual([tailBytes, world.packer.error, world.isAsleep], [0, null, true]);
+        assert.deepEqual(new Set(world.packs.stored.keys()), new Set(live));
+        assert.ok(world.packs.bytes <= 1.5 * storedBytes, `${world.packs.bytes} bytes hold ${storedBytes}`);
+      }),
+    ),
+    { numRuns: 40 },
+  );
+});
+
+/** Returns the name of the fork. */
+async function fork(world: PackedLogs, source: string, lastIndex: number): Promise<string> {
+  const log = `${source}-${world.index}`;
+  const { id } = decodePage(
+    await world.ask(encodeRead({ log: source, from: 2 ** 40, sinceMillis: 0, limit: 1, waitMillis: 0 })),
+  );
+  const fork = { source, sourceId: id, lastIndex, anchor: 0, subOffset: 0 };
+  const stream = { log, settings: DEFAULT_SETTINGS, retention: {}, closes: false, fork, records: [] };
+  const { status } = await world.sender.send(encodeStreamOperation({ kind: STREAM_OPERATION.create, ...stream }), true);
+  assert.equal(status, 0);
+  return log;
+}
+
+/** Gives the clock back before the next world takes it. */
+async function inOwnWorld(context: TestContext, packBytes: number, run: (world: PackedLogs) => Promise<void>) {
+  let restore = (): void => {};
+  const world = new PackedLogs({ ...context, after: (hook: () => void) => (restore = hook) } as TestContext, packBytes);
+  await run(world).finally(restore);
+}
+
+test('logs that are written in turn keep few extents, in few packs', async (context) => {
+  const world = new PackedLogs(context, 64 * 1024);
+  for (let round = 0; round < 200; round++) {
+    await Promise.all(NAMES.map((name) => world.logs.log(name).append(Buffer.from(`${round}`))));
+    await world.pass(1300);
+  }
+  const query = encodeRead({ log: 'a', from: 1, sinceMillis: 0, limit: 1000, waitMillis: 0 });
+  assert.ok(decodePackedPage(await world.ask(query))!.extents.length <= 16);
+  assert.ok(world.packs.stored.size <= 33);
+  assert.equal((await readAll(world.logs.log('a'))).length, 200);
+});
+
+test('a quiet log does not keep the packs of a busy one', async (context) => {
+  const world = new PackedLogs(context, 16 * 1024);
+  const [quiet, busy] = [world.logs.log('quiet'), world.logs.log('busy')];
+  for (let round = 0; round < 6; round++) {
+    await Promise.all([quiet.append(Buffer.alloc(600)), busy.appendBatch(Array(20).fill(Buffer.alloc(500)))]);
+    await world.pass(2000);
+  }
+  await busy.delete();
+  await world.pass(2000);
+  assert.equal(world.packs.bytes, 6 * 612);
+  assert.equal((await readAll(quiet)).length, 6);
+});
+
+test('retention by size and by age drops exactly what is too much, packed or not', async (context) => {
+  const world = new PackedLogs(context, 16 * 1024);
+  const log = world.logs.log('a');
+  const range = async (): Promise<number[]> => log.status().then(({ firstIndex, bytes }) => [firstIndex, bytes]);
+  const start = world.now;
+  for (let count = 0; count < 100; count++) {
+    await log.append(Buffer.alloc(88));
+    await world.pass(100);
+  }
+  await log.setRetention({ maxBytes: 7550 });
+  await world.pass(2000);
+  assert.deepEqual(await range(), [26, 7500]);
+  await log.setRetention({ maxAgeMillis: 60_000 });
+  world.failOver();
+  assert.deepEqual((await log.status()).retention, { maxAgeMillis: 60_000 });
+  await world.pass(start + 65_050 - world.now);
+  assert.deepEqual(await range(), [52, 4900]);
+  await log.setRetention({ maxBytes: 1 });
+  await world.pass(200);
+  assert.deepEqual(await range(), [100, 100]);
+  await log.appendBatch([Buffer.alloc(88), Buffer.alloc(8)]);
+  await world.pass(200);
+  assert.deepEqual(await range(), [102, 20]);
+  await log.setRetention({ maxAgeMillis: 5000 });
+  await world.pass(6000);
+  assert.deepEqual([await range(), world.packs.bytes, world.isAsleep], [[103, 0], 0, true]);
+});
+
+test("a leap of the leader's clock, which the log's clock ignores, drops nothing", async (context) => {
+  const world = new PackedLogs(context, 16 * 1024);
+  const log = world.logs.log('a');
+  await log.append(Buffer.alloc(88));
+  systemClock.wallMillis = () => world.now + 86_400_000;
+  await log.setRetention({ maxAgeMillis: 60_000 });
+  await world.pass(2000);
+  assert.equal((await log.status()).firstIndex, 1);
+  await world.pass(60_000);
+  assert.equal((await log.status()).firstIndex, 2);
+});
+
+test('a retention that is lifted while the leader reads a pack drops nothing', async (context) => {
+  const world = new PackedLogs(context, 16 * 1024);
+  const log = world.logs.log('a');
+  await log.appendBatch(Array(9).fill(Buffer.alloc(88)));
+  await world.pass(2000);
+  world.packs.disturb = () => log.setRetention({});
+  await log.setRetention({ maxBytes: 100 });
+  await world.pass(2000);
+  assert.equal((await log.status()).firstIndex, 1);
+});
+
+test('a move that does not agree with the log, or comes in an outdated pack, drops no bytes', async (context) => {
+  const world = new PackedLogs(context, 16 * 1024);
+  await world.logs.log('a').appendBatch(Array(3).fill(Buffer.alloc(8)));
+  const open = async (): Promise<number> => await world.sender.ask({ kind: TIER_OPERATION.openPack });
+  const commit = (pack: number, move: Move) =>
+    world.sender.send(encodeTierOperation({ kind: TIER_OPERATION.commitPack, pack, moves: [move] }), false);
+  const right = { log: 'a', id: 2, firstIndex: 1, count: 2, bytes: 40, oldestMillis: world.now };
+  const mistakes = [
+    { id: 3 },
+    { firstIndex: 2 },
+    { firstIndex: 0, count: 3 },
+    { count: 4 },
+    { count: 0 },
+    { bytes: 41 },
+  ];
+  for (const wrong of [...mistakes, { oldestMillis: 1 }])
+    assert.equal((await commit(await open(), { ...right, ...wrong })).value, 0, JSON.stringify(wrong));
+  const [outdated, newest] = [await open(), await open()];
+  assert.equal((await commit(outdated, right)).status, TIER_STATUS.stale);
+  assert.deepEqual([world.catalog.tailBytes, world.catalog.live], [60, []]);
+  assert.equal((await commit(newest, right)).value, 1);
+  assert.deepEqual([world.catalog.tailBytes, world.catalog.live], [20, [newest]]);
+});
+
+test('a fork shares extents, ends where it was made, and outlives its origin', () => {
+  const ledger = new Ledger();
+  const origin = new Records(ledger);
+  for (let count = 0; count < 6; count++) origin.append(Buffer.alloc(8), 5);
+  const place = (records: Records, count: number): number => {
+    const extent = { pack: ledger.open(), offset: 0, firstIndex: 1, count, bytes: 20 * count, oldestMillis: 5 };
+    ledger.commit(extent.pack, extent.bytes, () => assert.ok(records.place(extent)));
+    return extent.pack;
+  };
+  const live = (): number[] => ledger.catalog.packs.map(({ id }) => id);
+  const shared = place(origin, 4);
+  const [inExtent, inTail] = [origin.fork(3), origin.fork(6)];
+  origin.truncatePrefix(6);
+  assert.deepEqual([inTail.nextIndex, inTail.byteLength, ledger.tailBytes], [6, 100, 20]);
+  inTail.truncatePrefix(5);
+  assert.deepEqual([inExtent.nextIndex, inExtent.ownPartOf(0).count, live()], [3, 2, [shared]]);
+  const own = place(inExtent, 2);
+  assert.deepEqual([inExtent.byteLength, live()], [40, [own]]);
+});
+
+test('a packer that fails says why, a lost pack is no gap, and both mend', async (context) => {
+  const world = new PackedLogs(context, 1024);
+  const log = world.logs.log('a');
+  world.packs.disturb = (call) => assert.notEqual(call, 'write', 'the disks are full');
+  await log.append(Buffer.alloc(4000));
+  await world.pass(500);
+  assert.match(String(world.packer.error), /^packing: the disks are full/);
+  assert.equal(world.packer.throttle.passes(1), false);
+  world.packs.disturb = () => {};
+  await world.pass(500);
+  assert.deepEqual([world.packer.error, world.packer.throttle.passes(1)], [null, true]);
+  const [id, pack] = [...world.packs.stored][0]!;
+  world.packs.stored.clear();
+  await assert.rejects(readAll(log), { code: 'CORRUPT' });
+  world.packs.stored.set(id, pack);
+  assert.equal((await readAll(log)).length, 1);
+});
+
+test('commands that are held go on in their order, or are refused as not executed', async (context) => {
+  const world = new PackedLogs(context, 1024);
+  const throttle = new Throttle(() => null);
+  const events: string[] = [];
+  throttle.measured(100, 100);
+  for (const [name, timeoutMillis] of Object.entries({ a: 900, b: 10, c: 900, d: 900 })) {
+    const refuse = ({ outcome }: ScriptoriumError): void => void events.push(`${name} ${outcome}`);
+    throttle.hold({ bytes: 60, timeoutMillis, release: () => events.push(name), refuse });
+  }
+  await world.pass(20);
+  throttle.measured(0, 100);
+  assert.deepEqual([events, throttle.passes(1)], [['b not-executed', 'a', 'c'], false]);
+  throttle.lift();
+  assert.deepEqual([events.at(-1), throttle.passes(1)], ['d', true]);
+});

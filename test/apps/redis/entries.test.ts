@@ -1,0 +1,50 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import {
+  capabilitiesEntry,
+  ReplicationJoiner,
+  replicationEntries,
+} from '../../../src/apps/redis/replication/entries.ts';
+import { MAX_ENTRY_BYTES } from '../../../src/core/limits.ts';
+
+const patterned = (length: number, seed: number): Buffer => Buffer.alloc(length, `${seed} abcdefg`);
+
+test('entries have the bytes that docs/guides/redis-engine.md describes', () => {
+  assert.equal(capabilitiesEntry('redis=7.0').toString('hex'), '0172656469733d372e30');
+  assert.deepEqual(replicationEntries([Buffer.from('ab'), Buffer.from('c')]), [Buffer.from('03616263', 'hex')]);
+  const shapes = replicationEntries([Buffer.alloc(MAX_ENTRY_BYTES)]).map((entry) => [entry[0], entry.length]);
+  assert.deepEqual(shapes, [
+    [2, MAX_ENTRY_BYTES],
+    [3, 2],
+  ]);
+  assert.deepEqual(replicationEntries([]), []);
+});
+
+test('effects of any size come out whole, and only with their last entry', () => {
+  const length = fc.oneof(
+    fc.integer({ min: 1, max: 100 }),
+    fc.integer({ min: MAX_ENTRY_BYTES - 3, max: MAX_ENTRY_BYTES + 1 }),
+  );
+  const property = fc.property(fc.array(length, { minLength: 1, maxLength: 5 }), (lengths) => {
+    const effects = lengths.map(patterned);
+    const entries = replicationEntries(effects);
+    const joiner = new ReplicationJoiner();
+    const given = entries.map((entry) => Buffer.concat(joiner.add(entry)));
+    assert.ok(entries.every((entry) => entry.length <= MAX_ENTRY_BYTES));
+    assert.ok(given.slice(0, -1).every(({ length }) => length === 0));
+    assert.ok(given.at(-1)!.equals(Buffer.concat(effects)));
+  });
+  fc.assert(property, { numRuns: 40 });
+});
+
+test('effects that a leader has left unfinished are dropped when the next one begins', () => {
+  const joiner = new ReplicationJoiner();
+  joiner.enter(1);
+  joiner.add(replicationEntries([Buffer.alloc(2 * MAX_ENTRY_BYTES)])[0]!);
+  joiner.enter(1);
+  assert.equal(joiner.isWhole, false);
+  joiner.enter(2);
+  assert.equal(joiner.isWhole, true);
+  assert.equal(Buffer.concat(joiner.add(replicationEntries([Buffer.from('new')])[0]!)).toString(), 'new');
+});

@@ -1,0 +1,79 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { ConsumerWatch } from '../../../src/apps/redis/exactness/consumer-watch.ts';
+import { EffectScan } from '../../../src/apps/redis/exactness/effect-scan.ts';
+import { policyFor } from '../../../src/apps/redis/exactness/policy.ts';
+import { explainRefusals } from '../../../src/apps/redis/exactness/refusal-reasons.ts';
+import { Rewriter } from '../../../src/apps/redis/exactness/rewriter.ts';
+import { SuspectKeys } from '../../../src/apps/redis/exactness/suspect-keys.ts';
+import { EXACT, GUARDED, namesIn, REFUSED } from '../../../src/apps/redis/exactness/table.ts';
+import { command } from '../../../src/apps/resp/encode-command.ts';
+import { ROOT } from '../../harness/root.ts';
+
+test('the reference shows the table of write commands', () => {
+  type Row = (typeof EXACT)[number];
+  const names = (row: Row): string =>
+    namesIn(row)
+      .map((name) => `\`${name.replace('|', ' ').toUpperCase()}\``)
+      .join(', ');
+  const line = (row: Row, ...cells: readonly string[]): string =>
+    `| ${[row.since.redis ?? '–', row.since.valkey ?? '–', names(row), ...cells].join(' | ')} |`;
+  const servers = ({ since: { redis, valkey } }: Row): string =>
+    [redis && `Redis ${redis}`, valkey && `Valkey ${valkey}`].filter(Boolean).join(', ');
+  const page = readFileSync(join(ROOT, 'docs', 'reference', 'redis-commands.md'), 'utf8').replaceAll(/\n? +/g, ' ');
+  assert.deepEqual(page.match(/^(?:\| [\d–]|- From ).*$/gm), [
+    ...REFUSED.map((row) => line(row, row.reason)),
+    ...GUARDED.map((row) => line(row, row.defect, row.guard)),
+    ...EXACT.map((row) => `- From ${servers(row)}: ${names(row)}`),
+  ]);
+});
+
+test('a write command is refused unless the table knows it for this server, or the operator allows it', () => {
+  const writes = ['set', 'vadd', 'json.set', 'delifeq', 'xackdel'];
+  const refused = (capabilities: string, ...allowed: string[]): string[] => [
+    ...policyFor(capabilities, writes, allowed).refused.keys(),
+  ];
+  assert.deepEqual(refused('redis=8.8'), ['delifeq', 'json.set', 'vadd']);
+  assert.deepEqual(refused('redis=8.0', 'VADD', 'json.set'), ['delifeq', 'xackdel']);
+  assert.deepEqual(refused('redis=7.2 valkey=9.1'), ['json.set', 'vadd', 'xackdel']);
+});
+
+test('a refusal gets its reason, and a value that resembles one stays as it is, wherever the replies are cut', () => {
+  const refusal = "-NOPERM User default has no permissions to run the 'VADD' command\r\n";
+  const before = `*2\r\n$-1\r\n$${refusal.length + 2}\r\n\r\n${refusal}\r\n=${refusal.length}\r\n${refusal}\r\n:-1\r\n`;
+  for (let cut = 0; cut <= before.length; cut++) {
+    const explain = explainRefusals(new Map([['vadd', 'it is inexact']]));
+    const chunks = [before.slice(0, cut), `${before.slice(cut)}${refusal}+OK\r\n`];
+    const given = chunks.map((chunk) => explain(Buffer.from(chunk))).join('');
+    assert.equal(given.slice(0, before.length), before);
+    assert.match(given.slice(before.length), /^-NOPERM .* because it is inexact; .*--engine-allow vadd\r\n\+OK\r\n$/);
+  }
+});
+
+test('effects are rewritten wherever they are cut, but not values that resemble them', () => {
+  const duplicate = command('xAdD', 'orders', 'IDMP', 'shop', '1', '*', 'item', 'tea');
+  const kept = Buffer.concat([command('SET', 'key', duplicate), command('XADD', 'idmp', '1-1', 'idmp', '*')]);
+  const effects = Buffer.concat([duplicate, kept, duplicate]);
+  const rewriter = new Rewriter(new Set(['idempotent-add']));
+  for (let cut = 0; cut < effects.length; cut++)
+    assert.deepEqual(Buffer.concat(rewriter.rewrite([effects.subarray(0, cut), effects.subarray(cut)])), kept);
+});
+
+test('a stream whose new consumer is not replicated yet is named, so that checks leave it out', () => {
+  const consumers = new ConsumerWatch();
+  consumers.watch()(command('XREADGROUP', 'GROUP', 'all', 'ann', 'STREAMS', 'jobs', 'mails', '>', '>'));
+  assert.deepEqual(consumers.streams, ['jobs', 'mails']);
+});
+
+test('an inexact value is followed if it is renamed just before it is mended, but not afterwards', () => {
+  const keys = new SuspectKeys(new Set(['sort']));
+  const see = (line: string): void => keys.see(new EffectScan(SuspectKeys.NAMES).find(command(...line.split(' ')))[0]!);
+  see('SORT ids BY weight:* STORE new');
+  keys.take();
+  see('RENAME new ranking');
+  keys.mended();
+  see('COPY new other');
+  assert.deepEqual(keys.differing, ['ranking']);
+});

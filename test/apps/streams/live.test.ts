@@ -1,0 +1,100 @@
+/** Readers that wait. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { stream } from '@durable-streams/client';
+import { ANYBODY } from '../../../src/apps/streams/http/access.ts';
+import type { Exchange, Handler } from '../../../src/apps/streams/http/exchange.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
+import { localStreams, TEXT } from './local-streams.ts';
+
+/** A reader of events without a socket, which takes what it is given only while `isFlowing`. */
+function listen(handler: Handler, name: string, isFlowing = true) {
+  const written: (Uint8Array | string)[] = [];
+  const exchange: Exchange = {
+    ...{ scheme: 'http', method: 'GET', path: `/v1/stream/${name}`, query: 'offset=-1&live=sse' },
+    ...{ body: Buffer.alloc(0), caller: ANYBODY, isAborted: false, onAbort: null, onDrain: null },
+    header: () => undefined,
+    respond: (status) => assert.fail(`status ${status}`),
+    begin: () => {},
+    write: (chunk) => written.push(chunk) > 0 && reader.isFlowing,
+    end: () => {},
+  };
+  const text = (): string => written.join('');
+  const data = (): string => [...text().matchAll(/^event: data\ndata:(.*)$/gm)].map((match) => match[1]).join('');
+  const reader = { isFlowing, written, exchange, text, data, ended: handler.handle(exchange) };
+  return reader;
+}
+
+const reach = (readers: readonly { written: unknown[] }[], count: number) =>
+  until(`${count} writes`, () => (readers.every(({ written }) => written.length >= count) ? true : undefined));
+
+test('5,000 readers share each read and its encoding, and a stalled one catches up by itself', async (context) => {
+  const { local, handler, ask } = await localStreams(context);
+  await ask('PUT', 's', TEXT);
+  const readers = Array.from({ length: 5000 }, () => listen(handler, 's'));
+  const stalled = listen(handler, 's', false);
+  await reach([...readers, stalled], 1);
+  const before = local.asked;
+  for (let count = 0; count < 10; count++) await ask('POST', 's', TEXT, `${count}`);
+  await ask('POST', 's', { 'stream-closed': 'true' });
+  await Promise.all(readers.map(({ ended }) => ended));
+  assert.ok(local.asked - before < 100, `${local.asked - before} queries`);
+  for (const reader of readers) assert.equal(reader.data(), '0123456789');
+  assert.equal(new Set(readers.map(({ written }) => written[1])).size, 1);
+  assert.equal(stalled.written.length, 1);
+  stalled.isFlowing = true;
+  stalled.exchange.onDrain?.();
+  await stalled.ended;
+  assert.equal(stalled.data(), '0123456789');
+});
+
+test('events end with an error, not with a gap, if the log is trimmed or replaced under its reader', async (context) => {
+  const { local, handler, ask } = await localStreams(context);
+  for (const name of ['trimmed', 'replaced']) await ask('PUT', name, TEXT, 'a');
+  const readers = [listen(handler, 'trimmed', false), listen(handler, 'replaced', false)];
+  await reach(readers, 1);
+  await ask('DELETE', 'replaced');
+  await ask('PUT', 'replaced', TEXT, 'x');
+  for (const name of ['trimmed', 'replaced']) for (const body of 'bc') await ask('POST', name, TEXT, body);
+  await local.logs.log('trimmed').truncatePrefix(2);
+  for (const { exchange } of readers) exchange.onDrain?.();
+  await Promise.all(readers.map(({ ended }) => ended));
+  const endings = readers.map(({ data, text }) => [data(), /^: (\d+)/m.exec(text())?.[1]]);
+  assert.deepEqual(endings, [
+    ['a', '410'],
+    ['a', '404'],
+  ]);
+});
+
+test('the stock client reads leading spaces from events', async (context) => {
+  const { url, ask } = await localStreams(context);
+  await ask('PUT', 's', TEXT, 'The');
+  const words = [' log', '  is\n', ' durable.'];
+  let text = '';
+  for await (const piece of (await stream({ url: url('s'), live: 'sse' })).textStream()) {
+    text += piece;
+    if (piece === '' || text.endsWith('.')) continue;
+    const word = words.shift();
+    await ask('POST', 's', { ...TEXT, 'stream-closed': String(words.length === 0) }, word);
+  }
+  assert.equal(text, 'The log  is\n durable.');
+});
+
+test('an EventSource that reconnects goes on after its last event', async (context) => {
+  const { ask } = await localStreams(context);
+  const { offset } = await ask('PUT', 's', TEXT, 'seen');
+  const last = await ask('POST', 's', { ...TEXT, 'stream-closed': 'true' }, 'unseen');
+  const { text } = await ask('GET', 's?offset=-1&live=sse', { 'last-event-id': offset });
+  assert.ok(text.startsWith(`event: data\ndata:unseen\nid:${last.offset}\n\n`), text);
+});
+
+test('a port that stops ends the events, and answers the long polls', async (context) => {
+  const { handler, ask } = await localStreams(context);
+  await ask('PUT', 's', TEXT);
+  const poll = ask('GET', 's?offset=now&live=long-poll&timeout=60');
+  const reader = listen(handler, 's');
+  await reach([reader], 1);
+  handler.close();
+  await reader.ended;
+  assert.equal((await poll).status, 204);
+});

@@ -1,0 +1,133 @@
+/** `checkMachine` passes a sound state machine, and names each kind of fault with its shortest sequence. */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import { type CheckOptions, checkMachine, MachineCheckError } from '../../../src/testing.ts';
+import { writeModules } from '../../node/machine/modules.ts';
+import shop from './machines/shop-1.ts';
+
+const moduleOf = (context: TestContext, text: string): URL =>
+  pathToFileURL(join(writeModules(context, { 'machine.ts': text }), 'machine.ts'));
+
+/** A machine with the commands `open` and `act`. `act` runs `body` once it is open; the query `peek` runs `peek`. */
+const typed = ({ top = '', body = '', peek = '' }): string => `
+  import { defineMachine, Refusal } from 'scriptorium/machine'; ${top}
+  export default defineMachine({ name: 'faulty', state: () => ({ isOpen: false, value: 0 }),
+    timers: (command) => ({ later: command((state) => { state.value = performance.now(); }) }),
+    commands: (command) => ({
+      open: command((state) => { state.isOpen = true; }),
+      act: command((state, _, context) => { if (!state.isOpen) throw new Refusal('SHUT'); ${body} }),
+    }),
+    queries: (query) => ({ peek: query((state) => { ${peek} }) }),
+  });`;
+
+/** A counter of bytes that runs `body` on the command `b`, and saves itself by `saved`. */
+const bytes = ({ body = '', saved = 'count' }): string => `
+  export default () => { let count = 0; const text = (value) => Buffer.from(String(value));
+    return { apply(command) { count++; if (command[0] === 98) { ${body} } }, read: () => text(count),
+      snapshot: () => [text(${saved})], restore([piece]) { count = Number(Buffer.from(piece)); } }; };`;
+const BYTE_INPUTS = { commands: ['a', 'b'], queries: [''] };
+
+async function failureOf(context: TestContext, text: string, options?: CheckOptions): Promise<MachineCheckError> {
+  const failure = await checkMachine(moduleOf(context, text), options).catch((error: unknown) => error);
+  assert.ok(failure instanceof MachineCheckError, `no fault was found: ${failure}`);
+  return failure;
+}
+
+const [OPEN, ACT, PEEK, RESTART] = ['commands.open()', 'commands.act()', 'queries.peek()', 'restart from a snapshot'];
+const FAULTS = [
+  {
+    name: 'a counter in the module',
+    text: typed({ top: 'let next = 0;', body: 'state.value = ++next;' }),
+    kind: 'module-state',
+    steps: [OPEN, ACT, RESTART, ACT],
+  },
+  {
+    name: 'a query that leaves a trace',
+    text: typed({ top: 'let seen = false;', body: 'return seen;', peek: 'seen = true;' }),
+    kind: 'query-changes-state',
+    length: 3,
+  },
+  {
+    name: 'a query that writes to the state',
+    text: typed({ peek: 'state.value++;' }),
+    kind: 'query-changes-state',
+    steps: [PEEK],
+  },
+  {
+    name: "the host's clock in a timer",
+    text: typed({ body: "context.after(5000, 'later');" }),
+    kind: 'nondeterministic',
+    length: 3,
+    message: /performance\.now\(\)/,
+  },
+  {
+    name: 'an instance of a class in the state',
+    text: typed({ top: 'class Price {}', body: 'state.value = new Price();' }),
+    kind: 'snapshot',
+    steps: [OPEN, ACT],
+    message: /Price.*machine\.ts:7/,
+  },
+  {
+    name: 'the clock in a machine of bytes',
+    text: bytes({ body: 'return text(new Date().getUTCFullYear());' }),
+    kind: 'nondeterministic',
+    steps: ["apply('b')"],
+  },
+  {
+    name: 'chance in a machine of bytes',
+    text: bytes({ body: 'count += Math.random();' }),
+    kind: 'nondeterministic',
+    steps: ["apply('b')", "read('')"],
+  },
+  {
+    name: 'a snapshot that loses a part',
+    text: bytes({ body: 'count += 0.5;', saved: 'Math.floor(count)' }),
+    kind: 'snapshot',
+    steps: ["apply('b')", "read('')"],
+  },
+];
+
+for (const { name, text, kind, steps, length = steps?.length, message = /seed 1/ } of FAULTS)
+  test(`finds ${name}`, async (context) => {
+    const failure = await failureOf(context, text, text.includes('defineMachine') ? {} : BYTE_INPUTS);
+    assert.deepEqual([failure.kind, failure.steps.length], [kind, length], failure.message);
+    if (steps !== undefined) assert.deepEqual(failure.steps, steps);
+    assert.match(failure.message, message);
+  });
+
+test('passes a sound machine with inputs from its schemas, which meet', async () => {
+  const { calls, snapshots } = await checkMachine(shop, { runs: 2 });
+  const { returned, refused, ...others } = calls['commands.hold']!;
+  assert.ok(returned > 3 && refused > 0, 'seats are held, taken, and free again when their timers have fired');
+  assert.deepEqual([others, snapshots], [{ invalid: 0, failed: 0 }, true]);
+});
+
+test('inputs for a name that the machine lacks are refused, by the compiler too', async () => {
+  const commands = { hodl: [{ seat: 'A1', millis: 1 }] };
+  // @ts-expect-error: there is no such command
+  await assert.rejects(checkMachine(shop, { commands }), /commands\.hodl: the machine has no such name/);
+});
+
+test('the seed decides the steps', async (context) => {
+  const module = moduleOf(context, bytes({}));
+  const check = (seed: number) => checkMachine(module, { ...BYTE_INPUTS, seed });
+  const [one, again, other] = await Promise.all([check(7), check(7), check(8)]);
+  assert.deepEqual(one, again);
+  assert.notDeepEqual(one, other);
+});
+
+test('does not pass what it could not run', async (context) => {
+  const refused = await failureOf(context, typed({}), { commands: { open: [] }, runs: 1 });
+  assert.equal(refused.kind, 'untested');
+  assert.match(refused.message, /all inputs were refused.*commands\.act\(\) is refused with SHUT/s);
+
+  const picky = typed({}).replace(
+    'act: command(',
+    "act: command({ '~standard': { validate: () => ({ issues: [{ message: 'never' }] }) } }, ",
+  );
+  await assert.rejects(checkMachine(moduleOf(context, picky)), /commands\.act: its schema offers no JSON Schema/);
+  const invalid = await failureOf(context, picky, { commands: { act: ({ integer }) => integer(1, 3) }, runs: 1 });
+  assert.match(invalid.message, /no input has reached the handler of commands\.act/);
+});

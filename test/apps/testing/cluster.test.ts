@@ -1,0 +1,78 @@
+/** `testCluster` with imported definitions and with URLs. */
+import assert from 'node:assert/strict';
+import { readdirSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import { testCluster } from '../../../src/testing.ts';
+import { writeModules } from '../../node/machine/modules.ts';
+import metronome from './machines/metronome.ts';
+import restless from './machines/restless.ts';
+import { shop } from './machines/shop.ts';
+
+const YEAR_MILLIS = 365 * 86_400_000;
+const inThisFile = shop(1);
+
+test('timers fire at their due times, to the millisecond, over years and failovers', async (context) => {
+  const cluster = await testCluster(metronome);
+  context.after(cluster.close);
+  const { commands, queries } = cluster.client;
+  const start = cluster.clock.now;
+  const years = async () => (await queries.ticks()).map((millis) => (millis - start) / YEAR_MILLIS);
+  await commands.tick(YEAR_MILLIS);
+  await cluster.clock.advance(YEAR_MILLIS - 1);
+  assert.deepEqual(await years(), [0]);
+  await cluster.clock.advance(1);
+  assert.deepEqual(await years(), [0, 1]);
+  await cluster.killLeader();
+  await cluster.clock.advance(3.5 * YEAR_MILLIS);
+  assert.deepEqual(await years(), [0, 1, 2, 3, 4]);
+  assert.equal(cluster.clock.now, start + 4.5 * YEAR_MILLIS);
+  await assert.rejects(cluster.clock.advance(-1), { code: 'BAD_OPTION' });
+  // @ts-expect-error: the type of the input is inferred from the definition
+  await assert.rejects(commands.tick('soon'), { code: 'INVALID_INPUT' });
+});
+
+test('an advance runs a chain of timers without delays to its end, or says that it has none', async (context) => {
+  const cluster = await testCluster(restless);
+  context.after(cluster.close);
+  await cluster.client.commands.step(20);
+  await cluster.clock.advance(1);
+  assert.equal(await cluster.client.queries.steps(), 21);
+  await cluster.client.commands.step(Number.MAX_SAFE_INTEGER);
+  await assert.rejects(cluster.clock.advance(1), { code: 'STATE_MACHINE_FAILED', message: /without delay/ });
+});
+
+test('a state machine of bytes sees the clock and gets no other command; nothing is left', async (context) => {
+  const directory = writeModules(context, {
+    'echo.ts': `export default (step: number) => { let count: number = 0;
+      return { apply: (_, entry) => Buffer.from((count += step) + ' ' + entry.timestampMillis), read: (query) => query }; };`,
+  });
+  const before = tmpdir();
+  context.after(() => Object.assign(process.env, { TMPDIR: before }));
+  Object.assign(process.env, { TMPDIR: directory });
+  const cluster = await testCluster(pathToFileURL(join(directory, 'echo.ts')), { machineOptions: 10 });
+  context.after(cluster.close);
+  await cluster.clock.advance(YEAR_MILLIS);
+  const { result } = await cluster.service.propose(new Uint8Array(0));
+  assert.equal(Buffer.from(result).toString(), `10 ${cluster.clock.now}`);
+  assert.equal(readdirSync(directory).length, 2);
+  const interrupted = assert.rejects(cluster.killLeader(), { code: 'CLOSED' });
+  await cluster[Symbol.asyncDispose]();
+  await interrupted;
+  assert.deepEqual(readdirSync(directory), ['echo.ts']);
+});
+
+test('a machine that workers cannot find is refused', async (context) => {
+  await assert.rejects(testCluster(inThisFile), /cluster\.test\.js has no default export/);
+  await assert.rejects(testCluster(shop(1)), /not made by defineMachine while a module was loaded/);
+  await assert.rejects(testCluster('./shop.ts' as never), /give the URL of its module/);
+  const directory = writeModules(context, {
+    'two.mjs': `import { shop } from '${new URL('./machines/shop.js', import.meta.url)}';
+      export const next = shop(2);
+      export default shop(1);`,
+  });
+  const { next } = await import(join(directory, 'two.mjs'));
+  await assert.rejects(testCluster(next), /two\.mjs makes 2 state machines/);
+});

@@ -1,0 +1,53 @@
+/** What a test can do to its cluster: failovers, restarts and deploys. */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import { Client } from '../../../src/node/client/client.ts';
+import { testCluster } from '../../../src/testing.ts';
+import { writeModules } from '../../node/machine/modules.ts';
+import first from './machines/shop-1.ts';
+import second from './machines/shop-2.ts';
+import broken from './machines/shop-2-broken.ts';
+
+test('state and timers last through failovers, a restart and deploys', async (context) => {
+  const cluster = await testCluster(first);
+  context.after(cluster.close);
+  const { commands, queries } = cluster.client;
+  const observer = await Client.connect({ workers: cluster.workers });
+  context.after(() => observer.close());
+  const leader = async (): Promise<string | undefined> => {
+    await observer.read(Uint8Array.of(202));
+    return (await observer.status()).leader?.address;
+  };
+
+  for (const seat of ['A1', 'A2', 'A3']) {
+    const before = await leader();
+    await Promise.all([commands.hold({ seat, millis: 1000 }), cluster.killLeader()]);
+    assert.notEqual(await leader(), before);
+    await cluster.clock.advance(100);
+  }
+  await cluster.restart();
+  assert.deepEqual(await queries.held(), ['A1', 'A2', 'A3']);
+
+  await assert.rejects(cluster.deploy(broken), { code: 'CHANGE_REFUSED', message: /no way from here/ });
+  assert.equal(await queries.version(), 1);
+  const next = await cluster.deploy(second);
+  assert.equal(await next.queries.version(), 2);
+  await cluster.restart();
+  await cluster.clock.advance(800);
+  assert.deepEqual(await next.queries.held(), ['A3', 'Z9']);
+});
+
+test('with `realTime`, a timer fires by itself', async (context) => {
+  const cluster = await testCluster(first, { realTime: true });
+  context.after(cluster.close);
+  await cluster.client.commands.hold({ seat: 'A1', millis: 50 });
+  for await (const held of cluster.client.watch.held()) if (held.length === 0) break;
+});
+
+test('a module that cannot be loaded fails the start', async (context) => {
+  const directory = writeModules(context, { 'bad.ts': "export default () => { throw new Error('no state'); };" });
+  const starting = testCluster(pathToFileURL(join(directory, 'bad.ts')));
+  await assert.rejects(starting, { code: 'STATE_MACHINE_FAILED', message: /no state/ });
+});

@@ -1,0 +1,38 @@
+/** Inputs that are drawn from a JSON Schema pass the schema that it was made of, and are few. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { z } from 'zod';
+import { chanceOf } from '../../../src/apps/testing/check/chance.ts';
+import { drawFrom, type JsonSchema } from '../../../src/apps/testing/check/from-schema.ts';
+
+const Tree: z.ZodType = z.object({ children: z.array(z.lazy(() => Tree)) });
+const SCALARS = [
+  z.string().min(8),
+  z.string().regex(/^[A-Z]\d+$/),
+  z.email(),
+  z.uuid(),
+  z.url(),
+  z.iso.datetime(),
+  z.int().min(5000).max(6000),
+  z.number().gt(0).lt(0.1),
+  z.int().multipleOf(7).positive(),
+  z.enum(['in', 'out']).nullable(),
+];
+const CONTAINERS = [
+  Tree,
+  z.tuple([z.string(), z.int()]),
+  z.record(z.string(), z.boolean()),
+  z.array(z.int()).min(2).max(3),
+  z.discriminatedUnion('kind', [z.object({ kind: z.literal(1) }), z.object({ kind: z.literal(2), note: z.string() })]),
+  z.intersection(z.object({ left: z.int() }), z.object({ right: z.int().optional() })),
+];
+
+test('drawn inputs are valid, and scalars come from small pools', () => {
+  const chance = chanceOf(1);
+  for (const schema of [...SCALARS, ...CONTAINERS]) {
+    const json = schema['~standard'].jsonSchema.input({ target: 'draft-2020-12' }) as JsonSchema;
+    const drawn = Array.from({ length: 100 }, () => drawFrom(json, chance));
+    for (const value of drawn) assert.ok(schema.safeParse(value).success, JSON.stringify([value, json]));
+    if (SCALARS.includes(schema as never)) assert.ok(new Set(drawn).size <= 10);
+  }
+});

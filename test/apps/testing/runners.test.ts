@@ -1,0 +1,66 @@
+/** A user's project in TypeScript, under node:test and under vitest. Each run must end by itself, and print no log. */
+import assert from 'node:assert/strict';
+import { execFile } from 'node:child_process';
+import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { promisify } from 'node:util';
+import { ROOT } from '../../harness/root.ts';
+import { writeModules } from '../../node/machine/modules.ts';
+
+const testFile = (runner: string, head: string): string => `
+  import assert from 'node:assert/strict';
+  import { test } from '${runner}';
+  import { checkMachine, testCluster } from 'scriptorium/testing';
+  ${head}
+  test('cluster', { timeout: 60_000 }, async () => {
+    const cluster = await testCluster(machine);
+    try {
+      await cluster.client.commands.tick(1000);
+      await cluster.killLeader();
+      await cluster.clock.advance(2000);
+      assert.equal((await cluster.client.queries.ticks()).length, 3);
+    } finally {
+      await cluster.close();
+    }
+  });
+  test('check', { timeout: 60_000 }, () => checkMachine(machine, { runs: 1 }));`;
+
+const IMPORTED = "import machine from './metronome.ts';";
+
+/** Resolves with what the runner has printed. */
+async function run(context: TestContext, files: Record<string, string>, ...args: string[]): Promise<string> {
+  const cwd = writeModules(context, {
+    'package.json': '{ "type": "module" }',
+    'metronome.ts': readFileSync(join(ROOT, 'test/apps/testing/machines/metronome.ts'), 'utf8'),
+    ...files,
+  });
+  for (const folder of ['node_modules', 'temporary']) mkdirSync(join(cwd, folder));
+  // A copy, as if it were installed: vitest would compile a linked package as a part of the project.
+  const installed = join(cwd, 'node_modules/scriptorium');
+  for (const name of ['package.json', 'dist/src']) cpSync(join(ROOT, name), join(installed, name), { recursive: true });
+  for (const name of ['node_modules', 'build']) symlinkSync(join(ROOT, name), join(installed, name));
+  for (const name of ['zod', 'vitest']) symlinkSync(join(ROOT, 'node_modules', name), join(cwd, 'node_modules', name));
+  const env = { ...process.env, NODE_TEST_CONTEXT: undefined, NO_COLOR: '1', TMPDIR: join(cwd, 'temporary') };
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, args, { cwd, env, timeout: 120_000 });
+  assert.doesNotMatch(readdirSync(env.TMPDIR).join(), /scriptorium/);
+  assert.doesNotMatch(stdout + stderr, /"level"/);
+  return stdout;
+}
+
+test('node:test, with the URL of a module in TypeScript', async (context) => {
+  const files = { 'a.test.js': testFile('node:test', "const machine = new URL('./metronome.ts', import.meta.url);") };
+  assert.match(await run(context, files, '--test', 'a.test.js'), /pass 2/);
+});
+
+const skip = !Reflect.get(process.features, 'typescript') && 'this Node.js does not strip types';
+test('node:test, with the imported definition', { skip }, async (context) => {
+  assert.match(await run(context, { 'a.test.ts': testFile('node:test', IMPORTED) }, '--test', 'a.test.ts'), /pass 2/);
+});
+
+for (const pool of ['forks', 'threads'])
+  test(`vitest, with the imported definition, two files at once in ${pool}`, async (context) => {
+    const files = { 'a.test.ts': testFile('vitest', IMPORTED), 'b.test.ts': testFile('vitest', IMPORTED) };
+    const args = ['node_modules/vitest/vitest.mjs', 'run', '--maxWorkers=2', `--pool=${pool}`];
+    assert.match(await run(context, files, ...args), /Tests +4 passed/);
+  });

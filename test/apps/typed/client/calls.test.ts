@@ -1,0 +1,137 @@
+/** Commands and queries through a typed client. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import createNamedLogs from '../../../../src/apps/logs/state/machine.ts';
+import { isRefusal } from '../../../../src/apps/typed/format/refusal.ts';
+import { isScriptoriumError, type ScriptoriumError } from '../../../../src/base/errors.ts';
+import { localShop } from './local-shop.ts';
+
+const NOT_SENT = { code: 'DEADLINE_BEFORE_SEND', outcome: 'not-executed' };
+
+/** Holds back the next answer until the result is called. */
+function holdNext(network: ReturnType<typeof localShop>['network']): () => void {
+  let release!: () => void;
+  const held = new Promise<void>((resolve) => {
+    release = resolve;
+  });
+  network.deliver = () => {
+    network.deliver = () => {};
+    return held;
+  };
+  return release;
+}
+
+test('calls that wait together are one entry, each has its own outcome, and invalid input is not in it', async () => {
+  const { commands, queries, log } = localShop();
+  const [held, taken, invalid, failed, ticked] = await Promise.all(
+    [
+      commands.hold({ seat: 'A1', user: 'ann' }),
+      commands.hold({ seat: 'A1', user: 'bob' }),
+      // @ts-expect-error: a seat is a string
+      commands.hold({ seat: 1, user: 'mallory' }),
+      commands.fail(),
+      commands.tick(),
+    ].map((call) => call.catch((error: unknown) => error)),
+  );
+  assert.deepEqual([held, ticked], [{ at: new Date(1000) }, 1]);
+  assert.ok(isRefusal(taken, 'FULL'));
+  assert.deepEqual([taken.data, isScriptoriumError(taken)], [{ by: 'ann' }, false]);
+  const { code, outcome, issues } = invalid as ScriptoriumError;
+  assert.deepEqual([code, outcome, issues?.map(({ path }) => path)], ['INVALID_INPUT', 'not-executed', [['seat']]]);
+  assert.throws(() => assert.fail(failed as Error), {
+    code: 'COMMAND_FAILED',
+    outcome: 'not-executed',
+    message: /a bug/,
+  });
+  assert.equal(log.length, 1);
+  assert.ok(!Buffer.concat(log).includes('mallory'));
+  assert.equal(await queries.holder('A1'), 'ann');
+});
+
+test('mistakes do not compile, and in JavaScript they reject and log nothing', async () => {
+  const { commands, queries, watch, log } = localShop();
+  const [invalid, bad] = [{ code: 'INVALID_INPUT' }, { code: 'BAD_OPTION' }];
+  // @ts-expect-error: the input is missing
+  await assert.rejects(commands.note(), invalid);
+  // @ts-expect-error: it takes no input, and options come second
+  await assert.rejects(commands.tick({ idempotencyKey: 'k' }), invalid);
+  // @ts-expect-error: a function is not plain data
+  await assert.rejects(commands.note(test), invalid);
+  // @ts-expect-error: no such command
+  await assert.rejects(commands.count(), bad);
+  // @ts-expect-error: no such option
+  await assert.rejects(commands.tick(undefined, { key: 'k' }), bad);
+  // @ts-expect-error: a seat is a string
+  await assert.rejects(queries.holder(1), invalid);
+  // @ts-expect-error: a command cannot be watched
+  await assert.rejects(watch.tick().next(), bad);
+  for (const idempotencyKey of ['', '\ud800', 'é'.repeat(128)])
+    await assert.rejects(commands.tick(undefined, { idempotencyKey }), bad);
+  await assert.rejects(commands.note('x'.repeat(2 ** 20)), { code: 'TOO_LARGE', outcome: 'not-executed' });
+  assert.deepEqual(log, []);
+  // @ts-expect-error: the result is a number
+  const count: string = await queries.count();
+  assert.equal(count, 0);
+  assert.equal(await Promise.resolve(commands), commands);
+});
+
+test('a command without input is checked once', async () => {
+  const { commands, counts } = localShop();
+  for (const count of [1, 2, 3]) assert.equal(await commands.tick(), count);
+  assert.equal(counts.checks, 1);
+});
+
+test('a key makes a call take effect once, also from another client', async () => {
+  const { commands, connect } = localShop();
+  assert.equal(await commands.note('a', { idempotencyKey: 'k' }), 1);
+  assert.equal(await connect().commands.note('a', { idempotencyKey: 'k' }), 1);
+  await assert.rejects(commands.note('b', { idempotencyKey: 'k' }), { code: 'BAD_OPTION', outcome: 'not-executed' });
+});
+
+test('commands keep their order when their checks overtake each other', async () => {
+  const { commands, queries, network } = localShop();
+  const release = holdNext(network);
+  const notes = Array.from({ length: 1000 }, (_, at) => String(at));
+  const calls = notes.map((note, at) => commands.note(note, { deadlineMillis: 60_000 + Math.floor(at / 400) }));
+  await new Promise(setImmediate);
+  release();
+  await Promise.all(calls);
+  assert.deepEqual(await queries.notes(), notes);
+});
+
+test('a call that ends while it waits for a check is never sent, and holds up no other', async () => {
+  const { commands, queries, network } = localShop();
+  const release = holdNext(network);
+  const stop = new AbortController();
+  const aborted = assert.rejects(commands.note('aborted', { signal: stop.signal }), NOT_SENT);
+  const late = assert.rejects(commands.note('late', { deadlineMillis: 1 }), NOT_SENT);
+  const kept = commands.note('kept', { deadlineMillis: 60_000 });
+  await late;
+  stop.abort();
+  await Promise.all([aborted, kept]);
+  release();
+  await assert.rejects(commands.note('after', { signal: stop.signal }), NOT_SENT);
+  assert.deepEqual(await queries.notes(), ['kept']);
+});
+
+test('large results do not harm the calls that travel with them', async () => {
+  const { commands, log } = localShop();
+  const failed = assert.rejects(commands.large(5_000_000), { code: 'COMMAND_FAILED', outcome: 'not-executed' });
+  const pairs = Array.from({ length: 10 }, () => Promise.all([commands.large(1_000_000), commands.tick()]));
+  for (const [at, [bytes, count]] of (await Promise.all(pairs)).entries())
+    assert.deepEqual([bytes.length, count], [1_000_000, at + 1]);
+  assert.ok(log.length > 1);
+  await failed;
+});
+
+test('a machine that is not typed is refused, whatever it answers, and gets no command', async () => {
+  const answering = (read: (query: Uint8Array) => Uint8Array) => ({ apply: () => undefined, read });
+  const zeros = [0, 5, 8].map((length) => answering(() => new Uint8Array(length)));
+  for (const machine of [createNamedLogs(), answering((query) => query), ...zeros]) {
+    const { commands, queries, watch, log } = localShop(machine);
+    const refusal = { code: 'BAD_OPTION', outcome: 'not-executed', message: /not made by defineMachine/ };
+    for (const call of [commands.tick, queries.count, () => watch.count().next()])
+      await assert.rejects(call(), refusal);
+    assert.deepEqual(log, []);
+  }
+});

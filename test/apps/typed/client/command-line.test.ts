@@ -1,0 +1,40 @@
+/** `scriptorium call` on a cluster. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createInterface } from 'node:readline';
+import { test } from 'node:test';
+import { machineClient } from '../../../../src/apps/typed/client/machine-client.ts';
+import { run, start } from '../../../cli/program.ts';
+import { LONG, startCluster } from '../../../node/worker/releases.ts';
+import type shop from './shop.ts';
+
+test('`call` runs commands and queries, watches, and tells its failures apart', async (context) => {
+  const cluster = await startCluster(context);
+  const worker = await cluster.start(0, new URL('./shop.js', import.meta.url));
+  const { commands } = machineClient<typeof shop>(worker);
+  await commands.hold({ seat: 'A1', user: 'ann' }, LONG);
+  await commands.tick(undefined, { idempotencyKey: 'k' });
+  const place = ['--workers', worker.address];
+  const call = (...words: string[]) => run('call', ...words, ...place);
+  const [repeated, kinds, refused, invalid, unknown] = await Promise.all([
+    call('tick', '--idempotency-key', 'k'),
+    call('kinds'),
+    call('hold', '{"seat":"A1","user":"bob"}'),
+    call('hold', '{"seat":1}'),
+    call('hodl'),
+  ]);
+  assert.deepEqual([repeated.code, repeated.stdout], [0, '1\n']);
+  const printed = { names: { a: '1' }, pairs: [[1, ['x']]], at: '1970-01-01T00:00:00.000Z', bytes: 'aGk=' };
+  assert.deepEqual(JSON.parse(kinds.stdout), printed);
+  assert.deepEqual([refused.code, refused.stderr], [6, 'scriptorium: refused: FULL {"by":"ann"}\n']);
+  assert.deepEqual([invalid.code, unknown.code], [2, 2]);
+  assert.match(invalid.stderr, /INVALID_INPUT: .*seat: .*user: /);
+  assert.match(unknown.stderr, /no command or query hodl.*commands: .*hold.*queries: .*count/);
+
+  const watching = start('call', 'count', '--watch', ...place);
+  context.after(() => watching.kill());
+  const lines = createInterface({ input: watching.stdout! });
+  assert.deepEqual(await once(lines, 'line'), ['1']);
+  const [line] = await Promise.all([once(lines, 'line'), commands.tick()]);
+  assert.deepEqual(line, ['2']);
+});

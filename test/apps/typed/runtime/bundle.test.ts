@@ -1,0 +1,31 @@
+/** The hash of a typed state machine covers all that its results depend on. */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import { bundleModule } from '../../../../src/node/machine/bundle.ts';
+import { MachineHost } from '../../../../src/node/machine/host.ts';
+import { isTyped } from '../../../../src/node/machine/programs/typed-bundle.ts';
+import { writeModules } from '../../../node/machine/modules.ts';
+
+function moduleWith(context: TestContext, top: string): URL {
+  const source = `import { defineMachine } from 'scriptorium/machine';\n${top}
+    export default defineMachine({ name: 'm', state: () => ({}), commands: () => ({}) });`;
+  return pathToFileURL(join(writeModules(context, { 'm.mjs': source }), 'm.mjs'));
+}
+
+test('errors name lines, so code that has moved to other lines is other code; its directory does not count', async (context) => {
+  const bundleWith = (top: string) => bundleModule(moduleWith(context, top));
+  const [one, elsewhere, moved] = [await bundleWith(''), await bundleWith(''), await bundleWith('\n')];
+  assert.equal(one.hash, elsewhere.hash);
+  assert.notEqual(one.hash, moved.hash);
+  assert.throws(
+    () => isTyped(one.text.replace(/typed runtime \d+/, 'typed runtime 0')),
+    /version 0 of the typed runtime/,
+  );
+});
+
+test('a module that reads the clock while it loads is refused', async (context) => {
+  const module = moduleWith(context, 'export const started = Date.now();');
+  await assert.rejects(MachineHost.start({ module }), { message: /Date\.now\(\).*top level.*\(m\.mjs:2\)/ });
+});

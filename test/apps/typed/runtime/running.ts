@@ -1,0 +1,63 @@
+/** Runs a typed state machine by the byte contract, without a cluster. */
+import { decodeAnswers, encodeOperation, type Operation } from '../../../../src/apps/logs/format/operations.ts';
+import { decodePage, encodeRead } from '../../../../src/apps/logs/format/queries.ts';
+import {
+  decodeOutcomes,
+  encodeCalls,
+  haveAllPassed,
+  OUTCOME,
+  TYPED_COMMAND,
+  TYPED_QUERY,
+} from '../../../../src/apps/typed/format/calls.ts';
+import { decodeValue, encodeValue } from '../../../../src/apps/typed/values/index.ts';
+import type { StateMachine, StateMachineFactory } from '../../../../src/node/machine/contract.ts';
+import { Entry } from '../../../../src/node/machine/entry.ts';
+
+export type Seen = [status: string, value: unknown];
+
+export const bytesOf = (kind: number, name: string, input?: unknown, key = ''): Uint8Array =>
+  encodeCalls(kind, [{ name, key, input: encodeValue(input) }]);
+
+export function seen(answer: Uint8Array | undefined): Seen {
+  const { status, value } = decodeOutcomes(answer!, 1)[0]!;
+  return [Object.keys(OUTCOME)[status]!, decodeValue(value)];
+}
+
+export class Running {
+  readonly machine: StateMachine;
+  nowMillis = 1_000_000;
+  #index = 0;
+
+  constructor(factory: StateMachineFactory, from?: Running) {
+    this.machine = factory(undefined);
+    if (from === undefined) return;
+    this.machine.restore?.(Array.from(from.machine.snapshot?.() ?? [], (piece) => Uint8Array.from(piece)));
+    [this.nowMillis, this.#index] = [from.nowMillis, from.#index];
+  }
+
+  apply(command: Uint8Array): Uint8Array | undefined {
+    return this.machine.apply(command, new Entry(++this.#index, 1, this.nowMillis));
+  }
+
+  call(name: string, input?: unknown, key?: string): Seen {
+    return seen(this.apply(bytesOf(TYPED_COMMAND.calls, name, input, key)));
+  }
+
+  query(name: string, input?: unknown): Seen {
+    return seen(this.machine.read(bytesOf(TYPED_QUERY.query, name, input)));
+  }
+
+  check(name: string, input?: unknown): Seen {
+    const answer = this.machine.read(bytesOf(TYPED_QUERY.check, name, input));
+    return haveAllPassed(answer) ? ['returned', undefined] : seen(answer);
+  }
+
+  operate(operation: Operation): number {
+    return decodeAnswers(this.apply(encodeOperation(operation))!, 1)[0]!.status;
+  }
+
+  records(log: string): string[] {
+    const page = this.machine.read(encodeRead({ log, from: 0, sinceMillis: 0, limit: 100, waitMillis: 0 }));
+    return decodePage(page).records.map(({ bytes }) => Buffer.from(bytes).toString());
+  }
+}

@@ -1,0 +1,93 @@
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import { decodeValue, encodeValue, MalformedValue, Store } from '../../../../src/apps/typed/values/index.ts';
+import { describe, value } from './arbitraries.ts';
+import { SAMPLES } from './samples.ts';
+
+const GOLDEN = new URL('../../../../../test/golden/values-v1.json', import.meta.url);
+const hex = (bytes: Uint8Array) => Buffer.from(bytes).toString('hex');
+const fromHex = (text: string) => Buffer.from(text.replaceAll(' ', ''), 'hex');
+
+test('bytes, digests and a snapshot are those of the golden file', () => {
+  const golden = JSON.parse(readFileSync(GOLDEN, 'utf8'));
+  assert.deepEqual(Object.keys(golden.values), Object.keys(SAMPLES));
+  for (const [name, sample] of Object.entries(SAMPLES)) {
+    assert.deepEqual(
+      { bytes: hex(encodeValue(sample)), digest: new Store(sample).digest() },
+      golden.values[name],
+      name,
+    );
+    assert.equal(describe(decodeValue(fromHex(golden.values[name].bytes))), describe(sample));
+  }
+  assert.deepEqual([...new Store(SAMPLES).snapshot()].map(hex), golden.snapshot);
+  assert.equal(Store.restore(golden.snapshot.map(fromHex)).view(describe), describe(SAMPLES));
+});
+
+test('a value comes back as it was, and shares no memory with its bytes', () => {
+  fc.assert(
+    fc.property(value, (one) => {
+      const bytes = Buffer.from(encodeValue(one));
+      const decoded = decodeValue(bytes);
+      bytes.fill(0xff);
+      assert.equal(describe(decoded), describe(one));
+    }),
+  );
+});
+
+test('damaged bytes are refused, or are the one encoding of another value', () => {
+  const edits = fc.array(fc.tuple(fc.nat(), fc.oneof(fc.nat(16), fc.nat(255))), { minLength: 1, maxLength: 3 });
+  const property = fc.property(value, edits, fc.nat(3), (one, changes, cut) => {
+    const bytes = encodeValue(one).slice(0, cut === 0 ? -1 : undefined);
+    for (const [at, byte] of changes) bytes[1 + (at % bytes.length)] = byte;
+    try {
+      assert.deepEqual(encodeValue(decodeValue(bytes)), bytes);
+    } catch (error) {
+      if (!(error instanceof MalformedValue)) throw error;
+    }
+  });
+  fc.assert(property, { numRuns: 500 });
+});
+
+test('the decoder refuses other spellings, and what would exhaust stack or memory', () => {
+  const cases: [string, RegExp][] = [
+    ['', /ends too early/],
+    ['02 00', /format 2/],
+    ['01 00 00', /follow its end/],
+    ['01 04 8000', /padded/],
+    ['01 04 ffffffff1f', /overlong/],
+    ['01 05 000000000000f03f', /count written as a float/],
+    ['01 05 010000000000f87f', /NaN/],
+    ['01 06 03 eda080', /UTF-8/],
+    ['01 07 02 6100', /needless/],
+    ['01 09 00', /padded bigint/],
+    ['01 0a 000000000000e03f', /no Date/],
+    ['01 0b ffffffff0f', /ends too early/],
+    ['01 0c ffffffff0f', /too many entries/],
+    ['01 0d 02 060161 00 060161 00', /twice/],
+    ['01 0d 02 060161 00 060131 00', /out of order/],
+    ['01 0f 01 0c00', /tag 12/],
+    ['01 0f 01 05 0000000000000080', /-0/],
+    [`01 ${'0c01'.repeat(129)} 00`, /nested/],
+    [`01 0c a0c21e ${'0c00'.repeat(500_000)}`, /too many objects/],
+  ];
+  for (const [bytes, message] of cases) {
+    assert.throws(() => decodeValue(fromHex(bytes)), { name: 'MalformedValue', message });
+  }
+});
+
+test('objects with one high index as key take little memory', () => {
+  const bytes = fromHex(`01 0c 904e ${'0d01 060431303030 00'.repeat(10_000)}`);
+  const before = process.memoryUsage().heapUsed;
+  const decoded = decodeValue(bytes) as object[];
+  assert.ok(process.memoryUsage().heapUsed - before < 40e6);
+  assert.deepEqual(decoded.at(-1), { 1000: undefined });
+});
+
+test('the encoder refuses what the decoder would, even a small value that unfolds without end', () => {
+  let doubled: unknown = [];
+  for (let level = 0; level < 60; level++) doubled = [doubled, doubled];
+  assert.throws(() => encodeValue(doubled), /beyond 500000 objects/);
+  assert.throws(() => encodeValue({ file: new Uint8Array(2 ** 24) }, 'input'), /: input\.file takes the value beyond/);
+});

@@ -1,0 +1,255 @@
+/** Links between nodes with certificates: who gets in, as whom, and what happens when certificates change. */
+import assert from 'node:assert/strict';
+import { X509Certificate } from 'node:crypto';
+import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, before, test } from 'node:test';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { silentLogger } from '../../../src/base/log.ts';
+import { descriptorLimit, reserveDescriptors } from '../../../src/net/descriptor-budget.ts';
+import { LOG_READER } from '../../../src/net/links/permission.ts';
+import { selectTransport } from '../../../src/net/links/transport/select.ts';
+import type { CertifiedName } from '../../../src/net/tls/certified-name.ts';
+import { Credentials } from '../../../src/net/tls/credentials.ts';
+import type { CertificateWithKey } from '../../../src/net/tls/issue.ts';
+import { MESSAGES } from '../../wire/samples.ts';
+import { certified, newAuthority, writeCertificate } from '../tls/certified.ts';
+import { LinkNode, type NodeOptions } from './link-nodes.ts';
+
+let authority: CertificateWithKey;
+const opened: Credentials[] = [];
+const nodes: LinkNode[] = [];
+
+before(async () => {
+  authority = await newAuthority();
+});
+after(async () => {
+  await Promise.all(nodes.map((node) => node.links.close()));
+  for (const credentials of opened) credentials.close();
+});
+
+/** A node with the certificate in `directory`, which by default names it. */
+async function node(
+  role: NodeOptions['role'],
+  key: string,
+  { directory, isOptional = false, ...more }: Partial<NodeOptions> & { directory?: string; isOptional?: boolean } = {},
+): Promise<LinkNode> {
+  const id = more.id ?? `node-${key}`;
+  const place = directory ?? (await certified(authority, { role, id }));
+  if (isOptional) writeFileSync(join(place, 'optional'), '');
+  const credentials = await Credentials.open(place, { ...silentLogger, warn: (...line) => made.log.warn(...line) });
+  opened.push(credentials);
+  const made: LinkNode = new LinkNode({
+    transport: await selectTransport('auto', { credentials, insecure: false }),
+    role,
+    key,
+    ...more,
+  });
+  nodes.push(made);
+  return made;
+}
+
+async function plainNode(role: NodeOptions['role'], key: string): Promise<LinkNode> {
+  const made = new LinkNode({ transport: await selectTransport('auto'), role, key });
+  nodes.push(made);
+  return made;
+}
+
+const untilLogged = (at: LinkNode, pattern: RegExp): Promise<void> =>
+  at.until(() => at.logged.some((line) => pattern.test(line)));
+
+test('N09: a scribe and a worker with certificates of one authority find each other', async () => {
+  const scribe = await node('scribe', 'a0');
+  const worker = await node('worker', 'b0');
+  worker.want(await scribe.listen());
+  await Promise.all([worker.untilCount('up', 1), scribe.untilCount('up', 1)]);
+  worker.links.send(scribe.key, MESSAGES.probe);
+  await scribe.untilCount('message', 1);
+});
+
+test('N09: nobody gets in without a certificate, with one of another authority, or in the name of another', async () => {
+  const scribe = await node('scribe', 'a1');
+  const address = await scribe.listen();
+  const other = await newAuthority();
+  const attempts: [Promise<LinkNode>, RegExp][] = [
+    [plainNode('worker', 'b1'), /BAD_CERTIFICATE/],
+    [
+      node('worker', 'b2', { directory: await certified(other, { role: 'worker', id: 'node-b2' }, [authority]) }),
+      /BAD_CERT/,
+    ],
+    [
+      node('worker', 'b3', { directory: await certified(authority, { role: 'worker', id: 'w9' }) }),
+      /worker w9 is not for/,
+    ],
+    [
+      node('scribe', 'a2', { directory: await certified(authority, { role: 'scribe', id: 'a9' }) }),
+      /scribe a9 is not for/,
+    ],
+    [
+      node('scribe', 'a3', { directory: await certified(authority, { role: 'admin', id: 'node-a3' }) }),
+      /is not for scribe/,
+    ],
+    [
+      node('worker', 'b4', {
+        directory: await certified(authority, { role: 'worker', id: 'node-b4', clusterId: '9'.repeat(32) }),
+      }),
+      /cluster 9999/,
+    ],
+  ];
+  for (const [made, reason] of attempts) {
+    const intruder = await made;
+    intruder.want(address);
+    await untilLogged(scribe, reason);
+    await intruder.links.close();
+  }
+  assert.equal(scribe.count('up'), 0);
+});
+
+test('a node does not believe an answer that comes with the certificate of somebody else', async () => {
+  const impostor = await node('scribe', 'a4', {
+    directory: await certified(authority, { role: 'scribe', id: 'a9' }),
+  });
+  const worker = await node('worker', 'b5');
+  worker.want(await impostor.listen());
+  await untilLogged(worker, /scribe a9 is not for scribe node-a4/);
+  assert.equal(worker.count('up'), 0);
+});
+
+test('with the certificate of a client, one may read the log, and say nothing else', async () => {
+  const scribe = await node('scribe', 'a5');
+  const directory = await certified(authority, { role: 'client', id: 'app' });
+  const reader = await node('worker', 'b6', { directory, id: LOG_READER });
+  reader.want(await scribe.listen());
+  await reader.untilCount('up', 1);
+  reader.links.send(scribe.key, MESSAGES.read);
+  await scribe.untilCount('message', 1);
+  reader.links.send(scribe.key, MESSAGES.vote);
+  await scribe.untilCount('down', 1);
+  assert.equal(scribe.count('message'), 1);
+});
+
+test('N12: readers of the log leave links for workers, and one client leaves some for others', async () => {
+  reserveDescriptors(descriptorLimit() - 18); // eight links: seven for clients, and six of these for one of them
+  const scribe = await node('scribe', 'a9').finally(() => reserveDescriptors(null));
+  const address = await scribe.listen();
+  let readers = 0;
+  const read = async (id: string): Promise<LinkNode> => {
+    const directory = await certified(authority, { role: 'client', id });
+    const reader = await node('worker', `d${readers++}`, { directory, id: LOG_READER });
+    reader.want(address);
+    await reader.until(() => reader.events.length > 0);
+    return reader;
+  };
+  const refusalOf = async (id: string): Promise<string> => {
+    const { links, logged } = await read(id);
+    await links.close();
+    while (scribe.links.status().accepted > scribe.count('up')) await nextTurn();
+    return logged.join();
+  };
+  for (let count = 0; count < 6; count += 1) await read('greedy');
+  assert.match(await refusalOf('greedy'), /client greedy has 6 links already/);
+  assert.equal((await read('other')).count('up'), 1);
+  assert.match(await refusalOf('third'), /too many links/);
+  const worker = await node('worker', 'bb');
+  worker.want(address);
+  await worker.untilCount('up', 1);
+});
+
+test('N10: when an authority is removed, a worker opens its links again one after the other', async () => {
+  const next = await newAuthority();
+  const directory = await certified(next, { role: 'worker', id: 'node-bc' }, [authority, next]);
+  const worker = await node('worker', 'bc', { directory });
+  const addresses: string[] = [];
+  for (const key of ['aa', 'ab', 'ac']) {
+    const own = await certified(authority, { role: 'scribe', id: `node-${key}` }, [authority, next]);
+    addresses.push(await (await node('scribe', key, { directory: own })).listen());
+  }
+  worker.want(...addresses);
+  await worker.untilCount('up', 3);
+  writeFileSync(join(directory, 'ca.crt'), next.certificate);
+  const ended = (): number => worker.logged.filter((line) => line.startsWith('a connection was ended')).length;
+  await worker.until(() => ended() > 0);
+  assert.equal(ended(), 1);
+  await worker.untilCount('down', 3);
+});
+
+test('N10: when an authority is removed, a server ends the links of those who do not end them', async () => {
+  const next = await newAuthority();
+  const directory = await certified(next, { role: 'scribe', id: 'node-ad' }, [authority, next]);
+  const scribe = await node('scribe', 'ad', { directory });
+  const former = await certified(authority, { role: 'worker', id: 'node-bd' }, [authority, next]);
+  (await node('worker', 'bd', { directory: former })).want(await scribe.listen());
+  await scribe.untilCount('up', 1);
+  writeFileSync(join(directory, 'ca.crt'), next.certificate);
+  await scribe.untilCount('down', 1);
+  await untilLogged(scribe, /no handshake/);
+  assert.equal(scribe.count('up'), 1);
+});
+
+test('N10: a certificate can be replaced and withdrawn while its links are open', async () => {
+  const directories = await Promise.all([
+    certified(authority, { role: 'scribe', id: 'node-a6' }),
+    certified(authority, { role: 'worker', id: 'node-b7' }),
+  ]);
+  const [own, others] = directories;
+  const scribe = await node('scribe', 'a6', { directory: own });
+  const worker = await node('worker', 'b7', { directory: others });
+  const address = await scribe.listen();
+  worker.want(address);
+  await Promise.all([worker.untilCount('up', 1), scribe.untilCount('up', 1)]);
+
+  // Another authority signs the scribe's new certificate; both are trusted while the change goes on.
+  const next = await newAuthority();
+  const changed = new Promise<void>((resolve) => opened.find((it) => it.directory === own)!.onChange(resolve));
+  writeFileSync(join(others, 'ca.crt'), authority.certificate + next.certificate);
+  const trusts = new Promise<void>((resolve) => opened.find((it) => it.directory === others)!.onChange(resolve));
+  await writeCertificate(own, next, { role: 'scribe', id: 'node-a6' } satisfies Partial<CertifiedName>, [
+    authority,
+    next,
+  ]);
+  await Promise.all([changed, trusts]);
+  const late = await node('worker', 'b8', { directory: await certified(next, { role: 'worker', id: 'node-b8' }) });
+  late.want(address);
+  await late.untilCount('up', 1);
+  assert.equal(scribe.count('down'), 0, 'the change has ended a link');
+
+  const { serialNumber } = new X509Certificate(readFileSync(join(others, 'tls.crt')));
+  writeFileSync(join(own, 'revoked'), `# lost laptop\n${serialNumber.toLowerCase()}\n`);
+  await scribe.untilCount('down', 1);
+  await untilLogged(scribe, /node-b7 was withdrawn/);
+  assert.equal(late.count('down'), 0, 'another worker was let go as well');
+});
+
+test('N10: files that do not fit together are refused at the start, and ignored later', async () => {
+  const directory = await certified(authority, { role: 'scribe', id: 'a' });
+  const other = await certified(authority, { role: 'scribe', id: 'a' });
+  const lines: string[] = [];
+  const warned = new Promise<void>((resolve) => {
+    const warn = (fields: object): void => {
+      lines.push(JSON.stringify(fields));
+      resolve();
+    };
+    void Credentials.open(directory, { ...silentLogger, warn }).then((credentials) => {
+      opened.push(credentials);
+      copyFileSync(join(other, 'tls.key'), join(directory, 'tls.key'));
+    });
+  });
+  await warned;
+  assert.match(lines[0]!, /tls.key does not fit tls.crt/);
+  await assert.rejects(Credentials.open(directory, silentLogger), { code: 'BAD_CERTIFICATE', message: /does not fit/ });
+  await assert.rejects(Credentials.open('/nowhere', silentLogger), {
+    code: 'BAD_CERTIFICATE',
+    message: /\/nowhere\/tls.key/,
+  });
+});
+
+test('while a cluster changes over to certificates, servers with and without them find each other', async () => {
+  const scribe = await node('scribe', 'a7', { isOptional: true });
+  const late = await plainNode('scribe', 'a8');
+  const worker = await node('worker', 'b9', { isOptional: true });
+  const old = await plainNode('worker', 'ba');
+  const addresses = [await scribe.listen(), await late.listen()];
+  worker.want(...addresses);
+  old.want(...addresses);
+  await Promise.all([worker.untilCount('up', 2), old.untilCount('up', 2)]);
+});

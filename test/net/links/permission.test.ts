@@ -1,0 +1,71 @@
+/** What each certificate allows. */
+import assert from 'node:assert/strict';
+import { after, before, test } from 'node:test';
+import { silentLogger } from '../../../src/base/log.ts';
+import type { ScribeMember } from '../../../src/core/types.ts';
+import { checkCaller, checkServer, LOG_READER, whyForbidden } from '../../../src/net/links/permission.ts';
+import { selectTransport } from '../../../src/net/links/transport/select.ts';
+import type { CertifiedName, CertifiedRole } from '../../../src/net/tls/certified-name.ts';
+import { Credentials } from '../../../src/net/tls/credentials.ts';
+import type { CertificateWithKey } from '../../../src/net/tls/issue.ts';
+import type { ClientRequest } from '../../../src/wire/client-protocol.ts';
+import { certified, newAuthority } from '../tls/certified.ts';
+import { CLUSTER, LinkNode, type NodeOptions } from './link-nodes.ts';
+
+const ROLES: readonly CertifiedRole[] = ['scribe', 'worker', 'client', 'admin'];
+const holder = (role: CertifiedRole, id: string): CertifiedName => ({ clusterId: CLUSTER, role, id });
+const member = (key: string): ScribeMember => ({
+  scribeId: `node-${key}`,
+  storageUuid: key.repeat(16),
+  address: 'a:1',
+});
+const forbidden = { code: 'FORBIDDEN' };
+
+let authority: CertificateWithKey;
+const closings: (() => unknown)[] = [];
+before(async () => {
+  authority = await newAuthority();
+});
+after(() => Promise.all(closings.map((close) => close())));
+
+async function node(key: string, more: Partial<NodeOptions> = {}): Promise<LinkNode> {
+  const directory = await certified(authority, { role: 'scribe', id: `node-${key}` });
+  const credentials = await Credentials.open(directory, silentLogger);
+  const transport = await selectTransport('auto', { credentials, insecure: false });
+  const made = new LinkNode({ transport, role: 'scribe', key, ...more });
+  closings.push(() => made.links.close().then(() => credentials.close()));
+  return made;
+}
+
+test('N09: a scribe only looks, a client also writes, and only admins and workers change the cluster', () => {
+  const allowed = (kind: ClientRequest['kind']): string =>
+    ROLES.filter((role) => whyForbidden(holder(role, 'x'), { kind, request: 1 } as ClientRequest) === null).join();
+  assert.equal(allowed('status'), 'scribe,worker,client,admin');
+  for (const kind of ['propose', 'query', 'watchWorkers', 'relay'] as const)
+    assert.equal(allowed(kind), 'worker,client,admin');
+  for (const kind of ['changeMembers', 'skip', 'swap', 'takeSnapshot', 'fill', 'override', 'probeDisk'] as const)
+    assert.equal(allowed(kind), 'worker,admin');
+});
+
+test('N09: a scribe cannot pass for the disk of another, nor for a reader of the log', () => {
+  const members = [member('a1'), member('a2')];
+  const own = { role: 'scribe', id: 'node-a1', key: 'a1'.repeat(16), address: null } as const;
+  const certificate = holder('scribe', 'node-a1');
+  checkCaller(certificate, own, members);
+  assert.throws(() => checkCaller(certificate, { ...own, key: 'a2'.repeat(16) }, members), forbidden);
+  assert.throws(() => checkServer(certificate, { ...own, key: 'a2'.repeat(16) }, members), forbidden);
+  assert.throws(() => checkCaller(certificate, { ...own, role: 'worker', id: LOG_READER }, members), forbidden);
+  assert.throws(() => checkCaller(holder('scribe', 'gone'), { ...own, role: 'client' }, members), forbidden);
+});
+
+test('N09: a scribe that is removed loses its link, and gets no new one', async () => {
+  let members = [member('a1'), member('a2')];
+  const stays = await node('a1', { members: () => members });
+  const leaves = await node('a2');
+  leaves.want(await stays.listen());
+  await stays.untilCount('up', 1);
+  members = [member('a1')];
+  await stays.untilCount('down', 1);
+  await stays.until(() => stays.logged.some((line) => line.includes('node-a2 is no member')));
+  assert.equal(stays.count('up'), 1);
+});

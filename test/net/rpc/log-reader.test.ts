@@ -1,0 +1,81 @@
+/** A reader of the cluster's log gets every committed entry once, whichever scribe lags, hangs or goes away. */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { type Batch, ORIGIN } from '../../../src/core/types.ts';
+import { freePorts } from '../../../src/net/free-ports.ts';
+import { readClusterLog } from '../../../src/net/rpc/log-reader.ts';
+import { JournalStore } from '../../../src/node/scribe/log-store.ts';
+import { ScribeNode } from '../../../src/node/scribe/node.ts';
+import { createCluster, formatScribe } from '../../../src/ops/operator/files/cluster-file.ts';
+import { makeBatch, SEGMENT_BYTES, TestJournal, temporaryDirectory } from '../../storage/temporary.ts';
+
+const HOST = '127.0.0.1';
+const upTo = (last: number): number[] => Array.from({ length: last }, (_, at) => at + 1);
+
+/** Scribes without a leader, not yet started. Each has the entries up to its number, and knows them to be committed. */
+async function prepare(context: TestContext, lasts: readonly number[]) {
+  const folder = temporaryDirectory();
+  const ports = await freePorts(lasts.length);
+  const file = createCluster(ports.map((port, at) => ({ scribeId: `s${at}`, address: `${HOST}:${port}` })));
+  for (const [at, last] of lasts.entries()) {
+    await formatScribe(file, `s${at}`, join(folder, `s${at}`), { segmentBytes: SEGMENT_BYTES });
+    const { journal } = await TestJournal.open(join(folder, `s${at}`));
+    for (let index = 2; index <= last; index++) journal.append(makeBatch({ term: 2, firstIndex: index }));
+    journal.saveCommitHint(0, { index: last, term: 2 });
+    await journal.close();
+  }
+  const start = async (at: number): Promise<ScribeNode> => {
+    const scribe = await ScribeNode.start({ directory: join(folder, `s${at}`), host: HOST, port: ports[at]! });
+    context.after(() => scribe.stop());
+    return scribe;
+  };
+  return { access: { clusterId: file.clusterId }, addresses: file.scribes.map(({ address }) => address), start };
+}
+
+async function indexes(batches: AsyncIterable<Batch>, each = async (_index: number): Promise<unknown> => null) {
+  const found: number[] = [];
+  for await (const { firstIndex } of batches) {
+    found.push(firstIndex);
+    await each(firstIndex);
+  }
+  return found;
+}
+
+test('a reader leaves a scribe that gets no further, for a member that it was never told of', async (context) => {
+  const { access, addresses, start } = await prepare(context, [4, 9]);
+  await start(0);
+  const batches = readClusterLog(access, addresses.slice(0, 1), ORIGIN, { until: 9 });
+  assert.deepEqual(await indexes(batches, async (index) => index === 4 && start(1)), upTo(9));
+});
+
+test('a reader leaves a scribe whose disk hangs', async (context) => {
+  const { access, addresses, start } = await prepare(context, [9, 8]);
+  await Promise.all([start(0), start(1)]);
+  const read = context.mock.method(JournalStore.prototype, 'read');
+  read.mock.mockImplementationOnce(() => {});
+  assert.deepEqual(await indexes(readClusterLog(access, addresses, ORIGIN, { until: 8 })), upTo(8));
+  assert.ok(read.mock.callCount() > 1);
+});
+
+test('a reader that follows waits for the first scribe, outlives it, and ends when it is aborted', async (context) => {
+  const { access, addresses, start } = await prepare(context, [4, 9]);
+  await assert.rejects(indexes(readClusterLog(access, addresses)), { code: 'UNREACHABLE' });
+  const ending = new AbortController();
+  const end = { until: Number.POSITIVE_INFINITY, signal: ending.signal };
+  const found = indexes(readClusterLog(access, addresses, ORIGIN, end), async (index) => {
+    if (index === 4) await (await first).stop().then(() => start(1));
+    if (index === 9) ending.abort();
+  });
+  const first = start(0);
+  assert.deepEqual(await found, upTo(9));
+});
+
+test('a reader of another cluster is refused, also one that would wait', async (context) => {
+  const { addresses, start } = await prepare(context, [4]);
+  await start(0);
+  const batches = readClusterLog({ clusterId: 'c1'.repeat(16) }, addresses, ORIGIN, {
+    until: Number.POSITIVE_INFINITY,
+  });
+  await assert.rejects(indexes(batches), { code: 'WRONG_CLUSTER' });
+});

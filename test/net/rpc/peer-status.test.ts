@@ -1,0 +1,87 @@
+/** Polls for the status of other servers. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { PeerStatus } from '../../../src/net/rpc/peer-status.ts';
+import { ANYBODY } from '../../../src/net/rpc/status-queries.ts';
+import { ScriptedWorker } from '../../node/client/scripted-worker.ts';
+
+async function answerWith(worker: ScriptedWorker, term: number): Promise<void> {
+  const { request, answer } = await worker.request();
+  answer({ kind: 'statusReply', request: request.request, status: { term } });
+}
+
+const termsOf = async (asked: ReturnType<PeerStatus['workers']>): Promise<number[]> =>
+  (await asked).map(({ status }) => status.term);
+
+/** Its timers fire when the test says so; only the short ones between new links fire by themselves. */
+function manualClock() {
+  const timers = new Set<{ readonly millis: number; callback(): void }>();
+  return {
+    setTimer(millis: number, callback: () => void) {
+      const timer = { millis, callback };
+      if (millis < 100) queueMicrotask(callback);
+      else timers.add(timer);
+      return () => void timers.delete(timer);
+    },
+    fire(upToMillis: number) {
+      for (const timer of [...timers]) if (timer.millis <= upToMillis && timers.delete(timer)) timer.callback();
+    },
+  };
+}
+
+test('a server is asked over one link, however often it is named, until nobody has asked for long', async () => {
+  await using worker = await ScriptedWorker.start();
+  worker.welcomeAll();
+  const clock = manualClock();
+  const peers = new PeerStatus(ANYBODY, clock);
+  for (const term of [1, 2]) {
+    const asked = peers.workers([worker.address, worker.address]);
+    await answerWith(worker, term);
+    assert.deepEqual(await termsOf(asked), [term]);
+  }
+  assert.equal(worker.greetings, 1);
+  clock.fire(Number.POSITIVE_INFINITY);
+  await worker.parting();
+});
+
+test('a link that opens after the end is closed', async () => {
+  await using worker = await ScriptedWorker.start();
+  const peers = new PeerStatus(ANYBODY, manualClock());
+  const asked = peers.workers([worker.address]);
+  const welcome = await worker.greeting();
+  peers.close();
+  welcome();
+  assert.deepEqual(await asked, []);
+  await worker.parting();
+});
+
+test('a silent server is waited for once, and then delays nobody', async (context) => {
+  await using quick = await ScriptedWorker.start();
+  await using silent = await ScriptedWorker.start();
+  quick.welcomeAll();
+  const clock = manualClock();
+  const peers = new PeerStatus(ANYBODY, clock);
+  context.after(() => peers.close());
+  const first = peers.workers([silent.address]);
+  await silent.greeting();
+  clock.fire(1000);
+  assert.deepEqual(await first, []);
+  const second = peers.workers([silent.address, quick.address]);
+  await answerWith(quick, 7);
+  assert.deepEqual(await termsOf(second), [7]);
+});
+
+test('what a server said before it fell silent is not told again', async (context) => {
+  await using worker = await ScriptedWorker.start();
+  worker.welcomeAll();
+  const clock = manualClock();
+  const peers = new PeerStatus(ANYBODY, clock);
+  context.after(() => peers.close());
+  const first = peers.workers([worker.address]);
+  await answerWith(worker, 1);
+  await first;
+  const second = peers.workers([worker.address]);
+  await worker.request();
+  clock.fire(1000);
+  assert.deepEqual(await second, []);
+});

@@ -1,0 +1,59 @@
+/** What an operator changes and measures on running servers. */
+import assert from 'node:assert/strict';
+import { readdirSync } from 'node:fs';
+import { it } from 'node:test';
+import { probeDiskOf } from '../../../src/net/rpc/measurements.ts';
+import { overrideSettings } from '../../../src/net/rpc/settings.ts';
+import { ANYBODY } from '../../../src/net/rpc/status-queries.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
+import { ask, seatCluster, sell } from '../../node/worker/seat-cluster.ts';
+
+const LONG = 30_000;
+const KIB = 1024;
+const refused = { code: 'BAD_OPTION', outcome: 'not-executed' };
+
+it('a worker puts its settings back when the lease ends, to those that its program has set last', async (context) => {
+  const worker = await (await seatCluster(context)).startWorker();
+  const settings = { maxBatchBytes: 4 * KIB };
+  await overrideSettings(worker.address, ANYBODY, settings, LONG);
+  worker.limitBatches({ maxBatchesInFlight: 3 });
+  await assert.rejects(overrideSettings(worker.address, ANYBODY, { maxBatchesInFlight: 65 }, LONG), refused);
+  await assert.rejects(overrideSettings(worker.address, ANYBODY, { blocksInFlight: 1 }, LONG), refused);
+  await assert.rejects(overrideSettings(worker.address, ANYBODY, settings, LONG + 1), refused);
+  assert.deepEqual(worker.status().settings, { ...settings, maxBatchesInFlight: 3 });
+  assert.deepEqual(worker.status().override?.configured, { maxBatchesInFlight: 3 });
+  const told = await overrideSettings(worker.address, ANYBODY, { maxBatchesInFlight: 1 }, 1);
+  assert.deepEqual(told, { maxBatchesInFlight: 1 });
+  await until('the lease to end', () => (worker.status().override === null ? true : undefined));
+  assert.equal(worker.status().maxBatchesInFlight, 3);
+});
+
+it('a scribe writes with other limits while they hold, and loses nothing', async (context) => {
+  const { scribe, startWorker } = await seatCluster(context);
+  const worker = await startWorker();
+  const configured = scribe.status().settings;
+  await assert.rejects(overrideSettings(scribe.address, ANYBODY, { maxBlockBytes: KIB }, LONG), refused);
+  const large = Buffer.alloc(100 * KIB);
+  for (const [maxBlockBytes, blocksInFlight] of [
+    [64 * KIB, 64],
+    [4096 * KIB, 1],
+  ] as const) {
+    const told = await overrideSettings(scribe.address, ANYBODY, { maxBlockBytes, blocksInFlight }, LONG);
+    const hasRing = scribe.status().writeMode === 'io_uring';
+    assert.deepEqual(told, { maxBlockBytes, blocksInFlight: hasRing ? blocksInFlight : 1 });
+    await Promise.all(Array.from({ length: 30 }, () => worker.propose(large, { deadlineMillis: 600_000 })));
+    await sell(worker, `${blocksInFlight}A`);
+  }
+  assert.deepEqual(await overrideSettings(scribe.address, ANYBODY, {}, LONG), configured);
+  assert.equal(scribe.status().override, null);
+  await worker.stop();
+  const next = await startWorker();
+  assert.deepEqual([await ask(next, '64A'), await ask(next, '1A')], ['true', 'true']);
+});
+
+it('a scribe probes its disk, and leaves nothing on it', async (context) => {
+  const { scribe } = await seatCluster(context);
+  const { rows } = await probeDiskOf(scribe.address, ANYBODY);
+  assert.ok(rows.some(({ failure, writesPerSecond }) => failure === null && writesPerSecond > 0));
+  assert.ok(!readdirSync(scribe.metrics.directory).includes('probe-disk'));
+});

@@ -1,0 +1,86 @@
+/** Certificates that cannot work, and connections whose certificates end. */
+import assert from 'node:assert/strict';
+import { X509Certificate } from 'node:crypto';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { idleClock, systemClock } from '../../../src/base/clock.ts';
+import { silentLogger } from '../../../src/base/log.ts';
+import { selectTransport } from '../../../src/net/links/transport/select.ts';
+import { Credentials } from '../../../src/net/tls/credentials.ts';
+import { createAuthority } from '../../../src/net/tls/issue.ts';
+import { CLUSTER, LinkNode } from '../links/link-nodes.ts';
+import { certified, newAuthority } from './certified.ts';
+
+const DAY_MILLIS = 24 * 3600 * 1000;
+const bad = (message: RegExp) => ({ code: 'BAD_CERTIFICATE', message });
+
+async function open(context: TestContext, directory: string): Promise<Credentials> {
+  const credentials = await Credentials.open(directory, silentLogger);
+  context.after(() => credentials.close());
+  return credentials;
+}
+
+test('N10: the dates of the whole chain count at the start', async (context) => {
+  const directory = await certified(await createAuthority(CLUSTER, 2), {});
+  const { endsMillis } = await open(context, directory);
+  assert.ok(endsMillis < Date.now() + 3 * DAY_MILLIS, 'the authority ends before the certificate');
+  for (const [days, reason] of [
+    [-1, /tls.crt is not valid before/],
+    [3, /the authority CN=Scriptorium .* has ended/],
+    [31, /tls.crt has ended.*certificate renew/],
+  ] as const) {
+    const clock = context.mock.method(systemClock, 'wallMillis', () => Date.now() + days * DAY_MILLIS);
+    await assert.rejects(Credentials.open(directory, silentLogger), bad(reason));
+    clock.mock.restore();
+  }
+});
+
+test('N10: a server refuses a certificate that the others would refuse', async (context) => {
+  const authority = await newAuthority();
+  const server = { clusterId: CLUSTER, role: 'scribe', id: 'a' } as const;
+  const withdrawn = await certified(authority, server);
+  (await open(context, withdrawn)).checkServes(server);
+  writeFileSync(join(withdrawn, 'revoked'), new X509Certificate(readFileSync(join(withdrawn, 'tls.crt'))).serialNumber);
+  for (const [directory, reason] of [
+    [withdrawn, /withdrawn/],
+    [await certified(authority, { ...server, role: 'admin' }), /is for admin a; `scriptorium certificate scribe a`/],
+    [await certified(authority, { ...server, id: 'b' }), /is for scribe b/],
+    [await certified(authority, { ...server, clusterId: '9'.repeat(32) }), /for the cluster 9999/],
+    [await certified(authority, server, [await newAuthority()]), /not in ca.crt/],
+  ] as const) {
+    const credentials = await open(context, directory);
+    assert.throws(() => credentials.checkServes(server), bad(reason));
+  }
+});
+
+for (const [what, authorityDays, days] of [
+  ['certificate', 100, 31],
+  ['authority', 2, 3],
+] as const)
+  test(`N10: a connection ends with its ${what}, and no new one is accepted`, async (context) => {
+    const timers: (() => void)[] = [];
+    context.mock.method(idleClock, 'setTimer', (_millis: number, callback: () => void) => {
+      timers.push(callback);
+      return () => {};
+    });
+    const authority = await createAuthority(CLUSTER, authorityDays);
+    const node = async (role: 'scribe' | 'worker', key: string): Promise<LinkNode> => {
+      const credentials = await open(context, await certified(authority, { role, id: `node-${key}` }));
+      const made = new LinkNode({
+        transport: await selectTransport('auto', { credentials, insecure: false }),
+        role,
+        key,
+      });
+      context.after(() => made.links.close());
+      return made;
+    };
+    const [scribe, worker] = [await node('scribe', 'a0'), await node('worker', 'b0')];
+    worker.want(await scribe.listen());
+    await Promise.all([scribe.untilCount('up', 1), worker.untilCount('up', 1)]);
+    context.mock.method(systemClock, 'wallMillis', () => Date.now() + days * DAY_MILLIS);
+    for (const fire of timers.splice(0)) fire();
+    await scribe.untilCount('down', 1);
+    await scribe.until(() => scribe.logged.some((line) => line.includes('has ended')));
+    assert.equal(scribe.count('up'), 1);
+  });

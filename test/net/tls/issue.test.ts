@@ -1,0 +1,39 @@
+import assert from 'node:assert/strict';
+import { X509Certificate } from 'node:crypto';
+import { test } from 'node:test';
+import { nameIn } from '../../../src/net/tls/certified-name.ts';
+import { createAuthority, issueCertificate } from '../../../src/net/tls/issue.ts';
+
+const CLUSTER = 'c'.repeat(32);
+
+test('a certificate names its holder and its hosts, and only its own authority has signed it', async () => {
+  const authority = await createAuthority(CLUSTER, 30);
+  const name = { clusterId: CLUSTER, role: 'scribe', id: 'a' } as const;
+  const issued = await issueCertificate(authority, { name, hosts: ['db-1.example', '::1', '10.0.0.7'], days: 30 });
+  const certificate = new X509Certificate(issued.certificate);
+  assert.deepEqual(nameIn(certificate), name);
+  assert.ok(certificate.checkHost('db-1.example') && certificate.checkIP('10.0.0.7') && certificate.checkIP('::1'));
+  assert.ok(certificate.checkPrivateKey((await import('node:crypto')).createPrivateKey(issued.key)));
+
+  const signedBy = (other: { certificate: string }): boolean => {
+    const issuer = new X509Certificate(other.certificate);
+    return certificate.checkIssued(issuer) && certificate.verify(issuer.publicKey);
+  };
+  assert.ok(signedBy(authority));
+  assert.equal(signedBy(await createAuthority(CLUSTER, 30)), false);
+});
+
+test('a certificate without exactly one well-formed name names nobody', async () => {
+  const authority = await createAuthority(CLUSTER, 30);
+  const named = async (uri: string, hosts: string[] = []): Promise<unknown> => {
+    const [, , clusterId = '', role = '', ...id] = uri.split('/');
+    const name = { clusterId, role: role as 'client', id: id.join('/') };
+    return nameIn(new X509Certificate((await issueCertificate(authority, { name, hosts, days: 30 })).certificate));
+  };
+  assert.deepEqual(await named(`x://${CLUSTER}/client/app`), { clusterId: CLUSTER, role: 'client', id: 'app' });
+  assert.equal(await named(`x://${CLUSTER}/root/app`), null);
+  assert.equal(await named(`x://${CLUSTER}/client/`), null);
+  assert.equal(await named(`x://${CLUSTER}/client/a/b`), null);
+  assert.equal(await named(`x://${CLUSTER}/client/a,URI:scriptorium://${CLUSTER}/admin/b`), null);
+  assert.equal(nameIn(new X509Certificate(authority.certificate)), null);
+});

@@ -1,0 +1,110 @@
+/** Clients that reach the workers only through another address, as behind a load balancer. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer } from 'node:net';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { freePorts } from '../../../src/net/free-ports.ts';
+import type { CertifiedRole } from '../../../src/net/tls/certified-name.ts';
+import { createAuthority } from '../../../src/net/tls/issue.ts';
+import { Client } from '../../../src/node/client/client.ts';
+import { ScribeNode } from '../../../src/node/scribe/node.ts';
+import { WorkerNode } from '../../../src/node/worker/node.ts';
+import { createCluster, formatScribe } from '../../../src/ops/operator/files/cluster-file.ts';
+import { Relay } from '../../../src/tools/cluster/relay.ts';
+import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
+import { certified } from '../../net/tls/certified.ts';
+import { ScriptedWorker } from './scripted-worker.ts';
+
+const HOST = '127.0.0.1';
+const LONG = { deadlineMillis: 120_000 };
+const machine = { module: new URL('../machine/machines/recorder.js', import.meta.url), options: '#' };
+
+/** An address that leads to each of the others in turn. */
+async function balance(context: TestContext, ...addresses: readonly string[]): Promise<string> {
+  let turn = 0;
+  const server = createServer((near) => {
+    const far = connect(Number(addresses[turn++ % addresses.length]!.split(':')[1]), HOST);
+    near.on('error', () => far.destroy()).pipe(far);
+    far.on('error', () => near.destroy()).pipe(near);
+  }).listen(0, HOST);
+  context.after(() => server.close());
+  await once(server, 'listening');
+  return `${HOST}:${(server.address() as AddressInfo).port}`;
+}
+
+test('a follower serves a client that cannot reach the leader: once, and within its role', async (context) => {
+  const scratch = scratchDirectory();
+  context.after(() => scratch.remove());
+  const [scribePort, leaderPort, relayPort, followerPort] = (await freePorts(4)) as [number, number, number, number];
+  const scribes = [`${HOST}:${scribePort}`];
+  const cluster = createCluster([{ scribeId: 'a', address: scribes[0]! }]);
+  const { clusterId } = cluster;
+  // Clients do not know the leader's authority, so no connection of theirs to it comes about.
+  const [known, unknown] = [await createAuthority(clusterId, 30), await createAuthority(clusterId, 30)];
+  const serverTls = (role: CertifiedRole, id: string) =>
+    certified(id === 'leader' ? unknown : known, { clusterId, role, id }, [known, unknown]);
+  const startWorker = async (workerId: string, port: number, advertise?: string) =>
+    WorkerNode.start({
+      workerId,
+      clusterId,
+      scribes,
+      host: HOST,
+      port,
+      advertise,
+      machine,
+      tls: await serverTls('worker', workerId),
+    });
+
+  const directory = join(scratch.path, 'a');
+  await formatScribe(cluster, 'a', directory, { allowBuffered: true });
+  const tls = await serverTls('scribe', 'a');
+  await using _scribe = await ScribeNode.start({ directory, host: HOST, port: scribePort, allowBuffered: true, tls });
+  const relay = await Relay.start(`${HOST}:${relayPort}`, `${HOST}:${leaderPort}`);
+  context.after(() => relay.close());
+  await using leader = await startWorker('leader', leaderPort, `${HOST}:${relayPort}`);
+  await leader.ready(LONG);
+  await using follower = await startWorker('follower', followerPort);
+  const workers = [await balance(context, follower.address)];
+  const connectAs = async (role: CertifiedRole) =>
+    Client.connect({ workers, tls: await certified(known, { clusterId, role }) });
+
+  await using client = await connectAs('client');
+  await client.propose(Buffer.from('first'), LONG);
+  // The leader takes the next command, and its answer to the follower is lost.
+  relay.cutOff([process.pid], 'from-server');
+  const { appliedIndex } = leader.status();
+  const second = client.propose(Buffer.from('second'), LONG);
+  await until('the command to be applied', () => leader.status().appliedIndex > appliedIndex || undefined);
+  relay.interrupt(process.pid);
+  relay.heal();
+  await second;
+  const remembered = Buffer.from(await client.read(Buffer.from('all'), LONG)).toString();
+  assert.deepEqual(remembered.match(/first|second/g), ['first', 'second']);
+
+  const change = { kind: 'remove', scribeId: 'a' } as const;
+  await assert.rejects(client.changeMembers(change), { code: 'FORBIDDEN' });
+  await using operator = await connectAs('admin');
+  await assert.rejects(operator.changeMembers(change), { code: 'CHANGE_REFUSED' });
+  assert.equal(leader.status().role, 'leader');
+});
+
+test('a balanced address is dialled again when the worker behind it keeps refusing', async (context) => {
+  await using cutOff = await ScriptedWorker.start();
+  await using sound = await ScriptedWorker.start();
+  for (const worker of [cutOff, sound]) worker.welcomeAll();
+  const refusal = { kind: 'failure', code: 'NO_QUORUM', outcome: 'not-executed', message: '', leader: null } as const;
+  const refuseAll = (): void =>
+    void cutOff.request().then(({ request, answer }) => {
+      answer({ ...refusal, request: request.request });
+      refuseAll();
+    });
+  refuseAll();
+
+  await using client = await Client.connect({ workers: [await balance(context, cutOff.address, sound.address)] });
+  const reading = client.read(Buffer.from('?'), LONG);
+  const { request, answer } = await sound.request();
+  answer({ kind: 'queryReply', request: request.request, result: Buffer.from('!') });
+  assert.equal(Buffer.from(await reading).toString(), '!');
+});

@@ -1,0 +1,141 @@
+/** What a program without types can get wrong: each mistake is a BAD_OPTION that names the option. */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import * as api from '../../../src/index.ts';
+import { DurableLog, inspectDirectory, planRepair, repairDirectory } from '../../../src/journal.ts';
+import { NAMED_LOGS, NamedLogs } from '../../../src/logs.ts';
+import { freePorts } from '../../../src/net/free-ports.ts';
+import { SEGMENT_BYTES, temporaryDirectory } from '../../storage/temporary.ts';
+
+const [host, nobody, bytes] = ['127.0.0.1', ['127.0.0.1:1'], Buffer.from('bytes')];
+const [port, otherPort] = (await freePorts(2)) as [number, number];
+const cluster = api.createCluster([{ scribeId: 'a', address: `${host}:1` }]);
+const where = { clusterId: cluster.clusterId, scribes: nobody };
+const workerOptions = { ...where, workerId: 'w1', host, port, machine: NAMED_LOGS };
+const directory = join(temporaryDirectory(), 'absent');
+const scribeOptions = { directory, host, port: 0 };
+
+const client = await api.Client.connect({ workers: nobody });
+const worker = await api.WorkerNode.start(workerOptions);
+const log = await DurableLog.open({ directory: temporaryDirectory(), create: true, segmentBytes: SEGMENT_BYTES });
+const logs = new NamedLogs(client);
+const named = logs.log('orders');
+after(() => Promise.all([client.close(), worker.stop(), log.close()]));
+
+type Mistake = readonly [given: unknown, message: RegExp];
+
+/** What every options object refuses. */
+const ALWAYS: readonly Mistake[] = [
+  [null, /^options: null is not allowed; give an object$/],
+  ['text', /^options: 'text' is not allowed/],
+  [{ colour: 1 }, /^colour: unknown option; use \w+/],
+];
+const NEEDED: readonly Mistake[] = [...ALWAYS, [undefined, /^options: it is missing/]];
+const CALL: readonly Mistake[] = [
+  ...ALWAYS,
+  [{ deadlineMilis: 1 }, /^deadlineMilis: unknown option \(nearest: deadlineMillis\)$/],
+  [{ deadlineMillis: '1' }, /^deadlineMillis: '1' is not allowed/],
+];
+const PROPOSE: readonly Mistake[] = [...CALL, [{ evenIfFull: 1 }, /^evenIfFull: /], [{ signal: {} }, /^signal: /]];
+const APPEND: readonly Mistake[] = [...ALWAYS, [{ at: '1' }, /^at: /], [{ at: 0 }, /^at: /]];
+const READ: readonly Mistake[] = [...ALWAYS, [{ live: true }, /^live: unknown/], [{ limit: 0 }, /^limit: /]];
+const FOLLOW: readonly Mistake[] = [...ALWAYS, [{ from: 1.5 }, /^from: /], [{ signal: true }, /^signal: /]];
+const ENTRY: readonly Mistake[] = [
+  [[bytes], /use appendBatch$/],
+  ['text', /Uint8Array/],
+];
+const missing = (name: string): Mistake[] => [[undefined, new RegExp(`^${name}\\b`)]];
+const changed = (good: object, ...changes: readonly (readonly [object, RegExp])[]): Mistake[] =>
+  changes.map(([change, message]) => [{ ...good, ...change }, message]);
+
+const CALLS: readonly (readonly [call: (given: never) => unknown, mistakes: readonly Mistake[]])[] = [
+  [(it) => api.Client.connect(it), [...NEEDED, [{}, /^workers: it is missing/]]],
+  [
+    (it) => api.Client.connect(it),
+    changed(
+      { workers: nobody },
+      [{ workers: nobody[0] }, /^workers: .*give an array/],
+      [{ transport: 'ws' }, /^transport: unknown/],
+      [{ tls: true }, /^tls: /],
+    ),
+  ],
+  [(it) => api.WorkerNode.start(it), NEEDED],
+  [
+    (it) => api.WorkerNode.start(it),
+    changed(
+      workerOptions,
+      [{ machine: { module: './m.js' } }, /^machine\.module: '\.\/m\.js' is not allowed; give a URL, such as /],
+      [{ machine: './m.js' }, /^machine: .*give an object such as \{ module: /],
+      [{ machine: { ...NAMED_LOGS, option: 1 } }, /^machine\.option: unknown option \(nearest: options\)/],
+      [{ machine: undefined }, /^machine: it is missing/],
+      [{ log: console }, /^log: unknown option.*logger/],
+      [{ logger: {} }, /^logger: /],
+      [{ port: 0 }, /^port: .*fixed/],
+      [{ transport: 'tcp' }, /^transport: /],
+      [{ snapshotLogBytes: 1 }, /^snapshotLogBytes: /],
+      [{ host: '0.0.0.0' }, /as `tls`.* the option `insecure`/],
+    ),
+  ],
+  [(it) => api.ScribeNode.start(it), NEEDED],
+  [
+    (it) => api.ScribeNode.start(it),
+    changed(
+      scribeOptions,
+      [{ host: undefined }, /^host: it is missing/],
+      [{ writing: { lingerMillis: 1 } }, /^writing\.lingerMillis: unknown/],
+      [{ identity: { scribeId: 1 } }, /^identity\.scribeId: /],
+    ),
+  ],
+  ...[client, worker].flatMap((service): typeof CALLS => [
+    [(it) => service.propose(bytes, it), PROPOSE],
+    [(it) => service.proposeBatch([bytes], it), PROPOSE],
+    [(it) => service.read(bytes, it), CALL],
+    [(it) => service.ready(it), CALL],
+  ]),
+  [(it) => client.status(it), CALL],
+  [(it) => client.changeMembers({ kind: 'remove', scribeId: 'a' }, it), CALL],
+  [(it) => client.changeMembers(it), [[{ kind: 'remove', scribeId: 'a', quorum: 1 }, /change\.quorum: unknown/]]],
+  [(it) => worker.limitBatches(it), NEEDED],
+  [(it) => worker.setScribeAddresses(it), missing('scribes')],
+  [(it) => api.committedCommands(it).next(), [...NEEDED, [{ ...where, since: 'today' }, /^since: /]]],
+  [(it) => api.createCluster(it), missing('scribes')],
+  [(it) => api.writeClusterFile(directory, it), missing('file')],
+  [(it) => api.formatScribe(it, 'a', directory), missing('file')],
+  [(it) => api.formatScribe(cluster, 'a', directory, it), ALWAYS],
+  [(it) => DurableLog.open(it), [...NEEDED, [{ directory, create: 'yes' }, /^create: /]]],
+  [(it) => log.group(it), missing('number')],
+  [(it) => inspectDirectory(it), missing('directory')],
+  [(it) => planRepair(it), missing('directory')],
+  [(it) => repairDirectory(it, null), missing('directory')],
+  ...[log, named].flatMap((either): typeof CALLS => [
+    [(it) => either.append(it), ENTRY],
+    [(it) => either.append(bytes, it), APPEND],
+    [(it) => either.appendBatch([bytes], it), APPEND],
+    [(it) => either.read(it).next(), READ],
+    [(it) => either.follow(it).next(), FOLLOW],
+    [(it) => either.truncatePrefix(it), missing('index')],
+  ]),
+  [(it) => named.append(bytes, it), [[{ cursor: { name: 'reader' } }, /^cursor\.position: it is missing/]]],
+  [(it) => new NamedLogs(it), missing('service')],
+  [(it) => new NamedLogs(client, it), CALL],
+  [(it) => logs.log(it), missing('name')],
+  [(it) => named.group(it), missing('name')],
+  [(it) => named.group('mail', it), [...ALWAYS, [{ ackMillis: 0 }, /^ackMillis: /], [{ from: 'now' }, /^from: /]]],
+  [(it) => named.group('mail').receive(it), [...ALWAYS, [{ max: 0 }, /^max: /]]],
+  [(it) => named.group('mail').consume(it).next(), ALWAYS],
+  [(it) => logs.list(it).next(), [...ALWAYS, [{ prefix: 1 }, /^prefix: /]]],
+];
+
+for (const [call, mistakes] of CALLS)
+  test(`${String(call).replace('(it) => ', '')} names what is wrong with it`, async () => {
+    for (const [given, message] of mistakes)
+      await assert.rejects(async () => call(given as never), { code: 'BAD_OPTION', outcome: 'not-executed', message });
+  });
+
+test('with `insecure`, a server listens on every address without certificates', async () => {
+  const open = { port: otherPort, host: '0.0.0.0', advertise: `${host}:${otherPort}`, insecure: true };
+  await using other = await api.WorkerNode.start({ ...workerOptions, ...open });
+  await using caller = await api.Client.connect({ workers: [other.address] });
+  assert.equal((await caller.status()).workerId, 'w1');
+});

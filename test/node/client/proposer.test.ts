@@ -1,0 +1,196 @@
+/** How commands become calls: which travel together, and that each caller still gets its own answer. */
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
+import fc from 'fast-check';
+import { ScriptoriumError } from '../../../src/base/errors.ts';
+import { type Call, Calls } from '../../../src/node/client/calls.ts';
+import type { EncodedCommands } from '../../../src/node/client/encoded-commands.ts';
+import { Proposer } from '../../../src/node/client/proposer.ts';
+import type { Proposed } from '../../../src/node/client/results.ts';
+import { countEntries, EntryWriter, encodeEntry, iterateEntries } from '../../../src/wire/batch/entries.ts';
+import { type CommandResult, encodeResults } from '../../../src/wire/results.ts';
+import { encodeThrown } from '../../../src/wire/thrown-error.ts';
+
+const text = (bytes: unknown): string => Buffer.from(bytes as Uint8Array).toString();
+const ok = (result: string): CommandResult => ({ failed: false, bytes: Buffer.from(result) });
+const packed = (...records: string[]): Buffer => Buffer.concat(records.map((one) => encodeEntry(Buffer.from(one))));
+
+class Sent {
+  readonly call: Call<Proposed>;
+  readonly #commands: EncodedCommands;
+
+  constructor(call: Call<Proposed>, commands: EncodedCommands) {
+    this.call = call;
+    this.#commands = commands;
+    call.sent = true;
+  }
+
+  /** What a worker would receive if the call were sent now. */
+  get commands(): string[] {
+    const writer = new EntryWriter();
+    this.#commands.writeTo(writer, this.call.sessionHeader(this.#commands.count));
+    const { count, section } = writer.take();
+    assert.equal(countEntries(section), count);
+    return [...iterateEntries(section)].map(text);
+  }
+
+  answer(firstIndex: number, ...results: CommandResult[]): void {
+    this.call.resolve({ firstIndex, results: encodeResults(results) });
+  }
+}
+
+async function open(maxGroupBytes = 1024): Promise<{ proposer: Proposer; sent: Sent[] } & Disposable> {
+  const sent: Sent[] = [];
+  const calls = new Calls();
+  const send = (call: Call<Proposed>, commands: EncodedCommands): void => void sent.push(new Sent(call, commands));
+  const proposer = new Proposer(calls, () => maxGroupBytes, send);
+  const ready = proposer.ready();
+  sent.pop()?.answer(1, ok(''));
+  await ready;
+  return { proposer, sent, [Symbol.dispose]: () => calls.rejectAll('the test has ended') };
+}
+
+const ignore = (promise: Promise<unknown>): void => void promise.catch(() => {});
+
+describe('commands that are proposed in one tick', () => {
+  it('are one call, and each caller gets its own index and result or failure', async () => {
+    using test = await open();
+    const [a, b, c] = ['a', 'b', 'c'].map((command) => test.proposer.propose(Buffer.from(command)));
+    await setImmediate();
+    assert.deepEqual(
+      test.sent.map(({ commands }) => commands),
+      [['a', 'b', 'c']],
+    );
+    test.sent[0]?.answer(7, ok('A'), { failed: true, bytes: encodeThrown('no', undefined) }, ok('C'));
+    await assert.rejects(b as Promise<unknown>, { code: 'COMMAND_FAILED', outcome: 'executed' });
+    assert.deepEqual(
+      [(await a)?.index, text((await a)?.result), (await c)?.index, text((await c)?.result)],
+      [7, 'A', 9, 'C'],
+    );
+  });
+
+  it('C01: all get their first indexes when the call was sent twice', async () => {
+    using test = await open();
+    const both = ['a', 'b'].map((command) => test.proposer.propose(Buffer.from(command)));
+    await setImmediate();
+    test.sent[0]?.answer(50, { ...ok('A'), repeatedFrom: 7 }, ok('B'));
+    const answers = (await Promise.all(both)).map(({ index, result }) => `${index}${text(result)}`);
+    assert.deepEqual(answers, ['7A', '8B']);
+  });
+
+  it('all hear of what has ended the call, with its outcome', async () => {
+    using test = await open();
+    const lost = ['a', 'b'].map((command) => test.proposer.propose(Buffer.from(command)));
+    await setImmediate();
+    const expired = ['c', 'd'].map((command) => test.proposer.propose(Buffer.from(command)));
+    await setImmediate();
+    test.sent[0]?.call.reject(new ScriptoriumError('LEADERSHIP_LOST', 'lost'));
+    test.sent[1]?.answer(9, { ...ok(''), isExpired: true }, { ...ok(''), isExpired: true });
+    await Promise.all([
+      ...lost.map((one) => assert.rejects(one, { code: 'LEADERSHIP_LOST', outcome: 'unknown' })),
+      ...expired.map((one) => assert.rejects(one, { code: 'SESSION_EXPIRED', outcome: 'not-executed' })),
+    ]);
+  });
+
+  it('share no deadline or signal that is not their own, and keep their order', async () => {
+    using test = await open();
+    const abort = new AbortController();
+    const options = { deadlineMillis: 60_000 };
+    const propose = (command: string, own?: object) => test.proposer.propose(Buffer.from(command), own);
+    ignore(propose('a', options));
+    ignore(propose('b', { ...options }));
+    options.deadlineMillis = 1000;
+    ignore(propose('c', options));
+    ignore(test.proposer.proposeBatch([Buffer.from('d')]));
+    ignore(propose('e'));
+    const aborted = propose('f', { signal: abort.signal });
+    abort.abort();
+    await assert.rejects(aborted, { outcome: 'not-executed' });
+    assert.deepEqual(
+      test.sent.map(({ commands }) => commands.join('')),
+      ['ab', 'c', 'd', 'e'],
+    );
+    assert.deepEqual(
+      test.sent.map(({ call }) => Math.round(call.deadlineAt - call.beganAt)),
+      [60_000, 1000, 5000, 5000],
+    );
+  });
+
+  it('are not refused for a bad one among them', async () => {
+    using test = await open();
+    ignore(test.proposer.propose(Buffer.from('a')));
+    const bad = test.proposer.propose('b' as never);
+    ignore(test.proposer.propose(Buffer.from('c')));
+    await assert.rejects(bad, { code: 'BAD_OPTION' });
+    await setImmediate();
+    assert.deepEqual(test.sent[0]?.commands, ['a', 'c']);
+  });
+
+  it('keep their bytes until the call ends, whatever their caller and later calls do with memory', async () => {
+    const tick = fc.record({ sizes: fc.array(fc.nat(9000), { minLength: 1, maxLength: 6 }), ends: fc.nat(3) });
+    await fc.assert(
+      fc.asyncProperty(fc.array(tick, { maxLength: 8 }), async (ticks) => {
+        using test = await open(16_000);
+        const memory = Buffer.alloc(9000);
+        const waiting: string[] = [];
+        let proposed = 0;
+        for (const { sizes, ends } of ticks) {
+          for (const size of sizes) {
+            const command = memory.fill(48 + (proposed++ % 64)).subarray(0, size);
+            waiting.push(text(command));
+            ignore(test.proposer.propose(command));
+          }
+          await setImmediate();
+          assert.deepEqual(
+            test.sent.flatMap(({ commands }) => commands),
+            waiting,
+          );
+          for (const ended of test.sent.splice(0, ends)) {
+            assert.ok(ended.commands.join('').length <= 16_000);
+            waiting.splice(0, ended.commands.length);
+            ended.call.reject(new Error('ended'));
+          }
+        }
+      }),
+      { numRuns: 30 },
+    );
+  });
+});
+
+describe('packed commands', () => {
+  it('are one call with a result for each', async () => {
+    using test = await open();
+    const records = packed('one', 'two', 'three');
+    const answered = test.proposer.proposePacked(records);
+    records.fill(0xff);
+    assert.deepEqual(test.sent[0]?.commands, ['one', 'two', 'three']);
+    test.sent[0]?.answer(4, ok('1'), { failed: true, bytes: encodeThrown('no', undefined) }, ok('3'));
+    const { firstIndex, results } = await answered;
+    assert.deepEqual(
+      [firstIndex, text(results[0]), results[1] instanceof Error, text(results[2])],
+      [4, '1', true, '3'],
+    );
+  });
+
+  it('are refused unless they fill their buffer', async () => {
+    using test = await open();
+    const whole = packed('one', 'two');
+    const withSessionBit = Buffer.from([24, 0, 0, 0x80, ...new Uint8Array(24).fill(1)]);
+    for (const bad of [
+      whole.subarray(0, -1),
+      whole.subarray(0, 9),
+      withSessionBit,
+      packed('one', ''),
+      Buffer.alloc(0),
+      [whole],
+      'one',
+    ])
+      await assert.rejects(test.proposer.proposePacked(bad as never), { code: 'BAD_OPTION', outcome: 'not-executed' });
+    const oneTooLarge = Buffer.alloc(4 + 2 ** 20 + 1);
+    oneTooLarge.writeUInt32LE(2 ** 20 + 1);
+    for (const large of [oneTooLarge, Buffer.alloc(2 ** 22)])
+      await assert.rejects(test.proposer.proposePacked(large), { code: 'TOO_LARGE', outcome: 'not-executed' });
+    assert.equal(test.sent.length, 0);
+  });
+});

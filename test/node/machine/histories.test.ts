@@ -1,0 +1,35 @@
+/** A state machine of this package keeps its declared version only while it answers its golden history as it did. */
+import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { KEY_VALUE_STORE } from '../../../src/apps/kv/store/module.ts';
+import { hashOfVersion, namingCommand } from '../../../src/node/machine/code.ts';
+import type { StateMachine } from '../../../src/node/machine/contract.ts';
+import { MachineHost } from '../../../src/node/machine/host.ts';
+import { type History, MACHINES, step } from './histories.ts';
+
+function assertSame(machine: StateMachine, steps: readonly string[], first: number): void {
+  for (const [count, expected] of steps.entries()) {
+    const found = step(machine, Buffer.from(expected.split(' ')[0]!, 'base64'), first + count);
+    assert.equal(found, expected, `entry ${first + count} is answered differently: that needs a new version`);
+  }
+}
+
+for (const { name, version, path, create } of MACHINES)
+  test(`${name}, version ${version}: the golden history is answered as it was, also from its snapshot`, () => {
+    const { before, snapshot, after } = JSON.parse(readFileSync(path, 'utf8')) as History;
+    assertSame(create(), [...before, ...after], 1);
+    const restored = create();
+    restored.restore?.(snapshot.map((piece) => Buffer.from(piece, 'base64')));
+    assertSame(restored, after, 1 + before.length);
+  });
+
+test('a log of another version is refused', async () => {
+  const { name, version, module } = KEY_VALUE_STORE;
+  const host = await MachineHost.start({ name, version, module });
+  const swapping = host.swap(namingCommand(name, { file: name, hash: hashOfVersion(version + 1) }), 2);
+  await assert.rejects(
+    swapping.finally(() => host.stop()),
+    { code: 'CODE_MISSING', message: /is for version \d+ of/ },
+  );
+});

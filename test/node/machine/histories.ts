@@ -1,0 +1,149 @@
+/**
+ * The golden histories in test/golden/machines: commands, their results, and a snapshot from the middle, for each version of
+ * this package's state machines. Run as a program it writes those that are missing, and never touches one that exists.
+ */
+
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { encodeCommand, encodeTransaction } from '../../../src/apps/kv/store/entry-codec.ts';
+import createKeyValueStore from '../../../src/apps/kv/store/machine.ts';
+import { KEY_VALUE_STORE } from '../../../src/apps/kv/store/module.ts';
+import { GROUP_OPERATION } from '../../../src/apps/logs/format/groups.ts';
+import { encodeOperation, OPERATION, type Operation } from '../../../src/apps/logs/format/operations.ts';
+import { EXPIRY, STREAM_OPERATION } from '../../../src/apps/logs/format/streams.ts';
+import { TIER_OPERATION } from '../../../src/apps/logs/format/tiers.ts';
+import { NAMED_LOGS } from '../../../src/apps/logs/module.ts';
+import createNamedLogs from '../../../src/apps/logs/state/machine.ts';
+import { type Call, encodeCalls, TYPED_COMMAND } from '../../../src/apps/typed/format/calls.ts';
+import { encodeValue } from '../../../src/apps/typed/values/index.ts';
+import type { StateMachine } from '../../../src/node/machine/contract.ts';
+import { Entry } from '../../../src/node/machine/entry.ts';
+import { RUNTIME_VERSION } from '../../../src/node/machine/programs/typed-bundle.ts';
+import { Random } from '../../../src/tools/stress/random.ts';
+import bank from '../../apps/typed/runtime/bank.ts';
+import { ROOT } from '../../harness/root.ts';
+
+/** All bytes are in base64. A step is a command and its result, with a space between them. */
+export interface History {
+  readonly before: readonly string[];
+  readonly snapshot: readonly string[];
+  readonly after: readonly string[];
+}
+
+const STEPS = 150;
+const STEP_MILLIS = 300;
+
+const LINES =
+  `SET $ 1,SET $ text PX 900,SET $ 2 NX,SET $ 3 XX GET,SET $ 4 KEEPTTL,SETNX $ 5,SETEX $ 2 6,GETSET $ 7,GETDEL $
+PSETEX $ 500 1,MSET $ 8 $ 9,MSETNX $ 1 $ 2,APPEND $ 0,DECR $,INCR $,DECRBY $ 3,INCRBY $ 5,DEL $ $,EXPIRE $ 2
+PEXPIRE $ 700 NX,PERSIST $,UNLINK $,EXPIREAT $ 40 GT,FLUSHDB,MOVE $ 1,SWAPDB 0 1,PTTL $,MGET $ $,DBSIZE`.split(/[,\n]/);
+
+function storeCommand(random: Random): Uint8Array {
+  const words = (): Buffer[] =>
+    random
+      .pick(LINES)
+      .split(' ')
+      .map((word) => Buffer.from(word === '$' ? random.pick(['a', 'b', 'c']) : word));
+  return random.chance(0.2) ? encodeTransaction([], [words(), words()]) : encodeCommand(words());
+}
+
+/** Step 1 makes a group, which gets the id 1. Each fifth step then takes a record, whose token is the step's index. */
+function groupCommand(random: Random, index: number): Uint8Array {
+  const [log, id, record] = ['jobs', 1, Buffer.from('job')];
+  const settings = { ackMillis: 7 * STEP_MILLIS, maxPending: 3, maxDeliveries: 2, deadLetter: 'failed' };
+  if (index === 1) return encodeOperation({ kind: GROUP_OPERATION.open, log, group: 'mail', from: 0, settings });
+  const kind = random.pick([GROUP_OPERATION.ack, GROUP_OPERATION.extend, GROUP_OPERATION.release]);
+  const some = random.integer(1, 4);
+  const operations: Operation[] = [
+    { kind: OPERATION.append, log, fence: 0, at: 0, cursor: null, records: [record] },
+    { kind: GROUP_OPERATION.receive, log, id, max: 2 },
+    { kind, log, id, index: some, token: index, millis: STEP_MILLIS },
+    { kind: GROUP_OPERATION.deadLetter, log, id, index: random.integer(1, 4), record },
+  ];
+  return Buffer.concat(operations.map(encodeOperation));
+}
+
+function streamCommand(random: Random, index: number): Uint8Array {
+  const log = random.pick(['chat', 'chat', 'notes']);
+  const records = [Buffer.from(`${index}`)];
+  const settings = { contentType: 'application/json', expiry: EXPIRY.ttl, expiryValue: log === 'chat' ? 3600 : 1 };
+  const producer = { id: 'writer', epoch: 0, sequence: random.integer(0, 2) };
+  const append = { log, mediaType: 'application/json', streamSequence: '', at: 0, origin: 0, closes: false, records };
+  const operations: Operation[] = [
+    { kind: STREAM_OPERATION.create, log, settings, retention: {}, closes: false, fork: null, records },
+    { kind: STREAM_OPERATION.append, ...append, producer },
+    { kind: STREAM_OPERATION.append, ...append, producer: null, streamSequence: `${index}` },
+    { kind: STREAM_OPERATION.renew, log },
+  ];
+  return encodeOperation(index < 10 ? (operations[0] as Operation) : random.pick(operations));
+}
+
+function logsCommand(random: Random, index: number): Uint8Array {
+  if (index % 5 === 2) return streamCommand(random, index);
+  if (index % 5 === 1) return groupCommand(random, index);
+  const log = random.pick(['orders', 'events']);
+  const fence = random.pick([0, 0, 0, 1]);
+  const cursor = { name: 'reader', position: random.integer(0, index) };
+  const append = { kind: OPERATION.append, log, fence, at: 0, cursor: null, records: [Buffer.from(`${index}`)] };
+  const operations: Operation[] = [
+    append,
+    append,
+    { ...append, at: random.integer(1, 4) },
+    { ...append, cursor },
+    { ...append, cursor: { ...cursor, from: 0 } },
+    { kind: OPERATION.setCursor, log, fence, cursor },
+    { kind: OPERATION.truncatePrefix, log, fence, upTo: random.integer(0, 6) },
+    { kind: OPERATION.delete, log, fence },
+    { kind: OPERATION.acquire, log: index > 2 * STEPS - 20 ? log : 'lock' },
+    { kind: TIER_OPERATION.setRetention, log, fence, retention: { maxBytes: random.pick([0, 100]) } },
+    { kind: TIER_OPERATION.openPack },
+  ];
+  return encodeOperation(random.pick(operations));
+}
+
+function typedCommand(random: Random, index: number): Uint8Array {
+  if (index % 10 === 0) return Uint8Array.of(TYPED_COMMAND.fire);
+  if (index % 10 === 5) return logsCommand(random, 3);
+  const call = (): Call => {
+    const input = { account: random.pick(['a', 'b', 'c']), amount: random.pick([1, 5, 20, -1]) };
+    const name = random.pick(['deposit', 'deposit', 'withdraw', 'reserve', 'release', 'refund']);
+    return { name, key: random.pick(['', '', `k${random.integer(0, 9)}`]), input: encodeValue(input) };
+  };
+  return encodeCalls(TYPED_COMMAND.calls, [call(), call()]);
+}
+
+export const MACHINES = [
+  { ...KEY_VALUE_STORE, create: (): StateMachine => createKeyValueStore(undefined), command: storeCommand },
+  { ...NAMED_LOGS, create: createNamedLogs, command: logsCommand },
+  {
+    name: 'typed runtime',
+    version: RUNTIME_VERSION,
+    create: (): StateMachine => bank(undefined),
+    command: typedCommand,
+  },
+].map((one) => {
+  const path = join(ROOT, 'test', 'golden', 'machines', `${one.name.replaceAll(' ', '-')}-v${one.version}.json`);
+  return { ...one, path };
+});
+
+const encoded = (bytes: Uint8Array = new Uint8Array(0)): string => Buffer.from(bytes).toString('base64');
+
+export function step(machine: StateMachine, command: Uint8Array, index: number): string {
+  return `${encoded(command)} ${encoded(machine.apply(command, new Entry(index, 1, index * STEP_MILLIS)))}`;
+}
+
+if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
+  for (const { path, create, command } of MACHINES.filter((one) => !existsSync(one.path))) {
+    const [machine, random] = [create(), new Random(1)];
+    const steps = (first: number): string[] =>
+      Array.from({ length: STEPS }, (_, count) => step(machine, command(random, first + count), first + count));
+    const before = steps(1);
+    const snapshot = Array.from(machine.snapshot?.() ?? [], (piece) => encoded(piece));
+    mkdirSync(dirname(path), { recursive: true });
+    writeFileSync(
+      path,
+      `${JSON.stringify({ before, snapshot, after: steps(1 + STEPS) } satisfies History, null, 2)}\n`,
+    );
+  }
+}

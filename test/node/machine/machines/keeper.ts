@@ -1,0 +1,22 @@
+/**
+ * A state machine that keeps every text in its heap, until it is told to `drop` all of them. It answers with their number.
+ * After `drift`, its state is another one in each process.
+ */
+import type { StateMachine } from '../../../../src/node/machine/contract.ts';
+
+export default function createKeeper(): StateMachine {
+  let texts: string[] = [];
+  let drift = 0;
+  const answer = (): Uint8Array => Buffer.from(String(texts.length));
+  return {
+    apply(command) {
+      const text = Buffer.from(command).toString('latin1');
+      if (text === 'drop') texts = [];
+      else if (text === 'drift') drift = process.pid;
+      else texts.push(text);
+      return answer();
+    },
+    read: answer,
+    digest: () => `${texts.length} ${drift}`,
+  };
+}

@@ -1,0 +1,47 @@
+/** Sells seats, and takes flawed snapshots if it is told to. A query names a seat, or is empty. Zeros name no seat. */
+import { threadId } from 'node:worker_threads';
+import type { StateMachine } from '../../../../src/node/machine/contract.ts';
+
+export interface SeatsOptions {
+  /** `forgets`: snapshots have no seats. `throws`: none can be restored. `hangs`: none ever ends, though it goes on. */
+  readonly flaw?: 'forgets' | 'throws' | 'hangs';
+  /** The only way in which the state shows itself; by default in all of them. */
+  readonly shows?: 'digest' | 'results' | 'queries' | 'summary';
+  readonly diesOfEmptyQuery?: boolean;
+  /** Added to every result, so that workers answer differently. */
+  readonly accent?: string;
+}
+
+export default function createSeats({ flaw, shows, accent = '', diesOfEmptyQuery }: SeatsOptions = {}): StateMachine {
+  let sold = new Set<string>();
+  const shown = (way: SeatsOptions['shows'], text: string): string => ((shows ?? way) === way ? text : '');
+  return {
+    apply(command) {
+      if (command[0] === 0) return undefined;
+      const seat = Buffer.from(command).toString();
+      const answer = sold.has(seat) ? 'taken' : 'yours';
+      sold.add(seat);
+      return Buffer.from(shown('results', answer) + accent);
+    },
+    read(query) {
+      const seat = Buffer.from(query).toString();
+      if (seat === '' && diesOfEmptyQuery === true) process.exit(1);
+      if (seat === '' && shows === 'summary') return Buffer.from(`${sold.size}`);
+      if (seat === 'thread and time') return Buffer.from(`${threadId} ${performance.now()}`);
+      return Buffer.from(shown('queries', `${sold.has(seat)}`));
+    },
+    digest: () => shown('digest', `${sold.size}`),
+    *snapshot() {
+      const sleeper = new Int32Array(new SharedArrayBuffer(4));
+      while (flaw === 'hangs') {
+        Atomics.wait(sleeper, 0, 0, 2000);
+        yield new Uint8Array(256 * 1024);
+      }
+      yield Buffer.from(JSON.stringify(flaw === 'forgets' ? [] : [...sold]));
+    },
+    restore([piece]) {
+      if (flaw === 'throws') throw new Error('not iterable');
+      sold = new Set(JSON.parse(Buffer.from(piece as Uint8Array).toString()));
+    },
+  };
+}

@@ -1,0 +1,79 @@
+/** What the state machine's thread measures: how much memory the state needs, and digests that workers compare. */
+import assert from 'node:assert/strict';
+import { afterEach, test } from 'node:test';
+import { MachineHost, type MachineHostOptions } from '../../../src/node/machine/host.ts';
+import type { MachineBatch } from '../../../src/node/machine/tasks.ts';
+import { EntryWriter } from '../../../src/wire/batch/entries.ts';
+
+const HEAP_MEBIBYTES = 40;
+const TEXT = Buffer.alloc(64 * 1024, 'x').toString();
+const hosts: MachineHost[] = [];
+
+async function start(options: Partial<MachineHostOptions> = {}): Promise<MachineHost> {
+  const host = await MachineHost.start({ module: new URL('./machines/keeper.js', import.meta.url), ...options });
+  hosts.push(host);
+  return host;
+}
+
+afterEach(async () => {
+  for (const host of hosts.splice(0)) await host.stop();
+});
+
+function batch(firstIndex: number, timestampMillis: number, ...commands: string[]): MachineBatch {
+  const writer = new EntryWriter();
+  for (const command of commands) writer.append(Buffer.from(command));
+  return { firstIndex, term: 1, timestampMillis, wantsResults: false, ...writer.take() };
+}
+
+test('M15: garbage does not count as memory that the state needs, and what was removed counts no more', async () => {
+  const host = await start({ resourceLimits: { maxOldGenerationSizeMb: HEAP_MEBIBYTES } });
+  const share = (): number => host.memory?.share ?? 0;
+  let index = 1;
+  const apply = async (...commands: string[]): Promise<void> => {
+    await host.apply([batch(index, 1, ...commands)]);
+    index += commands.length;
+  };
+  const texts = Array<string>(50).fill(TEXT); // 3 MiB
+  for (let round = 1; round <= 25; round++) await apply(...texts, 'drop');
+  assert.ok(share() > 0 && share() < 1 / 2, `${share()} of the heap is needed, as it says`);
+
+  while (share() < 3 / 4) await apply(TEXT);
+  assert.equal(host.memory?.limitBytes, HEAP_MEBIBYTES * 1024 * 1024);
+  await apply('drop');
+  await host.collectGarbage();
+  assert.ok(share() < 1 / 2, `${share()} of the heap is needed, as it says`);
+});
+
+test('M14: all workers make their digests after the same entries, however these come to them', async () => {
+  const log = [
+    batch(1, 10_100, 'a'),
+    batch(2, 10_900, 'b'),
+    batch(3, 11_000, 'c', 'd'),
+    batch(5, 11_999, 'e'),
+    batch(6, 14_000, 'f'),
+  ];
+  const oneByOne = await start();
+  for (const one of log) await oneByOne.apply([one]);
+  assert.deepEqual(
+    oneByOne.digests.map(({ index, digest }) => [index, digest.replace(/^[\da-f]{8} /, '')]),
+    [
+      [4, '4 0'],
+      [6, '6 0'],
+    ],
+  );
+  const together = await start();
+  await together.apply(log);
+  assert.deepEqual(
+    together.digests,
+    oneByOne.digests.slice(-1),
+    'while a worker catches up, it makes only some of them',
+  );
+});
+
+test('digests from before the log has named its code are forgotten: they stand for the initial state of other code', async () => {
+  const host = await start();
+  await host.checkpoint();
+  assert.equal(host.digests.length, 1);
+  await host.replace(host.library.own, 1, true);
+  assert.deepEqual(host.digests, []);
+});

@@ -1,0 +1,103 @@
+/** How the memory of the whole process is judged, with made-up files and readings of the kernel. */
+import assert from 'node:assert/strict';
+import { totalmem } from 'node:os';
+import { test } from 'node:test';
+import { MemoryGauge } from '../../../src/node/machine/memory/memory-gauge.ts';
+import { MemoryMeter } from '../../../src/node/machine/memory/memory-meter.ts';
+import { limitBytes, residentBytes } from '../../../src/node/machine/memory/process-memory.ts';
+import { ProcessNeed } from '../../../src/node/machine/memory/process-need.ts';
+
+const GIBIBYTE = 2 ** 30;
+
+const limitWith = (own: string, files: Readonly<Record<string, string>>): number =>
+  limitBytes((file) => (file === '/proc/self/cgroup' ? own : (files[file.replace('/sys/fs/cgroup/', '')] ?? '')));
+
+test('M15: the limit is the tightest of all enclosing cgroups', () => {
+  const pod = { 'pods/memory.max': '900\n', 'pods/one/memory.max': '500\n', 'pods/one/app/memory.max': 'max\n' };
+  assert.equal(limitWith('0::/pods/one/app\n', { ...pod, 'pods/two/memory.max': '100\n' }), 500);
+  assert.equal(limitWith('0::/pods/one/app\n', { ...pod, 'pods/memory.high': '400\n' }), 400);
+  assert.equal(limitWith('0::/\n', { 'memory.max': '300\n' }), 300);
+  const own = '5:cpu:/other\n4:blkio,memory:/docker/app\n0::/\n';
+  const unlimited = { 'memory/docker/app/memory.limit_in_bytes': '9223372036854771712\n' };
+  assert.equal(limitWith(own, { ...unlimited, 'memory/other/memory.limit_in_bytes': '1\n' }), totalmem());
+  assert.equal(limitWith(own, { ...unlimited, 'memory/docker/memory.limit_in_bytes': '700\n' }), 700);
+  assert.equal(limitWith(own, { 'memory/memory.stat': 'rss 1\nhierarchical_memory_limit 600\n' }), 600);
+  assert.equal(limitWith('', {}), totalmem());
+});
+
+test('M15: the process is charged for what cannot be read again from a file', () => {
+  const status = 'VmRSS:\t 1011 kB\nRssAnon:\t 10 kB\nRssFile:\t 1000 kB\nRssShmem:\t 1 kB\nVmSwap:\t 100 kB\n';
+  assert.equal(
+    residentBytes(() => status),
+    111 * 1024,
+  );
+  assert.ok(residentBytes() > 0 && residentBytes() < process.memoryUsage.rss());
+});
+
+test('M15: the state counts twice, native memory included, and no more often while its copy exists', () => {
+  const empty = { residentBytes: 60, threadBytes: 0, hostBytes: 20, hasCopy: false };
+  const need = new ProcessNeed(empty);
+  const grown = { ...empty, residentBytes: 60 + 100 + 30 + 5, threadBytes: 100, hostBytes: 20 + 5 };
+  assert.equal(need.bytesAt(grown, false), 195);
+  assert.equal(need.bytesAt(grown, true), 195 + 130);
+  assert.equal(need.bytesAt({ ...grown, residentBytes: 300, hasCopy: true }, true), 195 + 130);
+  assert.equal(need.bytesAt({ ...grown, residentBytes: 310, threadBytes: 110, hasCopy: true }, true), 205 + 140);
+  assert.equal(need.bytesAt({ ...grown, residentBytes: 400, hasCopy: true }, true), 400);
+});
+
+test('M15: garbage from before a copy began does not count for as long as the copy exists', () => {
+  const empty = { residentBytes: 60, threadBytes: 0, hostBytes: 20, hasCopy: false };
+  const need = new ProcessNeed(empty);
+  assert.equal(need.bytesAt({ ...empty, residentBytes: 60 + 100 + 50, threadBytes: 100 }, true), 360);
+  assert.equal(need.bytesAt({ ...empty, residentBytes: 60 + 100 + 10, threadBytes: 100, hasCopy: true }, true), 280);
+});
+
+/** A meter in a process that may have 100 GiB, beside which this test's own heap is nothing. */
+function meterOf(kind: MemoryMeter['kind']) {
+  const gauge = new MemoryGauge();
+  let seconds = 0;
+  const gibibytes = { kept: 0, garbage: 0 };
+  const meter = new MemoryMeter(gauge, {
+    residentBytes: () => (gibibytes.kept + gibibytes.garbage) * GIBIBYTE,
+    now: () => 1000 * ++seconds,
+    limitBytes: () => 100 * GIBIBYTE,
+    collectGarbage: () => {
+      gibibytes.garbage = 0;
+    },
+  });
+  meter.kind = kind;
+  return { gauge, gibibytes, meter };
+}
+
+test('M15: garbage does not fill the process, and a second copy gives up before the process is killed', () => {
+  const percentWith = ({ gauge, gibibytes, meter }: ReturnType<typeof meterOf>, kept: number, garbage = 0): number => {
+    Object.assign(gibibytes, { kept, garbage });
+    meter.worked(1);
+    return Math.round(100 * (gauge.now?.share ?? 0));
+  };
+  const live = meterOf('copied');
+  assert.deepEqual([percentWith(live, 30, 20), percentWith(live, 40), percentWith(live, 48)], [60, 80, 96]);
+  const copy = meterOf('copy');
+  assert.equal(percentWith(copy, 85, 10), 85);
+  assert.throws(() => percentWith(copy, 91), /no room for a second copy/);
+});
+
+test('M15: a process is looked at seldom while it is far from its limit, and often when it is nearly full', () => {
+  const pollsInASecond = (gibibytes: number): number => {
+    let millis = 0;
+    let polls = 0;
+    const meter = new MemoryMeter(new MemoryGauge(), {
+      residentBytes: () => {
+        polls += 1;
+        return gibibytes * GIBIBYTE;
+      },
+      now: () => millis,
+      limitBytes: () => 100 * GIBIBYTE,
+      collectGarbage: () => {},
+    });
+    polls = 0;
+    for (millis = 1; millis <= 1000; millis++) meter.worked(1);
+    return polls;
+  };
+  assert.deepEqual([pollsInASecond(1), pollsInASecond(74.99)], [4, 200]);
+});

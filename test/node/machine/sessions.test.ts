@@ -1,0 +1,216 @@
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import fc from 'fast-check';
+import { Session } from '../../../src/node/client/session.ts';
+import {
+  type KeptAnswer,
+  MAX_KEPT_ANSWER_BYTES,
+  MAX_RESULTS_BYTES,
+  MAX_SESSIONS,
+  Sessions,
+} from '../../../src/node/machine/sessions.ts';
+import { encodeBlocks, PieceReader } from '../../../src/node/machine/snapshot-format.ts';
+import { decodeResults, encodeResults } from '../../../src/wire/results.ts';
+
+const bytesOf = (table: Sessions): Buffer => Buffer.concat([...encodeBlocks(table.snapshot())]);
+
+function copyOf(table: Sessions): Sessions {
+  const copy = new Sessions();
+  const pieces = new PieceReader(encodeBlocks(table.snapshot()));
+  copy.restore(pieces);
+  pieces.end();
+  return copy;
+}
+
+describe('the session table', () => {
+  test('C01: calls that are sent again, late and in any order are applied at most once and keep their first answer', () => {
+    // A step begins a call, sends one of the calls again, or ends one of those that were answered.
+    const steps = fc.array(fc.record({ kind: fc.constantFrom('begin', 'send', 'end'), at: fc.nat() }), {
+      minLength: 1,
+      maxLength: 200,
+    });
+    fc.assert(
+      fc.property(steps, (given) => {
+        const table = new Sessions();
+        table.open(7, 5);
+        const session = new Session(7, 5, 0);
+        const open: number[] = [];
+        const ended: number[] = [];
+        const answers = new Map<number, number>();
+        let index = 8;
+        const send = (sequence: number): void => {
+          const header = session.header(sequence, 1);
+          const verdict = table.begin(header);
+          assert.notEqual(verdict, 'expired');
+          if (verdict === 'apply') {
+            assert.ok(!answers.has(sequence), `call ${sequence} was applied before`);
+            assert.ok(!ended.includes(sequence), `call ${sequence} has ended`);
+            answers.set(sequence, index);
+            table.applied(header, index, Buffer.from(`${sequence}`));
+          } else if (open.includes(sequence)) {
+            const { firstIndex, results } = verdict as KeptAnswer;
+            assert.equal(firstIndex, answers.get(sequence));
+            assert.equal(Buffer.from(results ?? []).toString(), `${sequence}`);
+          }
+          index++;
+        };
+        for (const { kind, at } of given) {
+          if (kind === 'begin') open.push(session.begin());
+          else if (kind === 'send' && open.length + ended.length > 0) {
+            const all = [...open, ...ended.filter((sequence) => answers.has(sequence))];
+            if (all.length > 0) send(all[at % all.length] as number);
+          } else if (kind === 'end' && open.length > 0) {
+            const [sequence] = open.splice(at % open.length, 1);
+            if (!answers.has(sequence as number)) send(sequence as number);
+            session.end(sequence as number);
+            ended.push(sequence as number);
+          }
+        }
+      }),
+    );
+  });
+
+  test('C03: of too many sessions the least recently used is forgotten, and its calls are refused, not applied', () => {
+    const table = new Sessions();
+    const call = (session: number) => table.begin({ session, key: 5, sequence: 1, firstOpen: 1, count: 1 });
+    for (let index = 1; index <= MAX_SESSIONS; index++) table.open(index, 5);
+    assert.equal(call(1), 'apply');
+    table.open(MAX_SESSIONS + 1, 5);
+    assert.equal(call(2), 'expired');
+    assert.equal(call(1), 'apply', 'it was used after the second');
+    assert.equal(call(MAX_SESSIONS + 2), 'expired', 'nobody has opened it');
+  });
+
+  test('a session is not shared with a client of another cluster that opened one at the same index', () => {
+    const table = new Sessions();
+    table.open(3, 1);
+    assert.equal(table.begin({ session: 3, key: 2, sequence: 9, firstOpen: 9, count: 1 }), 'expired');
+    assert.equal(table.begin({ session: 3, key: 1, sequence: 1, firstOpen: 1, count: 1 }), 'apply');
+  });
+
+  test('a call that comes again with another number of commands does not get the answer of the first', () => {
+    const table = new Sessions();
+    table.open(1, 5);
+    const header = { session: 1, key: 5, sequence: 1, firstOpen: 1, count: 1 };
+    assert.equal(table.begin(header), 'apply');
+    table.applied(header, 2, Buffer.from('x'));
+    assert.equal((table.begin({ ...header, count: 2 }) as KeptAnswer).results, null);
+  });
+
+  test('results take bounded memory, and whether a call is applied does not depend on them', () => {
+    const table = new Sessions();
+    const call = (session: number, sequence: number, bytes: number) => {
+      const header = { session, key: 5, sequence, firstOpen: 1, count: 1 };
+      const verdict = table.begin(header);
+      if (verdict === 'apply') table.applied(header, 9, Buffer.alloc(bytes, sequence));
+      return verdict;
+    };
+    table.open(1, 5);
+    table.open(2, 5);
+    assert.equal(call(1, 1, 100), 'apply');
+    const max = MAX_RESULTS_BYTES / MAX_KEPT_ANSWER_BYTES;
+    for (let sequence = 1; sequence <= max; sequence++) assert.equal(call(2, sequence, MAX_KEPT_ANSWER_BYTES), 'apply');
+    assert.equal((call(1, 1, 0) as KeptAnswer).results, null, 'the least recently used session loses them first');
+    assert.equal((call(2, max, 0) as KeptAnswer).results?.length, MAX_KEPT_ANSWER_BYTES);
+  });
+
+  test('C01: a command keeps its result however large those of the others in its call are', () => {
+    const table = new Sessions();
+    const header = { session: 1, key: 5, sequence: 1, firstOpen: 1, count: 4 };
+    const sizes = [40_000, MAX_KEPT_ANSWER_BYTES, 40_000, 2];
+    table.open(1, 5);
+    table.applied(
+      header,
+      9,
+      Buffer.from(encodeResults(sizes.map((size) => ({ failed: false, bytes: Buffer.alloc(size) })))),
+    );
+    const kept = decodeResults((table.begin(header) as KeptAnswer).results as Uint8Array, 4);
+    assert.deepEqual(
+      kept.map(({ failed, bytes }) => (failed ? 'dropped' : bytes.length)),
+      [40_000, 'dropped', 40_000, 2],
+    );
+  });
+
+  test('the memory of calls that are numbered far apart is bounded as well', () => {
+    const table = new Sessions();
+    const header = { key: 5, sequence: 250_000, firstOpen: 1, count: 1 };
+    for (let session = 1; session <= 40; session++) {
+      table.open(session, 5);
+      assert.equal(table.begin({ ...header, session }), 'apply');
+      table.applied({ ...header, session }, 2, Buffer.from('x'));
+    }
+    assert.equal(table.begin({ ...header, session: 1 }), 'expired');
+    assert.notEqual(table.begin({ ...header, session: 40 }), 'expired');
+    assert.equal(table.begin({ ...header, session: 40, sequence: 2 ** 40 }), 'expired');
+  });
+
+  test('a client that claims to have ended more calls than it made costs no time', () => {
+    const table = new Sessions();
+    table.open(1, 5);
+    const far = 2 ** 47;
+    assert.equal(table.begin({ session: 1, key: 5, sequence: far, firstOpen: far, count: 1 }), 'apply');
+    assert.notEqual(table.begin({ session: 1, key: 5, sequence: 5, firstOpen: 5, count: 1 }), 'apply');
+  });
+
+  test('C01: a table that is restored from a snapshot decides like the old one, whatever comes', () => {
+    const step = fc.record({
+      session: fc.integer({ min: 1, max: 4 }),
+      sequence: fc.oneof({ weight: 4, arbitrary: fc.integer({ min: 1, max: 12 }) }, fc.integer({ min: 1, max: 9000 })),
+      open: fc.oneof(fc.nat(5), fc.nat(5000)),
+      bytes: fc.constantFrom(0, 3, 40, MAX_KEPT_ANSWER_BYTES + 1),
+      isOpening: fc.boolean(),
+      isRestored: fc.boolean(),
+    });
+    fc.assert(
+      fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
+        const table = new Sessions();
+        let other = new Sessions();
+        for (const [at, { session, sequence, open, bytes, isOpening, isRestored }] of steps.entries()) {
+          if (isRestored) other = copyOf(other);
+          const header = { session, key: 5, sequence, firstOpen: Math.max(1, sequence - open), count: 1 };
+          const verdicts = [table, other].map((one) => {
+            if (isOpening) one.open(session, 5);
+            const verdict = one.begin(header);
+            if (verdict === 'apply') one.applied(header, at, Buffer.alloc(bytes, at));
+            return verdict;
+          });
+          assert.deepEqual(verdicts[1], verdicts[0]);
+        }
+        assert.ok(bytesOf(other).equals(bytesOf(table)));
+      }),
+    );
+  });
+
+  test('C03: a restored table is full at the same call as the old one', () => {
+    const table = new Sessions();
+    const call = (one: Sessions, session: number, sequence: number): void => {
+      const header = { session, key: 5, sequence, firstOpen: 1, count: 1 };
+      assert.equal(one.begin(header), 'apply');
+      one.applied(header, 9, Buffer.from('x'));
+    };
+    for (const session of [1, 2, 3]) table.open(session, 5);
+    for (let sequence = 1; sequence < 200_000; sequence += 2)
+      for (const session of [1, 2, 3]) call(table, session, sequence);
+    const copy = copyOf(table);
+    const size = (one: Sessions): number => Buffer.from(one.snapshot().next().value ?? []).readUInt32LE();
+    let sequence = 2;
+    for (; size(table) === 3; sequence += 2) {
+      assert.equal(size(copy), 3);
+      for (const one of [table, copy]) call(one, 3, sequence);
+    }
+    assert.ok(sequence > 2);
+    assert.equal(size(copy), 2);
+  });
+
+  test('a snapshot with an impossible table is refused', () => {
+    const table = new Sessions();
+    table.open(1, 5);
+    const [size, session] = [...table.snapshot()] as [Uint8Array, Uint8Array];
+    const restore = (...pieces: Uint8Array[]) => new Sessions().restore(new PieceReader(encodeBlocks(pieces)));
+    restore(size, session);
+    assert.throws(() => restore(size));
+    assert.throws(() => restore(size, session.subarray(1)));
+    assert.throws(() => restore(Uint8Array.of(2, 0, 0, 0), session, session), /impossible/);
+    assert.throws(() => restore(Uint8Array.of(255, 255, 255, 255), session), /impossible/);
+  });
+});

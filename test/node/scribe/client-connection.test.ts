@@ -1,0 +1,110 @@
+/** What a scribe says to a client: its status, its snapshots, and whom to ask instead. */
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import { ScriptoriumError } from '../../../src/base/errors.ts';
+import { openClientConnection, type ScribeBackend } from '../../../src/node/scribe/client-connection.ts';
+import { encodeEntry } from '../../../src/wire/batch/entries.ts';
+import { decodeReply, encodeRequest } from '../../../src/wire/client-protocol.ts';
+import { livenessOf, PING } from '../../../src/wire/liveness.ts';
+import type { ObjectAnswer } from '../../../src/wire/object-protocol.ts';
+import { MAX_BLOCK_REQUESTS } from '../../../src/wire/snapshot.ts';
+import { REQUESTS } from '../../wire/samples.ts';
+
+const missing = (): Promise<never> => Promise.reject(new ScriptoriumError('RANGE_GONE', 'there is none'));
+const NO_OBJECTS = { call: missing, close: () => {} };
+
+const TIMES = { p50Micros: 900, maxMicros: 4000 };
+
+function open(objects: ScribeBackend['objects'] = NO_OBJECTS) {
+  const sent: Uint8Array[] = [];
+  const closings: string[] = [];
+  const link = {
+    send: (frame: Uint8Array) => sent.push(frame) > 0,
+    close: (_code: number, reason: string) => void closings.push(reason),
+    outboxBytes: 0,
+    received: 0,
+    abort: () => {},
+    setHandlers: () => {},
+    certified: null,
+    remote: 'test',
+  };
+  return {
+    desk: openClientConnection(link, {
+      objects,
+      packs: { call: () => assert.fail(), close() {} },
+      status: () => ({ is: 'well' }),
+      measureDisk: async () => TIMES,
+      probeDisk: () => assert.fail('no probe is asked for'),
+      override: () => assert.fail('nothing is overridden'),
+    }),
+    sent,
+    closings,
+    link,
+  };
+}
+
+describe('a scribe asked by a client', () => {
+  test('N13: answers a ping, as who waits for its status asks when that takes long', () => {
+    const { desk, sent, closings } = open();
+    desk.message(PING);
+    desk.message(encodeRequest({ kind: 'status', request: 1 }));
+    assert.deepEqual(closings, []);
+    assert.equal(livenessOf(sent[0] as Uint8Array), 'pong');
+    assert.deepEqual(decodeReply(sent[1] as Uint8Array), { kind: 'statusReply', request: 1, status: { is: 'well' } });
+  });
+
+  test('measures its disk when it is asked', async () => {
+    const { desk, sent } = open();
+    desk.message(encodeRequest({ kind: 'measureDisk', request: 4 }));
+    await new Promise(setImmediate);
+    assert.deepEqual(decodeReply(sent[0] as Uint8Array), { kind: 'statusReply', request: 4, status: TIMES });
+  });
+
+  test('refuses what only a worker does', () => {
+    const { desk, sent } = open();
+    desk.message(
+      encodeRequest({
+        kind: 'propose',
+        request: 1,
+        deadlineMillis: 1,
+        evenIfFull: false,
+        count: 1,
+        section: encodeEntry(Buffer.from('x')),
+      }),
+    );
+    const reply = decodeReply(sent[0] as Uint8Array);
+    assert.ok(reply.kind === 'failure');
+    assert.deepEqual([reply.code, reply.outcome], ['NOT_LEADER', 'not-executed']);
+  });
+
+  test('C08: refuses requests for blocks beyond a bound, and takes new ones when it has answered', async () => {
+    const answers: ((answer: ObjectAnswer) => void)[] = [];
+    const call = () => new Promise<ObjectAnswer>((resolve) => answers.push(resolve));
+    const { desk, sent } = open({ ...NO_OBJECTS, call });
+    const ask = (request: number) => desk.message(encodeRequest({ ...REQUESTS.readBlock, request }));
+    for (let request = 0; request <= MAX_BLOCK_REQUESTS; request++) ask(request);
+    assert.equal(answers.length, MAX_BLOCK_REQUESTS);
+    const refusal = decodeReply(sent[0] as Uint8Array);
+    assert.ok(refusal.kind === 'failure' && refusal.request === MAX_BLOCK_REQUESTS);
+    assert.deepEqual([refusal.code, refusal.outcome], ['OVERLOADED', 'not-executed']);
+    answers[0]?.({ kind: 'objectBlock', bytes: Buffer.from('block') });
+    await new Promise(setImmediate);
+    assert.deepEqual(decodeReply(sent[1] as Uint8Array).kind, 'objectBlock');
+    ask(100);
+    assert.equal(answers.length, MAX_BLOCK_REQUESTS + 1);
+  });
+
+  test('C05: sends no blocks to a client that does not read its answers', () => {
+    const { desk, sent, link } = open({ ...NO_OBJECTS, call: () => assert.fail('it was read') });
+    link.outboxBytes = 2 ** 30;
+    desk.message(encodeRequest(REQUESTS.readBlock));
+    const reply = decodeReply(sent[0] as Uint8Array);
+    assert.ok(reply.kind === 'failure' && reply.code === 'OVERLOADED');
+  });
+
+  test('closes a link that says what is no request', () => {
+    const { desk, closings } = open();
+    desk.message(Buffer.from('nonsense'));
+    assert.equal(closings.length, 1);
+  });
+});

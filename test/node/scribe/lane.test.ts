@@ -1,0 +1,194 @@
+/** Two scribes on real journals get the same frames and events. One has a lane. Nothing may tell them apart. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { crc32c } from '../../../src/base/addon/addon.ts';
+import { isScriptoriumError } from '../../../src/base/errors.ts';
+import type { Persist, ScribeEvent } from '../../../src/core/effects.ts';
+import type { Append, Message, PeerKey } from '../../../src/core/messages.ts';
+import { type Batch, type EntryId, lastIndex } from '../../../src/core/types.ts';
+import { ScribeDriver } from '../../../src/node/scribe/driver.ts';
+import { JournalStore, recoverLog } from '../../../src/node/scribe/log-store.ts';
+import type { Journal } from '../../../src/storage/journal.ts';
+import { Random } from '../../../src/tools/stress/random.ts';
+import { encodeBatch, encodeConfigurationBatch, encodeNoopBatch } from '../../../src/wire/batch/batch.ts';
+import { encodeEntry } from '../../../src/wire/batch/entries.ts';
+import { APPEND_HEAD_BYTES, LaneFrames } from '../../../src/wire/lane-frames.ts';
+import { decodeMessage, encodeMessage } from '../../../src/wire/message.ts';
+import { ManualClock } from '../../harness/manual-clock.ts';
+import { freshJournal, IDENTITY, temporaryDirectory } from '../../storage/temporary.ts';
+
+const ROUNDS = 6000;
+const WORKERS = ['a', 'b'].map((name) => {
+  const identity = { workerId: name, incarnation: name.repeat(32), address: `${name}:1` };
+  return { key: `worker:${identity.incarnation}` as PeerKey, peer: { role: 'worker', identity } as const };
+});
+type Worker = (typeof WORKERS)[number];
+
+class Store extends JournalStore {
+  ticket = 0;
+  override write(persist: Persist): number {
+    this.ticket = super.write(persist);
+    return this.ticket;
+  }
+}
+
+class Scribe {
+  readonly store: Store;
+  readonly driver: ScribeDriver;
+  readonly journal: Journal;
+  taken = 0;
+  #said: unknown[] = [];
+
+  constructor(journal: Journal, start: Awaited<ReturnType<typeof recoverLog>>, clock: ManualClock, hasLane: boolean) {
+    const reply = (to: PeerKey, frame: Uint8Array): boolean => this.#said.push([to, decodeMessage(frame)]) > 0;
+    this.journal = journal;
+    this.store = new Store(journal);
+    this.driver = new ScribeDriver({
+      store: this.store,
+      start,
+      timing: { electionTimeoutMinMillis: 150, maxLeaseMillis: 400, presumedLeaseMillis: 0 },
+      clock,
+      send: (to, message) => reply(to, encodeMessage(message)),
+      ...(hasLane && { frames: { store: this.store, reply } }),
+      want: () => undefined,
+      failed: (error) => assert.fail(error as Error),
+      repaired: () => undefined,
+    });
+  }
+
+  static async open(clock: ManualClock, hasLane: boolean): Promise<Scribe> {
+    const { scribeId, storageUuid } = IDENTITY;
+    const members = { scribes: [{ scribeId, storageUuid, address: 's:1' }] };
+    const genesis = [encodeConfigurationBatch({ term: 1, firstIndex: 1, timestampMillis: 0 }, members).bytes];
+    const { journal } = await freshJournal(temporaryDirectory(), { genesis, hardState: { group: 0, term: 1 } });
+    return new Scribe(journal, await recoverLog(journal, null), clock, hasLane);
+  }
+
+  receive(from: PeerKey, frame: Uint8Array): void {
+    if (this.driver.takes(from, frame)) return void this.taken++;
+    let message: Message;
+    try {
+      message = decodeMessage(frame);
+    } catch (error) {
+      if (!isScriptoriumError(error)) throw error;
+      return void this.#said.push(error.code);
+    }
+    this.driver.step({ kind: 'message', from, message });
+  }
+
+  /** Its state, and what it has said since the last call. */
+  observe(): unknown {
+    const { hardState, tail, durableTail, commit, following } = this.driver.core;
+    const stored = { ...this.journal.group(0), position: this.store.sizes.position };
+    return { said: this.#said.splice(0), hardState, tail, durableTail, commit, following, stored };
+  }
+}
+
+/** Changes one bit of the frame. If `isSealed`, the checksums of the head and of the first batch are right again. */
+function spoil(frame: Buffer, random: Random, isSealed: boolean): void {
+  const batch = APPEND_HEAD_BYTES;
+  const end = batch + 56 + frame.readUInt32LE(batch + 44);
+  const at = random.integer(0, frame.length);
+  // A leader with another valid term or commit index is no spoilt frame, and would end the scene.
+  if (isSealed && ((at >= 24 && at < 31) || (at >= 64 && at < 71))) return;
+  frame[at]! ^= 1 << (isSealed && (at === 31 || at === 71) ? 7 : random.integer(0, 8));
+  if (!isSealed) return;
+  frame.writeUInt32LE(crc32c(frame, 4, batch), 0);
+  frame.writeUInt32LE(crc32c(frame, batch + 56, end), batch + 48);
+  frame.writeUInt32LE(crc32c(frame, batch, batch + 52), batch + 52);
+}
+
+function batchesAfter(prev: EntryId, term: number, random: Random): Batch[] {
+  let firstIndex = prev.index + 1;
+  return Array.from({ length: 1 + random.integer(0, 3) }, () => {
+    const place = { term, firstIndex, timestampMillis: 5 };
+    const body = Array.from({ length: 1 + random.integer(0, 2) }, () =>
+      encodeEntry(new Uint8Array(random.integer(0, 9))),
+    );
+    const isNoop = random.integer(0, 40) === 0;
+    const batch = isNoop
+      ? encodeNoopBatch(place)
+      : encodeBatch({ ...place, kind: body.length % 2 === 0 ? 'filler' : 'command', count: body.length, body });
+    firstIndex = lastIndex(batch) + 1;
+    return batch;
+  });
+}
+
+test('R3, R4, R14, R22: a scribe with a lane says, stores and promises what its core alone does', async (context) => {
+  const clock = new ManualClock();
+  const random = new Random(35);
+  const both = await Promise.all([Scribe.open(clock, false), Scribe.open(clock, true)]);
+  context.after(() => Promise.all(both.map(({ journal }) => journal.close())));
+  const [plain, laned] = both;
+  const { core } = plain.driver;
+  const step = (event: ScribeEvent): void => both.forEach(({ driver }) => void driver.step(event));
+  const receive = (from: Worker, frame: Uint8Array): void => both.forEach((one) => void one.receive(from.key, frame));
+  const rarely = (times: number): boolean => random.integer(0, times) === 0;
+  let [leader, rival] = WORKERS as [Worker, Worker];
+  let term = 2;
+  let unsynced: number[] = [];
+  for (const { key, peer } of WORKERS) step({ kind: 'linkUp', from: key, peer });
+
+  const append = (round: number): void => {
+    if (core.hardState.term > term || rarely(300)) [leader, rival, term] = [rival, leader, core.hardState.term + 1];
+    const prev = rarely(40) ? { ...core.tail, index: core.tail.index + 1 } : core.tail;
+    const message: Append = {
+      kind: 'append',
+      term,
+      incarnation: leader.peer.identity.incarnation,
+      prev,
+      batches: rarely(20) ? [] : batchesAfter(prev, term, random),
+      commit: Math.max(0, prev.index - 6 + random.integer(0, 14)),
+      round: Math.max(0, round - random.integer(0, 9)),
+      echo: rarely(30),
+      leaseMillis: random.integer(0, 600),
+      leaderTimeoutMillis: random.integer(0, 300),
+    };
+    const frame = Buffer.from(encodeMessage(message));
+    if (message.batches.length > 0 && rarely(3)) spoil(frame, random, !rarely(3));
+    receive(rarely(40) ? rival : leader, rarely(60) ? frame.subarray(0, random.integer(0, frame.length)) : frame);
+    if (rarely(40)) receive(leader, frame);
+  };
+  const disturb = (): void => {
+    const candidacy = { term: term + 1, incarnation: rival.peer.identity.incarnation, tail: core.tail };
+    const { index } = core.tail;
+    const choice = random.integer(0, 12);
+    if (choice < 5) receive(rival, encodeMessage({ kind: 'probe', round: 1 }));
+    else if (choice < 8) receive(rival, encodeMessage({ kind: 'vote', ...candidacy }));
+    else if (choice < 9) receive(rival, encodeMessage({ kind: 'transferVote', ...candidacy, askedIn: term }));
+    else if (choice < 10) step({ kind: 'damaged', from: index, to: index });
+    else {
+      step({ kind: 'linkDown', from: leader.key });
+      if (rarely(2)) append(0);
+      step({ kind: 'linkUp', from: leader.key, peer: leader.peer });
+    }
+  };
+
+  for (let round = 0; round < ROUNDS; round++) {
+    clock.advance(rarely(40) ? random.integer(0, 500) : 1);
+    const [damaged] = core.damaged;
+    if (rarely(10)) disturb();
+    else if (damaged !== undefined && rarely(8)) {
+      const batch = encodeNoopBatch({ term, firstIndex: damaged.from, timestampMillis: 0 });
+      step({ kind: 'repaired', batch });
+    } else if (unsynced.length > 0 && rarely(3)) {
+      const count = 1 + random.integer(0, unsynced.length);
+      for (const { driver } of both) driver.durable(unsynced[count - 1]!, round);
+      unsynced = unsynced.slice(count);
+    } else append(round);
+    unsynced.push(plain.store.ticket);
+    assert.deepEqual(laned.observe(), plain.observe(), `round ${round}`);
+  }
+  assert.equal(plain.taken, 0);
+  assert.ok(laned.taken > ROUNDS / 10, `the lane took only ${laned.taken} appends`);
+  assert.ok(term > 10, `only ${term} terms`);
+});
+
+test('the lane takes filler, so that a benchmark measures the way of commands', () => {
+  const { incarnation } = WORKERS[0]!.peer.identity;
+  const body = [encodeEntry(new Uint8Array(3)), encodeEntry(new Uint8Array(5))];
+  const batches = [encodeBatch({ kind: 'filler', term: 2, firstIndex: 8, timestampMillis: 5, count: 2, body })];
+  const rest = { commit: 7, round: 0, echo: false, leaseMillis: 0, leaderTimeoutMillis: 0 };
+  const frame = encodeMessage({ kind: 'append', term: 2, incarnation, prev: { index: 7, term: 2 }, batches, ...rest });
+  assert.ok(new LaneFrames(2, incarnation).read(frame, 7));
+});

@@ -1,0 +1,233 @@
+/** Packs on running scribes: stored on a quorum, spread to all, repaired, deleted, backed up and passed on to new members. */
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, type TestContext, test } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import { freePorts } from '../../../src/net/free-ports.ts';
+import { openPackStore, PACK_BLOCK_BYTES } from '../../../src/net/rpc/packs.ts';
+import type { PacksStatus } from '../../../src/net/status/status.ts';
+import { Client } from '../../../src/node/client/client.ts';
+import { ScribeNode } from '../../../src/node/scribe/node.ts';
+import { WorkerNode } from '../../../src/node/worker/node.ts';
+import { withHeldPacks } from '../../../src/ops/operator/control/held-packs.ts';
+import { exportSnapshot, takeSnapshot } from '../../../src/ops/operator/control/snapshots.ts';
+import { createCluster, formatNonVoter, formatScribe } from '../../../src/ops/operator/files/cluster-file.ts';
+import { readSnapshotFile } from '../../../src/ops/operator/files/snapshot-file.ts';
+import { verifyPacks } from '../../../src/ops/operator/offline/offline-packs.ts';
+import { formatFromSnapshot, restoredFrom } from '../../../src/ops/operator/offline/restored-cluster.ts';
+import { planRecovery, recover } from '../../../src/ops/operator/offline/unsafe-recovery.ts';
+import { packFileName } from '../../../src/storage/packs/pack-format.ts';
+import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
+import { SEGMENT_BYTES } from '../../storage/temporary.ts';
+
+const HOST = '127.0.0.1';
+const FORMAT = { allowBuffered: true, segmentBytes: SEGMENT_BYTES };
+/** All clusters share one event loop, whose delays must not cost a leader its place. */
+const TIMING = { electionTimeoutMillis: 5000 };
+/** More than one piece, and no whole number of blocks. */
+const LARGE = randomBytes(2_500_000);
+const SMALL = randomBytes(5 * PACK_BLOCK_BYTES + 1);
+/** It knows nothing of packs, so the catalogs are the test's. */
+const MACHINE = `export default () => ({
+  apply: () => new Uint8Array(0), read: () => new Uint8Array(0), snapshot: () => [new Uint8Array(1)], restore: (pieces) => void [...pieces],
+});`;
+
+async function startScribes(context: TestContext, count = 3) {
+  const scratch = scratchDirectory();
+  const ports = await freePorts(count + 2);
+  const addressOf = (number: number) => `${HOST}:${ports[number]}`;
+  const pathOf = (name: string) => join(scratch.path, name);
+  const all = Array.from({ length: count }, (_, number) => number);
+  const cluster = createCluster(all.map((number) => ({ scribeId: `s${number}`, address: addressOf(number) })));
+  const { clusterId } = cluster;
+  const nodes: ScribeNode[] = [];
+  const endings: (() => unknown)[] = [];
+  context.after(async () => {
+    for (const end of endings.reverse()) await end();
+    await Promise.all(nodes.map((node) => node.stop()));
+    scratch.remove();
+  });
+  const start = async (number: number, directory = pathOf(`s${number}`)): Promise<ScribeNode> => {
+    nodes[number] = await ScribeNode.start({
+      directory,
+      host: HOST,
+      port: ports[number]!,
+      ...TIMING,
+      allowBuffered: true,
+    });
+    return nodes[number];
+  };
+  for (const number of all) {
+    await formatScribe(cluster, `s${number}`, pathOf(`s${number}`), FORMAT);
+    await start(number);
+  }
+  const on = (numbers: readonly number[], id = clusterId) => {
+    const members = { scribes: numbers.map(addressOf), quorum: Math.min(2, numbers.length) };
+    const store = openPackStore({ clusterId: id }, () => members);
+    endings.push(() => store.close());
+    return store;
+  };
+  const contacts = { clusterId, scribes: all.map(addressOf), workers: [] };
+  const startWorker = async (): Promise<Client> => {
+    writeFileSync(pathOf('machine.mjs'), MACHINE);
+    const where = { host: HOST, port: ports[count + 1]!, machine: { module: pathToFileURL(pathOf('machine.mjs')) } };
+    const worker = await WorkerNode.start({ workerId: 'w', clusterId, scribes: contacts.scribes, ...TIMING, ...where });
+    endings.push(() => worker.stop());
+    const client = await Client.connect({ workers: [worker.address] });
+    endings.push(() => client.close());
+    return client;
+  };
+  const fileOf = (number: number, id: number) => join(pathOf(`s${number}`), 'packs', packFileName(id));
+  const flip = (number: number, id: number, block: number): void => {
+    const bytes = readFileSync(fileOf(number, id));
+    bytes[block * PACK_BLOCK_BYTES]! ^= 1;
+    writeFileSync(fileOf(number, id), bytes);
+  };
+  const shows = (expected: Partial<PacksStatus>, numbers = all) =>
+    until(`${JSON.stringify(expected)} on scribes ${numbers}`, () => {
+      const shown = numbers.map((number) => nodes[number]!.status().packs);
+      const pairs = Object.entries(expected);
+      return shown.every((packs) => pairs.every(([key, value]) => Reflect.get(packs, key) === value)) || undefined;
+    });
+  return { cluster, contacts, nodes, all, addressOf, pathOf, fileOf, start, startWorker, on, flip, shows };
+}
+
+const same = (found: Uint8Array, expected: Uint8Array) => assert.equal(Buffer.compare(found, expected), 0);
+
+describe('packs on scribes', { concurrency: true }, () => {
+  test('any range is read back while one scribe is down, which later fetches the pack', async (context) => {
+    const { nodes, all, on, start, shows } = await startScribes(context);
+    await nodes[0]!.stop();
+    const store = on(all);
+    await store.write(7, [LARGE.subarray(0, 3), new Uint8Array(0), LARGE.subarray(3)]);
+    const ranges = [0, 1, PACK_BLOCK_BYTES - 1, PACK_BLOCK_BYTES, 2 ** 21, LARGE.length - 1].flatMap((start) =>
+      [1, PACK_BLOCK_BYTES + 1, LARGE.length].map((length) => [start, Math.min(LARGE.length, start + length)] as const),
+    );
+    const reads = [...ranges, ...ranges, ...ranges]; // more than a link takes at once
+    await Promise.all(
+      reads.map(async ([from, to]) => same(await store.read(7, from, to - from), LARGE.subarray(from, to))),
+    );
+    await assert.rejects(store.read(7, LARGE.length - 1, 2), { code: 'CORRUPT' });
+    await assert.rejects(store.read(8, 0, 1), { code: 'UNREACHABLE' }); // the one that is down may have it
+    await assert.rejects(on([0, 1]).write(7, [LARGE]), { code: 'UNREACHABLE' });
+    await start(0);
+    await shows({ held: 1, bytes: LARGE.length, missing: 0, damaged: 0 });
+    same(await on([0]).read(7, 0, LARGE.length), LARGE);
+    await assert.rejects(store.read(8, 0, 1), { code: 'RANGE_GONE' });
+  });
+
+  test('each copy is damaged in another block: the pack is read whole, and all are repaired', async (context) => {
+    const { all, on, flip, shows } = await startScribes(context);
+    await on(all).write(1, [SMALL]);
+    await shows({ held: 1 });
+    for (const number of all) flip(number, 1, number);
+    same(await on(all).read(1, 0, SMALL.length), SMALL);
+    await shows({ repaired: 1, damaged: 0 });
+    for (const number of all) same(await on([number]).read(1, 0, SMALL.length), SMALL);
+  });
+
+  test('files that are cut, removed or swapped are found unasked, and leftovers go', async (context) => {
+    const { cluster, nodes, all, on, start, shows, fileOf, pathOf } = await startScribes(context);
+    for (const id of [1, 2, 3, 4]) await on(all).write(id, [SMALL.map((byte) => byte ^ id)]);
+    await shows({ held: 4 });
+    await nodes[0]!.stop();
+    truncateSync(fileOf(0, 1), 20_000);
+    rmSync(fileOf(0, 2));
+    writeFileSync(fileOf(0, 3), readFileSync(fileOf(0, 4)));
+    writeFileSync(`${fileOf(0, 5)}.0.unfinished`, SMALL);
+    assert.deepEqual(await verifyPacks(pathOf('s0'), cluster.clusterId), { held: 3, damaged: [1, 3] });
+    await start(0);
+    await shows({ held: 4, repaired: 2, damaged: 0 }, [0]);
+    assert.deepEqual(readdirSync(pathOf('s0/packs')).sort(), [1, 2, 3, 4].map(packFileName));
+    for (const id of [1, 2, 3]) same(readFileSync(fileOf(0, id)), readFileSync(fileOf(1, id)));
+  });
+
+  test('a catalog deletes only what it covers, everywhere, and an older one nothing', async (context) => {
+    const { all, on, shows, startWorker } = await startScribes(context);
+    const client = await startWorker();
+    for (const id of [1, 2, 3]) await on(all).write(id, [SMALL]);
+    await shows({ held: 3 });
+    const { index } = await client.propose(Buffer.from('x'));
+    await client.propose(Buffer.from('x'));
+    await on([1]).retain({ index, through: 2, live: [2, 9] });
+    await shows({ held: 2, missing: 1, lastError: 'no other scribe that answers has pack 9' });
+    await on(all).retain({ index: index - 1, through: 3, live: [] });
+    for (const id of [2, 3]) same(await on(all).read(id, 0, SMALL.length), SMALL);
+    await assert.rejects(on(all).read(1, 0, 1), { code: 'RANGE_GONE' });
+  });
+
+  test('a backup has the packs of its snapshot, and a new cluster reads them', async (context) => {
+    const { contacts, nodes, all, on, shows, start, startWorker, pathOf, addressOf } = await startScribes(context);
+    const client = await startWorker();
+    const store = on(all);
+    for (const id of [1, 2, 3]) await store.write(id, [id === 2 ? LARGE : SMALL]);
+    const old = await takeSnapshot(contacts);
+    const retain = async (live: number[]) => {
+      await store.retain({ index: (await client.propose(Buffer.from('x'))).index, through: 3, live });
+      await client.propose(Buffer.from('x'));
+    };
+    await retain([2, 3]);
+    await shows({ held: 2 });
+    const { id } = await exportSnapshot(contacts, pathOf('backup'));
+    assert.ok(id.index > old.id.index, 'the old snapshot may name a pack that is gone');
+    await withHeldPacks(contacts, { scribes: contacts.scribes, quorum: 2 }, async (packsAt) => {
+      await retain([]);
+      await takeSnapshot(contacts); // every scribe has had time to delete
+      assert.equal((await packsAt(id.index))?.length, 2);
+    });
+    await shows({ held: 0 });
+
+    const backup = await readSnapshotFile(pathOf('backup'));
+    const restored = restoredFrom(createCluster([{ scribeId: 'new', address: addressOf(3) }]), backup);
+    await formatFromSnapshot(restored, 'new', pathOf('new'), backup, FORMAT);
+    await start(3, pathOf('new'));
+    assert.equal(nodes[3]!.status().packs.held, 2);
+    same(await on([3], restored.clusterId).read(2, 0, LARGE.length), LARGE);
+    same(await on([3], restored.clusterId).read(3, 0, SMALL.length), SMALL);
+  });
+
+  test('a scribe that replaces the only other one has its packs first, and the good blocks of a damaged one', async (context) => {
+    const { cluster, on, start, startWorker, pathOf, flip } = await startScribes(context, 1);
+    for (const id of [1, 2, 3]) await on([0]).write(id, [LARGE]);
+    await on([0]).write(4, [SMALL]);
+    flip(0, 4, 1);
+    await formatNonVoter(cluster, 's1', pathOf('s1'), FORMAT);
+    const fresh = await start(1);
+    const member = { scribeId: 's1', storageUuid: fresh.status().storageUuid, address: fresh.address };
+    await (await startWorker()).changeMembers({ kind: 'replace', scribeId: 's0', member }, { deadlineMillis: 60_000 });
+    assert.deepEqual([fresh.status().packs.held, fresh.status().packs.damaged], [4, 1]);
+    const rest = SMALL.subarray(2 * PACK_BLOCK_BYTES);
+    same(await on([1]).read(4, 2 * PACK_BLOCK_BYTES, rest.length), rest);
+    await assert.rejects(on([1]).read(4, PACK_BLOCK_BYTES, 1), { code: 'CORRUPT' });
+  });
+
+  test('a scribe is not removed while it has the only copy', async (context) => {
+    const { on, startWorker, pathOf, nodes } = await startScribes(context, 2);
+    const client = await startWorker();
+    writeFileSync(pathOf('s0/packs'), ''); // no folder can be made there
+    await on([1]).write(1, [SMALL]);
+    const remove = () => client.changeMembers({ kind: 'remove', scribeId: 's1' }, { deadlineMillis: 60_000 });
+    await assert.rejects(remove(), { code: 'CHANGE_REFUSED', message: /1 packs/ });
+    rmSync(pathOf('s0/packs'));
+    await on([0]).retain({ index: 1, through: 1, live: [1] });
+    await until('the copy', () => nodes[0]!.status().packs.held === 1 || undefined);
+    await remove();
+  });
+
+  test('a recovered cluster has the packs of the survivor', async (context) => {
+    const { nodes, all, on, shows, start, pathOf, flip } = await startScribes(context);
+    await on(all).write(1, [SMALL]);
+    await shows({ held: 1 });
+    await Promise.all(nodes.map((node) => node.stop()));
+    flip(0, 1, 5);
+    const plan = await planRecovery([pathOf('s0')], true);
+    assert.deepEqual(plan.packs, { found: 1, lost: 0 });
+    const { clusterId } = await recover(plan, pathOf('recovered'), true);
+    await start(0, pathOf('recovered/s0'));
+    same(await on([0], clusterId).read(1, 0, SMALL.length - 1), SMALL.subarray(0, -1));
+    await assert.rejects(on([0], clusterId).read(1, SMALL.length - 1, 1), { code: 'CORRUPT' });
+  });
+});

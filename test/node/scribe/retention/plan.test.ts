@@ -1,0 +1,123 @@
+/** When a scribe drops log and snapshots, and what readers hold. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { headroomOf, isShortOfSpace, wantsSnapshot } from '../../../../src/node/scribe/retention/headroom.ts';
+import { Holds } from '../../../../src/node/scribe/retention/holds.ts';
+import { LogSizes } from '../../../../src/node/scribe/retention/log-sizes.ts';
+import {
+  type KeptSnapshot,
+  needless,
+  nextStart,
+  type RetentionFacts,
+} from '../../../../src/node/scribe/retention/plan.ts';
+
+type Facts = Partial<RetentionFacts<KeptSnapshot>>;
+const MIB = 1024 * 1024;
+
+const at = (index: number, more: Partial<KeptSnapshot> = {}): KeptSnapshot => ({
+  index,
+  bytes: 10,
+  isWhole: true,
+  retention: { bytes: 100, millis: 1000 },
+  ageMillis: 0,
+  logBytes: 0,
+  isReached: true,
+  ...more,
+});
+const facts = (snapshots: KeptSnapshot[], more: Facts): RetentionFacts<KeptSnapshot> => ({
+  logStart: 10,
+  snapshots,
+  holds: [],
+  archived: Number.POSITIVE_INFINITY,
+  unarchivedBytes: 0,
+  maxUnarchivedBytes: 5000,
+  firstDamaged: Number.POSITIVE_INFINITY,
+  isShortOfSpace: false,
+  ...more,
+});
+const startOf = (later: KeptSnapshot[], more: Facts = {}) => nextStart(facts([at(10), ...later], more))?.index ?? null;
+const dropped = (all: KeptSnapshot[], more: Facts = {}) => needless(facts(all, more)).map(({ index }) => index);
+
+test('the log before a snapshot stays until enough log follows it, or it is old enough', () => {
+  assert.equal(startOf([at(20, { logBytes: 99, ageMillis: 999 })]), null);
+  assert.equal(startOf([at(20, { logBytes: 100 }), at(30)]), 20);
+  assert.equal(startOf([at(20, { ageMillis: 2000 }), at(30, { ageMillis: 1000 })]), 30);
+  assert.equal(startOf([at(20, { logBytes: 100, isWhole: false })]), null);
+});
+
+test('a reader holds the log within a bound, which grows with the state', () => {
+  const old = { ageMillis: 5000, logBytes: 299 };
+  assert.equal(startOf([at(20, old)], { holds: [19] }), null);
+  assert.equal(startOf([at(20, old)], { holds: [9, 20] }), 20, 'one is lost already, the other has passed');
+  assert.equal(startOf([at(20, { logBytes: 300 })], { holds: [19] }), 20);
+  assert.equal(startOf([at(20, { logBytes: 300, bytes: 1000 })], { holds: [19] }), null);
+});
+
+test('history is given up when asked to, on a disk that is short, behind or damaged', () => {
+  const holds = [10];
+  assert.equal(startOf([at(20), at(30, { retention: { bytes: 0, millis: 0 } })], { holds }), 30);
+  assert.equal(startOf([at(20), at(30)], { holds, isShortOfSpace: true }), 30);
+  assert.equal(startOf([at(20), at(30)], { holds, crowdsOutPacks: true, archived: 25 }), 20);
+  assert.equal(startOf([at(20), at(30, { isReached: false })], { holds }), 30);
+  assert.equal(startOf([at(20), at(30), at(40)], { firstDamaged: 21 }), 30);
+  assert.equal(startOf([at(20)], { firstDamaged: 21 }), null);
+  assert.equal(nextStart(facts([at(10, { isWhole: false }), at(20), at(30)], {}))?.index, 20);
+});
+
+test('log that is not archived stays, up to a bound and while the disk has space', () => {
+  const due = [at(20, { logBytes: 900 }), at(30, { retention: { bytes: 0, millis: 0 } })];
+  assert.equal(startOf(due, { archived: 0 }), null);
+  assert.equal(startOf(due, { archived: 19, unarchivedBytes: 5000 }), null);
+  assert.equal(startOf(due, { archived: 29 }), 20);
+  assert.equal(startOf(due, { archived: 30 }), 30);
+  assert.equal(startOf(due, { archived: 19, unarchivedBytes: 5001 }), 30);
+  assert.equal(startOf(due, { archived: 19, isShortOfSpace: true }), 30);
+});
+
+test('the start, the next start and the newest snapshot stay, and those that are being read', () => {
+  const all = [5, 10, 20, 30, 40].map((index) => at(index));
+  assert.deepEqual(dropped(all), [5, 30]);
+  assert.deepEqual(dropped(all, { holds: [5, 30] }), []);
+  assert.deepEqual(dropped(all, { holds: [5, 30], isShortOfSpace: true }), [5, 30]);
+  const damaged = (index: number) => at(index, { isWhole: false });
+  assert.deepEqual(dropped([damaged(10), at(20), at(30), damaged(40)]), []);
+  assert.deepEqual(needless(facts([at(10), damaged(10)], {})), [damaged(10)]);
+});
+
+test('a hold ends when its reader stops reading, and soon after its link', () => {
+  let now = 0;
+  const holds = new Holds({ now: () => now });
+  for (const reader of ['stuck', 'gone', 'busy']) holds.reads(reader, reader.length);
+  holds.left('gone');
+  assert.deepEqual(holds.indexes, [5, 4, 4]);
+  now = 30_000;
+  holds.reads('busy', 7);
+  assert.deepEqual(holds.indexes, [5, 7]);
+  now = 60_000;
+  assert.deepEqual(holds.indexes, [7]);
+});
+
+test('the size of the log after an entry follows appends and truncations', () => {
+  const sizes = new LogSizes(10, 20, 1000);
+  sizes.appended(21, MIB);
+  sizes.appended(30, 2 * MIB);
+  assert.deepEqual(
+    [0, 15, 20, 21, 30].map((index) => sizes.after(index) - 2 * MIB),
+    [MIB + 1000, MIB + 500, MIB, 0, -2 * MIB],
+  );
+  sizes.truncatedFrom(22);
+  sizes.droppedThrough(20);
+  assert.deepEqual([sizes.after(0), sizes.after(21)], [MIB, 0]);
+  sizes.droppedThrough(100);
+  sizes.appended(101, 7);
+  assert.equal(sizes.after(100), 7);
+});
+
+test('a disk that runs short wants a snapshot and keeps room for it, unless that would free nothing', () => {
+  const disk = { freeBytes: 200 * MIB, segmentBytes: 64 * MIB, isFull: false, snapshotBytes: 40 * MIB, logBytes: 0 };
+  assert.equal(isShortOfSpace({ ...disk, logBytes: 90 * MIB }), false);
+  assert.equal(wantsSnapshot({ ...disk, logBytes: 100 * MIB }), true);
+  assert.equal(wantsSnapshot({ ...disk, isFull: true, logBytes: MIB }), false);
+  assert.ok(headroomOf({ ...disk, logBytes: 10 * MIB }) > disk.snapshotBytes);
+  assert.ok(headroomOf({ ...disk, logBytes: MIB }) < disk.snapshotBytes);
+});

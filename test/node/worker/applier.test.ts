@@ -1,0 +1,204 @@
+/** Feeding a real state machine: what is committed is applied, however much is being read. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { ScriptoriumError } from '../../../src/base/errors.ts';
+import type { Batch } from '../../../src/core/types.ts';
+import { namingCommand } from '../../../src/node/machine/code.ts';
+import { MachineHost } from '../../../src/node/machine/host.ts';
+import { Applier } from '../../../src/node/worker/apply/applier.ts';
+import { PoisonEntries } from '../../../src/node/worker/apply/poison-entries.ts';
+import { encodeBatch, encodeSwapBatch } from '../../../src/wire/batch/batch.ts';
+import { encodeEntry } from '../../../src/wire/batch/entries.ts';
+import { ManualClock } from '../../harness/manual-clock.ts';
+import { codeOf } from '../machine/modules.ts';
+
+const RECORDER = new URL('../machine/machines/recorder.js', import.meta.url);
+
+const TIMEOUT = 1_000;
+
+const command = (firstIndex: number, text: string): Batch =>
+  encodeBatch({
+    kind: 'command',
+    term: 1,
+    firstIndex,
+    timestampMillis: 1,
+    count: 1,
+    body: encodeEntry(Buffer.from(text)),
+  });
+
+const ask = (applier: Applier, index: number, query: string, until: number): Promise<Uint8Array> =>
+  new Promise((resolve, reject) => applier.query(index, Buffer.from(query), until, { resolve, reject }));
+
+async function start() {
+  const host = await MachineHost.start({ module: RECORDER, options: '#' });
+  const clock = new ManualClock();
+  let settle: (index: number) => void = () => undefined;
+  let fail: (error: unknown) => void = () => undefined;
+  const applied = new Promise<number>((resolve, reject) => {
+    settle = resolve;
+    fail = reject;
+  });
+  let died: (error: unknown) => void = () => undefined;
+  const crash = new Promise<unknown>((resolve) => {
+    died = resolve;
+  });
+  const applier = new Applier(host, clock, 0, new PoisonEntries(), {
+    wantsResults: () => true,
+    applied: () => settle(applier.applied),
+    failed: (error) => {
+      applier.stop(error); // as its owner does
+      died(error);
+      fail(error);
+    },
+  });
+  return { host, clock, applier, applied, crash };
+}
+
+test('M12: reads that come faster than they are answered never keep a committed batch from being applied', async () => {
+  const { host, applier, applied } = await start();
+  const reads: Promise<Uint8Array>[] = [];
+  for (let count = 0; count < 1100; count++) {
+    reads.push(ask(applier, 0, '?', TIMEOUT));
+    await new Promise<void>((resolve) => process.nextTick(resolve)); // each query in a call of its own
+  }
+  applier.push([command(1, 'x')]);
+  assert.equal(await applied, 1);
+  await Promise.all(reads);
+  await host.stop();
+});
+
+const TALLY = new URL('../../e2e/tally/tally-1.js', import.meta.url);
+const TALLIES = await Promise.all([1, 2].map((version) => codeOf(new URL(`tally-${version}.js`, TALLY))));
+const tally = (version: number) => TALLIES[version - 1]!;
+
+for (const isSkipped of [false, true]) {
+  test(`M07: the order to swap is ${isSkipped ? 'skipped' : 'obeyed'} between the commands before and after it`, async () => {
+    const host = await MachineHost.start({ module: TALLY });
+    const poison = new PoisonEntries();
+    if (isSkipped) poison.skip(2);
+    const answers: string[] = [];
+    const applier = await new Promise<Applier>((resolve, reject) => {
+      const applied = (batches: readonly Batch[], results: readonly (Uint8Array | null)[]): void => {
+        for (const [position, { kind }] of batches.entries())
+          if (kind === 'command')
+            answers.push(
+              Buffer.from(results[position] as Uint8Array)
+                .toString('latin1')
+                .slice(-3),
+            );
+        if (started.applied === 3) resolve(started);
+      };
+      const started = new Applier(host, new ManualClock(), 0, poison, {
+        wantsResults: () => true,
+        applied,
+        failed: reject,
+      });
+      const place = { term: 1, firstIndex: 2, timestampMillis: 1 };
+      started.push([command(1, 'x'), encodeSwapBatch(place, { from: tally(1), to: tally(2) }), command(3, 'x')]);
+    });
+    assert.deepEqual(answers, ['1 1', isSkipped ? '1 2' : '2 2']);
+    assert.equal(host.loggedCode?.file ?? null, isSkipped ? null : 'tally-2.js');
+    applier.stop(null);
+    await host.stop();
+  });
+}
+
+test('R33: nothing after a poison entry is applied, also when it is skipped, until the state machine starts again', async () => {
+  const host = await MachineHost.start({ module: RECORDER, options: '#' });
+  const poison = new PoisonEntries();
+  poison.stopBefore(2, 'it dies');
+  const failed = (error: unknown): void => assert.fail(String(error));
+  const applier = new Applier(host, new ManualClock(), 0, poison, {
+    wantsResults: () => false,
+    applied: () => undefined,
+    failed,
+  });
+  applier.push([command(1, 'x'), command(2, 'exit')]);
+  poison.skip(2);
+  applier.push([command(3, 'x')]);
+  assert.equal(applier.handed, 1);
+  applier.stop(null);
+  await host.stop();
+});
+
+test('M07: a worker does not go on with a log that was written for other code than it has', async () => {
+  const host = await MachineHost.start({ module: TALLY });
+  const missing = (message: RegExp) => ({ code: 'CODE_MISSING', message });
+  const absent = { file: 'tally-9.js', hash: tally(2).hash };
+  await assert.rejects(host.swap({ from: tally(2), to: tally(1) }, 7), missing(/written for tally-2\.js .*; start/));
+  await assert.rejects(
+    host.swap({ from: tally(1), to: absent }, 7),
+    missing(/tally-9\.js .* start a worker with that module/),
+  );
+  const changed = { file: 'tally-2.js', hash: tally(1).hash.replace(/^./, 'x') };
+  await assert.rejects(host.swap({ from: tally(1), to: changed }, 7), missing(/tally-2\.js with the hash x/));
+  await host.stop();
+});
+
+test('M07: a worker does not go on with a log that is for another state machine', async () => {
+  const host = await MachineHost.start({ module: TALLY, name: 'tally' });
+  assert.equal(host.isNamed, false);
+  await host.swap(namingCommand('tally'), 2);
+  assert.equal(host.isNamed, true);
+  await host.swap(namingCommand('key-value store'), 3); // came too late, so it says nothing
+  await host.stop();
+
+  const wrong = await MachineHost.start({ module: TALLY, name: 'tally' });
+  const message = /the log is for the state machine "key-value store", and this worker runs "tally"/;
+  await assert.rejects(wrong.swap(namingCommand('key-value store'), 2), { code: 'CODE_MISSING', message });
+  await wrong.stop();
+});
+
+test('M12: queries whose answers do not fit one run together are answered by the next ones', async () => {
+  const { host, applier } = await start();
+  const answers = Array.from({ length: 9 }, () => ask(applier, 0, 'return largest', TIMEOUT));
+  for (const { length } of await Promise.all(answers)) assert.equal(length, 4 * 1024 * 1024);
+  await host.stop();
+});
+
+test('C11: a query that waits for what is never applied is given up when nobody waits for it any more', async () => {
+  const { host, clock, applier, applied } = await start();
+  const late = assert.rejects(ask(applier, 9, '?', TIMEOUT), {
+    code: 'DEADLINE_EXCEEDED',
+    outcome: 'not-executed',
+  });
+  const longDeadline = ask(applier, 1, '?', 10 * TIMEOUT);
+  clock.advance(2 * TIMEOUT);
+  await late;
+  applier.push([command(1, 'x')]);
+  await applied;
+  assert.equal(Buffer.from(await longDeadline).toString(), '1/1/1:x');
+  clock.advance(TIMEOUT);
+  assert.deepEqual(clock.pending, [], 'nothing is looked through where nothing waits');
+  await host.stop();
+});
+
+test('a query that comes after the end is refused at once', async () => {
+  const { host, applier } = await start();
+  applier.stop(new Error('over'));
+  await assert.rejects(ask(applier, 9, '?', TIMEOUT), { message: 'over' });
+  await host.stop();
+});
+
+test("R19 M05: a thread that dies over a query is the end: nothing is read from the next one's empty state", async () => {
+  const { host, applier, applied, crash } = await start();
+  applier.push([command(1, 'x')]);
+  assert.equal(await applied, 1);
+  const dead = { code: 'STATE_MACHINE_FAILED' };
+  await assert.rejects(ask(applier, 1, 'exit', TIMEOUT), dead);
+  await assert.rejects(ask(applier, 1, '', TIMEOUT), dead);
+  assert.equal(((await crash) as ScriptoriumError).code, dead.code);
+  await host.stop();
+});
+
+test('a query is remembered as it was asked, also if its caller uses the buffer again', async () => {
+  const { host, applier } = await start();
+  const query = Buffer.from('?');
+  await new Promise((resolve, reject) => applier.query(0, query, TIMEOUT, { resolve, reject }));
+  query.fill(0);
+  await host.stop();
+  assert.deepEqual(
+    applier.recentQueries.map((it) => Buffer.from(it).toString()),
+    ['?'],
+  );
+});

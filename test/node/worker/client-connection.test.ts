@@ -1,0 +1,181 @@
+/** The desk with a link that takes its memory back, as uWebSockets.js does. */
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import { isScriptoriumError } from '../../../src/base/errors.ts';
+import { MAX_FRAME_BYTES } from '../../../src/core/limits.ts';
+import type { Link } from '../../../src/net/links/transport/transport.ts';
+import { asBatchResult } from '../../../src/node/client/results.ts';
+import { type ClientBackend, openClientConnection } from '../../../src/node/worker/client-connection.ts';
+import { encodeEntry } from '../../../src/wire/batch/entries.ts';
+import { type ClientReply, decodeReply, encodeRequest } from '../../../src/wire/client-protocol.ts';
+import { encodeResults } from '../../../src/wire/results.ts';
+import { REQUESTS } from '../../wire/samples.ts';
+
+/** What an operator may order; no test here does. */
+const NO_ADMIN_COMMANDS = {
+  skip: () => assert.fail('nothing is skipped'),
+  override: () => assert.fail('nothing is overridden'),
+  swap: () => assert.fail('nothing is swapped'),
+  takeSnapshot: () => assert.fail('no snapshot is asked for'),
+};
+/** All of a link but `send` and `outboxBytes`. */
+const OPEN_LINK = {
+  received: 0,
+  abort: () => {},
+  setHandlers: () => {},
+  certified: null,
+  remote: 'test',
+  close: () => assert.fail('closed'),
+};
+
+describe('the client desk', () => {
+  test('keeps nothing of a frame after its handler has returned', () => {
+    const queries: Uint8Array[] = [];
+    const backend: ClientBackend = {
+      leaderAddress: () => null,
+      propose: () => assert.fail('nothing was proposed'),
+      ...NO_ADMIN_COMMANDS,
+      changeMembers: () => Promise.reject(new Error('not asked for')),
+      read: (query) => {
+        queries.push(query);
+        return new Promise(() => {});
+      },
+      status: () => ({}),
+      watchWorkers: () => () => {},
+    };
+    const link: Link = {
+      send: () => true,
+      outboxBytes: 0,
+      ...OPEN_LINK,
+    };
+    const query = Buffer.from('a question');
+    const frame = new Uint8Array(encodeRequest({ kind: 'query', request: 1, deadlineMillis: 100, query }));
+    openClientConnection(link, backend).message(Buffer.from(frame.buffer));
+    structuredClone(frame.buffer, { transfer: [frame.buffer] });
+    assert.deepEqual(Buffer.from(queries[0]!), query);
+  });
+
+  test('N05: of results that fit no frame together those are dropped that do not, and the link stays', () => {
+    const sent: Uint8Array[] = [];
+    const half = { failed: false, bytes: Buffer.alloc(MAX_FRAME_BYTES / 2) };
+    const small = { failed: false, bytes: Buffer.from('small') };
+    const results = encodeResults([half, half, small]);
+    const backend: ClientBackend = {
+      leaderAddress: () => null,
+      propose: ({ settle }) => settle({ kind: 'applied', firstIndex: 7, results }),
+      ...NO_ADMIN_COMMANDS,
+      changeMembers: () => Promise.reject(new Error('not asked for')),
+      read: () => Promise.reject(new Error('not asked for')),
+      status: () => ({}),
+      watchWorkers: () => () => {},
+    };
+    const send = (frame: Uint8Array): boolean => sent.push(frame) > 0;
+    const link: Link = {
+      send,
+      outboxBytes: 0,
+      ...OPEN_LINK,
+    };
+    const section = Buffer.concat(['one', 'two', 'three'].map((text) => encodeEntry(Buffer.from(text))));
+    openClientConnection(link, backend).message(
+      encodeRequest({ kind: 'propose', request: 1, deadlineMillis: 100, evenIfFull: false, count: 3, section }),
+    );
+    assert.ok(sent.every((frame) => frame.length <= MAX_FRAME_BYTES));
+    const reply = decodeReply(sent[0] as Uint8Array);
+    assert.ok(reply.kind === 'proposed');
+    const [first, second, third] = asBatchResult(reply, reply.count).results;
+    assert.equal((first as Uint8Array).length, half.bytes.length);
+    assert.ok(isScriptoriumError(second));
+    assert.deepEqual([second.code, second.outcome], ['TOO_LARGE', 'executed']);
+    assert.deepEqual(Buffer.from(third as Uint8Array), small.bytes);
+  });
+
+  test('C12: an error that nobody expected leaves the outcome unknown', async () => {
+    const backend: ClientBackend = {
+      leaderAddress: () => null,
+      propose: () => assert.fail('nothing was proposed'),
+      ...NO_ADMIN_COMMANDS,
+      changeMembers: () => Promise.reject(new RangeError('broken')),
+      read: () => assert.fail('nothing was read'),
+      status: () => ({}),
+      watchWorkers: () => () => {},
+    };
+    const reply = await new Promise<ClientReply>((resolve) => {
+      const send = (frame: Uint8Array): boolean => {
+        resolve(decodeReply(frame));
+        return true;
+      };
+      const link: Link = {
+        send,
+        outboxBytes: 0,
+        ...OPEN_LINK,
+      };
+      const change = { kind: 'remove', scribeId: 'a' } as const;
+      openClientConnection(link, backend).message(encodeRequest({ kind: 'changeMembers', request: 1, change }));
+    });
+    assert.ok(reply.kind === 'failure');
+    assert.equal(reply.outcome, 'unknown');
+  });
+
+  test('a snapshot is refused: scribes store it', () => {
+    const replies: ClientReply[] = [];
+    const backend: ClientBackend = {
+      leaderAddress: () => null,
+      propose: () => assert.fail('something was proposed'),
+      ...NO_ADMIN_COMMANDS,
+      changeMembers: () => assert.fail('something was changed'),
+      read: () => assert.fail('something was read'),
+      status: () => ({}),
+      watchWorkers: () => () => {},
+    };
+    const link: Link = {
+      send: (frame) => replies.push(decodeReply(frame)) > 0,
+      outboxBytes: 0,
+      ...OPEN_LINK,
+    };
+    const desk = openClientConnection(link, backend);
+    const { writeBlock, completeObject, listObjects, readBlock } = REQUESTS;
+    for (const request of [writeBlock, completeObject, listObjects, readBlock]) {
+      desk.message(encodeRequest(request));
+      const reply = replies.pop();
+      assert.ok(reply?.kind === 'failure' && reply.request === request.request);
+      assert.deepEqual([reply.code, reply.outcome], ['SNAPSHOT_REFUSED', 'not-executed']);
+    }
+  });
+
+  test('C05: large answers to a client that has many on their way are left out, and what became of it is said', async () => {
+    const large = Buffer.alloc(1024 * 1024);
+    const backend: ClientBackend = {
+      leaderAddress: () => null,
+      propose: ({ count, settle }) => {
+        const results = [large, Buffer.from('small')].slice(0, count).map((bytes) => ({ failed: false, bytes }));
+        settle({ kind: 'applied', firstIndex: 7, results: encodeResults(results) });
+      },
+      ...NO_ADMIN_COMMANDS,
+      changeMembers: () => assert.fail('nothing was changed'),
+      read: () => Promise.resolve(large),
+      status: () => ({}),
+      watchWorkers: () => () => {},
+    };
+    const replies: ClientReply[] = [];
+    const send = (frame: Uint8Array): boolean => replies.push(decodeReply(frame)) > 0;
+    const link: Link = {
+      send,
+      outboxBytes: 5 * MAX_FRAME_BYTES,
+      ...OPEN_LINK,
+    };
+    const desk = openClientConnection(link, backend);
+    const section = Buffer.concat(['one', 'two'].map((text) => encodeEntry(Buffer.from(text))));
+    desk.message(
+      encodeRequest({ kind: 'propose', request: 1, deadlineMillis: 100, evenIfFull: false, count: 2, section }),
+    );
+    desk.message(encodeRequest({ kind: 'query', request: 2, deadlineMillis: 100, query: Buffer.from('?') }));
+    await new Promise((resolve) => setImmediate(resolve));
+    const [proposed, read] = replies;
+    assert.ok(proposed?.kind === 'proposed' && read?.kind === 'failure');
+    const [first, second] = asBatchResult(proposed, proposed.count).results;
+    assert.ok(isScriptoriumError(first));
+    assert.deepEqual([first.code, first.outcome], ['TOO_LARGE', 'executed']);
+    assert.deepEqual(Buffer.from(second as Uint8Array), Buffer.from('small'));
+    assert.deepEqual([read.code, read.outcome], ['OVERLOADED', 'not-executed']);
+  });
+});

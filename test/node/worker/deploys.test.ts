@@ -1,0 +1,56 @@
+/** Workers run the code that the log names, whatever they were started with. */
+import assert from 'node:assert/strict';
+import { rmSync, writeFileSync } from 'node:fs';
+import { test } from 'node:test';
+import { writeObject } from '../../../src/net/rpc/objects.ts';
+import { connectTo } from '../../../src/net/rpc/status-queries.ts';
+import { openSecurity } from '../../../src/net/security.ts';
+import { bundleModule } from '../../../src/node/machine/bundle.ts';
+import { encodeBundle } from '../../../src/node/machine/programs/stored-bundle.ts';
+import { fetchBundle } from '../../../src/node/worker/code/bundles.ts';
+import type { RunningWorker } from '../../../src/node/worker/running-worker.ts';
+import { Scribes } from '../../../src/ops/archive/service/scribes.ts';
+import { encodeRequest } from '../../../src/wire/client-protocol.ts';
+import { buy, deployed, release, SAVING, startCluster } from './releases.ts';
+
+test('new code takes over at one entry, also when no old worker and no old file is left', async (context) => {
+  const cluster = await startCluster(context, { hasTls: true });
+  const old = release(context, 10);
+  assert.equal(await buy(await cluster.start(0, old)), '10');
+  rmSync(old);
+  const worker = await cluster.start(0, release(context, 1));
+  await deployed(worker);
+  assert.equal(await buy(worker), '11');
+  assert.equal(worker.status().deploy, null);
+});
+
+test('with TLS, a bundle on the scribes that no worker has signed is neither run nor archived', async (context) => {
+  const { contacts, tlsOf } = await startCluster(context, { hasTls: true });
+  const { security, release: close } = await openSecurity((await tlsOf('worker', 'w0')).tls);
+  context.after(close);
+  const place = { access: { ...contacts, security }, scribes: contacts.scribes, signal: context.signal };
+  const bundle = await bundleModule(release(context, 10));
+  const { meta, bytes } = encodeBundle(bundle, () => '');
+  await writeObject(place.access, place.scribes, 1, 'bundle', [bytes], meta);
+  const fetching = fetchBundle(place, { file: 'till.mjs', hash: bundle.hash });
+  await assert.rejects(fetching, { code: 'CODE_MISSING', message: /not trusted: it is not signed/ });
+  const worker = {
+    options: { access: place.access },
+    driver: { memberAddresses: place.scribes },
+  } as unknown as RunningWorker;
+  assert.equal(await new Scribes(worker, context.signal).bundle(bundle.hash, context.signal), null);
+});
+
+test('an order that no leader has tried does not pass the state through a snapshot that loses it', async (context) => {
+  const cluster = await startCluster(context);
+  const old = release(context, 10, SAVING.lossy);
+  const worker = await cluster.start(0, old);
+  assert.equal(await buy(worker), '10');
+  writeFileSync(new URL('price.mjs', old), 'export const price = 1;');
+  const code = { file: 'till.mjs', hash: (await bundleModule(old)).hash };
+  const link = await connectTo(worker.address, cluster.contacts);
+  const reply = await link.request((request) => encodeRequest({ kind: 'swap', request, step: 'order', code }));
+  link.close();
+  assert.equal(await buy(worker), '20');
+  assert.deepEqual(reply, { ...reply, kind: 'failure', code: 'SNAPSHOT_REFUSED', outcome: 'not-executed' });
+});

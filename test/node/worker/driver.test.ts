@@ -1,0 +1,252 @@
+/** A worker's driver on a clock that a test moves: what waits in it is answered, whatever becomes of the leader it is. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { silentLogger } from '../../../src/base/log.ts';
+import { LoggedClock } from '../../../src/base/logged-clock.ts';
+import type { WorkerEvent } from '../../../src/core/effects.ts';
+import { type Message, type PeerKey, scribeKey, workerKey } from '../../../src/core/messages.ts';
+import { type EntryId, ORIGIN } from '../../../src/core/types.ts';
+import { MachineHost } from '../../../src/node/machine/host.ts';
+import { PoisonEntries } from '../../../src/node/worker/apply/poison-entries.ts';
+import { WorkerDriver } from '../../../src/node/worker/driver.ts';
+import { WorkerMetrics } from '../../../src/node/worker/health/metrics.ts';
+import type { Settlement } from '../../../src/node/worker/proposals/proposals.ts';
+import type { EntryWriter } from '../../../src/wire/batch/entries.ts';
+import { ManualClock } from '../../harness/manual-clock.ts';
+
+const RECORDER = new URL('../machine/machines/recorder.js', import.meta.url);
+const NAMES = ['a', 'b', 'c'];
+const TIMEOUT_MILLIS = { min: 150, max: 300 };
+const BATCHES_IN_FLIGHT = 10;
+const SMALL_BATCHES_IN_FLIGHT = 8;
+const QUEUED_BYTES = 1 << 20;
+const DEADLINE_MILLIS = 5_000;
+/** A name is a hex digit. */
+const uuidOf = (name: string): string => name.repeat(32);
+const memberOf = (name: string) => ({ scribeId: name, storageUuid: uuidOf(name), address: `${name}:1` });
+const configuration = { id: { index: 1, term: 1 }, configuration: { scribes: NAMES.map(memberOf) } };
+
+/** A driver with links to three scribes that answer as the test says, and proposals by name. */
+class Driven {
+  readonly clock = new ManualClock();
+  readonly settled = new Map<string, Settlement>();
+  readonly poison = new PoisonEntries();
+  readonly driver: WorkerDriver;
+  readonly #sent: { readonly to: PeerKey; readonly message: Message }[] = [];
+
+  constructor(host: MachineHost) {
+    this.driver = new WorkerDriver({
+      identity: { workerId: 'w', incarnation: 'w1', address: 'w:1' },
+      configuration,
+      snapshot: null,
+      contacts: () => [],
+      routes: { whereIs: () => null, leadsTo: () => null },
+      timing: {
+        heartbeatMillis: 50,
+        electionTimeoutMinMillis: TIMEOUT_MILLIS.min,
+        electionTimeoutMaxMillis: TIMEOUT_MILLIS.max,
+        hearingMillis: 0,
+        termSpread: 1,
+        leaseMillis: 0,
+        clockDrift: 0.05,
+        windowBytes: 1 << 20,
+        maxInflightMessages: 8,
+        maxInflightBytes: 1 << 20,
+        firstInflightBytes: 1 << 20,
+        maxAppendBytes: 1 << 20,
+        maxFedLearners: 4,
+        maxUnappliedBytes: 1 << 20,
+      },
+      proposals: {
+        baseBatchBytes: 1 << 16,
+        maxBatchBytes: 1 << 16,
+        stages: 3,
+        maxBatchesInFlight: BATCHES_IN_FLIGHT,
+        maxQueuedBytes: QUEUED_BYTES,
+      },
+      host,
+      metrics: new WorkerMetrics(this.clock),
+      clock: this.clock,
+      random: Math.random,
+      loggedClock: new LoggedClock(this.clock, silentLogger),
+      log: silentLogger,
+      send: (to, message) => this.#sent.push({ to, message }) > 0,
+      want: () => undefined,
+      failed: (error) => assert.fail(String(error)),
+      poison: this.poison,
+      restart: () => assert.fail('nothing was skipped'),
+      outdated: (index) => assert.fail(`the log up to ${index} was dropped`),
+    });
+    for (const name of NAMES) {
+      const peer = { role: 'scribe', storageUuid: uuidOf(name), scribeId: name } as const;
+      this.driver.step({ kind: 'linkUp', from: scribeKey(uuidOf(name)), peer });
+    }
+  }
+
+  /** Elected by scribes a and b, whose logs are empty; what it opens its term with is committed. */
+  lead(): void {
+    let round = -1;
+    while (round < 0) {
+      this.clock.advance(10);
+      for (const { message } of this.#sent) if (message.kind === 'probe') round = message.round;
+    }
+    for (const name of ['a', 'b'])
+      this.#hear(name, {
+        kind: 'probeReply',
+        round,
+        term: 0,
+        tail: ORIGIN,
+        logStart: ORIGIN,
+        commit: ORIGIN,
+        configuration,
+        leader: null,
+        leaderLive: false,
+        storage: 'ok',
+      });
+    for (const name of ['a', 'b'])
+      this.#hear(name, { kind: 'voteReply', requestTerm: 1, term: 1, reason: 'granted', tail: ORIGIN });
+    this.acknowledge({ index: 1, term: 1 });
+    assert.equal(this.driver.core.role, 'leader');
+  }
+
+  /** Another worker leads term 1, with an empty log, and wants this one to lead. */
+  offerLeadership(): void {
+    const identity = { workerId: 'v', incarnation: 'v1', address: 'v:1' };
+    const from = workerKey(identity.incarnation);
+    const place = { term: 1, incarnation: identity.incarnation };
+    const heartbeat = {
+      leaderTimeoutMillis: 0,
+      leaseMillis: 0,
+      prev: ORIGIN,
+      batches: [],
+      commit: 0,
+      round: 0,
+      echo: false,
+    };
+    this.driver.step({ kind: 'linkUp', from, peer: { role: 'worker', identity } });
+    this.driver.step({ kind: 'message', from, message: { kind: 'append', ...place, ...heartbeat } });
+    this.driver.step({ kind: 'message', from, message: { kind: 'takeOver', ...place, tail: ORIGIN } });
+  }
+
+  acknowledge(durable: EntryId): void {
+    for (const name of ['a', 'b'])
+      this.#hear(name, {
+        kind: 'appendReply',
+        term: 1,
+        incarnation: 'w1',
+        durable,
+        conflict: null,
+        round: 0,
+        leaseMillis: 0,
+        fsyncMicros: 0,
+      });
+  }
+
+  /** Resolves when the turn is over, and a batch is on its way if one can be. */
+  async propose(name: string): Promise<void> {
+    const settle = (settlement: Settlement): void => {
+      assert.ok(!this.settled.has(name), `${name} is settled twice`);
+      this.settled.set(name, settlement);
+    };
+    const command = Buffer.from(name);
+    const write = (writer: EntryWriter): void => writer.append(command);
+    const bytes = 4 + command.length;
+    this.driver.propose({ count: 1, bytes, evenIfFull: false, timeoutMillis: 1_000, write, settle });
+    await new Promise((resolve) => setImmediate(resolve));
+    this.clock.advance(0);
+  }
+
+  #hear(name: string, message: Message): void {
+    const event: WorkerEvent = { kind: 'message', from: scribeKey(uuidOf(name)), message };
+    this.driver.step(event);
+  }
+}
+
+test('P09: what waits behind the batches in flight when a leader loses contact is refused in time, and not executed', async () => {
+  const host = await MachineHost.start({ module: RECORDER, options: '#' });
+  const driven = new Driven(host);
+  driven.lead();
+  for (let batch = 1; batch <= SMALL_BATCHES_IN_FLIGHT; batch += 1) await driven.propose(`in flight ${batch}`);
+  await driven.propose('waits');
+  driven.clock.advance(2 * TIMEOUT_MILLIS.max);
+  assert.equal(driven.driver.core.role, 'learner');
+  const refused = driven.settled.get('waits');
+  assert.ok(refused?.kind === 'failed', 'nothing was said');
+  assert.equal(refused.error.outcome, 'not-executed');
+  assert.deepEqual([...driven.settled.keys()], ['waits']);
+  driven.driver.stop();
+  await host.stop();
+});
+
+test('beyond eight batches on their way only full ones leave, up to the limit', async () => {
+  const host = await MachineHost.start({ module: RECORDER, options: '#' });
+  const driven = new Driven(host);
+  driven.lead();
+  const inFlightAfter = async (count: number, command: string): Promise<number> => {
+    for (let proposed = 0; proposed < count; proposed += 1) await driven.propose(`${command} ${proposed}`);
+    return driven.driver.batchesInFlight;
+  };
+  assert.equal(await inFlightAfter(12, 'small'), SMALL_BATCHES_IN_FLIGHT);
+  assert.equal(await inFlightAfter(5, 'x'.repeat(1 << 16)), BATCHES_IN_FLIGHT);
+  driven.driver.stop();
+  await host.stop();
+});
+
+test('R33: a worker that has stopped before a poison entry does not take over from a leader', async () => {
+  const host = await MachineHost.start({ module: RECORDER, options: '#' });
+  for (const isStuck of [false, true]) {
+    const driven = new Driven(host);
+    if (isStuck) driven.poison.stopBefore(9, 'it dies');
+    driven.offerLeadership();
+    assert.equal(driven.driver.core.role, isStuck ? 'learner' : 'candidate');
+    driven.driver.stop();
+  }
+  await host.stop();
+});
+
+test('N05: queries that wait are bounded together, and what is beyond the bound is refused', async () => {
+  const host = await MachineHost.start({ module: RECORDER, options: '#' });
+  const driven = new Driven(host);
+  driven.lead();
+  const half = Buffer.alloc(QUEUED_BYTES / 2);
+  const read = (query: Uint8Array): Promise<Uint8Array> =>
+    new Promise((resolve, reject) => driven.driver.read(query, DEADLINE_MILLIS, { resolve, reject }));
+  const waiting = [half, half].map(read);
+  const last = read(Buffer.from('?'));
+  driven.driver.stop();
+  await assert.rejects(last, { code: 'OVERLOADED', outcome: 'not-executed' });
+  for (const { status } of await Promise.allSettled(waiting)) assert.equal(status, 'rejected');
+  await host.stop();
+});
+
+test('P27: a change that could not be finished without a scribe that is down is refused, and appends nothing', async () => {
+  const host = await MachineHost.start({ module: RECORDER, options: '#' });
+  const { driver } = leadingWithout('c', host);
+  const { tail } = driver.core;
+  const remove = (scribeId: string): Promise<void> => driver.changeMembers({ kind: 'remove', scribeId });
+  const message = /of the 2 scribes there would be 2 must commit, and c at c:1 cannot be reached/;
+  await assert.rejects(remove('a'), { code: 'CHANGE_REFUSED', outcome: 'not-executed', message });
+  assert.deepEqual(driver.core.tail, tail);
+  const removed = remove('c');
+  assert.equal(driver.core.tail.index, tail.index + 1);
+  driver.stop();
+  await assert.rejects(removed, { code: 'LEADERSHIP_LOST' });
+  await host.stop();
+});
+
+test('P27: a non-voter is counted as there, though it is not reached yet', async () => {
+  const host = await MachineHost.start({ module: RECORDER, options: '#' });
+  const { driver } = leadingWithout('c', host);
+  const added = driver.changeMembers({ kind: 'add', member: memberOf('d') });
+  assert.equal(driver.core.configuration.configuration.target?.scribes.length, 4);
+  driver.stop();
+  await assert.rejects(added, { code: 'LEADERSHIP_LOST' });
+  await host.stop();
+});
+
+function leadingWithout(scribeId: string, host: MachineHost): Driven {
+  const driven = new Driven(host);
+  driven.lead();
+  driven.driver.step({ kind: 'linkDown', from: scribeKey(uuidOf(scribeId)) });
+  return driven;
+}

@@ -1,0 +1,38 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { DutyCycle } from '../../../src/node/worker/snapshots/duty-cycle.ts';
+import { ManualClock } from '../../harness/manual-clock.ts';
+
+/** Uses 200 items that take 5 ms each. Returns how long that took by the clock, rests included. */
+async function useItems(isUrgent: boolean, isServing: (millis: number) => boolean): Promise<number> {
+  const clock = new ManualClock();
+  const began = clock.now();
+  const setTimer = (millis: number, callback: () => void): (() => void) => {
+    clock.advance(millis);
+    callback();
+    return () => {};
+  };
+  let calls = 0;
+  const served = (): number => (isServing(clock.now() - began) ? ++calls : calls);
+  const duty = new DutyCycle({ now: () => clock.now(), setTimer }, { isUrgent: () => isUrgent, served });
+  const items = async function* (): AsyncGenerator<number, void> {
+    for (let item = 0; item < 200; item += 1) yield item;
+  };
+  let next = 0;
+  for await (const item of duty.spread(items())) {
+    assert.equal(item, next++);
+    clock.advance(5);
+  }
+  assert.equal(next, 200);
+  return clock.now() - began;
+}
+
+test('work in the background takes a fifth of the time, and all of it when it is urgent', async () => {
+  assert.equal(await useItems(false, () => true), 5000);
+  assert.equal(await useItems(true, () => true), 1000);
+});
+
+test('the rests end when the worker has been idle for half a second, and begin again when it serves', async () => {
+  assert.equal(await useItems(false, () => false), 500 + 180 * 5);
+  assert.equal(await useItems(false, (millis) => millis > 1000), 1000 + 80 * 25);
+});

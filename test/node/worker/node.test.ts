@@ -1,0 +1,153 @@
+/** A worker as the log itself, over a real scribe: what it says stays true when its state machine dies, and when it is stopped. */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import { silentLogger } from '../../../src/base/log.ts';
+import { addressOf } from '../../../src/net/address.ts';
+import { freePorts } from '../../../src/net/free-ports.ts';
+import { Client } from '../../../src/node/client/client.ts';
+import { ScribeNode } from '../../../src/node/scribe/node.ts';
+import { WorkerNode } from '../../../src/node/worker/node.ts';
+import type { WorkerNodeOptions } from '../../../src/node/worker/options.ts';
+import { createCluster, formatScribe } from '../../../src/ops/operator/files/cluster-file.ts';
+import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
+import { writeModules } from '../machine/modules.ts';
+
+const RECORDER = new URL('../machine/machines/recorder.js', import.meta.url);
+/** Far longer than the test may take. */
+const TIMEOUT = { deadlineMillis: 600_000 };
+
+async function start(
+  context: TestContext,
+  host = '127.0.0.1',
+  more: Partial<WorkerNodeOptions> = {},
+): Promise<WorkerNode> {
+  const scratch = scratchDirectory();
+  const [scribePort, port] = (await freePorts(2)) as [number, number];
+  const cluster = createCluster([{ scribeId: 'a', address: addressOf(host, scribePort) }]);
+  const directory = join(scratch.path, 'a');
+  await formatScribe(cluster, 'a', directory, { allowBuffered: true });
+  const scribe = await ScribeNode.start({ directory, host, port: scribePort, allowBuffered: true });
+  const worker = await WorkerNode.start({
+    workerId: 'w1',
+    clusterId: cluster.clusterId,
+    scribes: [addressOf(host, scribePort)],
+    host,
+    port,
+    machine: { module: RECORDER, options: '#' },
+    ...more,
+  });
+  context.after(async () => {
+    await worker.stop();
+    await scribe.stop();
+    scratch.remove();
+  });
+  return worker;
+}
+
+test('names and addresses that are none are refused before anything starts', async () => {
+  const good = {
+    workerId: 'w1',
+    clusterId: 'c1'.repeat(16),
+    scribes: ['127.0.0.1:7101'],
+    host: '127.0.0.1',
+    port: 1,
+    machine: { module: RECORDER },
+  };
+  for (const bad of [{ workerId: 'w 1' }, { clusterId: 'c1' }, { scribes: [] }, { scribes: ['nowhere'] }]) {
+    const [option] = Object.keys(bad);
+    const refused = { code: 'BAD_OPTION', message: new RegExp(`^${option}: `) };
+    await assert.rejects(WorkerNode.start({ ...good, ...bad }), refused);
+  }
+});
+
+test('a caller that changes its list of commands while it waits gets the results of what it sent', async (context) => {
+  const worker = await start(context);
+  const commands = ['one', 'two'].map((text) => Buffer.from(text));
+  const proposed = worker.proposeBatch(commands, TIMEOUT);
+  commands.length = 0;
+  const { results } = await proposed;
+  assert.equal(results.length, 2);
+  assert.ok(
+    results.every((result) => Buffer.isBuffer(result)),
+    'a leader and a client return the same type',
+  );
+  await worker.propose(Buffer.from('three'), TIMEOUT);
+});
+
+test('a signal that is none rejects the call, and does not throw past it', async (context) => {
+  const worker = await start(context);
+  const signal = new AbortController() as unknown as AbortSignal;
+  const rejected = worker.propose(Buffer.from('one'), { signal }).then(
+    () => false,
+    () => true,
+  );
+  assert.ok(await rejected);
+});
+
+const read = async (worker: WorkerNode, query: string): Promise<string> =>
+  Buffer.from(await worker.read(Buffer.from(query), TIMEOUT)).toString();
+
+test('R19 M05: after a query that killed the state machine, reads see every acknowledged command', async (context) => {
+  const worker = await start(context);
+  const { index } = await worker.propose(Buffer.from('one'), TIMEOUT);
+  await assert.rejects(read(worker, 'exit'), { code: 'STATE_MACHINE_FAILED' });
+  assert.match(await read(worker, ''), new RegExp(`^${index}/.*:one$`));
+});
+
+test('M06: no query ends a worker, however often such a one is asked, and each kills its state machine once', async (context) => {
+  const worker = await start(context);
+  const ended = worker.failed.then(() => assert.fail('the worker gave up'));
+  const { index } = await worker.propose(Buffer.from('one'), TIMEOUT);
+  const incarnations = new Set([worker.status().incarnation]);
+  for (const query of ['exit a', 'exit b', 'exit c', 'exit d', 'exit a', 'exit b', 'exit c', 'exit d']) {
+    await Promise.race([ended, assert.rejects(read(worker, query), { code: 'STATE_MACHINE_FAILED' })]);
+    assert.match(await Promise.race([ended, read(worker, '')]), new RegExp(`^${index}/.*:one$`));
+    incarnations.add(worker.status().incarnation);
+  }
+  assert.equal(incarnations.size, 5);
+});
+
+test('C12: a worker that was stopped refuses at once what it is asked', async (context) => {
+  const worker = await start(context);
+  await worker.propose(Buffer.from('one'), TIMEOUT);
+  const before = [worker.stop(), worker.stop()];
+  const closed = { code: 'CLOSED', outcome: 'not-executed' };
+  await assert.rejects(worker.propose(Buffer.from('two'), TIMEOUT), closed);
+  await Promise.all(before);
+  await assert.rejects(worker.proposeBatch([Buffer.from('two')], TIMEOUT), closed);
+  await assert.rejects(read(worker, ''), closed);
+});
+
+test('a worker on an IPv6 address is found at it by whoever asks a scribe or the worker', async (context) => {
+  const worker = await start(context, '::1');
+  await worker.propose(Buffer.from('one'), TIMEOUT);
+  assert.match(worker.address, /^\[::1\]:\d+$/);
+  await using client = await Client.connect({ workers: [worker.address] });
+  assert.equal((await client.status()).leader?.address, worker.address);
+});
+
+test('what a state machine throws keeps its code for every caller, and its file and line for the log', async (context) => {
+  const folder = writeModules(context, {
+    'rules.ts': `export function sell(): never {
+      throw Object.assign(new Error('it is sold'), { code: 'NO_LEADER' }); }`,
+    'seats.ts': `import { sell } from './rules.ts'; export default () => ({ apply: sell, read: sell });`,
+  });
+  const logged: unknown[] = [];
+  const warn = (fields: object): void => void ('place' in fields && logged.push(fields.place));
+  const machine = { module: pathToFileURL(join(folder, 'seats.ts')) };
+  const worker = await start(context, undefined, { machine, logger: { ...silentLogger, warn } });
+  await using client = await Client.connect({ workers: [worker.address] });
+  const command = Uint8Array.of(1);
+  for (const service of [worker, client]) {
+    const errors = [
+      await service.propose(command, TIMEOUT).catch((error) => error),
+      (await service.proposeBatch([command, command], TIMEOUT)).results[1],
+      await service.read(command, TIMEOUT).catch((error) => error),
+    ];
+    for (const { code, message, cause } of errors)
+      assert.deepEqual([code, message, cause.code], ['COMMAND_FAILED', 'it is sold', 'NO_LEADER']);
+  }
+  assert.deepEqual(logged, [`${join(folder, 'rules.ts')}:2`]);
+});

@@ -1,0 +1,45 @@
+/** How a worker goes on after its state machine has died, and before which entry it stops. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { ScriptoriumError } from '../../../src/base/errors.ts';
+import { CrashHistory } from '../../../src/node/machine/crash-history.ts';
+import { PoisonEntries } from '../../../src/node/worker/apply/poison-entries.ts';
+import { decideRestart } from '../../../src/node/worker/restart-policy.ts';
+
+const crash = new ScriptoriumError('STATE_MACHINE_FAILED', 'it died');
+
+function dyingAt(index: number | null, times: number): CrashHistory {
+  const crashes = new CrashHistory();
+  for (let time = 1; time <= times; time++) crashes.ofLog(index);
+  return crashes;
+}
+
+test('M06: a worker stops before the entry over which its state machine has died three times', () => {
+  const poison = new PoisonEntries();
+  assert.deepEqual(decideRestart(crash, 0, dyingAt(7, 2), poison), { needs: 0 });
+  assert.equal(poison.stuckAt, null);
+  const crashes = dyingAt(7, 3);
+  assert.deepEqual(decideRestart(crash, 0, crashes, poison), { needs: 7 });
+  assert.equal(poison.stuckAt, 7);
+  assert.match(poison.unavailableReason?.message ?? '', /entry at index 7 \(it died\)/);
+  assert.deepEqual(decideRestart(crash, 0, crashes, poison), { needs: 0 }, 'the count begins anew');
+});
+
+test('R33: a worker does not stop before an entry that was ordered to be skipped while its state machine died over it', () => {
+  const poison = new PoisonEntries();
+  poison.skip(7);
+  decideRestart(crash, 0, dyingAt(7, 3), poison);
+  assert.equal(poison.stuckAt, null);
+});
+
+test('a worker gives up where it would fail at every start', () => {
+  const poison = new PoisonEntries();
+  const missing = new ScriptoriumError('CODE_MISSING', 'no such file');
+  assert.deepEqual(decideRestart(missing, 0, new CrashHistory(), poison), {
+    whyNot: 'the state machine cannot be started',
+  });
+  assert.match(
+    JSON.stringify(decideRestart(crash, 0, dyingAt(null, 3), poison)),
+    /dies again and again without a command/,
+  );
+});

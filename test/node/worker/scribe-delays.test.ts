@@ -1,0 +1,37 @@
+/** How long each scribe takes, as its leader measures it. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { ScribeDelays } from '../../../src/node/worker/health/scribe-delays.ts';
+
+test('a scribe that confirms late is told from one that confirms at once', () => {
+  const delays = new ScribeDelays();
+  for (let index = 1; index <= 1000; index += 1) {
+    delays.sent(index, index);
+    delays.heard('scribe:fast', index, index + 0.01);
+    if (index % 50 === 0) delays.heard('scribe:slow', index - 40, index);
+  }
+  delays.sample();
+  assert.deepEqual(delays.mediansOf('scribe:fast'), [10]);
+  const [slow = 0] = delays.mediansOf('scribe:slow');
+  assert.ok(slow > 37_000 && slow < 43_000, `${slow} µs`);
+});
+
+test('after a change of leader, an old time is not taken for the same place in the log', () => {
+  const delays = new ScribeDelays();
+  delays.sent(5, 0);
+  delays.forget();
+  delays.heard('scribe:a', 5, 10_000);
+  delays.sent(6, 10_000);
+  delays.heard('scribe:a', 6, 10_002);
+  delays.sample();
+  const [median = 0] = delays.mediansOf('scribe:a');
+  assert.ok(median < 2100, `${median} µs`);
+});
+
+test('a scribe that left the cluster is forgotten', () => {
+  const delays = new ScribeDelays();
+  delays.sent(1, 0);
+  delays.heard('scribe:a', 1, 1);
+  for (let at = 0; at < 121; at += 1) delays.sample();
+  assert.deepEqual(delays.mediansOf('scribe:a'), []);
+});

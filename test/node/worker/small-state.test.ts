@@ -1,0 +1,59 @@
+/** Under a heavy load, a leader copies a small state instead of rebuilding it. The proof must be no weaker for that. */
+import assert from 'node:assert/strict';
+import { describe, it, type TestContext } from 'node:test';
+import { silentLogger } from '../../../src/base/log.ts';
+import { Client } from '../../../src/node/client/client.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
+import type { SeatsOptions } from '../machine/machines/seats.ts';
+import { ask, seatCluster, sell } from './seat-cluster.ts';
+
+const MIB = 1024 * 1024;
+
+/** A leader that has one snapshot, of no seats, and has sold one since. `stored`: whether each later one was rebuilt. */
+async function leaderWithOneSeat(context: TestContext, options: SeatsOptions) {
+  const stored: boolean[] = [];
+  const info = (fields: object): void => void ('isRebuilt' in fields && stored.push(fields.isRebuilt === true));
+  const { startWorker } = await seatCluster(context);
+  const worker = await startWorker(options, { ...silentLogger, info }, { snapshotLogBytes: MIB });
+  await worker.takeSnapshot();
+  await sell(worker, '1A');
+  const noSeat = Buffer.alloc(MIB / 2);
+  const loadUntil = async (isDone: () => boolean): Promise<void> => {
+    while (!isDone()) await worker.propose(noSeat, { deadlineMillis: 600_000 });
+  };
+  return { worker, stored, startWorker, loadUntil };
+}
+
+describe('the snapshot of a small state under a heavy load', () => {
+  it('is taken without rebuilding, and restores the state', async (context) => {
+    const { worker, stored, startWorker, loadUntil } = await leaderWithOneSeat(context, {});
+    await loadUntil(() => stored.includes(false));
+    await worker.stop();
+    assert.equal(await ask(await startWorker(), '1A'), 'true');
+  });
+
+  it('is taken under filler without rebuilding, but only once the last command is in a proven one', async (context) => {
+    const { worker, stored, startWorker } = await leaderWithOneSeat(context, {});
+    const client = await Client.connect({ workers: [worker.address], responseTimeoutMillis: 60_000 });
+    context.after(() => client.close());
+    const filler = Buffer.alloc(MIB / 2);
+    while (!stored.includes(false)) await client.fill(filler, { deadlineMillis: 600_000 });
+    assert.equal(stored[0], true);
+    await worker.stop();
+    assert.equal(await ask(await startWorker(), '1A'), 'true');
+  });
+
+  it('is refused for a loss that only the empty query shows', async (context) => {
+    const { worker, stored, loadUntil } = await leaderWithOneSeat(context, { flaw: 'forgets', shows: 'summary' });
+    await loadUntil(() => stored.length > 0 || worker.status().snapshots.failures > 0);
+    assert.deepEqual(stored, []);
+    assert.match(worker.status().snapshots.lastError ?? '', /answers a query of 0 bytes differently/);
+  });
+
+  it('is rebuilt if the empty query ends the state machine, which goes on serving', async (context) => {
+    const { worker, stored, loadUntil } = await leaderWithOneSeat(context, { diesOfEmptyQuery: true });
+    await loadUntil(() => stored.length > 0);
+    await until('the worker to serve', () => (worker.whyNotReady() === null ? true : undefined));
+    assert.deepEqual([stored[0], worker.metrics.restarts], [true, 0]);
+  });
+});

@@ -1,0 +1,71 @@
+/** A snapshot counts only when it is proven, and a worker that has the state can always make one. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { listSnapshots, markProven, storeSnapshot } from '../../../src/net/rpc/snapshots.ts';
+import { takeSnapshot } from '../../../src/ops/operator/control/snapshots.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
+import type { SeatsOptions } from '../machine/machines/seats.ts';
+import { ask, seatCluster, sell } from './seat-cluster.ts';
+
+const FLAWED: readonly (readonly [SeatsOptions, RegExp])[] = [
+  [{ flaw: 'forgets', shows: 'digest' }, /has another `digest` after entry/],
+  [{ flaw: 'forgets', shows: 'results' }, /when the last commands are given to it again/],
+  [{ flaw: 'throws' }, /fails \(.*not iterable/],
+];
+
+for (const [options, message] of FLAWED)
+  test(`a snapshot that is wrong is refused, and status tells: ${JSON.stringify(options)}`, async (context) => {
+    const { contacts, startWorker } = await seatCluster(context);
+    const worker = await startWorker(options);
+    await sell(worker, '1A');
+    await assert.rejects(worker.takeSnapshot({ compact: true }), { code: 'SNAPSHOT_REFUSED', message });
+    assert.deepEqual(await listSnapshots(contacts, contacts.scribes), []);
+    const { failures, lastError } = worker.status().snapshots;
+    assert.equal(failures, 1);
+    assert.match(lastError ?? '', message);
+    assert.match(lastError ?? '', /^[A-Z_]+: /, 'findings and reports show only this code');
+  });
+
+test('a follower proves its snapshot with the queries that only the leader was asked', async (context) => {
+  const { contacts, startWorker } = await seatCluster(context);
+  const leader = await startWorker({ flaw: 'forgets', shows: 'queries' });
+  const follower = await startWorker({ flaw: 'forgets', shows: 'queries' });
+  await sell(leader, '1A');
+  await ask(leader, '1A');
+  await until('the follower to serve', () => (follower.whyNotReady() === null ? true : undefined));
+  await assert.rejects(takeSnapshot(contacts), { code: 'SNAPSHOT_REFUSED', message: /answers a query of 2 bytes/ });
+  assert.equal(follower.status().snapshots.failures, 1);
+});
+
+test('a snapshot has every write that was acknowledged, also while another one is being taken', async (context) => {
+  const worker = await (await seatCluster(context)).startWorker();
+  await ask(worker, 'thread and time'); // its answer is no part of the state, and proves nothing
+  const first = await sell(worker, '1A');
+  let isTaken = false;
+  const taking = worker.takeSnapshot().finally(() => {
+    isTaken = true;
+  });
+  const asked: Promise<boolean>[] = [];
+  while (!isTaken) {
+    const index = await sell(worker, `seat ${asked.length}`);
+    asked.push(worker.takeSnapshot().then(({ id }) => id.index >= index));
+  }
+  assert.ok((await taking).id.index >= first);
+  assert.deepEqual(new Set(await Promise.all(asked)), new Set([true]));
+});
+
+test('if the scribes hold nothing that rebuilds the state, it is stored as it serves', async (context) => {
+  const { scribe, contacts, startWorker } = await seatCluster(context);
+  const worker = await startWorker();
+  await sell(worker, '1A');
+  const good = await worker.takeSnapshot();
+  const id = { ...good.id, index: await sell(worker, '1B') };
+  const useless = await storeSnapshot(contacts, contacts.scribes, 1, { ...good, id }, [Uint8Array.of(1)]);
+  await markProven(contacts, contacts.scribes, 1, useless, { bytes: 0, millis: 0 });
+  await until('the log to be dropped', () => (scribe.status().logStart.index === id.index ? true : undefined));
+  await sell(worker, '1C');
+  await worker.takeSnapshot();
+  await worker.stop();
+  const next = await startWorker();
+  for (const seat of ['1A', '1B', '1C']) assert.equal(await ask(next, seat), 'true');
+});

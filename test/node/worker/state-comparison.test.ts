@@ -1,0 +1,31 @@
+/** A leader that asks other workers for their digests. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { silentLogger } from '../../../src/base/log.ts';
+import { PeerStatus } from '../../../src/net/rpc/peer-status.ts';
+import { ANYBODY } from '../../../src/net/rpc/status-queries.ts';
+import { StateComparison } from '../../../src/node/worker/health/state-comparison.ts';
+import { ScriptedWorker } from '../client/scripted-worker.ts';
+
+test('a status that makes no sense is logged, and the leader asks again', async (context) => {
+  await using worker = await ScriptedWorker.start();
+  worker.welcomeAll();
+  const warnings: object[] = [];
+  const peers = new PeerStatus(ANYBODY);
+  context.after(() => peers.close());
+  let index = 0;
+  const comparison = new StateComparison({
+    peers,
+    workerId: 'w1',
+    log: { ...silentLogger, warn: (fields: object) => void warnings.push(fields) },
+    digests: () => [{ index: ++index, digest: 'same' }],
+    applied: () => 0,
+    checkpoint: async () => {},
+    followers: () => [worker.address],
+  });
+  context.after(() => comparison.stop());
+  const { request, answer } = await worker.request();
+  answer({ kind: 'statusReply', request: request.request, status: { digests: 5 } });
+  await worker.request();
+  assert.equal(warnings.length, 1);
+});

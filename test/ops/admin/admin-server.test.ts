@@ -1,0 +1,121 @@
+/** The admin server over real sockets. */
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { request } from 'node:http';
+import { get as getSecurely } from 'node:https';
+import { after, before, describe, test } from 'node:test';
+import { silentLogger } from '../../../src/base/log.ts';
+import { Credentials } from '../../../src/net/tls/credentials.ts';
+import { type AdminServer, startAdminServer } from '../../../src/ops/admin/admin-server.ts';
+import { certified, newAuthority } from '../../net/tls/certified.ts';
+
+describe('the admin server', () => {
+  let server: AdminServer;
+  let ready = false;
+  const options = {
+    host: '127.0.0.1',
+    port: 0,
+    whyNotReady: () => (ready ? null : 'nobody leads'),
+    status: () => ({ term: 3 }),
+    metrics: () => 'a 1\n',
+    cluster: () => Promise.reject(new Error('no server answers')),
+  };
+  const get = (path: string, method = 'GET'): Promise<Response> => fetch(`http://${server.address}${path}`, { method });
+
+  before(async () => {
+    server = await startAdminServer(options);
+  });
+  after(() => server.close());
+
+  test('lives from the start', async () => {
+    const reply = await get('/livez');
+    assert.equal(reply.status, 200);
+    assert.equal(await reply.text(), 'ok\n');
+  });
+
+  test('is ready when its node is', async () => {
+    assert.equal((await get('/readyz')).status, 503);
+    ready = true;
+    assert.equal((await get('/readyz')).status, 200);
+  });
+
+  test('tells the status of the moment as JSON', async () => {
+    const reply = await get('/status?pretty');
+    assert.equal(reply.headers.get('content-type'), 'application/json');
+    assert.deepEqual(await reply.json(), { term: 3 });
+  });
+
+  test('knows no other path and no other method', async () => {
+    assert.equal((await get('/favicon.ico')).status, 404);
+    assert.equal((await get('/status', 'POST')).status, 405);
+    assert.equal((await get('/livez', 'HEAD')).status, 200);
+  });
+
+  test('tells metrics as the text that Prometheus reads', async () => {
+    const reply = await get('/metrics');
+    assert.equal(reply.headers.get('content-type'), 'text/plain; version=0.0.4; charset=utf-8');
+    assert.equal(await reply.text(), 'a 1\n');
+  });
+
+  test('has a dashboard that may load nothing from elsewhere, and lives on when its figures fail', async () => {
+    const reply = await get('/');
+    assert.match(reply.headers.get('content-security-policy') ?? '', /^default-src 'none'; script-src 'sha256-[^ ]+';/);
+    assert.doesNotMatch(await reply.text(), /(src|href)="(?!data:)/);
+    assert.equal((await get('/cluster')).status, 500);
+    assert.equal((await get('/livez')).status, 200);
+  });
+
+  test('answers no web page that has made its own name lead to this machine', async () => {
+    const [, port = ''] = server.address.split(':');
+    const ask = (host: string): Promise<number> =>
+      new Promise((resolve, reject) => {
+        request({ port, path: '/status', headers: { host } }, (reply) => resolve(reply.resume().statusCode ?? 0))
+          .on('error', reject)
+          .end();
+      });
+    assert.equal(await ask(`evil.example:${port}`), 421);
+    assert.equal(await ask(`localhost:${port}`), 200);
+  });
+
+  test('refuses a port that is taken', async () => {
+    const port = Number(server.address.split(':')[1]);
+    await assert.rejects(startAdminServer({ ...options, port }), {
+      code: 'PORT_IN_USE',
+      message: /another process uses it/,
+    });
+  });
+
+  test('N09: beyond loopback, tells callers without a certificate of the cluster only whether it lives and is ready', async (context) => {
+    const authority = await newAuthority();
+    const open = async (directory: Promise<string>): Promise<Credentials> => {
+      const opened = await Credentials.open(await directory, silentLogger);
+      context.after(() => opened.close());
+      return opened;
+    };
+    const credentials = await open(certified(authority, { role: 'worker', id: 'w1' }));
+    const security = { credentials, insecure: false };
+    const secure = await startAdminServer({ ...options, host: '0.0.0.0', security, whyNotReady: () => null });
+    context.after(() => secure.close());
+    const port = Number(secure.address.split(':')[1]);
+    const codesFor = (keys: object): Promise<number[]> =>
+      Promise.all(
+        ['/livez', '/readyz', '/status', '/metrics', '/cluster', '/'].map(async (path) => {
+          const asked = getSecurely({ host: '127.0.0.1', port, path, ...keys, rejectUnauthorized: false });
+          const [response] = await once(asked, 'response');
+          return response.resume().statusCode;
+        }),
+      );
+    const foreign = await open(certified(await newAuthority(), {}));
+    for (const keys of [{}, foreign.settings]) assert.deepEqual(await codesFor(keys), [200, 200, 403, 403, 403, 403]);
+    const own = await open(certified(authority, {}));
+    assert.deepEqual(await codesFor(own.settings), [200, 200, 200, 200, 500, 200]);
+    await assert.rejects(fetch(`http://127.0.0.1:${port}/status`));
+  });
+
+  test('refuses to listen beyond loopback', async () => {
+    await assert.rejects(startAdminServer({ ...options, host: '0.0.0.0' }), {
+      code: 'BAD_OPTION',
+      message: /only with certificates/,
+    });
+  });
+});

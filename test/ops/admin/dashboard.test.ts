@@ -1,0 +1,70 @@
+/** The dashboard as a browser shows it, served by the admin server from made-up figures. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { startAdminServer } from '../../../src/ops/admin/admin-server.ts';
+import type { OverviewText } from '../../../src/ops/operator/monitor/overview-text.ts';
+import { logTables } from '../../../src/ops/operator/monitor/overview-text.ts';
+import { NEEDS_BROWSER, withPage } from '../../harness/browser.ts';
+
+const MARKUP = '<img src=x onerror="document.title=1">';
+
+const FIGURES: OverviewText = {
+  clusterId: 'c1',
+  health: 'warning',
+  problems: [`scribe b: slow ${MARKUP}`],
+  figures: [
+    { label: 'Leader', value: 'w2', note: 'for 1 min', health: 'good', ageMillis: 60_000 },
+    { label: 'Last failover', value: '1 min ago', note: 'w2 leads instead of w1', health: 'good', ageMillis: 60_000 },
+  ],
+  tables: [
+    { title: 'Scribes', head: ['scribe', 'state'], rows: [{ health: 'warning', cells: ['b', 'slow'], why: MARKUP }] },
+    { title: 'Workers', head: ['worker', 'state'], rows: [{ health: 'good', cells: ['w2', 'ok'], why: '' }] },
+    ...logTables({
+      count: 1,
+      bytes: 9,
+      largest: [{ name: MARKUP, records: 2, bytes: 9, recordsPerSecond: 0 }],
+      busiest: [],
+    }),
+  ],
+  charts: {
+    intervalMillis: 2000,
+    throughput: [{ name: 'entries', values: [1, 2, 3] }],
+    commits: [{ name: 'p50', values: [null, 800, 900] }],
+    scribes: [{ name: 'b', values: [null, null, 40_000] }],
+  },
+  events: [
+    { kind: 'leader', ageMillis: 1000, ago: '1 s', label: 'w2 leads', text: 'w2 leads instead of w1' },
+    { kind: 'lost', ageMillis: 1100, ago: '1 s', label: `${MARKUP} lost`, text: 'w1: links to a, b lost' },
+    { kind: 'outage', ageMillis: 2500, lastedMillis: 1500, ago: '2 s', label: 'no leader', text: 'outage' },
+    { kind: 'lost', ageMillis: 60_000, ago: '1 min', label: 'before the chart', text: 'b: links to w1, w2 lost' },
+  ],
+};
+
+test(
+  'a browser shows the figures, the charts and the events, and takes no text for markup',
+  NEEDS_BROWSER,
+  async (context) => {
+    const server = await startAdminServer({
+      host: '127.0.0.1',
+      port: 0,
+      whyNotReady: () => null,
+      status: () => ({}),
+      metrics: () => '',
+      cluster: async () => FIGURES,
+    });
+    context.after(() => server.close());
+    await withPage(async (page) => {
+      await page.goto(`http://${server.address}/`);
+      await page.locator('#delays canvas').waitFor();
+      assert.match((await page.locator('.figure').first().textContent())!, /^Leaderw2since .*for 1\smin$/);
+      assert.equal(await page.locator('#scribes .state').textContent(), `slow: ${MARKUP}`);
+      assert.equal(await page.locator('#events span').first().textContent(), 'w2 leads instead of w1');
+      const labels = await page.locator('#delays .event-label').allTextContents();
+      assert.deepEqual(labels, ['no leader', 'w2 leads', `${MARKUP} lost`]);
+      assert.equal(await page.locator('#delays .event').count(), labels.length, 'no line is without a label');
+      assert.deepEqual(await page.locator('#logs td').allTextContents(), [MARKUP, '1 KiB']);
+      assert.equal(await page.locator('canvas').count(), 3);
+      assert.equal(await page.locator('img').count(), 0);
+    });
+  },
+);

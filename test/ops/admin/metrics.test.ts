@@ -1,0 +1,113 @@
+/** What `/metrics` prints, checked by the rules of the text format 0.0.4, and compared with the documentation. */
+
+import assert from 'node:assert/strict';
+import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, test } from 'node:test';
+import { Durations } from '../../../src/base/durations.ts';
+import { silentLogger } from '../../../src/base/log.ts';
+import { ScribeMetrics } from '../../../src/node/scribe/metrics.ts';
+import { WorkerMetrics } from '../../../src/node/worker/health/metrics.ts';
+import { expositionOf } from '../../../src/ops/admin/exposition.ts';
+import { httpMetrics, scribeMetrics, workerMetrics } from '../../../src/ops/admin/metrics.ts';
+import { judge } from '../../../src/ops/operator/health/judge.ts';
+import { missing } from '../../../src/tools/cluster/command.ts';
+import { listItemsOf } from '../../harness/list-items.ts';
+import { madeUpCluster, madeUpScribe, madeUpWorker } from '../../harness/made-up-status.ts';
+import { ManualClock } from '../../harness/manual-clock.ts';
+import { ROOT } from '../../harness/root.ts';
+import { UNLESS_SOAK } from '../../harness/tier.ts';
+import { parseExposition } from './exposition-parser.ts';
+
+/** Compiled tests run from dist/test/server. */
+const DOCS = join(ROOT, 'docs', 'operating');
+const read = (...path: readonly string[]): string => readFileSync(join(DOCS, ...path), 'utf8');
+
+/** What a worker prints, and what a scribe does. */
+function printed(): readonly string[] {
+  const record = new WorkerMetrics(new ManualClock());
+  for (const micros of [3, 64, 900, 10 ** 9]) record.stages.record('quorum', micros);
+  record.proposals.applied = 3;
+  record.proposals.failed.set('NOT_LEADER', 2);
+  const scribes = [{ scribeId: 'a', durableIndex: 2, isFenced: false, delaysMicros: [] }];
+  const group = { log: 'a"b', name: 'mail', floor: 1, lag: 7, pending: 2, trimmed: 0, refused: 0, deadLetters: 1 };
+  const logs = { count: 1, bytes: 90, largest: [], busiest: [], groups: { count: 1, lagging: [group] } };
+  const worker = workerMetrics(
+    madeUpWorker({ role: 'leader', memory: { share: 0.5, limitBytes: 1 }, scribes, logs }),
+    record,
+    { endsMillis: 9000 },
+    judge({ cluster: madeUpCluster({ quorum: false }) }),
+  );
+  const scribe = scribeMetrics(madeUpScribe({}), new ScribeMetrics('/', new ManualClock(), silentLogger), null);
+  const http = httpMetrics({
+    ...{ address: '', library: 'node', hasTls: false, hasTokens: false, problem: null, responses: { 204: 1 } },
+    ...{ connections: 1, maxConnections: 2, requests: 0, waitingReaders: 0 },
+    ...{ bufferedBytes: 0, unsentBytes: 0, slowClients: 0 },
+  });
+  return [worker + http, scribe];
+}
+
+describe('the metrics', () => {
+  const families = printed().flatMap((text) => parseExposition(text));
+  const valuesOf = (name: string): readonly number[] =>
+    families.flatMap(({ samples }) => samples.filter((sample) => sample.name === name).map(({ value }) => value));
+
+  test('have the values of the server', () => {
+    assert.deepEqual(valuesOf('scriptorium_worker_scribe_lag_entries'), [3]);
+    assert.deepEqual(valuesOf('scriptorium_worker_group_lag_records'), [7]);
+    assert.deepEqual(valuesOf('scriptorium_worker_proposals_total'), [3, 2]);
+    assert.deepEqual(valuesOf('scriptorium_certificate_expiry_timestamp_seconds'), [9]);
+  });
+
+  test('count what the judge finds', () => {
+    const { samples } = families.find(({ name }) => name === 'scriptorium_findings')!;
+    const bad = samples.filter(({ labels, value }) => labels.severity === 'bad' && value > 0);
+    assert.deepEqual(
+      bad.map(({ labels, value }) => [labels.code, value]),
+      [['no-quorum', 1]],
+    );
+  });
+
+  test('are documented with their type and meaning, and no others are', () => {
+    const documented = listItemsOf('metrics.md').map(({ item }) => item);
+    const told = new Set(families.map(({ name, type, help }) => `\`${name}\` (${type}): ${help}`));
+    assert.deepEqual(documented.toSorted(), [...told].toSorted());
+  });
+
+  test('and the alert rules pass the checks of promtool', { skip: UNLESS_SOAK || missing('promtool') }, () => {
+    const check = (args: readonly string[], input = ''): void => {
+      const { status, stdout, stderr } = spawnSync('promtool', ['check', ...args], { input, encoding: 'utf8' });
+      assert.equal(status, 0, `${stdout}${stderr}`);
+    };
+    for (const text of printed()) check(['metrics'], text);
+    check(['rules', join(DOCS, 'monitoring', 'alerts.yml')]);
+  });
+
+  test('that alert rules and the Grafana dashboard use exist', () => {
+    const names = new Set(families.map(({ name }) => name));
+    for (const file of ['alerts.yml', 'grafana-dashboard.json']) {
+      const used = new Set(read('monitoring', file).match(/\bscriptorium_\w+/g));
+      assert.ok(used.size > 3);
+      for (const name of used) assert.ok(names.has(name.replace(/_bucket$/, '')), `${file} uses ${name}`);
+    }
+  });
+});
+
+test('a histogram has its durations in the right buckets, and labels may hold anything', () => {
+  const value = new Durations();
+  for (const micros of [3, 100, 900, 10 ** 9]) value.record(micros);
+  const [family] = parseExposition(
+    expositionOf([
+      { name: 'a_seconds', type: 'histogram', help: 'Help.', samples: [{ labels: { of: 'a"\\\nb' }, value }] },
+    ]),
+  );
+  const buckets = family?.samples.filter(({ labels }) =>
+    ['0.000064', '0.000128', '0.001024', '+Inf'].includes(labels.le ?? ''),
+  );
+  assert.deepEqual(
+    buckets?.map((sample) => sample.value),
+    [1, 2, 3, 4],
+  );
+  assert.equal(family?.samples[0]?.labels.of, 'a"\\\nb');
+});

@@ -1,0 +1,44 @@
+/** Archives in temporary folders, and things to put into them. */
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, relative } from 'node:path';
+import type { Batch } from '../../../src/core/types.ts';
+import { Archive } from '../../../src/ops/archive/archive.ts';
+import { ArchiveKey } from '../../../src/ops/archive/format/key.ts';
+import { openStore } from '../../../src/ops/archive/store/open.ts';
+import { encodeBatch } from '../../../src/wire/batch/batch.ts';
+import { encodeEntry } from '../../../src/wire/batch/entries.ts';
+
+export const CLUSTER = '00112233445566778899aabbccddeeff';
+export const KEY = new ArchiveKey('0123456789abcdef'.repeat(4));
+
+export function temporaryArchive(key: ArchiveKey | null = null) {
+  const folder = mkdtempSync(join(tmpdir(), 'scriptorium-archive-'));
+  const root = join(folder, CLUSTER);
+  return {
+    folder,
+    archive: new Archive(openStore(folder), CLUSTER, key),
+    pathOf: (name: string): string => join(root, name),
+    /** Of all files, sorted. */
+    names: (): string[] =>
+      readdirSync(root, { recursive: true, withFileTypes: true })
+        .flatMap((entry) => (entry.isFile() ? [relative(root, join(entry.parentPath, entry.name))] : []))
+        .sort(),
+    [Symbol.dispose]: (): void => rmSync(folder, { recursive: true }),
+  };
+}
+
+/** One batch for each entry. */
+export const batchesOf = (firstIndex: number, lastIndex: number, millisOf = (index: number) => 1000 * index): Batch[] =>
+  Array.from({ length: lastIndex - firstIndex + 1 }, (_, offset) => {
+    const index = firstIndex + offset;
+    const body = encodeEntry(Buffer.from(`command ${index}`));
+    return encodeBatch({
+      kind: 'command',
+      term: 1,
+      firstIndex: index,
+      count: 1,
+      timestampMillis: millisOf(index),
+      body,
+    });
+  });

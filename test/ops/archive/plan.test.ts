@@ -1,0 +1,135 @@
+/** Spans, holes, restores and retention on random listings, against a model that goes entry by entry. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import fc from 'fast-check';
+import { packKey, partKey, segmentKey, snapshotKey, uploadOf } from '../../../src/ops/archive/format/names.ts';
+import { planRestore, type RestorePlan, type Until } from '../../../src/ops/archive/plan/restore.ts';
+import { planRetention, possibleBases } from '../../../src/ops/archive/plan/retention.ts';
+import { holesOf, type Listing, type Restorable, spansOf } from '../../../src/ops/archive/plan/spans.ts';
+import { budget } from '../../harness/tier.ts';
+
+const END = 24;
+const RUNS = { numRuns: budget(300, 20_000) };
+const from = (first: number, last: number): number[] => Array.from({ length: last - first + 1 }, (_, at) => first + at);
+/** Neighbours share a time, and some times have no entry. */
+const millisOf = (index: number): number => 2 * Math.ceil(index / 2);
+const anIndex = fc.integer({ min: 1, max: END });
+
+const aSegment = fc.tuple(anIndex, fc.nat(6)).map(([firstIndex, more]) => {
+  const lastIndex = Math.min(END, firstIndex + more);
+  return { firstIndex, lastIndex, firstMillis: millisOf(firstIndex), lastMillis: millisOf(lastIndex) };
+});
+const aSnapshot = anIndex.map((index) => ({ index, millis: millisOf(index), tag: '0'.repeat(16), parts: 1 }));
+const aListing = fc.record({
+  segments: fc.array(aSegment, { maxLength: 16, size: 'max' }),
+  snapshots: fc.array(aSnapshot, { maxLength: 4 }),
+});
+
+const hasEntry = ({ segments }: Pick<Restorable, 'segments'>, index: number): boolean =>
+  segments.some(({ firstIndex, lastIndex }) => firstIndex <= index && index <= lastIndex);
+const hasSnapshot = ({ snapshots }: Restorable, index: number): boolean => snapshots.some((one) => one.index === index);
+const canRestore = (listing: Restorable, index: number): boolean =>
+  index === 0 || hasSnapshot(listing, index) || (hasEntry(listing, index) && canRestore(listing, index - 1));
+const restorable = (listing: Restorable): number[] => from(1, END).filter((index) => canRestore(listing, index));
+
+/** The index at which a restore that follows the plan ends. */
+function carryOut({ snapshot, segments }: RestorePlan, until?: Until): number {
+  const isWanted = (index: number): boolean =>
+    until === undefined || ('index' in until ? index <= until.index : millisOf(index) <= until.millis);
+  let index = snapshot?.index ?? 0;
+  assert.ok(isWanted(index));
+  for (const { firstIndex, lastIndex } of segments) {
+    assert.ok(firstIndex <= index + 1 && lastIndex > index, 'each segment goes on from the last');
+    while (index < lastIndex && isWanted(index + 1)) index += 1;
+  }
+  return index;
+}
+
+test('spans are just what can be restored, and holes just what is missing after the first', () => {
+  const property = fc.property(aListing, (listing) => {
+    const indexes = restorable(listing);
+    assert.deepEqual(
+      spansOf(listing).flatMap(({ first, last }) => from(first.index, last.index)),
+      indexes,
+    );
+    const end = from(0, END).findLast((index) => hasEntry(listing, index) || hasSnapshot(listing, index)) ?? 0;
+    const missing = from((indexes[0] ?? 0) + 1, end).filter((index) => !hasEntry(listing, index));
+    assert.deepEqual(
+      holesOf(listing).flatMap(({ firstIndex, lastIndex }) => from(firstIndex, lastIndex)),
+      missing,
+    );
+  });
+  fc.assert(property, RUNS);
+});
+
+test('an index is restored exactly if it can be, and otherwise the nearest that can is named', () => {
+  const property = fc.property(aListing, (listing) => {
+    const indexes = restorable(listing);
+    for (const index of from(1, END + 1)) {
+      const plan = planRestore(listing, { index });
+      assert.equal(plan.kind === 'plan', indexes.includes(index));
+      if (plan.kind === 'plan') assert.equal(carryOut(plan, { index }), index);
+      else if (plan.kind === 'tooEarly') assert.ok(plan.first.index === indexes[0] && index < plan.first.index);
+      else if (plan.kind === 'empty') assert.deepEqual([...listing.segments, ...listing.snapshots], []);
+      else
+        assert.equal(
+          plan.last?.index,
+          indexes.findLast((one) => one < index),
+        );
+    }
+  });
+  fc.assert(property, RUNS);
+});
+
+test('a restore until a time has every entry of that time that the archive knows of, and one without a limit has all', () => {
+  const property = fc.property(aListing, (listing) => {
+    const end = from(0, END).findLast((index) => hasEntry(listing, index) || hasSnapshot(listing, index)) ?? 0;
+    for (const millis of from(0, END + 1)) {
+      const plan = planRestore(listing, { millis });
+      const index = Math.min(end, from(0, END).findLast((one) => millisOf(one) <= millis)!);
+      if (plan.kind === 'plan') assert.equal(carryOut(plan, { millis }), index);
+      else assert.ok(index === 0 || !canRestore(listing, index) || !hasEntry(listing, index + 1), plan.kind);
+    }
+    const plan = planRestore(listing);
+    assert.equal(plan.kind === 'plan' && carryOut(plan), end > 0 && canRestore(listing, end) && end);
+  });
+  fc.assert(property, RUNS);
+});
+
+test('retention keeps all that its time needs, and whatever is listed can be restored wherever it is stopped', () => {
+  // Pack n is committed by entry n, and is needed until the entry before `ends[n - 1]`.
+  const somePacks = fc.array(fc.integer({ min: 1, max: END }), { minLength: END, maxLength: END });
+  const someOrder = fc.array(fc.nat(), { minLength: 80, maxLength: 80 });
+  const property = fc.property(aListing, anIndex, somePacks, someOrder, (whole, sinceMillis, lengths, order) => {
+    const liveAt = (index: number): number[] => from(1, index).filter((id) => index < id + lengths[id - 1]!);
+    const partOf = (name: (typeof whole.snapshots)[number]): string => partKey(uploadOf(name), 0);
+    const listing: Listing = {
+      ...whole,
+      ...{ incompleteSnapshots: [], bundles: new Set(), unfinished: [] },
+      uploads: new Map(whole.snapshots.map((name) => [uploadOf(name), { keys: [partOf(name)], writtenMillis: 0 }])),
+      packs: new Map(from(1, END).map((id) => [id, 1])),
+    };
+    const [name] = possibleBases(whole.snapshots, sinceMillis);
+    const base = name === undefined ? null : { name, packs: { through: name.index, live: liveAt(name.index) } };
+    const gone = new Set<string>();
+    const left = (): Restorable => ({
+      segments: whole.segments.filter((one) => !gone.has(segmentKey(one))),
+      snapshots: whole.snapshots.filter((one) => !gone.has(snapshotKey(one))),
+    });
+    for (const step of planRetention(listing, base, 2 ** 40))
+      for (const key of step.toSorted((one, other) => order[step.indexOf(one)]! - order[step.indexOf(other)]!)) {
+        gone.add(key);
+        const needed = [...left().snapshots.map(partOf), ...restorable(left()).flatMap(liveAt).map(packKey)];
+        assert.deepEqual(
+          needed.filter((one) => gone.has(one)),
+          [],
+        );
+      }
+    for (const millis of from(sinceMillis, END))
+      if (planRestore(whole, { millis }).kind === 'plan')
+        assert.deepEqual(planRestore(left(), { millis }), planRestore(whole, { millis }));
+    assert.ok(left().snapshots.every(({ index }) => index >= (name?.index ?? 0)));
+    assert.ok(left().segments.every(({ lastIndex }) => lastIndex > (name?.index ?? 0)));
+  });
+  fc.assert(property, RUNS);
+});

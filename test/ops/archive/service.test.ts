@@ -1,0 +1,75 @@
+/** What the archiver keeps in memory, and which packs it names. The whole of it runs in sim/system. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import type { Batch } from '../../../src/core/types.ts';
+import { WaitingCatalogs } from '../../../src/node/scribe/packs/waiting-catalogs.ts';
+import { PackTable } from '../../../src/ops/archive/service/pack-table.ts';
+import { Tail } from '../../../src/ops/archive/service/tail.ts';
+import { encodeBatch } from '../../../src/wire/batch/batch.ts';
+import { encodeEntry } from '../../../src/wire/batch/entries.ts';
+
+const KIBIBYTE = 1024;
+
+const batchAt = (firstIndex: number, bytes = 10): Batch => {
+  const body = encodeEntry(Buffer.alloc(bytes, firstIndex));
+  return encodeBatch({ kind: 'command', term: 2, firstIndex, count: 1, timestampMillis: 0, body });
+};
+const indexesOf = (batches: readonly Batch[]): number[] => batches.map(({ firstIndex }) => firstIndex);
+
+test('a segment is due after a while, and keeps its bytes although the batches and the slabs are reused', () => {
+  let now = 0;
+  const tail = new Tail({ now: () => now, setTimer: () => () => {} });
+  const add = (index: number): void => {
+    const batch = batchAt(index, 400 * KIBIBYTE);
+    tail.add(batch);
+    batch.bytes.fill(0);
+  };
+  for (const index of [1, 2, 3]) add(index);
+  assert.deepEqual(tail.take(), []);
+  now = 1000;
+  assert.deepEqual(indexesOf(tail.take()), [1, 2, 3]);
+  const many = Array.from({ length: 16 }, (_, at) => 4 + at);
+  for (const index of many) add(index);
+  const large = tail.take();
+  tail.release(3);
+  for (const index of [20, 21, 22, 23]) add(index);
+  assert.deepEqual(indexesOf(large), many);
+  for (const { firstIndex, bytes } of large)
+    assert.ok(Buffer.from(bytes).equals(batchAt(firstIndex, 400 * KIBIBYTE).bytes));
+});
+
+test('a full tail forgets, and another history is refused', () => {
+  const tail = new Tail({ now: () => 0, setTimer: () => () => {} });
+  const batch = batchAt(1, 900 * KIBIBYTE);
+  for (let firstIndex = 1; firstIndex <= 100; firstIndex++) tail.add({ ...batch, firstIndex });
+  assert.ok(tail.first!.firstIndex > 50);
+  assert.throws(() => tail.skipThrough({ index: 90, term: 3 }), { code: 'CORRUPT' });
+  tail.skipThrough({ index: 90, term: 2 });
+  assert.equal(tail.first?.firstIndex, 91);
+});
+
+test('a pack is named wherever it may have been committed or needed, also if no catalog ever showed it', () => {
+  const table = new PackTable();
+  table.learn({ index: 30, through: 20, live: [20] }, [10, 20, 28]);
+  assert.deepEqual([table.committedIn(1, 9), table.committedIn(11, 19), table.committedIn(25, 30)], [[], [10], [20]]);
+  table.learn({ index: 50, through: 28, live: [28] }, [10, 20, 28]);
+  assert.deepEqual([table.committedIn(29, 40), table.committedIn(51, 60)], [[28], []]);
+  assert.deepEqual([table.liveAt(15), table.liveAt(40), table.liveAt(50)], [[10], [20, 28], [28]]);
+  assert.deepEqual(table.forgetBefore(40), [10]);
+});
+
+test('a scribe deletes by a catalog once the archive has reached it, or when it must', () => {
+  const waiting = new WaitingCatalogs();
+  const calm = { maxUnarchivedBytes: 100, deadBytes: 100, isShortOfSpace: false };
+  const dueAt = (archived: number, more = {}) => waiting.takeDue({ ...calm, archived, ...more })?.index;
+  const add = (index: number) => waiting.add({ index, through: index, live: [] });
+  assert.deepEqual([10, 20, 30, 25].map(add), [true, true, true, false]);
+  assert.deepEqual([dueAt(9), dueAt(29), dueAt(29), dueAt(30), dueAt(30)], [undefined, 10, undefined, 30, undefined]);
+  add(40);
+  assert.deepEqual(
+    [dueAt(0, { isShortOfSpace: true, deadBytes: 0 }), dueAt(0, { isShortOfSpace: true })],
+    [undefined, 40],
+  );
+  add(50);
+  assert.equal(dueAt(0, { deadBytes: 101 }), 50);
+});

@@ -1,0 +1,186 @@
+/** Forming under random schedules: every question, answer and write is an event of its own, between crashes and wipes. */
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import {
+  type Answer,
+  answerOf,
+  type Blank,
+  clusterAmong,
+  nextStep,
+  type Peer,
+  whyNotFirstLeader,
+} from '../../../src/ops/bootstrap/forming.ts';
+import { changeFor } from '../../../src/ops/bootstrap/joining.ts';
+import { ownPeer, peersAt } from '../../../src/ops/bootstrap/peers.ts';
+
+const SCHEDULES = 2000;
+const EVENTS = 200;
+
+interface Rules {
+  readonly nextStep: typeof nextStep;
+  readonly whyNotFirstLeader: typeof whyNotFirstLeader;
+}
+
+interface Volume {
+  blank: Blank;
+  journal: { readonly clusterId: string; readonly isFounder: boolean } | null;
+}
+
+interface Pod {
+  readonly peer: Peer;
+  volume: Volume;
+  /** Null while it is down. */
+  process: Iterator<void> | null;
+}
+
+class World {
+  readonly #rules: Rules;
+  readonly #pods: Pod[];
+  readonly #worker = this.#work();
+  #seed: number;
+  #volumes = 0;
+  #wipes = 0;
+  /** The clusters that a worker may have led. */
+  readonly #led = new Set<string>();
+
+  constructor(rules: Rules, seed: number) {
+    this.#rules = rules;
+    this.#seed = Math.imul(seed + 1, 0x9e3779b1);
+    const addresses = Array.from({ length: [1, 2, 3, 3, 3, 5][this.#below(6)]! }, (_, number) => `s-${number}.s:1`);
+    this.#pods = peersAt(addresses).map((peer) => ({ peer, volume: this.#newVolume(), process: null }));
+  }
+
+  run(): void {
+    const faultsIn = 5 + this.#below(60);
+    for (let event = 0; event < EVENTS; ) {
+      const pod = this.#pods[this.#below(this.#pods.length + 1)];
+      // Bursts let one process get far ahead of another that is in the middle of a round.
+      for (let burst = 1 + this.#below(8); burst > 0; burst--, event++)
+        if (pod === undefined) this.#worker.next();
+        else if (this.#below(faultsIn) === 0) this.#fail(pod);
+        else this.#step(pod);
+    }
+    for (let turn = 0; turn < 40; turn++) for (const pod of this.#pods) this.#step(pod);
+    const journals = this.#pods.map(({ volume }) => volume.journal);
+    assert.ok(!journals.includes(null), 'stuck: a scribe stays blank');
+    const founders = journals.filter((journal) => journal?.isFounder).length;
+    assert.ok(founders >= journals.length - this.#wipes, 'stuck: a scribe that was not wiped has no vote');
+  }
+
+  #below(bound: number): number {
+    this.#seed = (Math.imul(this.#seed, 1664525) + 1013904223) >>> 0;
+    return Math.floor((this.#seed / 2 ** 32) * bound);
+  }
+
+  #newVolume(): Volume {
+    const storageUuid = String(++this.#volumes).padStart(32, '0');
+    return { blank: { storageUuid, sinceMillis: this.#volumes, pledges: [] }, journal: null };
+  }
+
+  #fail(pod: Pod): void {
+    pod.process = null;
+    if (this.#below(3) === 0) return;
+    pod.volume = this.#newVolume();
+    this.#wipes++;
+  }
+
+  #step(pod: Pod): void {
+    pod.process ??= this.#form(pod);
+    pod.process.next();
+  }
+
+  *#ask(): Generator<void, Answer[]> {
+    const answers: Answer[] = [];
+    for (const open = [...this.#pods]; open.length > 0; ) {
+      const { peer, volume, process } = open.splice(this.#below(open.length), 1)[0]!;
+      if (process === null) answers.push({ ...peer, kind: 'silent', why: 'down' });
+      else if (volume.journal === null) answers.push(answerOf(peer, volume.blank));
+      else answers.push({ ...peer, kind: 'formatted', clusterId: volume.journal.clusterId });
+      yield;
+    }
+    return answers;
+  }
+
+  *#form({ volume }: Pod): Generator<void> {
+    while (volume.journal === null) {
+      const step = this.#rules.nextStep(volume.blank, yield* this.#ask());
+      if (step.kind === 'pledge') volume.blank = { ...volume.blank, pledges: [...volume.blank.pledges, step.cluster] };
+      if (step.kind === 'join') volume.journal = { clusterId: step.clusterId, isFounder: false };
+      if (step.kind === 'found') {
+        assert.ok(step.cluster.scribes.some(({ storageUuid }) => storageUuid === volume.blank.storageUuid));
+        volume.journal = { clusterId: step.cluster.clusterId, isFounder: true };
+      }
+      const clusters = new Set(this.#pods.flatMap((pod) => pod.volume.journal?.clusterId ?? []));
+      assert.ok(clusters.size <= 1, 'two clusters');
+      if (step.kind === 'found') this.#checkForgotten(step.cluster.clusterId, volume);
+    }
+  }
+
+  /** A volume that a led cluster counts as a member never founds another one. */
+  #checkForgotten(clusterId: string, { blank }: Volume): void {
+    const forgotten = blank.pledges.some((pledge) => pledge.clusterId !== clusterId && this.#led.has(pledge.clusterId));
+    assert.ok(!forgotten, 'formed anew while a member remains');
+  }
+
+  *#work(): Generator<void> {
+    for (;;) {
+      const answers = yield* this.#ask();
+      const clusterId = clusterAmong(answers);
+      if (typeof clusterId === 'string' && this.#rules.whyNotFirstLeader(answers) === null) this.#led.add(clusterId);
+    }
+  }
+}
+
+function explore(changed: Partial<Rules>): void {
+  for (let seed = 0; seed < SCHEDULES; seed++) new World({ nextStep, whyNotFirstLeader, ...changed }, seed).run();
+}
+
+test('forming neither splits nor sticks, whatever is wiped when', () => explore({}));
+
+test('a scribe that formats after one round of answers makes two clusters', () => {
+  const hasty: typeof nextStep = (blank, answers) => {
+    const step = nextStep(blank, answers);
+    return step.kind === 'wait' && answers.every(({ kind }) => kind === 'blank')
+      ? { kind: 'found', cluster: blank.pledges.at(-1)! }
+      : step;
+  };
+  assert.throws(() => explore({ nextStep: hasty }), /two clusters|has no vote/);
+});
+
+test('a scribe that takes silent peers for absent makes two clusters', () => {
+  const heard = (answers: readonly Answer[]) => answers.filter(({ kind }) => kind !== 'silent');
+  assert.throws(
+    () => explore({ nextStep: (blank, answers) => nextStep(blank, heard(answers)) }),
+    /two clusters|has no vote/,
+  );
+});
+
+test('a scribe that forgets its older pledges loses its vote', () => {
+  const forgetful: typeof nextStep = (blank, answers) =>
+    nextStep({ ...blank, pledges: blank.pledges.slice(-1) }, answers);
+  assert.throws(() => explore({ nextStep: forgetful }), /has no vote/);
+});
+
+test('a worker that leads before all scribes are formatted lets a cluster be forgotten', () => {
+  assert.throws(() => explore({ whyNotFirstLeader: () => null }), /formed anew/);
+});
+
+test('a blank scribe replaces its former self, after calling off a replacement that cannot end', () => {
+  const member = (scribeId: string, storageUuid: string) => ({ scribeId, storageUuid, address: `${scribeId}:1` });
+  const [own, other] = [member('a', '3'), member('b', '4')];
+  const scribes = [member('a', '1'), other];
+  assert.equal(changeFor(own, true, { scribes })?.kind, 'replace');
+  assert.equal(changeFor(own, true, { scribes, target: { scribes: [member('a', '2'), other] } })?.kind, 'remove');
+  assert.equal(changeFor(own, true, { scribes, target: { scribes: [...scribes, member('c', '5')] } })?.kind, 'replace');
+  assert.equal(changeFor(own, false, { scribes, target: { scribes: [own, other] } }), null);
+  assert.equal(changeFor(own, true, { scribes: [other] })?.kind, 'add');
+  assert.equal(changeFor(own, false, { scribes: [other] }), null, 'a removed scribe stays out');
+});
+
+test('a scribe finds itself among the peers, or says how to tell it', () => {
+  const peers = peersAt(['s-0.s:7101', '10.0.0.1:7101']);
+  assert.equal(ownPeer(peers, undefined, 's-0.s.default').scribeId, 's-0');
+  assert.equal(ownPeer(peers, '10.0.0.1:7101', 's-0').scribeId, '10.0.0.1-7101');
+  assert.throws(() => ownPeer(peers, undefined, 'laptop'), /--advertise/);
+  assert.throws(() => peersAt(['a.x:1', 'a.y:1']), /both be scribe a/);
+});

@@ -1,0 +1,97 @@
+/** Archives for tests of restoring, written from the log of a real cluster in this process, and clusters that start from them. */
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { TestContext } from 'node:test';
+import { type Batch, type EntryId, lastIndex, ORIGIN } from '../../../../src/core/types.ts';
+import { freePorts } from '../../../../src/net/free-ports.ts';
+import { readClusterLog } from '../../../../src/net/rpc/log-reader.ts';
+import { readBundles } from '../../../../src/net/rpc/objects.ts';
+import { readSnapshot } from '../../../../src/net/rpc/snapshots.ts';
+import { MAX_BUNDLE_BYTES } from '../../../../src/node/machine/programs/stored-bundle.ts';
+import { ScribeNode } from '../../../../src/node/scribe/node.ts';
+import { WorkerNode } from '../../../../src/node/worker/node.ts';
+import type { WorkerNodeOptions } from '../../../../src/node/worker/options.ts';
+import { Archive } from '../../../../src/ops/archive/archive.ts';
+import type { ArchiveKey } from '../../../../src/ops/archive/format/key.ts';
+import { openStore } from '../../../../src/ops/archive/store/open.ts';
+import type { RestoreOptions } from '../../../../src/ops/operator/archive/restore.ts';
+import { type ClusterFile, createCluster } from '../../../../src/ops/operator/files/cluster-file.ts';
+import { makeCluster, restoreCluster } from '../../../../src/ops/operator/offline/new-cluster.ts';
+import { SEGMENT_BYTES, temporaryDirectory } from '../../../storage/temporary.ts';
+
+const HOST = '127.0.0.1';
+export const FORMAT = { segmentBytes: SEGMENT_BYTES };
+export const LIST = { module: new URL('../../../node/machine/machines/list.js', import.meta.url) };
+
+export async function newCluster(): Promise<ClusterFile> {
+  const [port] = await freePorts(1);
+  return createCluster([{ scribeId: 'a', address: `${HOST}:${port}` }]);
+}
+
+export async function startCluster(
+  context: TestContext,
+  cluster: ClusterFile,
+  root: string,
+  more: Partial<WorkerNodeOptions> = {},
+) {
+  const scribes = cluster.scribes.map(({ address }) => address);
+  const scribe = await ScribeNode.start({
+    directory: join(root, 'a'),
+    host: HOST,
+    port: Number(scribes[0]!.split(':')[1]),
+  });
+  const where = { clusterId: cluster.clusterId, scribes };
+  const [port] = (await freePorts(1)) as [number];
+  const worker = await WorkerNode.start({ ...where, workerId: 'w1', host: HOST, port, machine: LIST, ...more });
+  let stopped: Promise<void> | undefined;
+  const stop = (): Promise<void> => (stopped ??= worker.stop().then(() => scribe.stop()));
+  context.after(stop);
+  const write = async (text: string): Promise<number> =>
+    (await worker.propose(Buffer.from(text), { deadlineMillis: 600_000 })).index;
+  return { where, scribe, worker, address: `${HOST}:${port}`, write, stop };
+}
+
+/** A running cluster whose history goes to a folder when the test says so, which decides where segments end. */
+export async function archivedCluster(context: TestContext, key: ArchiveKey | null = null) {
+  const [cluster, root, url] = [await newCluster(), temporaryDirectory(), temporaryDirectory()];
+  await makeCluster(root, cluster, FORMAT);
+  const running = await startCluster(context, cluster, root);
+  const { where, worker } = running;
+  const archive = new Archive(openStore(url), cluster.clusterId, key);
+  let last: EntryId = ORIGIN;
+  /** Writes one segment, up to the batch with the entry `until`. */
+  async function segment(until: number): Promise<readonly Batch[]> {
+    const batches: Batch[] = [];
+    for await (const batch of readClusterLog(where, where.scribes, last, { until })) batches.push(batch);
+    for (const { swap } of batches)
+      if (swap !== undefined)
+        for await (const bundle of readBundles(where, where.scribes, swap.to.hash, MAX_BUNDLE_BYTES))
+          await archive.putBundle(swap.to.hash, bundle);
+    await archive.putSegment({ batches, packs: [] });
+    last = { index: lastIndex(batches.at(-1)!), term: batches.at(-1)!.term };
+    return batches;
+  }
+  async function snapshot(compact = false): Promise<number> {
+    const taken = await worker.takeSnapshot({ compact });
+    const head = { snapshot: taken, packs: { through: 0, live: [] } };
+    await archive.putSnapshot(head, readSnapshot(where, where.scribes, taken));
+    return taken.id.index;
+  }
+  return { ...running, archive, url, segment, snapshot };
+}
+
+export async function restore(archive: Archive, options: RestoreOptions = {}, root = temporaryDirectory()) {
+  return { root, ...(await restoreCluster(root, await newCluster(), archive, { format: FORMAT, ...options })) };
+}
+
+/** The files in a folder of an archive, oldest first. */
+export const filesOf = ({ url }: Archive, folder: string): string[] =>
+  readdirSync(join(url, folder))
+    .sort()
+    .map((name) => join(url, folder, name));
+
+export function damage(path: string): void {
+  const bytes = readFileSync(path);
+  bytes[bytes.length - 6]! ^= 1;
+  writeFileSync(path, bytes);
+}

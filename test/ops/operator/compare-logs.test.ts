@@ -1,0 +1,82 @@
+/** Logs of running scribes are compared from where all of them have entries, since each may have dropped its start. */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { type TestContext, test } from 'node:test';
+import { ORIGIN } from '../../../src/core/types.ts';
+import { freePorts } from '../../../src/net/free-ports.ts';
+import { ScribeNode } from '../../../src/node/scribe/node.ts';
+import { compareLogs } from '../../../src/ops/operator/control/compare-logs.ts';
+import { type ClusterFile, createCluster, formatScribe } from '../../../src/ops/operator/files/cluster-file.ts';
+import { makeBatch, SEGMENT_BYTES, TestJournal, temporaryDirectory } from '../../storage/temporary.ts';
+import { coverStart, sourceOf } from './snapshot-sources.ts';
+
+const HOST = '127.0.0.1';
+const LAST = 9;
+
+interface Shape {
+  /** Index of the last entry. */
+  readonly last: number;
+  /** Term of the entries from `since` on; those before have term 2. */
+  readonly term?: number;
+  readonly since?: number;
+  /** Last entry that a snapshot covers, and that was dropped. */
+  readonly dropped?: number;
+}
+
+/** A scribe for each shape. All know that the entries up to LAST are committed, as far as they have them. */
+async function startScribes(context: TestContext, shapes: readonly Shape[]) {
+  const folder = temporaryDirectory();
+  const ports = await freePorts(shapes.length);
+  const file = createCluster(ports.map((port, at) => ({ scribeId: `s${at}`, address: `${HOST}:${port}` })));
+  const scribes: ScribeNode[] = [];
+  context.after(() => Promise.all(scribes.map((scribe) => scribe.stop())));
+  for (const [at, { last, term = 2, since = 2, dropped }] of shapes.entries()) {
+    const directory = join(folder, `s${at}`);
+    await formatScribe(file, `s${at}`, directory, { segmentBytes: SEGMENT_BYTES });
+    const { journal } = await TestJournal.open(directory);
+    const termOf = (index: number): number => (index < since ? 2 : term);
+    for (let index = 2; index <= last; index++) journal.append(makeBatch({ term: termOf(index), firstIndex: index }));
+    journal.saveCommitHint(0, { index: last, term: termOf(last) });
+    await journal.close();
+    if (dropped !== undefined) await coverStart(directory, sourceOf({ id: { index: dropped, term: termOf(dropped) } }));
+    scribes.push(await ScribeNode.start({ directory, host: HOST, port: ports[at]! }));
+  }
+  return { file, scribes };
+}
+
+async function compared({ clusterId, scribes }: ClusterFile) {
+  const { droppedIndex, sound, ...found } = await compareLogs({ clusterId }, { scribes });
+  return { droppedIndex, sound, scribes: found.scribes.map(({ state, through }) => [state, through]) };
+}
+
+test('logs are compared after the latest start of any; one that ends before is behind', async (context) => {
+  const contradicting = { last: LAST, term: 3, since: 5 };
+  const { file } = await startScribes(context, [
+    { last: LAST },
+    { last: LAST, dropped: 5 },
+    { last: 4 },
+    contradicting,
+    { ...contradicting, dropped: 5 },
+  ]);
+  const consistent = await compared({ ...file, scribes: file.scribes.slice(0, 3) });
+  const scribes = [
+    ['equal', LAST],
+    ['equal', LAST],
+    ['behind', consistent.scribes[2]?.[1] === 5 ? 5 : 0], // it may have fetched the snapshot by now
+  ];
+  assert.deepEqual(consistent, { droppedIndex: 5, sound: true, scribes });
+  const { sound, scribes: all } = await compared(file);
+  assert.deepEqual([sound, all[3]?.[0], all[4]?.[0]], [false, 'differs', 'differs']);
+});
+
+test('what is dropped while it is read is left out at the next attempt, of which there are not many', async (context) => {
+  const { file, scribes } = await startScribes(context, [{ last: LAST, dropped: 5 }]);
+  const [scribe] = scribes as [ScribeNode];
+  const status = scribe.status.bind(scribe);
+  let early = 1;
+  // What the scribe would have said before it dropped the start of its log.
+  scribe.status = () => ({ ...status(), ...(early-- > 0 ? { logStart: ORIGIN } : {}) });
+  assert.deepEqual(await compared(file), { droppedIndex: 5, sound: true, scribes: [['equal', LAST]] });
+  early = Number.POSITIVE_INFINITY;
+  await assert.rejects(compared(file), { code: 'RANGE_GONE' });
+});

@@ -1,0 +1,486 @@
+/** Each fault that the judge knows, in made-up statuses of servers; and none where all is well. */
+
+import assert from 'node:assert/strict';
+import { describe, test } from 'node:test';
+import { scribeKey } from '../../../src/core/messages.ts';
+import type { LinksStatus } from '../../../src/net/links/links.ts';
+import type { TcpStatus } from '../../../src/net/links/tcp-statistics.ts';
+import type { ArchiveProgress } from '../../../src/net/status/archive-status.ts';
+import type { HostStatus } from '../../../src/net/status/process-status.ts';
+import type { DiskTimes, ScribeStatus, WorkerStatus } from '../../../src/net/status/status.ts';
+import type { Facts } from '../../../src/ops/operator/health/facts.ts';
+import { FINDINGS } from '../../../src/ops/operator/health/findings.ts';
+import { healthOf, judge } from '../../../src/ops/operator/health/judge.ts';
+import type { BrokenLink, ClusterStatus } from '../../../src/ops/operator/monitor/cluster-status.ts';
+import { listItemsOf } from '../../harness/list-items.ts';
+import { madeUpCluster, madeUpScribe, madeUpWorker, uuidOf } from '../../harness/made-up-status.ts';
+
+const DAY_MILLIS = 24 * 3_600_000;
+const NOW = Date.UTC(2026, 11, 1);
+
+const HOST: HostStatus = {
+  name: 'vm',
+  cpu: 'any',
+  cores: 4,
+  memoryBytes: 2 ** 33,
+  kernel: '6.1',
+  version: '1.2.0',
+  node: '20.19.0',
+  wallMillis: NOW,
+  descriptors: { open: 40, limit: 65_536 },
+  certificate: { startsMillis: NOW - 45 * DAY_MILLIS, endsMillis: NOW + 45 * DAY_MILLIS },
+};
+const host = (given: Partial<HostStatus>): { host: HostStatus } => ({ host: { ...HOST, ...given } });
+
+const SOUND: TcpStatus = { roundTripMicros: 200, packets: 3000, lostPackets: 1 };
+const linksTo = (line: TcpStatus, wanted: LinksStatus['wanted'] = []): LinksStatus => ({
+  transport: 'uws',
+  uwsUnavailableReason: null,
+  peers: ['a', 'b', 'c'].map((id) => ({
+    key: scribeKey(uuidOf(id)),
+    remote: `${id}:1`,
+    outboxBytes: 0,
+    line: id === 'b' ? line : SOUND,
+  })),
+  wanted,
+  accepted: 1,
+  refusals: 0,
+  violations: 0,
+});
+
+const LEADER = madeUpWorker({ role: 'leader', links: linksTo(SOUND), ...host({}) });
+const LEARNER = madeUpWorker({ workerId: 'w2', incarnation: '22'.repeat(16), links: linksTo(SOUND), ...host({}) });
+const W2 = { workerId: 'w2', address: 'w2:1' };
+
+const scribe = (scribeId: string, given: Partial<ScribeStatus> = {}): ScribeStatus =>
+  madeUpScribe({ scribeId, freeBytes: 2 ** 36, workers: [W2], ...host({}), ...given });
+
+interface Planted extends Partial<ClusterStatus> {
+  /** Changes to scribe `b`, the leader `w1` and the learner `w2`. */
+  readonly b?: Partial<ScribeStatus>;
+  readonly w1?: Partial<WorkerStatus>;
+  readonly w2?: Partial<WorkerStatus>;
+  readonly own?: Partial<HostStatus>;
+  readonly times?: Readonly<Record<string, DiskTimes>>;
+}
+
+function factsWith({ b, w1, w2, own, times, ...cluster }: Planted): Facts {
+  const typical = { p50Micros: 900, maxMicros: 5000 };
+  return {
+    cluster: madeUpCluster({
+      scribes: [scribe('a'), scribe('b', b), scribe('c')],
+      workers: [
+        { ...LEADER, ...w1 },
+        { ...LEARNER, ...w2 },
+      ],
+      clocks: ['a', 'b', 'c', 'w1', 'w2'].map((server) => ({ server, aheadMillis: 12, withinMillis: 15 })),
+      ...cluster,
+    }),
+    diskTimes: new Map(Object.entries({ a: typical, b: typical, c: typical, ...times })),
+    own: { ...HOST, ...own },
+  };
+}
+
+const refused = (from: string | null, address: string): BrokenLink => ({ from, address, why: 'connect ECONNREFUSED' });
+const silentB = (answersAt: string | null, ...brokenLinks: readonly BrokenLink[]): Partial<ClusterStatus> => ({
+  scribes: [
+    scribe('a'),
+    { scribeId: 'b', address: 'b:1', state: 'unreachable', why: 'connect ECONNREFUSED', answersAt },
+    scribe('c'),
+  ],
+  brokenLinks: [refused(null, 'b:1'), ...brokenLinks],
+});
+/** One letter for each scribe, and for the two workers. */
+const zoned = (letters: string, first = 'x', second = 'y'): Planted => ({
+  scribes: [...letters].map((zone, at) => scribe('abc'.charAt(at), { zone })),
+  w1: { zone: first },
+  w2: { zone: second },
+});
+const SPARES = { afterMillis: 600_000, spares: [], waiting: null, last: null };
+const SILENT_SPARE = { address: 'd:1', scribeId: null, zone: null, state: 'unreachable' } as const;
+const ALL_ELECT = { ...madeUpCluster({}).configuration!, quorums: { commit: 3, vote: 3 } };
+const unlinked = { w1: { links: null }, w2: { links: null } };
+const digest = (text: string) => [{ index: 4, digest: text }];
+
+const following = (durableOnB: number, delayOfB = 1000): WorkerStatus['scribes'] =>
+  ['a', 'b', 'c'].map((scribeId) => ({
+    scribeId,
+    durableIndex: scribeId === 'b' ? durableOnB : 900,
+    isFenced: false,
+    delaysMicros: [0, 1, 2].map(() => (scribeId === 'b' ? delayOfB : 1000)),
+  }));
+const packs = (changes: object) => ({
+  packs: { held: 3, bytes: 9, missing: 0, damaged: 0, repaired: 0, isFull: false, lastError: null, ...changes },
+});
+const objects = (given: Partial<ScribeStatus['objects']>) => ({ objects: { ...scribe('b').objects, ...given } });
+const SNAPSHOT = { id: 'ab'.repeat(32), kind: 'snapshot', index: 4, blocks: 1 } as const;
+const MEBIBYTE = 2 ** 20;
+const bounded = { snapshots: { lastError: null, failures: 0, logBytes: 4 * MEBIBYTE } };
+const logsOf = (...mebibytes: readonly number[]) =>
+  ['a', 'b', 'c'].map((id, at) => scribe(id, { logBytesSinceSnapshot: mebibytes[at]! * MEBIBYTE }));
+const alone = (detail: string, ageMillis: number): Planted => ({
+  workers: [
+    { ...LEADER, history: { ...LEADER.history, events: [{ kind: 'lost', who: 'x', term: 0, detail, ageMillis }] } },
+  ],
+});
+
+/** What looks like a fault, and is none. */
+const HARMLESS: Readonly<Record<string, Planted>> = {
+  'a scribe that lacks only the newest entries': {
+    w1: { commitIndex: 900, settledIndex: 500, scribes: following(500) },
+  },
+  'a snapshot that is just being made': { w1: bounded, scribes: logsOf(12, 12, 12) },
+  'one long log among short ones': { w1: bounded, scribes: logsOf(1, 90, 1) },
+  'the failed snapshot of a former leader': { w2: { snapshots: { lastError: 'X', failures: 1, logBytes: 1 } } },
+  'a deploy that waits for the other workers': { w1: { deploy: { wanted: 'abcdef12', refusal: null } } },
+  'a scribe that was removed': alone('scribe', 1000),
+  'a worker that was taken away long ago': alone('worker', 3_600_000),
+};
+
+/** What is planted, and what must be found: its code, where, and something of what is said. */
+const ARCHIVE = { setting: { url: '/a' }, wanted: { url: '/a' }, key: 'none' } as const;
+const archiving = (more: Partial<ArchiveProgress>): Planted => ({
+  w1: {
+    archive: { ...ARCHIVE, progress: { index: 9, lagMillis: 0, snapshotIndex: 0, gaps: [], lastError: null, ...more } },
+  },
+});
+
+const FAULTS: readonly (readonly [string, Planted, keyof typeof FINDINGS, string, RegExp])[] = [
+  [
+    'a slow disk',
+    { times: { b: { p50Micros: 64_000, maxMicros: 90_000 } } },
+    'slow-disk',
+    'disk of scribe b',
+    /64\.0 ms, on the others 900 µs/,
+  ],
+  [
+    'a disk that hangs now and then',
+    {
+      b: {
+        history: {
+          runsMillis: 1,
+          events: [],
+          activity: {
+            intervalMillis: 2000,
+            ageMillis: 0,
+            amounts: [],
+            p50Micros: [],
+            p99Micros: [2e6, 900, 2e6, 2e6, 2e6, 2e6],
+            maxMicros: [],
+          },
+        },
+      },
+    },
+    'slow-disk',
+    'disk of scribe b',
+    /hung for more than a second 5 times/,
+  ],
+  [
+    'a disk that does not sync',
+    { b: { durabilityWarning: 'tmpfs is memory' } },
+    'unsynced-disk',
+    'disk of scribe b',
+    /memory/,
+  ],
+  [
+    'a link that loses packets',
+    { w1: { links: linksTo({ ...SOUND, lostPackets: 90 }) } },
+    'lossy-link',
+    'w1 → scribe b',
+    /90 of 3,000 packets/,
+  ],
+  [
+    'a link that is cut, if only in one direction',
+    { brokenLinks: [refused('w2', 'b:1')] },
+    'cut-link',
+    'w2 → scribe b',
+    /w2 does not reach b:1: connect/,
+  ],
+  [
+    'a server that others reach, but not whoever looks',
+    { ...silentB(null), w1: { links: linksTo(SOUND, [{ address: 'b:1', state: 'up', failure: null }]) } },
+    'cut-link',
+    'this command → scribe b',
+    /w1 reach b:1/,
+  ],
+  [
+    'a clock that is off',
+    {
+      clocks: [
+        { server: 'w1', aheadMillis: 3_600_003, withinMillis: 20 },
+        { server: 'a', aheadMillis: 3, withinMillis: 9 },
+      ],
+    },
+    'wrong-clock',
+    'clock of w1',
+    /1 h ahead/,
+  ],
+  ['an old version', { w2: host({ version: '1.1.9' }) }, 'old-version', 'worker w2', /1\.1\.9, not 1\.2\.0/],
+  [
+    'an upgrade that is half done',
+    { w2: host({ protocol: 17 }) },
+    'mixed-protocols',
+    'the cluster',
+    /a 16, b 16, c 16, w1 16.*back to protocol 16 is possible/,
+  ],
+  ['a wrong address of a scribe', silentB('b:2'), 'wrong-address', 'scribe b', /is at b:2, but looked for at b:1/],
+  [
+    'a wrong address of a worker',
+    { unreachableWorkers: ['w2:1'], brokenLinks: [refused(null, 'w2:1')] },
+    'wrong-address',
+    'worker at w2:1',
+    /linked to a, b, c, but does not answer at w2:1/,
+  ],
+  ['a scribe that gives a wrong address', { b: { address: '0.0.0.0:1' } }, 'wrong-address', 'scribe b', /0\.0\.0\.0/],
+  ['a full disk', { b: { noSpace: true, shortage: 'NO_SPACE' } }, 'full-disk', 'disk of scribe b', /no room/],
+  ['a disk that is almost full', { b: { freeBytes: 2 ** 28 } }, 'little-space', 'disk of scribe b', /256\.0 MiB/],
+  [
+    'few descriptors',
+    { b: host({ descriptors: { open: 40, limit: 256 } }) },
+    'few-descriptors',
+    'scribe b',
+    /only 256/,
+  ],
+  [
+    'used up descriptors',
+    { b: host({ descriptors: { open: 4000, limit: 4096 } }) },
+    'few-descriptors',
+    'scribe b',
+    /4000 of 4096/,
+  ],
+  [
+    'an ending certificate',
+    { b: host({ certificate: { startsMillis: NOW - 80 * DAY_MILLIS, endsMillis: NOW + 10 * DAY_MILLIS } }) },
+    'ending-certificate',
+    'certificate of scribe b',
+    /ends in 10 d/,
+  ],
+  ['too few scribes', { quorum: false }, 'no-quorum', 'the cluster', /only \d of 3/],
+  ['no leader', { w1: { role: 'learner' } }, 'no-leader', 'the cluster', /no worker leads/],
+  ['an entry that nobody can read', { w1: { haltedAt: 77 } }, 'halted-log', 'worker w1', /entry 77/],
+  [
+    'workers with different states',
+    { w1: { digests: digest('x') }, w2: { digests: digest('y') } },
+    'different-states',
+    'the cluster',
+    /different states/,
+  ],
+  [
+    "an engine that differs from the leader's",
+    {
+      w2: {
+        engine: {
+          address: '',
+          hasUsers: false,
+          sentinel: null,
+          contents: { changes: 1, difference: { index: 7, what: 'a key' } },
+        },
+      },
+    },
+    'different-states',
+    'the cluster',
+    /after entry 7, the engine of w2 differs from the leader's in a key/,
+  ],
+  ['full memory', { w1: { memory: { share: 0.9, limitBytes: 2 ** 30 } } }, 'full-memory', 'worker w1', /90 %/],
+  [
+    'a worker that cannot serve',
+    { w2: { notReady: 'MEMORY_FULL: quoted' } },
+    'worker-not-ready',
+    'worker w2',
+    /serve: MEMORY_FULL$/,
+  ],
+  [
+    'a worker that hangs',
+    { unreachableWorkers: ['w2:1'], brokenLinks: [{ from: null, address: 'w2:1', why: 'no answer in time' }] },
+    'silent-server',
+    'worker at w2:1',
+    /does not answer/,
+  ],
+  [
+    'a scribe that is gone',
+    { ...silentB(null, refused('w1', 'b:1')), ...unlinked },
+    'silent-server',
+    'scribe b',
+    /b:1/,
+  ],
+  ['a scribe that failed', { b: { state: 'failed' } }, 'idle-scribe', 'scribe b', /failed/],
+  [
+    'a scribe whose disk went back in time',
+    { w1: { scribes: [{ scribeId: 'b', durableIndex: 0, isFenced: true, delaysMicros: [] }] } },
+    'fenced-scribe',
+    'scribe b',
+    /lost entries/,
+  ],
+  ['a damaged log', { b: { damaged: [{ from: 1, to: 2 }] } }, 'damaged-log', 'scribe b', /1 part/],
+  [
+    'a scribe that stays one entry behind',
+    { w1: { commitIndex: 900, settledIndex: 900, scribes: following(899) } },
+    'lagging-scribe',
+    'scribe b',
+    /lacks 1 /,
+  ],
+  [
+    'a scribe that has confirmed nothing',
+    { w1: { settledIndex: 5, scribes: following(0) } },
+    'lagging-scribe',
+    'scribe b',
+    /confirmed nothing/,
+  ],
+  [
+    'a scribe that answers and has all entries, but no link to the leader',
+    { w1: { links: { ...linksTo(SOUND), peers: linksTo(SOUND).peers.filter(({ remote }) => remote !== 'b:1') } } },
+    'cut-link',
+    'w1 → scribe b',
+    /no link to b:1/,
+  ],
+  ['a slow scribe', { w1: { scribes: following(900, 40_000) } }, 'slow-scribe', 'scribe b', /40\.0 ms.*not its disk/],
+  [
+    'a scribe without files',
+    { b: { noSpace: true, shortage: 'RESOURCE_EXHAUSTED' } },
+    'idle-scribe',
+    'scribe b',
+    /open/,
+  ],
+  [
+    'a scribe of another protocol',
+    {
+      scribes: [
+        scribe('a'),
+        { scribeId: 'b', address: 'b:1', state: 'unreachable', why: 'WRONG_PROTOCOL: 9', answersAt: null },
+      ],
+    },
+    'wrong-protocol',
+    'scribe b at b:1',
+    /9/,
+  ],
+  ['a worker that did not come back', alone('worker', 5000), 'last-worker', 'the cluster', /x has been gone for 5/],
+  [
+    'packs that fail',
+    { w1: { logs: { count: 1, bytes: 1, largest: [], busiest: [], packingError: 'packing: no space' } } },
+    'failing-packing',
+    'the cluster',
+    /packing named logs fails/,
+  ],
+  [
+    'a timer that is late',
+    {
+      w1: {
+        timers: { pending: 1, nextMillis: 1, failed: 0, lastFailure: null, lateMillis: 12_000, firingError: null },
+      },
+    },
+    'late-timers',
+    'the cluster',
+    /a timer is late by 12/,
+  ],
+  ['an archive that lags', archiving({ lagMillis: 12_000 }), 'late-archive', 'the cluster', /lags by 12/],
+  ['an archive that fails', archiving({ lastError: 'quoted' }), 'failing-archive', 'the cluster', /fails$/],
+  ['a gap in the archive', archiving({ gaps: [{ from: 5, to: 9 }] }), 'archive-gap', 'the cluster', /5 to 9/],
+  ['a missing key', { w2: { archive: { ...ARCHIVE, key: 'missing' } } }, 'no-archive-key', 'worker w2', /key/],
+  [
+    'another archive',
+    { w2: { archive: { ...ARCHIVE, wanted: { url: '/b' } } } },
+    'other-archive',
+    'worker w2',
+    /another/,
+  ],
+  [
+    'snapshots that fail',
+    { w1: { snapshots: { lastError: 'BAD_SNAPSHOT: quoted', failures: 3, logBytes: null } } },
+    'failing-snapshots',
+    'the cluster',
+    /3 snapshots failed$/,
+  ],
+  [
+    'a snapshot that never ends',
+    { w1: bounded, scribes: logsOf(48, 2, 48) },
+    'overdue-snapshot',
+    'the cluster',
+    /48.* after 4/,
+  ],
+  [
+    'a damaged snapshot',
+    { b: objects({ damaged: [SNAPSHOT] }) },
+    'damaged-object',
+    'scribe b',
+    /1 block of the snapshot at entry 4/,
+  ],
+  [
+    'a missing bundle',
+    { b: objects({ missing: [{ ...SNAPSHOT, kind: 'bundle', index: null }] }) },
+    'missing-object',
+    'scribe b',
+    /bundle ababab/,
+  ],
+  ['a damaged pack', { b: packs({ damaged: 1 }) }, 'damaged-pack', 'scribe b', /all of 1 pack$/],
+  ['missing packs', { b: packs({ missing: 2 }) }, 'missing-pack', 'scribe b', /lacks 2 packs/],
+  ['two of three in a zone', zoned('xxy'), 'zone-holds-entries', 'the cluster', /zone x \(a, b\)/],
+  [
+    'a zone that quorums need',
+    { ...zoned('xyz'), configuration: ALL_ELECT },
+    'zone-holds-quorum',
+    'the cluster',
+    /3 to elect$/,
+  ],
+  ['workers in one zone', zoned('xyz', 'x', 'x'), 'zone-holds-workers', 'the cluster', /zone x/],
+  ['a missing label', { ...zoned('xyz'), w2: {} }, 'no-zone', 'the cluster', /for w2$/],
+  ['workers that disagree', { w2: { leaderZone: 'y' } }, 'leader-zone', 'the cluster', /w1: none, w2: y/],
+  ['a leader without spares', { w2: { spares: SPARES } }, 'no-spare', 'worker w1', /not given/],
+  ['a silent spare', { w1: { spares: { ...SPARES, spares: [SILENT_SPARE] } } }, 'no-spare', 'the cluster', /d:1/],
+  ['a replacement', { w1: { spares: { ...SPARES, waiting: 'why' } } }, 'pending-replacement', 'the cluster', /why/],
+  ['no room for packs', { b: packs({ isFull: true }) }, 'full-of-packs', 'scribe b', /no room/],
+  [
+    'a refused deploy',
+    { w1: { deploy: { wanted: 'abcdef12', refusal: 'quoted' } } },
+    'refused-deploy',
+    'the cluster',
+    /abcdef/,
+  ],
+];
+
+describe('the judge', () => {
+  test('finds nothing wrong with a sound cluster', () => {
+    assert.deepEqual(judge(factsWith({})), []);
+  });
+
+  for (const [fault, planted, code, where, what] of FAULTS)
+    test(`finds ${fault}, and nothing else`, () => {
+      const found = judge(factsWith(planted));
+      assert.deepEqual(
+        found.map((one) => [one.code, one.where]),
+        [[code, where]],
+      );
+      assert.match(found[0]!.what, what);
+    });
+
+  for (const [what, planted] of Object.entries(HARMLESS))
+    test(`finds nothing in ${what}`, () => assert.deepEqual(judge(factsWith(planted)), []));
+
+  test('lets a rolling restart go on only while every scribe counts', () => {
+    const healthWith = (planted: Planted) => healthOf(judge({ cluster: factsWith(planted).cluster }));
+    const lagging = { w1: { settledIndex: 900, scribes: following(800) } };
+    for (const planted of [silentB(null), lagging, { b: { state: 'joining' } }, { b: { noSpace: true } }] as const)
+      assert.equal(healthWith(planted), 'bad');
+    assert.deepEqual([healthWith({}), healthWith({ w2: host({ version: '1.1.9' }) })], ['good', 'warning']);
+  });
+
+  test('has a test for each finding', () => {
+    const planted = new Set(FAULTS.map(([, , code]) => code));
+    assert.deepEqual([...planted].toSorted(), Object.keys(FINDINGS).toSorted());
+  });
+
+  test('takes this machine for wrong if all others agree', () => {
+    const clocks = ['a', 'b'].map((server) => ({ server, aheadMillis: -90_000, withinMillis: 5 }));
+    assert.deepEqual(
+      judge(factsWith({ clocks })).map(({ where, what }) => [where, what]),
+      [['clock of this machine', 'it is 1 min 30 s ahead of the others']],
+    );
+  });
+
+  test('says the same as docs/reference/check.md', () => {
+    const told = listItemsOf('check.md').map(({ heading, item }) => {
+      const [, code, costs, remedy] = /^`(.+?)`: .+ Cost: (.+)\. Remedy: (.+)\.$/.exec(item) ?? [];
+      return [code, { severity: /`(\w+)`/.exec(heading)?.[1], costs, remedy }];
+    });
+    assert.deepEqual(Object.fromEntries(told), FINDINGS);
+  });
+});

@@ -1,0 +1,77 @@
+/** `replay` of a log whose start was dropped: the state machines begin with the snapshot. */
+import assert from 'node:assert/strict';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { pathToFileURL } from 'node:url';
+import { encodeCommand } from '../../../src/apps/kv/store/entry-codec.ts';
+import { KEY_VALUE_STORE } from '../../../src/apps/kv/store/module.ts';
+import { freePorts } from '../../../src/net/free-ports.ts';
+import { MachineHost } from '../../../src/node/machine/host.ts';
+import { machineBatch } from '../../../src/node/machine/tasks.ts';
+import { ScribeNode } from '../../../src/node/scribe/node.ts';
+import type { History } from '../../../src/ops/operator/control/history.ts';
+import { withClusterHistory, withDirectoryHistory } from '../../../src/ops/operator/control/log-source.ts';
+import { replay } from '../../../src/ops/operator/control/replay.ts';
+import { createCluster, formatScribe } from '../../../src/ops/operator/files/cluster-file.ts';
+import { decodeBatches, encodeBatch } from '../../../src/wire/batch/batch.ts';
+import { EntryWriter } from '../../../src/wire/batch/entries.ts';
+import { SEGMENT_BYTES, TestJournal, temporaryDirectory } from '../../storage/temporary.ts';
+import { coverStart, sourceOf } from './snapshot-sources.ts';
+
+const MACHINE = KEY_VALUE_STORE;
+const WITHOUT_RESTORE = pathToFileURL(join(import.meta.dirname, '../../node/machine/machines/counter.js'));
+const INCREMENTS = 6;
+const COVERED = 4;
+
+/** One command in each batch, after the first entry. */
+const increments = Array.from({ length: INCREMENTS }, (_, at) => {
+  const entries = new EntryWriter();
+  entries.append(encodeCommand([Buffer.from('incr'), Buffer.from('n')]));
+  const { count, section: body } = entries.take();
+  return encodeBatch({ kind: 'command', term: 1, firstIndex: 2 + at, timestampMillis: 1, count, body });
+});
+
+/** The snapshot that the state machine itself makes after the entry COVERED. */
+async function snapshotOf(genesis: Uint8Array) {
+  const host = await MachineHost.start(MACHINE);
+  try {
+    const covered = [...decodeBatches(genesis), ...increments.slice(0, COVERED - 1)];
+    await host.apply(covered.map((batch) => machineBatch(batch, false)));
+    const blocks: Uint8Array[] = [];
+    for await (const block of host.snapshot()) blocks.push(block);
+    return sourceOf({ id: { index: COVERED, term: 1 } }, blocks);
+  } finally {
+    await host.stop();
+  }
+}
+
+test('M08: a dropped start is replaced by the snapshot, from a directory and from a running scribe', async () => {
+  const [port] = (await freePorts(1)) as [number];
+  const address = `127.0.0.1:${port}`;
+  const file = createCluster([{ scribeId: 'a', address }]);
+  const directory = join(temporaryDirectory(), 'a');
+  await formatScribe(file, 'a', directory, { segmentBytes: SEGMENT_BYTES });
+  const { journal } = await TestJournal.open(directory);
+  const genesis = await journal.read(0, 1, 1);
+  for (const { bytes } of increments) journal.append(bytes);
+  journal.saveCommitHint(0, { index: 1 + INCREMENTS, term: 1 });
+  await journal.close();
+
+  const both = (history: History) => replay(history, MACHINE, MACHINE);
+  const whole = await withDirectoryHistory(directory, false, both);
+  assert.deepEqual([whole.restoredIndex, whole.commands, whole.firstDifference], [0, INCREMENTS, null]);
+
+  await coverStart(directory, await snapshotOf(genesis));
+  const left = {
+    ...whole,
+    restoredIndex: COVERED,
+    entries: 1 + INCREMENTS - COVERED,
+    commands: 1 + INCREMENTS - COVERED,
+  };
+  assert.deepEqual(await withDirectoryHistory(directory, false, both), left);
+  const without = (history: History) => replay(history, { module: WITHOUT_RESTORE }, null);
+  await assert.rejects(withDirectoryHistory(directory, false, without), { code: 'SNAPSHOT_REFUSED' });
+
+  await using _scribe = await ScribeNode.start({ directory, host: '127.0.0.1', port });
+  assert.deepEqual(await withClusterHistory(file, [address], both), left);
+});

@@ -1,0 +1,41 @@
+/** What `check --out` writes: what helps to find a fault, and nothing that is secret. */
+import assert from 'node:assert/strict';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { explain } from '../../../src/ops/operator/health/findings.ts';
+import { writeReport } from '../../../src/ops/operator/monitor/report.ts';
+import { madeUpCluster, madeUpWorker } from '../../harness/made-up-status.ts';
+
+test('a report has what was found, but no text of errors that may quote commands, and no digests', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'scriptorium-report-'));
+  const path = join(directory, 'report.json');
+  const worker = madeUpWorker({
+    notReady: 'HALTED: the state machine does not get past the entry at index 7 (TypeError: hunter2)',
+    snapshots: { lastError: 'BAD_SNAPSHOT: hunter2', failures: 1, logBytes: null },
+    deploy: { wanted: 'ab', refusal: 'hunter2' },
+    digests: [{ index: 5, digest: 'hunter2' }],
+  });
+  const verdict = {
+    findings: [
+      explain({ code: 'slow-disk', where: 'disk of scribe a', what: 'a small write takes 64 ms', detail: 'hunter2' }),
+    ],
+    unknown: [],
+    cluster: madeUpCluster({ workers: [worker] }),
+    diskTimes: { a: { p50Micros: 64_000, maxMicros: 70_000 } },
+  };
+  try {
+    await writeReport(path, verdict, null);
+    const text = readFileSync(path, 'utf8');
+    assert.ok(!text.includes('hunter2'), text);
+    const { version, findings, cluster, diskTimes } = JSON.parse(text);
+    assert.match(version, /^\d+\.\d+\.\d+/);
+    assert.equal(findings[0].code, 'slow-disk');
+    assert.equal(cluster.workers[0].notReady, 'HALTED');
+    assert.equal(diskTimes.a.p50Micros, 64_000);
+    await assert.rejects(writeReport(path, verdict, null), { code: 'NOT_EMPTY' });
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+});

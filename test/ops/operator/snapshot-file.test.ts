@@ -1,0 +1,74 @@
+/** A backup in a file: whole or not there, and read only if every byte is as it was written. */
+
+import assert from 'node:assert/strict';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, test } from 'node:test';
+import { ScriptoriumError } from '../../../src/base/errors.ts';
+import { readSnapshotFile, writeSnapshotFile } from '../../../src/ops/operator/files/snapshot-file.ts';
+import { checkPiece, piecesOf } from '../../../src/wire/packs/pack.ts';
+import { temporary } from '../../cli/program.ts';
+import { ROOT } from '../../harness/root.ts';
+import { bitFlips, prefixes } from '../../wire/frames.ts';
+import { allOf, BLOCKS, sourceOf } from './snapshot-sources.ts';
+
+const CLUSTER = '00112233445566778899aabbccddeeff';
+const GOLDEN = join(ROOT, 'test', 'golden', 'disk', 'snapshot-v2.hex');
+const GOLDEN_WITH_PACKS = GOLDEN.replace('-v2.hex', '-v3.hex');
+const golden = (path = GOLDEN): Buffer => Buffer.from(readFileSync(path, 'ascii').replaceAll(/\s/g, ''), 'hex');
+const folder = temporary();
+after(() => folder.remove());
+
+test('a snapshot is written and read as committed, and never over a file', async () => {
+  const path = join(folder.path, 'backup');
+  await writeSnapshotFile(path, CLUSTER, sourceOf());
+  assert.deepEqual(readFileSync(path), golden());
+  const read = await readSnapshotFile(path);
+  assert.deepEqual([read.clusterId, read.snapshot], [CLUSTER, sourceOf().snapshot]);
+  assert.deepEqual(await allOf(read), Buffer.concat(BLOCKS));
+  await assert.rejects(writeSnapshotFile(path, CLUSTER, sourceOf({ machine: 'other' })), { code: 'NOT_EMPTY' });
+  assert.deepEqual(readFileSync(path), golden());
+});
+
+test('a snapshot with a pack is written and read as committed', async () => {
+  const path = join(folder.path, 'with-pack');
+  const name = { clusterId: CLUSTER, id: 41 };
+  async function* pieces() {
+    for (const piece of piecesOf(name, [Buffer.from('records')])) yield checkPiece(name, piece);
+  }
+  await writeSnapshotFile(path, CLUSTER, { ...sourceOf(), packs: [{ ...name, size: 7, pieces }] });
+  assert.deepEqual(readFileSync(path), golden(GOLDEN_WITH_PACKS));
+  const read = [];
+  for (const pack of (await readSnapshotFile(path)).packs ?? [])
+    for await (const { data } of pack.pieces()) read.push([pack.id, String(data)]);
+  assert.deepEqual(read, [[41, 'records']]);
+});
+
+test('nothing is left of a file whose snapshot could not be read to its end', async () => {
+  const before = readdirSync(folder.path);
+  const lost = {
+    ...sourceOf(),
+    async *blocks() {
+      yield BLOCKS[0]!;
+      throw new ScriptoriumError('CONNECTION_LOST', 'the scribe has gone');
+    },
+  };
+  await assert.rejects(writeSnapshotFile(join(folder.path, 'lost'), CLUSTER, lost), { code: 'CONNECTION_LOST' });
+  assert.deepEqual(readdirSync(folder.path), before);
+});
+
+test('a file is refused if it is cut, longer or changed in one bit', async () => {
+  const path = join(folder.path, 'damaged');
+  const refused = async (bytes: Uint8Array, what: string): Promise<void> => {
+    writeFileSync(path, bytes);
+    await assert.rejects(readSnapshotFile(path), { code: /^(BAD_SNAPSHOT|BAD_OPTION|UNSUPPORTED_FORMAT)$/ }, what);
+  };
+  for (const prefix of prefixes(golden())) await refused(prefix, `${prefix.length} bytes`);
+  await refused(Buffer.concat([golden(), Buffer.alloc(1)]), 'one byte more');
+  for (const { bytes, bit } of bitFlips(golden())) if (bit % 19 === 0) await refused(bytes, `bit ${bit}`);
+  const withPack = golden(GOLDEN_WITH_PACKS);
+  for (let cut = 1; cut < 32; cut++) await refused(withPack.subarray(0, -cut), `${cut} bytes less`);
+  for (const { bytes, bit } of bitFlips(withPack)) if (bit % 19 === 0) await refused(bytes, `bit ${bit} with a pack`);
+  await assert.rejects(readSnapshotFile(join(folder.path, 'absent')), { code: 'BAD_OPTION' });
+  await assert.rejects(readSnapshotFile(folder.path), { code: 'IO_ERROR' });
+});
