@@ -9,6 +9,7 @@ import type { ArchiveStatus } from './archive-status.ts';
 import type { HistoryStatus } from './event-history.ts';
 import type { LogsStatus } from './logs-status.ts';
 import type { HostStatus } from './process-status.ts';
+import type { ServicesStatus } from './services.ts';
 import type { SparesStatus } from './zones.ts';
 
 /** What a worker reports of the timers of its state machine. */
@@ -163,7 +164,7 @@ export interface SnapshotsStatus {
   readonly logBytes: number | null;
 }
 
-export interface WorkerStatus extends SettingsStatus {
+export interface WorkerStatus extends SettingsStatus, ServicesStatus {
   readonly workerId: string;
   readonly incarnation: string;
   readonly clusterId: string;

@@ -1,0 +1,130 @@
+/**
+ * What services tell of themselves. Each judges and describes itself on its worker, so that `status`, `check`, the dashboard
+ * and `/metrics` show it without having its code.
+ */
+
+/**
+ * `bad`: something does not work, or a promise is at risk, so no further server should be stopped. `warning`: it works, but
+ * it costs something, or will soon fail.
+ */
+export type Severity = 'bad' | 'warning';
+
+/** The severity of the worst finding, or `good` without any. */
+export type Health = 'good' | Severity;
+
+/** Something that can be wrong with a service. `check`, `status` and the dashboard show it while it is the case. */
+export interface ServiceFinding {
+  /** A fixed name, such as `late-mail`. It is a label of the metric `scriptorium_findings`. */
+  readonly code: string;
+  readonly severity: Severity;
+  /** What is wrong, and how much. Null if it is not the case now: the metric then counts 0 for this code. */
+  readonly what: string | null;
+  /** The text of an error. Bug reports leave it out, so it may quote users' data. */
+  readonly detail?: string | undefined;
+  /** What follows from it, and what helps; each is a clause without a full stop. */
+  readonly costs: string;
+  readonly remedy: string;
+  /**
+   * What it is about. A worker that has not yet noticed the end of its leadership is not heard about the `cluster`.
+   * @defaultValue `worker`: the one that reports it
+   */
+  readonly scope?: 'cluster' | 'worker';
+}
+
+/** One figure at the top of the dashboard and of `top`, such as `Mail`, `12`, `waiting to be sent`. */
+export interface StatusTile {
+  readonly label: string;
+  readonly value: string;
+  readonly note: string;
+  readonly health: Health;
+}
+
+/** A table on the dashboard and in `top`. */
+export interface StatusTable {
+  readonly title: string;
+  readonly head: readonly string[];
+  /** `why`: more about what is wrong with the row, or the empty string. */
+  readonly rows: readonly { readonly health: Health; readonly cells: readonly string[]; readonly why: string }[];
+}
+
+/** What a service reports, as plain JSON. Findings of all workers are shown, and the texts of the leader. */
+export interface ServiceStatus {
+  /** For programs: `status --json` and `/status` have them, and `figuresOf` finds them there. */
+  readonly figures?: object;
+  readonly findings?: readonly ServiceFinding[];
+  /**
+   * What `scriptorium status` prints.
+   * @defaultValue one line with the name of the service and its figures
+   */
+  readonly lines?: readonly string[];
+  readonly tiles?: readonly StatusTile[];
+  readonly tables?: readonly StatusTable[];
+}
+
+/** One time series of a metric, with its value now. */
+export interface MetricSample {
+  readonly labels?: Readonly<Record<string, string>>;
+  readonly value: number;
+}
+
+/** A metric for Prometheus. `gauge` and `counter` make one. */
+export interface ServiceMetric {
+  /** Letters, digits and `_`, as are the names of labels. A metric with another name is left out. */
+  readonly name: string;
+  readonly type: 'gauge' | 'counter';
+  /** What it measures, in a sentence. */
+  readonly help: string;
+  readonly samples: readonly MetricSample[];
+}
+
+/**
+ * A metric whose value may rise and fall. `value`: a number, or samples with labels; none if it is not known now.
+ * @example const metrics = () => [gauge('mail_waiting', 'Mails that are not sent yet.', 12)];
+ * @throws Never.
+ */
+export function gauge(name: string, help: string, value: number | readonly MetricSample[]): ServiceMetric {
+  return { name, type: 'gauge', help, samples: typeof value === 'number' ? [{ value }] : value };
+}
+
+/**
+ * A metric whose value only rises, until the service starts again. `value`: a number, or samples with labels.
+ * @example const metrics = () => [counter('mail_sent_total', 'Mails that were sent.', 340)];
+ * @throws Never.
+ */
+export function counter(name: string, help: string, value: number | readonly MetricSample[]): ServiceMetric {
+  return { ...gauge(name, help, value), type: 'counter' };
+}
+
+/** The part of a worker's status that comes from its services. */
+export interface ServicesStatus {
+  /** By name of the service. Absent in the status of a worker of an earlier version. */
+  readonly services?: Readonly<Record<string, ServiceStatus>>;
+}
+
+/** A status may only gain fields, and the protocol has the figures of these services as fields of the status itself. */
+export const TOP_LEVEL_FIGURES: readonly string[] = ['logs', 'timers', 'archive'];
+
+/** The fields that these statuses, each with the name of its service, add to that of their worker. */
+export function servicesStatus(statuses: Iterable<readonly [string, ServiceStatus]>): ServicesStatus {
+  const services: Record<string, ServiceStatus> = {};
+  const topLevel: Record<string, object> = {};
+  for (const [name, status] of statuses) {
+    const { figures, ...rest } = status;
+    const isTopLevel = figures !== undefined && TOP_LEVEL_FIGURES.includes(name);
+    if (isTopLevel) topLevel[name] = figures;
+    services[name] = isTopLevel ? rest : status;
+  }
+  return { ...topLevel, services };
+}
+
+/**
+ * The figures that the service `name` reports in the status of a worker; undefined if it reports none. Their type is not checked.
+ * @example const count = figuresOf<{ count: number }>(worker.status(), 'logs')?.count;
+ * @throws Never.
+ */
+export function figuresOf<Figures>(status: ServicesStatus | null | undefined, name: string): Figures | undefined {
+  const figures = TOP_LEVEL_FIGURES.includes(name)
+    ? Reflect.get(status ?? {}, name)
+    : status?.services?.[name]?.figures;
+  return (figures ?? undefined) as Figures | undefined;
+}
