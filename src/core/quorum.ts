@@ -1,6 +1,6 @@
 /**
  * A *commit quorum* of scribes makes an entry permanent, a *vote quorum* elects a leader. Both are majorities by
- * default. Every vote quorum must share a scribe with every commit quorum and every other vote quorum (decisions/0014).
+ * default. Every vote quorum must share a scribe with every commit quorum and every other vote quorum (decision 0014).
  * In a joint configuration, both sets must agree (Raft §6). Each scribe counts once, by storage uuid (R26).
  */
 import type { Configuration, Quorums, ScribeMember, StorageUuid, Voters } from './types.ts';

@@ -1,4 +1,4 @@
-/** Parses what a Redis server sends, with the library redis-parser. It trusts lengths, which a server has written and no client (decision 0007). */
+/** Parses what a Redis server sends, with the library redis-parser. It trusts lengths, which a server has written and no client (decision 0073). */
 import RedisParser from 'redis-parser';
 import { command } from './encode-command.ts';
 

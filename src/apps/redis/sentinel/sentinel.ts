@@ -1,6 +1,6 @@
 /**
  * What a worker knows as a Redis Sentinel: where the leader's Redis port is, and which other Sentinels there are. It decides
- * nothing. The election does, and the worker tells it. See docs/decisions/0074-sentinel-port.md.
+ * nothing. The election does, and the worker tells it. See docs/decisions/0073-redis-clients.md.
  */
 import { EventEmitter, once } from 'node:events';
 import { idleClock } from '../../../base/clock.ts';

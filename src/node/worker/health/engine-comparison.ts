@@ -1,7 +1,7 @@
 /**
  * Keeps the engines of all workers equal to the leader's, whose answers the clients have seen. The leader logs checks of its
  * state whenever any engine has changed. A worker that fails one says so in its status; the leader then takes a snapshot, and that
- * worker starts again from it. See docs/decisions/0072-comparing-engines.md.
+ * worker starts again from it. See docs/decisions/0040-redis-engine.md.
  */
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
