@@ -4,7 +4,7 @@
  */
 import { Bench } from 'tinybench';
 import { crc32c } from '../src/base/addon/addon.ts';
-import { PendingAppends } from '../src/storage/pending-appends.ts';
+import { PendingAppends } from '../src/storage/tick-commit.ts';
 import { decodeBatch, encodeBatch } from '../src/wire/batch/batch.ts';
 import { BatchCursor } from '../src/wire/batch/batch-cursor.ts';
 import { BatchStage } from '../src/wire/batch/batch-stage.ts';

@@ -10,7 +10,6 @@ import type { Journal } from './journal.ts';
 import type { LogCountLimit } from './log-count-limit.ts';
 import { type LogEntry, type ReadSource, readLog } from './log-reader.ts';
 import { type Appender, TERM, type TickCommit } from './tick-commit.ts';
-import { orAborted, WaitingReaders } from './waiting.ts';
 
 /** Options of `append`, `appendBatch` and `appendPacked`. */
 export interface AppendOptions {
@@ -54,6 +53,42 @@ const checkAppendOptions = optionsCheck<AppendOptions>({ at: INDEX, signal: SIGN
 const checkReadOptions = optionsCheck<ReadOptions>({ from: INDEX, limit: integer(1) });
 const checkFollowOptions = optionsCheck<FollowOptions>({ from: INDEX, signal: SIGNAL });
 const LAST_DROPPED = integer(0);
+
+/** Readers that wait for a log to change. */
+class WaitingReaders {
+  readonly #wakers = new Set<() => void>();
+
+  /** Resolves when the log changes or `signal` is aborted. The caller must check which of the two happened. */
+  wait(signal: AbortSignal | undefined): Promise<void> {
+    return new Promise((resolve) => {
+      const wake = (): void => {
+        this.#wakers.delete(wake);
+        signal?.removeEventListener('abort', wake);
+        resolve();
+      };
+      this.#wakers.add(wake);
+      signal?.addEventListener('abort', wake);
+    });
+  }
+
+  wake(): void {
+    if (this.#wakers.size === 0) return;
+    for (const wake of [...this.#wakers]) wake();
+  }
+}
+
+/** An abort signal ends the wait, but does not undo an append. */
+function orAborted<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
+  if (signal === undefined) return promise;
+  return new Promise((resolve, reject) => {
+    const abort = (): void => {
+      const message = 'the caller stopped waiting; the append may still become durable';
+      reject(new ScriptoriumError('ABORTED', message, { cause: signal.reason }));
+    };
+    signal.addEventListener('abort', abort, { once: true });
+    promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', abort));
+  });
+}
 
 /** One numbered log of a `DurableLog`. Indexes start at 1 and have no gaps. An entry is visible once it is durable. */
 export class LogGroup {

@@ -9,7 +9,7 @@ import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { ANYBODY, askStatus } from '../../src/net/rpc/status-queries.ts';
 import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
-import { Overrides } from '../../src/tools/tune/overrides.ts';
+import { Overrides } from '../../src/tools/tune/running-subject.ts';
 import { interrupted, run, temporary } from './program.ts';
 
 describe('tune', () => {

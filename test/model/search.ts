@@ -10,7 +10,7 @@ import { Violation } from '../sim/violation.ts';
 import { Joined } from './joined.ts';
 import type { Moves, MoveTable } from './moves.ts';
 import type { Promises } from './promises.ts';
-import { Recent } from './recent.ts';
+import { hashOf } from './rows.ts';
 import type { Setting } from './setting.ts';
 import { Visited } from './visited.ts';
 
@@ -35,6 +35,30 @@ export interface Limits {
   readonly plain?: boolean;
   /** Called after each depth with it and the number of states so far. */
   readonly progress?: (depth: number, states: number) => void;
+}
+
+const SLOTS = 1 << 20;
+
+/** Rows of numbers that came lately: it forgets many, and never takes one for another. */
+class Recent {
+  readonly #width: number;
+  readonly #rows: Int32Array;
+
+  constructor(width: number) {
+    this.#width = width;
+    this.#rows = new Int32Array(width * SLOTS).fill(-1);
+  }
+
+  /** Whether this row is remembered; from now on it is. */
+  meet(row: Int32Array): boolean {
+    const rows = this.#rows;
+    const base = this.#width * (hashOf(row, 0, this.#width) & (SLOTS - 1));
+    let column = 0;
+    while (column < this.#width && rows[base + column] === row[column]) column++;
+    if (column === this.#width) return true;
+    rows.set(row, base);
+    return false;
+  }
 }
 
 export class Search {

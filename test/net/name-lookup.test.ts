@@ -3,8 +3,7 @@ import assert from 'node:assert/strict';
 import type { LookupAddress } from 'node:dns';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { fullNames, listedIn, resolveDirectly } from '../../src/net/direct-lookup.ts';
-import { HEAD_START_MILLIS, NameLookup } from '../../src/net/name-lookup.ts';
+import { fullNames, HEAD_START_MILLIS, listedIn, NameLookup, resolveDirectly } from '../../src/net/name-lookup.ts';
 import { ManualClock } from '../harness/manual-clock.ts';
 
 const at = (address: string): LookupAddress[] => [{ address, family: 4 }];

@@ -1,8 +1,34 @@
 /** What a failing seed prints: enough to understand it, and the command that repeats it with as few faults as it takes. */
 import type { Cores } from './cores.ts';
-import { type RunResult, replaySeed } from './run.ts';
-import { shrink } from './shrink.ts';
+import { type RunResult, replaySeed, runSeed } from './run.ts';
 import { LEGEND } from './trace.ts';
+
+/** Runs spent on one failure. */
+const MAX_RUNS = 150;
+
+/**
+ * Finds out which faults of a failing seed matter: leaves out as many as it can, first halves, then smaller and smaller
+ * parts, as long as the same promise is broken. The numbers of faults that may be left out.
+ */
+function shrink({ seed, kind, violation, faultCount }: RunResult, cores: Cores): ReadonlySet<number> {
+  let leftOut: ReadonlySet<number> = new Set();
+  if (violation === null) return leftOut;
+  let kept = Array.from({ length: faultCount }, (_, at) => at + 1);
+  let runs = 0;
+  for (let size = Math.ceil(kept.length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2)) {
+    for (let at = 0; at < kept.length && runs < MAX_RUNS; ) {
+      const part = kept.slice(at, at + size);
+      const more = new Set([...leftOut, ...part]);
+      runs++;
+      if (runSeed(seed, cores, kind, more).violation?.invariant !== violation.invariant) at += size;
+      else {
+        leftOut = more;
+        kept = kept.filter((number) => !more.has(number));
+      }
+    }
+  }
+  return leftOut;
+}
 
 export function reportFailure(failed: RunResult, cores: Cores, limit = 60): string {
   const { seed, kind, violation, faultCount } = failed;

@@ -3,8 +3,13 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { PackFiles } from '../../src/storage/packs/pack-files.ts';
-import { decodeCatalogFile, packFileName, sizeInFile, trailerOffset } from '../../src/storage/packs/pack-format.ts';
+import {
+  decodeCatalogFile,
+  PackFiles,
+  packFileName,
+  sizeInFile,
+  trailerOffset,
+} from '../../src/storage/packs/pack-files.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { checkPiece, MAX_PACK_BYTES, PACK_BLOCK_BYTES, piecesOf } from '../../src/wire/packs/pack.ts';
 import { ROOT } from '../harness/root.ts';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { type AppendOwner, PendingAppends } from '../../src/storage/pending-appends.ts';
+import { type AppendOwner, PendingAppends } from '../../src/storage/tick-commit.ts';
 
 const step = fc.oneof(
   { weight: 5, arbitrary: fc.record({ kind: fc.constant('add' as const), by: fc.integer({ min: 0, max: 2 }) }) },

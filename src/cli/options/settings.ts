@@ -1,6 +1,9 @@
 /** Finds the value of each option. Tried in this order: flag, environment variable, settings file, default. */
-import { type Options, parseOption, type Settings } from './options.ts';
-import { readSettingsFile } from './settings-file.ts';
+
+import { readFileSync } from 'node:fs';
+import { parse, TomlError } from 'smol-toml';
+import { nearest } from '../../base/options.ts';
+import { badOption, type Options, parseOption, type Settings } from './options.ts';
 
 export interface Sources {
   readonly command: string;
@@ -25,6 +28,38 @@ export const dashed = (name: string): string => name.replace(/[A-Z]/g, (letter) 
  */
 export const variable = (command: string, name: string): string =>
   `scriptorium-${command}-${dashed(name)}`.replaceAll('-', '_').toUpperCase();
+
+const isTable = (value: unknown): value is Record<string, unknown> =>
+  typeof value === 'object' && value !== null && !Array.isArray(value);
+
+function readToml(path: string): Record<string, unknown> {
+  try {
+    return parse(readFileSync(path, 'utf8'));
+  } catch (error) {
+    if (error instanceof TomlError)
+      throw badOption(`${path}:${error.line}:${error.column}: ${error.message.split('\n')[0]}`);
+    throw badOption(`cannot read the settings file ${path}: ${error instanceof Error ? error.message : error}`);
+  }
+}
+
+/** Reads the settings file: TOML with one table per command. Unknown names are errors, to reveal misspelt ones. */
+function readSettingsFile(
+  path: string,
+  command: string,
+  commands: readonly string[],
+  keys: readonly string[],
+): Readonly<Record<string, unknown>> {
+  const tables = readToml(path);
+  for (const [name, value] of Object.entries(tables)) {
+    if (!commands.includes(name)) throw badOption(`${path}: unknown table or key "${name}"${nearest(name, commands)}`);
+    if (!isTable(value)) throw badOption(`${path}: "${name}" must be a table: [${name}]`);
+  }
+  const table = tables[command];
+  if (!isTable(table)) return {};
+  for (const key of Object.keys(table))
+    if (!keys.includes(key)) throw badOption(`${path}: unknown key "${key}" in [${command}]${nearest(key, keys)}`);
+  return table;
+}
 
 export function resolveSettings<O extends Options>(options: O, sources: Sources): Resolved<O> {
   const names = Object.keys(options);

@@ -18,7 +18,6 @@ import { checkHost } from '../listen.ts';
 import { LOOPBACK_ONLY, type Security } from '../security.ts';
 import { ClientLimits } from './client-limits.ts';
 import { Dialer, type WantedState } from './dialer.ts';
-import { findDuplicate } from './duplicate-worker.ts';
 import { type Admission, acceptHandshake, dialHandshake, type HandshakeSide } from './handshaking.ts';
 import { type OlderWorker, OlderWorkers } from './older-workers.ts';
 import { PeerLink, SWEEP_MILLIS } from './peer-link.ts';
@@ -99,6 +98,19 @@ export interface LinksStatus {
 export function describeTransport(links: LinksStatus | null): string {
   if (links === null) return 'unknown';
   return links.uwsUnavailableReason ? `${links.transport}, because ${links.uwsUnavailableReason}` : links.transport;
+}
+
+/**
+ * Detects two workers with the same id (P14). Elections stay safe, because a vote names a process, not an id (R1).
+ * Finds another live worker with the same id. One at the same address is an earlier run, which has ended.
+ */
+export function findDuplicate(worker: WorkerIdentity, others: Iterable<Peer>): WorkerIdentity | null {
+  for (const other of others) {
+    if (other.role !== 'worker' || other.identity.workerId !== worker.workerId) continue;
+    const { incarnation, address } = other.identity;
+    if (incarnation !== worker.incarnation && address !== worker.address) return other.identity;
+  }
+  return null;
 }
 
 export class Links {

@@ -4,7 +4,9 @@ import { systemClock } from '../../base/clock.ts';
 import { silentLogger } from '../../base/log.ts';
 import { checkServerRuntime } from '../../base/runtime.ts';
 import { isNonVoter, membersOf } from '../../core/quorum.ts';
+import type { ScribeCore } from '../../core/scribe/core.ts';
 import { scribeTiming } from '../../core/timing.ts';
+import type { Configuration, Index } from '../../core/types.ts';
 import { addressOf } from '../../net/address.ts';
 import { Links } from '../../net/links/links.ts';
 import { selectTransport } from '../../net/links/transport/select.ts';
@@ -22,6 +24,7 @@ import { ObjectStore } from '../../storage/objects/object-store.ts';
 import { PackFiles } from '../../storage/packs/pack-files.ts';
 import { retry } from '../../storage/retry.ts';
 import { assertFinished } from '../../storage/unfinished-restore.ts';
+import type { ArchiveReport } from '../../wire/packs/protocol.ts';
 import { openClientConnection } from './client-connection.ts';
 import { DiskProber } from './disk-prober.ts';
 import { DiskTimer } from './disk-timer.ts';
@@ -33,14 +36,50 @@ import { Intake } from './objects/intake.ts';
 import { Mender } from './objects/mender.ts';
 import { ObjectService } from './objects/service.ts';
 import { checkScribeOptions, type ScribeNodeOptions } from './options.ts';
-import { coldByLog } from './packs/cold.ts';
-import { PackKeeper } from './packs/keeper.ts';
+import { type KeeperOptions, PackKeeper } from './packs/keeper.ts';
 import { PackMender } from './packs/mender.ts';
 import { PackService } from './packs/service.ts';
-import { ArchiveMark } from './retention/archive-mark.ts';
 import { Holds } from './retention/holds.ts';
 import { LogStart } from './retention/log-start.ts';
+import type { Unarchived } from './retention/plan.ts';
 import { WorkerSearch } from './worker-search.ts';
+
+/** What the log says of the packs that are left to the archive. */
+const coldByLog = (
+  core: Pick<ScribeCore, 'peers' | 'configuration' | 'commit' | 'durableTail'>,
+): Pick<KeeperOptions, 'coldThrough' | 'committedColdThrough'> => ({
+  coldThrough: () => core.peers.configuration.coldThrough ?? 0,
+  // An entry that is not committed may be replaced by one that turns the archive off.
+  committedColdThrough: () => {
+    const { id, configuration } = core.configuration;
+    return id.index > Math.min(core.commit.index, core.durableTail.index) ? null : (configuration.coldThrough ?? 0);
+  },
+});
+
+const DEFAULT_MAX_UNARCHIVED_BYTES = 16 * 1024 ** 3;
+
+/** How far the archive has come, as the leader has reported. It is not stored: after a restart, nothing counts as archived. */
+class ArchiveMark implements Unarchived {
+  readonly maxUnarchivedBytes: number;
+  readonly #configuration: () => Configuration | undefined;
+  #report: ArchiveReport | null = null;
+
+  constructor(configuration: () => Configuration | undefined, maxUnarchivedBytes = DEFAULT_MAX_UNARCHIVED_BYTES) {
+    this.#configuration = configuration;
+    this.maxUnarchivedBytes = maxUnarchivedBytes;
+  }
+
+  get archived(): Index {
+    const archive = this.#configuration()?.archive;
+    if (archive === undefined) return Number.POSITIVE_INFINITY;
+    return this.#report?.url === archive.url ? this.#report.index : 0;
+  }
+
+  /** The last report counts, even a lower one: the store may have lost objects. */
+  readonly hear = (report: ArchiveReport): void => {
+    this.#report = report;
+  };
+}
 
 /** A scribe in this process: it keeps a copy of the log in one directory, and votes in elections. */
 export class ScribeNode {

@@ -14,7 +14,6 @@ import {
   partsOf,
 } from '../../wire/objects.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
-import { DurableWaits } from '../durable-waits.ts';
 import type { Journal } from '../journal.ts';
 import { CLUSTER_GROUP } from '../journal-types.ts';
 import { ObjectLog } from './object-log.ts';
@@ -34,6 +33,30 @@ export interface ProvenSnapshot extends Proof {
 export interface Upload {
   readonly log: ObjectLog;
   readonly sums: BlockSums;
+}
+
+/** Callers that wait until a record of the journal is durable. Each record has a number, its ticket. */
+class DurableWaits {
+  /** Oldest first: tickets rise, and records become durable in order. */
+  #waiting: { readonly ticket: number; resolve(): void; reject(error: Error): void }[] = [];
+
+  until(ticket: number): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#waiting.push({ ticket, resolve, reject });
+    });
+  }
+
+  durable(ticket: number): void {
+    for (let oldest = this.#waiting[0]; oldest !== undefined && oldest.ticket <= ticket; oldest = this.#waiting[0]) {
+      this.#waiting.shift();
+      oldest.resolve();
+    }
+  }
+
+  fail(error: Error): void {
+    for (const { reject } of this.#waiting) reject(error);
+    this.#waiting = [];
+  }
 }
 
 export class ObjectStore {

@@ -4,13 +4,14 @@
  */
 
 import { workerStatus } from '../../net/rpc/status-queries.ts';
+import { ClusterWatch } from '../../ops/operator/monitor/cluster-status.ts';
+import { overviewOf } from '../../ops/operator/monitor/overview.ts';
 import { scriptorium } from '../cluster/command.ts';
 import { until } from '../cluster/until.ts';
 import type { Recorded } from '../load/recorder.ts';
 import { WrongAnswer } from './answers.ts';
 import { type MemorySample, sampleMemory } from './memory.ts';
 import { Random } from './random.ts';
-import { askServerEvents, type ServerEvent } from './server-events.ts';
 import { openStore } from './store-workload.ts';
 import type { Target } from './target.ts';
 import { type CallCounts, type FaultRecord, Timeline } from './timeline.ts';
@@ -28,6 +29,33 @@ export interface StressOptions {
   readonly onFault?: (fault: FaultRecord) => void;
   /** Aborting ends the run early; what has happened is judged. */
   readonly signal?: AbortSignal;
+}
+
+interface ServerEvent {
+  /** Since the run began. */
+  readonly seconds: number;
+  readonly kind: string;
+  /** The event in a few words, and in full. */
+  readonly label: string;
+  readonly text: string;
+}
+
+const ANSWER_MILLIS = 2000;
+
+/**
+ * What the servers themselves saw during a run. It tells of faults that others made, and of the elections that
+ * followed. The oldest first. A server remembers only its last events, and none from before a restart.
+ */
+async function askServerEvents(
+  { workers, access }: Target,
+  clock: { readonly seconds: number },
+): Promise<ServerEvent[]> {
+  const asked = clock.seconds;
+  const { events } = overviewOf(await new ClusterWatch(ANSWER_MILLIS).poll({ access, scribes: [], workers }));
+  return events
+    .map(({ ageMillis, kind, label, text }) => ({ seconds: asked - ageMillis / 1000, kind, label, text }))
+    .filter(({ seconds, kind }) => seconds >= 0 && kind !== 'outage') // the clients have measured those themselves
+    .reverse();
 }
 
 export interface StressResult {

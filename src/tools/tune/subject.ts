@@ -1,8 +1,12 @@
 /** What can be tuned: a program that calls a cluster, or one that embeds the journal. */
 
 import { join } from 'node:path';
+import { ScriptoriumError } from '../../base/errors.ts';
 import { DurableLog } from '../../journal.ts';
+import { markProven, storeSnapshot } from '../../net/rpc/snapshots.ts';
+import { ANYBODY } from '../../net/rpc/status-queries.ts';
 import { WorkerNode } from '../../node/worker/node.ts';
+import type { Snapshot } from '../../wire/snapshot.ts';
 import type { Survey } from '../bench/hosts/survey.ts';
 import { startTrimming } from '../bench/subjects/journal.ts';
 import { UNOBSERVED } from '../bench/subjects/kv.ts';
@@ -11,7 +15,6 @@ import { commandTarget } from '../load/command-target.ts';
 import type { Target } from '../load/load.ts';
 import type { MeasuredSystem } from '../load/subject.ts';
 import { appendWorkload } from '../load/workload.ts';
-import { LogDropper } from './log-dropper.ts';
 
 export interface Load {
   /** Calls in flight. */
@@ -60,6 +63,46 @@ export const ownerOf = ({ option }: Setting): 'worker' | 'scribe' =>
  * less than any window under a heavy load writes, and all of them begin alike.
  */
 const LOG_BYTES = 16 * 1024 * 1024;
+
+/**
+ * Has the scribes of a temporary cluster drop their log, by giving them a snapshot without any content and calling it
+ * proven. A real snapshot applies the log a second time, which takes longer than writing it. The scribes can never rebuild
+ * the state afterwards.
+ */
+export class LogDropper {
+  readonly #worker: WorkerNode;
+  /** A real snapshot, from which later ones take the configuration and the name of the state machine. */
+  #first: Snapshot | null = null;
+
+  /** `worker`: the only one of its cluster. */
+  constructor(worker: WorkerNode) {
+    this.#worker = worker;
+  }
+
+  /**
+   * Does nothing while commands are in flight. Rejects with NO_LEADER if the worker cannot serve, and with the error of a scribe
+   * that cannot store the snapshot. The first call takes a real one, and rejects like `WorkerNode.takeSnapshot`.
+   */
+  async drop(): Promise<void> {
+    if (this.#first === null) {
+      this.#first = await this.#worker.takeSnapshot({ compact: true });
+      return;
+    }
+    const { notReady, role, term, tailIndex, appliedIndex, configuration } = this.#worker.status();
+    if (notReady !== null) throw new ScriptoriumError('NO_LEADER', notReady);
+    // The last entry in a leader's log has its term. The term of an earlier one is not known here.
+    if (role !== 'leader' || appliedIndex !== tailIndex) return;
+    const scribes = configuration.scribes.map(({ address }) => address);
+    const snapshot = await storeSnapshot(
+      ANYBODY,
+      scribes,
+      scribes.length,
+      { ...this.#first, id: { index: tailIndex, term } },
+      [],
+    );
+    await markProven(ANYBODY, scribes, scribes.length, snapshot, { bytes: 0, millis: 0 });
+  }
+}
 
 /**
  * `cluster`: its worker must run in this process, so that the limits of its batches can change at any time. It must take no

@@ -4,19 +4,28 @@
  * short windows, so that a disturbance meets all of them alike.
  */
 import { ScriptoriumError } from '../../base/errors.ts';
+import { median } from '../../base/median.ts';
 import { type DiskAlone, measureDiskAlone } from '../bench/disk-alone.ts';
 import { describeEnvironment, type Environment } from '../bench/environment.ts';
 import type { ClusterFigures, Survey } from '../bench/hosts/survey.ts';
 import { limitOfStep } from '../bench/limit.ts';
-import { type Limit, measureTarget } from '../bench/report.ts';
+import { failedCalls, type Limit, measureTarget } from '../bench/report.ts';
+import type { Latencies } from '../load/latencies.ts';
 import { runLoad } from '../load/load.ts';
 import { OtherPrograms } from '../load/other-programs.ts';
+import type { Recorded } from '../load/recorder.ts';
+import { type Range, rangeOfMedian, spread } from './figures.ts';
 import type { Goal } from './goal.ts';
-import { chooseLoad, contendersOf, isFarBeyond, isSameLoad, type LoadChoice, type Point } from './load-choice.ts';
-import { loadsFor } from './loads.ts';
-import { Series } from './series.ts';
+import {
+  chooseLoad,
+  contendersOf,
+  isFarBeyond,
+  isSameLoad,
+  type LoadChoice,
+  type Point,
+  WORTH,
+} from './load-choice.ts';
 import type { Load, Setting, Subject } from './subject.ts';
-import { judge, type Verdict } from './verdict.ts';
 
 const TUNE_SCHEMA = 1;
 
@@ -40,6 +49,27 @@ interface SettingResult {
   /** Null: the defaults. */
   readonly setting: Setting | null;
   readonly point: Point;
+}
+
+interface Verdict {
+  /**
+   * `behind`: the defaults are clearly worse, by more than 5 %. `level`: they are not more than 5 % behind, as far as can be
+   * told, and surely not more than 10 %. `unsure`: the figures differ too much from round to round.
+   */
+  readonly kind: 'behind' | 'level' | 'unsure';
+  /** Throughput with the fixed limits divided by that with the defaults. */
+  readonly ratio: Range;
+}
+
+/**
+ * Judges whether fixed limits of a worker's batches are better than its defaults. `ratios`: for each pair of
+ * measurements, one right after the other, the throughput with fixed limits by the default.
+ */
+export function judge(ratios: readonly number[]): Verdict {
+  const ratio = rangeOfMedian(ratios);
+  if (ratio.min > 1 && ratio.median > 1 + WORTH) return { kind: 'behind', ratio };
+  const isLevel = ratio.median <= 1 + WORTH && ratio.max <= 1 + 2 * WORTH;
+  return { kind: isLevel ? 'level' : 'unsure', ratio };
 }
 
 export interface TuneReport {
@@ -86,6 +116,88 @@ const SETTLING_PART = 0.4;
 /** Length of the load that shows what limits the choice, as a part of the time. */
 const LIMIT_PART = 0.01;
 const DISK_SECONDS = 1;
+
+const BATCHES = [1, 8, 64, 512];
+const MAX_OUTSTANDING = 4096;
+/** Workers and logs refuse calls when 64 MiB of them wait. Stay far below. */
+const MAX_BYTES_IN_FLIGHT = 16 * 1024 * 1024;
+const MAX_BYTES_PER_CALL = 1024 * 1024;
+/** About what a command and its place in a batch need besides the value. */
+const BYTES_AROUND_VALUE = 48;
+
+/** Lists the loads to try. */
+export function loadsFor(valueBytes: number): readonly Load[] {
+  const loads: Load[] = [];
+  for (const batch of BATCHES)
+    for (let outstanding = 1; outstanding <= MAX_OUTSTANDING; outstanding *= 2) {
+      const callBytes = batch * (valueBytes + BYTES_AROUND_VALUE);
+      if (batch > 1 && callBytes > MAX_BYTES_PER_CALL) continue;
+      if (outstanding === 1 || outstanding * callBytes <= MAX_BYTES_IN_FLIGHT) loads.push({ outstanding, batch });
+    }
+  return loads;
+}
+
+interface Window {
+  readonly recorded: Recorded;
+  /** Part of the processors' time that other programs used meanwhile. */
+  readonly othersShare: number;
+}
+
+/** Measures one load again and again in short windows, and keeps the medians. */
+class Series {
+  readonly load: Load;
+  /** Null: the defaults. */
+  readonly setting: Setting | null;
+  readonly #windows: Window[] = [];
+
+  constructor(load: Load, setting: Setting | null = null) {
+    this.load = load;
+    this.setting = setting;
+  }
+
+  add(recorded: Recorded, othersShare: number): void {
+    this.#windows.push({ recorded, othersShare });
+  }
+
+  /** Of all windows, in their order. */
+  get throughputs(): readonly number[] {
+    return this.#windows.map(({ recorded }) => recorded.throughput);
+  }
+
+  /** Of all windows, so that it shows every disturbance. 0 without any. */
+  get spread(): number {
+    return spread(this.throughputs);
+  }
+
+  /** Null without a window in which calls were answered and none failed: a load with errors is no result. */
+  get point(): Point | null {
+    const counting = this.#counting;
+    if (counting.length === 0) return null;
+    const middle = (percentile: keyof Latencies): number =>
+      median(counting.map(({ latencyMicros }) => latencyMicros[percentile]))!;
+    return {
+      ...this.load,
+      throughput: median(counting.map(({ throughput }) => throughput))!,
+      latencyMicros: {
+        p50: middle('p50'),
+        p90: middle('p90'),
+        p99: middle('p99'),
+        p999: middle('p999'),
+        p9999: middle('p9999'),
+        max: middle('max'),
+      },
+    };
+  }
+
+  /** The half of the good windows in which other programs disturbed least. */
+  get #counting(): readonly Recorded[] {
+    const good = this.#windows.filter(({ recorded }) => recorded.acknowledged > 0 && failedCalls(recorded) === 0);
+    return good
+      .toSorted((left, right) => left.othersShare - right.othersShare)
+      .slice(0, Math.ceil(good.length / 2))
+      .map(({ recorded }) => recorded);
+  }
+}
 
 class Tuning {
   readonly #options: TuneOptions;

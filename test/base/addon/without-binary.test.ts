@@ -2,9 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import fc from 'fast-check';
-import { addon } from '../../../src/base/addon/addon.ts';
+import { addon, plainCrc32c } from '../../../src/base/addon/addon.ts';
 import { cLibraryIn } from '../../../src/base/addon/binary.ts';
-import { plainCrc32c } from '../../../src/base/addon/plain-crc32c.ts';
 
 test('the checksum in JavaScript is that of the binary', () => {
   assert.equal(plainCrc32c(Buffer.from('123456789')), 0xe3069283);

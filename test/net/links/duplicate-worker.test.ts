@@ -1,7 +1,7 @@
 /** Who counts as a second worker under one id. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { findDuplicate } from '../../../src/net/links/duplicate-worker.ts';
+import { findDuplicate } from '../../../src/net/links/links.ts';
 
 const worker = (workerId: string, incarnation: string, address: string) => ({ workerId, incarnation, address });
 

@@ -41,13 +41,13 @@ export const LEASE_MUTANTS: readonly Mutant[] = [
       replace: 'this.#leader.linked = false; this.#promise.end();',
     },
     {
-      file: 'core/scribe/promise.js',
+      file: 'core/scribe/heard-leader.js',
       find: 'get until() {',
       replace: 'end() { this.#until = Number.NEGATIVE_INFINITY; }\n    get until() {',
     },
   ]),
   sceneMutant('R10', 'no wait after a start', 'scribes-restart', [
-    { file: 'core/scribe/promise.js', find: 'this.#until = now + presumedLeaseMillis;', replace: ';' },
+    { file: 'core/scribe/heard-leader.js', find: 'this.#until = now + presumedLeaseMillis;', replace: ';' },
   ]),
   sceneMutant('R22', 'a lease counts from when the answer came', 'answers-late', [
     {

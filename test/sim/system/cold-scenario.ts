@@ -1,6 +1,6 @@
 /** Named logs outgrow the disks of a simulated cluster, while servers and the archive's store fail. */
 import type { ScriptoriumError } from '../../../src/index.ts';
-import { idOfFile } from '../../../src/storage/packs/pack-format.ts';
+import { idOfFile } from '../../../src/storage/packs/pack-files.ts';
 import { demand } from '../violation.ts';
 import { ARCHIVE, leaderOf, start, withSickStore } from './archive-scenarios.ts';
 import { LogWitness } from './log-witness.ts';

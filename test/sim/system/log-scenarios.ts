@@ -1,6 +1,6 @@
 /** Named logs in a simulated cluster: their records are packed, merged and trimmed while servers fail. */
 import { type Catalog, decodeCatalog, encodeCatalogQuery } from '../../../src/apps/logs/format/catalog.ts';
-import { idOfFile, packFileName } from '../../../src/storage/packs/pack-format.ts';
+import { idOfFile, packFileName } from '../../../src/storage/packs/pack-files.ts';
 import { demand } from '../violation.ts';
 import { Cluster, type Scribe } from './cluster.ts';
 import { KEPT_FOR_GOOD, LogWitness } from './log-witness.ts';

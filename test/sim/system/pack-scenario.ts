@@ -1,5 +1,5 @@
 /** Packs by themselves, on a cluster whose state machine has none: power cuts at any moment, then disks that they fill. */
-import { packFileName } from '../../../src/storage/packs/pack-format.ts';
+import { packFileName } from '../../../src/storage/packs/pack-files.ts';
 import { demand } from '../violation.ts';
 import { begin, PROGRESS } from './stage.ts';
 import type { World } from './world.ts';

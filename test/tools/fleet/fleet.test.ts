@@ -7,9 +7,9 @@ import { missing, runCommand } from '../../../src/tools/cluster/command.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { Fleet } from '../../../src/tools/fleet/fleet.ts';
 import { folderState, markerOf } from '../../../src/tools/fleet/probe.ts';
+import { tarOf } from '../../../src/tools/fleet/release.ts';
 import { putFile, sh } from '../../../src/tools/fleet/shell.ts';
 import { unitNameOf, unitOf } from '../../../src/tools/fleet/supervision.ts';
-import { tarOf } from '../../../src/tools/fleet/tar.ts';
 
 const AWFUL = `it's "a" $(b) \`c\` %i \\n; * é`;
 const scratch = scratchDirectory();

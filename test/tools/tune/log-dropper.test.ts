@@ -6,7 +6,7 @@ import { scribeStatus } from '../../../src/net/rpc/status-queries.ts';
 import type { WorkerNode } from '../../../src/node/worker/node.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { keyValueWorkload } from '../../../src/tools/load/workload.ts';
-import { LogDropper } from '../../../src/tools/tune/log-dropper.ts';
+import { LogDropper } from '../../../src/tools/tune/subject.ts';
 import { startEmbeddedCluster } from '../bench/embedded-cluster.ts';
 
 test('all scribes drop their whole log again and again, and writes go on', { timeout: 60_000 }, async (context) => {

@@ -2,12 +2,11 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { median } from '../../../src/base/median.ts';
-import { diskInWords } from '../../../src/tools/tune/disk-words.ts';
 import { rangeOfMedian } from '../../../src/tools/tune/figures.ts';
 import { type Goal, keeps, parseGoal } from '../../../src/tools/tune/goal.ts';
 import { chooseLoad, contendersOf, frontierOf, isFarBeyond, type Point } from '../../../src/tools/tune/load-choice.ts';
-import { loadsFor } from '../../../src/tools/tune/loads.ts';
-import { judge } from '../../../src/tools/tune/verdict.ts';
+import { judge, loadsFor } from '../../../src/tools/tune/tune.ts';
+import { diskInWords } from '../../../src/tools/tune/words.ts';
 
 /** A load whose percentiles are all `millis`, but the median, which is half of it. */
 function point(outstanding: number, batch: number, throughput: number, millis: number): Point {

@@ -1,9 +1,11 @@
 /** `certificate …`: makes, lists, renews and withdraws the certificates of a cluster, and replaces their authority. */
 import type { X509Certificate } from 'node:crypto';
+import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { ScriptoriumError } from '../../../base/errors.ts';
-import { type CertifiedRole, hostsIn } from '../../../net/tls/certified-name.ts';
-import { readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
+import { type CertifiedRole, hostsIn, uriOf } from '../../../net/tls/certified-name.ts';
+import { readClusterFile, writeClusterFile } from '../../../ops/operator/files/cluster-file.ts';
+import { makeDirectory, OWNER_ONLY, replaceFile } from '../../../ops/operator/files/directories.ts';
 import { answered, ClusterWatch } from '../../../ops/operator/monitor/cluster-status.ts';
 import { Authority, holderOf, type IssuedCertificate } from '../../../ops/operator/pki/authority.ts';
 import {
@@ -21,10 +23,18 @@ import {
 import { type Command, type CommandGroup, defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { certificateDays } from '../../options/certificate-days.ts';
-import { badOption, certificateHolder, directoryPath, hosts, identifier, toggle } from '../../options/options.ts';
+import {
+  badOption,
+  certificateHolder,
+  choice,
+  directoryPath,
+  hosts,
+  identifier,
+  toggle,
+} from '../../options/options.ts';
+import { peerOptions, peersIn } from '../../options/peer-options.ts';
 import { cluster, json, readContacts } from '../../options/shared.ts';
 import { formatTable, note, print, printJson } from '../../output.ts';
-import { fromSecret } from './from-secret.ts';
 
 const group: CommandGroup = { name: 'certificate', summary: 'make and look after the certificates of a cluster' };
 
@@ -282,6 +292,59 @@ const replaceAuthority = defineCommand({
     return EXIT.done;
   },
 });
+
+/** `certificate from-secret`: a certificate and a cluster file for a cluster that runs with `--peers`. */
+const fromSecret = (group: CommandGroup): Command =>
+  defineCommand({
+    group,
+    name: 'from-secret',
+    summary: 'make or renew a certificate, and a cluster file, for a cluster that runs with --peers',
+    examples: ['app --peers s-0.s:7101,s-1.s:7101,s-2.s:7101 --secret-file secret --out-dir app'],
+    operands: ['name'],
+    options: {
+      name: identifier({ description: 'Name of the holder.', defaultValue: undefined }),
+      ...peerOptions,
+      role: choice({
+        description:
+          'A client reads and writes; an admin may also change the cluster; a worker is embedded in a program.',
+        defaultValue: 'client',
+        choices: ['client', 'admin', 'worker'],
+      }),
+      outDir: directoryPath({
+        description: 'Directory for cluster.json and tls; without it NAME.',
+        defaultValue: undefined,
+      }),
+      days: certificateDays,
+      json,
+    },
+    async run(settings) {
+      const { name: id, role, days } = settings;
+      const given = peersIn(settings, []);
+      if (id === undefined || given === null) throw badOption('the name, --peers and --secret-file are needed');
+      const { secret, cluster } = await (await import('../../by-peers.ts')).askForCluster(given, id);
+      const name = { clusterId: cluster.clusterId, role, id };
+      const root = settings.outDir ?? id;
+      const [tls, file] = [join(root, 'tls'), join(root, 'cluster.json')];
+      const before = await certificateAt(tls);
+      if (before === null ? existsSync(file) : uriOf(before.name) !== uriOf(name))
+        throw new ScriptoriumError(
+          'NOT_EMPTY',
+          `${root} is for another holder or cluster; remove it, or name another --out-dir`,
+        );
+      const { key, certificates, bundle } = await secret.issue({ name, hosts: [], days });
+      for (const directory of [root, tls]) makeDirectory(directory);
+      await replaceFile(join(tls, 'ca.crt'), bundle);
+      await replaceFile(join(tls, 'tls.key'), key, OWNER_ONLY);
+      await replaceFile(join(tls, 'tls.crt'), certificates);
+      if (!existsSync(file)) await writeClusterFile(file, cluster);
+      if (settings.json) printJson({ directory: tls, cluster: file, clusterId: cluster.clusterId });
+      else
+        print(
+          `made a certificate for ${role}/${id} in ${tls}, valid for ${days} days; commands take --cluster ${file}`,
+        );
+      return EXIT.done;
+    },
+  });
 
 export const CERTIFICATE_COMMANDS: readonly Command[] = [
   initCertificates,

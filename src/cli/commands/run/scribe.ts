@@ -14,6 +14,7 @@ import type { ScribeNodeOptions } from '../../../node/scribe/options.ts';
 import { startAdminServer } from '../../../ops/admin/admin-server.ts';
 import { adminOfScribe } from '../../../ops/admin/nodes.ts';
 import { type ClusterFile, formatNonVoter, readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
+import type { WriteOptions } from '../../../storage/journal-types.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { announce, orStop, serve } from '../../lifetime.ts';
@@ -22,6 +23,7 @@ import { lease } from '../../options/lease-option.ts';
 import {
   address,
   badOption,
+  choice,
   directoryPath,
   filePath,
   identifier,
@@ -32,8 +34,42 @@ import { peerOptions, peersIn } from '../../options/peer-options.ts';
 import { securityOf, securityOptions } from '../../options/security-options.ts';
 import { allowBuffered, json, logLevel, reservedDescriptors, transport } from '../../options/shared.ts';
 import { electionTimeoutMillis } from '../../options/timing-options.ts';
-import { writeOptions, writing } from '../../options/write-options.ts';
 import { zone } from '../../options/zone-options.ts';
+
+// Options for how a scribe writes its journal to disk. The `probe-disk` command helps to choose these options.
+
+const writeOptions = {
+  writeMode: choice({
+    description: 'How blocks are made durable; auto: the first that works there.',
+    defaultValue: 'auto',
+    choices: ['auto', 'io_uring', 'dsync', 'fdatasync'],
+  }),
+  blocksInFlight: integer({
+    description: 'Group commits on their way to the disk at a time, with io_uring.',
+    defaultValue: 4,
+    minimum: 1,
+    maximum: 64,
+  }),
+  maxBlockBytes: integer({
+    description: 'Largest group commit, one longer batch excepted.',
+    defaultValue: 1 << 20,
+    minimum: 64 << 10,
+    maximum: 4 << 20,
+    unit: 'bytes',
+  }),
+  lingerMicros: integer({
+    description: 'How long a group commit that is not full waits for company.',
+    defaultValue: 0,
+    minimum: 0,
+    maximum: 1_000_000,
+    unit: 'microseconds',
+  }),
+};
+
+function writing(settings: Required<Omit<WriteOptions, 'lingerBytes' | 'windowBytes'>>): WriteOptions {
+  const { writeMode, blocksInFlight, maxBlockBytes, lingerMicros } = settings;
+  return { writeMode, blocksInFlight, maxBlockBytes, lingerMicros };
+}
 
 const options = {
   dir: directoryPath({

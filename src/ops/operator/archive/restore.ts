@@ -3,22 +3,26 @@
  * wherever it named members. Then the indexes leap.
  */
 
+import { stat } from 'node:fs/promises';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { formatBytes } from '../../../base/format.ts';
 import {
   type ArchiveSetting,
   type Batch,
   type EntryId,
+  type Index,
   lastIndex,
   type MachineCode,
   ORIGIN,
 } from '../../../core/types.ts';
 import { withSignature } from '../../../node/machine/programs/stored-bundle.ts';
+import { freeBytes } from '../../../storage/free-space.ts';
 import { encodeConfigurationBatch, encodeSkipBatch } from '../../../wire/batch/batch.ts';
 import { checkPiece, deadBy, piecesOf } from '../../../wire/packs/pack.ts';
 import type { Archive } from '../../archive/archive.ts';
 import type { SnapshotName } from '../../archive/format/names.ts';
 import type { Until } from '../../archive/plan/restore.ts';
-import { endOf, type Listing, type Point } from '../../archive/plan/spans.ts';
+import { coverAfter, endOf, type Listing, type Point } from '../../archive/plan/spans.ts';
 import {
   type ClusterFile,
   type FormatOptions,
@@ -28,9 +32,7 @@ import {
 } from '../files/cluster-file.ts';
 import { indexLeap, leapBatches } from '../offline/index-leap.ts';
 import { type Home, NewScribes } from '../offline/new-scribes.ts';
-import { lateSkips } from './late-skips.ts';
-import { goCold } from './pack-homes.ts';
-import { checkedBundle, hasBundle, isFault, orFault } from './reading.ts';
+import { checkedBundle, hasBundle, isFault, orFault, readAhead } from './reading.ts';
 import { Route } from './route.ts';
 
 export interface RestoreOptions {
@@ -102,6 +104,60 @@ interface Parts {
   readonly homes: readonly Home[];
   readonly scribes: NewScribes;
   readonly options: RestoreOptions;
+}
+
+/**
+ * Finds the orders to skip an entry that stand after the end of a restored log. Without them it would end the state
+ * machines again. The entries up to `index` that later ones skip. Nobody gets past such an entry before the order, so
+ * the search ends at the next snapshot. An order that cannot be read does no harm: the new cluster stops before the
+ * entry, and asks for `skip`.
+ */
+async function lateSkips(
+  archive: Archive,
+  { segments, snapshots }: Listing,
+  index: Index,
+  progress: (share: number) => void,
+  signal?: AbortSignal,
+): Promise<Index[]> {
+  const end = snapshots.find((name) => name.index >= index)?.index ?? Number.POSITIVE_INFINITY;
+  // The segment after a snapshot is read too: an entry is skipped from its order on, which may follow the snapshot.
+  const names = coverAfter(segments, index).filter(({ firstIndex }) => firstIndex <= end + 1);
+  const skipped = new Set<Index>();
+  let done = 0;
+  for await (const [, segment] of readAhead(names, (name) => orFault(archive.getSegment(name, signal)))) {
+    progress(++done / names.length);
+    if (isScriptoriumError(segment)) continue;
+    for (const batch of segment.batches)
+      if (batch.skipped !== undefined && batch.skipped <= index && batch.firstIndex > index) skipped.add(batch.skipped);
+  }
+  return [...skipped];
+}
+
+/** More would be evicted as soon as the cluster runs. */
+const WARM_SHARE = 0.5;
+
+/**
+ * Decides where a restore puts the packs of named logs, which may be more than the new disks hold. True if the packs go
+ * to the new cluster's archive in place of its scribes. Rejects with NO_SPACE if they fit nowhere.
+ */
+async function goCold(packBytes: number, homes: readonly Home[], hasArchive: boolean): Promise<boolean> {
+  if (packBytes === 0) return false;
+  const spaceBytes = await spaceOfEach(homes);
+  if (hasArchive) return packBytes > WARM_SHARE * spaceBytes;
+  if (packBytes <= spaceBytes) return false;
+  throw new ScriptoriumError(
+    'NO_SPACE',
+    `the named logs need ${formatBytes(packBytes)}, and a scribe has ${formatBytes(spaceBytes)}; make the cluster with --archive URL, and they go to its own archive`,
+  );
+}
+
+/** Directories on one file system share it. */
+async function spaceOfEach(homes: readonly Home[]): Promise<number> {
+  const disks = await Promise.all(
+    homes.map(async ({ directory }) => ({ device: (await stat(directory)).dev, free: await freeBytes(directory) })),
+  );
+  const sharing = (device: number): number => disks.filter((disk) => disk.device === device).length;
+  return Math.floor(Math.min(...disks.map(({ device, free }) => (free ?? Number.POSITIVE_INFINITY) / sharing(device))));
 }
 
 /** One attempt, from one start. */

@@ -1,8 +1,9 @@
 /** Keeps a cluster on the code that is on the disk: swaps it in whenever the module, or a file that it imports, is saved. */
-import { resolve } from 'node:path';
+
+import { type FSWatcher, watch } from 'node:fs';
+import { basename, dirname, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { pause } from '../../../base/clock.ts';
-import { PathWatcher } from '../../../base/path-watcher.ts';
 import { CodeLibrary } from '../../../node/machine/programs/library.ts';
 import { type Contacts, findLeader } from './members.ts';
 import { swapCode } from './swap.ts';
@@ -14,6 +15,52 @@ export interface ReloadListener {
   /** All workers run the saved code now. */
   taken(): void;
   failed(error: unknown): void;
+}
+
+/** An import of `./rules` or `./rules.js` may mean `rules.ts`. */
+const stemOf = (name: string): string => name.replace(/\.(?:[cm]?[jt]sx?|json)$/, '');
+
+/** A directory with one of these is missing, or is an ancestor that may only be passed through. */
+const UNWATCHABLE = ['ENOENT', 'ENOTDIR', 'EACCES'];
+
+/**
+ * Tells when a source file is written, replaced, made or removed. It watches directories, not files: many editors save by
+ * renaming a new file over the old one, and an imported file or its directory may not exist yet.
+ */
+class PathWatcher {
+  readonly #changed: () => void;
+  readonly #stems = new Map<string, Set<string>>();
+  readonly #watchers: FSWatcher[] = [];
+
+  constructor(changed: () => void) {
+    this.#changed = changed;
+  }
+
+  /** Watches an absolute path and each directory on the way to it. Throws if the system has no watches left. */
+  add(path: string): void {
+    const directory = dirname(path);
+    if (directory === path) return;
+    this.add(directory);
+    (this.#stems.get(directory) ?? this.#watch(directory)).add(stemOf(basename(path)));
+  }
+
+  close(): void {
+    for (const watcher of this.#watchers) watcher.close();
+  }
+
+  #watch(directory: string): Set<string> {
+    const stems = new Set<string>();
+    try {
+      const watcher = watch(directory, { persistent: false }, (_, name) => {
+        if (name === null || stems.has(stemOf(name))) this.#changed();
+      });
+      this.#watchers.push(watcher.on('error', this.#changed));
+    } catch (error) {
+      if (!UNWATCHABLE.includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
+    }
+    this.#stems.set(directory, stems);
+    return stems;
+  }
 }
 
 export class Reloader {

@@ -1,9 +1,12 @@
 /** Looks at the hosts of a running cluster right before a load: their disks alone, the round trips, and what both allow. */
+
+import { once } from 'node:events';
+import { connect } from 'node:net';
 import { hostname } from 'node:os';
 import { scribeKey } from '../../../core/messages.ts';
 import { commitValue, membersOf } from '../../../core/quorum.ts';
 import type { ScribeMember } from '../../../core/types.ts';
-import { splitAddress } from '../../../net/address.ts';
+import { isLoopback, splitAddress } from '../../../net/address.ts';
 import { probeDiskOf } from '../../../net/rpc/measurements.ts';
 import { scribeStatus, workerStatus } from '../../../net/rpc/status-queries.ts';
 import type { HostStatus } from '../../../net/status/process-status.ts';
@@ -12,7 +15,6 @@ import { type Contacts, findLeader, type Leader } from '../../../ops/operator/co
 import { OtherPrograms } from '../../load/other-programs.ts';
 import type { MeasuredSystem } from '../../load/subject.ts';
 import { aloneIn, type DiskAlone } from '../disk-alone.ts';
-import { measureRoundTrip } from './round-trip.ts';
 
 /** By the address of a host, the name by which the user knows it. */
 export type HostNames = Readonly<Record<string, string>>;
@@ -166,6 +168,45 @@ function watchLoad(leader: Leader, contacts: Contacts, figures: ClusterFigures):
 export interface SurveyOptions {
   readonly names: HostNames;
   progress(text: string): void;
+}
+
+interface RoundTrip {
+  /** The shortest of several; 0 if the server runs on this host. */
+  readonly micros: number;
+  readonly isHere: boolean;
+}
+
+const HANDSHAKES = 9;
+const TIMEOUT_MILLIS = 2000;
+
+async function handshake(host: string, port: number): Promise<{ micros: number; from: string; to: string }> {
+  const socket = connect({ host, port });
+  const start = performance.now();
+  try {
+    await once(socket, 'connect', { signal: AbortSignal.timeout(TIMEOUT_MILLIS) });
+    const micros = Math.round((performance.now() - start) * 1000);
+    return { micros, from: socket.localAddress ?? '', to: socket.remoteAddress ?? host };
+  } finally {
+    socket.destroy();
+  }
+}
+
+/**
+ * Measures the round trip to a server by the handshakes of TCP connections. The other kernel answers them, so the time
+ * does not depend on how busy the server is. A proxy that accepts connections itself hides the way behind it. Null if
+ * the server cannot be reached.
+ */
+async function measureRoundTrip(address: string): Promise<RoundTrip | null> {
+  const { host, port } = splitAddress(address);
+  try {
+    const { from, to } = await handshake(host, port); // only this one looks up the name
+    if (from === to || isLoopback(to)) return { micros: 0, isHere: true };
+    let micros = Number.POSITIVE_INFINITY;
+    for (let count = 0; count < HANDSHAKES; count += 1) micros = Math.min(micros, (await handshake(to, port)).micros);
+    return { micros, isHere: false };
+  } catch {
+    return null;
+  }
 }
 
 /** Returns a function that makes a survey, and rejects like `findLeader`. */

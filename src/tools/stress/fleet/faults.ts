@@ -1,15 +1,16 @@
 /** The faults of a fleet. They have the names of those of an own cluster, and each needs something of every host. */
+
+import { isIPv6 } from 'node:net';
+import { setTimeout as pause } from 'node:timers/promises';
 import { allEnded } from '../../../base/all-ended.ts';
+import { splitAddress } from '../../../net/address.ts';
 import { type Contacts, findLeader } from '../../../ops/operator/control/members.ts';
 import type { Fleet, Server } from '../../fleet/fleet.ts';
 import type { Host } from '../../fleet/host.ts';
 import { quote, sh } from '../../fleet/shell.ts';
 import { type FaultName, hold } from '../faults.ts';
 import type { Random } from '../random.ts';
-import { type Harm, runOn, UNLESS_REMOVED, whileHarmed } from './arming.ts';
-import { fill, freeze, stall } from './disks.ts';
-import { cut, DELAYED, droppedPackets, type Flow, flowsOf, slowDown } from './network.ts';
-import { bootOf, reboot } from './reboot.ts';
+import { detached, type Harm, runOn, UNLESS_REMOVED, WITH_SYSTEM_TOOLS, whileHarmed } from './arming.ts';
 import { DEFAULT_QDISCS, type Need, OTHER_MACHINE, OWN_DISK, obstacleOf, ROOT, type Survey, tool } from './survey.ts';
 
 interface Scene {
@@ -81,6 +82,96 @@ function killed(scene: Scene, servers: readonly Server[]): Harm[] {
   });
 }
 
+// Harms the links between hosts. Each rule names the address and port of a server and the address of another host, so
+// neither ssh nor clients elsewhere are hit. The rules have a table and a qdisc of their own, which the undo removes
+// whole.
+
+/** Each fleet has its own, so that two on one host do not end each other's cuts. */
+const tableOf = ({ root }: Host): string => `inet scriptorium_stress_${root.slice(root.lastIndexOf('-') + 1)}`;
+const QDISC = '5c71:';
+
+/** The packets of one direction of the connections to a server's port. */
+interface Flow {
+  readonly from: string;
+  readonly to: string;
+  /** Whether the server's port is the source or the destination. */
+  readonly end: 'sport' | 'dport';
+  readonly port: number;
+}
+
+/** What `caller` sends to a server, and what it gets back, in the IP addresses that the surveyed host knows. */
+function flowsOf({ resolved }: Survey, caller: Host, server: Server, all: readonly Server[]) {
+  const addressesOf = ({ address }: Server): readonly string[] => resolved.get(splitAddress(address).host) ?? [];
+  const { port } = splitAddress(server.address);
+  const callers = new Set(all.filter(({ host }) => host === caller).flatMap(addressesOf));
+  const requests = [...callers].flatMap((from) =>
+    addressesOf(server)
+      .filter((to) => isIPv6(to) === isIPv6(from))
+      .map((to): Flow => ({ from, to, end: 'dport', port })),
+  );
+  return { requests, replies: requests.map(({ from, to }): Flow => ({ from: to, to: from, end: 'sport', port })) };
+}
+
+const familyOf = ({ from }: Flow): string => (isIPv6(from) ? 'ip6' : 'ip');
+
+/** Drops the flows as they enter or leave this host. No connection is seen to close. */
+function cut({ host, sudo }: Survey, flows: readonly Flow[]): Harm {
+  const rules = flows.map((flow) => {
+    const family = familyOf(flow);
+    return `${family} saddr ${flow.from} ${family} daddr ${flow.to} tcp ${flow.end} ${flow.port} counter drop`;
+  });
+  const chains = ['input', 'output'].map(
+    (hook) => `chain ${hook} {\ntype filter hook ${hook} priority -10\n${rules.join('\n')}\n}`,
+  );
+  return {
+    host,
+    apply: `echo ${quote(`table ${tableOf(host)} {\n${chains.join('\n')}\n}`)} | ${sudo}nft -f -`,
+    undo: `printf '%s table ${tableOf(host)}\\n' add delete | ${sudo}nft -f -`,
+  };
+}
+
+/** Sh text that prints how many packets `cut` has dropped. Rules for addresses that the hosts do not use drop none. */
+const droppedPackets = ({ host, sudo }: Survey): string =>
+  `${sudo}nft list table ${tableOf(host)} | awk '{ for (i = 1; i < NF; i++) if ($i == "packets") n += $(i + 1) } END { print n + 0 }'`;
+
+/** What `slowDown` prints if the kernel has netem, without which links are only narrow. */
+const DELAYED = 'delayed';
+
+/**
+ * Queues the flows as they leave this host; all else bypasses the queue. `tc qdisc add` fails if the device has a root qdisc
+ * other than the kernel's default, and deleting ours brings the default back.
+ */
+function slowDown(
+  { host, sudo, devices }: Survey,
+  flows: readonly Flow[],
+  { kibibytes, delayMillis }: { readonly kibibytes: number; readonly delayMillis: number },
+): Harm {
+  const filter = (flow: Flow): string => {
+    const match = `match ${familyOf(flow)}`;
+    return (
+      `filter add dev $device parent ${QDISC} ${isIPv6(flow.from) ? 'protocol ipv6 prio 2' : 'protocol ip prio 1'} u32 ` +
+      `${match} protocol 6 0xff ${match} dst ${flow.to} ${match} ${flow.end} ${flow.port} 0xffff flowid ${QDISC}1`
+    );
+  };
+  const forEachDevice = (commands: readonly string[]): string =>
+    `for device in ${[...devices.keys()].map(quote).join(' ')}; do\n${commands.join('\n')}\ndone`;
+  const changes = [
+    `qdisc add dev $device root handle ${QDISC} htb`,
+    `class add dev $device parent ${QDISC} classid ${QDISC}1 htb rate ${8 * 1024 * kibibytes}bit quantum 1514`,
+    ...flows.map(filter),
+  ];
+  return {
+    host,
+    apply: forEachDevice([
+      `echo "${changes.join('\n')}" | ${sudo}tc -batch -`,
+      `if ${sudo}tc qdisc add dev $device parent ${QDISC}1 netem delay ${delayMillis}ms 2>/dev/null; then echo ${DELAYED}; fi`,
+    ]),
+    undo: forEachDevice([
+      `if tc qdisc show dev $device | grep -q 'htb ${QDISC} root'; then ${sudo}tc qdisc del dev $device root; fi`,
+    ]),
+  };
+}
+
 /** Both directions of all connections between the surveyed host and `others`. */
 function flowsBetween({ fleet: { servers } }: Scene, surveyed: Survey, others: readonly Survey[]) {
   const calls = (caller: Host, callee: Host) =>
@@ -120,6 +211,97 @@ until said=$(${replace} 2>&1); do
   sleep 1
 done`,
   };
+}
+
+// Harms the file system that holds the fleet's folder. The callers have seen to it that the host itself does not need
+// it.
+
+/** The stalls end by themselves after so many, even if nobody undoes them. */
+const MAX_STALLS = 200;
+
+/** No write ends until the undo. */
+const freeze = ({ host, sudo, mountPoint }: Survey): Harm => ({
+  host,
+  apply: `${sudo}fsfreeze -f ${quote(mountPoint)}`,
+  undo: `${sudo}fsfreeze -u ${quote(mountPoint)} 2>/dev/null || true`,
+});
+
+/** Writes stall for `millis` again and again. Each stall holds the lock of the undo script, so none begins after the undo. */
+function stall(surveyed: Survey, millis: number): Harm {
+  const { host, apply, undo } = freeze(surveyed);
+  const mountPoint = quote(surveyed.mountPoint);
+  const stalls = `trap '' TERM HUP
+exec 8<"$0"
+left=${MAX_STALLS}
+while flock 8 && [ -e "$0" ] && [ $left -gt 0 ] && fsfreeze -f ${mountPoint}; do
+  sleep ${millis / 1000}; fsfreeze -u ${mountPoint}; flock -u 8; sleep 0.005; left=$((left - 1))
+done`;
+  // The first stall is not detached, so that its failure is seen.
+  return { host, apply: `${apply}\n${undo}\n${detached(stalls, surveyed.sudo ?? '')}`, undo };
+}
+
+/** Takes all space that the servers' user may have, without writing any data. */
+function fill({ host }: Survey): Harm {
+  const ballast = quote(`${host.root}/ballast`);
+  return {
+    host,
+    apply: `mkdir ${ballast}
+bytes=$(($(stat -f -c '%f * %S' ${ballast})))
+piece=0
+while [ $bytes -ge 4096 ]; do
+  piece=$((piece + 1))
+  fallocate -l $bytes ${ballast}/$piece 2>/dev/null || bytes=$((bytes / 2))
+done
+[ "$(stat -f -c %a ${ballast})" -lt 256 ] || { echo 'fallocate has not filled the disk' >&2; exit 1; }`,
+    undo: `rm -rf ${ballast}`,
+  };
+}
+
+// Forces hosts to reboot without writing back their caches, and waits until they are there again.
+
+/** A host that goes down does not close its connections, so a question may never be answered. */
+const ANSWER_MILLIS = 10_000;
+const BETWEEN_MILLIS = 500;
+const BOOT_MINUTES = 10;
+
+/** Differs after each boot. A container keeps the boot id of its kernel, but its first process has another start time. */
+const BOOT = "cat /proc/sys/kernel/random/boot_id; sed 's/.*) //' /proc/1/stat 2>/dev/null | cut -d' ' -f20";
+
+const bootOf = (host: Host): Promise<string> => runOn(host, 'read the boot id', BOOT);
+
+/** Resolves to nothing if the host does not answer. */
+const ask = async (host: Host, script: string): Promise<string> =>
+  (await host.run(script, { timeoutMillis: ANSWER_MILLIS })).stdout;
+
+/** Not /proc/sysrq-trigger: in a container, that would reboot the machine around it. */
+async function force({ host, sudo }: Survey): Promise<void> {
+  const script = `said=$(${sudo}reboot -n -f 2>&1) || [ $? -gt 128 ] || echo "refused: $said"`;
+  const said = await ask(host, `${WITH_SYSTEM_TOOLS}\n${script}`);
+  if (said.startsWith('refused')) throw new Error(`${host.name}: the reboot was ${said.trim()}`);
+}
+
+async function awaitBoot(host: Host, before: string): Promise<void> {
+  const end = performance.now() + BOOT_MINUTES * 60_000;
+  let hasBooted = false;
+  while (performance.now() < end) {
+    const said = await ask(
+      host,
+      `boot=$(${BOOT}); [ -d ${quote(host.root)} ] && echo "$boot
+mounted" || echo "$boot"`,
+    );
+    hasBooted = said !== '' && !said.startsWith(before);
+    if (hasBooted && said.endsWith('mounted\n')) return;
+    await pause(BETWEEN_MILLIS);
+  }
+  const what = hasBooted
+    ? `has no ${host.root} after its reboot: mount its disk`
+    : 'is not back from its reboot: start it';
+  throw new Error(`${host.name} ${what}, and run \`scriptorium fleet up\` again (waited ${BOOT_MINUTES} minutes)`);
+}
+
+/** `boots` has what `bootOf` has said of each host. */
+async function reboot(surveys: readonly Survey[], boots: readonly string[]): Promise<void> {
+  await allEnded(surveys.map((one, position) => force(one).then(() => awaitBoot(one.host, boots[position]!))));
 }
 
 /**

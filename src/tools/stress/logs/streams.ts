@@ -7,8 +7,8 @@ import { DurableStream, IdempotentProducer, type LiveMode, stream } from '@durab
 import { NamedLogs } from '../../../apps/logs/client/named-logs.ts';
 import { Client } from '../../../node/client/client.ts';
 import { WrongAnswer } from '../answers.ts';
+import type { Random } from '../random.ts';
 import type { Figures, Workload, WorkloadContext } from '../workload.ts';
-import { balancedFetch } from './balancer.ts';
 import { Clients } from './clients.ts';
 import type { Message } from './messages.ts';
 import { type Bookmark, START, StreamJudge } from './stream-judge.ts';
@@ -42,6 +42,47 @@ interface Stream {
 
 export async function openStreams(context: WorkloadContext): Promise<Workload> {
   return new StreamsWorkload(context, await Client.connect({ workers: context.target.workers }));
+}
+
+const ANSWER_MILLIS = 2_000;
+const BETWEEN_ATTEMPTS_MILLIS = 20;
+const LOST_ANSWERS = 0.02;
+
+/**
+ * A `fetch` that does what a load balancer does: it repeats a request at another worker if one gives no answer. The
+ * stock producer needs that, since it gives up for good after one failure. Some requests are repeated although they
+ * were answered. `workers`: addresses. `onRepeat` is told why, and when the attempt began.
+ */
+function balancedFetch(
+  workers: readonly string[],
+  random: Random,
+  onRepeat: (why: string, startMillis: number) => void,
+): typeof fetch {
+  let worker = random.pick(workers);
+  return async (input, request = {}) => {
+    for (const url = new URL(String(input)); ; worker = random.pick(workers)) {
+      request.signal?.throwIfAborted();
+      url.host = worker;
+      const startMillis = performance.now();
+      const answer = await attempt(url, request);
+      if (typeof answer !== 'string' && !random.chance(LOST_ANSWERS)) return answer;
+      onRepeat(typeof answer === 'string' ? answer : 'answer dropped on purpose', startMillis);
+      await pause(BETWEEN_ATTEMPTS_MILLIS);
+    }
+  };
+}
+
+/** Resolves with the whole answer, or with why there is none. */
+async function attempt(url: URL, request: RequestInit): Promise<Response | string> {
+  try {
+    const response = await fetch(url, { ...request, signal: AbortSignal.timeout(ANSWER_MILLIS) });
+    const body = await response.arrayBuffer();
+    return response.status >= 500
+      ? `HTTP ${response.status}`
+      : new Response(body.byteLength > 0 ? body : null, response);
+  } catch {
+    return 'no HTTP answer';
+  }
 }
 
 class StreamsWorkload implements Workload {

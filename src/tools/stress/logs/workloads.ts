@@ -1,9 +1,13 @@
 /** The workloads of named logs, by name. */
+
+import { setTimeout as pause } from 'node:timers/promises';
+import { decodeCatalog, encodeCatalogQuery } from '../../../apps/logs/format/catalog.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
+import { Client } from '../../../node/client/client.ts';
 import { openTyped } from '../typed/workload.ts';
-import type { OpenWorkload } from '../workload.ts';
+import type { OpenWorkload, Workload, WorkloadContext } from '../workload.ts';
+import { Clients } from './clients.ts';
 import { openGroups } from './groups.ts';
-import { watchPacking } from './packing.ts';
 
 export const LOG_WORKLOADS = ['streams', 'groups', 'typed'] as const;
 
@@ -19,6 +23,43 @@ async function loadStreams(): Promise<OpenWorkload> {
       cause,
     });
   }
+}
+
+const REST_MILLIS = 250;
+
+/** Watches which packs the named logs have. A run in which records stay in memory would prove little, so it waits for packs. */
+async function watchPacking({ target }: WorkloadContext): Promise<Workload> {
+  const client = await Client.connect({ workers: target.workers });
+  const clients = new Clients(() => {});
+  const seen = { packs: 0, bytes: 0, live: 0, newest: 0 };
+  const poll = async (): Promise<void> => {
+    await pause(REST_MILLIS);
+    const ending = await clients.call('read', () => client.read(encodeCatalogQuery()));
+    if (ending.kind !== 'answered') return;
+    const { packs } = decodeCatalog(ending.value);
+    for (const { id, bytes } of packs.filter(({ id }) => id > seen.newest))
+      Object.assign(seen, { packs: seen.packs + 1, bytes: seen.bytes + bytes, newest: id });
+    seen.live = packs.length;
+  };
+  const check = async (): Promise<void> => clients.check();
+  return {
+    start: () => clients.repeat(poll),
+    served() {
+      const before = seen.packs;
+      return clients.until('a new pack', () => seen.packs > before);
+    },
+    closePhase: check,
+    finish: check,
+    readAgain: check,
+    figures: () => ({
+      'packs written, at least': seen.packs,
+      'bytes in them': seen.bytes,
+      'packs given up': seen.packs - seen.live,
+    }),
+    async close() {
+      await Promise.all([clients.stop(), client.close()]);
+    },
+  };
 }
 
 /** Rejects with BAD_OPTION if one needs a package that is not installed. */

@@ -1,9 +1,9 @@
 /** When a scribe drops log and snapshots, and what readers hold. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { headroomOf, isShortOfSpace, wantsSnapshot } from '../../../../src/node/scribe/retention/headroom.ts';
+import { LogSizes } from '../../../../src/node/scribe/log-store.ts';
 import { Holds } from '../../../../src/node/scribe/retention/holds.ts';
-import { LogSizes } from '../../../../src/node/scribe/retention/log-sizes.ts';
+import { headroomOf, isShortOfSpace, wantsSnapshot } from '../../../../src/node/scribe/retention/log-start.ts';
 import {
   type KeptSnapshot,
   needless,
