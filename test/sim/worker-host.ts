@@ -12,9 +12,11 @@ import type { Message, PeerKey } from '../../src/core/messages.ts';
 import type { Batch, LoggedConfiguration } from '../../src/core/types.ts';
 import type { WorkerCore } from '../../src/core/worker/core.ts';
 import { CrashHistory } from '../../src/node/machine/crash-history.ts';
+import type { Orders } from '../../src/node/worker/apply/orders.ts';
 import { PoisonEntries } from '../../src/node/worker/apply/poison-entries.ts';
 import type { WorkerDriver } from '../../src/node/worker/driver.ts';
 import { WorkerMetrics } from '../../src/node/worker/health/metrics.ts';
+import { Members } from '../../src/node/worker/members.ts';
 import type { Settlement } from '../../src/node/worker/proposals/proposals.ts';
 import { batchBody } from '../../src/wire/batch/batch.ts';
 import { type EntryWriter, iterateEntries } from '../../src/wire/batch/entries.ts';
@@ -77,6 +79,7 @@ export class WorkerHost extends Host {
   /** How the transfers it was asked for ended. */
   readonly transfers: TransferAnswer[] = [];
   readonly #driver: WorkerDriver;
+  readonly #orders: Orders;
   readonly #checks: WorkerChecks;
   readonly #elections: ElectionChecks;
   readonly #halts: HaltChecks;
@@ -115,22 +118,16 @@ export class WorkerHost extends Host {
           identity,
           configuration: contact,
           snapshot,
-          contacts: () => [],
-          routes: { whereIs: () => null, leadsTo: () => null },
           timing: world.plan.worker,
           proposals: PROPOSAL_LIMITS,
           host: this.thread,
           poison: this.#poison,
-          restart: () => this.#ended(new ScriptoriumError('STATE_MACHINE_FAILED', 'an entry is skipped'), 0),
           metrics: new WorkerMetrics(clock),
           clock,
           random: () => this.random.next(),
           loggedClock: new LoggedClock(clock, silentLogger),
           log: silentLogger,
           send: (to, message) => this.#say(to, message),
-          want: () => {
-            this.mayMiss = true;
-          },
           failed: (error) => {
             if (error instanceof Violation) throw error;
             if (!isScriptoriumError(error)) throw new Violation('driver-gave-up', `${this.site}: ${error}`);
@@ -139,6 +136,22 @@ export class WorkerHost extends Host {
           outdated: (index) => this.#ended(new ScriptoriumError('RANGE_GONE', `the log up to ${index}`), index),
         }),
     );
+    new Members(this.#driver, {
+      clock,
+      log: silentLogger,
+      contacts: () => [],
+      routes: { whereIs: () => null, leadsTo: () => null },
+      want: () => {
+        this.mayMiss = true;
+      },
+    });
+    this.#orders = new world.cores.Orders(this.#driver, {
+      clock,
+      log: silentLogger,
+      poison: this.#poison,
+      timing: world.plan.worker,
+      restart: () => this.#ended(new ScriptoriumError('STATE_MACHINE_FAILED', 'an entry is skipped'), 0),
+    });
     this.#elections = new ElectionChecks(world, workerId, this.core, contact);
     this.#halts = new HaltChecks(world, workerId, this.core);
     this.#checks = new WorkerChecks(world, workerId, incarnation, this.core, this.#elections, snapshot?.node ?? null);
@@ -275,7 +288,7 @@ export class WorkerHost extends Host {
   swap(version: number): void {
     this.whenRunning(() => {
       this.world.trace(() => `${this.site} is asked for version ${version}`);
-      this.#driver.swap({ from: this.thread.code, to: codeOf(version) }).catch(() => {});
+      this.#orders.swap({ from: this.thread.code, to: codeOf(version) }).catch(() => {});
       this.settle();
     });
   }
@@ -284,7 +297,7 @@ export class WorkerHost extends Host {
   skip(index: number): void {
     this.whenRunning(() => {
       this.world.trace(() => `${this.site} is asked to have ${index} skipped`);
-      this.#driver.skip(index).catch(() => {});
+      this.#orders.skip(index).catch(() => {});
       this.settle();
     });
   }

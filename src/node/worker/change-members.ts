@@ -12,11 +12,13 @@ import { awaitPassedOn, catalogOnScribes } from '../../net/rpc/pack-lists.ts';
 import type { Access } from '../../net/security.ts';
 import { NO_CATALOG, type PackCatalog } from '../../wire/packs/pack.ts';
 import type { WorkerDriver } from './driver.ts';
+import type { Members } from './members.ts';
 import { checkAllSpeak, checkNewEnough, protocolNewlyNeeded } from './proposals/protocol-precheck.ts';
 
-/** Rejects like `WorkerDriver.changeMembers`. A scribe that replaces another sees to the packs itself, before it votes. */
+/** Rejects with CHANGE_REFUSED or NOT_LEADER. A scribe that replaces another sees to the packs itself, before it votes. */
 export async function changeMembers(
   driver: WorkerDriver,
+  members: Members,
   access: Access,
   links: Pick<Links, 'status'>,
   change: MembershipChange,
@@ -36,12 +38,12 @@ export async function changeMembers(
   if (change.kind === 'archive' && driver.core.role === 'leader') {
     const current = () => driver.core.configuration.configuration;
     const catalog = strands(current(), change.archive)
-      ? await catalogOnScribes(access, driver.voterAddresses)
+      ? await catalogOnScribes(access, members.voterAddresses)
       : NO_CATALOG;
     // More may have been evicted meanwhile, so nothing is awaited between this check and the change.
     if (strands(current(), change.archive)) refuseIfCold(current(), catalog);
   }
-  await driver.changeMembers(change);
+  await members.change(change);
 }
 
 const strands = (configuration: Configuration, archive: ArchiveSetting | null): boolean =>

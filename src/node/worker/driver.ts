@@ -1,48 +1,73 @@
 /**
  * Runs the protocol machine of one worker, which contains the Raft logic and does no I/O. Feeds it one event at a time,
- * and performs the actions that it requests. When the state machine's thread dies, the worker starts a new driver.
+ * and performs the actions that it requests. It takes commands and queries from their arrival to their answer; all else
+ * watches it as a `DriverObserver`. When the state machine's thread dies, the worker starts a new driver.
  */
 
 import type { Clock } from '../../base/clock.ts';
 import { type ErrorCode, ScriptoriumError } from '../../base/errors.ts';
 import { EventQueue } from '../../base/event-queue.ts';
+import type { Logger } from '../../base/log.ts';
+import type { LoggedClock } from '../../base/logged-clock.ts';
 import { WakeTimer } from '../../base/wake-timer.ts';
-import type { WorkerEffects, WorkerEvent } from '../../core/effects.ts';
-import type { MembershipChange } from '../../core/membership.ts';
-import { scribeKey } from '../../core/messages.ts';
-import { membersOf, votersOf } from '../../core/quorum.ts';
-import {
-  type Batch,
-  type Index,
-  lastIndex,
-  type ScribeMember,
-  type StorageUuid,
-  type Swap,
-  type WorkerIdentity,
-} from '../../core/types.ts';
+import type { Alarm, WorkerEffects, WorkerEvent, WorkerOptions } from '../../core/effects.ts';
+import type { Message, PeerKey } from '../../core/messages.ts';
+import type { Batch, Index, LoggedConfiguration, SnapshotBase, WorkerIdentity } from '../../core/types.ts';
 import { WorkerCore } from '../../core/worker/core.ts';
-import { encodeConfigurationBatch, encodeNoopBatch, encodeSkipBatch, encodeSwapBatch } from '../../wire/batch/batch.ts';
-import { Applier, type LiveState, type Reader } from './apply/applier.ts';
+import { encodeConfigurationBatch, encodeNoopBatch } from '../../wire/batch/batch.ts';
+import { Applier, type ApplyTarget, type LiveState, type Reader } from './apply/applier.ts';
 import { CommitTally } from './apply/commit-tally.ts';
+import type { PoisonEntries } from './apply/poison-entries.ts';
 import { WaitingReads } from './apply/waiting-reads.ts';
-import type { WorkerDriverOptions } from './driver-options.ts';
-import { ALARMS } from './health/alarms.ts';
-import { type ClusterView, clusterViewOf, stillUnknown, unsettled, whyNobodyServes } from './health/cluster-view.ts';
-import { whyNotNow } from './proposals/change-precheck.ts';
-import { PendingAdminCommands } from './proposals/pending-admin-commands.ts';
-import { PendingChanges } from './proposals/pending-changes.ts';
-import { type Proposal, Proposals } from './proposals/proposals.ts';
+import { type ClusterView, clusterViewOf, stillUnknown, whyNobodyServes } from './health/cluster-view.ts';
+import type { WorkerMetrics } from './health/metrics.ts';
+import type { BatchMemory } from './proposals/batch-memory.ts';
+import { type Proposal, type ProposalLimits, Proposals } from './proposals/proposals.ts';
 import { WriteThrottle } from './proposals/write-throttle.ts';
-import { ScribeAddresses } from './scribe-addresses.ts';
 
-/** Time for the answer to an order to skip an entry to leave, before the links are closed for a restart. */
-const ANSWER_MILLIS = 100;
+/** What a worker's driver is given: by the worker in production, and by the simulator in tests. */
+interface WorkerDriverOptions {
+  readonly identity: WorkerIdentity;
+  readonly configuration: LoggedConfiguration;
+  /** The snapshot from which `host` was restored, or null. */
+  readonly snapshot: SnapshotBase | null;
+  readonly timing: WorkerOptions;
+  readonly proposals: ProposalLimits;
+  /** Reuses the memory of batches. Only for a `host` that keeps no view of a batch once it has applied it. */
+  readonly memory?: BatchMemory | undefined;
+  readonly host: ApplyTarget;
+  /** Kept when the state machine restarts. */
+  readonly poison: PoisonEntries;
+  readonly metrics: WorkerMetrics;
+  readonly clock: Clock;
+  /** Returns a random number in [0, 1). */
+  random(): number;
+  /** Gives log entries their timestamps. Kept when the state machine restarts, so that timestamps never go back. */
+  readonly loggedClock: LoggedClock;
+  readonly log: Logger;
+  /** Queue a message for a peer. Returns false if there is no link. A `linkDown` event also reports a lost link. */
+  send(to: PeerKey, message: Message): boolean;
+  /** Called when the state machine's thread has died and this driver has stopped. */
+  failed(error: unknown): void;
+  /** Called when this driver has stopped, because the scribes have dropped log entries that it needs. The worker must
+   *  start again from a snapshot that covers `index`. */
+  outdated(index: Index): void;
+  /** While this is true, proposals wait: the log does not say yet which code answers them. */
+  isHeld?(): boolean;
+  /** Called in the middle of a step in which the role or the leader has changed, and after entries are applied while held. */
+  changed?(): void;
+}
 
-/** A leader that has stopped before a poison entry asks another worker to lead every so many election timeouts. */
-const TIMEOUTS_BETWEEN_OFFERS = 2;
-
-/** Milliseconds that a moved scribe must stay at its new address before the leader updates the configuration. */
-const SETTLED_MILLIS = 1000;
+/** Follows a driver. It is called in the middle of a step, so the events that it gives the driver wait for their turn. */
+export interface DriverObserver {
+  /** These batches are committed, and the state machine gets them next. */
+  committed?(batches: readonly Batch[]): void;
+  applied?(batches: readonly Batch[]): void;
+  /** The effects of an event are performed. */
+  stepped(effects: WorkerEffects, event: WorkerEvent): void;
+  /** `gone` makes the error for a caller who still waits. */
+  stopped(gone: () => ScriptoriumError): void;
+}
 
 export class WorkerDriver {
   readonly #options: WorkerDriverOptions;
@@ -51,7 +76,7 @@ export class WorkerDriver {
   readonly applier: Applier;
   readonly #proposals: Proposals;
   readonly #timer: WakeTimer;
-  readonly #knownAddresses: ScribeAddresses;
+  readonly #observers: DriverObserver[] = [];
   readonly throttle: WriteThrottle;
   readonly #events = new EventQueue<WorkerEvent>((event) => {
     const now = this.#clock.now();
@@ -62,22 +87,17 @@ export class WorkerDriver {
     const { timestampMillis, role } = this.#core;
     if (timestampMillis > before && role !== 'leader') this.#options.loggedClock.heard(timestampMillis);
     this.#perform(effects, now);
-    // When the link to a scribe breaks, also dial the other addresses at which the scribe may be.
-    if ((event.kind === 'linkUp' || event.kind === 'linkDown') && event.from.startsWith('scribe:')) this.wantLinks();
+    for (const observer of this.#observers) observer.stepped(effects, event);
+    if (effects.outdatedBy !== null) this.#outdated(effects.outdatedBy);
   });
   readonly #reads: WaitingReads;
   readonly tally: CommitTally;
   /** The term of the last entry that this driver has applied. */
   appliedTerm = 0;
-  readonly #changes = new PendingChanges();
-  readonly #adminCommands = new PendingAdminCommands();
-  #cancelTry: (() => void) | null = null;
   #transferring: ((isOver: boolean) => void) | null = null;
   /** True if proposals were made in this turn of the event loop, so that more may follow before it ends. */
   #proposing = false;
-  #cancelPoll: (() => void) | null = null;
   #cancelWait: (() => void) | null = null;
-  #mustRestart = false;
   #stopped = false;
 
   constructor(options: WorkerDriverOptions) {
@@ -105,35 +125,25 @@ export class WorkerDriver {
     this.tally = new CommitTally(this.applier.applied);
     this.#proposals = new Proposals(options.proposals, options.metrics.proposals, options.memory);
     this.#reads = new WaitingReads(options.proposals.maxQueuedBytes, options.clock);
-    this.#knownAddresses = new ScribeAddresses(options.routes);
     this.throttle = new WriteThrottle(this.#clock, () => this.#flush());
     this.#timer = new WakeTimer(this.#clock, () => this.step({ kind: 'tick' }));
-    this.wantLinks();
     this.#timer.want(this.#core.wakeAt);
   }
 
-  get core(): Pick<
-    WorkerCore,
-    | 'role'
-    | 'awaitsLeader'
-    | 'term'
-    | 'leader'
-    | 'tookOver'
-    | 'configuration'
-    | 'tail'
-    | 'halted'
-    | 'missingEntry'
-    | 'commit'
-    | 'durableOn'
-    | 'isFenced'
-    | 'linked'
-  > {
+  get core(): Omit<WorkerCore, 'step'> {
     return this.#core;
   }
   /** The leader that this worker knows of, unless it is this worker. */
   get otherLeader(): WorkerCore['leader'] {
     const { leader } = this.#core;
     return leader?.identity.incarnation === this.#options.identity.incarnation ? null : leader;
+  }
+  get isStopped(): boolean {
+    return this.#stopped;
+  }
+  /** False if the driver has stopped, or the state machine cannot go on. */
+  get isServing(): boolean {
+    return !this.#stopped && this.applier.unavailableReason === null;
   }
   get holdsLease(): boolean {
     return this.#core.holdsLease(this.#clock.now());
@@ -146,7 +156,6 @@ export class WorkerDriver {
     const applier = this.applier;
     return {
       recentQueries: applier.recentQueries,
-      isOutdated: this.#mustRestart,
       whilePaused: (work) => applier.whilePaused(() => work(applier.base(this.#options.snapshot))),
     };
   }
@@ -158,9 +167,13 @@ export class WorkerDriver {
     return this.#proposals.uncommitted;
   }
 
+  observe(observer: DriverObserver): void {
+    this.#observers.push(observer);
+  }
+
   step(event: WorkerEvent): void {
     const isOffer = event.kind === 'message' && event.message.kind === 'takeOver';
-    if (isOffer && this.#options.poison.unavailableReason !== null) return; // others may be able to serve
+    if (isOffer && !this.isServing) return; // others may be able to serve
     if (this.#stopped || !this.#events.push(event)) return;
     this.#flush();
     if (!this.#stopped) this.#timer.want(this.#core.wakeAt);
@@ -168,12 +181,8 @@ export class WorkerDriver {
 
   /** The proposal gets exactly one result. During an election, it waits if its `timeoutMillis` allows that. */
   propose(proposal: Proposal): void {
-    if (this.#options.poison.unavailableReason !== null) {
-      this.#options.metrics.proposals.fail(proposal, this.notLeader());
-      return;
-    }
     const leads = this.#core.role === 'leader' && this.#core.missingEntry === null;
-    if (this.#stopped || !(leads || this.#mayWait(proposal))) {
+    if (!this.isServing || !(leads || this.#mayWait(proposal))) {
       this.#options.metrics.proposals.fail(proposal, this.notLeader());
       return;
     }
@@ -215,7 +224,7 @@ export class WorkerDriver {
 
   /** A linearizable read. Rejects with OVERLOADED when the waiting queries exceed `maxQueuedBytes`. */
   read(query: Uint8Array, timeoutMillis: number, reader: Reader): void {
-    if (this.#stopped || this.#options.poison.unavailableReason !== null) {
+    if (!this.isServing) {
       reader.reject(this.notLeader());
       return;
     }
@@ -223,69 +232,10 @@ export class WorkerDriver {
     if (request !== null) this.step({ kind: 'read', request });
   }
 
-  /** Change the set of scribes (P27). Resolves when complete. Rejects with CHANGE_REFUSED if it cannot complete now. */
-  changeMembers(change: MembershipChange): Promise<void> {
-    if (this.#stopped || this.#core.role !== 'leader') return Promise.reject(this.notLeader());
-    const isReached = (uuid: StorageUuid): boolean => this.#core.linked(scribeKey(uuid));
-    const reason = whyNotNow(this.#core.configuration.configuration, change, isReached);
-    if (reason !== null) return Promise.reject(new ScriptoriumError('CHANGE_REFUSED', reason));
-    return new Promise((resolve, reject) => {
-      this.step({ kind: 'change', request: this.#changes.add({ resolve, reject }), change });
-    });
-  }
-
-  /**
-   * Orders all workers to skip a log entry that ends their state machines (R33). Resolves when the order is committed.
-   * Rejects with CHANGE_REFUSED if this worker has not stopped before that entry, and with NOT_LEADER.
-   */
-  skip(index: Index): Promise<void> {
-    if (this.#stopped || !this.#core.canPropose) return Promise.reject(this.notLeader());
-    if (this.#options.poison.skipped.has(index)) return Promise.resolve(); // the answer to the first request was lost
-    const refusal = this.#options.poison.whyNotSkip(index);
-    if (refusal !== null) return Promise.reject(refusal);
-    const batch = encodeSkipBatch(this.#nextPlace(), index);
-    const ordered = this.#adminCommands.add('skip', batch.firstIndex);
-    this.step({ kind: 'propose', batch });
-    return ordered;
-  }
-
-  /** Orders all workers to replace the state machine. Resolves when this one has. Rejects with NOT_LEADER. */
-  swap(swap: Swap): Promise<void> {
-    const { unavailableReason } = this.#options.poison;
-    if (this.#stopped || unavailableReason !== null || !this.#core.canPropose) return Promise.reject(this.notLeader());
-    const batch = encodeSwapBatch(this.#nextPlace(), swap);
-    const ordered = this.#adminCommands.add('swap', batch.firstIndex);
-    this.step({ kind: 'propose', batch });
-    return ordered;
-  }
-
-  #nextPlace(): Pick<Batch, 'term' | 'firstIndex' | 'timestampMillis'> {
+  /** Where and when the next batch of this leader begins. */
+  nextPlace(): Pick<Batch, 'term' | 'firstIndex' | 'timestampMillis'> {
     const { term, tail, timestampMillis } = this.#core;
     return { term, firstIndex: tail.index + 1, timestampMillis: this.#options.loggedClock.stamp(timestampMillis) };
-  }
-
-  /** While this worker leads and has stopped before a poison entry, another one may be able to apply it. */
-  #letOthersTry(): void {
-    if (this.#stopped || this.#core.role !== 'leader' || this.#options.poison.unavailableReason === null) return;
-    this.#cancelTry?.();
-    const pause = TIMEOUTS_BETWEEN_OFFERS * this.#options.timing.electionTimeoutMinMillis;
-    this.#cancelTry = this.#clock.setTimer(pause, () => {
-      void this.transferLeadership();
-      this.#letOthersTry();
-    });
-  }
-
-  /** An order to skip an entry is committed. If the state machine has applied the entry, it must start again without it. */
-  #skip(index: Index): void {
-    const wasStuck = this.#options.poison.stuckAt === index;
-    const isNew = this.#options.poison.skip(index);
-    if (!isNew || !(wasStuck || this.applier.handed >= index)) return;
-    this.#mustRestart = true;
-    this.#clock.setTimer(ANSWER_MILLIS, () => {
-      if (this.#stopped) return;
-      this.stop();
-      this.#options.restart();
-    });
   }
 
   /** Transfer leadership, by default to the most up-to-date worker. Resolves within an election timeout: true on success. */
@@ -304,14 +254,11 @@ export class WorkerDriver {
     this.#timer.stop();
     this.throttle.stop();
     this.#cancelWait?.();
-    this.#cancelPoll?.();
     const gone = () => new ScriptoriumError(code, message);
     this.#proposals.abandon(gone);
     this.applier.stop(new ScriptoriumError('NO_LEADER', 'the worker stopped before it served the read'));
     this.#reads.refuseAll(() => this.notLeader());
-    this.#changes.fail(gone);
-    this.#adminCommands.fail(gone);
-    this.#cancelTry?.();
+    for (const observer of this.#observers) observer.stopped(gone);
     this.#transferred(false);
   }
 
@@ -320,9 +267,8 @@ export class WorkerDriver {
     for (const { to, message } of effects.sends) this.#options.send(to, message);
     if (effects.commits.length > 0) this.#committed(effects.commits, now);
     if (effects.readable.length + effects.refusedReads.length > 0) this.#answerReads(effects);
-    if (effects.changes.length + effects.transfers.length + effects.alarms.length > 0) this.#report(effects);
+    if (effects.transfers.length + effects.alarms.length > 0) this.#report(effects);
     if (effects.changed) this.#changed();
-    if (effects.outdatedBy !== null) this.#outdated(effects.outdatedBy);
   }
 
   #answerReads({ readable, refusedReads }: WorkerEffects): void {
@@ -333,9 +279,8 @@ export class WorkerDriver {
   }
 
   #report(effects: WorkerEffects): void {
-    for (const answer of effects.changes) this.#changes.answer(answer, () => this.notLeader());
     for (const { outcome, reason } of effects.transfers) {
-      const isRoutine = this.#options.poison.unavailableReason !== null; // it is offered again and again
+      const isRoutine = !this.isServing; // it is offered again and again
       this.#options.log[isRoutine ? 'debug' : 'info']({ outcome, reason }, 'leadership was to be handed over');
       this.#transferred(outcome === 'done');
     }
@@ -345,32 +290,25 @@ export class WorkerDriver {
   #committed(batches: readonly Batch[], now: number): void {
     for (const batch of batches) {
       this.tally.count(batch);
-      if (batch.skipped !== undefined) this.#skip(batch.skipped);
-      this.#adminCommands.done('skip', lastIndex(batch));
       const encodedAt = this.#proposals.committed(batch, now);
       if (encodedAt === null) continue;
       this.#options.metrics.committedEntries += batch.count;
       this.#options.metrics.stages.record('quorum', (now - encodedAt) * 1000);
     }
+    for (const observer of this.#observers) observer.committed?.(batches);
     this.applier.push(batches);
-    // Nothing after a poison entry is applied here. It need not be kept either: the state is rebuilt from the log.
-    const last = lastIndex(batches[batches.length - 1] as Batch);
-    const { stuckAt } = this.#options.poison;
-    if (stuckAt !== null && stuckAt <= last) this.step({ kind: 'applied', index: last });
   }
 
   #applied(batches: readonly Batch[], results: readonly (Uint8Array | null)[]): void {
     const now = this.#clock.now();
     for (let position = 0; position < batches.length; position++) {
       const batch = batches[position] as Batch;
-      if (batch.swap !== undefined && !this.#options.poison.skipped.has(batch.firstIndex))
-        this.#options.log.info(batch.swap.to, 'the log names the state machine');
       const committedAt = this.#proposals.applied(batch, results[position] ?? null);
       if (committedAt !== null) this.#options.metrics.stages.record('apply', (now - committedAt) * 1000);
     }
     this.#options.metrics.stages.record('reply', (this.#clock.now() - now) * 1000);
     this.appliedTerm = (batches[batches.length - 1] as Batch).term;
-    this.#adminCommands.done('swap', this.applier.applied);
+    for (const observer of this.#observers) observer.applied?.(batches);
     this.step({ kind: 'applied', index: this.applier.applied });
     this.#options.memory?.reclaim(this.#core.base.index);
     if (this.#options.isHeld?.() === true) this.#options.changed?.();
@@ -390,15 +328,10 @@ export class WorkerDriver {
     const { workerId } = this.#options.identity;
     this.#options.metrics.changed({ workerId, role, term, tookOver, leader });
     if (role === 'leader') this.#proposals.dropWithdrawn(() => this.notLeader());
-    if (role === 'leader') this.#letOthersTry();
-    else this.#adminCommands.fail(unsettled);
-    if (this.#core.missingEntry !== null) {
-      this.#proposals.halt(() => this.notLeader(), stillUnknown);
-      this.#adminCommands.fail(stillUnknown);
-    } else if (role !== 'leader' && !this.#core.awaitsLeader) this.#proposals.refuseForming(() => this.notLeader());
+    if (this.#core.missingEntry !== null) this.#proposals.halt(() => this.notLeader(), stillUnknown);
+    else if (role !== 'leader' && !this.#core.awaitsLeader) this.#proposals.refuseForming(() => this.notLeader());
     // This worker no longer leads, so its queued proposals wait for the next leader.
     else if (role !== 'leader' && this.#proposals.waiting !== 'none') this.#waitForLeader();
-    this.wantLinks();
     this.#options.changed?.();
   }
 
@@ -422,54 +355,11 @@ export class WorkerDriver {
 
   #appendOldest(): void {
     const now = this.#clock.now();
-    const { term, firstIndex, timestampMillis } = this.#nextPlace();
+    const { term, firstIndex, timestampMillis } = this.nextPlace();
     const { batch, queuedSince } = this.#proposals.seal(term, firstIndex, timestampMillis, now);
     this.#options.metrics.sent(batch, queuedSince, now, this.#clock.now());
     this.throttle.appended(batch.bytes.length);
     this.step({ kind: 'propose', batch });
-  }
-
-  /** Known addresses of the scribes. When the state machine crashes, the worker restarts and reconnects to them. */
-  get scribeAddresses(): readonly string[] {
-    return [...this.#knownAddresses.addressesOf(this.#core.scribes)];
-  }
-
-  /** Addresses of the scribes in the newest configuration. The others may have left for ever. */
-  get memberAddresses(): readonly string[] {
-    return [...this.#knownAddresses.addressesOf(membersOf(this.#core.configuration.configuration))];
-  }
-
-  /** Where objects are stored. Only voters count towards a quorum, and each of them once. */
-  get voterAddresses(): readonly string[] {
-    return this.#knownAddresses.oneEach(votersOf(this.#core.configuration.configuration));
-  }
-
-  wantLinks(): void {
-    const { scribes, leader, role } = this.#core;
-    const addresses = this.#knownAddresses.addressesOf(scribes);
-    if (this.otherLeader !== null) addresses.add(this.otherLeader.identity.address);
-    const isSought = ({ storageUuid }: ScribeMember): boolean => !this.#core.linked(scribeKey(storageUuid));
-    if (leader === null || role === 'candidate' || scribes.some(isSought))
-      for (const address of this.#options.contacts()) addresses.add(address);
-    this.#options.want(addresses);
-    if (role === 'leader' && this.#knownAddresses.strays(scribes).length > 0)
-      this.#cancelPoll ??= this.#clock.setTimer(SETTLED_MILLIS, () => this.#learnAddresses());
-  }
-
-  /** Updates a moved scribe's configured address. Skips scribes that lack entries: their disk may be an old copy. */
-  #learnAddresses(): void {
-    this.#cancelPoll = null;
-    const { configuration } = this.#core.configuration;
-    for (const member of this.#knownAddresses.strays(membersOf(configuration))) {
-      const { scribeId, storageUuid, address } = member;
-      const before = membersOf(configuration).find((one) => one.storageUuid === storageUuid)?.address ?? '';
-      if (!this.#core.counts(storageUuid) || !this.#knownAddresses.hasMoved(member, before)) continue;
-      const resolve = (): void => this.#options.log.info({ scribeId, from: before, to: address }, 'a scribe has moved');
-      const request = this.#changes.add({ resolve, reject: () => undefined }); // a failed update is retried later
-      this.step({ kind: 'change', request, change: { kind: 'replace', scribeId, member } });
-      break; // the leader runs one membership change at a time
-    }
-    this.wantLinks();
   }
 
   /** The error for a call that this worker cannot serve: it does not lead, or the log is halted (R31). */
@@ -477,12 +367,12 @@ export class WorkerDriver {
     const other = this.otherLeader?.identity;
     // If another worker leads, name that worker in the error: it can serve the call even if this one is halted.
     if (other !== undefined) return new ScriptoriumError('NOT_LEADER', `${other.workerId} at ${other.address} leads`);
-    return this.#options.poison.unavailableReason ?? whyNobodyServes(this.#core);
+    return this.applier.unavailableReason ?? whyNobodyServes(this.#core);
   }
 
   get clusterView(): ClusterView {
     const clusterView = clusterViewOf(this.#core, this.#clock.now());
-    const { unavailableReason } = this.#options.poison;
+    const { unavailableReason } = this.applier;
     return unavailableReason === null ? clusterView : { ...clusterView, unavailableReason };
   }
 
@@ -498,3 +388,15 @@ export class WorkerDriver {
     this.#options.failed(error);
   }
 }
+
+/** What the log says for each alarm of the protocol logic. */
+const ALARMS: Record<Alarm['kind'], string> = {
+  'disk-went-back':
+    'this scribe lacks what it acknowledged: its directory is an old copy, or its disk has lost synced data; it is not counted, replace it',
+  'unknown-disk':
+    'this scribe came with another storage uuid than the configuration names; it is not counted; `members replace` lets it in',
+  'far-term':
+    'this scribe reports a term far above those of the others, so it takes no part; if that does not change, replace it',
+  'lacks-committed':
+    'an entry is committed, as this scribe or worker knows, and the scribes that elected this leader have lost it; nothing is served before somebody decides what to go on with: see docs/operating/rolled-back-scribes.md',
+};

@@ -16,6 +16,7 @@ import { MAX_WORKERS_TOLD } from '../../wire/client-protocol.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import { MachineHost } from '../machine/host.ts';
 import { type EngineHost, isEngine, type StateHost } from './apply/engine.ts';
+import { Orders } from './apply/orders.ts';
 import { logThrown } from './apply/thrown-log.ts';
 import { BackgroundJobs } from './background-jobs.ts';
 import { changeMembers } from './change-members.ts';
@@ -24,6 +25,7 @@ import { type BundlePlace, fetchBundle } from './code/bundles.ts';
 import { WorkerDriver } from './driver.ts';
 import { engineLog } from './engine-log.ts';
 import { statusOf } from './health/worker-status.ts';
+import { Members } from './members.ts';
 import type { WorkerIncarnationOptions } from './options.ts';
 import { BatchMemory } from './proposals/batch-memory.ts';
 import { fillerRefusal } from './proposals/filler-refusal.ts';
@@ -48,6 +50,7 @@ export class WorkerIncarnation {
   /** Clients that subscribed to the list of workers. */
   readonly #watching = new Set<() => void>();
   #driver: WorkerDriver | null = null;
+  #members: Members | null = null;
   #contacts: readonly string[];
   /** Addresses of the scribes as one of them has told, before the driver knows better. */
   #heardMembers: readonly string[] = [];
@@ -114,6 +117,10 @@ export class WorkerIncarnation {
     return this.#driver;
   }
 
+  get members(): Members | null {
+    return this.#members;
+  }
+
   /** Null unless the state machine is being restored from a snapshot; then the error for those who want it to serve. */
   get restoring(): ScriptoriumError | null {
     return this.#search.underWay;
@@ -121,7 +128,7 @@ export class WorkerIncarnation {
 
   setScribeAddresses(contacts: readonly string[]): void {
     this.#contacts = contacts;
-    if (this.#driver !== null) this.#driver.wantLinks();
+    if (this.#members !== null) this.#members.wantLinks();
     else if (!this.#ended) this.#links.want(new Set(contacts));
   }
 
@@ -199,7 +206,7 @@ export class WorkerIncarnation {
   }
 
   get #bundlePlace(): BundlePlace {
-    const scribes = this.#driver?.scribeAddresses ?? [...new Set([...this.#contacts, ...this.#heardMembers])];
+    const scribes = this.#members?.scribeAddresses ?? [...new Set([...this.#contacts, ...this.#heardMembers])];
     return { access: this.#options.access, scribes, signal: this.#ending.signal };
   }
 
@@ -250,31 +257,26 @@ export class WorkerIncarnation {
   /** Start Raft with the first cluster configuration that a scribe sends. Newer ones may follow later (R28). */
   #begin({ configuration, snapshot }: InitialState): void {
     if (this.#ended) return;
-    if (snapshot !== null) this.#options.poison.passed(snapshot.id.index);
+    const { poison, log } = this.#options;
+    if (snapshot !== null) poison.passed(snapshot.id.index);
+    const common = { poison, log, timing: workerTiming(this.#options), clock: systemClock };
     this.#driver = new WorkerDriver({
+      ...common,
       identity: this.identity,
       configuration,
       snapshot,
-      contacts: () => this.#contacts,
-      routes: this.#links,
-      timing: workerTiming(this.#options),
       proposals: this.#options.proposals,
       memory: this.thread === null ? undefined : this.#memory,
       host: this.host,
-      poison: this.#options.poison,
       metrics: this.#options.metrics,
-      clock: systemClock,
       random,
       loggedClock: this.#options.loggedClock,
-      log: this.#options.log,
       send: (to, message) => this.#links.send(to, message),
-      want: (addresses) => this.#links.want(addresses),
       failed: (cause) => void this.#end(cause, 0),
       outdated: (index) => {
         const cause = new ScriptoriumError('RANGE_GONE', `the scribes have dropped the log up to ${index}`);
         void this.#end(cause, index);
       },
-      restart: () => void this.#end(new ScriptoriumError('STATE_MACHINE_FAILED', 'an entry is skipped'), 0),
       isHeld: () => !this.host.isNamed || this.#jobs?.deploys.holdsWrites === true,
       changed: () =>
         systemClock.afterThis(() => {
@@ -284,11 +286,23 @@ export class WorkerIncarnation {
           this.#jobs?.logs?.roleChanged();
         }),
     });
+    this.#members = new Members(this.#driver, {
+      ...common,
+      contacts: () => this.#contacts,
+      routes: this.#links,
+      want: (addresses) => this.#links.want(addresses),
+    });
+    const orders = new Orders(this.#driver, {
+      ...common,
+      restart: () => void this.#end(new ScriptoriumError('STATE_MACHINE_FAILED', 'an entry is skipped'), 0),
+    });
     this.engine?.begin(engineLog(this.#driver, snapshot));
     for (const [from, peer] of this.#peers) this.#driver.step({ kind: 'linkUp', from, peer });
     this.#jobs = new BackgroundJobs({
       options: this.#options,
       driver: this.#driver,
+      members: this.#members,
+      orders,
       host: this.host,
       incarnation: this.identity.incarnation,
       thread: this.thread,
@@ -317,9 +331,9 @@ export class WorkerIncarnation {
       propose: (proposal) => this.propose(proposal),
       read: (query, timeoutMillis, signal) => this.read(query, timeoutMillis, signal),
       changeMembers: (change) =>
-        this.#driver === null
+        this.#driver === null || this.#members === null
           ? Promise.reject(this.#notBegun())
-          : changeMembers(this.#driver, this.#options.access, this.#links, change),
+          : changeMembers(this.#driver, this.#members, this.#options.access, this.#links, change),
       takeSnapshot: (queries) =>
         this.#withJobs(({ snapshots, scheduler }) => (queries ? snapshots.take(queries) : scheduler.takeNow())),
       skip: (index) => this.#withJobs(({ poisonWatch }) => poisonWatch.skip(index)),

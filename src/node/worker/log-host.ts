@@ -25,10 +25,10 @@ export const stateReader = (driver: RunningWorker['driver']): StateReader => ({
 });
 
 export function logHost(worker: RunningWorker): LogHost {
-  const { options, driver, signal } = worker;
+  const { options, driver, members, signal } = worker;
   const onScribes = openPackStore(options.access, () => ({
     ...storageOf(driver.core.configuration.configuration),
-    scribes: driver.voterAddresses,
+    scribes: members.voterAddresses,
   }));
   const cold = coldTierOf(worker);
   return {

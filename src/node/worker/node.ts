@@ -425,7 +425,7 @@ export class WorkerNode implements LogService {
 
   #ended(cause: unknown, dropped: Index): void {
     const appliedIndex = this.#current?.driver?.applied ?? 0;
-    this.#contacts = [...new Set([...this.#contacts, ...(this.#current?.driver?.scribeAddresses ?? [])])];
+    this.#contacts = [...new Set([...this.#contacts, ...(this.#current?.members?.scribeAddresses ?? [])])];
     this.#current = null;
     if (this.#stopping !== null) return;
     this.metrics.restarts += 1;

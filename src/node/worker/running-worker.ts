@@ -6,13 +6,17 @@ import type { Incarnation, Index } from '../../core/types.ts';
 import type { PeerStatus } from '../../net/rpc/peer-status.ts';
 import type { MachineHost } from '../machine/host.ts';
 import type { EngineHost, StateHost } from './apply/engine.ts';
+import type { Orders } from './apply/orders.ts';
 import type { WorkerDriver } from './driver.ts';
+import type { Members } from './members.ts';
 import type { WorkerIncarnationOptions } from './options.ts';
 
 export interface RunningWorker {
   readonly options: WorkerIncarnationOptions;
   readonly incarnation: Incarnation;
   readonly driver: WorkerDriver;
+  readonly members: Members;
+  readonly orders: Orders;
   /** What holds the state: it is either `thread` or `engine`, and the other one is null. */
   readonly host: StateHost;
   readonly thread: MachineHost | null;

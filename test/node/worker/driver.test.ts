@@ -1,4 +1,5 @@
 /** A worker's driver on a clock that a test moves: what waits in it is answered, whatever becomes of the leader it is. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '../../../src/base/log.ts';
@@ -10,6 +11,7 @@ import { MachineHost } from '../../../src/node/machine/host.ts';
 import { PoisonEntries } from '../../../src/node/worker/apply/poison-entries.ts';
 import { WorkerDriver } from '../../../src/node/worker/driver.ts';
 import { WorkerMetrics } from '../../../src/node/worker/health/metrics.ts';
+import { Members } from '../../../src/node/worker/members.ts';
 import type { Settlement } from '../../../src/node/worker/proposals/proposals.ts';
 import type { EntryWriter } from '../../../src/wire/batch/entries.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
@@ -32,6 +34,7 @@ class Driven {
   readonly settled = new Map<string, Settlement>();
   readonly poison = new PoisonEntries();
   readonly driver: WorkerDriver;
+  readonly members: Members;
   readonly #sent: { readonly to: PeerKey; readonly message: Message }[] = [];
 
   constructor(host: MachineHost) {
@@ -39,8 +42,6 @@ class Driven {
       identity: { workerId: 'w', incarnation: 'w1', address: 'w:1' },
       configuration,
       snapshot: null,
-      contacts: () => [],
-      routes: { whereIs: () => null, leadsTo: () => null },
       timing: {
         heartbeatMillis: 50,
         electionTimeoutMinMillis: TIMEOUT_MILLIS.min,
@@ -71,11 +72,16 @@ class Driven {
       loggedClock: new LoggedClock(this.clock, silentLogger),
       log: silentLogger,
       send: (to, message) => this.#sent.push({ to, message }) > 0,
-      want: () => undefined,
       failed: (error) => assert.fail(String(error)),
       poison: this.poison,
-      restart: () => assert.fail('nothing was skipped'),
       outdated: (index) => assert.fail(`the log up to ${index} was dropped`),
+    });
+    this.members = new Members(this.driver, {
+      clock: this.clock,
+      log: silentLogger,
+      contacts: () => [],
+      routes: { whereIs: () => null, leadsTo: () => null },
+      want: () => undefined,
     });
     for (const name of NAMES) {
       const peer = { role: 'scribe', storageUuid: uuidOf(name), scribeId: name } as const;
@@ -221,9 +227,9 @@ test('N05: queries that wait are bounded together, and what is beyond the bound 
 
 test('P27: a change that could not be finished without a scribe that is down is refused, and appends nothing', async () => {
   const host = await MachineHost.start({ module: RECORDER, options: '#' });
-  const { driver } = leadingWithout('c', host);
+  const { driver, members } = leadingWithout('c', host);
   const { tail } = driver.core;
-  const remove = (scribeId: string): Promise<void> => driver.changeMembers({ kind: 'remove', scribeId });
+  const remove = (scribeId: string): Promise<void> => members.change({ kind: 'remove', scribeId });
   const message = /of the 2 scribes there would be 2 must commit, and c at c:1 cannot be reached/;
   await assert.rejects(remove('a'), { code: 'CHANGE_REFUSED', outcome: 'not-executed', message });
   assert.deepEqual(driver.core.tail, tail);
@@ -236,8 +242,8 @@ test('P27: a change that could not be finished without a scribe that is down is 
 
 test('P27: a non-voter is counted as there, though it is not reached yet', async () => {
   const host = await MachineHost.start({ module: RECORDER, options: '#' });
-  const { driver } = leadingWithout('c', host);
-  const added = driver.changeMembers({ kind: 'add', member: memberOf('d') });
+  const { driver, members } = leadingWithout('c', host);
+  const added = members.change({ kind: 'add', member: memberOf('d') });
   assert.equal(driver.core.configuration.configuration.target?.scribes.length, 4);
   driver.stop();
   await assert.rejects(added, { code: 'LEADERSHIP_LOST' });

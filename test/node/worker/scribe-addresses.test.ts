@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { scribeKey } from '../../../src/core/messages.ts';
-import { ScribeAddresses } from '../../../src/node/worker/scribe-addresses.ts';
+import { ScribeAddresses } from '../../../src/node/worker/members.ts';
 
 const member = { scribeId: 'a', storageUuid: 'aa'.repeat(16), address: 'configured:1' };
 

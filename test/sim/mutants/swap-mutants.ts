@@ -24,9 +24,7 @@ export const SWAP_MUTANTS: readonly Mutant[] = [
     rule: 'R33',
     caughtBy: 'stopped-with-code',
     run,
-    patches: [
-      { file: 'node/worker/driver.js', find: '!(wasStuck || this.applier.handed >= index)', replace: 'wasStuck' },
-    ],
+    patches: [{ file: 'node/worker/apply/orders.js', find: '|| !hasMet', replace: '|| hasMet' }],
   },
   {
     name: 'what follows an entry is applied once it is skipped, by a state machine that has stopped before it',
@@ -43,7 +41,7 @@ export const SWAP_MUTANTS: readonly Mutant[] = [
     patches: [
       {
         file: 'node/worker/driver.js',
-        find: 'if (isOffer && this.#options.poison.unavailableReason !== null)',
+        find: 'if (isOffer && !this.isServing)',
         replace: 'if (false)',
       },
     ],

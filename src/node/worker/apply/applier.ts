@@ -32,8 +32,6 @@ export interface ApplyTarget {
 /** The state that serves, as those see it who copy it. */
 export interface LiveState {
   readonly recentQueries: readonly Uint8Array[];
-  /** True if it has applied an entry that is skipped now, so that it is about to be rebuilt. */
-  readonly isOutdated: boolean;
   /** See `Applier.whilePaused` and `Applier.base`. */
   whilePaused<T>(work: (base: SnapshotBase | null) => Promise<T>): Promise<T>;
 }
@@ -108,6 +106,11 @@ export class Applier {
   /** Index of the last entry that the state machine was given, applied or not. */
   get handed(): Index {
     return this.#handed;
+  }
+
+  /** Why nothing more is applied; null if the state machine goes on. */
+  get unavailableReason(): ScriptoriumError | null {
+    return this.#poison.unavailableReason;
   }
 
   /** Some of the last queries that the state machine has answered. */

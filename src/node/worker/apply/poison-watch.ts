@@ -30,8 +30,8 @@ export class PoisonWatch {
 
   /** Refuses if workers could start from a snapshot with the entry: their state would differ from that of others. */
   async skip(index: Index): Promise<void> {
-    const { driver, options } = this.#worker;
-    const addresses = driver.memberAddresses;
+    const { members, orders, options } = this.#worker;
+    const addresses = members.memberAddresses;
     // Every scribe is asked anew and waited for: an earlier answer proves nothing.
     const statuses = await Promise.all(addresses.map((address) => scribeStatus(address, options.access)));
     if (statuses.some((status) => covers(status, index) || mayCover(status, index))) {
@@ -43,14 +43,14 @@ export class PoisonWatch {
       const message = `the scribes at ${silent.join(', ')} do not answer, and may hold a snapshot that covers entry ${index}; start or remove them first`;
       throw new ScriptoriumError('CHANGE_REFUSED', message);
     }
-    await driver.skip(index);
+    await orders.skip(index);
   }
 
   async #poll(): Promise<void> {
-    const { driver, options, peers, restart } = this.#worker;
+    const { members, options, peers, restart } = this.#worker;
     const { stuckAt } = options.poison;
     if (stuckAt === null) return;
-    if (!(await peers.scribes(driver.memberAddresses)).some(({ status }) => covers(status, stuckAt))) return;
+    if (!(await peers.scribes(members.memberAddresses)).some(({ status }) => covers(status, stuckAt))) return;
     const message = `a snapshot covers entry ${stuckAt}, before which this worker has stopped`;
     restart(new ScriptoriumError('RANGE_GONE', message), stuckAt);
   }

@@ -135,12 +135,12 @@ export class Deploys {
   }
 
   async #store(code: MachineCode): Promise<void> {
-    const { thread, driver, options, signal } = this.#worker;
+    const { thread, driver, members, options, signal } = this.#worker;
     const key = this.#keyOf(code);
     const program = await thread?.library.programOf(code);
     if (program !== undefined && 'text' in program)
       await storeBundle(
-        { access: options.access, scribes: driver.voterAddresses, signal },
+        { access: options.access, scribes: members.voterAddresses, signal },
         driver.core.configuration.configuration,
         program,
       );
@@ -165,14 +165,14 @@ export class Deploys {
 
   /** Orders `to` right after the last entry that it has answered like the running code. All workers then restart. */
   async #replay(to: MachineCode): Promise<void> {
-    const { driver, host } = this.#worker;
+    const { driver, orders, host } = this.#worker;
     if (!this.#isInCharge) throw driver.notLeader();
     const from = { file: host.code.file, hash: host.code.hash };
     await withReplay(this.#worker, this.#snapshots, { from, to }, async (compare) => {
       await this.#store(to);
       try {
         await this.#holdWrites(compare);
-        await driver.swap({ from, to, replays: true });
+        await orders.swap({ from, to, replays: true });
       } finally {
         this.#releaseWrites();
       }
@@ -195,12 +195,12 @@ export class Deploys {
   }
 
   async #nameMachine(): Promise<void> {
-    const { host, thread, driver } = this.#worker;
+    const { host, thread, orders } = this.#worker;
     if (host.isNamed || this.#isNaming || !this.#isInCharge) return;
     this.#isNaming = true;
     await this.#attempt(async () => {
       await this.#store(host.code);
-      await driver.swap(namingCommand(host.machineName, thread?.code));
+      await orders.swap(namingCommand(host.machineName, thread?.code));
     });
     this.#isNaming = false;
   }
@@ -216,13 +216,13 @@ export class Deploys {
   }
 
   async #order(to: MachineCode): Promise<void> {
-    const { host, driver } = this.#worker;
+    const { host, orders } = this.#worker;
     const from = { file: host.code.file, hash: host.code.hash };
     try {
       // A migration may throw on what was written since the trial, and the order would then be a poison entry.
       if (!isSameCode(from, to) && (await isTypedCode(this.#thread, to)))
         await tryOnLastState(this.#worker, this.#snapshots, to, (follow) => this.#holdWrites(follow)).catch(notOrdered);
-      await driver.swap({ from, to });
+      await orders.swap({ from, to });
     } finally {
       this.#releaseWrites();
     }

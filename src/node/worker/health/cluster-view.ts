@@ -72,13 +72,6 @@ export function whyNobodyServes(core: WorkerCore): ScriptoriumError {
   return new ScriptoriumError('NO_QUORUM', `no quorum: ${counted}, not ${names}; start them on their directories`);
 }
 
-/** The outcome of a command or an order that was in the log, but not committed, when this worker stopped leading. */
-export const unsettled = (): ScriptoriumError =>
-  new ScriptoriumError(
-    'LEADERSHIP_LOST',
-    'another worker may lead now; the order may still take effect, which `status` shows',
-  );
-
 export const stillUnknown = (): ScriptoriumError => {
   const message = 'acknowledged entries are missing, so nothing more is committed; this command may still take effect';
   return new ScriptoriumError('HALTED', message, { outcome: 'unknown' });

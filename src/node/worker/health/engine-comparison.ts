@@ -97,8 +97,8 @@ export class EngineComparison {
   }
 
   async #reload(index: Index): Promise<void> {
-    const { options, driver, signal, restart } = this.#worker;
-    const snapshots = await listSnapshots(options.access, driver.scribeAddresses, signal);
+    const { options, driver, members, signal, restart } = this.#worker;
+    const snapshots = await listSnapshots(options.access, members.scribeAddresses, signal);
     if (!snapshots.some(({ snapshot, isWhole }) => isWhole && snapshot.id.index >= index)) return;
     if (driver.core.role === 'leader' || this.#engine.contents.difference === null) return;
     restart(new ScriptoriumError('STATE_MACHINE_FAILED', "the engine differs from the leader's"), index);

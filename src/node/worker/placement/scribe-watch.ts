@@ -67,13 +67,13 @@ export class ScribeWatch {
   }
 
   async #poll(): Promise<void> {
-    const { driver, peers, followers } = this.#worker;
+    const { members, peers, followers } = this.#worker;
     const decides = this.#decides;
     if (!decides) [this.#spares, this.#waiting] = [[], null];
     if (!decides && this.#polls++ % POLLS_FOR_ZONES !== 0) return;
     const witnesses = decides ? followers() : [];
     const [scribes, workers] = await Promise.all([
-      peers.scribes([...driver.memberAddresses, ...(decides ? this.#addresses : [])]),
+      peers.scribes([...members.memberAddresses, ...(decides ? this.#addresses : [])]),
       peers.workers(witnesses),
     ]);
     this.#learnZones(scribes);
@@ -134,11 +134,11 @@ export class ScribeWatch {
 
   /** Does not wait for the change: a spare that fails meanwhile must be noticed. */
   #request(change: MembershipChange, what: string): void {
-    const { driver, options } = this.#worker;
+    const { members, options } = this.#worker;
     options.log.warn({ change }, what);
     options.metrics.history.note('fault', { detail: what });
     this.#last = { what, at: systemClock.now() };
-    driver.changeMembers(change).then(
+    members.change(change).then(
       () => options.log.info({ change }, 'the members have changed'),
       (error: Error) => options.log.warn({ change, error: error.message }, 'this leader has not completed the change'),
     );

@@ -50,10 +50,10 @@ export class Copies {
 
   /** Calls `use` with a state machine that has no state yet. */
   async withEmpty<T>(use: (copy: Shadow) => Promise<T>, standIn?: StandIn): Promise<T> {
-    const { options, driver, signal } = this.worker;
+    const { options, members, signal } = this.worker;
     const { machine, access, poison } = options;
     if (isEngine(machine)) throw onlyByEngine(machine.name);
-    const source = { access, scribes: driver.scribeAddresses, signal };
+    const source = { access, scribes: members.scribeAddresses, signal };
     const copy = await Shadow.start({ ...machine, standIn }, { source, poison, duty: this.#duty });
     const end = (): void => void copy.stop();
     signal.addEventListener('abort', end);
@@ -93,8 +93,8 @@ export class Copies {
   }
 
   async #rebuild(copy: Shadow): Promise<Rebuilt> {
-    const { options, driver, signal } = this.worker;
-    const proven = await listSnapshots(options.access, driver.scribeAddresses, signal);
+    const { options, members, signal } = this.worker;
+    const proven = await listSnapshots(options.access, members.scribeAddresses, signal);
     const checkpoint = await this.liveCheckpoint();
     const start = proven.find(({ snapshot }) => snapshot.id.index <= checkpoint.index);
     if (start !== undefined) await copy.restore(start.snapshot);

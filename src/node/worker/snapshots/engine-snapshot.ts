@@ -10,16 +10,16 @@ export async function takeEngineSnapshot(
   engine: EngineHost,
   storage: SnapshotStorage,
 ): Promise<Snapshot> {
-  const { options, driver, signal } = worker;
+  const { options, members, signal } = worker;
   const copy = await copyUnlessAborted(engine, signal);
   const end = (): void => copy.close();
   signal.addEventListener('abort', end);
   try {
-    const proven = await listSnapshots(options.access, driver.scribeAddresses, signal);
+    const proven = await listSnapshots(options.access, members.scribeAddresses, signal);
     const covering = proven.find(({ snapshot, isWhole }) => isWhole && snapshot.id.index >= copy.base.id.index);
     if (covering !== undefined) return covering.snapshot;
     const snapshot = await storage.store({ ...copy.base, machine: engine.machineName, code: null }, copy.blocks());
-    for await (const _ of readSnapshot(options.access, driver.scribeAddresses, snapshot, signal)) {
+    for await (const _ of readSnapshot(options.access, members.scribeAddresses, snapshot, signal)) {
       // Reading checks each block against the checksum that it had here.
     }
     return snapshot;

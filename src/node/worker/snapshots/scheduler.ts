@@ -101,8 +101,8 @@ export class SnapshotScheduler {
 
   /** Asks the scribes for the size of the newest snapshot and of the log after it, and whether a quorum has space. */
   async #survey(): Promise<{ snapshotBytes: number; logBytes: number; isShortOfSpace: boolean }> {
-    const { peers, driver } = this.#worker;
-    const all = (await peers.scribes(driver.memberAddresses)).map(({ status }) => status);
+    const { peers, driver, members } = this.#worker;
+    const all = (await peers.scribes(members.memberAddresses)).map(({ status }) => status);
     const whole = Math.max(0, ...all.map(coveredBy));
     this.#covered = Math.max(this.#covered, ...all.map(knownTo));
     this.#lostSince = all.length > 0 && whole < this.#covered ? (this.#lostSince ?? systemClock.now()) : null;

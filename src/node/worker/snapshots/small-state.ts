@@ -27,19 +27,19 @@ export interface Captured extends Pick<Evidence, 'checkpoint' | 'answers'> {
 
 /** The blocks of the newest snapshot, if no command has come since. Under filler, they only need a later index. */
 async function provenBlocks({ worker }: Copies, code: MachineCode, index: Index): Promise<Uint8Array[] | null> {
-  const { options, driver, signal } = worker;
+  const { options, driver, members, signal } = worker;
   const snapshot = await newestBy(worker, code);
   if (snapshot === null || snapshot.bytes > SMALL_STATE_BYTES) return null;
   if (snapshot.id.index < driver.tally.lastChange || snapshot.id.index > index) return null;
   const blocks: Uint8Array[] = [];
-  for await (const block of readSnapshot(options.access, driver.scribeAddresses, snapshot, signal))
+  for await (const block of readSnapshot(options.access, members.scribeAddresses, snapshot, signal))
     blocks.push(new Uint8Array(block));
   return blocks;
 }
 
 /** The newest proven snapshot; null if there is none, or if other code has made it. */
-async function newestBy({ options, driver, signal }: Copies['worker'], code: MachineCode): Promise<Snapshot | null> {
-  const snapshot = (await listSnapshots(options.access, driver.scribeAddresses, signal))[0]?.snapshot;
+async function newestBy({ options, members, signal }: Copies['worker'], code: MachineCode): Promise<Snapshot | null> {
+  const snapshot = (await listSnapshots(options.access, members.scribeAddresses, signal))[0]?.snapshot;
   return snapshot?.code != null && isSameCode(snapshot.code, code) ? snapshot : null;
 }
 

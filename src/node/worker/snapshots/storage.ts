@@ -19,11 +19,11 @@ export class SnapshotStorage {
     worker: RunningWorker,
     prove: (storage: SnapshotStorage) => Promise<Snapshot>,
   ): Promise<Snapshot> {
-    const { options, driver, signal } = worker;
+    const { options, orders, signal } = worker;
     const storage = new SnapshotStorage(worker);
     try {
       const snapshot = await prove(storage);
-      if (driver.live.isOutdated)
+      if (orders.isStateOutdated)
         throw new ScriptoriumError('SNAPSHOT_REFUSED', 'an entry is skipped from now on; take the snapshot again');
       const { scribes, quorum } = storage.#members;
       await markProven(options.access, scribes, quorum, snapshot, retentionOf(options), signal);
@@ -44,7 +44,7 @@ export class SnapshotStorage {
   }
 
   get #members(): ReturnType<typeof storageOf> {
-    const { driver } = this.#worker;
-    return { ...storageOf(driver.core.configuration.configuration), scribes: [...driver.voterAddresses] };
+    const { driver, members } = this.#worker;
+    return { ...storageOf(driver.core.configuration.configuration), scribes: [...members.voterAddresses] };
   }
 }

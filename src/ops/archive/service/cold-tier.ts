@@ -12,7 +12,7 @@ import { whyNotShared } from './shared-folder.ts';
 
 /** The store is opened when it is first read. */
 export function coldTierOf(worker: RunningWorker): () => ColdTier | null {
-  const { options, driver, signal } = worker;
+  const { options, driver, members, signal } = worker;
   let opened: { readonly setting: ArchiveSetting; readonly archive: Archive } | null = null;
   signal.addEventListener('abort', () => opened?.archive.close());
   return () => {
@@ -38,7 +38,7 @@ export function coldTierOf(worker: RunningWorker): () => ColdTier | null {
         // The only copy of acknowledged records must not be on this host's own disk.
         const why = await whyNotShared(worker, setting, open());
         if (why !== null) throw new ScriptoriumError('STORE_FAILED', why);
-        await driver.changeMembers({ kind: 'archive', archive: setting, coldThrough: through });
+        await members.change({ kind: 'archive', archive: setting, coldThrough: through });
       },
     };
   };

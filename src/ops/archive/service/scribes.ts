@@ -31,13 +31,13 @@ export class Scribes {
 
   /** The highest index that an earlier leader has reported of the archive; 0 if none is known. */
   async reported(): Promise<Index> {
-    const answers = await this.#worker.peers.scribes(this.#worker.driver.memberAddresses);
+    const answers = await this.#worker.peers.scribes(this.#worker.members.memberAddresses);
     return Math.max(0, ...answers.map(({ status }) => status.archivedIndex ?? 0));
   }
 
   /** Waits for nobody: a scribe that misses a report only keeps more until the next one. */
   report(url: string, index: Index): void {
-    for (const { holder } of this.#at(this.#worker.driver.memberAddresses)) {
+    for (const { holder } of this.#at(this.#worker.members.memberAddresses)) {
       if (this.#busy.has(holder)) continue;
       this.#busy.add(holder);
       const done = (): boolean => this.#busy.delete(holder);
@@ -47,10 +47,10 @@ export class Scribes {
 
   /** The committed batches after an entry, up to `until` or about `maxBytes`. Rejects like `readClusterLog`. */
   async log(after: EntryId, until: Index, maxBytes: number, signal: AbortSignal): Promise<readonly Batch[]> {
-    const { options, driver } = this.#worker;
+    const { options, members } = this.#worker;
     const batches: Batch[] = [];
     let bytes = 0;
-    for await (const batch of readClusterLog(options.access, driver.memberAddresses, after, { until, signal })) {
+    for await (const batch of readClusterLog(options.access, members.memberAddresses, after, { until, signal })) {
       batches.push(batch);
       bytes += batch.bytes.length;
       if (bytes >= maxBytes || lastIndex(batch) >= until) break;
@@ -69,13 +69,13 @@ export class Scribes {
   }
 
   blocks(snapshot: Snapshot, signal: AbortSignal): AsyncIterable<Uint8Array> {
-    return readSnapshot(this.#worker.options.access, this.#worker.driver.memberAddresses, snapshot, signal);
+    return readSnapshot(this.#worker.options.access, this.#worker.members.memberAddresses, snapshot, signal);
   }
 
   /** Null if the scribes have none that this worker would run: a restore vouches for what is archived. */
   async bundle(hash: string, signal: AbortSignal): Promise<StoredBundle | null> {
-    const { options, driver } = this.#worker;
-    for await (const stored of readBundles(options.access, driver.memberAddresses, hash, MAX_BUNDLE_BYTES, signal))
+    const { options, members } = this.#worker;
+    for await (const stored of readBundles(options.access, members.memberAddresses, hash, MAX_BUNDLE_BYTES, signal))
       if (whyDistrusted(options.access, stored) === null && decodeBundle(stored, hash) !== null) return stored;
     return null;
   }
@@ -107,13 +107,13 @@ export class Scribes {
   }
 
   get #voters(): readonly Source<ObjectLink>[] {
-    return this.#at(this.#worker.driver.voterAddresses);
+    return this.#at(this.#worker.members.voterAddresses);
   }
 
   #at(addresses: readonly string[]): readonly Source<ObjectLink>[] {
     this.#signal.throwIfAborted();
-    const { options, driver } = this.#worker;
-    this.#keepOnly([...driver.memberAddresses, ...addresses]);
+    const { options, members } = this.#worker;
+    this.#keepOnly([...members.memberAddresses, ...addresses]);
     for (const address of addresses)
       if (!this.#sources.has(address)) this.#sources.set(address, new Source(new ObjectLink(options.access, address)));
     return addresses.map((address) => this.#sources.get(address)!);

@@ -1,0 +1,205 @@
+/** The scribes of a worker's cluster: where they are, to whom the worker keeps links, and changes of their set. */
+
+import type { Clock } from '../../base/clock.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
+import type { Logger } from '../../base/log.ts';
+import type { ChangeAnswer, WorkerEffects, WorkerEvent } from '../../core/effects.ts';
+import { isAside, type MembershipChange, planChange } from '../../core/membership.ts';
+import { type PeerKey, scribeKey } from '../../core/messages.ts';
+import { isCommitQuorum, membersOf, quorumsOf, votersOf } from '../../core/quorum.ts';
+import type { Configuration, ScribeMember, StorageUuid } from '../../core/types.ts';
+import type { DriverObserver, WorkerDriver } from './driver.ts';
+
+/** Milliseconds that a moved scribe must stay at its new address before the leader updates the configuration. */
+const SETTLED_MILLIS = 1000;
+
+interface MembersOptions {
+  readonly clock: Clock;
+  readonly log: Logger;
+  /** More scribe addresses to try, because the configured scribes may have been replaced (R28) or moved. */
+  contacts(): readonly string[];
+  readonly routes: Routes;
+  /** Keep links to these addresses. Close the links that this worker has dialled to other addresses. */
+  want(addresses: ReadonlySet<string>): void;
+}
+
+interface Caller {
+  resolve(): void;
+  reject(error: ScriptoriumError): void;
+}
+
+export class Members implements DriverObserver {
+  readonly #driver: WorkerDriver;
+  readonly #options: MembersOptions;
+  readonly #known: ScribeAddresses;
+  /** Who waits for a change, by the number of its request. */
+  readonly #callers = new Map<number, Caller>();
+  #requests = 0;
+  #cancelLearning: (() => void) | null = null;
+
+  constructor(driver: WorkerDriver, options: MembersOptions) {
+    this.#driver = driver;
+    this.#options = options;
+    this.#known = new ScribeAddresses(options.routes);
+    driver.observe(this);
+    this.wantLinks();
+  }
+
+  /** Known addresses of the scribes. When the state machine crashes, the worker restarts and reconnects to them. */
+  get scribeAddresses(): readonly string[] {
+    return [...this.#known.addressesOf(this.#driver.core.scribes)];
+  }
+
+  /** Addresses of the scribes in the newest configuration. The others may have left for ever. */
+  get memberAddresses(): readonly string[] {
+    return [...this.#known.addressesOf(membersOf(this.#driver.core.configuration.configuration))];
+  }
+
+  /** Where objects are stored. Only voters count towards a quorum, and each of them once. */
+  get voterAddresses(): readonly string[] {
+    return this.#known.oneEach(votersOf(this.#driver.core.configuration.configuration));
+  }
+
+  /** Change the set of scribes (P27). Resolves when complete. Rejects with CHANGE_REFUSED if it cannot complete now. */
+  change(change: MembershipChange): Promise<void> {
+    const { core, isStopped } = this.#driver;
+    if (isStopped || core.role !== 'leader') return Promise.reject(this.#driver.notLeader());
+    const reason = whyNotNow(core.configuration.configuration, change, (uuid) => core.linked(scribeKey(uuid)));
+    if (reason !== null) return Promise.reject(new ScriptoriumError('CHANGE_REFUSED', reason));
+    return new Promise((resolve, reject) => this.#request(change, { resolve, reject }));
+  }
+
+  wantLinks(): void {
+    const { core, otherLeader } = this.#driver;
+    const { scribes, leader, role } = core;
+    const addresses = this.#known.addressesOf(scribes);
+    if (otherLeader !== null) addresses.add(otherLeader.identity.address);
+    const isSought = ({ storageUuid }: ScribeMember): boolean => !core.linked(scribeKey(storageUuid));
+    if (leader === null || role === 'candidate' || scribes.some(isSought))
+      for (const address of this.#options.contacts()) addresses.add(address);
+    this.#options.want(addresses);
+    if (role === 'leader' && this.#known.strays(scribes).length > 0)
+      this.#cancelLearning ??= this.#options.clock.setTimer(SETTLED_MILLIS, () => this.#learnAddresses());
+  }
+
+  stepped({ changes, changed }: WorkerEffects, event: WorkerEvent): void {
+    for (const answer of changes) this.#answer(answer);
+    // When the link to a scribe breaks, also dial the other addresses at which the scribe may be.
+    const isScribeLink = (event.kind === 'linkUp' || event.kind === 'linkDown') && event.from.startsWith('scribe:');
+    if (changed || isScribeLink) this.wantLinks();
+  }
+
+  stopped(gone: () => ScriptoriumError): void {
+    this.#cancelLearning?.();
+    for (const { reject } of this.#callers.values()) reject(gone());
+    this.#callers.clear();
+  }
+
+  #request(change: MembershipChange, caller: Caller): void {
+    const request = ++this.#requests;
+    this.#callers.set(request, caller);
+    this.#driver.step({ kind: 'change', request, change });
+  }
+
+  #answer({ request, outcome, reason }: ChangeAnswer): void {
+    const caller = this.#callers.get(request);
+    this.#callers.delete(request);
+    if (outcome === 'done') caller?.resolve();
+    else if (outcome === 'not-leader') caller?.reject(this.#driver.notLeader());
+    else caller?.reject(new ScriptoriumError(outcome === 'refused' ? 'CHANGE_REFUSED' : 'LEADERSHIP_LOST', reason));
+  }
+
+  /** Updates a moved scribe's configured address. Skips scribes that lack entries: their disk may be an old copy. */
+  #learnAddresses(): void {
+    this.#cancelLearning = null;
+    const { core } = this.#driver;
+    const configured = membersOf(core.configuration.configuration);
+    for (const member of this.#known.strays(configured)) {
+      const { scribeId, storageUuid, address } = member;
+      const before = configured.find((one) => one.storageUuid === storageUuid)?.address ?? '';
+      if (!core.counts(storageUuid) || !this.#known.hasMoved(member, before)) continue;
+      const resolve = (): void => this.#options.log.info({ scribeId, from: before, to: address }, 'a scribe has moved');
+      this.#request({ kind: 'replace', scribeId, member }, { resolve, reject: () => {} }); // a failed update is retried later
+      break; // the leader runs one membership change at a time
+    }
+    this.wantLinks();
+  }
+}
+
+interface Routes {
+  /** The address at which a connected peer can be dialled; null if there is no link to the peer. */
+  whereIs(key: PeerKey): string | null;
+  /** The peer that answers if this node dials `address`; null if no peer answers. */
+  leadsTo(address: string): PeerKey | null;
+}
+
+/**
+ * Tracks the addresses of each scribe, which is identified by its storage uuid (R26). Once a scribe answers only at a
+ * new address, the leader writes this address into the configuration, so that all nodes learn it.
+ */
+export class ScribeAddresses {
+  readonly #routes: Routes;
+  /** The address where each scribe answered last, by storage uuid. */
+  #met = new Map<string, string>();
+
+  constructor(routes: Routes) {
+    this.#routes = routes;
+  }
+
+  addressesOf(scribes: readonly ScribeMember[]): Set<string> {
+    const met = new Map<string, string>();
+    for (const { storageUuid } of scribes) {
+      const where = this.#routes.whereIs(scribeKey(storageUuid)) ?? this.#met.get(storageUuid);
+      if (where !== undefined) met.set(storageUuid, where);
+    }
+    this.#met = met;
+    return new Set([...scribes.map(({ address }) => address), ...met.values()]);
+  }
+
+  /** One address for each scribe, so that none counts twice: the configured one, unless it answers only at another. */
+  oneEach(scribes: readonly ScribeMember[]): string[] {
+    return scribes.map((member) => {
+      const address = this.#routes.whereIs(scribeKey(member.storageUuid)) ?? member.address;
+      return this.hasMoved({ ...member, address }, member.address) ? address : member.address;
+    });
+  }
+
+  /** The scribes whose last known address differs from the configured one, each with its last known address. */
+  strays(scribes: readonly ScribeMember[]): readonly ScribeMember[] {
+    return scribes.flatMap((member) => {
+      const address = this.#met.get(member.storageUuid) ?? member.address;
+      return address === member.address ? [] : { ...member, address };
+    });
+  }
+
+  hasMoved({ storageUuid, address }: ScribeMember, before: string): boolean {
+    const key = scribeKey(storageUuid);
+    return this.#routes.leadsTo(address) === key && this.#routes.leadsTo(before) !== key;
+  }
+}
+
+/**
+ * Checks whether a membership change could complete now. Once the change is in the log, every commit needs a quorum of
+ * the new set of scribes (P27). If too few of them are reachable, the cluster stops, and the change cannot be undone.
+ * The protocol allows such a change because it loses no data. This check refuses it.
+ */
+function whyNotNow(
+  configuration: Configuration,
+  change: MembershipChange,
+  isReached: (storageUuid: StorageUuid) => boolean,
+): string | null {
+  const plan = planChange(configuration, change);
+  if (plan.kind !== 'append' || isAside(configuration, change)) return null;
+  const { outgoing, target, ...next } = plan.configuration;
+  const goal = target ?? next;
+  // A new scribe may be down now: it gets a vote only after it has caught up, which proves that it is reachable.
+  const voting = new Set(votersOf(configuration).map(({ storageUuid }) => storageUuid));
+  const isThere = (storageUuid: StorageUuid): boolean => !voting.has(storageUuid) || isReached(storageUuid);
+  if (isCommitQuorum(goal, isThere)) return null;
+  const missing = goal.scribes.filter(({ storageUuid }) => !isThere(storageUuid));
+  const names = missing.map(({ scribeId, address }) => `${scribeId} at ${address}`).join(', ');
+  return (
+    `nothing could be written afterwards: of the ${goal.scribes.length} scribes there would be ${quorumsOf(goal).commit} must commit, ` +
+    `and ${names} cannot be reached; bring them back or replace them first`
+  );
+}
