@@ -4,9 +4,9 @@ import { PassThrough, Readable, Writable } from 'node:stream';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { ScriptoriumError } from '../../src/base/errors.ts';
-import { appendInput } from '../../src/cli/commands/data/append-input.ts';
-import { printAll } from '../../src/cli/commands/data/print-all.ts';
-import { encodeRecord, FORMATS } from '../../src/cli/commands/data/record-formats.ts';
+import { appendInput } from '../../src/cli/services/logs/append-input.ts';
+import { printAll } from '../../src/cli/services/logs/print-all.ts';
+import { encodeRecord, FORMATS } from '../../src/cli/services/logs/record-formats.ts';
 import { LocalLogs } from '../apps/logs/local-logs.ts';
 
 async function stored({ logs }: LocalLogs): Promise<Buffer[]> {

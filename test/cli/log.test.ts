@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { after, before, test } from 'node:test';
 import { promisify } from 'node:util';
-import { withLogs } from '../../src/cli/commands/data/reach-logs.ts';
+import { withLogs } from '../../src/cli/services/logs/reach-logs.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { startCluster, withCluster } from '../harness/cluster.ts';

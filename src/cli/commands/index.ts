@@ -1,6 +1,7 @@
 /**
  * All `scriptorium` commands by their first word, in the groups and the order of `--help`. Each is loaded when it is
- * needed: all together take twice as long to start as most of them alone.
+ * needed: all together take twice as long to start as most of them alone. Those of a service are in cli/services, beside
+ * the options that it adds to `worker` and `dev`.
  */
 import type { Command } from '../command.ts';
 
@@ -14,8 +15,8 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, () => Promise<
     demo: async () => [(await import('./run/demo.ts')).demo],
   },
   'Data:': {
-    call: async () => [(await import('./data/call.ts')).call],
-    log: async () => (await import('./data/log.ts')).LOG_COMMANDS,
+    call: async () => [(await import('../services/typed/commands.ts')).call],
+    log: async () => (await import('../services/logs/commands.ts')).LOG_COMMANDS,
   },
   'Watch:': {
     status: async () => [(await import('./watch/status.ts')).status],
@@ -37,10 +38,10 @@ const BY_HEADING: Readonly<Record<string, Readonly<Record<string, () => Promise<
   'Change:': {
     members: async () => (await import('./change/members.ts')).MEMBERS_COMMANDS,
     snapshot: async () => (await import('./change/snapshot.ts')).SNAPSHOT_COMMANDS,
-    archive: async () => (await import('./change/archive.ts')).ARCHIVE_COMMANDS,
-    redis: async () => (await import('./change/redis.ts')).REDIS_COMMANDS,
+    archive: async () => (await import('../services/archive/commands.ts')).ARCHIVE_COMMANDS,
+    redis: async () => (await import('../services/redis/commands.ts')).REDIS_COMMANDS,
     certificate: async () => (await import('./change/certificate.ts')).CERTIFICATE_COMMANDS,
-    token: async () => (await import('./change/token.ts')).TOKEN_COMMANDS,
+    token: async () => (await import('../services/streams/commands.ts')).TOKEN_COMMANDS,
     replay: async () => [(await import('./change/replay.ts')).replay],
     swap: async () => [(await import('./change/swap.ts')).swap],
   },

@@ -9,12 +9,11 @@ import { type Replay, replay as replayHistory } from '../../../ops/operator/cont
 import { contactsOf, readClusterFile } from '../../../ops/operator/files/cluster-file.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { archiveKey, archiveSource } from '../../options/archive-source.ts';
 import { machineAt } from '../../options/machine-option.ts';
 import { badOption, directoryPath, filePath, type Settings } from '../../options/options.ts';
 import { allowBuffered, json, readAccess, tls } from '../../options/shared.ts';
-import { until } from '../../options/until-option.ts';
 import { formatCount, note, print, printJson } from '../../output.ts';
+import { archiveKey, archiveSource, until } from '../../services/archive/options.ts';
 import { stepProgress } from '../../step-progress.ts';
 
 const options = {

@@ -18,14 +18,14 @@ import { startFailure } from '../../../tools/cluster/server-process.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { toldToStop } from '../../lifetime.ts';
-import { archiveIn, archiveOptions } from '../../options/archive-options.ts';
-import { checkEngineOptions, engineFlags, engineOptions } from '../../options/engine-options.ts';
-import { httpOptions } from '../../options/http-options.ts';
 import { machineOption } from '../../options/machine-option.ts';
 import { badOption, directoryPath, integer, type Settings } from '../../options/options.ts';
 import { allowBuffered, json, logLevel, readContacts, transport } from '../../options/shared.ts';
 import { electionTimeoutMillis, heartbeatMillis } from '../../options/timing-options.ts';
 import { formatCount, formatTable, note, print, printJson } from '../../output.ts';
+import { archiveIn, archiveOptions } from '../../services/archive/options.ts';
+import { checkEngineOptions, engineFlags, engineOptions } from '../../services/redis/options.ts';
+import { httpOptions } from '../../services/streams/options.ts';
 
 const REPLAY_PROGRESS_MILLIS = 2000;
 /** As with the defaults of `worker`: snapshots come sooner here, but readers may be as far behind. */

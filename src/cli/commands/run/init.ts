@@ -23,8 +23,6 @@ import { certifyCluster } from '../../../ops/operator/pki/certificates.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { abortedWhenToldToStop } from '../../lifetime.ts';
-import { archiveIn, archiveOptions } from '../../options/archive-options.ts';
-import { archiveKey, archiveSource } from '../../options/archive-source.ts';
 import {
   badOption,
   directoryPath,
@@ -39,9 +37,9 @@ import {
 } from '../../options/options.ts';
 import { chosenNumbers, quorumNumbers } from '../../options/quorum-options.ts';
 import { allowBuffered, findCertificates, json, readAccess, tls } from '../../options/shared.ts';
-import { until } from '../../options/until-option.ts';
 import { note, print, printJson } from '../../output.ts';
 import { packProgress } from '../../pack-progress.ts';
+import { archiveIn, archiveKey, archiveOptions, archiveSource, until } from '../../services/archive/options.ts';
 import { stepProgress } from '../../step-progress.ts';
 import { describeCertified } from '../change/certificate.ts';
 

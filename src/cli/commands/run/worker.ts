@@ -20,9 +20,6 @@ import { EXIT } from '../../exit-codes.ts';
 import { followFile } from '../../follow-file.ts';
 import { announce, orStop, serve } from '../../lifetime.ts';
 import { createLogger } from '../../logger.ts';
-import { archiveIn, archiveOptions } from '../../options/archive-options.ts';
-import { checkEngineOptions, engineOptions, SENTINEL_NAME } from '../../options/engine-options.ts';
-import { checkHttpOptions, httpOptions } from '../../options/http-options.ts';
 import { lease } from '../../options/lease-option.ts';
 import { machineAt, machineOption } from '../../options/machine-option.ts';
 import {
@@ -41,6 +38,9 @@ import { securityOf, securityOptions } from '../../options/security-options.ts';
 import { json, logLevel, reservedDescriptors, transport } from '../../options/shared.ts';
 import { electionTimeoutMillis, heartbeatMillis } from '../../options/timing-options.ts';
 import { placementOptions } from '../../options/zone-options.ts';
+import { archiveIn, archiveOptions } from '../../services/archive/options.ts';
+import { checkEngineOptions, engineOptions, SENTINEL_NAME } from '../../services/redis/options.ts';
+import { checkHttpOptions, httpOptions } from '../../services/streams/options.ts';
 
 const options = {
   id: identifier({

@@ -10,8 +10,6 @@ import type { ArchiveKey } from '../format/key.ts';
 import { readKeyFile } from '../key-file.ts';
 import { checkStoreUrl, openStore } from '../store/open.ts';
 
-export { MAX_RETENTION_DAYS };
-
 /** The option `archive` of a worker. */
 export interface ArchiveOptions {
   /**

@@ -1,5 +1,5 @@
 /** The options of a worker's port for Durable Streams. */
-import { address, badOption, directoryPath, filePath, type Settings } from './options.ts';
+import { address, badOption, directoryPath, filePath, type Settings } from '../../options/options.ts';
 
 export const httpOptions = {
   http: address({

@@ -1,19 +1,34 @@
-/** `archive`: changes where a running cluster archives, and makes keys. */
+/** `archive`: changes where a running cluster archives, makes keys, and says what can be restored. */
 
 import { pause, systemClock } from '../../../base/clock.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
 import type { ArchiveSetting } from '../../../core/types.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import { createKeyFile } from '../../../ops/archive/key-file.ts';
 import { readArchiveOptions } from '../../../ops/archive/service/open.ts';
-import { type Contacts, findLeader, type Leader, seeThrough } from '../../../ops/operator/control/members.ts';
+import { type ArchivePlace, withArchive } from '../../../ops/operator/archive/open.ts';
+import { type Verified, verifyArchive } from '../../../ops/operator/archive/verify.ts';
+import { describeHole, describeSpan } from '../../../ops/operator/archive/wording.ts';
+import {
+  type Contacts,
+  findLeader,
+  type Leader,
+  newestConfiguration,
+  seeThrough,
+} from '../../../ops/operator/control/members.ts';
 import { describeArchive } from '../../../ops/operator/monitor/archive-text.ts';
-import { defineCommand } from '../../command.ts';
+import { type CommandGroup, defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
-import { archiveIn, archiveOptions } from '../../options/archive-options.ts';
 import { badOption, filePath, url } from '../../options/options.ts';
-import { cluster, json, readContacts, tls, workers } from '../../options/shared.ts';
-import { note, print, printable, printJson } from '../../output.ts';
-import { ARCHIVE_GROUP, verifyArchiveCommand } from '../watch/verify-archive.ts';
+import { type ClusterAccess, cluster, json, readContacts, tls, workers } from '../../options/shared.ts';
+import { formatCount, note, print, printable, printJson } from '../../output.ts';
+import { stepProgress } from '../../step-progress.ts';
+import { archiveIn, archiveKey, archiveOptions, archiveSource } from './options.ts';
+
+const ARCHIVE_GROUP: CommandGroup = {
+  name: 'archive',
+  summary: 'keep the history outside the cluster, and check it',
+};
 
 const CHANGE_MILLIS = 30_000;
 /** So long the first upload is waited for. A large snapshot takes longer, and `status` tells of it. */
@@ -106,4 +121,52 @@ const key = defineCommand({
   },
 });
 
-export const ARCHIVE_COMMANDS = [set, off, key, verifyArchiveCommand];
+async function archiveOf(access: ClusterAccess): Promise<ArchivePlace> {
+  const contacts = await readContacts(access);
+  const configuration = await newestConfiguration(contacts.scribes, contacts);
+  if (configuration === null)
+    throw new ScriptoriumError(
+      'UNREACHABLE',
+      `no scribe answers at ${contacts.scribes.join(', ')}; give the archive's URL`,
+    );
+  if (configuration.archive === undefined) throw badOption('this cluster is not archived; `--archive` turns that on');
+  return { url: configuration.archive.url, clusterId: contacts.clusterId };
+}
+
+function describe({ url, isWhole, spans, holes, faults, checked }: Verified): string {
+  const counts = Object.entries(checked).map(([kind, count]) => `${kind} ${formatCount(count)}`);
+  const verdict = spans.length === 0 ? 'nothing can be restored' : 'the archive is NOT whole';
+  return [
+    `read ${url}: ${counts.join(', ')}`,
+    ...spans.map((span) => `can be restored: ${describeSpan(span)}`),
+    ...faults,
+    ...holes.map(describeHole),
+    isWhole ? 'the archive is whole: no hole, no damage' : verdict,
+  ].join('\n');
+}
+
+const verify = defineCommand({
+  group: ARCHIVE_GROUP,
+  name: 'verify',
+  summary: 'read all of an archive, and show what can be restored; exit 5 for a hole or damage',
+  examples: ['s3://backups/orders', '--cluster data/cluster.json --json'],
+  options: {
+    from: archiveSource({ description: 'The archive: s3://BUCKET/PREFIX or a folder.', defaultValue: undefined }),
+    cluster: filePath({ description: "A running cluster's file: its archive is meant.", defaultValue: undefined }),
+    archiveKey,
+    tls,
+    json,
+  },
+  optionalOperand: 'from',
+  async run({ from, cluster, archiveKey: keyFile, tls: certificates, json: asJson }) {
+    if ((from === undefined) === (cluster === undefined)) throw badOption('either a URL or --cluster is needed');
+    const place = from === undefined ? await archiveOf({ cluster: cluster!, tls: certificates }) : { url: from };
+    const progress = stepProgress();
+    const verified = await withArchive({ ...place, keyFile }, (archive) => verifyArchive(archive, { progress }));
+    if (asJson) printJson(verified);
+    else print(describe(verified));
+    return verified.isWhole ? EXIT.done : EXIT.foundWrong;
+  },
+});
+
+export const ARCHIVE_COMMANDS = [set, off, key, verify];

@@ -1,5 +1,5 @@
 /** The options that put a Redis server in the place of the state machine. */
-import { badOption, filePath, identifier, integer, list, type Settings } from './options.ts';
+import { badOption, filePath, identifier, integer, list, type Settings } from '../../options/options.ts';
 
 export const SENTINEL_NAME = 'scriptorium';
 

@@ -11,10 +11,10 @@ import { readSnapshotFile } from '../../../ops/operator/files/snapshot-file.ts';
 import { type CommandGroup, defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { toldToStop } from '../../lifetime.ts';
-import { engineOptions } from '../../options/engine-options.ts';
 import { badOption, filePath, integer, toggle, url } from '../../options/options.ts';
 import { json } from '../../options/shared.ts';
 import { note, print, printable, printJson, progressLine } from '../../output.ts';
+import { engineOptions } from './options.ts';
 
 const group: CommandGroup = { name: 'redis', summary: 'move data into a cluster with the Redis engine, or out of it' };
 
