@@ -1,7 +1,9 @@
 /** The file that holds the key of an archive. One that exists is never overwritten. */
+
 import { open, writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { ScriptoriumError } from '../../base/errors.ts';
+import { syncFolder } from '../../storage/packs/new-file.ts';
 import { ArchiveKey, newKeyText } from './format/key.ts';
 
 const MAX_FILE_BYTES = 256;
@@ -24,8 +26,7 @@ export async function createKeyFile(path: string): Promise<ArchiveKey> {
   const text = newKeyText();
   try {
     await writeFile(path, text, { flag: 'wx', mode: 0o600, flush: true });
-    await using directory = await open(dirname(path));
-    await directory.sync();
+    await syncFolder(dirname(path));
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
     if (code === 'EEXIST') throw new ScriptoriumError('NOT_EMPTY', `${path} exists, and an archive may need it`);

@@ -1,4 +1,5 @@
 /** Brings the directory of a scribe from blank to formatted, by the steps that forming.ts decides. */
+
 import { existsSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -7,10 +8,11 @@ import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { randomHex } from '../../base/random.ts';
 import type { JournalIdentity } from '../../storage/journal-types.ts';
+import { syncFolder } from '../../storage/packs/new-file.ts';
 import { retry } from '../../storage/retry.ts';
 import { HEX_128 } from '../../wire/fields.ts';
 import { formatNonVoter, formatScribe } from '../operator/files/cluster-file.ts';
-import { makeDirectory, removeFile, replaceFile, syncDirectory } from '../operator/files/directories.ts';
+import { makeDirectory, removeFile, replaceFile } from '../operator/files/directories.ts';
 import { OfflineJournal } from '../operator/offline/offline-journal.ts';
 import { answerPeers, ask } from './asking.ts';
 import { answerOf, type Blank, nextStep, type Peer } from './forming.ts';
@@ -100,7 +102,7 @@ async function recall(directory: string): Promise<Blank> {
 async function store(directory: string, blank: Blank): Promise<Blank> {
   const path = recordIn(directory);
   makeDirectory(dirname(path));
-  await syncDirectory(dirname(path));
+  await syncFolder(directory);
   await replaceFile(path, `${JSON.stringify({ schema: SCHEMA, ...blank })}\n`);
   return blank;
 }

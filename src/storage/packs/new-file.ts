@@ -57,6 +57,7 @@ export class NewFile {
   }
 }
 
+/** Makes the names in the directory `path` survive a crash. */
 export async function syncFolder(path: string): Promise<void> {
   const folder = await open(path, 'r');
   await folder.sync().finally(() => folder.close());

@@ -1,7 +1,9 @@
 /** A folder as a store. An object gets its name only when it is whole and fsynced. */
+
 import { mkdir, open, readdir, rename, rm, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { randomHex } from '../../../base/random.ts';
+import { syncFolder } from '../../../storage/packs/new-file.ts';
 import { FileWriter } from './file-writer.ts';
 import { Lanes } from './lanes.ts';
 import { type Deadline, Requests, type Verb } from './requests.ts';
@@ -35,7 +37,7 @@ export class FolderStore implements Store {
         await rm(beside, { force: true }).catch(() => {});
         throw error;
       }
-      await syncDirectory(dirname(path));
+      await syncFolder(dirname(path));
     });
   }
 
@@ -82,7 +84,7 @@ export class FolderStore implements Store {
     for (const key of keys) await this.#run('delete', key, signal, () => rm(join(this.url, key), { force: true }));
     // Callers delete in steps, and a crash must not undo an earlier step while it keeps a later one.
     for (const folder of new Set(keys.map((key) => dirname(key))))
-      await this.#run('delete', folder, signal, () => syncDirectory(join(this.url, folder)).catch(nullIfMissing));
+      await this.#run('delete', folder, signal, () => syncFolder(join(this.url, folder)).catch(nullIfMissing));
   }
 
   close(): void {
@@ -104,14 +106,9 @@ export class FolderStore implements Store {
     const firstMade = await mkdir(path, { recursive: true });
     const top = firstMade !== undefined && firstMade.length <= this.url.length ? dirname(firstMade) : this.url;
     for (let directory = path; directory.length > top.length; directory = dirname(directory))
-      await syncDirectory(dirname(directory));
+      await syncFolder(dirname(directory));
     this.#durable.add(path);
   }
-}
-
-async function syncDirectory(path: string): Promise<void> {
-  await using directory = await open(path);
-  await directory.sync();
 }
 
 function nullIfMissing(error: NodeJS.ErrnoException): null {

@@ -19,8 +19,6 @@ import { machinePieces, Runner } from '../../../node/machine/runner.ts';
 import { machineBatch } from '../../../node/machine/tasks.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { Archive } from '../../archive/archive.ts';
-import { historyFrom } from '../archive/history.ts';
-import { openArchive } from '../archive/open.ts';
 
 /** A command that took effect, and its place in the log. */
 export interface CommittedCommand {
@@ -208,6 +206,9 @@ class Feed {
   async #beginInArchive(url: string, from: Index): Promise<Beginning | null> {
     const { since, signal, archiveKeyFile: keyFile, clusterId } = this.#options;
     const sinceMillis = Number(since ?? 0);
+    // The package's main entry point has this file, and a program without an archive must not pay for loading one.
+    const { openArchive } = await import('../archive/open.ts');
+    const { historyFrom } = await import('../archive/history.ts');
     try {
       this.#archive ??= await openArchive({ url, keyFile, clusterId });
       const isBefore = ({ index, millis }: { index: Index; millis: number }) => index < from || millis < sinceMillis;

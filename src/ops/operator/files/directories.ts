@@ -1,9 +1,11 @@
 /** Creates directories and files. A crash never leaves a partly written file under the final name. */
+
 import { existsSync, mkdirSync } from 'node:fs';
 import { chmod, chown, link, mkdir, open, readdir, rename, rm, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { isScriptoriumError } from '../../../base/errors.ts';
 import { cannotMake } from '../../../storage/file-errors.ts';
+import { syncFolder } from '../../../storage/packs/new-file.ts';
 
 type Content = string | AsyncIterable<Uint8Array>;
 
@@ -45,9 +47,9 @@ export async function createDirectory(
     const files = Object.entries(await make());
     await mkdir(beside);
     for (const [name, { content, mode }] of files) await writeSynced(join(beside, name), content, mode);
-    await syncDirectory(join(beside, 'files'));
+    await syncFolder(beside);
     await rename(beside, path);
-    await syncDirectory(path);
+    await syncFolder(dirname(path));
   } catch (cause) {
     await rm(beside, { recursive: true, force: true });
     throw isScriptoriumError(cause) ? cause : cannotMake(path, cause);
@@ -64,7 +66,7 @@ export async function createFile(path: string, content: Content): Promise<void> 
     await link(beside, path);
     try {
       await rm(beside);
-      await syncDirectory(path);
+      await syncFolder(dirname(path));
     } catch (cause) {
       await rm(path, { force: true }); // safe to delete: `link` has just created this file and never replaces another
       throw cause;
@@ -87,7 +89,7 @@ export async function replaceFile(path: string, text: string, mode?: number): Pr
         await chmod(beside, before.mode & 0o777);
       }
       await rename(beside, path);
-      await syncDirectory(path);
+      await syncFolder(dirname(path));
     },
     before === null ? mode : before.mode & 0o777,
   );
@@ -96,7 +98,7 @@ export async function replaceFile(path: string, text: string, mode?: number): Pr
 /** Removes a file if it is there, so that no crash brings it back. */
 export async function removeFile(path: string): Promise<void> {
   await rm(path, { force: true });
-  await syncDirectory(path);
+  await syncFolder(dirname(path));
 }
 
 async function writeWhole(
@@ -123,10 +125,4 @@ async function writeSynced(path: string, content: Content, mode?: number): Promi
   } finally {
     await file.close();
   }
-}
-
-/** Syncs the parent directory of `path`, so that the new file name survives a crash. */
-export async function syncDirectory(path: string): Promise<void> {
-  const directory = await open(dirname(path));
-  await directory.sync().finally(() => directory.close());
 }
