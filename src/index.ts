@@ -35,7 +35,6 @@ export type {
   StateDigest,
   StorageUuid,
   Term,
-  TimerFigures,
   Voters,
 } from './core/types.ts';
 export type { WantedState } from './net/links/dialer.ts';
@@ -57,6 +56,7 @@ export type {
   ScribeStatus,
   SettingsStatus,
   SnapshotsStatus,
+  TimerFigures,
   TimersStatus,
   WorkerStatus,
 } from './net/status/status.ts';
@@ -67,7 +67,7 @@ export type { EntryContext, StateMachine, StateMachineFactory } from './node/mac
 export type { MachineOptions } from './node/machine/host.ts';
 export { ScribeNode } from './node/scribe/node.ts';
 export type { ScribeNodeOptions } from './node/scribe/options.ts';
-export { WorkerNode } from './node/worker/node.ts';
+export type { BareWorker } from './node/worker/node.ts';
 export type { SnapshotOptions, WorkerNodeOptions } from './node/worker/options.ts';
 export type { BatchLimits } from './node/worker/proposals/batch-limits.ts';
 export type { AdminServer } from './ops/admin/admin-server.ts';
@@ -89,7 +89,7 @@ export {
   readClusterFile,
   writeClusterFile,
 } from './ops/operator/files/cluster-file.ts';
-export { type StartWorkerOptions, startWorker } from './ops/start-worker.ts';
+export { type StartWorkerOptions, startWorker, WorkerNode } from './start-worker.ts';
 export type { WriteOptions } from './storage/journal-types.ts';
 export type { Settings } from './wire/batch/settings.ts';
 export type { Snapshot } from './wire/snapshot.ts';

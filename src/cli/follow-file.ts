@@ -1,8 +1,8 @@
 /** Rereads the cluster file while a worker cannot serve, because the scribes may have new addresses. */
 import { isDeepStrictEqual } from 'node:util';
 import { systemClock } from '../base/clock.ts';
-import type { WorkerNode } from '../node/worker/node.ts';
 import { contactsOf, readClusterFile } from '../ops/operator/files/cluster-file.ts';
+import type { WorkerNode } from '../start-worker.ts';
 
 const READ_AGAIN_MILLIS = 2000;
 

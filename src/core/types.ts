@@ -180,14 +180,3 @@ export const sameId = (left: EntryId, right: EntryId): boolean =>
 /** A scribe's own view of its membership. `unsure`: it cannot read the member list on its disk (R29). `ok`: it votes.
  *  `joining`: it is catching up to become a voter. `removed`: a worker told it that it is no longer a member. */
 export type Standing = 'unsure' | 'ok' | 'joining' | 'removed' | 'not-member';
-
-/** The timers of a typed state machine. */
-export interface TimerFigures {
-  readonly pending: number;
-  /** When the next one is due, in milliseconds since 1970 by the log's clock. */
-  readonly nextMillis: number | null;
-  /** How many have ever failed. The named log `failed-timers` has them. */
-  readonly failed: number;
-  /** Command and error of the last failure; null if this worker has applied none since its snapshot. */
-  readonly lastFailure: string | null;
-}

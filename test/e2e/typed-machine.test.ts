@@ -13,7 +13,7 @@ import { connectTo } from '../../src/net/rpc/status-queries.ts';
 import { openSecurity } from '../../src/net/security.ts';
 import { Client } from '../../src/node/client/client.ts';
 import { bundleModule } from '../../src/node/machine/bundle.ts';
-import type { WorkerNode } from '../../src/node/worker/node.ts';
+import type { WorkerNode } from '../../src/start-worker.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { encodeRequest } from '../../src/wire/client-protocol.ts';
 import { bytesOf, seen } from '../apps/typed/runtime/running.ts';

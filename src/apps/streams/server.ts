@@ -5,14 +5,16 @@ import type { LogService } from '../../node/client/log-service.ts';
 import { StreamsHandler } from './handler.ts';
 import { HttpPort, type HttpPortOptions } from './http/port.ts';
 
-export type StreamsServerOptions = HttpPortOptions & { readonly service: LogService & { readonly hasLogs?: boolean } };
+export type StreamsServerOptions = HttpPortOptions & {
+  readonly service: LogService & { readonly requiredServices?: readonly string[] };
+};
 
 export type StreamsServer = Pick<HttpPort, 'address' | 'status' | 'close'>;
 
 /** Rejects with PORT_IN_USE, with BAD_CERTIFICATE, or with BAD_OPTION if it would let everybody in. */
 export async function startStreamsServer(options: StreamsServerOptions): Promise<StreamsServer> {
   // Another state machine would take the requests for commands of its own.
-  if (options.service.hasLogs === false)
+  if (options.service.requiredServices?.includes('logs') === false)
     throw new ScriptoriumError(
       'BAD_OPTION',
       'the HTTP port needs a state machine with named logs (scriptorium/logs, or a typed one)',

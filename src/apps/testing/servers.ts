@@ -9,8 +9,8 @@ import { ScriptoriumError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
 import { freePorts } from '../../net/free-ports.ts';
 import { ScribeNode } from '../../node/scribe/node.ts';
-import { WorkerNode } from '../../node/worker/node.ts';
 import { type ClusterFile, createCluster, formatScribe } from '../../ops/operator/files/cluster-file.ts';
+import { WorkerNode } from '../../start-worker.ts';
 import type { Release } from './release.ts';
 
 const HOST = '127.0.0.1';

@@ -1,7 +1,7 @@
 /** Status reports of scribes and workers. The command `status --json` and the HTTP path `/status` return them. */
 
 import type { MissingEntry, Role } from '../../core/effects.ts';
-import type { Configuration, EntryId, MemoryUse, Standing, StateDigest, TimerFigures } from '../../core/types.ts';
+import type { Configuration, EntryId, MemoryUse, Standing, StateDigest } from '../../core/types.ts';
 import type { Settings } from '../../wire/batch/settings.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { LinksStatus } from '../links/links.ts';
@@ -11,6 +11,17 @@ import type { LogsStatus } from './logs-status.ts';
 import type { HostStatus } from './process-status.ts';
 import type { ServicesStatus } from './services.ts';
 import type { SparesStatus } from './zones.ts';
+
+/** The timers of a typed state machine. */
+export interface TimerFigures {
+  readonly pending: number;
+  /** When the next one is due, in milliseconds since 1970 by the log's clock. */
+  readonly nextMillis: number | null;
+  /** How many have ever failed. The named log `failed-timers` has them. */
+  readonly failed: number;
+  /** Command and error of the last failure; null if this worker has applied none since its snapshot. */
+  readonly lastFailure: string | null;
+}
 
 /** What a worker reports of the timers of its state machine. */
 export interface TimersStatus extends TimerFigures {

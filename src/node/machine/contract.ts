@@ -2,7 +2,6 @@
  * The contract of a state machine, which applies each committed entry once, in log order. It must give the same state
  * and results on every worker, so it must not use a clock, I/O, or randomness other than `EntryContext.random`.
  */
-import type { TimerFigures } from '../../core/types.ts';
 
 /** What a state machine may know of the log entry that it applies. */
 export interface EntryContext {
@@ -47,20 +46,17 @@ export interface StateMachine {
    */
   digest?(): string;
   /**
-   * Only for a state machine that has named logs. Returns the names of those that have changed since the last call, with
-   * spaces between them; null if no command was applied.
-   * @internal
+   * The names of the services that must run beside this state machine (see `scriptorium/service`). A worker that lacks one
+   * refuses to load it.
    */
-  takeChangedLogs?(): string | null;
+  readonly requiredServices?: readonly string[];
   /**
-   * Only for a typed state machine. Called whenever entries were applied, so that the leader knows how long it may sleep.
-   * @internal
+   * Only with `requiredServices`: returns what they should know, by their names, such as the next deadline or the keys that have
+   * changed since the last call. Called after each run of entries, and runs differ between workers, so no result may depend on
+   * it. It is copied to the main thread by structured cloning: keep it small.
    */
-  timerFigures?(): TimerFigures;
-  /**
-   * Called instead of `apply` for a command that an operator has had skipped.
-   * @internal
-   */
+  report?(): Readonly<Record<string, unknown>>;
+  /** Called instead of `apply` for a command that an operator has had skipped with `scriptorium skip`. It must not throw. */
   skipped?(context: EntryContext): void;
 }
 

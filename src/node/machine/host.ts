@@ -26,6 +26,7 @@ import type {
   ReadOutcome,
   ReadTask,
   Reply,
+  Reports,
   SnapshotOutcome,
   Task,
 } from './tasks.ts';
@@ -76,6 +77,8 @@ export interface MachineHostOptions extends MachineOptions, Pick<MachineThreadOp
   readonly isBackground?: boolean;
   /** Shared by all threads of a worker. Without it, the module is bundled as it is now. */
   readonly library?: CodeLibrary;
+  /** The names of the worker's services. A state machine that requires another is refused. Without it, none is. */
+  readonly services?: readonly string[];
   /** For a trial: an order to replay that is not in the log yet. */
   readonly standIn?: StandIn | undefined;
   /** Is told of some of the errors that `apply` and `read` throw. */
@@ -108,10 +111,10 @@ export class MachineHost {
   #closed: ScriptoriumError | null = null;
   #crash: ScriptoriumError | null = null;
   #canSnapshot = false;
-  /** Whether the state machine has named logs, and who is told of those that commands have changed. */
-  hasLogs = false;
-  logsChanged: (names: string) => void = () => {};
-  timersReported: (timers: PackedResults[4]) => void = () => {};
+  /** Those that the loaded state machine names. */
+  requiredServices: readonly string[] = [];
+  /** Is told after each run of entries, and when other code has taken over. */
+  observer: { applied(reports: Reports): void; changed(): void } | null = null;
   /** Null until the thread has loaded the module. */
   #code: RunningCode | null = null;
   /** What the thread runs. It differs from what the log names while other code stands in. */
@@ -313,15 +316,17 @@ export class MachineHost {
   /** Hands the state to a new instance of `code`, also if that runs already. Rejects like `swap`. */
   async replace(code: MachineCode, index: number, isFirst = false): Promise<void> {
     const program = await this.library.programOf(code);
-    const loading = { program, home: this.library.home.href, options: this.#options.options, isFirst };
+    const { options, services } = this.#options;
+    const loading = { program, home: this.library.home.href, options, services, isFirst };
     const outcome = await this.#run({ kind: 'swap', run: this.#nextRun++, index, ...loading });
-    const { refusal, canSnapshot, hasLogs } = outcome as LoadOutcome;
+    const { refusal, canSnapshot, requiredServices } = outcome as LoadOutcome;
     if (refusal !== null)
       throw new ScriptoriumError('CODE_MISSING', `${describeCode(code)} cannot be loaded here: ${refusal}`);
     this.#canSnapshot = canSnapshot;
-    this.hasLogs = hasLogs;
+    this.requiredServices = requiredServices;
     this.#loaded = code;
     if (isFirst) this.#digests = []; // they are of the initial state of other code
+    this.observer?.changed();
   }
 
   /** Resolves with the checkpoint after all earlier `apply` calls. Must not overlap with `swap` and its entry. */
@@ -411,27 +416,26 @@ export class MachineHost {
   }
 
   #applied(index: number, results: PackedResults): (Uint8Array | null)[] {
-    const { 1: checkpoint, 2: thrown, 3: changedLogs, 4: timers } = results;
+    const { 1: checkpoint, 2: thrown, 3: reports } = results;
     this.#appliedIndex = index;
     this.#crashes.applied(index);
     if (checkpoint !== null) this.#keep(checkpoint);
     if (thrown !== null) for (const error of thrown) this.#options.threw?.(error);
-    if (changedLogs !== null) this.logsChanged(changedLogs);
-    this.timersReported(timers);
+    this.observer?.applied(reports);
     return unpackResults(results);
   }
 
   async #load(): Promise<void> {
-    const { options, isBackground = false } = this.#options;
+    const { options, services, isBackground = false } = this.#options;
     const { own, home } = this.library;
     try {
       const shared = { crashLocation: this.#crashLocation.memory, gauge: this.#gauge.memory };
-      const code = { program: await this.library.programOf(own), home: home.href };
+      const code = { program: await this.library.programOf(own), home: home.href, services };
       const loaded = await this.#run({ kind: 'load', run: this.#nextRun++, ...code, options, isBackground, ...shared });
-      const { refusal, canSnapshot, hasLogs } = loaded as LoadOutcome;
+      const { refusal, canSnapshot, requiredServices } = loaded as LoadOutcome;
       if (refusal !== null) return await this.#cannotLoad('BAD_OPTION', refusal);
       this.#canSnapshot = canSnapshot;
-      this.hasLogs = hasLogs;
+      this.requiredServices = requiredServices;
       this.#code = new RunningCode(own);
     } catch (error) {
       return await this.#cannotLoad('STATE_MACHINE_FAILED', reasonOf(error));

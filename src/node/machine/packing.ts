@@ -9,7 +9,7 @@ export type PackedTask = [bytes: ArrayBuffer, kind: number, run: number, ...fiel
 const APPLY = 0;
 const READ = 1;
 const FIRST_FIELD = 3;
-const FIRST_SECTION = 5;
+const FIRST_SECTION = 4;
 const NO_SECTION = -1;
 
 /** Copies the batches, since the log keeps them. The buffer is new, so that no command changes under a state machine. */
@@ -76,15 +76,8 @@ function unpackRead([buffer, , run, minimumIndex = 0, ...lengths]: PackedTask): 
   return { kind: 'read', run, minimumIndex, queries };
 }
 
-export function packResults({
-  bytes,
-  checkpoint,
-  thrown,
-  changedLogs,
-  timers,
-  sectionBytes,
-}: ApplyOutcome): PackedResults {
-  const packed: PackedResults = [bytes.buffer, checkpoint, thrown.length === 0 ? null : thrown, changedLogs, timers];
+export function packResults({ bytes, checkpoint, thrown, reports, sectionBytes }: ApplyOutcome): PackedResults {
+  const packed: PackedResults = [bytes.buffer, checkpoint, thrown.length === 0 ? null : thrown, reports];
   for (const size of sectionBytes) packed.push(size);
   return packed;
 }

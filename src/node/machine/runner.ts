@@ -17,7 +17,7 @@ import { Entry } from './entry.ts';
 import { ResultWriter, textOf } from './result-writer.ts';
 import { Sessions, type Verdict } from './sessions.ts';
 import { encodeBlocks, PieceReader } from './snapshot-format.ts';
-import type { ApplyOutcome, ApplyTask, PlacedBatch, ReadOutcome, ReadTask } from './tasks.ts';
+import type { ApplyOutcome, ApplyTask, PlacedBatch, ReadOutcome, ReadTask, Reports } from './tasks.ts';
 import { ThrownErrors } from './thrown-errors.ts';
 
 /** Stop answering a group of queries when the answers reach this many bytes. The caller sends the rest again. */
@@ -84,9 +84,17 @@ export class Runner {
       if (batch === checkpointAfter) checkpoint = this.checkpoint();
     }
     this.#crashLocation.end();
-    const changedLogs = this.#machine.takeChangedLogs?.() ?? null;
-    const timers = this.#machine.timerFigures?.() ?? null;
-    return { bytes: this.#results.take(), sectionBytes, checkpoint, thrown: this.#thrown.take(), changedLogs, timers };
+    const reports = this.#reports();
+    return { bytes: this.#results.take(), sectionBytes, checkpoint, thrown: this.#thrown.take(), reports };
+  }
+
+  #reports(): Reports {
+    if (this.#machine.requiredServices === undefined) return null;
+    try {
+      return this.#machine.report?.() ?? null;
+    } catch (error) {
+      return textOf(error);
+    }
   }
 
   checkpoint(): Checkpoint {

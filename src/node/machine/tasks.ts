@@ -1,5 +1,5 @@
 /** Messages between the host and the state machine's thread. Their buffer is moved to the other thread, not copied. */
-import type { Batch, Configuration, TimerFigures } from '../../core/types.ts';
+import type { Batch, Configuration } from '../../core/types.ts';
 import { batchBody } from '../../wire/batch/batch.ts';
 import type { BlockSource } from './block-feed.ts';
 import type { Checkpoint } from './checkpoint.ts';
@@ -47,6 +47,7 @@ export interface LoadTask {
   /** URL of the module that the worker was started with. */
   readonly home: string;
   readonly options: unknown;
+  readonly services: readonly string[] | undefined;
   /** True if the thread is to get less processor time than others. */
   readonly isBackground: boolean;
   /** Shared memory where the thread records which command or query it is working on. */
@@ -95,6 +96,7 @@ export interface SwapTask {
   readonly program: Program;
   readonly home: string;
   readonly options: unknown;
+  readonly services: readonly string[] | undefined;
   /** True if no command has come yet, so that the new state machine begins in its own initial state. */
   readonly isFirst: boolean;
 }
@@ -120,13 +122,15 @@ export type Task =
   | CollectTask
   | CheckpointTask;
 
+/** What `StateMachine.report` has returned; null without it, and the text of the error if it has failed. */
+export type Reports = Readonly<Record<string, unknown>> | string | null;
+
 /** An `ApplyOutcome` on its way to the host. */
 export type PackedResults = [
   bytes: ArrayBuffer,
   checkpoint: Checkpoint | null,
   thrown: readonly ThrownError[] | null,
-  changedLogs: string | null,
-  timers: TimerFigures | null,
+  reports: Reports,
   ...sectionBytes: (number | null)[],
 ];
 
@@ -143,7 +147,7 @@ export interface LoadOutcome {
   /** Why the module has no usable state machine; null if it is loaded. */
   readonly refusal: string | null;
   readonly canSnapshot: boolean;
-  readonly hasLogs: boolean;
+  readonly requiredServices: readonly string[];
 }
 
 /** The results of all batches, joined in `bytes`. `sectionBytes[i]`: size of the results of batch i; null if none. */
@@ -153,9 +157,7 @@ export interface ApplyOutcome {
   /** The newest checkpoint, if one was due. */
   readonly checkpoint: Checkpoint | null;
   readonly thrown: readonly ThrownError[];
-  /** See `StateMachine.takeChangedLogs`. */
-  readonly changedLogs: string | null;
-  readonly timers: TimerFigures | null;
+  readonly reports: Reports;
 }
 
 /** The answers to the first `count` queries of a `ReadTask`, at least one. The caller must resend the other queries. */

@@ -16,6 +16,7 @@ import { Runner } from './runner.ts';
 import type {
   LoadOutcome,
   LoadTask,
+  PackedResults,
   Reply,
   RestoreTask,
   SnapshotOutcome,
@@ -76,8 +77,17 @@ function whileServing(port: MessagePort, task: LoadTask | SwapTask): Promise<Loa
 }
 
 function post(port: MessagePort, reply: Reply): void {
-  if (Array.isArray(reply)) port.postMessage(reply, [reply[0]]);
+  if (Array.isArray(reply)) postResults(port, reply);
   else port.postMessage(reply, 'moved' in reply && reply.moved !== undefined ? [reply.moved] : []);
+}
+
+function postResults(port: MessagePort, results: PackedResults): void {
+  try {
+    port.postMessage(results, [results[0]]);
+  } catch (error) {
+    results[3] = textOf(error); // the state machine's report cannot be cloned
+    port.postMessage(results, [results[0]]);
+  }
 }
 
 function fail(port: MessagePort, error: unknown): void {
@@ -193,19 +203,30 @@ async function swap(machine: Runner, task: SwapTask): Promise<LoadOutcome> {
 
 const outcomeOf = (made: StateMachine | string): LoadOutcome =>
   typeof made === 'string'
-    ? { refusal: made, canSnapshot: false, hasLogs: false }
-    : { refusal: null, canSnapshot: made.snapshot !== undefined, hasLogs: made.takeChangedLogs !== undefined };
+    ? { refusal: made, canSnapshot: false, requiredServices: [] }
+    : { refusal: null, canSnapshot: made.snapshot !== undefined, requiredServices: made.requiredServices ?? [] };
 
 const kindOf = ({ snapshot }: StateMachine): StateKind => (snapshot === undefined ? 'single' : 'copied');
 
 /** Returns the state machine of a module, or the reason why it has none that can be used. */
-async function create({ program, home, options }: LoadTask | SwapTask): Promise<StateMachine | string> {
+async function create({ program, home, options, services }: LoadTask | SwapTask): Promise<StateMachine | string> {
   allowLateWork();
   try {
-    return checked(await loadProgram(program, home), options);
+    const machine = checked(await loadProgram(program, home), options);
+    return typeof machine === 'string' ? machine : (whyUnserved(machine, services) ?? machine);
   } finally {
     forbidLateWork();
   }
+}
+
+function whyUnserved({ requiredServices, report }: StateMachine, services: LoadTask['services']): string | null {
+  if (requiredServices === undefined) return null;
+  if (!Array.isArray(requiredServices) || requiredServices.some((name) => typeof name !== 'string'))
+    return 'its requiredServices is no array of names';
+  if (types.isAsyncFunction(report)) return 'its report is async; it must return its result at once, not a promise';
+  const missing = requiredServices.find((name) => services?.includes(name) === false);
+  if (missing === undefined) return null;
+  return `it requires the service ${missing}, which this worker lacks; start every worker with it in the option \`services\``;
 }
 
 function checked(factory: unknown, options: unknown): StateMachine | string {

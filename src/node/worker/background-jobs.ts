@@ -1,22 +1,18 @@
 /** Starts and stops all that an incarnation does besides serving calls. */
 
-import { LogServer } from '../../apps/logs/server/server.ts';
-import { QueryServer } from '../../apps/typed/server/query-server.ts';
-import type { TimerJob } from '../../apps/typed/timers/job.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { isMisplaced } from '../../core/worker/leader-zone.ts';
 import { PeerStatus } from '../../net/rpc/peer-status.ts';
 import { Archiver } from '../../ops/archive/service/archiver.ts';
 import { PoisonWatch } from './apply/poison-watch.ts';
-import { startTimerJob } from './apply/timers.ts';
 import { Deploys } from './code/deploys.ts';
 import { EngineComparison } from './health/engine-comparison.ts';
 import { MemoryWatch } from './health/memory-watch.ts';
 import { StateComparison } from './health/state-comparison.ts';
-import { logHost, stateReader } from './log-host.ts';
 import { watchLeaderZone } from './placement/leader-watch.ts';
 import { ScribeWatch } from './placement/scribe-watch.ts';
 import type { RunningWorker } from './running-worker.ts';
+import { Services } from './services.ts';
 import { SnapshotScheduler } from './snapshots/scheduler.ts';
 import { Snapshots } from './snapshots/snapshots.ts';
 
@@ -26,14 +22,11 @@ export class BackgroundJobs {
   readonly deploys: Deploys;
   readonly archiver: Archiver;
   readonly poisonWatch: PoisonWatch;
-  /** Null if an engine holds the state. */
-  readonly timers: TimerJob | null = null;
-  readonly typedQueries: QueryServer;
+  readonly services: Services;
   /** Null if this worker has neither a zone nor spares. */
   readonly scribeWatch: ScribeWatch | null;
   readonly #jobs: { stop(): void }[];
   readonly #worker: RunningWorker;
-  #logs: LogServer | null = null;
   readonly #ending = new AbortController();
 
   constructor(parts: Omit<RunningWorker, 'peers' | 'signal'>) {
@@ -47,21 +40,16 @@ export class BackgroundJobs {
     this.deploys = new Deploys(worker, this.snapshots);
     this.archiver = new Archiver(worker, () => this.scheduler.takeNow());
     this.poisonWatch = new PoisonWatch(worker);
-    this.typedQueries = new QueryServer(stateReader(driver));
-    this.#jobs = [this.typedQueries, this.deploys, this.poisonWatch, this.scheduler, this.archiver];
+    this.services = new Services(worker);
+    this.#jobs = [this.deploys, this.poisonWatch, this.scheduler, this.archiver];
     this.scribeWatch = options.zone === undefined && options.spares === undefined ? null : new ScribeWatch(worker);
     if (this.scribeWatch !== null) this.#jobs.push(this.scribeWatch);
     if (isMisplaced(options)) this.#jobs.push(watchLeaderZone(worker));
     if (engine !== null) this.#jobs.push(new EngineComparison(worker, engine, this.snapshots));
     if (thread === null) return;
-    thread.logsChanged = (names) => {
-      this.logs?.applied(names);
-      this.typedQueries.applied();
-    };
+    thread.observer = this.services;
     const transferLeadership = driver.transferLeadership.bind(driver);
-    this.timers = startTimerJob(worker, thread);
     this.#jobs.push(
-      this.timers,
       new MemoryWatch({ peers, log, host: thread, followers, transferLeadership }),
       new StateComparison({
         peers,
@@ -75,19 +63,13 @@ export class BackgroundJobs {
     );
   }
 
-  /** Null unless the state machine has named logs. Other code may bring them at any time. */
-  get logs(): LogServer | null {
-    if (this.#worker.thread?.hasLogs !== true || this.#ending.signal.aborted) return null;
-    this.#logs ??= new LogServer(logHost(this.#worker));
-    return this.#logs;
-  }
-
   /** Resolves when no second copy of the state is left. */
   async stop(): Promise<void> {
     this.#ending.abort(new ScriptoriumError('CLOSED', 'the worker stopped or restarted', { outcome: 'unknown' }));
     for (const job of this.#jobs) job.stop();
-    this.#logs?.stop();
+    const servicesEnded = this.services.stop();
     this.#worker.peers.close();
     await this.snapshots.ended();
+    await servicesEnded;
   }
 }

@@ -1,6 +1,5 @@
 /** One incarnation of a worker. When its state machine's thread dies, it ends, and `WorkerNode` starts the next one. */
 
-import { FIRST_TYPED_KIND } from '../../apps/typed/format/calls.ts';
 import { systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { random, randomHex } from '../../base/random.ts';
@@ -29,11 +28,11 @@ import { Members } from './members.ts';
 import type { WorkerIncarnationOptions } from './options.ts';
 import { BatchMemory } from './proposals/batch-memory.ts';
 import { fillerRefusal } from './proposals/filler-refusal.ts';
-import { heldProposal } from './proposals/held-proposal.ts';
 import { LeaderRelay } from './proposals/leader-relay.ts';
 import type { Proposal } from './proposals/proposals.ts';
 import { onlyByEngine } from './running-worker.ts';
 import { Bootstrap, type InitialState } from './snapshots/bootstrap.ts';
+import { preload } from './supervised-service.ts';
 
 export class WorkerIncarnation {
   readonly identity: WorkerIdentity;
@@ -104,6 +103,7 @@ export class WorkerIncarnation {
       : MachineHost.start({ ...machine, threw: logThrown(options.log) }, crashes));
     const current = new WorkerIncarnation(options, host);
     try {
+      for (const name of current.thread?.requiredServices ?? []) await preload(options.serviceTable[name]!);
       await current.#links.listen({ host: options.host, port: options.port });
     } catch (error) {
       await current.stop();
@@ -164,9 +164,8 @@ export class WorkerIncarnation {
   }
 
   #admit(proposal: Proposal, driver: WorkerDriver): void {
-    const throttle = proposal.evenIfFull || proposal.isFiller === true ? undefined : this.#jobs?.logs?.throttle;
-    if (throttle === undefined || throttle.passes(proposal.bytes)) driver.propose(proposal);
-    else throttle.hold(heldProposal(proposal, this.#options.metrics.proposals, (copy) => driver.propose(copy)));
+    if (proposal.evenIfFull || proposal.isFiller === true || this.#jobs === null) driver.propose(proposal);
+    else this.#jobs.services.admission.propose(proposal);
   }
 
   #whyFull({ isFiller }: Proposal): ScriptoriumError | null {
@@ -179,17 +178,14 @@ export class WorkerIncarnation {
     const driver = this.#driver;
     if (this.engine !== null) return Promise.reject(onlyByEngine(this.host.machineName));
     if (driver === null) return Promise.reject(this.#notBegun());
-    const jobs = this.#jobs;
-    if (jobs?.logs)
-      return (query[0] ?? 0) < FIRST_TYPED_KIND
-        ? jobs.logs.read(query, timeoutMillis, signal)
-        : jobs.typedQueries.read(query, { timeoutMillis, signal });
-    return new Promise((resolve, reject) => driver.read(query, timeoutMillis, { resolve, reject }));
+    const answer = this.#jobs?.services.read(query, timeoutMillis, signal);
+    return answer ?? new Promise((resolve, reject) => driver.read(query, timeoutMillis, { resolve, reject }));
   }
 
   /** Transfer leadership before a planned stop, so that the other workers need not detect a failure. */
   async transferLeadership(): Promise<void> {
     await this.#jobs?.archiver.flush();
+    await this.#jobs?.services.flush();
     await this.#driver?.transferLeadership();
   }
 
@@ -283,7 +279,7 @@ export class WorkerIncarnation {
           this.engine?.changed();
           this.#jobs?.deploys.changed();
           this.#jobs?.archiver.changed();
-          this.#jobs?.logs?.roleChanged();
+          this.#jobs?.services.changed();
         }),
     });
     this.#members = new Members(this.#driver, {
@@ -311,6 +307,7 @@ export class WorkerIncarnation {
       changeMembers: this.#backend().changeMembers,
       restart: (cause, needs) => void this.#end(cause, needs),
     });
+    this.#jobs.services.changed();
   }
 
   /** Addresses of the other workers; none while this one does not lead. */

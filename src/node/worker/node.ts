@@ -15,8 +15,9 @@ import { openServerSecurity } from '../../net/rpc/server-options.ts';
 import { SettingsLease } from '../../net/rpc/settings.ts';
 import { compactLog } from '../../net/rpc/snapshots.ts';
 import type { Access, OpenedSecurity, Security } from '../../net/security.ts';
+import type { ServiceMetric } from '../../net/status/services.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';
-import { type OwnArchive, readArchiveOptions } from '../../ops/archive/service/open.ts';
+import { readArchiveOptions } from '../../ops/archive/service/open.ts';
 import type { Settings } from '../../wire/batch/settings.ts';
 import type { ObjectId } from '../../wire/objects.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
@@ -40,7 +41,6 @@ import {
   checkWorkerOptions,
   type SnapshotOptions,
   type WorkerIncarnationOptions,
-  type WorkerNodeOptions,
   type WorkerSettings,
 } from './options.ts';
 import { type BatchLimits, proposalLimits } from './proposals/batch-limits.ts';
@@ -65,15 +65,23 @@ export interface SharedParts {
 }
 
 /**
- * A worker in this process: it runs the state machine, and may lead. If it does not lead, it forwards proposals to the
- * leader. When the state machine's thread dies, it rebuilds the state from the log in a new thread.
+ * What a worker is made of.
+ * @internal
  */
-export class WorkerNode implements LogService {
+export interface WorkerParts {
+  readonly options: WorkerSettings & Pick<WorkerIncarnationOptions, 'ownArchive' | 'serviceTable'>;
+  readonly transport: Transport;
+  readonly opened: OpenedSecurity;
+  readonly clock: Clock;
+}
+
+/** A worker that knows no service of its own. Start a `WorkerNode`, which adds those that come with this package. */
+export abstract class BareWorker implements LogService {
   /** `host:port` at which others reach this worker. */
   readonly address: string;
   /** Resolves with the cause when the state machine cannot be kept alive. End the process then. */
   readonly failed: Promise<unknown>;
-  readonly #options: WorkerSettings & { readonly ownArchive: OwnArchive };
+  readonly #options: WorkerParts['options'];
   readonly #access: Required<Omit<Access, 'keepTo'>>;
   /** @internal */
   readonly security: Security;
@@ -117,12 +125,8 @@ export class WorkerNode implements LogService {
   /** The index that the next snapshot must cover from which the state machine starts. */
   #needs: Index = 0;
 
-  private constructor(
-    options: WorkerSettings & { readonly ownArchive: OwnArchive },
-    transport: Transport,
-    { security, release }: OpenedSecurity,
-    clock: Clock,
-  ) {
+  /** @internal */
+  protected constructor({ options, transport, opened: { security, release }, clock }: WorkerParts) {
     this.#options = options;
     this.#access = { clusterId: options.clusterId, security, zone: options.zone };
     this.security = security;
@@ -151,24 +155,19 @@ export class WorkerNode implements LogService {
     });
   }
 
-  /**
-   * Loads the state machine and listens. It does not wait for scribes: `ready` does.
-   * @example
-   *   const machine = { module: new URL('./machine.js', import.meta.url) };
-   *   const [clusterId, scribes] = [cluster.clusterId, cluster.scribes.map(({ address }) => address)];
-   *   await WorkerNode.start({ workerId: 'w1', clusterId, scribes, host: '127.0.0.1', port: 7120, machine });
-   * @throws BAD_OPTION, BAD_CERTIFICATE, PORT_IN_USE, ADDRESS_UNAVAILABLE, NOT_BUILT; STATE_MACHINE_FAILED
-   * if the module cannot be loaded.
-   */
-  static start(options: WorkerNodeOptions): Promise<WorkerNode>;
   /** @internal */
-  static start(options: WorkerSettings, shared?: SharedParts): Promise<WorkerNode>;
-  static async start(
+  protected static async launch<Worker extends BareWorker>(
+    make: (parts: WorkerParts) => Worker,
+    builtIn: WorkerIncarnationOptions['serviceTable'],
     options: WorkerSettings,
     { clock = systemClock, bundle, execArgv }: SharedParts = {},
-  ): Promise<WorkerNode> {
+  ): Promise<Worker> {
     checkWorkerOptions(options);
     checkServerRuntime();
+    const taken = Object.keys(options.services ?? {}).find((name) => name in builtIn);
+    if (taken !== undefined)
+      throw new ScriptoriumError('BAD_OPTION', `services.${taken}: the name is taken; choose another`);
+    const serviceTable = { ...options.services, ...builtIn };
     const ownArchive = await readArchiveOptions(options.archive);
     const opened = await openServerSecurity(options);
     try {
@@ -177,8 +176,13 @@ export class WorkerNode implements LogService {
       const given = options.machine;
       const machine = isEngine(given)
         ? given
-        : { ...given, execArgv, library: await CodeLibrary.open({ ...given, bundle }) };
-      const node = new WorkerNode({ ...options, machine, ownArchive }, transport, opened, clock);
+        : {
+            ...given,
+            execArgv,
+            services: Object.keys(serviceTable),
+            library: await CodeLibrary.open({ ...given, bundle }),
+          };
+      const node = make({ options: { ...options, machine, ownArchive, serviceTable }, transport, opened, clock });
       await node.#live();
       node.#readiness.start();
       node.metrics.start();
@@ -189,9 +193,14 @@ export class WorkerNode implements LogService {
     }
   }
 
+  /** The names of the services that the state machine requires; none while it is being rebuilt. */
+  get requiredServices(): readonly string[] {
+    return this.#current?.thread?.requiredServices ?? [];
+  }
+
   /** @internal */
-  get hasLogs(): boolean {
-    return this.#current?.thread?.hasLogs === true;
+  serviceMetrics(): readonly ServiceMetric[] {
+    return this.#current?.jobs?.services.metrics() ?? [];
   }
 
   propose(command: Uint8Array, options?: ProposeOptions): Promise<Applied> {

@@ -4,7 +4,10 @@ import type { LoggedClock } from '../../base/logged-clock.ts';
 import {
   ANYTHING,
   BOOLEAN,
+  checkArgument,
+  FUNCTION,
   integer,
+  matching,
   NUMBER,
   nested,
   OBJECT,
@@ -31,6 +34,7 @@ import type { WorkerMetrics } from './health/metrics.ts';
 import type { Readiness } from './health/readiness.ts';
 import type { BatchLimits } from './proposals/batch-limits.ts';
 import type { ProposalLimits } from './proposals/proposals.ts';
+import type { LazyService, ServiceFactory } from './service.ts';
 
 /** Options of `WorkerNode.start`. */
 export interface WorkerNodeOptions extends ServerOptions, BatchLimits {
@@ -44,6 +48,12 @@ export interface WorkerNodeOptions extends ServerOptions, BatchLimits {
   readonly port: number;
   /** The state machine. */
   readonly machine: MachineOptions;
+  /**
+   * Your own services by their names (a letter, then up to 63 letters, digits or `-`), the same on all workers. They all run, and
+   * are offered queries in this order. See `scriptorium/service`.
+   * @defaultValue none
+   */
+  readonly services?: Readonly<Record<string, ServiceFactory>> | undefined;
   /**
    * Bytes of log since the last snapshot at which the leader has the next one taken: 1 MiB or more, or 0 for never. It
    * is taken earlier if disks run short. Needs a state machine with `snapshot` and `restore`.
@@ -112,6 +122,8 @@ export interface WorkerIncarnationOptions extends Omit<WorkerSettings, 'transpor
   readonly access: Access;
   readonly log: Logger;
   readonly ownArchive: OwnArchive;
+  /** The built-in services, and those of the option `services`. */
+  readonly serviceTable: Readonly<Record<string, ServiceFactory | LazyService>>;
   /** May change while the worker runs. */
   readonly proposals: ProposalLimits;
   readonly settings: SettingsLease;
@@ -172,6 +184,15 @@ export const checkSnapshotOptions = optionsCheck<SnapshotOptions>({ compact: BOO
 const BATCH_RULES = { maxBatchBytes: NUMBER, maxBatchesInFlight: NUMBER };
 export const checkBatchLimits = optionsCheck<BatchLimits>(BATCH_RULES);
 
+const SERVICE_NAME = matching('a name of a letter, then up to 63 letters, digits or -', /^[a-z][a-z\d-]{0,63}$/i);
+
+function checkServices(services: unknown): void {
+  for (const [name, factory] of Object.entries(services as object)) {
+    checkArgument('services', name, SERVICE_NAME);
+    checkArgument(`services.${name}`, factory, FUNCTION);
+  }
+}
+
 const checkEach = optionsCheck<WorkerNodeOptions>({
   ...SERVER_RULES,
   ...BATCH_RULES,
@@ -183,6 +204,7 @@ const checkEach = optionsCheck<WorkerNodeOptions>({
     ...nested((machine, path) => isEngine(machine as object) || checkMachine(machine, path)),
     expected: "an object such as { module: new URL('./machine.js', import.meta.url) }",
   }),
+  services: nested(checkServices),
   snapshotLogBytes: rule(
     '0, or a number of bytes from 1 MiB on',
     (value) => typeof value === 'number' && (value === 0 || value >= MIN_SNAPSHOT_LOG_BYTES),

@@ -4,7 +4,7 @@ import { membersOf } from '../../core/quorum.ts';
 import type { Security } from '../../net/security.ts';
 import type { HttpStatus } from '../../net/status/http-status.ts';
 import type { ScribeNode } from '../../node/scribe/node.ts';
-import type { WorkerNode } from '../../node/worker/node.ts';
+import type { BareWorker } from '../../node/worker/node.ts';
 import type { Overview } from '../operator/monitor/overview.ts';
 import { describeOverview } from '../operator/monitor/overview-text.ts';
 import type { DashboardData } from '../web/browser/data.ts';
@@ -21,7 +21,7 @@ const dashboardOf = (overview: () => Promise<Overview>) => async (): Promise<Das
   describeOverview(await overview());
 
 export function adminOfWorker(
-  node: WorkerNode,
+  node: BareWorker,
   security: Security,
   http: { status(): HttpStatus } | null = null,
 ): Answers {

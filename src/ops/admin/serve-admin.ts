@@ -1,6 +1,6 @@
 /** The admin server for a worker in the user's own program. */
 import { integer, optionsCheck, required, TEXT } from '../../base/options.ts';
-import type { WorkerNode } from '../../node/worker/node.ts';
+import type { BareWorker } from '../../node/worker/node.ts';
 import type { AdminServer } from './admin-server.ts';
 
 /** Where `serveAdmin` listens. */
@@ -22,7 +22,7 @@ const checkOptions = optionsCheck<ServeAdminOptions>({
  * @example const admin = await serveAdmin(worker, { host: '127.0.0.1', port: 9100 });
  * @throws BAD_OPTION, PORT_IN_USE.
  */
-export async function serveAdmin(worker: WorkerNode, options: ServeAdminOptions): Promise<AdminServer> {
+export async function serveAdmin(worker: BareWorker, options: ServeAdminOptions): Promise<AdminServer> {
   checkOptions(options);
   // Programs that do not ask for the dashboard need not load it.
   const [{ startAdminServer }, { adminOfWorker }] = await Promise.all([

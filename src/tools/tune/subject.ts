@@ -5,7 +5,7 @@ import { ScriptoriumError } from '../../base/errors.ts';
 import { DurableLog } from '../../journal.ts';
 import { markProven, storeSnapshot } from '../../net/rpc/snapshots.ts';
 import { ANYBODY } from '../../net/rpc/status-queries.ts';
-import { WorkerNode } from '../../node/worker/node.ts';
+import { WorkerNode } from '../../start-worker.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { Survey } from '../bench/hosts/survey.ts';
 import { startTrimming } from '../bench/subjects/journal.ts';

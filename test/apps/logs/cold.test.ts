@@ -1,11 +1,11 @@
 /** Packs that are only in the archive: when they leave the scribes, and what readers and the packer do without them. */
 import assert from 'node:assert/strict';
 import { describe, type TestContext, test } from 'node:test';
-import type { ColdTier } from '../../../src/apps/logs/server/tiers/cold-tier.ts';
 import { Evictor } from '../../../src/apps/logs/server/tiers/evictor.ts';
 import { TieredPacks } from '../../../src/apps/logs/server/tiers/tiered-packs.ts';
 import { Victims } from '../../../src/apps/logs/server/tiers/victims.ts';
 import { silentLogger } from '../../../src/base/log.ts';
+import type { ColdTier } from '../../../src/service.ts';
 import { MemoryPacks } from './memory-packs.ts';
 import { PackedLogs } from './packed-logs.ts';
 
@@ -48,8 +48,8 @@ describe('eviction', () => {
     const { live } = it.catalog;
     const archive = new MemoryArchive();
     let space = 21 * PACK_BYTES;
-    const host = { readApplied: it.ask, leads: () => true, packing, log: silentLogger };
-    const evictor = new Evictor({ ...host, cold: () => archive, packSpace: async () => space });
+    const host = { readApplied: it.ask, isLeader: () => true, packing, logger: silentLogger };
+    const evictor = new Evictor({ ...host, coldTier: () => archive, packSpace: async () => space });
     for (const id of live) if (id !== live[3]) archive.stored.set(id, it.packs.stored.get(id)!);
     await it.pass(5000);
     assert.equal(archive.through, 0);

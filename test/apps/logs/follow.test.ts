@@ -18,7 +18,9 @@ const FOR_EVER = 600_000;
 const BYTE = Buffer.from('x');
 
 const waitingRead = (local: LocalLogs, log: string, from: number, waitMillis = FOR_EVER, timeoutMillis = FOR_EVER) =>
-  local.server.read(encodeRead({ log, from, sinceMillis: 0, limit: 10, waitMillis }), timeoutMillis).then(decodePage);
+  local.service
+    .read(encodeRead({ log, from, sinceMillis: 0, limit: 10, waitMillis }), { deadlineMillis: timeoutMillis })
+    .then(decodePage);
 
 /** A client whose requests are counted. */
 function countedClient(local: LocalLogs) {

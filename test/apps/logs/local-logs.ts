@@ -40,28 +40,30 @@ export class LocalLogs {
         firstIndex: this.index + 1,
         results: commands.map((command) => this.apply(command)),
       }),
-      read: (query, options) => this.server.read(query, options?.deadlineMillis ?? 5000, options?.signal),
+      read: async (query, { deadlineMillis = 5000, signal } = {}) =>
+        await (this.server.read(query, { timeoutMillis: deadlineMillis, signal }) ?? this.#read(query)),
     };
     this.service = service as LogService;
     this.logs = new NamedLogs(this.service);
     this.server = this.#serve();
   }
 
+  readonly #read = async (query: Uint8Array): Promise<Uint8Array> => {
+    if (query[0] !== SURVEY_QUERY && query[0] !== GROUP_QUERY.lagging && query[0] !== QUERY.catalog) this.asked++;
+    return new Uint8Array(this.#machine.read(query));
+  };
+
   #serve(): LogServer {
-    const read = async (query: Uint8Array): Promise<Uint8Array> => {
-      if (query[0] !== SURVEY_QUERY && query[0] !== GROUP_QUERY.lagging && query[0] !== QUERY.catalog) this.asked++;
-      return new Uint8Array(this.#machine.read(query));
-    };
     const host: Partial<LogHost> = {
-      read,
-      readApplied: read,
+      read: this.#read,
+      readApplied: this.#read,
       barrier: () => Promise.resolve(),
       sender: new Sender(this.service, {}),
       packs: this.packs,
       packing: packingOf(undefined),
-      leads: () => false,
+      isLeader: () => false,
       loggedMillis: () => this.now,
-      log: silentLogger,
+      logger: silentLogger,
       signal: new AbortController().signal,
     };
     return new LogServer(host as LogHost, { ...systemClock, wallMillis: () => this.now });
@@ -74,7 +76,7 @@ export class LocalLogs {
     } catch (cause) {
       throw new ScriptoriumError('COMMAND_FAILED', (cause as Error).message, { cause });
     } finally {
-      this.server.applied(this.#machine.takeChangedLogs?.() ?? '');
+      this.server.applied(this.#machine.report?.().logs ?? '');
     }
   }
 

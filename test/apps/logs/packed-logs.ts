@@ -6,13 +6,13 @@ import { Sender } from '../../../src/apps/logs/client/sender.ts';
 import { decodeCatalog, encodeCatalogQuery } from '../../../src/apps/logs/format/catalog.ts';
 import { decodeRead, QUERY } from '../../../src/apps/logs/format/queries.ts';
 import { PageReader } from '../../../src/apps/logs/server/page-reader.ts';
-import type { ColdTier } from '../../../src/apps/logs/server/tiers/cold-tier.ts';
 import { Packer } from '../../../src/apps/logs/server/tiers/packer.ts';
 import createNamedLogs from '../../../src/apps/logs/state/machine.ts';
 import { systemClock } from '../../../src/base/clock.ts';
 import { silentLogger } from '../../../src/base/log.ts';
 import type { LogService } from '../../../src/node/client/log-service.ts';
 import { Entry } from '../../../src/node/machine/entry.ts';
+import type { ColdTier } from '../../../src/service.ts';
 import { MemoryPacks } from './memory-packs.ts';
 
 export class PackedLogs {
@@ -98,7 +98,7 @@ export class PackedLogs {
     const { sender, packs, ask: readApplied } = this;
     const packing = { packBytes: this.#packBytes, packMillis: 1000 };
     const loggedMillis = () => this.now;
-    const host = { sender, packs, packing, readApplied, loggedMillis, leads: () => true, log: silentLogger };
-    return new Packer({ ...host, cold: () => this.cold });
+    const host = { sender, packs, packing, readApplied, loggedMillis, isLeader: () => true, logger: silentLogger };
+    return new Packer({ ...host, coldTier: () => this.cold, resumeWrites() {} });
   }
 }

@@ -7,7 +7,6 @@ import { decodePackedPage } from '../../../src/apps/logs/format/packed-page.ts';
 import { decodePage, encodeRead } from '../../../src/apps/logs/format/queries.ts';
 import { DEFAULT_SETTINGS, encodeStreamOperation, STREAM_OPERATION } from '../../../src/apps/logs/format/streams.ts';
 import { encodeTierOperation, type Move, TIER_OPERATION, TIER_STATUS } from '../../../src/apps/logs/format/tiers.ts';
-import { Throttle } from '../../../src/apps/logs/server/tiers/throttle.ts';
 import { Records } from '../../../src/apps/logs/state/records.ts';
 import { Ledger } from '../../../src/apps/logs/state/tiers/ledger.ts';
 import { pause, systemClock } from '../../../src/base/clock.ts';
@@ -256,29 +255,13 @@ test('a packer that fails says why, a lost pack is no gap, and both mend', async
   await log.append(Buffer.alloc(4000));
   await world.pass(500);
   assert.match(String(world.packer.error), /^packing: the disks are full/);
-  assert.equal(world.packer.throttle.passes(1), false);
+  assert.match(String(world.packer.admit(1)), /the disks are full/);
   world.packs.disturb = () => {};
   await world.pass(500);
-  assert.deepEqual([world.packer.error, world.packer.throttle.passes(1)], [null, true]);
+  assert.deepEqual([world.packer.error, world.packer.admit(1)], [null, null]);
   const [id, pack] = [...world.packs.stored][0]!;
   world.packs.stored.clear();
   await assert.rejects(readAll(log), { code: 'CORRUPT' });
   world.packs.stored.set(id, pack);
   assert.equal((await readAll(log)).length, 1);
-});
-
-test('commands that are held go on in their order, or are refused as not executed', async (context) => {
-  const world = new PackedLogs(context, 1024);
-  const throttle = new Throttle(() => null);
-  const events: string[] = [];
-  throttle.measured(100, 100);
-  for (const [name, timeoutMillis] of Object.entries({ a: 900, b: 10, c: 900, d: 900 })) {
-    const refuse = ({ outcome }: ScriptoriumError): void => void events.push(`${name} ${outcome}`);
-    throttle.hold({ bytes: 60, timeoutMillis, release: () => events.push(name), refuse });
-  }
-  await world.pass(20);
-  throttle.measured(0, 100);
-  assert.deepEqual([events, throttle.passes(1)], [['b not-executed', 'a', 'c'], false]);
-  throttle.lift();
-  assert.deepEqual([events.at(-1), throttle.passes(1)], ['d', true]);
 });

@@ -37,7 +37,7 @@ test('a timer that throws fires before the next command, and leaves nothing but 
   assert.equal(logsOf(machine), '\x0dfailed-timers');
   assert.ok(stateOf(machine).includes('{"name":"broken","id":"i","dueMillis":15,"input":{"seat":1}}'));
   assert.ok(stateOf(machine).includes('{"name":"broken","id":"i","dueMillis":20}'));
-  assert.match(machine.timerFigures?.().lastFailure ?? '', /^broken: .*broken/);
+  assert.match(Object(machine.report?.().timers).lastFailure ?? '', /^broken: .*broken/);
 });
 
 test('a timer whose entry is skipped twice is recorded there too', () => {
@@ -46,5 +46,5 @@ test('a timer whose entry is skipped twice is recorded there too', () => {
   machine.skipped?.(at(15));
   assert.equal(logsOf(machine), '');
   machine.skipped?.(at(16));
-  assert.deepEqual([logsOf(machine), machine.timerFigures?.().pending], ['\x0dfailed-timers', 0]);
+  assert.deepEqual([logsOf(machine), Object(machine.report?.().timers).pending], ['\x0dfailed-timers', 0]);
 });

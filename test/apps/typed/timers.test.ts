@@ -2,8 +2,12 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import fc from 'fast-check';
-import { type TimerHost, TimerJob } from '../../../src/apps/typed/timers/job.ts';
+import { timersService } from '../../../src/apps/typed/server/services.ts';
 import { MAX_FIRED_PER_ENTRY, TimerTable } from '../../../src/apps/typed/timers/table.ts';
+import { silentLogger } from '../../../src/base/log.ts';
+import type { MemoryUse } from '../../../src/core/types.ts';
+import { SupervisedService } from '../../../src/node/worker/supervised-service.ts';
+import type { LogService, WorkerContext } from '../../../src/service.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
 
 const INPUT = Uint8Array.of(7);
@@ -130,31 +134,36 @@ test('a delay that is no time is refused', () => {
     assert.throws(() => new TimerTable().after(1, millis, 'c', INPUT), RangeError);
 });
 
-/** A job whose log is applied at once. */
+/** The service of timers, on a worker whose log is applied at once. */
 function leader() {
   const [clock, table] = [new ManualClock(), new TimerTable()];
   const start = clock.now() - 1;
   const now = (): number => clock.now() - start;
   const world = { leads: true, share: 0, proposals: 0, fired: 0 };
-  const host: TimerHost = {
-    service: {
+  const worker: Partial<WorkerContext> = {
+    client: {
       async proposeBatch(commands, options) {
         world.proposals++;
         if (world.share >= 0.75 && options?.evenIfFull !== true) throw new Error('memory is full');
         world.fired += commands.flatMap(() => fire(table, now())).length;
+        job.applied(table.figures);
         return { firstIndex: 1, results: [table.fired(now())] };
       },
-    },
-    timers: () => table.figures,
-    leads: () => world.leads,
+    } satisfies Partial<LogService> as unknown as LogService,
+    isLeader: () => world.leads,
     loggedMillis: now,
-    memoryShare: () => world.share,
+    memory: () => ({ share: world.share }) as MemoryUse,
   };
-  const job = new TimerJob(host, clock);
+  const job = new SupervisedService('timers', timersService, {
+    clock,
+    log: silentLogger,
+    contextOf: () => worker as WorkerContext,
+  });
+  job.start();
   const set = (millis: number): void => {
     table.after(now(), millis, 'c', INPUT);
     table.commit();
-    job.schedule();
+    job.applied(table.figures);
   };
   const pass = async (millis: number): Promise<number[]> => {
     clock.advance(millis);
@@ -184,7 +193,8 @@ test('timers fire when memory is full, but wait, and say why, when it is nearly 
   set(1);
   assert.deepEqual(await pass(1), [2, 1]);
   assert.deepEqual(await pass(100), [2, 1]);
-  assert.deepEqual([job.status?.lateMillis, job.status?.firingError], [100, 'memory is full']);
+  const { lateMillis, firingError } = Object(job.status()?.figures);
+  assert.deepEqual([lateMillis, firingError], [100, 'memory is full']);
   world.share = 0.5;
   assert.deepEqual(await pass(150), [3, 2]);
 });

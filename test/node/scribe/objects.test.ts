@@ -15,8 +15,8 @@ import {
 } from '../../../src/net/rpc/snapshots.ts';
 import { Client } from '../../../src/node/client/client.ts';
 import { ScribeNode } from '../../../src/node/scribe/node.ts';
-import { WorkerNode } from '../../../src/node/worker/node.ts';
 import { createCluster, formatNonVoter, formatScribe } from '../../../src/ops/operator/files/cluster-file.ts';
+import { WorkerNode } from '../../../src/start-worker.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { SNAPSHOT_BLOCK_BYTES } from '../../../src/wire/snapshot.ts';

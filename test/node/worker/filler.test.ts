@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { describe, it, type TestContext } from 'node:test';
 import { silentLogger } from '../../../src/base/log.ts';
 import { Client } from '../../../src/node/client/client.ts';
-import type { WorkerNode } from '../../../src/node/worker/node.ts';
 import { committedCommands } from '../../../src/ops/operator/control/committed-commands.ts';
+import type { WorkerNode } from '../../../src/start-worker.ts';
 import { ask, seatCluster } from './seat-cluster.ts';
 
 const TIMEOUT = { deadlineMillis: 600_000 };

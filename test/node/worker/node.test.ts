@@ -8,9 +8,9 @@ import { addressOf } from '../../../src/net/address.ts';
 import { freePorts } from '../../../src/net/free-ports.ts';
 import { Client } from '../../../src/node/client/client.ts';
 import { ScribeNode } from '../../../src/node/scribe/node.ts';
-import { WorkerNode } from '../../../src/node/worker/node.ts';
 import type { WorkerNodeOptions } from '../../../src/node/worker/options.ts';
 import { createCluster, formatScribe } from '../../../src/ops/operator/files/cluster-file.ts';
+import { WorkerNode } from '../../../src/start-worker.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { writeModules } from '../machine/modules.ts';
 

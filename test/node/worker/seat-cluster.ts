@@ -4,9 +4,9 @@ import type { TestContext } from 'node:test';
 import { type Logger, silentLogger } from '../../../src/base/log.ts';
 import { freePorts } from '../../../src/net/free-ports.ts';
 import { ScribeNode } from '../../../src/node/scribe/node.ts';
-import { WorkerNode } from '../../../src/node/worker/node.ts';
 import type { WorkerNodeOptions } from '../../../src/node/worker/options.ts';
 import { createCluster, formatScribe } from '../../../src/ops/operator/files/cluster-file.ts';
+import { WorkerNode } from '../../../src/start-worker.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import type { SeatsOptions } from '../machine/machines/seats.ts';
 

@@ -5,10 +5,10 @@ import { type TestContext, test } from 'node:test';
 import { freePorts } from '../../../src/net/free-ports.ts';
 import { listSnapshots, readSnapshot } from '../../../src/net/rpc/snapshots.ts';
 import { ScribeNode } from '../../../src/node/scribe/node.ts';
-import { WorkerNode } from '../../../src/node/worker/node.ts';
 import type { WorkerNodeOptions } from '../../../src/node/worker/options.ts';
 import { type CommittedOptions, committedCommands } from '../../../src/ops/operator/control/committed-commands.ts';
 import { createCluster, formatScribe } from '../../../src/ops/operator/files/cluster-file.ts';
+import { WorkerNode } from '../../../src/start-worker.ts';
 import { SEGMENT_BYTES, temporaryDirectory } from '../../storage/temporary.ts';
 
 const HOST = '127.0.0.1';

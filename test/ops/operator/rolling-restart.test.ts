@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { freePorts } from '../../../src/net/free-ports.ts';
 import { ScribeNode } from '../../../src/node/scribe/node.ts';
-import { WorkerNode } from '../../../src/node/worker/node.ts';
 import { createCluster, formatScribe } from '../../../src/ops/operator/files/cluster-file.ts';
 import { healthOf, judge } from '../../../src/ops/operator/health/judge.ts';
 import { ClusterWatch } from '../../../src/ops/operator/monitor/cluster-status.ts';
+import { WorkerNode } from '../../../src/start-worker.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { scribeStatus } from '../../../src/net/rpc/status-queries.ts';
-import type { WorkerNode } from '../../../src/node/worker/node.ts';
+import type { WorkerNode } from '../../../src/start-worker.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { keyValueWorkload } from '../../../src/tools/load/workload.ts';
 import { LogDropper } from '../../../src/tools/tune/subject.ts';

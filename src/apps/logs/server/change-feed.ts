@@ -1,9 +1,10 @@
 /** Tells clients which logs have changed, so that one request can wait for any number of logs. */
 import { randomHex } from '../../../base/random.ts';
+import type { Caller } from '../../../service.ts';
 import { type Changes, type ChangesQuery, encodeChanges } from '../format/changes.ts';
 import type { LogHost } from './host.ts';
 import { RecentChanges } from './recent-changes.ts';
-import type { Caller, Waiters } from './waiters.ts';
+import type { Waiters } from './waiters.ts';
 
 /** A client that falls further behind than this many logs checks all of its logs. */
 const MAX_REMEMBERED_LOGS = 2 ** 17;

@@ -1,25 +1,29 @@
 /** Stands between the readers of named logs and the state machine, on every worker. It never changes a log but by an operation. */
 
 import { type Clock, systemClock } from '../../../base/clock.ts';
-import type { LogsStatus } from '../../../net/status/logs-status.ts';
+import type { Caller, PackCatalog, Service, ServiceFactory, ServiceStatus } from '../../../service.ts';
+import { decodeCatalog, encodeCatalogQuery } from '../format/catalog.ts';
 import { CHANGES_QUERY, decodeChangesQuery } from '../format/changes.ts';
 import { decodeOfferQuery, GROUP_QUERY } from '../format/groups.ts';
 import { decodeRead, QUERY } from '../format/queries.ts';
+import { decodeDue, encodeDueQuery, encodeStreamOperation, STREAM_OPERATION } from '../format/streams.ts';
 import { ChangeFeed } from './change-feed.ts';
-import { Expiry } from './expiry.ts';
 import { groupSummary } from './group-summary.ts';
-import type { LogHost } from './host.ts';
+import { type LogHost, logHost } from './host.ts';
 import { PageReader } from './page-reader.ts';
 import { LogSummary } from './summary.ts';
 import { Evictor } from './tiers/evictor.ts';
 import { storageFigures } from './tiers/figures.ts';
 import { Packer } from './tiers/packer.ts';
-import type { Throttle } from './tiers/throttle.ts';
 import { Waiters } from './waiters.ts';
 import { WaitingConsumers } from './waiting-consumers.ts';
 import { WaitingPages } from './waiting-pages.ts';
 
-export class LogServer {
+const SWEEP_MILLIS = 1000;
+
+export const logsService: ServiceFactory = (worker) => new LogServer(logHost(worker));
+
+export class LogServer implements Service {
   readonly #host: LogHost;
   readonly #pages: PageReader;
   readonly #packer: Packer;
@@ -27,9 +31,9 @@ export class LogServer {
   readonly #waiters = new Waiters();
   readonly #reads: WaitingPages;
   readonly #consumers: WaitingConsumers;
-  readonly #expiry: Expiry;
   readonly #summary: LogSummary;
   readonly #feed: ChangeFeed;
+  #isSweepPlanned = false;
 
   constructor(host: LogHost, clock: Clock = systemClock) {
     this.#host = host;
@@ -37,44 +41,45 @@ export class LogServer {
     this.#packer = new Packer(host);
     this.#evictor = new Evictor(host);
     this.#consumers = new WaitingConsumers(host, this.#waiters, clock);
-    this.#expiry = new Expiry(host);
     this.#summary = new LogSummary(host.readApplied, [groupSummary(host.readApplied), () => storageFigures(host)]);
     this.#reads = new WaitingPages(host, this.#pages, this.#waiters);
     this.#feed = new ChangeFeed(host, this.#waiters);
   }
 
-  get status(): LogsStatus {
+  status(): ServiceStatus {
     const evicting = this.#evictor.error === null ? null : `evicting: ${this.#evictor.error}`;
     const packingError = [this.#packer.error, evicting].filter((error) => error !== null).join('; ');
-    return packingError === '' ? this.#summary.status : { ...this.#summary.status, packingError };
+    return { figures: { ...this.#summary.status, ...(packingError !== '' && { packingError }) } };
   }
 
-  /** Every command that may append must pass it before it is proposed. */
-  get throttle(): Throttle {
-    return this.#packer.throttle;
+  admit(bytes: number): string | null {
+    return this.#packer.admit(bytes);
   }
 
-  /** A linearizable read. Queries that need nothing but the state machine are passed on. `signal`: see `Caller`. */
-  async read(query: Uint8Array, timeoutMillis: number, signal?: AbortSignal): Promise<Uint8Array> {
-    const caller = { timeoutMillis, signal };
+  async livePacks(index: number): Promise<PackCatalog> {
+    return decodeCatalog(await this.#host.readApplied(encodeCatalogQuery(), index));
+  }
+
+  read(query: Uint8Array, caller: Caller): Promise<Uint8Array> | null {
     switch (query[0]) {
       case QUERY.read:
-        return await this.#reads.read(decodeRead(query), caller);
+        return this.#reads.read(decodeRead(query), caller);
       case GROUP_QUERY.offer:
-        return await this.#consumers.offer(decodeOfferQuery(query), caller);
+        return this.#consumers.offer(decodeOfferQuery(query), caller);
       case CHANGES_QUERY:
-        return await this.#feed.read(decodeChangesQuery(query), caller);
+        return this.#feed.read(decodeChangesQuery(query), caller);
       default:
-        return await this.#host.read(query, timeoutMillis);
+        return null;
     }
   }
 
-  /** Called when commands were applied. `names`: the logs that they have changed, with spaces between them. */
-  applied(names: string): void {
+  /** `names`: the logs that commands have changed, with spaces between them; null if no command was applied. */
+  applied(names: unknown): void {
+    if (typeof names !== 'string') return;
     this.#packer.applied();
     this.#evictor.changed();
     this.#summary.applied(names);
-    this.#expiry.schedule();
+    this.#planSweep();
     if (this.#waiters.size === 0 && this.#reads.isIdle && this.#consumers.isIdle && this.#feed.isIdle) return;
     for (const log of names === '' ? [] : names.split(' ')) {
       this.#reads.changed(log);
@@ -84,11 +89,29 @@ export class LogServer {
     }
   }
 
-  /** Called when this worker may have begun or ceased to lead. */
-  roleChanged(): void {
+  changed(): void {
     this.#packer.roleChanged();
     this.#evictor.changed();
-    this.#expiry.schedule();
+    this.#planSweep();
+  }
+
+  /**
+   * Deletes expired streams that nobody asks for. That only frees their space and tells their readers: an operation never sees a
+   * stream whose time is up.
+   */
+  async wake(): Promise<void> {
+    const { readApplied, loggedMillis, sender } = this.#host;
+    this.#isSweepPlanned = false;
+    const { hasDeadlines, names } = decodeDue(await readApplied(encodeDueQuery(loggedMillis())));
+    const expire = (log: string) => sender.send(encodeStreamOperation({ kind: STREAM_OPERATION.expire, log }), false);
+    await Promise.all(names.map(expire));
+    if (hasDeadlines) this.#planSweep();
+  }
+
+  #planSweep(): void {
+    if (this.#isSweepPlanned || !this.#host.isLeader()) return;
+    this.#isSweepPlanned = true;
+    this.#host.wakeAt(this.#host.loggedMillis() + SWEEP_MILLIS);
   }
 
   stop(): void {

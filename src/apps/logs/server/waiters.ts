@@ -2,19 +2,12 @@
 import { onAbort } from '../../../base/abort.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
+import type { Caller } from '../../../service.ts';
 
 /** Most requests that wait at one worker. Each takes about a kilobyte. */
 export const MAX_WAITERS = 65_536;
 /** A wait ends this long before the caller's deadline, so that the answer still arrives. */
 const RETURN_TRIP_MILLIS = 250;
-
-/** Who has sent a request. */
-export interface Caller {
-  /** For how long the caller waits for the answer. */
-  readonly timeoutMillis: number;
-  /** Aborted if the caller is gone. All requests of a link have the same one. */
-  readonly signal?: AbortSignal | undefined;
-}
 
 export interface Wait<Result> {
   /** A change of any of these logs leads to another attempt. */

@@ -4,9 +4,10 @@
  * consumer that has gone must not use up a delivery.
  */
 import type { Clock } from '../../../base/clock.ts';
+import type { Caller } from '../../../service.ts';
 import { decodeOffer, encodeOffer, encodeOfferQuery, type Offer, type OfferQuery } from '../format/groups.ts';
 import type { LogHost } from './host.ts';
-import { type Caller, MAX_WAITERS, type Waiters } from './waiters.ts';
+import { MAX_WAITERS, type Waiters } from './waiters.ts';
 
 const LONGEST_TIMER_MILLIS = 60_000;
 /** If those who were woken take nothing for so long, they are thought to have gone. */

@@ -1,8 +1,10 @@
 /** Answers reads of pages, and lets those wait that would be empty. */
+
+import type { Caller } from '../../../service.ts';
 import { decodePageHead, type PageHead, type ReadQuery } from '../format/queries.ts';
 import type { LogHost } from './host.ts';
 import type { PageReader } from './page-reader.ts';
-import type { Caller, Waiters } from './waiters.ts';
+import type { Waiters } from './waiters.ts';
 
 export class WaitingPages {
   readonly #host: LogHost;

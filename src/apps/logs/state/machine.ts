@@ -28,7 +28,8 @@ export function namedLogsOf(table: LogTable): StateMachine {
       encodeAnswers(decodeCommand(command).map((operation) => table.apply(operation, context))),
     read: (query) =>
       isGroupKind(query[0] ?? 0) ? table.groups.answer(query) : answer(table, new ByteReader(query), query.length),
-    takeChangedLogs: () => table.takeChanged(),
+    requiredServices: ['logs'],
+    report: () => ({ logs: table.takeChanged() }),
     snapshot: () => table.snapshot(),
     restore: (pieces) => table.restore(pieces),
   };

@@ -5,6 +5,7 @@ import { refusalCount } from '../../../node/machine/programs/ambient.ts';
 import { textOf } from '../../../node/machine/result-writer.ts';
 import { decodeOutcomes, OUTCOME, type RefusalFields } from '../../typed/format/calls.ts';
 import { FIRE_TIMERS } from '../../typed/timers/format.ts';
+import type { TimerTable } from '../../typed/timers/table.ts';
 import { decodeValue, UnstorableValue } from '../../typed/values/index.ts';
 import { START_MILLIS } from './host.ts';
 import type { Module } from './modules.ts';
@@ -47,12 +48,18 @@ export class Instance {
     return this.#machine.digest?.();
   }
 
+  /** Undefined unless the state machine is a typed one. */
+  get #timers(): TimerTable['figures'] | undefined {
+    if (this.#machine.requiredServices?.includes('timers') !== true) return undefined;
+    return this.#machine.report?.().timers as TimerTable['figures'];
+  }
+
   /** Throws a `Misuse`. */
   run(step: Step): Omit<Observation, 'digest'> {
     const [refusals, unstorable] = [refusalCount(), UnstorableValue.count];
-    const failedTimers = this.#machine.timerFigures?.().failed;
+    const failedTimers = this.#timers?.failed;
     const seen = this.#run(step);
-    const timers = this.#machine.timerFigures?.();
+    const timers = this.#timers;
     const ofTimer = timers?.failed === failedTimers ? '' : `the timer ${timers?.lastFailure}`;
     const errors = [ofTimer, seen.outcome?.ending === 'failed' ? seen.outcome.text : ''].filter(Boolean).join('; ');
     if (refusalCount() > refusals)
@@ -83,7 +90,7 @@ export class Instance {
     if (step.kind === 'query') return this.#call(step.bytes, (bytes) => machine.read(bytes));
     if (step.kind === 'advance') {
       this.#nowMillis += step.millis;
-      if (machine.timerFigures !== undefined) machine.apply(Uint8Array.of(FIRE_TIMERS), entryAt(step.index));
+      if (this.#timers !== undefined) machine.apply(Uint8Array.of(FIRE_TIMERS), entryAt(step.index));
     }
     return { outcome: null, answer: '' };
   }
@@ -95,7 +102,7 @@ export class Instance {
     } catch (error) {
       return { outcome: { ending: 'failed', text: `throws ${textOf(error)}` }, answer: textOf(error) };
     }
-    const isTyped = this.#machine.timerFigures !== undefined;
+    const isTyped = this.#timers !== undefined;
     const outcome: Outcome = isTyped ? typedOutcome(answer) : { ending: 'returned', text: `returns ${show(answer)}` };
     return { outcome, answer: Buffer.from(answer).toString('hex') };
   }

@@ -1,5 +1,4 @@
 /** A typed state machine in the byte contract. It passes commands and queries of the lower kinds on to its named logs. */
-import type { TimerFigures } from '../../../core/types.ts';
 import type { EntryContext, StateMachine } from '../../../node/machine/contract.ts';
 import { Entry } from '../../../node/machine/entry.ts';
 import { guardAmbient, within } from '../../../node/machine/programs/ambient.ts';
@@ -24,11 +23,12 @@ import { allowCloningDrafts } from './structured-clone.ts';
 const REMEDY = 'call it with machineClient or `scriptorium call`';
 
 export class TypedMachine implements StateMachine {
+  readonly requiredServices = ['logs', 'queries', 'timers'];
   readonly #definition: CheckedDefinition;
   readonly #parts: Parts;
   readonly #commands: Commands;
   readonly #logs: StateMachine;
-  /** Since `takeChangedLogs`. No part of the state. */
+  /** Since `report`. No part of the state. */
   #hasApplied = false;
 
   constructor(definition: CheckedDefinition) {
@@ -80,15 +80,10 @@ export class TypedMachine implements StateMachine {
     return this.#parts.digest();
   }
 
-  /** Never null if the state may have changed, so that the worker asks watched queries again. */
-  takeChangedLogs(): string | null {
-    const changed = this.#parts.logs.takeChanged() ?? (this.#hasApplied ? '' : null);
+  report(): Record<string, unknown> {
+    const logs = this.#parts.logs.takeChanged() ?? (this.#hasApplied ? '' : null);
     this.#hasApplied = false;
-    return changed;
-  }
-
-  timerFigures(): TimerFigures {
-    return this.#parts.timers.figures;
+    return { logs, queries: logs !== null, timers: this.#parts.timers.figures };
   }
 
   #answer(query: Uint8Array): CallOutcome[] {

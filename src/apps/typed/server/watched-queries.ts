@@ -4,8 +4,8 @@
  */
 import { createHash } from 'node:crypto';
 import { randomHex } from '../../../base/random.ts';
-import type { LogHost } from '../../logs/server/host.ts';
-import { type Caller, Waiters } from '../../logs/server/waiters.ts';
+import type { Caller, WorkerContext } from '../../../service.ts';
+import { Waiters } from '../../logs/server/waiters.ts';
 import { asKey, encodeWatchReply, type WatchRequest } from '../format/watch.ts';
 
 interface Evaluation {
@@ -51,7 +51,7 @@ class SharedQuery {
 }
 
 export class WatchedQueries {
-  readonly #host: Pick<LogHost, 'barrier' | 'readApplied'>;
+  readonly #host: Pick<WorkerContext, 'barrier' | 'readApplied'>;
   readonly #waiters = new Waiters();
   /** By the hash of the query. Only those for which a request is open. */
   readonly #queries = new Map<string, SharedQuery>();
@@ -59,7 +59,7 @@ export class WatchedQueries {
   readonly #id = randomHex(16);
   #changes = 0;
 
-  constructor(host: Pick<LogHost, 'barrier' | 'readApplied'>) {
+  constructor(host: Pick<WorkerContext, 'barrier' | 'readApplied'>) {
     this.#host = host;
   }
 

@@ -4,6 +4,7 @@ import { workerTiming } from '../../../core/timing.ts';
 import type { WorkerIdentity } from '../../../core/types.ts';
 import type { Links } from '../../../net/links/links.ts';
 import { hostStatus } from '../../../net/status/process-status.ts';
+import { servicesStatus } from '../../../net/status/services.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import { isEngine } from '../apply/engine.ts';
 import type { BackgroundJobs } from '../background-jobs.ts';
@@ -24,7 +25,6 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
   const driver = current?.driver ?? null;
   const leader = driver?.clusterView.leader ?? null;
   const core = driver?.core;
-  const timers = current?.jobs?.timers?.status;
   const archive = current?.jobs?.archiver.status;
   const { heartbeatMillis, electionTimeoutMinMillis, leaseMillis } = workerTiming(options);
   return {
@@ -49,8 +49,7 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
         ...(current?.engine && { contents: current.engine.contents }),
       },
     }),
-    ...(current?.jobs?.logs && { logs: current.jobs.logs.status }),
-    ...(timers && { timers }),
+    ...servicesStatus(current?.jobs?.services.statuses() ?? []),
     ...(archive && { archive }),
     memory: current?.thread?.memory ?? null,
     // Until the log names its code, each worker has the initial state of the code that it was started with.

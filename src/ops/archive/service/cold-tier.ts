@@ -1,10 +1,10 @@
 /** Lends the archive that the log names to the named logs, on every worker. */
 
-import type { ColdTier } from '../../../apps/logs/server/tiers/cold-tier.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { keepsStore } from '../../../core/membership.ts';
 import type { ArchiveSetting } from '../../../core/types.ts';
 import type { RunningWorker } from '../../../node/worker/running-worker.ts';
+import type { ColdTier } from '../../../node/worker/service.ts';
 import type { Archive } from '../archive.ts';
 import { isGone } from './attempts.ts';
 import { openArchive } from './open.ts';

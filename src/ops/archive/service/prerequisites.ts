@@ -72,7 +72,7 @@ export class Prerequisites {
     const learn = async (): Promise<void> => {
       if (thread === null) return;
       if (worker.driver.applied < swappedAt) await this.#ask(swappedAt, BARRIER);
-      if (!thread.hasLogs) return;
+      if (!thread.requiredServices.includes('logs')) return;
       const catalog = decodeCatalog(await this.#ask(index, encodeCatalogQuery()));
       const known = this.#table.through;
       if (catalog.through <= known) return this.#table.learn(catalog, []);

@@ -2,7 +2,7 @@
 
 import { machineClient } from '../../../../src/apps/typed/client/machine-client.ts';
 import { TYPED_QUERY } from '../../../../src/apps/typed/format/calls.ts';
-import { QueryServer } from '../../../../src/apps/typed/server/query-server.ts';
+import { queriesService } from '../../../../src/apps/typed/server/services.ts';
 import { ScriptoriumError } from '../../../../src/base/errors.ts';
 import type { LogService } from '../../../../src/node/client/log-service.ts';
 import type { StateMachine } from '../../../../src/node/machine/contract.ts';
@@ -22,18 +22,18 @@ export function localShop(machine: StateMachine = shop(undefined)) {
       throw new ScriptoriumError('COMMAND_FAILED', String(cause));
     }
   };
-  const server = new QueryServer({ read, readApplied: read, barrier: () => Promise.resolve() });
+  const server = queriesService({ read, readApplied: read, barrier: () => Promise.resolve() });
   const service: Pick<LogService, 'propose' | 'read'> = {
     async propose(command) {
       const index = log.push(command);
       const result = machine.apply(command, new Entry(index, 1, 1000)) as Uint8Array;
-      server.applied();
+      server.applied?.(true);
       return { index, result };
     },
     async read(query, { deadlineMillis = 5000, signal } = {}) {
       counts.openReads++;
       try {
-        const answer = await server.read(query, { timeoutMillis: deadlineMillis, signal });
+        const answer = await (server.read?.(query, { timeoutMillis: deadlineMillis, signal }) ?? read(query));
         await network.deliver(query);
         return answer;
       } finally {

@@ -9,7 +9,6 @@ import { readBundles } from '../../../../src/net/rpc/objects.ts';
 import { readSnapshot } from '../../../../src/net/rpc/snapshots.ts';
 import { MAX_BUNDLE_BYTES } from '../../../../src/node/machine/programs/stored-bundle.ts';
 import { ScribeNode } from '../../../../src/node/scribe/node.ts';
-import { WorkerNode } from '../../../../src/node/worker/node.ts';
 import type { WorkerNodeOptions } from '../../../../src/node/worker/options.ts';
 import { Archive } from '../../../../src/ops/archive/archive.ts';
 import type { ArchiveKey } from '../../../../src/ops/archive/format/key.ts';
@@ -17,6 +16,7 @@ import { openStore } from '../../../../src/ops/archive/store/open.ts';
 import type { RestoreOptions } from '../../../../src/ops/operator/archive/restore.ts';
 import { type ClusterFile, createCluster } from '../../../../src/ops/operator/files/cluster-file.ts';
 import { makeCluster, restoreCluster } from '../../../../src/ops/operator/offline/new-cluster.ts';
+import { WorkerNode } from '../../../../src/start-worker.ts';
 import { SEGMENT_BYTES, temporaryDirectory } from '../../../storage/temporary.ts';
 
 const HOST = '127.0.0.1';

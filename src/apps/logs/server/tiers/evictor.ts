@@ -3,9 +3,9 @@
  * nobody's word that a pack is archived, but reads it there. It keeps nothing that matters: the log says what is cold.
  */
 import { systemClock } from '../../../../base/clock.ts';
+import type { ColdTier } from '../../../../service.ts';
 import { decodeCatalog, encodeCatalogQuery, type PackUsage } from '../../format/catalog.ts';
 import type { LogHost } from '../host.ts';
-import type { ColdTier } from './cold-tier.ts';
 import { tickMillisOf } from './packing.ts';
 
 /** Shares of the space for packs. The rest of it takes the appends while the archive is away. */
@@ -17,7 +17,7 @@ const MAX_STEP_PACKS = 64;
 /** Others may fill a disk while nothing is appended. */
 const IDLE_TICKS = 30;
 
-export type EvictorHost = Pick<LogHost, 'readApplied' | 'leads' | 'cold' | 'packSpace' | 'packing' | 'log'>;
+export type EvictorHost = Pick<LogHost, 'readApplied' | 'isLeader' | 'coldTier' | 'packSpace' | 'packing' | 'logger'>;
 
 /** The oldest of the packs on the scribes, as many as should leave them. */
 function toEvict(warm: readonly PackUsage[], spaceBytes: number): readonly PackUsage[] {
@@ -54,8 +54,8 @@ export class Evictor {
   }
 
   #wakeIn(ticks: number): void {
-    if (!this.#host.leads()) this.error = null;
-    if (this.#isRunning || this.#isStopped || !this.#host.leads()) return;
+    if (!this.#host.isLeader()) this.error = null;
+    if (this.#isRunning || this.#isStopped || !this.#host.isLeader()) return;
     this.#timer?.cancel();
     const millis = ticks * tickMillisOf(this.#host.packing);
     this.#timer = { ticks, cancel: systemClock.setTimer(millis, () => void this.#run()) };
@@ -71,8 +71,8 @@ export class Evictor {
       this.error = null;
     } catch (error) {
       const why = (error as Error).message;
-      if (this.error === null && !this.#isStopped && this.#host.leads())
-        this.#host.log.warn({ why }, 'old packs cannot leave the scribes; this is tried again');
+      if (this.error === null && !this.#isStopped && this.#host.isLeader())
+        this.#host.logger.warn({ why }, 'old packs cannot leave the scribes; this is tried again');
       this.error = why;
     }
     this.#isRunning = false;
@@ -81,8 +81,8 @@ export class Evictor {
 
   /** Returns whether nothing is left to evict. */
   async #step(): Promise<boolean> {
-    const cold = this.#host.cold();
-    if (cold === null || !this.#host.leads()) return true;
+    const cold = this.#host.coldTier();
+    if (cold === null || !this.#host.isLeader()) return true;
     const { packs } = decodeCatalog(await this.#host.readApplied(encodeCatalogQuery()));
     const warm = packs.filter(({ id }) => id > cold.through);
     if (warm.length === 0) return true;

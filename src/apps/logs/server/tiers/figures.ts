@@ -3,11 +3,11 @@ import type { LogsStatus } from '../../../../net/status/logs-status.ts';
 import { decodeCatalog, encodeCatalogQuery } from '../../format/catalog.ts';
 import type { LogHost } from '../host.ts';
 
-export async function storageFigures(host: Pick<LogHost, 'readApplied' | 'cold'>): Promise<Partial<LogsStatus>> {
+export async function storageFigures(host: Pick<LogHost, 'readApplied' | 'coldTier'>): Promise<Partial<LogsStatus>> {
   const { tailBytes, packs } = decodeCatalog(await host.readApplied(encodeCatalogQuery()));
   const bytesThrough = (last: number): number =>
     packs.reduce((sum, { id, bytes }) => sum + (id <= last ? bytes : 0), 0);
   const storage = { tailBytes, packs: packs.length, packBytes: bytesThrough(Number.POSITIVE_INFINITY) };
-  const coldBytes = bytesThrough(host.cold()?.through ?? 0);
+  const coldBytes = bytesThrough(host.coldTier()?.through ?? 0);
   return { storage: coldBytes === 0 ? storage : { ...storage, coldBytes } };
 }

@@ -9,10 +9,10 @@ import { TIER_OPERATION } from '../../format/tiers.ts';
 import type { LogHost } from '../host.ts';
 import { Draft, type DraftHost, send } from './draft.ts';
 import { extentBytesOf, maxTailBytesOf, tickMillisOf } from './packing.ts';
-import { Throttle } from './throttle.ts';
 import { Victims } from './victims.ts';
 
-export type PackerHost = DraftHost & Pick<LogHost, 'readApplied' | 'leads' | 'loggedMillis' | 'cold' | 'log'>;
+export type PackerHost = DraftHost &
+  Pick<LogHost, 'readApplied' | 'isLeader' | 'loggedMillis' | 'coldTier' | 'logger' | 'resumeWrites'>;
 
 type Job = 'reading the catalog' | 'packing' | 'tidying' | 'telling the scribes';
 
@@ -38,7 +38,6 @@ const PAUSE_PER_PLANNING = 10;
 const MAX_SLEEP_MILLIS = 60_000;
 
 export class Packer {
-  readonly throttle = new Throttle(() => this.error);
   readonly #host: PackerHost;
   readonly #victims: Victims;
   readonly #errors = new Map<Job, string>();
@@ -54,6 +53,10 @@ export class Packer {
   #timer: { readonly at: number; cancel(): void } | null = null;
   /** Ends the wait of `#flushDuring`. */
   #interrupt = (): void => {};
+  /** As last measured, and all that was admitted since. */
+  #tailBytes = 0;
+  /** No bound holds before this leader has measured the tails. */
+  #maxTailBytes = Number.POSITIVE_INFINITY;
   #isRunning = false;
   #isStopped = false;
   #led = false;
@@ -70,7 +73,21 @@ export class Packer {
   }
 
   get #leads(): boolean {
-    return !this.#isStopped && this.#host.leads();
+    return !this.#isStopped && this.#host.isLeader();
+  }
+
+  /** Slows appends down to the speed of packing: while the tails are at their bound, returns why a command must wait. */
+  admit(bytes: number): string | null {
+    if (this.#tailBytes >= this.#maxTailBytes)
+      return `records of named logs wait to be packed (${this.error ?? 'they come faster than the scribes store them'})`;
+    this.#tailBytes += bytes;
+    return null;
+  }
+
+  #measured(tailBytes: number, maxTailBytes: number): void {
+    this.#tailBytes = tailBytes;
+    this.#maxTailBytes = maxTailBytes;
+    this.#host.resumeWrites();
   }
 
   /** Called when commands were applied. */
@@ -90,7 +107,7 @@ export class Packer {
     this.#told = '';
     this.#hasChanged = true;
     if (this.#led) this.#wakeIn(0);
-    else this.throttle.lift();
+    else this.#measured(0, Number.POSITIVE_INFINITY);
   }
 
   stop(): void {
@@ -99,7 +116,7 @@ export class Packer {
   }
 
   get #isFlushUrgent(): boolean {
-    return this.throttle.tailBytes >= this.#host.packing.packBytes && !this.#mustPause;
+    return this.#tailBytes >= this.#host.packing.packBytes && !this.#mustPause;
   }
 
   get #mustPause(): boolean {
@@ -188,7 +205,7 @@ export class Packer {
     if (next !== null || systemClock.now() < this.#tidyAt) return;
     if (!this.#hasChanged && !hasFailed && this.#host.loggedMillis() < dueMillis) return;
     this.#hasChanged = false;
-    this.#tidying = newSweep(false, this.#victims.choose(packs, this.#host.cold()?.through ?? 0));
+    this.#tidying = newSweep(false, this.#victims.choose(packs, this.#host.coldTier()?.through ?? 0));
   }
 
   /** The sweep goes on after a failure, so that one pack that cannot be read holds up no other log. */
@@ -215,17 +232,17 @@ export class Packer {
       sweep.next = plan.next;
       if (plan.dueMillis < Number.MAX_SAFE_INTEGER) sweep.dueMillis = Math.min(sweep.dueMillis, plan.dueMillis);
     }
-    const readsArchive = draft.readsThrough(this.#host.cold()?.through ?? 0);
+    const readsArchive = draft.readsThrough(this.#host.coldTier()?.through ?? 0);
     if (this.#leads) await draft.carryOut(readsArchive ? (reading) => this.#flushDuring(reading) : undefined);
   }
 
-  /** Reads the catalog, and passes on what it says to the throttle and to the scribes. */
+  /** Reads the catalog, and passes on what it says to `admit` and to the scribes. */
   async #catalog(): Promise<Catalog> {
     const { packing, packs } = this.#host;
     const catalog = decodeCatalog(await this.#host.readApplied(encodeCatalogQuery()));
     if (!this.#leads) return catalog;
     const { index, through, live, tailBytes } = catalog;
-    this.throttle.measured(tailBytes, maxTailBytesOf(packing));
+    this.#measured(tailBytes, maxTailBytesOf(packing));
     this.#flushAt = tailBytes === 0 ? NEVER : Math.min(this.#flushAt, systemClock.now() + packing.packMillis);
     if (tailBytes === 0) this.#errors.delete('packing');
     // Packs are added only as `through` grows.
@@ -247,7 +264,7 @@ export class Packer {
       if (!this.#leads) return false;
       const why = error instanceof Error ? error.message : String(error);
       if (!this.#errors.has(job))
-        this.#host.log.warn({ job, why }, 'a job for the named logs has failed, and is tried again');
+        this.#host.logger.warn({ job, why }, 'a job for the named logs has failed, and is tried again');
       this.#errors.set(job, why);
       return false;
     }

@@ -1,0 +1,100 @@
+/**
+ * Holds proposals back while a service asks for it, in the order in which they came. They are not in the log yet, so one that
+ * waits too long is certainly not executed.
+ */
+import type { Clock } from '../../../base/clock.ts';
+import { ScriptoriumError } from '../../../base/errors.ts';
+import { EntryWriter } from '../../../wire/batch/entries.ts';
+import type { Outcomes, Proposal } from './proposals.ts';
+
+const MAX_HELD_BYTES = 16 * 1024 * 1024;
+/** `Proposal.timeoutMillis` is half of the caller's time. A refusal after this multiple of it still arrives in time. */
+const TIMEOUT_FACTOR = 1.6;
+
+export interface AdmissionParts {
+  readonly clock: Clock;
+  readonly outcomes: Outcomes;
+  /** Null if so many bytes may pass now; else why not. */
+  admit(bytes: number): string | null;
+  propose(proposal: Proposal): void;
+}
+
+interface Held {
+  readonly original: Proposal;
+  readonly copy: Proposal;
+  cancelTimeout(): void;
+}
+
+export class Admission {
+  readonly #parts: AdmissionParts;
+  readonly #held = new Set<Held>();
+  #heldBytes = 0;
+  /** Why the first of them waits. */
+  #why: string | null = null;
+  #isResuming = false;
+
+  constructor(parts: AdmissionParts) {
+    this.#parts = parts;
+  }
+
+  propose(proposal: Proposal): void {
+    if (this.#held.size === 0 && this.#admits(proposal)) this.#parts.propose(proposal);
+    else if (this.#heldBytes + proposal.bytes > MAX_HELD_BYTES) this.#refuse(proposal);
+    else this.#hold(proposal);
+  }
+
+  resume(): void {
+    if (this.#isResuming) return;
+    this.#isResuming = true;
+    for (const held of this.#held) {
+      if (!this.#admits(held.copy)) break;
+      this.#remove(held);
+      if (held.original.isWithdrawn === true) this.#refuse(held.original, 'its caller gave up');
+      else this.#parts.propose(held.copy);
+    }
+    this.#isResuming = false;
+  }
+
+  #admits({ bytes }: Proposal): boolean {
+    this.#why = this.#parts.admit(bytes);
+    return this.#why === null;
+  }
+
+  #hold(original: Proposal): void {
+    const cancelTimeout = this.#parts.clock.setTimer(TIMEOUT_FACTOR * original.timeoutMillis, () => {
+      this.resume(); // so that the refusal has the present reason
+      if (!this.#held.has(held)) return;
+      this.#remove(held);
+      this.#refuse(original);
+      this.resume();
+    });
+    const held = { original, copy: copyOf(original), cancelTimeout };
+    this.#held.add(held);
+    this.#heldBytes += held.copy.bytes;
+  }
+
+  #remove(held: Held): void {
+    held.cancelTimeout();
+    this.#held.delete(held);
+    this.#heldBytes -= held.copy.bytes;
+  }
+
+  #refuse(proposal: Proposal, why = this.#why): void {
+    this.#parts.outcomes.fail(proposal, new ScriptoriumError('OVERLOADED', `${why}; slow down and retry`));
+  }
+}
+
+/** The memory of a proposal's entries is only lent. */
+function copyOf(proposal: Proposal): Proposal {
+  const writer = new EntryWriter(proposal.bytes);
+  proposal.write(writer);
+  const { count, section } = writer.take();
+  return {
+    count,
+    bytes: section.length,
+    evenIfFull: proposal.evenIfFull,
+    timeoutMillis: 0,
+    write: (target) => target.appendSection(section, count),
+    settle: (settlement) => proposal.settle(settlement),
+  };
+}

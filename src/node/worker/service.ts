@@ -1,0 +1,125 @@
+/**
+ * The contract of a service: code that runs beside the state machine, in the main thread of each worker. Unlike the state
+ * machine it may wait, read clocks and do I/O. It must never change the state other than by proposing a command.
+ */
+import type { Logger } from '../../base/log.ts';
+import type { Configuration, Index, MemoryUse } from '../../core/types.ts';
+import type { PackStore } from '../../net/rpc/packs.ts';
+import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
+import type { ScribeStatus } from '../../net/status/status.ts';
+import type { PackCatalog } from '../../wire/packs/pack.ts';
+import type { LogService } from '../client/log-service.ts';
+
+/**
+ * Makes a service, without waiting for anything. A worker calls it once it has reached the scribes, and again whenever it has
+ * rebuilt its state or the service has failed. So a service keeps nothing that it cannot learn from the state again.
+ * @example const service: ServiceFactory = (worker) => ({ status: () => ({ figures: { leads: worker.isLeader() } }) });
+ */
+export type ServiceFactory = (worker: WorkerContext) => Service;
+
+/**
+ * The hooks that a worker calls; all are optional. If the factory, `admit`, `applied` or `changed` throws, the service may have
+ * missed something: it is stopped, and made again after a second. Any hook that fails or hangs shows in `scriptorium check`.
+ */
+export interface Service {
+  /**
+   * Is offered each query before the state machine. Returns null to pass it on, or else the answer, of at most 4 MiB. Callers
+   * expect a linearizable answer, so begin with `worker.read` or `worker.barrier`. A ScriptoriumError reaches the caller as it
+   * is, and any other error as COMMAND_FAILED.
+   */
+  read?(query: Uint8Array, caller: Caller): Promise<Uint8Array> | null;
+  /**
+   * Backpressure on the leader: returns null if commands of so many bytes may enter the log now, or else why not. They then wait, with all
+   * that follow, until `worker.resumeWrites` or their deadline (OVERLOADED, not executed). Commands with `evenIfFull` pass unasked.
+   */
+  admit?(bytes: number): string | null;
+  /**
+   * Called when entries were applied, before their callers are answered. `report` is what `StateMachine.report` has given under
+   * the name of this service, if anything. A new service first gets the latest report again.
+   */
+  applied?(report: unknown): void;
+  /** Called at the start, and when this worker may have begun or ceased to lead. */
+  changed?(): void;
+  /** Called at the time of `worker.wakeAt`, never twice at once. If it rejects, it is called again after 250 ms. */
+  wake?(): Promise<void>;
+  /** For the one service that stores packs: those that the state needs, after the entry `index` or a later one. */
+  livePacks?(index: Index): Promise<PackCatalog>;
+  /** What `status` and `check` show of this service: at most 64 KiB as JSON. Called often, so it must be quick. */
+  status?(): ServiceStatus | undefined;
+  /** What `/metrics` of this worker shows of this service. */
+  metrics?(): readonly ServiceMetric[];
+  /** Called before a planned stop, while the worker still serves. The worker waits for at most 5 s. */
+  flush?(): Promise<void>;
+  /** The last call, after `worker.signal` was aborted. The worker waits for at most 5 s. */
+  stop?(): Promise<void> | void;
+}
+
+/** Who has sent a query. */
+export interface Caller {
+  /** For how many milliseconds the caller waits for the answer. */
+  readonly timeoutMillis: number;
+  /** Aborted if the caller is gone. All queries of a connection share it, so listen with `onAbort`. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** What a worker offers to one service. Its functions need no `this`. */
+export interface WorkerContext {
+  readonly workerId: string;
+  readonly logger: Logger;
+  /** Aborted when this service ends. */
+  readonly signal: AbortSignal;
+  /** The argument of the state machine's factory. */
+  readonly machineOptions: unknown;
+  /** The worker as its own client. Commands take effect once, through whichever worker leads. */
+  readonly client: LogService;
+  /** Whether this worker believes that it leads. A deposed leader may for a moment, so let the state machine decide. */
+  isLeader(): boolean;
+  /** The timestamp that a new entry would get, in milliseconds since 1970. It never goes back. */
+  loggedMillis(): number;
+  /** How much memory the state needs; null until it is measured. */
+  memory(): MemoryUse | null;
+  /** The newest members and settings of the cluster that this worker knows. */
+  configuration(): Configuration;
+  /** Asks the state machine itself, linearizably. Rejects with COMMAND_FAILED if that throws, or without a leader or quorum. */
+  read(query: Uint8Array, timeoutMillis: number): Promise<Uint8Array>;
+  /** Resolves when this worker has applied all that was acknowledged before the call, and has told `Service.applied`. */
+  barrier(timeoutMillis: number): Promise<unknown>;
+  /**
+   * Asks the state machine without a quorum, once it has applied the entry `index` (default: at once), for which it waits up to
+   * 10 s. The answer may be stale, but shows only what is committed, and no less than any earlier one.
+   */
+  readApplied(query: Uint8Array, index?: Index): Promise<Uint8Array>;
+  /**
+   * Has `Service.wake` called once, when `loggedMillis` has reached this time and this worker leads. Replaces the time that was
+   * set before; null cancels it.
+   */
+  wakeAt(loggedMillis: number | null): void;
+  /** Has `Service.admit` asked again for the commands that wait. */
+  resumeWrites(): void;
+  /** The statuses of the scribes that answer soon. */
+  scribeStatuses(): Promise<readonly ScribeStatus[]>;
+  /** Large immutable files on the scribes. The service closes the store. A cluster has one, and the named logs use it. */
+  openPacks(): PackStore;
+  /** The answer of `Service.livePacks`; null if no service stores packs. Rejects with NO_LEADER while one that may is down. */
+  livePacks(index: Index): Promise<PackCatalog | null>;
+  /** The archive that the log names now, if any. */
+  coldTier(): ColdTier | null;
+}
+
+/** The archive as a place for packs. A pack is cold once the log says that the scribes need not keep it. */
+export interface ColdTier {
+  /** For messages. */
+  readonly url: string;
+  /** The packs up to this id that are still needed are in the archive, and perhaps nowhere else. 0 if there are none. */
+  readonly through: number;
+  /** Checked bytes. Null if the archive has no such pack. */
+  read(id: number, offset: number, length: number): Promise<Uint8Array | null>;
+  /** Resolves when the log says that the packs up to `through` are cold. Rejects if the cluster has another archive by then. */
+  evict(through: number): Promise<void>;
+}
+
+/** A service that comes with this package. It is loaded and run only while the state machine requires it, or `isWanted`. */
+export interface LazyService {
+  load(): Promise<ServiceFactory>;
+  isWanted?(configuration: Configuration): boolean;
+}

@@ -1,0 +1,152 @@
+/** The services of one incarnation: decides which of them run, and passes queries, proposals and reports through them. */
+import { systemClock } from '../../base/clock.ts';
+import type { Index } from '../../core/types.ts';
+import { storageOf } from '../../net/rpc/objects.ts';
+import { openPackStore } from '../../net/rpc/packs.ts';
+import { ScribeSurvey } from '../../net/rpc/scribe-survey.ts';
+import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
+import { coldTierOf } from '../../ops/archive/service/cold-tier.ts';
+import type { PackCatalog } from '../../wire/packs/pack.ts';
+import { checkQuery } from '../client/commands.ts';
+import type { Reports } from '../machine/tasks.ts';
+import { BARRIER } from './apply/applier.ts';
+import { Admission } from './proposals/admission.ts';
+import type { RunningWorker } from './running-worker.ts';
+import type { Caller, WorkerContext } from './service.ts';
+import { SupervisedService, type Supervision } from './supervised-service.ts';
+
+const LOCAL_READ_MILLIS = 10_000;
+
+export class Services {
+  /** Commands pass it on their way to the log. */
+  readonly admission: Admission;
+  readonly #worker: RunningWorker;
+  readonly #supervision: Supervision;
+  #running: readonly SupervisedService[] = [];
+
+  constructor(worker: RunningWorker) {
+    const { options, driver } = worker;
+    this.#worker = worker;
+    this.#supervision = { clock: systemClock, log: options.log, contextOf: (signal) => this.#contextOf(signal) };
+    this.admission = new Admission({
+      clock: systemClock,
+      outcomes: options.metrics.proposals,
+      admit: (bytes) => this.#admit(bytes),
+      propose: (proposal) => driver.propose(proposal),
+    });
+  }
+
+  /** Call this at the start, and when the role, the configuration or the state machine's code may have changed. */
+  changed(): void {
+    const { options, driver, thread, signal } = this.#worker;
+    if (signal.aborted) return;
+    const before = this.#running;
+    const { configuration } = driver.core.configuration;
+    this.#running = Object.entries(options.serviceTable).flatMap(([name, source]) => {
+      const isRequired = thread?.requiredServices.includes(name) === true;
+      if (!(isRequired || typeof source === 'function' || source.isWanted?.(configuration) === true)) return [];
+      const service = before.find((one) => one.name === name) ?? new SupervisedService(name, source, this.#supervision);
+      service.isRequired = isRequired;
+      return service;
+    });
+    for (const service of before) if (!this.#running.includes(service)) void service.stop();
+    for (const service of this.#running)
+      if (before.includes(service)) service.changed();
+      else service.start();
+    this.admission.resume();
+  }
+
+  applied(reports: Reports): void {
+    for (const service of this.#running)
+      if (typeof reports !== 'string') service.applied(reports?.[service.name]);
+      else if (service.isRequired) service.restart("the state machine's report", reports);
+      else service.applied(undefined);
+  }
+
+  /** Null if the query is for the state machine. */
+  read(query: Uint8Array, timeoutMillis: number, signal: AbortSignal | undefined): Promise<Uint8Array> | null {
+    if (this.#running.length === 0) return null;
+    const caller: Caller = { timeoutMillis, signal };
+    for (const service of this.#running) {
+      const answer = service.read(query, caller);
+      if (answer !== null) return answer;
+    }
+    return null;
+  }
+
+  statuses(): readonly (readonly [name: string, status: ServiceStatus])[] {
+    return this.#running.flatMap((service) => {
+      const status = service.status();
+      return status === undefined ? [] : [[service.name, status] as const];
+    });
+  }
+
+  metrics(): readonly ServiceMetric[] {
+    return this.#running.flatMap((service) => service.metrics());
+  }
+
+  async flush(): Promise<void> {
+    await Promise.all(this.#running.map((service) => service.flush()));
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.#running.map((service) => service.stop()));
+  }
+
+  /** A worker that does not lead holds nothing back, so that clients hear at once where the leader is. */
+  #admit(bytes: number): string | null {
+    if (this.#running.length === 0 || this.#worker.driver.core.role !== 'leader') return null;
+    for (const service of this.#running) {
+      const why = service.admit(bytes);
+      if (why !== null) return why;
+    }
+    return null;
+  }
+
+  async #livePacks(index: Index): Promise<PackCatalog | null> {
+    for (const { hooks } of this.#running) if (hooks?.livePacks !== undefined) return await hooks.livePacks(index);
+    const down = this.#running.find(({ hooks, isRequired }) => hooks === null && isRequired);
+    if (down !== undefined) throw down.unavailable;
+    return null;
+  }
+
+  #contextOf(signal: AbortSignal): Omit<WorkerContext, 'wakeAt'> {
+    const { options, driver, members, thread } = this.#worker;
+    const configuration = () => driver.core.configuration.configuration;
+    const read: WorkerContext['read'] = (query, timeoutMillis) =>
+      new Promise((resolve, reject) => {
+        checkQuery(query);
+        driver.read(query, timeoutMillis, { resolve, reject });
+      });
+    const survey = new ScribeSurvey(options.access, []);
+    signal.addEventListener('abort', () => survey.close());
+    return {
+      workerId: options.workerId,
+      logger: options.log,
+      signal,
+      machineOptions: 'options' in options.machine ? options.machine.options : undefined,
+      client: options.service,
+      isLeader: () => driver.core.role === 'leader',
+      loggedMillis: () => options.loggedClock.now(),
+      memory: () => thread?.memory ?? null,
+      configuration,
+      read,
+      barrier: (timeoutMillis) => read(BARRIER, timeoutMillis),
+      readApplied: (query, index = 0) =>
+        new Promise((resolve, reject) => {
+          checkQuery(query);
+          driver.applier.query(index, query, systemClock.now() + LOCAL_READ_MILLIS, { resolve, reject });
+        }),
+      resumeWrites: () => this.admission.resume(),
+      scribeStatuses: async () => {
+        survey.learn(driver.core.configuration.id.index, configuration());
+        await survey.ask();
+        return survey.answers.map(({ status }) => status);
+      },
+      openPacks: () =>
+        openPackStore(options.access, () => ({ ...storageOf(configuration()), scribes: members.voterAddresses })),
+      livePacks: (index) => this.#livePacks(index),
+      coldTier: coldTierOf({ ...this.#worker, signal }),
+    };
+  }
+}

@@ -1,0 +1,414 @@
+/**
+ * Runs one service. Whatever its hooks do, the worker goes on, every query gets an answer or a true error, and the fault shows
+ * in the status. A service that may have missed a change of the state must never answer again.
+ */
+import { inspect, types } from 'node:util';
+import type { Clock } from '../../base/clock.ts';
+import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
+import type { Logger } from '../../base/log.ts';
+import {
+  checkArgument,
+  NUMBER,
+  OBJECT,
+  oneOf,
+  optionsCheck,
+  type Rule,
+  type Rules,
+  required,
+  rule,
+} from '../../base/options.ts';
+import { WakeTimer } from '../../base/wake-timer.ts';
+import type {
+  ServiceFinding,
+  ServiceMetric,
+  ServiceStatus,
+  StatusTable,
+  StatusTile,
+} from '../../net/status/services.ts';
+import { MAX_RESULTS_BYTES } from '../../wire/client-protocol.ts';
+import type { Caller, LazyService, Service, ServiceFactory, WorkerContext } from './service.ts';
+
+const RESTART_MILLIS = 1000;
+const RETRY_MILLIS = 250;
+/** The logged clock follows the system clock, which may be set forward during a sleep. */
+const MAX_SLEEP_MILLIS = 10_000;
+/** `wake` counts as hanging after so long, and `read` so long after its caller's deadline. */
+const HANG_MILLIS = 30_000;
+const STOP_MILLIS = 5000;
+const FAULT_SHOWN_MILLIS = 60_000;
+const MAX_STATUS_BYTES = 64 * 1024;
+const MAX_FAULT_CHARACTERS = 500;
+/** The other errors of a call tell of the cluster, such as a lost quorum, and have findings of their own. */
+const CALLERS_FAULTS: readonly ErrorCode[] = ['BAD_OPTION', 'BAD_FRAME', 'COMMAND_FAILED', 'TOO_LARGE'];
+
+const FAILED_SERVICE = {
+  code: 'failed-service',
+  severity: 'warning',
+  costs: 'its work is not done, and this worker may refuse queries',
+  remedy: 'correct the service, and restart the workers with it',
+} as const;
+
+const shaped = <Shape>(rules: Rules<Shape>): Rule => ({ ...OBJECT, inner: optionsCheck(rules) });
+const listOf = (each: Rule): Rule => ({
+  ...rule('an array', Array.isArray),
+  inner(list, path) {
+    for (const item of list as unknown[]) checkArgument(`${path}[]`, item, each);
+  },
+});
+const STRING = required(rule('a string', (value) => typeof value === 'string'));
+const STRINGS = required(listOf(STRING));
+const HEALTH = required(oneOf('good', 'warning', 'bad'));
+const FINDING = shaped<ServiceFinding>({
+  code: STRING,
+  severity: required(oneOf('warning', 'bad')),
+  what: required(rule('a string or null', (value) => value === null || STRING.accepts(value))),
+  detail: { ...STRING, isRequired: false },
+  costs: STRING,
+  remedy: STRING,
+  scope: oneOf('cluster', 'worker'),
+});
+const ROW = shaped({ health: HEALTH, cells: STRINGS, why: STRING });
+const STATUS = shaped<ServiceStatus>({
+  figures: OBJECT,
+  findings: listOf(FINDING),
+  lines: listOf(STRING),
+  tiles: listOf(shaped<StatusTile>({ label: STRING, value: STRING, note: STRING, health: HEALTH })),
+  tables: listOf(shaped<StatusTable>({ title: STRING, head: STRINGS, rows: required(listOf(ROW)) })),
+});
+const LABELS = rule('strings by their names', (value) => Object.values(value as object).every(STRING.accepts));
+const SAMPLES = required(listOf(shaped({ labels: LABELS, value: required(NUMBER) })));
+const METRICS = listOf(
+  shaped<ServiceMetric>({ name: STRING, type: required(oneOf('gauge', 'counter')), help: STRING, samples: SAMPLES }),
+);
+
+export interface Supervision {
+  readonly clock: Clock;
+  readonly log: Logger;
+  contextOf(signal: AbortSignal): Omit<WorkerContext, 'wakeAt'>;
+}
+
+interface Instance {
+  readonly worker: WorkerContext;
+  readonly ending: AbortController;
+  readonly alarm: Alarm;
+  hooks: Service;
+}
+
+interface OpenRead {
+  readonly hangsAt: number;
+  reject(error: unknown): void;
+}
+
+const loaded = new WeakMap<LazyService, ServiceFactory>();
+
+/** After this, the service starts without a pause in which queries would be refused. */
+export async function preload(service: ServiceFactory | LazyService): Promise<void> {
+  if (typeof service !== 'function') loaded.set(service, await service.load());
+}
+
+export class SupervisedService {
+  readonly name: string;
+  /** Whether the state machine names it. */
+  isRequired = false;
+  readonly #source: ServiceFactory | LazyService;
+  readonly #parts: Supervision;
+  readonly #reads = new Set<OpenRead>();
+  readonly #readTimer: WakeTimer;
+  /** Null while it is being loaded, and in the pause after a failure. */
+  #instance: Instance | null = null;
+  /** Whether it has the hook `read`; null until it was made once. */
+  #takesQueries: boolean | null = null;
+  #report: unknown;
+  #fault: { readonly text: string; readonly at: number } | null = null;
+  #cancelRestart: (() => void) | null = null;
+  #isStopped = false;
+
+  constructor(name: string, source: ServiceFactory | LazyService, parts: Supervision) {
+    this.name = name;
+    this.#source = source;
+    this.#parts = parts;
+    this.#readTimer = new WakeTimer(parts.clock, () => this.#endHangingReads());
+  }
+
+  /** Null while the service is down. */
+  get hooks(): Service | null {
+    return this.#instance?.hooks ?? null;
+  }
+
+  /** The error for those who need the service while it is down. Clients retry after it. */
+  get unavailable(): ScriptoriumError {
+    const why = this.#fault === null ? 'starts or stops' : `has failed (${this.#fault.text})`;
+    return new ScriptoriumError('NO_LEADER', `the service ${this.name} of this worker ${why}; retry`);
+  }
+
+  start(): void {
+    if (this.#isStopped || this.#instance !== null) return;
+    const source = this.#source;
+    const factory = typeof source === 'function' ? source : loaded.get(source);
+    if (factory !== undefined) this.#make(factory);
+    else
+      preload(source).then(
+        () => this.start(),
+        (error: unknown) => this.restart('loading', error),
+      );
+  }
+
+  applied(report: unknown): void {
+    this.#report = report;
+    this.tell('applied', (hooks) => hooks.applied?.(report));
+  }
+
+  changed(): void {
+    this.tell('changed', (hooks) => hooks.changed?.());
+    this.#instance?.alarm.arm();
+  }
+
+  /** Calls a hook that the service must not miss, so it is made again if the hook fails. */
+  tell(hook: string, call: (hooks: Service) => unknown): void {
+    const instance = this.#instance;
+    if (instance === null) return;
+    try {
+      const result = call(instance.hooks);
+      if (result instanceof Promise) result.catch((error) => instance === this.#instance && this.restart(hook, error));
+    } catch (error) {
+      this.restart(hook, error);
+    }
+  }
+
+  admit(bytes: number): string | null {
+    try {
+      const why = atOnce(this.hooks?.admit?.(bytes)) ?? null;
+      if (why === null || typeof why === 'string') return why;
+      throw new TypeError('it must return a string or null');
+    } catch (error) {
+      this.restart('admit', error);
+      return null;
+    }
+  }
+
+  /** Null if the query is not for this service. While it is down nobody can tell, and the state machine might answer wrongly. */
+  read(query: Uint8Array, caller: Caller): Promise<Uint8Array> | null {
+    const { hooks } = this;
+    if (hooks === null) return (this.#takesQueries ?? this.isRequired) ? Promise.reject(this.unavailable) : null;
+    try {
+      const answer = hooks.read?.(query, caller) ?? null;
+      return answer === null ? null : this.#watched(Promise.resolve(answer), caller);
+    } catch (error) {
+      return Promise.reject(this.#readFailure(error));
+    }
+  }
+
+  status(): ServiceStatus | undefined {
+    const own = this.#dataOf<ServiceStatus>('status', STATUS);
+    if (this.#instance?.alarm.isHanging === true) this.#noteFault('wake', 'it does not end');
+    const detail = this.#recentFault;
+    if (detail === null) return own;
+    const finding = { ...FAILED_SERVICE, what: `the service ${this.name} fails`, detail };
+    return { ...own, findings: [...(own?.findings ?? []), finding] };
+  }
+
+  metrics(): readonly ServiceMetric[] {
+    return this.#dataOf<ServiceMetric[]>('metrics', METRICS) ?? [];
+  }
+
+  flush(): Promise<void> {
+    return this.#bounded('flush', this.hooks);
+  }
+
+  stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#cancelRestart?.();
+    this.#readTimer.stop();
+    return this.#end();
+  }
+
+  /** Only the first of a series of faults is logged. */
+  #noteFault(hook: string, error: unknown): string {
+    const text = `${hook}: ${messageOf(error)}`.replaceAll(/\p{Cc}/gu, ' ').slice(0, MAX_FAULT_CHARACTERS);
+    if (this.#recentFault === null) this.#parts.log.error({ service: this.name, error: text }, 'a service has failed');
+    this.#fault = { text, at: this.#parts.clock.now() };
+    return text;
+  }
+
+  get #recentFault(): string | null {
+    const fault = this.#fault;
+    return fault !== null && this.#parts.clock.now() < fault.at + FAULT_SHOWN_MILLIS ? fault.text : null;
+  }
+
+  #make(factory: ServiceFactory): void {
+    const ending = new AbortController();
+    const context = this.#parts.contextOf(ending.signal);
+    const alarm = new Alarm(this.#parts.clock, context, () => this.#wake());
+    const instance: Instance = { worker: { ...context, wakeAt: (at) => alarm.set(at) }, ending, alarm, hooks: {} };
+    this.#instance = instance;
+    this.tell('its factory', () => {
+      const hooks = atOnce(factory(instance.worker));
+      this.#takesQueries = hooks.read !== undefined;
+      instance.hooks = hooks;
+    });
+    if (this.#report !== undefined) this.applied(this.#report);
+    this.changed();
+  }
+
+  /** For a service that has missed something. */
+  restart(hook: string, error: unknown): void {
+    if (this.#isStopped) return;
+    this.#noteFault(hook, error);
+    void this.#end();
+    this.#cancelRestart ??= this.#parts.clock.setTimer(RESTART_MILLIS, () => {
+      this.#cancelRestart = null;
+      this.start();
+    });
+  }
+
+  async #end(): Promise<void> {
+    const instance = this.#instance;
+    if (instance === null) return;
+    this.#instance = null;
+    instance.alarm.stop();
+    instance.ending.abort(new ScriptoriumError('CLOSED', 'the worker stopped or restarted', { outcome: 'unknown' }));
+    const { unavailable } = this;
+    for (const { reject } of this.#reads) reject(unavailable);
+    this.#reads.clear();
+    instance.worker.resumeWrites();
+    await this.#bounded('stop', instance.hooks);
+  }
+
+  async #bounded(hook: 'flush' | 'stop', hooks: Service | null): Promise<void> {
+    let cancel = (): void => {};
+    await new Promise((resolve, reject) => {
+      cancel = this.#parts.clock.setTimer(STOP_MILLIS, () => reject('it does not end'));
+      Promise.resolve(hooks?.[hook]?.()).then(resolve, reject);
+    }).catch((error: unknown) => this.#noteFault(hook, error));
+    cancel();
+  }
+
+  /** Resolves with whether it has succeeded. */
+  async #wake(): Promise<boolean> {
+    const { hooks } = this;
+    try {
+      await hooks?.wake?.();
+      return true;
+    } catch (error) {
+      const isOwn = !isScriptoriumError(error) || CALLERS_FAULTS.includes(error.code);
+      if (isOwn && hooks === this.hooks) this.#noteFault('wake', error);
+      return false;
+    }
+  }
+
+  #watched(answer: Promise<unknown>, { timeoutMillis }: Caller): Promise<Uint8Array> {
+    return new Promise((resolve, reject) => {
+      const open = { hangsAt: this.#parts.clock.now() + timeoutMillis + HANG_MILLIS, reject };
+      this.#reads.add(open);
+      this.#readTimer.want(open.hangsAt);
+      answer.then(
+        (bytes) => {
+          if (!this.#reads.delete(open)) return;
+          if (!types.isUint8Array(bytes)) reject(this.#readFailure('its answer is no Uint8Array'));
+          else if (bytes.length > MAX_RESULTS_BYTES) reject(tooLarge(bytes));
+          else resolve(bytes);
+        },
+        (error: unknown) => this.#reads.delete(open) && reject(this.#readFailure(error)),
+      );
+    });
+  }
+
+  /** A connection takes a bounded number of open queries, so those that hang would block it in the end. */
+  #endHangingReads(): void {
+    const now = this.#parts.clock.now();
+    for (const open of this.#reads)
+      if (open.hangsAt > now) this.#readTimer.want(open.hangsAt);
+      else if (this.#reads.delete(open)) open.reject(this.#readFailure('it does not end'));
+  }
+
+  #readFailure(cause: unknown): ScriptoriumError {
+    if (isScriptoriumError(cause) && cause.name === 'ScriptoriumError') return cause;
+    const message = `the service ${this.name} has failed in ${this.#noteFault('read', cause)}; correct the service`;
+    return new ScriptoriumError('COMMAND_FAILED', message, { outcome: 'not-executed' });
+  }
+
+  /** A checked copy, so that nothing in it can throw or break a frame later. */
+  #dataOf<Data>(hook: 'status' | 'metrics', shape: Rule): Data | undefined {
+    try {
+      const json: string | undefined = JSON.stringify(atOnce(this.hooks?.[hook]?.()));
+      if (json === undefined) return undefined;
+      if (hook === 'status' && Buffer.byteLength(json) > MAX_STATUS_BYTES)
+        throw new RangeError(`it has more than ${MAX_STATUS_BYTES} bytes`);
+      const data: Data = JSON.parse(json);
+      checkArgument('result', data, shape);
+      return data;
+    } catch (error) {
+      this.#noteFault(hook, error);
+      return undefined;
+    }
+  }
+}
+
+/** Rings once at a time of the log's clock, on the leader, and again after a pause until `ring` succeeds. */
+class Alarm {
+  readonly #clock: Clock;
+  readonly #worker: Pick<WorkerContext, 'isLeader' | 'loggedMillis'>;
+  readonly #ring: () => Promise<boolean>;
+  readonly #timer: WakeTimer;
+  #at: number | null = null;
+  #isSetAnew = false;
+  #retryAt = 0;
+  #ringingSince: number | null = null;
+
+  constructor(clock: Clock, worker: Pick<WorkerContext, 'isLeader' | 'loggedMillis'>, ring: () => Promise<boolean>) {
+    this.#clock = clock;
+    this.#worker = worker;
+    this.#ring = ring;
+    this.#timer = new WakeTimer(clock, () => void this.#ringIfDue());
+  }
+
+  get isHanging(): boolean {
+    return this.#ringingSince !== null && this.#clock.now() - this.#ringingSince >= HANG_MILLIS;
+  }
+
+  set(at: number | null): void {
+    if (at !== null && (typeof at !== 'number' || Number.isNaN(at)))
+      throw new ScriptoriumError('BAD_OPTION', `wakeAt: ${at} is not allowed; give milliseconds since 1970, or null`);
+    this.#at = at;
+    this.#isSetAnew = true;
+    this.arm();
+  }
+
+  arm(): void {
+    const left = this.#millisLeft();
+    if (left !== null) this.#timer.want(Math.max(this.#clock.now() + Math.min(left, MAX_SLEEP_MILLIS), this.#retryAt));
+  }
+
+  stop(): void {
+    this.#timer.stop();
+  }
+
+  #millisLeft(): number | null {
+    if (this.#at === null || this.#ringingSince !== null || !this.#worker.isLeader()) return null;
+    return this.#at - this.#worker.loggedMillis();
+  }
+
+  async #ringIfDue(): Promise<void> {
+    if ((this.#millisLeft() ?? 1) <= 0) {
+      this.#ringingSince = this.#clock.now();
+      this.#isSetAnew = false;
+      if (!(await this.#ring())) this.#retryAt = this.#clock.now() + RETRY_MILLIS;
+      else if (!this.#isSetAnew) this.#at = null;
+      this.#ringingSince = null;
+    }
+    this.arm();
+  }
+}
+
+/** Throws for the result of a hook that was declared `async` by mistake. Its rejection would otherwise end the process. */
+function atOnce<Result>(result: Result): Result {
+  if (!(result instanceof Promise)) return result;
+  result.catch(() => {});
+  throw new TypeError('it must return at once, not a promise');
+}
+
+const messageOf = (error: unknown): string =>
+  typeof error === 'string' ? error : error instanceof Error ? error.message : inspect(error);
+
+const tooLarge = ({ length }: Uint8Array): ScriptoriumError =>
+  new ScriptoriumError('TOO_LARGE', `the answer has ${length} bytes, more than a frame holds; ask for less`);

@@ -1,0 +1,38 @@
+/**
+ * What an application on a cluster is built from: services, which run beside the state machine on each worker, and the helpers
+ * that its state machine and its clients share with them. It loads no part of a server.
+ * @packageDocumentation
+ */
+
+// Time and chance, for all but the state machine
+export { onAbort } from './base/abort.ts';
+export { type Clock, idleClock, pause, systemClock } from './base/clock.ts';
+// Errors and limits
+export { type ErrorCode, type InputIssue, isScriptoriumError, ScriptoriumError } from './base/errors.ts';
+// The contracts
+export type { Logger } from './base/log.ts';
+export { random, randomHex } from './base/random.ts';
+export { FULL_SHARE, MAX_ENTRY_BYTES, MAX_RESULT_BYTES } from './core/limits.ts';
+export type { PackStore } from './net/rpc/packs.ts';
+// What a service tells of itself
+export {
+  counter,
+  figuresOf,
+  gauge,
+  type Health,
+  type MetricSample,
+  type ServiceFinding,
+  type ServiceMetric,
+  type ServiceStatus,
+  type ServicesStatus,
+  type Severity,
+  type StatusTable,
+  type StatusTile,
+} from './net/status/services.ts';
+export type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from './node/client/log-service.ts';
+export type { EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
+export type { Caller, ColdTier, Service, ServiceFactory, WorkerContext } from './node/worker/service.ts';
+// Bytes
+export { ByteReader, badFrame, u32At } from './wire/byte-reader.ts';
+export { ByteWriter, putU32, putU64 } from './wire/byte-writer.ts';
+export { MAX_PACK_BYTES, PACK_BLOCK_BYTES, type PackCatalog } from './wire/packs/pack.ts';

@@ -1,0 +1,76 @@
+/** Where the kernel's worker meets the services that come with this package. It must load none of them unasked. */
+import { hostname } from 'node:os';
+import { checkArgument, OBJECT, TEXT } from './base/options.ts';
+import { MAX_ID_LENGTH } from './core/limits.ts';
+import { BareWorker, type SharedParts, type WorkerParts } from './node/worker/node.ts';
+import type { WorkerNodeOptions, WorkerSettings } from './node/worker/options.ts';
+import type { LazyService } from './node/worker/service.ts';
+import { contactsOf, readClusterFile } from './ops/operator/files/cluster-file.ts';
+
+const BUILT_IN_SERVICES: Readonly<Record<string, LazyService>> = {
+  logs: { load: async () => (await import('./apps/logs/server/server.ts')).logsService },
+  queries: { load: async () => (await import('./apps/typed/server/services.ts')).queriesService },
+  timers: { load: async () => (await import('./apps/typed/server/services.ts')).timersService },
+};
+
+/**
+ * A worker in this process: it runs the state machine, and may lead. If it does not lead, it forwards proposals to the
+ * leader. When the state machine's thread dies, it rebuilds the state from the log in a new thread.
+ */
+export class WorkerNode extends BareWorker {
+  private constructor(parts: WorkerParts) {
+    super(parts);
+  }
+
+  /**
+   * Loads the state machine and listens. It does not wait for scribes: `ready` does.
+   * @example
+   *   const machine = { module: new URL('./machine.js', import.meta.url) };
+   *   const [clusterId, scribes] = [cluster.clusterId, cluster.scribes.map(({ address }) => address)];
+   *   await WorkerNode.start({ workerId: 'w1', clusterId, scribes, host: '127.0.0.1', port: 7120, machine });
+   * @throws BAD_OPTION, BAD_CERTIFICATE, PORT_IN_USE, ADDRESS_UNAVAILABLE, NOT_BUILT; STATE_MACHINE_FAILED
+   * if the module cannot be loaded.
+   */
+  static start(options: WorkerNodeOptions): Promise<WorkerNode>;
+  /** @internal */
+  static start(options: WorkerSettings, shared?: SharedParts): Promise<WorkerNode>;
+  static start(options: WorkerSettings, shared?: SharedParts): Promise<WorkerNode> {
+    return BareWorker.launch((parts) => new WorkerNode(parts), BUILT_IN_SERVICES, options, shared);
+  }
+}
+
+/** Options of `startWorker`: those of `WorkerNode.start`, without what the cluster file says. */
+export interface StartWorkerOptions extends Omit<WorkerNodeOptions, 'clusterId' | 'scribes' | 'workerId' | 'host'> {
+  /**
+   * Name of the worker, for people. With `tls`, it must be the one in the certificate.
+   * @defaultValue the name of this host and the port, such as `web-1-7120`
+   */
+  readonly workerId?: string;
+  /**
+   * Address to listen on. Any but a loopback address needs `tls` or `insecure`.
+   * @defaultValue `127.0.0.1`
+   */
+  readonly host?: string;
+}
+
+/** Leaves room for the port in an id. */
+const MAX_HOST_CHARACTERS = MAX_ID_LENGTH - ':65535'.length;
+
+/**
+ * Starts a worker in this process, for the cluster of a file that `scriptorium init` or `dev` has written. The file is read
+ * once. It does not wait for scribes: calls do, until their deadline.
+ * @example
+ *   const machine = { module: new URL('./seats.js', import.meta.url) };
+ *   await startWorker('data/cluster.json', { port: 7120, machine });
+ * @throws Like `readClusterFile` and `WorkerNode.start`.
+ */
+export async function startWorker(clusterFile: string, options: StartWorkerOptions): Promise<WorkerNode> {
+  checkArgument('clusterFile', clusterFile, TEXT);
+  checkArgument('options', options, OBJECT);
+  const file = await readClusterFile(clusterFile);
+  const hostName = hostname()
+    .replaceAll(/[^\w.-]/g, '')
+    .slice(0, MAX_HOST_CHARACTERS);
+  const { workerId = `${hostName}-${options.port}`, host = '127.0.0.1' } = options;
+  return await WorkerNode.start({ ...options, workerId, host, clusterId: file.clusterId, scribes: contactsOf(file) });
+}
