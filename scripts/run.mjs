@@ -24,20 +24,10 @@ const PROGRAMS = {
     ['micro', 'bench/micro.js', 'the code that runs for each batch or entry'],
   ],
   e2e: [
-    ['hosts', 'test/e2e/hosts/main.js', 'the guide for several hosts, in network namespaces (as root)'],
     ['fleet', 'test/e2e/fleet/main.js', 'fleet, bench, tune and stress on three hosts in namespaces (as root)'],
     ['fleet-hosts', 'test/e2e/fleet/hosts-main.js', 'three fresh hosts with sshd, to try by hand (as root)'],
     ['pods', 'test/e2e/pods/main.js', 'the Helm chart in namespaces, started 50 times with wiped volumes (as root)'],
     ['upgrade', 'test/e2e/upgrade/main.js', 'a running cluster, from another version to this one and back'],
-    ['install', 'test/e2e/install-main.js', 'the package, from an empty folder to the first durable append'],
-    ['sentinel-clients', 'test/e2e/engine/sentinel-clients/main.js', 'Redis clients at real Sentinels, and at ours'],
-    ['archive', 'test/e2e/archive/main.js', 'a store that fails, the loss of all servers, and restores to any index'],
-    ['big-logs', 'test/e2e/big-logs-main.js', 'named logs far larger than the memory of the workers'],
-    ['cold-logs', 'test/e2e/cold-logs-main.js', "named logs far larger than the scribes' disks, with an archive"],
-    ['sidekiq', 'test/e2e/engine/sidekiq-main.js', 'jobs of Sidekiq through rolling restarts of all workers'],
-    ['redis-differential', 'test/e2e/engine/differential/main.js', 'random Redis commands, replayed late and compared'],
-    ['redis-suite', 'test/e2e/engine/suite-main.js', "Redis' own tests against a cluster"],
-    ['redis-import', 'test/e2e/engine/migration/main.js', 'a Redis with 100,000 keys is moved in under writes'],
   ],
 };
 

@@ -18,7 +18,6 @@ import { createCluster, withCluster } from '../harness/cluster.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { startLossyRelay } from '../harness/lossy-relay.ts';
 import { ROOT } from '../harness/root.ts';
-import { SOAK_MINUTES } from '../harness/tier.ts';
 import { connect } from './certificate-steps.ts';
 
 const SECRET = 'a-password-that-nobody-must-see';
@@ -147,9 +146,6 @@ const NINE = [
   'wrong-clock clock of w9',
 ];
 
-/** Starts a cluster of ten processes on three prepared disks, which takes too long for each run of the tests. */
-const isSoak = SOAK_MINUTES > 0;
-
 describe('check', () => {
   test('finds nothing wrong with a good cluster that is busy, and names a worker that does not answer', () =>
     withCluster({ workers: 1 }, async (cluster) => {
@@ -175,7 +171,7 @@ describe('check', () => {
     }));
 
   test('finds ten faults at once', {
-    skip: !isSoak || noLoopDisks() || (noLazyDisk() ?? false),
+    skip: noLoopDisks() || (noLazyDisk() ?? false),
   }, async () => {
     const scribeFlags = ['--allow-buffered'];
     const planted = new Planted(await createCluster({ workers: 1, tls: true, scribeFlags }));

@@ -10,7 +10,6 @@ import { Client } from '../../src/node/client/client.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { RedisClient } from '../harness/redis-client.ts';
-import { UNLESS_SOAK } from '../harness/tier.ts';
 
 const KEYS = 200_000;
 const MEGABYTE = 'm'.repeat(1_000_000);
@@ -108,7 +107,7 @@ const VARIANTS: Readonly<Record<string, (redis: RedisClient, client: Client) => 
   },
 };
 
-test('M03 M04: no client ends the workers', { skip: UNLESS_SOAK }, (context) =>
+test('M03 M04: no client ends the workers', (context) =>
   withCluster(
     { workers: 2, workerNodeFlags: ['--max-old-space-size=450'], workerFlags: ['--election-timeout-millis', '3000'] },
     async (cluster) => {
@@ -136,5 +135,4 @@ test('M03 M04: no client ends the workers', { skip: UNLESS_SOAK }, (context) =>
       }
       redis.close();
     },
-  ),
-);
+  ));

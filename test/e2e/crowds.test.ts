@@ -9,16 +9,15 @@ import { test } from 'node:test';
 import { Client } from '../../src/node/client/client.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { withCluster } from '../harness/cluster.ts';
-import { SOAK_MINUTES } from '../harness/tier.ts';
+import { budget } from '../harness/tier.ts';
 import { Crowd } from './crowd.ts';
 import { INCREMENT } from './writers.ts';
 
-const isSoak = SOAK_MINUTES > 0;
 /** Connections to each port. */
-const CROWD = isSoak ? 20_000 : 400;
+const CROWD = budget(400, 20_000);
 /** Connections to each port that send a byte every second. */
-const SLOW = isSoak ? 200 : 50;
-const ANSWERS = isSoak ? 500 : 20;
+const SLOW = budget(50, 200);
+const ANSWERS = budget(20, 500);
 const MAX_GROWTH_KIBIBYTES = 160 * 1024;
 
 const memoryOf = (pid: number): number =>

@@ -7,7 +7,7 @@
 import assert from 'node:assert/strict';
 import { describe, type TestContext, test } from 'node:test';
 import type { Cluster, ClusterOptions } from '../../src/tools/cluster/cluster.ts';
-import { budget, UNLESS_SOAK } from '../harness/tier.ts';
+import { budget } from '../harness/tier.ts';
 import { type Fault, killLeader, survive } from './survive.ts';
 
 /** How often something is killed: in a soak, more often. */
@@ -51,19 +51,16 @@ async function stopLeaders(context: TestContext, options: ClusterOptions): Promi
   assert.ok(transferred > 0);
 }
 
-// Every run has one case with TLS and one without. A soak runs all cases both ways.
-for (const tls of [false, true])
-  describe(`three scribes, three workers, eight clients, ${tls ? 'with' : 'without'} TLS`, () => {
-    const secure = { skip: !tls && UNLESS_SOAK };
-    const plain = { skip: tls && UNLESS_SOAK };
-    test('survive kill -9 of the leader, again and again (P24, C12)', secure, (context) =>
-      survive(context, killLeader, ROUNDS, { tls }),
-    );
-    test('survive planned stops of the leader, handing over (P38, O02)', { skip: UNLESS_SOAK }, (context) =>
-      stopLeaders(context, { tls }),
-    );
-    test('survive kill -9 of a scribe, each restarted on its directory (S42, S46)', { skip: UNLESS_SOAK }, (context) =>
-      survive(context, killScribe, FEWER, { tls }),
-    );
-    test('survive kill -9 of all workers, twice (P23)', plain, (context) => survive(context, killWorkers, 2, { tls }));
-  });
+describe('three scribes, three workers, eight clients', () => {
+  for (const tls of budget([true], [false, true]))
+    test(`survive kill -9 of the leader, again and again (P24, C12), TLS: ${tls}`, (context) =>
+      survive(context, killLeader, ROUNDS, { tls }));
+  for (const tls of budget([false], [false, true])) {
+    test(`survive planned stops of the leader, handing over (P38, O02), TLS: ${tls}`, (context) =>
+      stopLeaders(context, { tls }));
+    test(`survive kill -9 of a scribe, each restarted on its directory (S42, S46), TLS: ${tls}`, (context) =>
+      survive(context, killScribe, FEWER, { tls }));
+    test(`survive kill -9 of all workers, twice (P23), TLS: ${tls}`, (context) =>
+      survive(context, killWorkers, 2, { tls }));
+  }
+});

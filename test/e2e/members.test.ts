@@ -14,7 +14,6 @@ import { Load } from '../../src/tools/stress/load.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { ClientAccess } from '../../src/tools/stress/store-access.ts';
 import { withCluster } from '../harness/cluster.ts';
-import { UNLESS_SOAK } from '../harness/tier.ts';
 import { RedisAccess } from './redis-access.ts';
 import { assertRefused, snapshot } from './refusals.ts';
 
@@ -87,85 +86,73 @@ describe('the members of a running cluster', () => {
       context.diagnostic(counts);
     }));
 
-  test(
-    'P27 R27: a scribe replaced while it was down comes back to disturb nobody, also when everything starts anew',
-    { skip: UNLESS_SOAK },
-    () =>
-      withCluster({}, async (cluster) => {
-        await underLoad(cluster, async (load) => {
-          await cluster.process('c').killHard();
-          const { address } = await cluster.startNonVoter('d');
-          await members(cluster, 'replace', '--id', 'c', '--non-voter', address);
-          const { id, term } = await leaderOf(cluster);
-          await cluster.startScribe('c');
-          await until('c to hear that it is out', async () =>
-            (await cluster.scribeStatus('c'))?.state === 'removed' ? true : undefined,
-          );
-          await load.moreWrites(WRITES_BETWEEN);
-          assert.deepEqual(await leaderOf(cluster), { id, term });
-          assert.deepEqual(described(await members(cluster, 'list')), ['a voter ok', 'b voter ok', 'd voter ok']);
-          // Workers that know no more than the cluster file meet the old one first: its word is no longer the newest.
-          const ids = cluster.workers.map((worker) => worker.id);
-          await Promise.all([...ids, 'a', 'b', 'd'].map((one) => cluster.process(one).killHard()));
-          await Promise.all(ids.map((one) => cluster.startWorker(one)));
-          await Promise.all(['a', 'b', 'd'].map((one) => cluster.startScribe(one)));
-          await cluster.leader();
-          assert.deepEqual(described(await members(cluster, 'list')), ['a voter ok', 'b voter ok', 'd voter ok']);
-        });
-      }),
-  );
-
-  test(
-    'P21 R26: a disk that is lost is not made again under its old uuid while anybody remembers it',
-    { skip: UNLESS_SOAK },
-    () =>
-      withCluster({ workers: 1 }, async (cluster) => {
-        const lost = cluster.scribes[1]!;
-        await cluster.process('b').killHard();
-        rmSync(lost.directory, { recursive: true });
-        const again = ['init', '--cluster', cluster.clusterFile, '--only', 'b', '--dir', lost.directory];
-        await assertRefused(again, { exit: 1, code: 'CHANGE_REFUSED', reason: /--join.* members replace --id b/ });
-        assert.ok(!existsSync(lost.directory));
-      }),
-  );
-
-  test(
-    'R26: what is no non-voter is refused: a directory of another scribe, a strange one, a disk that voted before',
-    { skip: UNLESS_SOAK },
-    () =>
-      withCluster({ workers: 1 }, async (cluster) => {
-        const { clusterFile } = cluster;
-        const c = cluster.scribes[2]!;
-        await members(cluster, 'remove', '--id', 'c');
-        await cluster.process('c').stop();
-        const before = snapshot(c.directory);
-        const join = (directory: string) => [
-          'scribe',
-          '--dir',
-          directory,
-          '--join',
-          clusterFile,
-          '--id',
-          'x',
-          '--listen',
-          c.address,
-        ];
-        await assertRefused(join(c.directory), { exit: 3, code: 'WRONG_IDENTITY', reason: /scribe/ });
-        assert.deepEqual(snapshot(c.directory), before);
-        await assertRefused(join(cluster.directory), { exit: 3, code: 'NOT_EMPTY', reason: /empty/ });
+  test('P27 R27: a scribe replaced while it was down comes back to disturb nobody, also when everything starts anew', () =>
+    withCluster({}, async (cluster) => {
+      await underLoad(cluster, async (load) => {
+        await cluster.process('c').killHard();
+        const { address } = await cluster.startNonVoter('d');
+        await members(cluster, 'replace', '--id', 'c', '--non-voter', address);
+        const { id, term } = await leaderOf(cluster);
         await cluster.startScribe('c');
-        const add = ['members', 'add', '--cluster', clusterFile, '--non-voter'];
-        await assertRefused([...add, c.address], { exit: 3, code: 'NOT_EMPTY', reason: /start it on a blank one/ });
-        await assertRefused([...add, cluster.workers[0]!.address], {
-          exit: 2,
-          code: 'BAD_OPTION',
-          reason: /is a worker/,
-        });
-        await members(cluster, 'remove', '--id', 'b');
-        const remove = ['members', 'remove', '--cluster', clusterFile, '--id', 'a'];
-        await assertRefused(remove, { exit: 1, code: 'CHANGE_REFUSED', reason: /the last scribe/ });
-      }),
-  );
+        await until('c to hear that it is out', async () =>
+          (await cluster.scribeStatus('c'))?.state === 'removed' ? true : undefined,
+        );
+        await load.moreWrites(WRITES_BETWEEN);
+        assert.deepEqual(await leaderOf(cluster), { id, term });
+        assert.deepEqual(described(await members(cluster, 'list')), ['a voter ok', 'b voter ok', 'd voter ok']);
+        // Workers that know no more than the cluster file meet the old one first: its word is no longer the newest.
+        const ids = cluster.workers.map((worker) => worker.id);
+        await Promise.all([...ids, 'a', 'b', 'd'].map((one) => cluster.process(one).killHard()));
+        await Promise.all(ids.map((one) => cluster.startWorker(one)));
+        await Promise.all(['a', 'b', 'd'].map((one) => cluster.startScribe(one)));
+        await cluster.leader();
+        assert.deepEqual(described(await members(cluster, 'list')), ['a voter ok', 'b voter ok', 'd voter ok']);
+      });
+    }));
+
+  test('P21 R26: a disk that is lost is not made again under its old uuid while anybody remembers it', () =>
+    withCluster({ workers: 1 }, async (cluster) => {
+      const lost = cluster.scribes[1]!;
+      await cluster.process('b').killHard();
+      rmSync(lost.directory, { recursive: true });
+      const again = ['init', '--cluster', cluster.clusterFile, '--only', 'b', '--dir', lost.directory];
+      await assertRefused(again, { exit: 1, code: 'CHANGE_REFUSED', reason: /--join.* members replace --id b/ });
+      assert.ok(!existsSync(lost.directory));
+    }));
+
+  test('R26: what is no non-voter is refused: a directory of another scribe, a strange one, a disk that voted before', () =>
+    withCluster({ workers: 1 }, async (cluster) => {
+      const { clusterFile } = cluster;
+      const c = cluster.scribes[2]!;
+      await members(cluster, 'remove', '--id', 'c');
+      await cluster.process('c').stop();
+      const before = snapshot(c.directory);
+      const join = (directory: string) => [
+        'scribe',
+        '--dir',
+        directory,
+        '--join',
+        clusterFile,
+        '--id',
+        'x',
+        '--listen',
+        c.address,
+      ];
+      await assertRefused(join(c.directory), { exit: 3, code: 'WRONG_IDENTITY', reason: /scribe/ });
+      assert.deepEqual(snapshot(c.directory), before);
+      await assertRefused(join(cluster.directory), { exit: 3, code: 'NOT_EMPTY', reason: /empty/ });
+      await cluster.startScribe('c');
+      const add = ['members', 'add', '--cluster', clusterFile, '--non-voter'];
+      await assertRefused([...add, c.address], { exit: 3, code: 'NOT_EMPTY', reason: /start it on a blank one/ });
+      await assertRefused([...add, cluster.workers[0]!.address], {
+        exit: 2,
+        code: 'BAD_OPTION',
+        reason: /is a worker/,
+      });
+      await members(cluster, 'remove', '--id', 'b');
+      const remove = ['members', 'remove', '--cluster', clusterFile, '--id', 'a'];
+      await assertRefused(remove, { exit: 1, code: 'CHANGE_REFUSED', reason: /the last scribe/ });
+    }));
 });
 
 async function leaderOf(cluster: Cluster): Promise<{ id: string; term: number | undefined }> {

@@ -1,6 +1,6 @@
 /**
- * Faults that `scriptorium stress` does not know, for `npm run soak`: a disk is full, idle connections crowd in, a lock file is
- * deleted, and everything is killed in between. After every dozen faults the histories are judged and the logs compared; at the
+ * Faults that `scriptorium stress` does not know: a disk is full, idle connections crowd in, a lock file is
+ * deleted, and everything is killed in between. After every round the histories are judged and the logs compared; at the
  * end every process answers SIGTERM.
  */
 
@@ -17,14 +17,15 @@ import { checkHistory } from '../../src/tools/stress/linearizability/check.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { createCluster } from '../harness/cluster.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
-import { SOAK_MINUTES, UNLESS_SOAK } from '../harness/tier.ts';
+import { budget, SOAK_MINUTES } from '../harness/tier.ts';
 import { assertRefused } from './refusals.ts';
 import { eightClients } from './survive.ts';
 
-const FAULTS_IN_A_ROUND = 12;
+/** In a round, after each fault has come once. */
+const RANDOM_FAULTS = budget(0, 8);
 const WRITES_BETWEEN = 100;
-/** Room for the log of a whole day. */
-const DISK_MEBIBYTES = 32 * 1024;
+/** A soak needs room for the log of a whole day. */
+const DISK_MEBIBYTES = budget(512, 32 * 1024);
 const SMALL_SEGMENTS = ['--segment-mebibytes', '16'];
 
 type Fault = (cluster: Cluster, random: Random, disk: LoopDisk) => Promise<void>;
@@ -69,15 +70,14 @@ const FAULTS: Readonly<Record<string, Fault>> = {
   },
 };
 
-/** A dozen faults under load; then everything that was said is judged, and the logs are compared. */
+/** Faults under load; then everything that was said is judged, and the logs are compared. */
 async function round(context: TestContext, cluster: Cluster, disk: LoopDisk, seed: number): Promise<void> {
   const random = new Random(seed);
-  const done: string[] = [];
+  const names = Object.keys(FAULTS);
+  const done = [...names, ...Array.from({ length: RANDOM_FAULTS }, () => random.pick(names))];
   using load = eightClients(cluster, seed, `${seed}:`);
   load.start();
-  for (let count = 0; count < FAULTS_IN_A_ROUND; count += 1) {
-    const name = random.pick(Object.keys(FAULTS));
-    done.push(name);
+  for (const name of done) {
     await FAULTS[name]!(cluster, random, disk);
     await load.moreWrites(WRITES_BETWEEN);
     load.nextGeneration();
@@ -91,8 +91,8 @@ async function round(context: TestContext, cluster: Cluster, disk: LoopDisk, see
   context.diagnostic(`seed ${seed}: ${done.join(', ')}; ${JSON.stringify(load.counts)}`);
 }
 
-test('hours of mixed faults: nothing acknowledged is lost, and every process answers SIGTERM (P23, P24, O02)', {
-  skip: UNLESS_SOAK || noLoopDisks(),
+test('mixed faults: nothing acknowledged is lost, and every process answers SIGTERM (P23, P24, O02)', {
+  skip: noLoopDisks(),
 }, async (context) => {
   const end = Date.now() + (SOAK_MINUTES / 4) * 60_000;
   const cluster = await createCluster({ initFlags: SMALL_SEGMENTS });
@@ -104,7 +104,9 @@ test('hours of mixed faults: nothing acknowledged is lost, and every process ans
     cluster.scribes[2]!.directory = directory;
     await cluster.startAll();
     await cluster.leader();
-    for (let seed = Date.now(); Date.now() < end; seed += 1) await round(context, cluster, disk, seed);
+    let seed = budget(1, Date.now());
+    do await round(context, cluster, disk, seed++);
+    while (Date.now() < end);
     for (const { id } of [...cluster.workers, ...cluster.scribes])
       assert.deepEqual(await cluster.process(id).stop(), { code: 0, signal: null }, id);
   } catch (error) {

@@ -1,10 +1,12 @@
 /** Real S3 servers, found on the PATH: `minio` and `weed` (conda-forge has them as minio-server and seaweedfs). */
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { delimiter, join } from 'node:path';
+import { readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { CreateBucketCommand, PutObjectCommand, S3Client } from '@aws-sdk/client-s3';
 import { freePorts } from '../../src/net/free-ports.ts';
+import { missing } from '../../src/tools/cluster/command.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 
@@ -18,9 +20,7 @@ const PROGRAMS = { minio: 'minio', seaweedfs: 'weed' };
 const credentials = { accessKeyId: 'scriptorium', secretAccessKey: 'only-for-tests' };
 
 /** The `skip` option of a test that needs this server. */
-export const noS3Server = (kind: S3Kind): string | false =>
-  !(process.env.PATH ?? '').split(delimiter).some((directory) => existsSync(join(directory, PROGRAMS[kind]))) &&
-  `needs ${PROGRAMS[kind]} on the PATH`;
+export const noS3Server = (kind: S3Kind): string | false => missing(PROGRAMS[kind]);
 
 /** Stores that are opened from now on, here and in child processes, use this endpoint. */
 export function useEndpoint(endpoint: string): void {

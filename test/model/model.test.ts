@@ -6,16 +6,15 @@
 
 import assert from 'node:assert/strict';
 import { after, before, describe, test } from 'node:test';
-import { SOAK_MINUTES } from '../harness/tier.ts';
+import { budget } from '../harness/tier.ts';
 import { MUTANTS } from '../sim/mutants/mutants.ts';
 import { loadOpened } from '../sim/mutants/patched-core.ts';
 import { CLOSED, CLOSED_IN_SOAK, DIRECTED } from './directed.ts';
 import { FOUND_BY_MODEL } from './found.ts';
 import { explore } from './scope.ts';
 
-const isSoak = SOAK_MINUTES > 0;
 /** States from each situation. Outside a soak they only show that the situation can still be played. */
-const STATES = isSoak ? 4_000_000 : 5_000;
+const STATES = budget(5_000, 4_000_000);
 /** States within which a bug that was put in must be found. */
 const STATES_TO_BUG = 100_000;
 const MIN_STATES = 1_000_000;
@@ -28,7 +27,7 @@ describe('model', () => {
   });
   after(() => core.remove());
 
-  for (const scope of isSoak ? [...CLOSED, ...CLOSED_IN_SOAK] : CLOSED) {
+  for (const scope of budget(CLOSED, [...CLOSED, ...CLOSED_IN_SOAK])) {
     test(`${scope.name}: every state within the bounds keeps the promises`, (context) => {
       const found = explore(scope, core.cores, {
         states: Number.POSITIVE_INFINITY,

@@ -5,22 +5,19 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SOAK_MINUTES, UNLESS_SOAK } from '../harness/tier.ts';
+import { budget } from '../harness/tier.ts';
 import { programsOf, runScript } from './programs.ts';
-
-/** Compiling takes most of the time, so the other programs run in a soak. */
-const EVERY_RUN = ['crash_test', 'damage_test', 'golden_test', 'journal_test'];
 
 // One after the other: they share the objects they are built from.
 test('the engine', { concurrency: 1 }, async (context) => {
   const programs = programsOf('test');
   assert.ok(programs.length >= 5);
   for (const name of programs) {
-    await context.test(name, { skip: !EVERY_RUN.includes(name) && UNLESS_SOAK }, async (program) => {
+    await context.test(name, async (program) => {
       const { passed, output, status } = await runScript(
         'test',
         ['plain', name],
-        SOAK_MINUTES > 0 ? { IMAGES: 'all', SEEDS: '200' } : {},
+        budget({ IMAGES: 'few', SEEDS: '8' }, { IMAGES: 'all', SEEDS: '200' }),
       );
       for (const line of output.split('\n').filter((line) => / crash images| cases at /.test(line)))
         program.diagnostic(line);

@@ -6,7 +6,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { budget, UNLESS_SOAK } from '../harness/tier.ts';
+import { budget } from '../harness/tier.ts';
 import { programsOf, runScript } from './programs.ts';
 
 // What was freed is kept apart for a while and not refilled: most of the time is new memory otherwise.
@@ -17,14 +17,13 @@ const modes = [
   {
     mode: 'address',
     finds: 'bad memory and undefined behaviour',
-    skip: false,
     names: budget(['journal_test', 'fault_test'], programsOf('test')),
   },
-  { mode: 'thread', finds: 'races', skip: UNLESS_SOAK, names: WITH_THREADS },
+  { mode: 'thread', finds: 'races', names: WITH_THREADS },
 ] as const;
 
-for (const { mode, finds, skip, names } of modes) {
-  test(`S54 S55: the engine under a checker for ${finds}`, { concurrency: 1, skip }, async (context) => {
+for (const { mode, finds, names } of modes) {
+  test(`S54 S55: the engine under a checker for ${finds}`, { concurrency: 1 }, async (context) => {
     assert.ok(names.length > 0);
     for (const name of names) {
       await context.test(`${name}, ${mode}`, async () => {

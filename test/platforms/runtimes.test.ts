@@ -1,13 +1,13 @@
-/** Bun and Deno, where they are on the PATH. */
+/** Bun and Deno as clients, and with a journal. */
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
 import { test } from 'node:test';
+import { missing } from '../../src/tools/cluster/command.ts';
 import { createCluster, withCluster } from '../harness/cluster.ts';
 import { newFolder, outputOf, program, SMALL_CLUSTER } from './programs.ts';
 
 const DENO = ['deno', 'run', '--no-lock', '--allow-net', '--allow-read', '--allow-env', '--allow-sys'];
 const RUNTIMES = { Bun: ['bun'], Deno: [...DENO, '--allow-ffi', '--allow-write'] };
-const needs = (command: string) => ({ skip: spawnSync('which', [command]).status !== 0 && `${command} is absent` });
+const needs = (command: string) => ({ skip: missing(command) });
 
 for (const [name, run] of Object.entries(RUNTIMES)) {
   const client = (...args: string[]) => outputOf(...(name === 'Deno' ? DENO : run), program('client.mjs'), ...args);

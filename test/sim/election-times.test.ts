@@ -1,15 +1,21 @@
 /** How soon a lost leader is replaced, in virtual time: docs/internals/protocol.md shows the results. */
+
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { budget } from '../harness/tier.ts';
 import { realCores } from './cores.ts';
 import { MANNERS, measure, quantile } from './election-times.ts';
 
-const TRIALS = 150;
+const TRIALS = budget(50, 1000);
 /** A request to all and their answers. */
 const BROADCAST_MILLIS = 15;
 
 describe('election times', () => {
-  const medians = MANNERS.map((manner) => quantile(measure(manner, TRIALS, realCores), 0.5));
+  const medians = MANNERS.map((manner) => {
+    const times = measure(manner, TRIALS, realCores);
+    console.log(manner.name, ...[0, 0.5, 0.9, 0.99, 1].map((share) => quantile(times, share).toFixed(0)));
+    return quantile(times, 0.5);
+  });
 
   test('P12 P36: a silent leader is replaced within its timeout and two broadcasts, later the wider the range', () => {
     const [narrow, wider, widest] = medians as [number, number, number];

@@ -5,7 +5,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { budget, UNLESS_SOAK } from '../harness/tier.ts';
+import { budget } from '../harness/tier.ts';
 import { type Cores, realCores } from './cores.ts';
 import type { EngineBug } from './engine-addon.ts';
 import { engineDisks } from './engine-disk.ts';
@@ -37,9 +37,7 @@ describe('simulator with the real engine', () => {
     });
   }
 
-  test('the seeds meet crashes with writes in flight, truncations, reads, and disks that rot', {
-    skip: UNLESS_SOAK,
-  }, () => {
+  test('the seeds meet crashes with writes in flight, truncations, reads, and disks that rot', () => {
     const writes = ['crash with writes in flight', 'scribe truncates', 'read entries', 'scribe fetches'];
     const lost = ['append not stored', 'rot refused', 'rot reported', 'rot harmless'];
     const rotting = ['batch rots', 'batch rots while nothing runs', 'damage found', 'damage found at a start'];

@@ -5,7 +5,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { budget, UNLESS_SOAK } from '../harness/tier.ts';
+import { budget } from '../harness/tier.ts';
 import { realCores } from './cores.ts';
 import { reportFailure } from './report.ts';
 import { type RunResult, runSeed } from './run.ts';
@@ -24,9 +24,7 @@ describe('membership', () => {
     }
   });
 
-  test('the histories are not idle: members changed in every way, and leaders crashed while they did', {
-    skip: UNLESS_SOAK,
-  }, () => {
+  test('the histories are not idle: members changed in every way, and leaders crashed while they did', () => {
     for (const kind of ['add', 'remove', 'replace']) {
       assert.ok(total(({ changes }) => changes.get(kind) ?? 0) > HISTORIES / 2, `too few of ${kind}`);
     }

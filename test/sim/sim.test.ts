@@ -5,8 +5,9 @@
  */
 
 import assert from 'node:assert/strict';
+import { randomInt } from 'node:crypto';
 import { describe, test } from 'node:test';
-import { budget, SOAK_MINUTES, UNLESS_SOAK } from '../harness/tier.ts';
+import { budget, SOAK_MINUTES } from '../harness/tier.ts';
 import { realCores } from './cores.ts';
 import { STAGES } from './faults.ts';
 import { FAULT_KINDS } from './plan.ts';
@@ -60,7 +61,7 @@ describe('simulator', () => {
     );
   });
 
-  test('the seeds reach every rare branch', { skip: UNLESS_SOAK }, () => {
+  test('the seeds reach every rare branch', () => {
     for (const branch of RARE)
       assert.ok(
         results.some(({ reached }) => reached.has(branch)),
@@ -68,9 +69,7 @@ describe('simulator', () => {
       );
   });
 
-  test('the atlas of faults has no white spot: every kind happened at every point of the protocol', {
-    skip: UNLESS_SOAK,
-  }, (context) => {
+  test('the atlas of faults has no white spot: every kind happened at every point of the protocol', (context) => {
     const atlas = new Map<string, number>();
     for (const result of results)
       for (const [place, times] of result.atlas) atlas.set(place, (atlas.get(place) ?? 0) + times);
@@ -87,14 +86,14 @@ describe('simulator', () => {
     }
   });
 
-  test('soak: fresh seeds for as long as asked', { skip: UNLESS_SOAK }, (context) => {
-    const until = process.hrtime.bigint() + BigInt(Math.round(SOAK_MINUTES * 60e9));
-    let seed = SEEDS + Math.floor(Number(process.hrtime.bigint() % 2n ** 40n));
-    const first = seed;
-    for (; process.hrtime.bigint() < until; seed++) {
-      const result = runSeed(seed, realCores);
+  test('further seeds keep them too: in a soak fresh ones, for as long as it lasts', (context) => {
+    const end = performance.now() + SOAK_MINUTES * 60_000;
+    const first = SEEDS + budget(1, randomInt(2 ** 40));
+    let seed = first;
+    do {
+      const result = runSeed(seed++, realCores);
       if (result.violation !== null) assert.fail(reportFailure(result, realCores));
-    }
+    } while (performance.now() < end);
     context.diagnostic(`seeds ${first} to ${seed - 1}`);
   });
 });

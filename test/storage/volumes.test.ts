@@ -1,10 +1,12 @@
 /** What a directory lies on, for real: overlays, FUSE and memory, mounted for the test. Skipped where mounting is not allowed. */
+
 import assert from 'node:assert/strict';
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { mkdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { DurableLog } from '../../src/journal.ts';
+import { missing } from '../../src/tools/cluster/command.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
 import { mount, mountMemory, undoAfter } from '../harness/mount.ts';
@@ -72,7 +74,7 @@ function flushesOf(path: string): number {
 }
 
 test('S32 S39: on FUSE every acknowledgement follows a flush, and a mode that has none is refused', {
-  skip: noLoopDisks() || (spawnSync('fuse-overlayfs', ['--version']).error !== undefined && 'fuse-overlayfs is absent'),
+  skip: noLoopDisks() || missing('fuse-overlayfs'),
 }, async (context) => {
   const scratch = scratchDirectory();
   undoAfter(context, () => scratch.remove());

@@ -1,10 +1,12 @@
 /** A user's project in TypeScript, under node:test and under vitest. Each run must end by itself, and print no log. */
+
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { cpSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { promisify } from 'node:util';
+import { missing } from '../../../src/tools/cluster/command.ts';
 import { ROOT } from '../../harness/root.ts';
 import { writeModules } from '../../node/machine/modules.ts';
 
@@ -29,7 +31,12 @@ const testFile = (runner: string, head: string): string => `
 const IMPORTED = "import machine from './metronome.ts';";
 
 /** Resolves with what the runner has printed. */
-async function run(context: TestContext, files: Record<string, string>, ...args: string[]): Promise<string> {
+async function run(
+  context: TestContext,
+  files: Record<string, string>,
+  node: string,
+  ...args: string[]
+): Promise<string> {
   const cwd = writeModules(context, {
     'package.json': '{ "type": "module" }',
     'metronome.ts': readFileSync(join(ROOT, 'test/apps/testing/machines/metronome.ts'), 'utf8'),
@@ -42,7 +49,7 @@ async function run(context: TestContext, files: Record<string, string>, ...args:
   for (const name of ['node_modules', 'build']) symlinkSync(join(ROOT, name), join(installed, name));
   for (const name of ['zod', 'vitest']) symlinkSync(join(ROOT, 'node_modules', name), join(cwd, 'node_modules', name));
   const env = { ...process.env, NODE_TEST_CONTEXT: undefined, NO_COLOR: '1', TMPDIR: join(cwd, 'temporary') };
-  const { stdout, stderr } = await promisify(execFile)(process.execPath, args, { cwd, env, timeout: 120_000 });
+  const { stdout, stderr } = await promisify(execFile)(node, args, { cwd, env, timeout: 120_000 });
   assert.doesNotMatch(readdirSync(env.TMPDIR).join(), /scriptorium/);
   assert.doesNotMatch(stdout + stderr, /"level"/);
   return stdout;
@@ -50,17 +57,19 @@ async function run(context: TestContext, files: Record<string, string>, ...args:
 
 test('node:test, with the URL of a module in TypeScript', async (context) => {
   const files = { 'a.test.js': testFile('node:test', "const machine = new URL('./metronome.ts', import.meta.url);") };
-  assert.match(await run(context, files, '--test', 'a.test.js'), /pass 2/);
+  assert.match(await run(context, files, process.execPath, '--test', 'a.test.js'), /pass 2/);
 });
 
-const skip = !Reflect.get(process.features, 'typescript') && 'this Node.js does not strip types';
-test('node:test, with the imported definition', { skip }, async (context) => {
-  assert.match(await run(context, { 'a.test.ts': testFile('node:test', IMPORTED) }, '--test', 'a.test.ts'), /pass 2/);
+/** A Node.js that strips types. */
+const NEW_NODE = Reflect.get(process.features, 'typescript') ? process.execPath : 'node24';
+test('node:test, with the imported definition', { skip: missing(NEW_NODE) }, async (context) => {
+  const files = { 'a.test.ts': testFile('node:test', IMPORTED) };
+  assert.match(await run(context, files, NEW_NODE, '--test', 'a.test.ts'), /pass 2/);
 });
 
 for (const pool of ['forks', 'threads'])
   test(`vitest, with the imported definition, two files at once in ${pool}`, async (context) => {
     const files = { 'a.test.ts': testFile('vitest', IMPORTED), 'b.test.ts': testFile('vitest', IMPORTED) };
     const args = ['node_modules/vitest/vitest.mjs', 'run', '--maxWorkers=2', `--pool=${pool}`];
-    assert.match(await run(context, files, ...args), /Tests +4 passed/);
+    assert.match(await run(context, files, process.execPath, ...args), /Tests +4 passed/);
   });

@@ -1,43 +1,39 @@
 /** Writes to a cluster of chain-machine.ts, and notes what it was told. So it knows the state at each index without an archive. */
+
 import { randomBytes } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Client } from '../../../src/node/client/client.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
+import { budget } from '../../harness/tier.ts';
 
 const WRITERS = 8;
 const COMMANDS = 4;
 const COMMAND_BYTES = 512;
 /** Leaves the processors to the servers. */
-const PAUSE_MILLIS = 5;
+const PAUSE_MILLIS = budget(50, 5);
 
-export interface Acknowledged {
+interface Acknowledged {
   readonly index: number;
   readonly state: string;
-  /** By `performance.now`. */
-  readonly atMillis: number;
 }
 
 export class ChainLoad {
   /** The nth command of the log is at n - 1. */
   readonly acknowledged: Acknowledged[] = [];
-  #figures = { writes: 0, failures: 0, longestMillis: 0 };
+  failures = 0;
   #isStopped = false;
-  /** When each writer's call began. */
-  readonly #waiting = new Map<number, number>();
   readonly #client: Client;
   readonly #writers: Promise<unknown>;
 
   constructor(client: Client) {
     this.#client = client;
-    this.#writers = Promise.all(Array.from({ length: WRITERS }, (_, writer) => this.#write(writer)));
+    this.#writers = Promise.all(Array.from({ length: WRITERS }, () => this.#write()));
   }
 
-  /** Since the last call. A write that still waits counts with its time so far. */
-  takeFigures() {
-    const figures = this.#figures;
-    for (const began of this.#waiting.values())
-      figures.longestMillis = Math.max(figures.longestMillis, performance.now() - began);
-    this.#figures = { writes: 0, failures: 0, longestMillis: 0 };
-    return figures;
+  /** Resolves when a write has been acknowledged that began after this call. */
+  async more(): Promise<void> {
+    const underWay = this.acknowledged.length + WRITERS * COMMANDS;
+    await until('more writes', () => this.acknowledged.length > underWay || undefined);
   }
 
   get lastIndex(): number {
@@ -54,19 +50,14 @@ export class ChainLoad {
     await this.#writers;
   }
 
-  async #write(writer: number): Promise<void> {
+  async #write(): Promise<void> {
     for (; !this.#isStopped; await pause(PAUSE_MILLIS)) {
-      const began = performance.now();
-      this.#waiting.set(writer, began);
       const commands = Array.from({ length: COMMANDS }, () => randomBytes(COMMAND_BYTES));
       const applied = await this.#client.proposeBatch(commands, { deadlineMillis: 30_000 }).catch(() => null);
-      const atMillis = performance.now();
-      this.#waiting.delete(writer);
-      this.#figures.longestMillis = Math.max(this.#figures.longestMillis, atMillis - began);
-      this.#figures[applied === null ? 'failures' : 'writes'] += COMMANDS;
+      if (applied === null) this.failures += 1;
       for (const [position, result] of applied?.results.entries() ?? []) {
         const state = Buffer.from(result as Uint8Array).toString();
-        this.acknowledged[Number.parseInt(state, 10) - 1] = { index: applied!.firstIndex + position, state, atMillis };
+        this.acknowledged[Number.parseInt(state, 10) - 1] = { index: applied!.firstIndex + position, state };
       }
     }
   }

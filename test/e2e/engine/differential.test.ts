@@ -1,23 +1,47 @@
-/** The differential test in small. `npm run e2e -- redis-differential` runs it in large, and on other servers. */
+/** Random commands are replayed late, and the contents compared. The variable REDIS_SERVER names another server to try. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CONTROLS } from './differential/controls.ts';
-import { runDifferential } from './differential/run.ts';
+import type { Guard } from '../../../src/apps/redis/exactness/table.ts';
+import { budget } from '../../harness/tier.ts';
+import { type Outcome, type RunOptions, runDifferential } from './differential/run.ts';
 import { NEEDS_REDIS, REDIS_SERVER } from './servers.ts';
 
-const run = { program: REDIS_SERVER, seed: 1 };
+type Control = Pick<RunOptions, 'only' | 'count' | 'pauseMillis'>;
 
-test('random commands that are replayed late give the same contents', NEEDS_REDIS, async () => {
-  assert.deepEqual((await runDifferential({ ...run, count: 4000 })).differences, []);
-});
+/**
+ * For each guard and each refusal, a run that must find a difference when it is taken out, and none while it is in. Without
+ * the guard `empty-node`, the server would end.
+ */
+const CONTROLS: Readonly<Record<Exclude<Guard, 'empty-node'> | 'vadd' | 'xdelex', Control>> = {
+  sort: { only: /^(?:SADD \$set \$m \$m|SORT)/, count: 3000 },
+  consumers: { only: /^X(?:GROUP CREATE |READGROUP|CLAIM|AUTOCLAIM|ADD \$stream \$next)/, count: 600 },
+  'field-expiry': { only: /^H/, count: 4000 },
+  'idempotent-add': { only: /\$once/, count: 3000, pauseMillis: 2500 },
+  trim: { only: /^X(?:ADD \$stream|TRIM)/, count: 4000 },
+  vadd: { only: /^V|^INCRBYFLOAT/, count: 600 },
+  xdelex: { only: /^X(?:GROUP CREATE |READGROUP GROUP \$group \$m _|DEL|ADD \$stream \$next)/, count: 12_000 },
+};
 
-for (const without of ['sort', 'consumers'] as const) {
-  test(`the contents differ only without the guard for ${without}`, NEEDS_REDIS, async () => {
-    const [guarded, unguarded] = await Promise.all([
-      runDifferential({ ...run, ...CONTROLS[without] }),
-      runDifferential({ ...run, ...CONTROLS[without], without }),
-    ]);
-    assert.deepEqual(guarded.differences, []);
-    assert.notDeepEqual(unguarded.differences, []);
-  });
+/** Fails with the first difference, and the last commands on its keys. */
+function assertSame({ differences: [first], history }: Outcome): void {
+  if (first === undefined) return;
+  const family = /^\d\/(\d+:\w+:)/.exec(first)?.[1];
+  assert.fail([first, ...(family === undefined ? [] : history(family).slice(-25))].join('\n').replaceAll('\r\n', ' '));
 }
+
+test('random commands that are replayed late give the same contents', NEEDS_REDIS, async (context) => {
+  let guards: readonly string[] = [];
+  for (let seed = 1; seed <= budget(1, 8); seed++) {
+    const outcome = await runDifferential({ program: REDIS_SERVER, seed, count: budget(4000, 25_000) });
+    assertSame(outcome);
+    guards = [...outcome.policy.guards, ...outcome.policy.refused.keys()];
+  }
+  // Which guards there are depends on the server's version.
+  for (const [without, control] of Object.entries(CONTROLS).filter(([name]) => guards.includes(name)))
+    await context.test(`the contents differ only without the guard for ${without}`, async () => {
+      const run = { program: REDIS_SERVER, seed: 1, ...control };
+      const [guarded, unguarded] = await Promise.all([runDifferential(run), runDifferential({ ...run, without })]);
+      assertSame(guarded);
+      assert.notDeepEqual(unguarded.differences, []);
+    });
+});

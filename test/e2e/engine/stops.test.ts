@@ -13,7 +13,7 @@ import type { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { withCluster } from '../../harness/cluster.ts';
 import { RedisClient } from '../../harness/redis-client.ts';
-import { budget, UNLESS_SOAK } from '../../harness/tier.ts';
+import { budget } from '../../harness/tier.ts';
 import { askOwnServer, NEEDS_REDIS, roles, withEngine } from './servers.ts';
 
 const BIG_BYTES = 24 * 1024 * 1024;
@@ -125,7 +125,7 @@ test('orderly stops of workers with Redis servers', NEEDS_REDIS, (context) =>
   }),
 );
 
-test('the same over TLS', { skip: NEEDS_REDIS.skip || UNLESS_SOAK }, (context) =>
+test('the same over TLS', NEEDS_REDIS, (context) =>
   withCluster(withEngine({ tls: true }), async (cluster) => {
     const directory = await cluster.certify('client', 'shop');
     const [ca, cert, key] = ['ca.crt', 'tls.crt', 'tls.key'].map((name) => readFileSync(join(directory, name)));

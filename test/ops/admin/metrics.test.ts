@@ -17,7 +17,6 @@ import { listItemsOf } from '../../harness/list-items.ts';
 import { madeUpCluster, madeUpScribe, madeUpWorker } from '../../harness/made-up-status.ts';
 import { ManualClock } from '../../harness/manual-clock.ts';
 import { ROOT } from '../../harness/root.ts';
-import { UNLESS_SOAK } from '../../harness/tier.ts';
 import { parseExposition } from './exposition-parser.ts';
 
 /** Compiled tests run from dist/test/server. */
@@ -75,7 +74,7 @@ describe('the metrics', () => {
     assert.deepEqual(documented.toSorted(), [...told].toSorted());
   });
 
-  test('and the alert rules pass the checks of promtool', { skip: UNLESS_SOAK || missing('promtool') }, () => {
+  test('and the alert rules pass the checks of promtool', { skip: missing('promtool') }, () => {
     const check = (args: readonly string[], input = ''): void => {
       const { status, stdout, stderr } = spawnSync('promtool', ['check', ...args], { input, encoding: 'utf8' });
       assert.equal(status, 0, `${stdout}${stderr}`);

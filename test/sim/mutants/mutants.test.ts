@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
 import { ROOT } from '../../harness/root.ts';
-import { UNLESS_SOAK } from '../../harness/tier.ts';
+import { budget } from '../../harness/tier.ts';
 import { realCores } from '../cores.ts';
 import { runSeed } from '../run.ts';
 import { EVERY_MUTANT } from './every-mutant.ts';
@@ -13,8 +13,8 @@ import { loadPatched } from './patched-core.ts';
 /** The rarest is seen by about one seed in three hundred; a change of the core reshuffles which. */
 const MAX_SEEDS = 3000;
 
-/** So many mutants are tried in every run, which shows that the method works. A soak tries all. */
-const EVERY_RUN = 1;
+/** One shows that the method works. `npm run mutants` tries all. */
+const TRIED = budget(EVERY_MUTANT.slice(0, 1), [...EVERY_MUTANT]);
 
 /** Seeds that have found rare bugs, by the name of the mutant. They are tried first; a change of the core may make them useless. */
 const KNOWN: Readonly<Record<string, number>> = JSON.parse(
@@ -28,10 +28,8 @@ function* seedsFor(mutant: string): Generator<number> {
 }
 
 describe('mutants', () => {
-  for (const [position, mutant] of EVERY_MUTANT.entries()) {
-    test(`${mutant.rule}: ${mutant.name} is caught by ${mutant.caughtBy}`, {
-      skip: position >= EVERY_RUN && UNLESS_SOAK,
-    }, async (context) => {
+  for (const mutant of TRIED) {
+    test(`${mutant.rule}: ${mutant.name} is caught by ${mutant.caughtBy}`, async (context) => {
       const { cores, remove } = await loadPatched(mutant.patches);
       context.after(remove);
       const run = mutant.run ?? runSeed;

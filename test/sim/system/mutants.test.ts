@@ -3,16 +3,18 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { UNLESS_SOAK } from '../../harness/tier.ts';
+import { budget } from '../../harness/tier.ts';
 import { COMPILED, loadShipped } from './edges/code.ts';
 import { SYSTEM_MUTANTS } from './mutants.ts';
 import { runSystem } from './run.ts';
 
 const MAX_SEEDS = 30;
+/** One shows that the method works. `npm run mutants` tries all. */
+const TRIED = budget(SYSTEM_MUTANTS.slice(0, 1), [...SYSTEM_MUTANTS]);
 
 describe('mutants of the whole system', () => {
-  for (const { name, scenario, caughtBy, seed: known, patches } of SYSTEM_MUTANTS)
-    test(`${name}: caught by ${caughtBy}`, { skip: UNLESS_SOAK }, async (context) => {
+  for (const { name, scenario, caughtBy, seed: known, patches } of TRIED)
+    test(`${name}: caught by ${caughtBy}`, async (context) => {
       const mutant = await loadShipped(patches);
       const others = new Set<string>();
       for (let seed = known; seed < known + MAX_SEEDS; seed++) {

@@ -1,31 +1,18 @@
 /** Whole workers, scribes and clients keep the promise in every scenario. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { budget, UNLESS_SOAK } from '../../harness/tier.ts';
+import { budget } from '../../harness/tier.ts';
 import { loadShipped } from './edges/code.ts';
 import { runSystem } from './run.ts';
 import { SCENARIOS, type ScenarioName } from './scenarios.ts';
 
 const SEEDS = budget(1, 20);
-const EVERY_RUN: readonly ScenarioName[] = [
-  'lossy',
-  'deploys',
-  'rot',
-  'feed',
-  'sick',
-  'restore',
-  'packs',
-  'zoneLoss',
-  'spares',
-  'namedLogs',
-  'archive',
-];
 
 const shipped = await loadShipped();
 
 describe('the whole system', () => {
   for (const scenario of Object.keys(SCENARIOS) as ScenarioName[])
-    test(`keeps the promise: ${scenario}`, { skip: !EVERY_RUN.includes(scenario) && UNLESS_SOAK }, async () => {
+    test(`keeps the promise: ${scenario}`, async () => {
       for (let seed = 1; seed <= SEEDS; seed++) {
         const { violation } = await runSystem(shipped, scenario, seed);
         assert.equal(violation, null, `${scenario} --seed ${seed}: ${violation?.message}`);

@@ -5,13 +5,10 @@ import { test } from 'node:test';
 import { startEtcd } from '../../../src/tools/bench/subjects/etcd.ts';
 import { missing } from '../../../src/tools/cluster/command.ts';
 import { temporary } from '../../cli/program.ts';
-import { UNLESS_SOAK } from '../../harness/tier.ts';
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
-test('etcd stores single puts and batches', {
-  skip: UNLESS_SOAK || missing('etcd'),
-}, async () => {
+test('etcd stores single puts and batches', { skip: missing('etcd') }, async () => {
   const folder = temporary();
   const etcd = await startEtcd(folder.path, async () => folder.remove());
   const put = (first: number, batch: number, valueBytes: number): Promise<unknown> =>

@@ -9,23 +9,23 @@ import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { MOUNTING_FAULTS } from '../../../src/tools/stress/faults.ts';
 import { startOwnCluster } from '../../../src/tools/stress/own-cluster.ts';
 import { runStress } from '../../../src/tools/stress/run.ts';
-import { UNLESS_SOAK } from '../../harness/tier.ts';
+import { budget } from '../../harness/tier.ts';
 import { buildMutant, SERVER_MUTANTS, type ServerMutant } from './mutants.ts';
 
 /** Chance decides whether a bug shows. */
 const SECONDS = 600;
+/** One that shows at once proves that the method works. `npm run mutants` tries all. */
+const TRIED = SERVER_MUTANTS.filter(({ name }) => budget(name.startsWith('all proposals of a batch'), true));
 
-const whyNot = ({ faults }: ServerMutant): string | false => {
-  if (UNLESS_SOAK) return UNLESS_SOAK;
-  return faults.some((name) => MOUNTING_FAULTS.includes(name)) && (noLazyDisk() ?? false);
-};
+const whyNot = ({ faults }: ServerMutant): string | false =>
+  faults.some((name) => MOUNTING_FAULTS.includes(name)) && (noLazyDisk() ?? false);
 
 test('each patch matches the code', () => {
   for (const { file, find } of SERVER_MUTANTS.flatMap(({ patches }) => patches))
     assert.equal(readFileSync(new URL(`../../../src/${file}`, import.meta.url), 'utf8').split(find).length, 2, find);
 });
 
-for (const mutant of SERVER_MUTANTS)
+for (const mutant of TRIED)
   test(`found: ${mutant.name}`, { skip: whyNot(mutant) }, async (context) => {
     const scratch = scratchDirectory();
     const built = buildMutant(mutant);

@@ -8,9 +8,7 @@ import { scriptorium } from '../../../src/tools/cluster/command.ts';
 import { noLazyDisk } from '../../../src/tools/cluster/lazy-disk.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { FAULT_NAMES } from '../../../src/tools/stress/faults.ts';
-import { SOAK_MINUTES, UNLESS_SOAK } from '../../harness/tier.ts';
-
-const DISK_FAULTS = ['bit-flip', 'slow-disk', 'frozen-disk', 'full-disk', 'lying-disk'];
+import { budget, SOAK_MINUTES } from '../../harness/tier.ts';
 
 test('P23: all servers killed at once, and a cut link: valid, with histories, logs and a report', async (context) => {
   const scratch = scratchDirectory();
@@ -41,26 +39,6 @@ test('P23: all servers killed at once, and a cut link: valid, with histories, lo
   assert.match(text('logs/w1.log'), /follows a leader|leads/);
 });
 
-test('disks that change a bit, are slow, freeze, fill up or lie: valid', {
-  skip: noLazyDisk() ?? false,
-}, async (context) => {
-  const scratch = scratchDirectory();
-  context.after(() => scratch.remove());
-  const args = [
-    '--seconds',
-    '1',
-    '--seed',
-    '7',
-    '--faults',
-    DISK_FAULTS.join(),
-    '--out-dir',
-    join(scratch.path, 'results'),
-  ];
-  const { code, stdout, stderr } = await scriptorium('stress', ...args);
-  assert.equal(code, 0, stdout + stderr);
-  for (const fault of DISK_FAULTS) assert.ok(stdout.includes(`${fault}: `), stdout);
-});
-
 test('streams and consumer groups, while all servers are killed: valid, and records were in packs', async (context) => {
   const scratch = scratchDirectory();
   context.after(() => scratch.remove());
@@ -73,24 +51,21 @@ test('streams and consumer groups, while all servers are killed: valid, and reco
     assert.ok(figures[what] > 0, `${what}: ${stdout}`);
 });
 
-for (const workload of ['store', 'streams,groups', 'typed'])
-  test(`a soak of ${workload} under all usual faults, and under cuts of the power: valid`, {
-    skip: UNLESS_SOAK || (noLazyDisk() ?? false),
-  }, async (context) => {
+/** Each fault that is named comes at least once. */
+const FAULTS_BY_WORKLOAD = {
+  store: FAULT_NAMES,
+  'streams,groups': budget(['power-loss'], FAULT_NAMES),
+  typed: budget(['power-loss'], FAULT_NAMES),
+};
+
+for (const [workloads, faults] of Object.entries(FAULTS_BY_WORKLOAD))
+  test(`${workloads} under ${faults.join(', ')}: valid`, { skip: noLazyDisk() ?? false }, async (context) => {
     const scratch = scratchDirectory();
     context.after(() => scratch.remove());
-    const out = join(scratch.path, 'results');
-    const args = [
-      '--seconds',
-      String(SOAK_MINUTES * 60),
-      '--faults',
-      FAULT_NAMES.join(),
-      '--workload',
-      workload,
-      '--out-dir',
-      out,
-    ];
-    const { code, stdout, stderr } = await scriptorium('stress', ...args);
+    const length = budget(['--seconds', '1', '--seed', '7'], ['--seconds', String(SOAK_MINUTES * 60)]);
+    const args = ['--faults', faults.join(), '--workloads', workloads, '--out-dir', join(scratch.path, 'results')];
+    const { code, stdout, stderr } = await scriptorium('stress', ...length, ...args);
     context.diagnostic(stderr);
     assert.equal(code, 0, stdout + stderr);
+    for (const fault of faults) assert.ok(stdout.includes(`${fault}: `), stdout);
   });

@@ -11,10 +11,11 @@ import { PROGRAM } from '../../../../src/tools/cluster/server-process.ts';
 import { until } from '../../../../src/tools/cluster/until.ts';
 import { withCluster } from '../../../harness/cluster.ts';
 import { RedisClient } from '../../../harness/redis-client.ts';
+import { budget } from '../../../harness/tier.ts';
 import { NEEDS_REDIS, REDIS_SERVER, roles, sameState, withEngine } from '../servers.ts';
 import { contentsOf, populate, run, startSource, writeUntilRefused } from './source.ts';
 
-const KEYS = 2000;
+const KEYS = budget(2000, 100_000);
 
 function assertEnded({ code, stderr }: Finished, expected: number, pattern: RegExp): void {
   assert.match(stderr, pattern);
@@ -130,7 +131,7 @@ test('moving in and out', NEEDS_REDIS, (context) =>
       child.stdin.write('yes\n');
       const { code, stdout, stderr } = await ended;
       assert.equal(code, 0, stderr);
-      assert.equal(await moved.call('GET', 'steps'), `${(await writer).steps}`);
+      assert.equal(await moved.call('GET', 'steps'), `${await writer}`);
       await assertEqual();
       await sameState(cluster);
       assert.match(String(await source.client.call('EVAL', "return redis.call('INCR', 'late')", '0')), /NOREPLICAS/);

@@ -56,7 +56,7 @@ export async function contentsOf(client: RedisClient): Promise<unknown> {
 }
 
 /** The writers delete up to so many of the strings. */
-export const DELETED_KEYS = 1000;
+const DELETED_KEYS = 1000;
 
 /** Writes of many kinds, the last of which counts the steps. */
 const writesOf = (step: number, keys: number): string[] => [
@@ -73,14 +73,14 @@ const writesOf = (step: number, keys: number): string[] => [
   'INCR steps',
 ];
 
-/** Writes until the server refuses. Resolves with the count of acknowledged steps, and the time of the last one. */
-export async function writeUntilRefused(address: string, keys: number): Promise<{ steps: number; lastAt: number }> {
+/** Writes until the server refuses. Resolves with the count of acknowledged steps. */
+export async function writeUntilRefused(address: string, keys: number): Promise<number> {
   const client = await RedisClient.connect(address);
-  for (let steps = 0, lastAt = performance.now(); ; steps++, lastAt = performance.now()) {
+  for (let steps = 0; ; steps++) {
     const refusal = await run(client, ...writesOf(steps, keys)).catch((error: Error) => error);
     if (!(refusal instanceof Error)) continue;
     client.close();
     assert.match(refusal.message, /^NOREPLICAS/);
-    return { steps, lastAt };
+    return steps;
   }
 }

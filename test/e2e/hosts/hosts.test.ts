@@ -1,15 +1,17 @@
 /**
- * `npm run e2e -- hosts [IPv4|IPv6|names …]`, as root: the cluster of docs/guides/several-hosts.md, made by the commands of the
+ * The cluster of docs/guides/several-hosts.md, made by the commands of the
  * guide on hosts that are network namespaces. A program writes while hosts are cut off and move.
  */
-import assert from 'node:assert/strict';
-import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
-import { Hosts } from './hosts.ts';
-import { NAMINGS, Network } from './network.ts';
 
-const chosen = process.argv.slice(2);
-const namings = NAMINGS.filter((naming) => chosen.length === 0 || chosen.includes(naming));
-assert.ok(namings.length >= chosen.length, `choose among ${NAMINGS.join(', ')}`);
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { missing } from '../../../src/tools/cluster/command.ts';
+import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
+import { budget } from '../../harness/tier.ts';
+import { Hosts } from './hosts.ts';
+import { NAMINGS, type Naming, Network } from './network.ts';
+
+const skip = (process.getuid?.() !== 0 && 'making network namespaces takes root') || missing('ip');
 
 async function tryAll(hosts: Hosts): Promise<void> {
   const begin = (what: string): void => console.log(`  ${what}`);
@@ -48,19 +50,19 @@ async function tryAll(hosts: Hosts): Promise<void> {
   await hosts.stopProgram();
 }
 
-for (const naming of namings) {
-  console.log(naming);
-  const scratch = scratchDirectory();
-  const network = new Network(naming);
-  const hosts = new Hosts(network, scratch.path);
-  try {
-    await tryAll(hosts);
-  } catch (error) {
-    console.log(hosts.output());
-    throw error;
-  } finally {
-    await hosts.end();
-    network.remove();
-    scratch.remove();
-  }
-}
+for (const naming of budget<readonly Naming[]>(['names'], NAMINGS))
+  test(`the guide for several hosts works with ${naming}`, { skip }, async () => {
+    const scratch = scratchDirectory();
+    const network = new Network(naming);
+    const hosts = new Hosts(network, scratch.path);
+    try {
+      await tryAll(hosts);
+    } catch (error) {
+      console.log(hosts.output());
+      throw error;
+    } finally {
+      await hosts.end();
+      network.remove();
+      scratch.remove();
+    }
+  });

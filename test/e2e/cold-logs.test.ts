@@ -1,10 +1,9 @@
-/**
- * `npm run e2e -- cold-logs [folder|minio] [MiB of each disk]`: named logs hold four times what the scribes' disks do (256 MiB,
- * each a file system of its own, which takes root). Prints its figures, and exits with 1 if one misses its bar.
- */
+/** With an archive, named logs hold more than the scribes' disks do, each of which is a file system of its own. */
+
 import assert from 'node:assert/strict';
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { test } from 'node:test';
 import { NamedLogs } from '../../src/apps/logs/client/named-logs.ts';
 import { freePorts } from '../../src/net/free-ports.ts';
 import { askStatus, isScribe } from '../../src/net/rpc/status-queries.ts';
@@ -16,14 +15,16 @@ import { clusterFileIn, LocalCluster } from '../../src/tools/cluster/local-clust
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
-import { BUCKET, startS3Server, useEndpoint } from '../harness/s3-server.ts';
+import { BUCKET, noS3Server, startS3Server, useEndpoint } from '../harness/s3-server.ts';
+import { budget } from '../harness/tier.ts';
 
 const MIB = 2 ** 20;
-const [store = 'folder', mebibytes = '256'] = process.argv.slice(2);
-const DISK_MIB = Number(mebibytes);
+const DISK_MIB = budget(192, 256);
+/** How many times the logs would fill a disk. */
+const FILLINGS = budget(1.25, 4);
 const [LOGS, BATCH, RECORD_BYTES] = [16, 16, 16_384];
 /** Of each log. */
-const RECORDS = BATCH * Math.ceil((4 * DISK_MIB * MIB) / LOGS / BATCH / RECORD_BYTES);
+const RECORDS = BATCH * Math.ceil((FILLINGS * DISK_MIB * MIB) / LOGS / BATCH / RECORD_BYTES);
 const TOTAL = LOGS * RECORDS * RECORD_BYTES;
 /** The defaults are for disks of many GiB: the log between two snapshots alone would be larger than these. */
 const IN_PROPORTION = [
@@ -31,16 +32,9 @@ const IN_PROPORTION = [
   ...['--machine-options', JSON.stringify({ packing: { packBytes: 2 * MIB, packMillis: 2000 } })],
 ];
 const SCRIBES = ['a', 'b', 'c'];
-assert.ok(['folder', 'minio'].includes(store) && DISK_MIB >= 192, 'usage: cold-logs [folder|minio] [MiB, 192 or more]');
-assert.equal(noLoopDisks(), false);
 
 const mib = (bytes: number): string => `${Math.round(bytes / MIB)} MiB`;
 const recordOf = (log: number, index: number): Buffer => Buffer.alloc(RECORD_BYTES, `${log}:${index};`);
-
-function bar(isMet: boolean, figures: string): void {
-  console.log(`${isMet ? 'ok    ' : 'MISSED'} ${figures}`);
-  if (!isMet) process.exitCode = 1;
-}
 
 /** Mounts a disk for each scribe, and lets `use` make a cluster on them. All of it is gone afterwards. */
 async function onSmallDisks(directory: string, use: (site: Site) => Promise<void>): Promise<void> {
@@ -106,8 +100,6 @@ const write = (cluster: LocalCluster, first: number, last: number): Promise<numb
     for (let at = first; at <= last; at += BATCH) {
       const records = Array.from({ length: BATCH }, (_, position) => recordOf(number, at + position));
       await log.appendBatch(records, { at });
-      if (number === 0 && at > first && (at - 1) % (32 * BATCH) === 0)
-        console.log(`       wrote ${mib(LOGS * at * RECORD_BYTES)}`);
     }
   });
 
@@ -118,7 +110,7 @@ async function readAll(cluster: LocalCluster, worker: number, records: number, w
       assert.ok(index === next++ && recordOf(number, index).equals(bytes), `record ${index} of log ${number}`);
     assert.equal(next, records + 1);
   });
-  bar(true, `all is read back ${what}: ${mib((LOGS * records * RECORD_BYTES) / seconds)}/s`);
+  console.log(`all is read back ${what}: ${mib((LOGS * records * RECORD_BYTES) / seconds)}/s`);
 }
 
 /** Waits until the archive is level, and the summary of the logs is too. */
@@ -135,40 +127,45 @@ async function fill(site: Site, archive: string): Promise<void> {
   const seconds = await write(cluster, 1, RECORDS);
   const { packBytes = 0, coldBytes = 0 } = (await settled(cluster, TOTAL)).logs?.storage ?? {};
   const where = `${mib(packBytes - coldBytes)} on the scribes, ${mib(coldBytes)} only in the archive`;
-  bar(coldBytes >= 3 * DISK_MIB * MIB, `${mib(TOTAL)} on disks of ${DISK_MIB} MiB: ${where}`);
-  console.log(`       written at ${mib(TOTAL / seconds)}/s`);
+  assert.ok(coldBytes >= (FILLINGS - 1) * DISK_MIB * MIB, `${mib(TOTAL)} on disks of ${DISK_MIB} MiB: ${where}`);
+  console.log(`written at ${mib(TOTAL / seconds)}/s`);
   await readAll(cluster, 0, RECORDS, 'from the leader');
   await cluster.startWorker('w2');
   await readAll(cluster, 1, RECORDS, 'from a fresh worker');
   await settled(cluster, TOTAL);
   await Promise.all([...cluster.processes.values()].map((server) => server.killHard()));
   const rescue = await scriptorium('unsafe-recover', '--from', cluster.scribes[0]!.directory);
-  bar(rescue.code !== 0 && rescue.stderr.includes('init --from'), 'a recovery from one disk is refused');
+  assert.ok(rescue.code !== 0 && rescue.stderr.includes('init --from'), 'a recovery from one disk is refused');
 }
 
 async function restore(site: Site, from: string, archive: string): Promise<void> {
   const refused = await site.init('--from', from);
-  bar(refused.code !== 0 && refused.stderr.includes('--archive'), 'a restore without an archive of its own is refused');
+  assert.ok(
+    refused.code !== 0 && refused.stderr.includes('--archive'),
+    'a restore without an archive of its own is refused',
+  );
   const start = performance.now();
   const { code, stderr } = await site.init('--from', from, '--archive', archive);
   assert.equal(code, 0, stderr);
-  console.log(`       restored in ${((performance.now() - start) / 1000).toFixed(1)} s`);
-  if (store === 'folder') rmSync(from, { recursive: true });
+  console.log(`restored in ${((performance.now() - start) / 1000).toFixed(1)} s`);
+  if (!from.startsWith('s3:')) rmSync(from, { recursive: true });
   const cluster = await site.start();
   await write(cluster, RECORDS + 1, RECORDS + 4 * BATCH);
   await readAll(cluster, 0, RECORDS + 4 * BATCH, 'after the restore and more writes');
   await settled(cluster, TOTAL);
   const verified = await scriptorium('archive', 'verify', archive);
-  bar(verified.code === 0, `the new cluster's archive is whole ${verified.code === 0 ? '' : verified.stderr}`);
+  assert.equal(verified.code, 0, verified.stderr);
 }
 
-const scratch = scratchDirectory();
-try {
-  await using server = store === 'minio' ? await startS3Server('minio') : null;
-  if (server !== null) useEndpoint(server.endpoint);
-  const archiveAt = (name: string): string => (server === null ? join(scratch.path, name) : `s3://${BUCKET}/${name}`);
-  await onSmallDisks(join(scratch.path, 'first'), (site) => fill(site, archiveAt('old')));
-  await onSmallDisks(join(scratch.path, 'second'), (site) => restore(site, archiveAt('old'), archiveAt('new')));
-} finally {
-  scratch.remove();
+for (const store of budget(['folder'], ['folder', 'minio'])) {
+  const skip = noLoopDisks() || (store === 'minio' && noS3Server(store));
+  test(`logs that outgrow the disks are read and restored from ${store}`, { skip }, async (context) => {
+    const scratch = scratchDirectory();
+    context.after(() => scratch.remove());
+    await using server = store === 'minio' ? await startS3Server('minio') : null;
+    if (server !== null) useEndpoint(server.endpoint);
+    const archiveAt = (name: string): string => (server === null ? join(scratch.path, name) : `s3://${BUCKET}/${name}`);
+    await onSmallDisks(join(scratch.path, 'first'), (site) => fill(site, archiveAt('old')));
+    await onSmallDisks(join(scratch.path, 'second'), (site) => restore(site, archiveAt('old'), archiveAt('new')));
+  });
 }

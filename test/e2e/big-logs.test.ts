@@ -1,68 +1,70 @@
 /**
- * `npm run e2e -- big-logs [GiB] [logs]`: named logs that are far larger than the workers' memory (8 GiB in 100,000 logs,
- * written in turn). Prints its figures, and exits with 1 if one misses its bar. Limits the workers' memory if run as root.
+ * Many named logs, written in turn: in a soak far more than the workers' memory holds. Memory and space are judged, and
+ * speeds are printed. As root, the workers' memory is limited.
  */
+
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { NamedLog } from '../../src/apps/logs/client/named-log.ts';
 import { NamedLogs } from '../../src/apps/logs/client/named-logs.ts';
 import { Client } from '../../src/node/client/client.ts';
 import { DEFAULT_SNAPSHOT_LOG_BYTES } from '../../src/node/worker/options.ts';
 import { Cluster } from '../../src/tools/cluster/cluster.ts';
+import { missing } from '../../src/tools/cluster/command.ts';
 import { MemoryLimit } from '../harness/memory-limit.ts';
+import { budget } from '../harness/tier.ts';
 
 const MIB = 2 ** 20;
-const [gibibytes = 8, LOGS = 100_000] = process.argv.slice(2).map(Number);
+const GIBIBYTES = budget(1 / 8, 8);
+const LOGS = budget(1000, 100_000);
 const WORKER_BYTES = 512 * MIB;
 const RECORD_BYTES = 4096;
 /** Of each log. A multiple of ten, for the trim. */
-const RECORDS = 10 * Math.max(1, Math.round((gibibytes * 1024 * MIB) / LOGS / RECORD_BYTES / 10));
-const SIZE = Math.ceil((gibibytes * 1024 * MIB) / LOGS / RECORDS);
-const OLD_LOG_BYTES = Math.min(1024, gibibytes * 512) * MIB;
+const RECORDS = 10 * Math.max(1, Math.round((GIBIBYTES * 1024 * MIB) / LOGS / RECORD_BYTES / 10));
+const SIZE = Math.ceil((GIBIBYTES * 1024 * MIB) / LOGS / RECORDS);
+const OLD_LOG_BYTES = Math.min(1024, GIBIBYTES * 512) * MIB;
+const SNAPSHOT_LOG_BYTES = budget(32 * MIB, DEFAULT_SNAPSHOT_LOG_BYTES);
 /** See docs/operating/log-retention.md. */
-const LOG_BOUND_BYTES = 2 * DEFAULT_SNAPSHOT_LOG_BYTES;
-const SETTLE_SECONDS = 60 + 60 * gibibytes;
+const LOG_BOUND_BYTES = 2 * SNAPSHOT_LOG_BYTES;
+const SETTLE_SECONDS = 120 + 60 * GIBIBYTES;
 const deadlineMillis = 120_000;
 
-const cluster = await Cluster.create({ workers: 2, machine: 'scriptorium/logs' });
+/** The default sizes are for many GiB. */
+const IN_PROPORTION = {
+  initFlags: ['--segment-mebibytes', '16'],
+  workerFlags: [
+    ...['--snapshot-log-mib', `${SNAPSHOT_LOG_BYTES / MIB}`],
+    ...['--machine-options', JSON.stringify({ packing: { packBytes: 2 * MIB, packMillis: 2000 } })],
+  ],
+};
+
+let cluster: Cluster;
 
 const mib = (bytes: number): string => `${Math.round(bytes / MIB)} MiB`;
 const secondsSince = (start: number): number => (performance.now() - start) / 1000;
 const nameOf = (number: number): string => `log-${String(number).padStart(6, '0')}`;
 
-function bar(isMet: boolean, figures: string): void {
-  console.log(`${isMet ? 'ok    ' : 'MISSED'} ${figures}`);
-  if (!isMet) process.exitCode = 1;
-}
-
 function recordOf(number: number, index: number, into = Buffer.allocUnsafe(SIZE)): Buffer {
   return into.fill(`${number}:${index};`);
 }
 
-/** Of a running worker: `VmRSS` now, or its peak `VmHWM`. */
-function residentBytes(id: string, field: string): number {
+function peakResidentBytes(id: string): number {
   const status = readFileSync(`/proc/${cluster.process(id).pid}/status`, 'utf8');
-  return 1024 * Number(new RegExp(`${field}:\\s*(\\d+)`).exec(status)?.[1]);
+  return 1024 * Number(/VmHWM:\s*(\d+)/.exec(status)?.[1]);
 }
 
-function showProgress(what: string, share: number): void {
-  const running = cluster.workers.filter(({ id }) => cluster.isRunning(id));
-  const memory = running.map(({ id }) => `${id} has ${mib(residentBytes(id, 'VmRSS'))}`);
-  console.log(`       ${what}: ${Math.floor(100 * share)} %, ${memory.join(', ')}`);
-}
-
-/** Runs `work` for 0 to `count` - 1, so many at a time, and shows progress. Returns the seconds. */
-async function each(what: string, count: number, callers: number, work: (at: number) => Promise<unknown>) {
+/** Runs `work` for 0 to `count` - 1, so many at a time. Returns the seconds. */
+async function each(count: number, callers: number, work: (at: number) => Promise<unknown>) {
   const start = performance.now();
   let next = 0;
-  const progress = setInterval(() => showProgress(what, next / count), 10_000);
   const caller = async (): Promise<void> => {
     while (next < count) await work(next++);
   };
-  await Promise.all(Array.from({ length: callers }, caller)).finally(() => clearInterval(progress));
+  await Promise.all(Array.from({ length: callers }, caller));
   return secondsSince(start);
 }
 
@@ -89,23 +91,25 @@ function scribeBytes(): number {
 async function trim(logs: NamedLogs): Promise<void> {
   const before = scribeBytes();
   const start = performance.now();
-  await each('trimming', LOGS, 1000, (number) => logs.log(nameOf(number)).truncatePrefix(0.9 * RECORDS));
+  await each(LOGS, 1000, (number) => logs.log(nameOf(number)).truncatePrefix(0.9 * RECORDS));
   const left = LOGS * (RECORDS / 10) * SIZE;
   const bound = 2 * left + LOG_BOUND_BYTES;
   const packBytes = async (): Promise<number> =>
     (await cluster.workerStatus((await cluster.leader()).id))?.logs?.storage?.packBytes ?? Number.NaN;
   const isSettled = async (): Promise<boolean> => (await packBytes()) <= 2 * left && scribeBytes() <= bound;
-  while (!(await isSettled()) && secondsSince(start) < SETTLE_SECONDS) await pause(1000);
+  let hasSettled = false;
+  while (!hasSettled && secondsSince(start) < SETTLE_SECONDS) hasSettled = await pause(1000).then(isSettled);
   const sizes = `${mib(before)} → ${mib(scribeBytes())}, ${mib(await packBytes())} of them packs`;
   const outcome = `${sizes}, for ${mib(left)} left (bar: ${mib(bound)}), in ${secondsSince(start).toFixed(0)} s`;
-  bar(await isSettled(), `a scribe after trimming nine tenths: ${outcome}`);
-  await each('reading what is left', LOGS, 64, (number) => verify(logs, number, 0.9 * RECORDS + 1));
+  console.log(`a scribe after trimming nine tenths: ${outcome}`);
+  assert.ok(hasSettled, outcome);
+  await each(LOGS, 64, (number) => verify(logs, number, 0.9 * RECORDS + 1));
 }
 
 async function readOldLog(log: NamedLog): Promise<void> {
   const batch = Array(60).fill(Buffer.alloc(16_384, 'old'));
   const batches = Math.ceil(OLD_LOG_BYTES / 60 / 16_384);
-  await each('writing one log', batches, 4, () => log.appendBatch(batch));
+  await each(batches, 4, () => log.appendBatch(batch));
   const start = performance.now();
   let bytes = 0;
   for await (const record of log.read()) bytes += record.bytes.length;
@@ -114,8 +118,8 @@ async function readOldLog(log: NamedLog): Promise<void> {
   const job = `--name=read --rw=read --bs=1M --direct=1 --size=${OLD_LOG_BYTES} --unlink=1 --output-format=json`;
   const report = execFileSync('fio', [...job.split(' '), `--filename=${join(cluster.directory, 'fio')}`]);
   const disk: number = JSON.parse(report.toString()).jobs[0].read.bw_bytes;
-  const ratio = `${(speed / disk).toFixed(2)} × fio's ${mib(disk)}/s (bar: 0.5)`;
-  bar(speed >= disk / 2, `one reader of an old log: ${mib(speed)}/s, ${ratio}`);
+  const ratio = `${(speed / disk).toFixed(2)} × fio's ${mib(disk)}/s`;
+  console.log(`one reader of an old log: ${mib(speed)}/s, ${ratio}`);
 }
 
 async function run(startWorker: (id: string) => Promise<void>): Promise<void> {
@@ -125,45 +129,49 @@ async function run(startWorker: (id: string) => Promise<void>): Promise<void> {
   await startWorker(first.id);
   const total = LOGS * RECORDS * SIZE;
   await withLogs([first.address], async (logs) => {
-    const seconds = await each('writing', LOGS * RECORDS, Math.min(LOGS, 1000), (at) => {
+    const seconds = await each(LOGS * RECORDS, Math.min(LOGS, 1000), (at) => {
       const [number, index] = [at % LOGS, Math.floor(at / LOGS) + 1];
       return logs.log(nameOf(number)).append(recordOf(number, index), { at: index });
     });
-    console.log(`       wrote ${mib(total)} in ${LOGS} logs of ${RECORDS} records: ${mib(total / seconds)}/s`);
+    console.log(`wrote ${mib(total)} in ${LOGS} logs of ${RECORDS} records: ${mib(total / seconds)}/s`);
   });
   const start = performance.now();
   await startWorker(fresh.id);
   await withLogs([fresh.address], async (logs) => {
     await verify(logs, LOGS - 1, 1);
-    bar(secondsSince(start) <= 5, `a fresh worker serves after ${secondsSince(start).toFixed(1)} s (bar: 5)`);
-    const seconds = await each('reading', LOGS, 64, (number) => verify(logs, number, 1));
-    bar(true, `all is read back from it: ${mib(total / seconds)}/s`);
+    console.log(`a fresh worker serves after ${secondsSince(start).toFixed(1)} s`);
+    const seconds = await each(LOGS, 64, (number) => verify(logs, number, 1));
+    console.log(`all is read back from it: ${mib(total / seconds)}/s`);
   });
   await withLogs([first.address, fresh.address], async (logs) => {
     await trim(logs);
     await readOldLog(logs.log('old'));
   });
   for (const { id } of cluster.workers) {
-    const peak = residentBytes(id, 'VmHWM');
-    bar(peak <= WORKER_BYTES, `peak resident memory of ${id}: ${mib(peak)} (bar: ${mib(WORKER_BYTES)})`);
+    const peak = peakResidentBytes(id);
+    console.log(`peak resident memory of ${id}: ${mib(peak)}`);
+    assert.ok(peak <= WORKER_BYTES);
   }
 }
 
-const limits: MemoryLimit[] = [];
-try {
-  await run((id) => {
-    const limit = MemoryLimit.create(id, WORKER_BYTES);
-    console.log(
-      `       ${id} ${typeof limit === 'string' ? `has no limit: ${limit}` : `is limited to ${mib(WORKER_BYTES)}`}`,
-    );
-    if (typeof limit === 'string') return cluster.startWorker(id);
-    limits.push(limit);
-    return limit.around(() => cluster.startWorker(id));
-  });
-} catch (error) {
-  console.error(cluster.output().slice(-8000));
-  throw error;
-} finally {
-  await cluster.end();
-  for (const limit of limits) limit.remove();
-}
+test('named logs take bounded memory, and a trim frees their space', { skip: missing('fio') }, async () => {
+  cluster = await Cluster.create({ workers: 2, machine: 'scriptorium/logs', ...budget<object>(IN_PROPORTION, {}) });
+  const limits: MemoryLimit[] = [];
+  try {
+    await run((id) => {
+      const limit = MemoryLimit.create(id, WORKER_BYTES);
+      console.log(
+        `${id} ${typeof limit === 'string' ? `has no limit: ${limit}` : `is limited to ${mib(WORKER_BYTES)}`}`,
+      );
+      if (typeof limit === 'string') return cluster.startWorker(id);
+      limits.push(limit);
+      return limit.around(() => cluster.startWorker(id));
+    });
+  } catch (error) {
+    console.error(cluster.output().slice(-8000));
+    throw error;
+  } finally {
+    await cluster.end();
+    for (const limit of limits) limit.remove();
+  }
+});

@@ -1,0 +1,137 @@
+/**
+ * A cluster under load archives, encrypted, to a store that fails. Then all its servers are destroyed, and it is restored to
+ * its end and to random indexes.
+ */
+
+import assert from 'node:assert/strict';
+import { randomInt } from 'node:crypto';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { setTimeout as pause } from 'node:timers/promises';
+import { Client } from '../../../src/node/client/client.ts';
+import { createKeyFile } from '../../../src/ops/archive/key-file.ts';
+import type { Verified } from '../../../src/ops/operator/archive/verify.ts';
+import { Cluster } from '../../../src/tools/cluster/cluster.ts';
+import { scriptorium } from '../../../src/tools/cluster/command.ts';
+import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
+import { until } from '../../../src/tools/cluster/until.ts';
+import { noS3Server, S3_KINDS, type S3Kind } from '../../harness/s3-server.ts';
+import { budget } from '../../harness/tier.ts';
+import { ChainLoad } from './chain-load.ts';
+import { type Condition, type FailingStore, failingBucket, failingFolder } from './failing-store.ts';
+
+const AWAY_MILLIS = budget(1000, 60_000);
+const PHASE_MILLIS = budget(500, 10_000);
+const RESTORES = budget(1, 20);
+const machine = join(import.meta.dirname, 'chain-machine.js');
+
+const scratch = scratchDirectory();
+process.once('exit', scratch.remove);
+const keyFile = join(scratch.path, 'archive.key');
+await createKeyFile(keyFile);
+const keyFlags = ['--archive-key', keyFile];
+
+const connect = ({ workers }: Cluster): Promise<Client> =>
+  Client.connect({ workers: workers.map(({ address }) => address) });
+
+async function progressOf(cluster: Cluster) {
+  return (await cluster.workerStatus((await cluster.leader()).id))?.archive?.progress;
+}
+
+const archived = (cluster: Cluster, index: number): Promise<true> =>
+  until(
+    `the archive to reach entry ${index}`,
+    async () => ((await progressOf(cluster))?.index ?? 0) >= index || undefined,
+  );
+
+async function writeWhile(cluster: Cluster, load: ChainLoad, store: FailingStore, condition: Condition): Promise<void> {
+  store.set(condition);
+  await pause(condition === 'away' ? AWAY_MILLIS : PHASE_MILLIS);
+  if (condition === 'away')
+    await until(
+      'the status to show the lag',
+      async () => ((await progressOf(cluster))?.lagMillis ?? 0) > 1000 + AWAY_MILLIS / 2 || undefined,
+    );
+  await load.more();
+  store.set('good');
+  await archived(cluster, load.lastIndex);
+  assert.equal(load.failures, 0, `writes failed while the store was ${condition}`);
+}
+
+/** The next leader must find the end of the archive through the errors, and may write entries a second time. */
+async function replaceLeader(cluster: Cluster, load: ChainLoad, store: FailingStore): Promise<void> {
+  store.set('erring');
+  const { id } = await cluster.leader();
+  await cluster.process(id).killHard();
+  await cluster.leader([id]);
+  await cluster.startWorker(id);
+  await pause(PHASE_MILLIS);
+  store.set('good');
+  await archived(cluster, load.lastIndex);
+  assert.equal(load.failures, 0);
+}
+
+/** Resolves with an index that the leader had reported as archived. The directories go with the cluster. */
+async function runAndDestroy(cluster: Cluster, load: ChainLoad, store: FailingStore): Promise<number> {
+  for (const condition of store.conditions) await writeWhile(cluster, load, store, condition);
+  await replaceLeader(cluster, load, store);
+  await until('a snapshot in the archive', async () => (await progressOf(cluster))?.snapshotIndex || undefined);
+  const { lastIndex } = load;
+  await archived(cluster, lastIndex);
+  await pause(randomInt(PHASE_MILLIS));
+  for (const server of cluster.processes.values()) server.kill('SIGKILL');
+  return lastIndex;
+}
+
+/** Resolves with the last index of the archive. */
+async function verify(store: FailingStore): Promise<number> {
+  const { code, stdout, stderr } = await scriptorium('archive', 'verify', store.url, ...keyFlags, '--json');
+  assert.equal(code, 0, stdout + stderr);
+  const { spans, checked } = JSON.parse(stdout) as Verified;
+  assert.ok(spans.length === 1 && spans[0]?.first.index === 1 && checked.snapshots > 0, stdout);
+  return spans.at(-1)?.last.index ?? 0;
+}
+
+/** The state of a new cluster that begins with the archive. */
+async function restore(store: FailingStore, scribes: number, ...flags: readonly string[]): Promise<string> {
+  const cluster = await Cluster.start({
+    scribes,
+    workers: 1,
+    machine,
+    initFlags: ['--from', store.url, ...keyFlags, ...flags],
+  });
+  try {
+    await using client = await connect(cluster);
+    const state = Buffer.from(await client.read(new Uint8Array(1), { deadlineMillis: 30_000 })).toString();
+    await client.propose(Buffer.from('it goes on'));
+    return state;
+  } finally {
+    await cluster.end();
+  }
+}
+
+for (const kind of budget<readonly ('folder' | S3Kind)[]>(['minio'], ['folder', ...S3_KINDS])) {
+  const skip = kind !== 'folder' && noS3Server(kind);
+  test(`writes go on while ${kind} fails, and each restored state is one that a client was told`, {
+    skip,
+  }, async () => {
+    await using store = kind === 'folder' ? failingFolder(scratch.path) : await failingBucket(kind);
+    const workerFlags = ['--archive', store.url, ...keyFlags, '--snapshot-log-mib', budget('1', '2')];
+    let load!: ChainLoad;
+    let reportedIndex = 0;
+    await Cluster.with({ workers: 2, machine, workerFlags }, async (cluster) => {
+      await archived(cluster, 1);
+      load = new ChainLoad(await connect(cluster));
+      reportedIndex = await runAndDestroy(cluster, load, store).finally(() => load.stop());
+    });
+    const lastIndex = await verify(store);
+    assert.ok(lastIndex >= reportedIndex);
+    const state = await restore(store, 3);
+    // The archive may have entries whose answers the kill has cut off.
+    if (lastIndex <= load.lastIndex) assert.equal(state, load.stateAt(lastIndex));
+    for (let round = 0; round < RESTORES; round++) {
+      const index = 1 + randomInt(reportedIndex);
+      assert.equal(await restore(store, 1, '--until', String(index)), load.stateAt(index), `until ${index}`);
+    }
+  });
+}

@@ -1,0 +1,113 @@
+/**
+ * Client libraries find the leader through the workers' Sentinel ports. Each has a program in this folder, which takes the
+ * ports of Sentinels, asks them for `mymaster`, writes ten times a second, and prints a line for each write that is
+ * acknowledged. It never makes a second client: the library must find the way.
+ */
+import { spawn } from 'node:child_process';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { type TestContext, test } from 'node:test';
+import { freePorts } from '../../../../src/net/free-ports.ts';
+import type { Cluster } from '../../../../src/tools/cluster/cluster.ts';
+import { missing, runCommand } from '../../../../src/tools/cluster/command.ts';
+import { PROGRAM } from '../../../../src/tools/cluster/server-process.ts';
+import { until } from '../../../../src/tools/cluster/until.ts';
+import { withCluster } from '../../../harness/cluster.ts';
+import { NEEDS_REDIS, REDIS_SERVER, SOURCES, withEngine } from '../servers.ts';
+
+const WRITES = 5;
+const NAME = 'mymaster';
+const LIBRARIES = {
+  ioredis: [process.execPath, 'node.mjs', 'ioredis'],
+  'node-redis': [process.execPath, 'node.mjs', 'node-redis'],
+  'redis-py': ['/usr/bin/python3', 'client.py'],
+  'redis-rb': ['ruby', 'client.rb'],
+};
+
+/** Where the leader's Sentinel stands among those that a client is given. */
+type Position = 'first' | 'last' | 'alone';
+
+/** What the leader gets, and for each position the libraries that are stuck then, as they are at Redis' own Sentinels. */
+const FAULTS: readonly (readonly [NodeJS.Signals, Partial<Record<Position, readonly string[]>>])[] = [
+  ['SIGTERM', { first: [] }],
+  ['SIGKILL', { first: [], last: [], alone: ['redis-py', 'redis-rb'] }],
+  ['SIGSTOP', { first: ['node-redis'], last: [] }],
+];
+
+const [SPARE = 0, LISTEN, RESP, NOBODY = 0, ...SENTINELS] = await freePorts(7);
+const sentinelOf = (id: string): number => SENTINELS[Number(id.slice(1)) - 1]!;
+const sentinelFlags = (port: number): string[] => ['--sentinel', `127.0.0.1:${port}`, '--sentinel-name', NAME];
+
+const says = (port: number, expected: string, ...words: readonly string[]): Promise<true> =>
+  until(`${expected} at port ${port}`, async () => {
+    const { stdout } = await runCommand('redis-cli', '-p', `${port}`, ...words);
+    return stdout.includes(expected) || undefined;
+  });
+
+function startChild(context: TestContext, [program = '', ...args]: readonly string[]) {
+  const child = spawn(program, args, { cwd: join(SOURCES, 'sentinel-clients') });
+  context.after(() => child.kill('SIGKILL'));
+  const printed = { command: args.join(' '), lines: 0, lastError: '' };
+  createInterface(child.stdout).on('line', () => (printed.lines += 1));
+  createInterface(child.stderr).on('line', (line) => (printed.lastError = line));
+  return printed;
+}
+
+type Child = ReturnType<typeof startChild>;
+
+async function moreWrites(clients: readonly Child[]): Promise<void> {
+  for (const client of clients) client.lines = 0;
+  for (const client of clients)
+    await until(`${client.command} to write`, () => client.lines >= WRITES || undefined).catch((error) => {
+      throw new Error(`${error.message}: ${client.lastError}`);
+    });
+}
+
+/** Resolves when all of them write. */
+async function startClients(context: TestContext, ports: readonly number[], except: readonly string[] = []) {
+  const libraries = Object.entries(LIBRARIES).filter(([name]) => !except.includes(name));
+  const clients = libraries.map(([, command]) => startChild(context, [...command, ...ports.map(String)]));
+  await moreWrites(clients);
+  return clients;
+}
+
+async function passOverUseless(context: TestContext, { clusterId }: Cluster): Promise<void> {
+  const contacts = ['--cluster-id', clusterId, '--scribes', `127.0.0.1:${NOBODY}`];
+  const own = ['--id', 'w4', '--listen', `127.0.0.1:${LISTEN}`, '--resp', `127.0.0.1:${RESP}`, ...sentinelFlags(SPARE)];
+  startChild(context, [process.execPath, PROGRAM, 'worker', '--engine', REDIS_SERVER, ...contacts, ...own]);
+  await says(SPARE, 'PONG', 'ping');
+  await startClients(context, [NOBODY, SPARE, ...SENTINELS]);
+}
+
+async function followLeader(context: TestContext, cluster: Cluster, [signal, stuck]: (typeof FAULTS)[number]) {
+  for (const port of SENTINELS) await says(port, 'sentinels=3', 'info', 'sentinel');
+  const { id } = await cluster.leader();
+  const [own, others] = [sentinelOf(id), SENTINELS.filter((port) => port !== sentinelOf(id))];
+  const given = { first: [own, ...others], last: [...others, own], alone: [own] };
+  const clients: Child[] = [];
+  for (const [position, except] of Object.entries(stuck))
+    clients.push(...(await startClients(context, given[position as Position], except)));
+  cluster.process(id).kill(signal);
+  await cluster.leader([id]);
+  if (signal !== 'SIGSTOP') await cluster.process(id).exited;
+  await moreWrites(clients);
+  await cluster.process(id).killHard();
+  await cluster.startWorker(id);
+}
+
+const OPTIONS = withEngine({
+  scribes: 1,
+  workers: 3,
+  workerFlags: ['--election-timeout-millis', '2000'],
+  flagsOf: (id) => sentinelFlags(sentinelOf(id)),
+});
+
+test('clients of Sentinels write', { skip: NEEDS_REDIS.skip || missing('ruby') }, (context) =>
+  withCluster(OPTIONS, async (cluster) => {
+    await context.test('if the first is down, and the second knows no leader', (inner) =>
+      passOverUseless(inner, cluster),
+    );
+    for (const fault of FAULTS)
+      await context.test(`after ${fault[0]} to the leader`, (inner) => followLeader(inner, cluster, fault));
+  }),
+);
