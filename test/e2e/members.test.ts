@@ -10,12 +10,13 @@ import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { checkHistory } from '../../src/tools/stress/linearizability/check.ts';
-import { Load } from '../../src/tools/stress/load.ts';
+import type { Load } from '../../src/tools/stress/load.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { ClientAccess } from '../../src/tools/stress/store-access.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { RedisAccess } from './redis-access.ts';
 import { assertRefused, snapshot } from './refusals.ts';
+import { PacedLoad } from './survive.ts';
 
 const SEED = 20_261_125;
 /** Acknowledged writes between one step and the next. */
@@ -49,7 +50,7 @@ async function underLoad(cluster: Cluster, use: (load: Load) => Promise<void>): 
   const addresses = cluster.workers.map((worker) => worker.address);
   const redis = cluster.workers.map((worker) => worker.redis);
   const accesses = [0, 1, 2].flatMap((first) => [new RedisAccess(redis, first), new ClientAccess(addresses)]);
-  using load = new Load(accesses, new Random(SEED));
+  using load = new PacedLoad(accesses, new Random(SEED));
   load.start();
   await load.moreWrites(WRITES_BETWEEN);
   await use(load);

@@ -26,14 +26,14 @@ async function allApply(cluster: Cluster): Promise<void> {
 }
 
 describe(`three scribes, ${WORKERS} workers, of which a leader feeds ${FED}`, () => {
-  test('all of them apply everything through kill -9 of the leader, three times (P24)', (context) =>
+  test('all of them apply everything through kill -9 of the leader (P24)', (context) =>
     survive(
       context,
       async (cluster, round) => {
         await killLeader(cluster, round);
         await allApply(cluster);
       },
-      3,
+      budget(1, 3),
       { workers: WORKERS },
     ));
 

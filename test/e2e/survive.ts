@@ -7,8 +7,9 @@ import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { checkHistory } from '../../src/tools/stress/linearizability/check.ts';
 import { Load } from '../../src/tools/stress/load.ts';
 import { Random } from '../../src/tools/stress/random.ts';
-import { ClientAccess } from '../../src/tools/stress/store-access.ts';
+import { ClientAccess, type StoreAccess } from '../../src/tools/stress/store-access.ts';
 import { withCluster } from '../harness/cluster.ts';
+import { Pace } from '../harness/tier.ts';
 import { RedisAccess } from './redis-access.ts';
 
 const SEED = 20_261_124;
@@ -24,17 +25,40 @@ export const killLeader: Fault = async (cluster) => {
   await cluster.startWorker(id);
 };
 
+export class PacedLoad extends Load {
+  readonly #pace: Pace;
+
+  constructor(accesses: readonly StoreAccess[], random: Random, options: { readonly prefix?: string } = {}) {
+    const pace = new Pace();
+    const paced = (access: StoreAccess): StoreAccess => ({
+      ready: () => pace.next().then(() => access.ready()),
+      call: (...call) => access.call(...call),
+      close: () => access.close(),
+    });
+    super(accesses.map(paced), random, options);
+    this.#pace = pace;
+  }
+
+  override moreWrites(count: number): Promise<void> {
+    return this.#pace.fullDuring(super.moreWrites(count));
+  }
+
+  override closePhase(): ReturnType<Load['closePhase']> {
+    return this.#pace.fullDuring(super.closePhase());
+  }
+}
+
 export function eightClients(cluster: Cluster, seed = SEED, prefix = ''): Load {
   const redis = cluster.workers.map((worker) => worker.redis);
   const addresses = cluster.workers.map((worker) => worker.address);
   const accesses = [0, 1, 2, 3].flatMap((first) => [new RedisAccess(redis, first), new ClientAccess(addresses)]);
-  return new Load(accesses, new Random(seed), { prefix });
+  return new PacedLoad(accesses, new Random(seed), { prefix });
 }
 
 async function eightWithCertificates(cluster: Cluster): Promise<Load> {
   const tls = await cluster.certify('client', 'load');
   const addresses = cluster.workers.map((worker) => worker.address);
-  return new Load(
+  return new PacedLoad(
     Array.from({ length: 8 }, () => new ClientAccess(addresses, tls)),
     new Random(SEED),
     { prefix: '' },

@@ -1,4 +1,5 @@
 /** The state machine of a running cluster is replaced by another module, under load. */
+
 import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { copyFile } from 'node:fs/promises';
@@ -13,6 +14,7 @@ import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { encodeRequest } from '../../src/wire/client-protocol.ts';
 import { withCluster } from '../harness/cluster.ts';
+import { Pace } from '../harness/tier.ts';
 import { codeOf } from '../node/machine/modules.ts';
 import { assertRefused } from './refusals.ts';
 import { whereAllStopped } from './stuck.ts';
@@ -38,12 +40,14 @@ test('M07 M08: all workers change their code at one entry: no call is lost, and 
     const answers: string[] = [];
     let stopped = false;
     let longestMillis = 0;
+    const pace = new Pace();
     const callers = Array.from({ length: CALLERS }, async () => {
       while (!stopped) {
         const start = performance.now();
         const { result } = await client.propose(Buffer.from('count'), { deadlineMillis });
         longestMillis = Math.max(longestMillis, performance.now() - start);
         answers.push(Buffer.from(result).toString());
+        await pace.next();
       }
     });
     const all = Promise.all(callers);
@@ -57,7 +61,7 @@ test('M07 M08: all workers change their code at one entry: no call is lost, and 
     ] as const)
       await assertRefused(swapTo(name), { exit: 1, code: 'CHANGE_REFUSED', reason });
     longestMillis = 0;
-    const swapped = await scriptorium(...swapTo('tally-2.js'));
+    const swapped = await pace.fullDuring(scriptorium(...swapTo('tally-2.js')));
     assert.equal(swapped.code, 0, swapped.stdout + swapped.stderr);
     const before = answers.length;
     await until('answers of the new code', () => (answers.length > before + CALLERS ? true : undefined));

@@ -6,15 +6,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { withCluster } from '../harness/cluster.ts';
+import { budget } from '../harness/tier.ts';
 import { describeGaps, FROZEN, KILLED, writeGaps } from './write-gap.ts';
 
-for (const [loss, rounds] of [
-  [KILLED, 2],
-  [FROZEN, 2],
-] as const)
-  test(`writes go on after ${loss.name} of the leader, ${rounds} times (R8, R9, P18)`, (context) =>
-    withCluster({}, async (cluster) => {
-      const gaps = await writeGaps(cluster, loss, rounds);
-      assert.equal(gaps.length, rounds);
+const ROUNDS = budget(1, 5);
+
+for (const loss of [KILLED, FROZEN])
+  test(`writes go on after ${loss.name} of the leader (R8, R9, P18)`, (context) =>
+    withCluster({ workers: 2 }, async (cluster) => {
+      const gaps = await writeGaps(cluster, loss, ROUNDS);
+      assert.equal(gaps.length, ROUNDS);
       context.diagnostic(describeGaps(loss, gaps));
     }));

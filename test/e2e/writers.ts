@@ -1,8 +1,10 @@
 /** Clients that count while something changes around them. Each of their calls must take effect once. */
+
 import assert from 'node:assert/strict';
 import { encodeCommand } from '../../src/apps/kv/store/entry-codec.ts';
 import type { Client } from '../../src/node/client/client.ts';
 import { until } from '../../src/tools/cluster/until.ts';
+import { Pace } from '../harness/tier.ts';
 
 const WRITERS = 16;
 const deadlineMillis = 30_000;
@@ -13,6 +15,7 @@ export class Writers {
   answers = 0;
   client: Client;
   #stopped = false;
+  readonly #pace = new Pace();
   readonly #all: Promise<unknown>;
 
   constructor(client: Client) {
@@ -23,7 +26,8 @@ export class Writers {
 
   async more(): Promise<void> {
     const target = this.answers + 10 * WRITERS;
-    await Promise.race([this.#all, until('more answers', () => (this.answers >= target ? true : undefined))]);
+    const reached = until('more answers', () => this.answers >= target || undefined);
+    await this.#pace.fullDuring(Promise.race([this.#all, reached]));
   }
 
   /** Rejects with the error of a call that has failed. */
@@ -39,6 +43,7 @@ export class Writers {
     while (!this.#stopped) {
       await this.client.propose(INCREMENT, { deadlineMillis });
       this.answers += 1;
+      await this.#pace.next();
     }
   }
 }

@@ -1,14 +1,15 @@
 /** Zones and a spare on real processes with certificates, from the command line and under load. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { freePorts } from '../../src/net/free-ports.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { checkHistory } from '../../src/tools/stress/linearizability/check.ts';
-import { Load } from '../../src/tools/stress/load.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { ClientAccess } from '../../src/tools/stress/store-access.ts';
 import { createCluster } from '../harness/cluster.ts';
+import { PacedLoad } from './survive.ts';
 
 const ZONES: Readonly<Record<string, string>> = { a: 'x', b: 'y', c: 'z', d: 'z', w1: 'x', w2: 'y' };
 
@@ -49,7 +50,7 @@ test('a spare replaces a dead scribe, and the cluster then survives the loss of 
 
     const tls = await cluster.certify('client', 'app');
     const workers = cluster.workers.map(({ address }) => address);
-    using load = new Load(
+    using load = new PacedLoad(
       [0, 1].map(() => new ClientAccess(workers, tls)),
       new Random(40),
     );

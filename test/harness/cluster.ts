@@ -8,7 +8,11 @@ import { budget } from './tier.ts';
 
 let turn = basename(process.argv[1] ?? '').length + budget(0, 1);
 
-function inTurn(options: ClusterOptions): ClusterOptions {
+/** Each scribe fills its first segments with zeros. */
+const SEGMENT_FLAGS = budget(['--segment-mebibytes', '16'], []);
+
+function inTurn(given: ClusterOptions): ClusterOptions {
+  const options = { initFlags: SEGMENT_FLAGS, ...given };
   const isWs = turn++ % 2 === 0;
   return isWs ? { ...options, flags: ['--transport', 'ws', ...(options.flags ?? [])] } : options;
 }

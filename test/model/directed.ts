@@ -362,11 +362,11 @@ export const CLOSED: readonly Scope[] = [
     more: { ...FROM_THE_BEGINNING, crashes: 1 },
   },
   { name: 'two workers and three scribes from the beginning', cast: THREE, more: FROM_THE_BEGINNING },
-  crashOf('leader'),
 ];
 
 /** As above, for minutes instead of seconds. Whatever comes of one crash comes of a crash of one of the three. */
 export const CLOSED_IN_SOAK: readonly Scope[] = [
+  crashOf('leader'),
   { ...crashOf('scribe'), joined: true },
   { ...crashOf('learner'), joined: true },
 ];

@@ -1,4 +1,4 @@
-/** What the Sentinel ports tell, and when. `npm run e2e -- sentinel-clients` has real clients beside real Sentinels. */
+/** What the Sentinel ports tell, and when. The folder sentinel-clients has real clients. */
 
 import assert from 'node:assert/strict';
 import { connect } from 'node:net';
