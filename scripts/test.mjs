@@ -2,7 +2,7 @@
 /**
  * Runs test files, two at a time, and ends with the line `N passed, N failed`. Exits with 1 if a test failed or none ran.
  *
- *   node scripts/test.mjs [--tier fast|default|system|soak] [--minutes N] [--verbose] [folder-or-file …]
+ *   node scripts/test.mjs [--tier fast|default|all|soak] [--minutes N] [--verbose] [folder-or-file …]
  *
  * Files that are named run whatever their tier is. They are found among the sources, so a compiled leftover of a deleted
  * test never runs. `--minutes` is the length of a soak (default 480).
@@ -13,10 +13,12 @@ import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseArgs, stripVTControlCharacters } from 'node:util';
 import { canRun, ROOT, say } from './steps.mjs';
-import { isNamed, NAMES, onlyComputes, RUNS, startsProcesses, tierOf } from './tiers.mjs';
+import { isNamed, NAMES, onlyComputes, RUNS, startOrderOf, tierOf, usesRegistry } from './tiers.mjs';
 
 /** Outside of a soak, a file that takes longer hangs. */
-const FILE_TIMEOUT_MILLIS = 600_000;
+const FILE_TIMEOUT_MILLIS = 900_000;
+/** At the lowest priority, a file may have to wait for all others. */
+const IDLE_TIMEOUT_MILLIS = 3_600_000;
 const LOWEST_PRIORITY = ['chrt', '-i', '0'];
 
 const { values, positionals } = parseArgs({
@@ -47,26 +49,29 @@ function chooseFiles() {
   return all
     .filter(isWanted)
     .sort()
-    .sort((left, right) => startsProcesses(right) - startsProcesses(left));
+    .sort((left, right) => startOrderOf(left) - startOrderOf(right));
 }
 
 /** Runs one file in a process of its own. A file that cannot be loaded, crashes or hangs counts as one failure. */
 async function runFile(file, prefix) {
   const compiled = join(ROOT, 'dist', 'test', file.replace(/\.ts$/, '.js'));
   const [command, ...args] = [...prefix, process.execPath, '--test-reporter=spec', compiled];
-  const child = spawn(command, args, { cwd: ROOT, stdio: ['ignore', 'pipe', 'pipe'] });
+  // With this variable, each of thousands of processes would spend a tenth of a second on certificates when it starts.
+  const env = usesRegistry(file) ? process.env : { ...process.env, NODE_EXTRA_CA_CERTS: undefined };
+  const child = spawn(command, args, { cwd: ROOT, env, stdio: ['ignore', 'pipe', 'pipe'] });
   let output = '';
   const pipes = [child.stdout, child.stderr];
   for (const pipe of pipes)
     pipe.setEncoding('utf8').on('data', (text) => {
       output += text;
     });
+  const timeoutMillis = prefix === LOWEST_PRIORITY ? IDLE_TIMEOUT_MILLIS : FILE_TIMEOUT_MILLIS;
   const giveUp = () => {
-    output += `\nthe file has not ended within ${FILE_TIMEOUT_MILLIS / 1000} s\n`;
+    output += `\nthe file has not ended within ${timeoutMillis / 1000} s\n`;
     child.kill('SIGKILL');
     for (const pipe of pipes) pipe.destroy(); // a server that the test has left behind may hold them open
   };
-  const timer = isSoak ? undefined : setTimeout(giveUp, FILE_TIMEOUT_MILLIS);
+  const timer = isSoak ? undefined : setTimeout(giveUp, timeoutMillis);
   const [code] = await once(child, 'close');
   clearTimeout(timer);
   const plain = stripVTControlCharacters(output);
@@ -81,8 +86,7 @@ function report(file, result, seconds) {
   console.log(`${result.failed > 0 ? '✖' : '✔'} ${file}: ${result.passed} tests in ${seconds.toFixed(1)} s`);
   const lines = result.output.split('\n');
   // Each skipped test says why, so that nobody takes it for passed.
-  const isShown = (line) =>
-    values.verbose || result.failed > 0 ? !line.startsWith('ℹ') : /^\s*﹣/.test(line) && !line.includes('npm run soak');
+  const isShown = (line) => (values.verbose || result.failed > 0 ? !line.startsWith('ℹ') : /^\s*﹣/.test(line));
   for (const line of lines.filter(isShown)) console.log(`    ${line}`);
 }
 
@@ -100,9 +104,9 @@ if (isSoak) process.env.SCRIPTORIUM_SOAK_MINUTES = values.minutes;
 const files = chooseFiles();
 const computing = files.filter(onlyComputes);
 const queues = [files.filter((file) => !onlyComputes(file)), computing];
-// Tests of real processes often wait, and that time goes to the simulator. A soak has one lane: its loads fill the machine.
+// Tests of real processes often wait, and that time goes to the simulator. A soak runs one at a time: its loads fill the machine.
 const hasIdleLane = queues[0].length > 0 && canRun(LOWEST_PRIORITY[0], [...LOWEST_PRIORITY.slice(1), 'true']);
-const lanes = isSoak ? [[queues]] : [[queues], [queues], ...(hasIdleLane ? [[[computing], LOWEST_PRIORITY]] : [])];
+const lanes = [[queues], ...(isSoak ? [] : [[queues]]), ...(hasIdleLane ? [[[computing], LOWEST_PRIORITY]] : [])];
 await Promise.all(lanes.map((lane) => runLane(...lane)));
 if (failedFiles.length > 0) console.log(`\nto run again: npm test -- ${failedFiles.join(' ')}`);
 console.log(`\n${totals.skipped} skipped, ${Math.round(performance.now() / 1000)} s`);

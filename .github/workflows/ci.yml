@@ -44,6 +44,7 @@ jobs:
       volumes: ["/dev:/dev", "scratch:/tmp"]
     steps:
       - uses: actions/checkout@v7
+      - uses: mamba-org/setup-micromamba@v2
       # The checkout belongs to the runner's user. Git would refuse it to root.
       - run: chown -R root:root .
       - run: .ci/run
@@ -88,7 +89,7 @@ jobs:
       - run: npm run setup
       # The script `prepack` would replace the four binaries with this machine's.
       - run: npm pack --ignore-scripts
-      - run: npm run e2e -- install scriptorium-*.tgz
+      - run: TARBALL=$(echo scriptorium-*.tgz) npm test -- e2e/install
       - uses: actions/upload-artifact@v7
         with:
           name: package

@@ -1,6 +1,6 @@
 /**
  * What is known of each write command: whether its effects, replayed at any later time, give the leader's contents.
- * docs/reference/redis-commands.md shows this table, and `npm run e2e -- redis-differential` tests it.
+ * docs/reference/redis-commands.md shows this table, and test/e2e/engine/differential.test.ts tests it.
  */
 
 type Product = 'redis' | 'valkey';
