@@ -1,5 +1,5 @@
 /**
- * For code in the process of a worker: ports that keep to the worker's security and limits.
+ * For code in the process of a worker: ports that keep to the worker's security and limits, and the loading of state machines.
  * @packageDocumentation
  */
 
@@ -7,6 +7,16 @@
 export { followFiles, timesOf } from './base/follow-files.ts';
 export { addressOf, isLoopback } from './net/address.ts';
 export { descriptorBudget } from './net/descriptor-budget.ts';
+export { freePorts } from './net/free-ports.ts';
 export { allClosed } from './net/lingering-close.ts';
-export { openPort, type Port } from './net/port.ts';
+export { chooseUws, type TransportChoice } from './net/links/transport/select.ts';
+export { listenOn, type Uws } from './net/links/transport/uws-port.ts';
+export { openPort, type Port, type PortOptions } from './net/port.ts';
 export { LOOPBACK_ONLY, type Security } from './net/security.ts';
+export type { CertifiedName } from './net/tls/certified-name.ts';
+export type { Credentials } from './net/tls/credentials.ts';
+// The code of a state machine, as a worker bundles and loads it
+export { asCommonJs, bundleModule } from './node/machine/bundle.ts';
+export { type Bundle, HOST_REQUIRE, type NativePackage, type Program } from './node/machine/code.ts';
+export { loadProgram } from './node/machine/programs/load.ts';
+export type { BareWorker } from './node/worker/node.ts';

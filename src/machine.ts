@@ -27,5 +27,6 @@ export type {
   TimerOptions,
 } from './apps/typed/format/definition.ts';
 export { isRefusal, Refusal } from './apps/typed/format/refusal.ts';
+export { MACHINE_RUNTIME } from './apps/typed/runtime/bundle.ts';
 export { defineMachine } from './apps/typed/runtime/define-machine.ts';
 export type { EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';

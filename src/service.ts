@@ -9,8 +9,20 @@ export { onAbort } from './base/abort.ts';
 export { type Clock, idleClock, pause, systemClock } from './base/clock.ts';
 // Errors and limits
 export { type ErrorCode, type InputIssue, isScriptoriumError, ScriptoriumError } from './base/errors.ts';
+// For a state machine that wraps the code of others
+export { keepShape } from './base/keep-shape.ts';
 // The contracts
-export type { Logger } from './base/log.ts';
+export { type Logger, silentLogger } from './base/log.ts';
+// For a client: checks of what its callers pass
+export {
+  checkArgument,
+  nearest,
+  type OptionsCheck,
+  optionsCheck,
+  type Rule,
+  type Rules,
+  rules,
+} from './base/options.ts';
 export { random, randomHex } from './base/random.ts';
 export { FULL_SHARE, MAX_ENTRY_BYTES, MAX_RESULT_BYTES } from './core/limits.ts';
 export type { PackStore } from './net/rpc/packs.ts';
@@ -30,7 +42,11 @@ export {
   type StatusTile,
 } from './net/status/services.ts';
 export type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from './node/client/log-service.ts';
+export { CALL_RULES, checkCallOptions } from './node/client/log-service.ts';
+export type { MachineRuntime } from './node/machine/code.ts';
 export type { EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
+export { Entry } from './node/machine/entry.ts';
+export { MAX_ERROR_CHARACTERS, textOf } from './node/machine/result-writer.ts';
 export type { Caller, ColdTier, Service, ServiceFactory, WorkerContext } from './node/worker/service.ts';
 // Bytes
 export { ByteReader, badFrame, u32At } from './wire/byte-reader.ts';

@@ -60,6 +60,27 @@ export const TIME = rule('a Date, or whole milliseconds since 1970', (value) => 
   return Number.isSafeInteger(millis) && (millis as number) >= 0;
 });
 
+/**
+ * Rules for `optionsCheck` and `checkArgument`. Those in capitals are ready, and the others make one: `integer(min, max)`,
+ * `matching(expected, pattern)`, `withMethods(expected, ...names)`, `nested(check)`, `rule(expected, accepts)`, `required(rule)`.
+ */
+export const rules = {
+  ANYTHING,
+  BOOLEAN,
+  FUNCTION,
+  INDEX,
+  LOGGER,
+  SIGNAL,
+  TEXT,
+  TIME,
+  integer,
+  matching,
+  nested,
+  required,
+  rule,
+  withMethods,
+};
+
 const badOption = (name: string, problem: string): ScriptoriumError =>
   new ScriptoriumError('BAD_OPTION', `${name}: ${problem}`);
 
@@ -75,8 +96,8 @@ export function checkArgument(name: string, value: unknown, wanted: Rule): void 
 }
 
 /** Makes the check of one kind of options. An option that is `undefined` counts as not given. */
-export function optionsCheck<Options>(rules: Rules<Options>): OptionsCheck {
-  const known = new Map(Object.entries<Rule>(rules));
+export function optionsCheck<Options>(byName: Rules<Options>): OptionsCheck {
+  const known = new Map(Object.entries<Rule>(byName));
   const needed = [...known].filter(([, { isRequired }]) => isRequired);
   const within = (path: string | undefined, name: string): string => (path === undefined ? name : `${path}.${name}`);
   return (options, path) => {

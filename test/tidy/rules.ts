@@ -32,11 +32,7 @@ export const APART: readonly (readonly [string, string])[] = [
  * The only files of src/ that may ask for the time or for chance. The addon has the clock that the first of them reads, and the
  * last stands in for the clock within a typed state machine.
  */
-export const CLOCK_FILES: readonly string[] = [
-  'base/clock.ts',
-  'base/addon/addon.ts',
-  'node/machine/programs/ambient.ts',
-];
+export const CLOCK_FILES: readonly string[] = ['base/clock.ts', 'base/addon/addon.ts', 'apps/typed/runtime/ambient.ts'];
 /** Tools and browsers watch or disturb real processes from outside, so they may read clocks and draw lots themselves. */
 export const OUTSIDE_OF_SERVERS: readonly string[] = ['tools/', 'ops/web/browser/'];
 export const RANDOM_FILES: readonly string[] = ['base/random.ts'];

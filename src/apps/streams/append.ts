@@ -1,5 +1,5 @@
 /** POST: appends to a stream, closes it, or both. That is one operation, and the state machine checks all that needs state. */
-import { systemClock } from '../../base/clock.ts';
+import { systemClock } from '../../service.ts';
 import { type Answer, STATUS } from '../logs/format/operations.ts';
 import {
   type AppendToStream,

@@ -1,5 +1,5 @@
 /** PUT: creates a stream, or a fork of one. */
-import { pause } from '../../base/clock.ts';
+import { pause } from '../../service.ts';
 import { JSON_TYPE } from '../logs/format/json.ts';
 import { type Answer, STATUS } from '../logs/format/operations.ts';
 import {

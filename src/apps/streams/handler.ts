@@ -1,5 +1,5 @@
 /** Answers the requests of the Durable Streams protocol. */
-import type { LogService } from '../../node/client/log-service.ts';
+import type { LogService } from '../../service.ts';
 import { STATUS } from '../logs/format/operations.ts';
 import { EXPIRY, STREAM_OPERATION, type StreamOperation } from '../logs/format/streams.ts';
 import { Appender } from './append.ts';

@@ -1,6 +1,5 @@
 /** The headers of answers. */
-import { systemClock } from '../../base/clock.ts';
-import { random } from '../../base/random.ts';
+import { random, systemClock } from '../../service.ts';
 import type { ResponseHeaders } from './http/exchange.ts';
 import { formatOffset } from './offsets.ts';
 

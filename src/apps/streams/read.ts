@@ -1,5 +1,5 @@
 /** GET: reads a stream at once, by a long poll, or as server-sent events. */
-import { systemClock } from '../../base/clock.ts';
+import { systemClock } from '../../service.ts';
 import type { Page } from '../logs/format/queries.ts';
 import { type Description, isOffsetOf } from '../logs/format/streams.ts';
 import { Chunk, isText } from './chunk.ts';

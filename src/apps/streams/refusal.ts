@@ -1,5 +1,5 @@
 /** An answer other than success. Handlers throw it. */
-import { isScriptoriumError } from '../../base/errors.ts';
+import { isScriptoriumError } from '../../service.ts';
 import { type Answer, STATUS } from '../logs/format/operations.ts';
 import { type Absence, STREAM_STATUS } from '../logs/format/streams.ts';
 import type { ResponseHeaders } from './http/exchange.ts';

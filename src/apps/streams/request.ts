@@ -1,5 +1,5 @@
 /** Reads the parts of a request. Each function throws a `Refusal` if its part is malformed. */
-import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
+import { MAX_ENTRY_BYTES } from '../../service.ts';
 import { JSON_TYPE, splitMessages } from '../logs/format/json.ts';
 import { NAME } from '../logs/format/names.ts';
 import { EXPIRY, mediaTypeOf, type Producer, type Settings, TEXT } from '../logs/format/streams.ts';

@@ -1,7 +1,6 @@
 /** The port on which a worker speaks Durable Streams. */
 
-import { ScriptoriumError } from '../../base/errors.ts';
-import type { LogService } from '../../node/client/log-service.ts';
+import { type LogService, ScriptoriumError } from '../../service.ts';
 import { StreamsHandler } from './handler.ts';
 import { HttpPort, type HttpPortOptions } from './http/port.ts';
 

@@ -1,8 +1,12 @@
 /** The handlers' way to the named logs. Its calls outlast elections: they go on for as long as somebody waits for them. */
-import { pause, systemClock } from '../../base/clock.ts';
-import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
-import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
-import type { LogService } from '../../node/client/log-service.ts';
+import {
+  isScriptoriumError,
+  type LogService,
+  MAX_ENTRY_BYTES,
+  pause,
+  ScriptoriumError,
+  systemClock,
+} from '../../service.ts';
 import { Sender } from '../logs/client/sender.ts';
 import { type Answer, decodeAnswers, STATUS } from '../logs/format/operations.ts';
 import { decodePage, encodeRead, type Page } from '../logs/format/queries.ts';

@@ -1,7 +1,5 @@
 /** The logged time of a test cluster. Timeouts and elections must never follow it. */
-import { type Clock, systemClock } from '../../base/clock.ts';
-import { ScriptoriumError } from '../../base/errors.ts';
-import type { LogService } from '../../node/client/log-service.ts';
+import { type Clock, type LogService, ScriptoriumError, systemClock } from '../../service.ts';
 import { decodeFired, FIRE_TIMERS } from '../typed/timers/format.ts';
 import { MAX_FIRED_PER_ENTRY } from '../typed/timers/table.ts';
 

@@ -1,10 +1,15 @@
 /** A whole cluster for one test, in the test's own process. */
 
-import { ScriptoriumError } from '../../base/errors.ts';
-import { type Logger, silentLogger } from '../../base/log.ts';
-import { ANYTHING, BOOLEAN, checkArgument, integer, LOGGER, optionsCheck } from '../../base/options.ts';
-import { Client } from '../../node/client/client.ts';
-import type { LogService } from '../../node/client/log-service.ts';
+import { Client } from '../../index.ts';
+import {
+  checkArgument,
+  type Logger,
+  type LogService,
+  optionsCheck,
+  rules,
+  ScriptoriumError,
+  silentLogger,
+} from '../../service.ts';
 import { type MachineClient, machineClient } from '../typed/client/machine-client.ts';
 import type { Machine } from '../typed/format/definition.ts';
 import { MovableClock } from './clock.ts';
@@ -81,7 +86,11 @@ export interface TestCluster<Of extends Machine = Machine> {
   [Symbol.asyncDispose](): Promise<void>;
 }
 
-const checkOptions = optionsCheck<TestClusterOptions>({ realTime: BOOLEAN, machineOptions: ANYTHING, logger: LOGGER });
+const checkOptions = optionsCheck<TestClusterOptions>({
+  realTime: rules.BOOLEAN,
+  machineOptions: rules.ANYTHING,
+  logger: rules.LOGGER,
+});
 /** The last time that a `Date` can hold. */
 const LAST_MILLIS = 8.64e15;
 
@@ -129,7 +138,7 @@ export async function testCluster<Of extends Machine = Machine>(
       },
       advance: (millis) =>
         advances.run(() => {
-          checkArgument('millis', millis, integer(0, LAST_MILLIS - clock.nowMillis));
+          checkArgument('millis', millis, rules.integer(0, LAST_MILLIS - clock.nowMillis));
           return clock.advance(millis, timers);
         }),
     },

@@ -1,9 +1,8 @@
 /** Turns what a test names as its state machine into the code that workers run. */
 import { fileURLToPath } from 'node:url';
-import { ScriptoriumError } from '../../base/errors.ts';
-import { bundleModule } from '../../node/machine/bundle.ts';
-import type { Bundle } from '../../node/machine/code.ts';
-import { originOf } from '../../node/machine/programs/origin.ts';
+import { type Bundle, bundleModule } from '../../hosting.ts';
+import { ScriptoriumError } from '../../service.ts';
+import { originOf } from '../typed/runtime/origin.ts';
 
 export interface Release {
   readonly module: URL;

@@ -3,14 +3,9 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { allEnded } from '../../base/all-ended.ts';
-import { type Clock, pause, systemClock } from '../../base/clock.ts';
-import { ScriptoriumError } from '../../base/errors.ts';
-import type { Logger } from '../../base/log.ts';
-import { freePorts } from '../../net/free-ports.ts';
-import { ScribeNode } from '../../node/scribe/node.ts';
-import { type ClusterFile, createCluster, formatScribe } from '../../ops/operator/files/cluster-file.ts';
-import { WorkerNode } from '../../start-worker.ts';
+import { freePorts } from '../../hosting.ts';
+import { type ClusterFile, createCluster, formatScribe, ScribeNode, WorkerNode } from '../../index.ts';
+import { type Clock, type Logger, pause, ScriptoriumError, systemClock } from '../../service.ts';
 import type { Release } from './release.ts';
 
 const HOST = '127.0.0.1';
@@ -144,7 +139,9 @@ export class Servers {
     const place = { host: HOST, port: this.#scribePort, transport: 'ws' } as const;
     this.#scribe = this.#watched(await ScribeNode.start({ ...place, directory, allowBuffered: true, logger }));
     // A worker that is still starting when another fails could not be stopped.
-    await allEnded(this.#workerPorts.map((port) => this.#startWorker(port)));
+    const starts = this.#workerPorts.map((port) => this.#startWorker(port));
+    await Promise.allSettled(starts);
+    await Promise.all(starts);
     await this.leader();
   }
 

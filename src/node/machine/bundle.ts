@@ -10,9 +10,8 @@ import { fileURLToPath } from 'node:url';
 import type * as Esbuild from 'esbuild';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { restoreNonBlocking } from '../../base/line-output.ts';
-import { type Bundle, HOST_REQUIRE, hashOf, isOwnPackage, type NativePackage, NOWHERE } from './code.ts';
+import { type Bundle, HOST_REQUIRE, hashOf, isOwnPackage, type NativePackage, NOWHERE, runtimeOf } from './code.ts';
 import { nativePackageAt } from './programs/native-packages.ts';
-import { markIfTyped } from './programs/typed-bundle.ts';
 
 const EXTERNAL = 'external';
 
@@ -35,7 +34,8 @@ export async function bundleModule(module: URL, onPath?: (path: string) => void)
     });
     const output = (ending: string): string => outputFiles.find(({ path }) => path.endsWith(ending))?.text ?? '';
     const map = output('.js.map');
-    const text = markIfTyped(withoutPaths(output('.js'), Object.keys(metafile.inputs)), map);
+    const bare = withoutPaths(output('.js'), Object.keys(metafile.inputs));
+    const text = (await runtimeOf({ text: bare }))?.seal(bare, map) ?? bare;
     return { hash: hashOf(text), text, map, packages: [...packages.values()] };
   } catch (cause) {
     const message = `the state machine ${module.href} cannot be loaded: ${reasonOf(cause, directory)}`;

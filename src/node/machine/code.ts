@@ -32,6 +32,31 @@ export interface NativePackage {
 /** What a thread runs: a bundle, or the URL of a state machine of this package. */
 export type Program = Bundle | { readonly module: string };
 
+/**
+ * This package is left out of bundles, so their hash does not cover it. An entry point on which the results of state machines
+ * depend makes up for that by exporting one of these as `MACHINE_RUNTIME`. Any other library is bundled, and needs none.
+ */
+export interface MachineRuntime {
+  /** Whether this bundle, which imports the entry point, runs on the runtime. */
+  claims(text: string): boolean;
+  /** Returns the text with whatever else its hash must cover. `map`: its source map. */
+  seal(text: string, map: string): string;
+  /** Calls `evaluate`, which runs the top level of a sealed bundle. Rejects if that was sealed by an unfit version. */
+  load<Module>(text: string, evaluate: () => Promise<Module>): Promise<Module>;
+  /** A query that throws if the code does not fit the state. A deploy asks it of a copy of the last state, while writes wait. */
+  readonly trialQuery: Uint8Array;
+}
+
+/** Null if no runtime claims the bundle. Loads only entry points that the bundle imports. */
+export async function runtimeOf(program: Program | Pick<Bundle, 'text'>): Promise<MachineRuntime | null> {
+  if (!('text' in program)) return null;
+  for (const [, specifier = ''] of program.text.matchAll(/\brequire\("(scriptorium\/\w+)"\)/g)) {
+    const { MACHINE_RUNTIME: runtime } = await import(/* webpackIgnore: true */ specifier);
+    if (runtime?.claims(program.text) === true) return runtime;
+  }
+  return null;
+}
+
 export const hashOf = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, HEX_DIGITS);
 
 /** A state machine of this package has a declared version in place of a hash. */

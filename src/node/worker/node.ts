@@ -83,7 +83,7 @@ export abstract class BareWorker implements LogService {
   readonly failed: Promise<unknown>;
   readonly #options: WorkerParts['options'];
   readonly #access: Required<Omit<Access, 'keepTo'>>;
-  /** @internal */
+  /** The certificate of this worker, for a further port: see `openPort` in `scriptorium/hosting`. */
   readonly security: Security;
   readonly #releaseSecurity: () => void;
   readonly #transport: Transport;

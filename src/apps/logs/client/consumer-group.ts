@@ -2,10 +2,16 @@
  * A consumer group, as its consumers see it. To receive is to wait for an offer (a read), to take records (an operation,
  * whose answer is only a token), and to read what the token stands for.
  */
-import { pause, systemClock } from '../../../base/clock.ts';
-import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
-import { checkArgument, integer, matching, optionsCheck, rule, SIGNAL } from '../../../base/options.ts';
-import type { CallOptions } from '../../../node/client/log-service.ts';
+import {
+  type CallOptions,
+  checkArgument,
+  isScriptoriumError,
+  optionsCheck,
+  pause,
+  rules,
+  ScriptoriumError,
+  systemClock,
+} from '../../../service.ts';
 import {
   decodeDelivery,
   decodeGroupStatus,
@@ -88,16 +94,16 @@ const LONGEST_WAIT_MILLIS = 10_000;
 const ANSWER_MILLIS = 5000;
 const RETRY_MILLIS = 100;
 
-const A_NAME = matching('1 to 200 characters of ASCII without spaces', NAME);
-const CONSUME_RULES = { max: integer(1, 1000), signal: SIGNAL };
+const A_NAME = rules.matching('1 to 200 characters of ASCII without spaces', NAME);
+const CONSUME_RULES = { max: rules.integer(1, 1000), signal: rules.SIGNAL };
 const checkConsumeOptions = optionsCheck<ConsumeOptions>(CONSUME_RULES);
-const checkReceiveOptions = optionsCheck<ReceiveOptions>({ ...CONSUME_RULES, waitMillis: integer(0) });
+const checkReceiveOptions = optionsCheck<ReceiveOptions>({ ...CONSUME_RULES, waitMillis: rules.integer(0) });
 const checkGroupOptions = optionsCheck<GroupOptions>({
   ackMillis: ACK_MILLIS,
-  maxPending: integer(1, MAX_PENDING),
-  maxDeliveries: integer(1, 1_000_000),
+  maxPending: rules.integer(1, MAX_PENDING),
+  maxDeliveries: rules.integer(1, 1_000_000),
   deadLetter: A_NAME,
-  from: rule("an index from 1 on, or 'end'", (value) => value === 'end' || integer(1).accepts(value)),
+  from: rules.rule("an index from 1 on, or 'end'", (value) => value === 'end' || rules.integer(1).accepts(value)),
 });
 
 /** Consumers that share the records of a log. Each record is delivered until one of them acknowledges it. */

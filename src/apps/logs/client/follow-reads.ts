@@ -3,10 +3,7 @@
  * only a bounded number of requests is under way: the first followers wait with a read each, which is fastest, and all
  * others share one request for the names of logs that have changed.
  */
-import { onAbort } from '../../../base/abort.ts';
-import { idleClock, pause } from '../../../base/clock.ts';
-import { type ErrorCode, isScriptoriumError } from '../../../base/errors.ts';
-import type { LogService } from '../../../node/client/log-service.ts';
+import { type ErrorCode, idleClock, isScriptoriumError, type LogService, onAbort, pause } from '../../../service.ts';
 import { type Changes, type ChangesQuery, decodeChanges, encodeChangesQuery, NO_MARK } from '../format/changes.ts';
 import { decodePage, encodeRead, type Page } from '../format/queries.ts';
 import type { Position } from './position.ts';

@@ -1,5 +1,5 @@
 /** Follows one log. A page is asked for only when the one before is consumed, so a slow follower holds one page. */
-import { onAbort } from '../../../base/abort.ts';
+import { onAbort } from '../../../service.ts';
 import type { LogRecord } from '../format/queries.ts';
 import type { FollowReads } from './follow-reads.ts';
 import type { Position } from './position.ts';

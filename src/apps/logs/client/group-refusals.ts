@@ -1,5 +1,5 @@
 /** The errors for what the state machine refuses to a consumer group. */
-import { ScriptoriumError } from '../../../base/errors.ts';
+import { ScriptoriumError } from '../../../service.ts';
 import { GROUP_STATUS } from '../format/groups.ts';
 import type { Answer } from '../format/operations.ts';
 

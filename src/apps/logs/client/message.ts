@@ -1,5 +1,5 @@
 /** One delivery of a record to a consumer of a group. */
-import { checkArgument, integer, optionsCheck } from '../../../base/options.ts';
+import { checkArgument, optionsCheck, rules } from '../../../service.ts';
 import { GROUP_OPERATION, type Settle } from '../format/groups.ts';
 import type { LogRecord } from '../format/queries.ts';
 
@@ -15,8 +15,8 @@ export interface ReleaseOptions {
 type Send = (settlement: Pick<Settle, 'kind' | 'index' | 'token' | 'millis'>) => Promise<number>;
 
 const MAX_MILLIS = 30 * 24 * 3600 * 1000;
-export const ACK_MILLIS = integer(1, MAX_MILLIS);
-const checkReleaseOptions = optionsCheck<ReleaseOptions>({ delayMillis: integer(0, MAX_MILLIS) });
+export const ACK_MILLIS = rules.integer(1, MAX_MILLIS);
+const checkReleaseOptions = optionsCheck<ReleaseOptions>({ delayMillis: rules.integer(0, MAX_MILLIS) });
 
 /**
  * A record that a consumer has received. Its methods resolve with false, and change nothing, if this delivery is stale:

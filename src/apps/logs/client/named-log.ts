@@ -1,19 +1,7 @@
 /** One named log, as its writers and readers see it. */
 
 import { types } from 'node:util';
-import { ScriptoriumError } from '../../../base/errors.ts';
-import {
-  checkArgument,
-  INDEX,
-  integer,
-  matching,
-  nested,
-  optionsCheck,
-  required,
-  SIGNAL,
-  TIME,
-} from '../../../base/options.ts';
-import type { CallOptions } from '../../../node/client/log-service.ts';
+import { type CallOptions, checkArgument, optionsCheck, rules, ScriptoriumError } from '../../../service.ts';
 import { encodeGroupNamesQuery } from '../format/groups.ts';
 import { type Cursor, type CursorMove, NAME, OPERATION } from '../format/operations.ts';
 import { decodeNames, decodeStatus, encodeStatus, type LogRecord, type LogStatus } from '../format/queries.ts';
@@ -85,20 +73,24 @@ export interface Access {
   read(query: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
 }
 
-const LOG_NAME = matching('1 to 200 characters of ASCII without spaces', NAME);
-const POSITION = integer(0);
-const CURSOR_RULES = { name: required(LOG_NAME), position: required(POSITION) };
+const LOG_NAME = rules.matching('1 to 200 characters of ASCII without spaces', NAME);
+const POSITION = rules.integer(0);
+const CURSOR_RULES = { name: rules.required(LOG_NAME), position: rules.required(POSITION) };
 const checkCursor = optionsCheck<Cursor>(CURSOR_RULES);
 const checkCursorMove = optionsCheck<CursorMove>({ ...CURSOR_RULES, from: POSITION });
-const checkRetention = optionsCheck<Retention>({ maxAgeMillis: integer(1), maxBytes: integer(1) });
-const checkFenceOptions = optionsCheck<FenceOptions>({ fence: integer(0) });
+const checkRetention = optionsCheck<Retention>({ maxAgeMillis: rules.integer(1), maxBytes: rules.integer(1) });
+const checkFenceOptions = optionsCheck<FenceOptions>({ fence: rules.integer(0) });
 const checkAppendOptions = optionsCheck<AppendOptions>({
-  at: INDEX,
-  fence: integer(0),
-  cursor: nested(checkCursorMove),
+  at: rules.INDEX,
+  fence: rules.integer(0),
+  cursor: rules.nested(checkCursorMove),
 });
-const checkReadOptions = optionsCheck<ReadOptions>({ from: INDEX, since: TIME, limit: integer(1, MAX_LIMIT) });
-const checkFollowOptions = optionsCheck<FollowOptions>({ from: INDEX, since: TIME, signal: SIGNAL });
+const checkReadOptions = optionsCheck<ReadOptions>({
+  from: rules.INDEX,
+  since: rules.TIME,
+  limit: rules.integer(1, MAX_LIMIT),
+});
+const checkFollowOptions = optionsCheck<FollowOptions>({ from: rules.INDEX, since: rules.TIME, signal: rules.SIGNAL });
 
 /** One log of `NamedLogs`. Indexes start at 1 and have no gaps. */
 export class NamedLog {

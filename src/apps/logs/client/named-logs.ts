@@ -1,7 +1,6 @@
 /** The client of named logs: hands out single logs, which share one way to the cluster. */
 
-import { checkArgument, matching, optionsCheck, withMethods } from '../../../base/options.ts';
-import { CALL_RULES, type LogService } from '../../../node/client/log-service.ts';
+import { CALL_RULES, checkArgument, type LogService, optionsCheck, rules } from '../../../service.ts';
 import { NAME_OR_NOTHING } from '../format/operations.ts';
 import { decodeNames, encodeList } from '../format/queries.ts';
 import { recordsUntil } from './follow.ts';
@@ -29,8 +28,8 @@ export interface ListOptions {
   readonly after?: string;
 }
 
-const SERVICE = withMethods('a Client or a WorkerNode', 'propose', 'read');
-const PART_OF_NAME = matching('up to 200 characters of ASCII without spaces', NAME_OR_NOTHING);
+const SERVICE = rules.withMethods('a Client or a WorkerNode', 'propose', 'read');
+const PART_OF_NAME = rules.matching('up to 200 characters of ASCII without spaces', NAME_OR_NOTHING);
 const checkOptions = optionsCheck<LogsOptions>({ deadlineMillis: CALL_RULES.deadlineMillis });
 const checkListOptions = optionsCheck<ListOptions>({ prefix: PART_OF_NAME, after: PART_OF_NAME });
 

@@ -1,5 +1,5 @@
 /** How far a reader has come in one log. Checks every page, so that the reader never passes over a record unawares. */
-import { ScriptoriumError } from '../../../base/errors.ts';
+import { ScriptoriumError } from '../../../service.ts';
 import type { Page, ReadQuery } from '../format/queries.ts';
 
 /** The most records that a query can ask for. */

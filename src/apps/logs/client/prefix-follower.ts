@@ -1,16 +1,5 @@
 /** Follows all logs whose names begin alike. Reads only those that a worker names as changed. */
-import type { ScriptoriumError } from '../../../base/errors.ts';
-import {
-  FUNCTION,
-  INDEX,
-  integer,
-  matching,
-  optionsCheck,
-  required,
-  rule,
-  SIGNAL,
-  TIME,
-} from '../../../base/options.ts';
+import { optionsCheck, rules, type ScriptoriumError } from '../../../service.ts';
 import { NO_MARK } from '../format/changes.ts';
 import { NAME, NAME_OR_NOTHING } from '../format/operations.ts';
 import { decodeNames, encodeList, type LogRecord, type Page } from '../format/queries.ts';
@@ -62,16 +51,16 @@ export interface PrefixFollowOptions {
 const READ_AHEAD = 8;
 
 export const checkPrefixFollowOptions = optionsCheck<PrefixFollowOptions>({
-  prefix: matching('up to 200 characters of ASCII without spaces', NAME_OR_NOTHING),
-  after: rule('an iterable of records', (value) => typeof value === 'object' && Symbol.iterator in Object(value)),
-  since: TIME,
-  onGap: FUNCTION,
-  signal: SIGNAL,
+  prefix: rules.matching('up to 200 characters of ASCII without spaces', NAME_OR_NOTHING),
+  after: rules.rule('an iterable of records', (value) => typeof value === 'object' && Symbol.iterator in Object(value)),
+  since: rules.TIME,
+  onGap: rules.FUNCTION,
+  signal: rules.SIGNAL,
 });
 const checkRecordId = optionsCheck<RecordId>({
-  log: required(matching('1 to 200 characters of ASCII without spaces', NAME)),
-  logId: required(INDEX),
-  index: required(integer(0)),
+  log: rules.required(rules.matching('1 to 200 characters of ASCII without spaces', NAME)),
+  logId: rules.required(rules.INDEX),
+  index: rules.required(rules.integer(0)),
 });
 
 export class PrefixFollower {

@@ -3,10 +3,13 @@
  * than one, and each of them still has its own answer.
  */
 
-import { systemClock } from '../../../base/clock.ts';
-import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
-import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
-import type { LogService } from '../../../node/client/log-service.ts';
+import {
+  isScriptoriumError,
+  type LogService,
+  MAX_ENTRY_BYTES,
+  ScriptoriumError,
+  systemClock,
+} from '../../../service.ts';
 import { CommandBuilder } from '../format/command-builder.ts';
 import { isGroupKind } from '../format/groups.ts';
 import {

@@ -2,8 +2,7 @@
  * Which packs the named logs need. The query is its `u8 kind`. Answer: u64 index, through, open, stored bytes and tail
  * bytes, u32 count, and for each pack `u64 id, u32 bytes, u64 used bytes`.
  */
-import { ByteReader } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { ByteReader, ByteWriter } from '../../../service.ts';
 import { QUERY } from './queries.ts';
 
 export interface PackUsage {

@@ -4,8 +4,7 @@
  *   changes: how the wanted names begin, a mark (u64 feed, u64 sequence), u32 milliseconds to wait.
  *     Answer: the next mark, u8 whether the names are complete, and names.
  */
-import { ByteReader } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { ByteReader, ByteWriter } from '../../../service.ts';
 import { NAME, NAME_OR_NOTHING } from './operations.ts';
 
 export const CHANGES_QUERY = 64;

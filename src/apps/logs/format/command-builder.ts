@@ -1,5 +1,5 @@
 /** Joins encoded operations to commands, one command after the other. */
-import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { ByteWriter } from '../../../service.ts';
 
 export class CommandBuilder {
   #writer: ByteWriter | null = null;

@@ -18,9 +18,7 @@
  *   lagging: has no name of a log. Answer: u32 number of all groups, and for some the names of log and group, and the
  *     status.
  */
-import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
-import { ByteReader } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { ByteReader, ByteWriter, MAX_ENTRY_BYTES } from '../../../service.ts';
 import { NAME, NAME_OR_NOTHING } from './names.ts';
 
 export const GROUP_OPERATION = {

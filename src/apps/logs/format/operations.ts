@@ -10,9 +10,7 @@
  * The result has `u8 status, u64 value, u8 count` and so many u64 details for each operation.
  */
 
-import { ScriptoriumError } from '../../../base/errors.ts';
-import { ByteReader } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { ByteReader, ByteWriter, ScriptoriumError } from '../../../service.ts';
 import {
   encodeGroupOperation,
   type GroupOperation,

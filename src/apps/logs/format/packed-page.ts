@@ -3,8 +3,7 @@
  * page begins with, the extents from there on, u32 length and the head of the page, and the start of the tail if the page
  * may reach it.
  */
-import { ByteReader } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { ByteReader, ByteWriter } from '../../../service.ts';
 import { type Extent, readExtents, writeExtents } from './tiers.ts';
 
 /** A page ends with the record that reaches this size at the latest, so it has less than 3 MiB. */

@@ -2,8 +2,7 @@
  * The leader asks the state machine what there is to pack, a few logs at a time in order of their names. These queries
  * never leave the worker. After the `u8 kind` comes a `PlanQuery`, and the answer is a `Plan`, field by field.
  */
-import { ByteReader } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { ByteReader, ByteWriter } from '../../../service.ts';
 import { NAME_OR_NOTHING } from './names.ts';
 import { QUERY } from './queries.ts';
 import {

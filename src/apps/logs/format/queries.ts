@@ -8,8 +8,7 @@
  *   status: name. Answer: u64 first index, next index, fence and bytes, the retention (see tiers.ts), and the cursors.
  *   list: how the wanted names begin, and the name that they come after; both may be empty. Answer: names.
  */
-import { ByteReader } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { ByteReader, ByteWriter } from '../../../service.ts';
 import { NAME, readCursor } from './operations.ts';
 import { type Retention, readRetention } from './tiers.ts';
 

@@ -1,5 +1,5 @@
 /** A record is the same in memory, in a pack and in a page: `u32 length, u64 time in ms, bytes`, little-endian. */
-import { u32At } from '../../../wire/byte-reader.ts';
+import { u32At } from '../../../service.ts';
 
 export const RECORD_HEADER_BYTES = 12;
 

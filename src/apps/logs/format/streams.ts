@@ -18,8 +18,7 @@
  *     the settings and the retention.
  *   due: u64 time. Answer: u8 whether any stream has a deadline, and names of streams whose deadline has come.
  */
-import { ByteReader, badFrame } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { ByteReader, ByteWriter, badFrame } from '../../../service.ts';
 import { NAME, NAME_OR_NOTHING } from './names.ts';
 import { type Retention, readRetention, writeRetention } from './tiers.ts';
 

@@ -5,8 +5,7 @@
  *   answer: u64 number of all logs, u64 bytes of the slice, its last name (empty if it is not full), and for the named
  *     logs that exist and the largest of the slice: name, u64 id, first index, next index and bytes.
  */
-import { ByteReader } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { ByteReader, ByteWriter } from '../../../service.ts';
 import { NAME, NAME_OR_NOTHING } from './operations.ts';
 
 export const SURVEY_QUERY = 80;

@@ -7,8 +7,7 @@
  *     u64 time of the first record. The moves lie in the pack one after the other. Its answer is how many were taken.
  *   cut: name, u64 id of the log, the retention, u64 first index, u64 pack, u32 offset, u32 bytes to skip, u64 time.
  */
-import type { ByteReader } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { type ByteReader, ByteWriter } from '../../../service.ts';
 import { NAME } from './names.ts';
 
 export const TIER_OPERATION = { setRetention: 16, openPack: 17, commitPack: 18, cut: 19 } as const;

@@ -1,6 +1,5 @@
 /** Tells clients which logs have changed, so that one request can wait for any number of logs. */
-import { randomHex } from '../../../base/random.ts';
-import type { Caller } from '../../../service.ts';
+import { type Caller, randomHex } from '../../../service.ts';
 import { type Changes, type ChangesQuery, encodeChanges } from '../format/changes.ts';
 import type { LogHost } from './host.ts';
 import { RecentChanges } from './recent-changes.ts';

@@ -1,8 +1,5 @@
 /** Gets the records of a log, wherever they are: from the state machine, from the cache, or from the scribes. */
-import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
-import type { PackStore } from '../../../net/rpc/packs.ts';
-import { ByteReader } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { ByteReader, ByteWriter, isScriptoriumError, type PackStore, ScriptoriumError } from '../../../service.ts';
 import { decodePackedPage, PAGE_BYTES, type PackedPage } from '../format/packed-page.ts';
 import { encodeRead, type ReadQuery } from '../format/queries.ts';
 import { recordAfter, recordTime } from '../format/records.ts';

@@ -1,7 +1,14 @@
 /** Stands between the readers of named logs and the state machine, on every worker. It never changes a log but by an operation. */
 
-import { type Clock, systemClock } from '../../../base/clock.ts';
-import type { Caller, PackCatalog, Service, ServiceFactory, ServiceStatus } from '../../../service.ts';
+import {
+  type Caller,
+  type Clock,
+  type PackCatalog,
+  type Service,
+  type ServiceFactory,
+  type ServiceStatus,
+  systemClock,
+} from '../../../service.ts';
 import { decodeCatalog, encodeCatalogQuery } from '../format/catalog.ts';
 import { CHANGES_QUERY, decodeChangesQuery } from '../format/changes.ts';
 import { decodeOfferQuery, GROUP_QUERY } from '../format/groups.ts';

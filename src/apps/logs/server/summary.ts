@@ -2,8 +2,9 @@
  * Keeps the summary of the named logs that `status` shows. Once a second it measures a sample of the logs that have
  * changed, and the next slice of all. It stops when it has seen every log since the last change.
  */
-import { type Clock, idleClock } from '../../../base/clock.ts';
+
 import type { LogFigures, LogsStatus } from '../../../net/status/logs-status.ts';
+import { type Clock, idleClock } from '../../../service.ts';
 import { decodeSurvey, encodeSurveyQuery, type LogSize, MAX_SURVEYED_LOGS, TOP_LOGS } from '../format/survey.ts';
 import type { Ask } from './host.ts';
 

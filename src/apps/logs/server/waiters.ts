@@ -1,8 +1,5 @@
 /** Lets requests wait until one of their logs has changed. Nothing polls: the state machine names what it has changed. */
-import { onAbort } from '../../../base/abort.ts';
-import { systemClock } from '../../../base/clock.ts';
-import { ScriptoriumError } from '../../../base/errors.ts';
-import type { Caller } from '../../../service.ts';
+import { type Caller, onAbort, ScriptoriumError, systemClock } from '../../../service.ts';
 
 /** Most requests that wait at one worker. Each takes about a kilobyte. */
 export const MAX_WAITERS = 65_536;

@@ -3,8 +3,7 @@
  * log one `receive` for each worker at which consumers wait, however many they are. It hands out nothing itself: a
  * consumer that has gone must not use up a delivery.
  */
-import type { Clock } from '../../../base/clock.ts';
-import type { Caller } from '../../../service.ts';
+import type { Caller, Clock } from '../../../service.ts';
 import { decodeOffer, encodeOffer, encodeOfferQuery, type Offer, type OfferQuery } from '../format/groups.ts';
 import type { LogHost } from './host.ts';
 import { MAX_WAITERS, type Waiters } from './waiters.ts';

@@ -2,8 +2,7 @@
  * One consumer group: the index of the first record that was never delivered, and the records before it that are not
  * acknowledged. It knows indexes only, never the bytes of a record.
  */
-import type { ByteReader } from '../../../wire/byte-reader.ts';
-import type { ByteWriter } from '../../../wire/byte-writer.ts';
+import type { ByteReader, ByteWriter } from '../../../service.ts';
 import {
   type Delivered,
   GROUP_OPERATION,

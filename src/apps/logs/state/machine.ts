@@ -1,8 +1,6 @@
 /** The named logs as a state machine. A command holds operations of many callers, and each has its own result. */
 
-import type { StateMachine } from '../../../node/machine/contract.ts';
-import { ByteReader } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { ByteReader, ByteWriter, type StateMachine } from '../../../service.ts';
 import { encodeCatalog } from '../format/catalog.ts';
 import { isGroupKind } from '../format/groups.ts';
 import { decodeCommand, encodeAnswers, NAME, NAME_OR_NOTHING, writeCursor } from '../format/operations.ts';

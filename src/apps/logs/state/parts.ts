@@ -2,8 +2,7 @@
  * Joins the parts of an operation that is longer than a command. The stock producer of Durable Streams sends a batch when it
  * has passed a mebibyte, and stores nothing more after a refusal.
  */
-import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
-import { ByteReader } from '../../../wire/byte-reader.ts';
+import { ByteReader, MAX_ENTRY_BYTES } from '../../../service.ts';
 import {
   type AppendToStream,
   type CreateStream,

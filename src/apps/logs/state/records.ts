@@ -3,8 +3,7 @@
  * the first one may begin with records that were dropped, and one that a fork has inherited may end with records of the
  * other log, until the leader has tidied it. An extent counts up to where the next one, or the tail, begins.
  */
-import type { ByteReader } from '../../../wire/byte-reader.ts';
-import type { ByteWriter } from '../../../wire/byte-writer.ts';
+import type { ByteReader, ByteWriter } from '../../../service.ts';
 import { RECORD_HEADER_BYTES } from '../format/records.ts';
 import {
   type Cut,

@@ -1,6 +1,5 @@
 /** What a log has beyond its records if it was created as a stream, or was ever used like one. */
-import { ByteReader } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { ByteReader, ByteWriter } from '../../../service.ts';
 import { NAME } from '../format/names.ts';
 import {
   EXPIRY,

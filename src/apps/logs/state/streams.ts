@@ -1,6 +1,5 @@
 /** The rules of Durable Streams, over the logs of a table. */
-import { ByteReader } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { ByteReader, ByteWriter } from '../../../service.ts';
 import { isJson, JSON_TYPE } from '../format/json.ts';
 import { type Answer, STATUS } from '../format/operations.ts';
 import {

@@ -1,8 +1,6 @@
 /** All named logs of a cluster. Only commands change them, so that they are equal on all workers. */
 
-import type { EntryContext } from '../../../node/machine/contract.ts';
-import { ByteReader } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { ByteReader, ByteWriter, type EntryContext } from '../../../service.ts';
 import { isGroupOperation } from '../format/groups.ts';
 import {
   type Answer,

@@ -1,5 +1,5 @@
 /** One request from its head to the end of its response: collects the body within the bounds, and keeps the accounts. */
-import type { Logger } from '../../../base/log.ts';
+import type { Logger } from '../../../service.ts';
 import { type Caller, NOBODY } from './access.ts';
 import { type Admitted, busy, Refusal, tooLarge } from './admission.ts';
 import type { Exchange, Handler, ResponseHeaders } from './exchange.ts';

@@ -1,6 +1,6 @@
 /** What is read from files, and read again when they change. */
-import { followFiles, timesOf } from '../../../base/follow-files.ts';
-import type { Logger } from '../../../base/log.ts';
+import { followFiles, timesOf } from '../../../hosting.ts';
+import type { Logger } from '../../../service.ts';
 
 export interface Followed<T> {
   readonly value: T;

@@ -2,10 +2,7 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { createServer as createTlsServer, type SecureContextOptions } from 'node:tls';
-import { addressOf } from '../../../net/address.ts';
-import { allClosed } from '../../../net/lingering-close.ts';
-import { openPort } from '../../../net/port.ts';
-import { LOOPBACK_ONLY } from '../../../net/security.ts';
+import { addressOf, allClosed, LOOPBACK_ONLY, openPort } from '../../../hosting.ts';
 import type { ResponseHeaders } from './exchange.ts';
 import type { Followed } from './followed.ts';
 import {

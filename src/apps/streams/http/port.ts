@@ -1,11 +1,8 @@
 /** An HTTP port for a handler: chooses the library, admits requests, drops slow clients, and stops in order. */
 
-import { ScriptoriumError } from '../../../base/errors.ts';
-import type { Logger } from '../../../base/log.ts';
-import { addressOf, isLoopback } from '../../../net/address.ts';
-import { descriptorBudget } from '../../../net/descriptor-budget.ts';
-import { chooseUws, type TransportChoice } from '../../../net/links/transport/select.ts';
+import { addressOf, chooseUws, descriptorBudget, isLoopback, type TransportChoice } from '../../../hosting.ts';
 import type { HttpStatus } from '../../../net/status/http-status.ts';
+import { type Logger, ScriptoriumError } from '../../../service.ts';
 import { admit, busy, Refusal, type Rules } from './admission.ts';
 import { Call, type CallHost } from './call.ts';
 import type { Handler } from './exchange.ts';

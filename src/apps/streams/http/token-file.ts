@@ -1,8 +1,7 @@
 /** The file with the bearer tokens of the HTTP port. It holds only their hashes. docs/reference/http-port.md has the format. */
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { ScriptoriumError } from '../../../base/errors.ts';
-import { randomHex } from '../../../base/random.ts';
+import { randomHex, ScriptoriumError } from '../../../service.ts';
 import type { Caller } from './access.ts';
 
 const VERSION = 1;

@@ -1,7 +1,9 @@
 /** Serves the port with uWebSockets.js, which takes less processor time for a request than `node:http`. */
+
+import type { HttpRequest, HttpResponse } from 'uWebSockets.js';
 import { STATUS_CODES } from 'node:http';
-import { pause } from '../../../base/clock.ts';
-import { type HttpRequest, type HttpResponse, listenOn, type Uws } from '../../../net/links/transport/uws-port.ts';
+import { listenOn, type Uws } from '../../../hosting.ts';
+import { pause } from '../../../service.ts';
 import type { ResponseHeaders } from './exchange.ts';
 import {
   addHeader,

@@ -1,5 +1,5 @@
 /** Chance that repeats with its seed. */
-import { Entry } from '../../../node/machine/entry.ts';
+import { Entry } from '../../../service.ts';
 
 /** What a generator of inputs draws from. The same seed gives the same draws. */
 export interface Chance {

@@ -1,7 +1,7 @@
 /** Looks for a sequence of commands after which workers would differ. It must never pass a machine that it has not run. */
 
-import { ANYTHING, integer, optionsCheck } from '../../../base/options.ts';
-import { asCommonJs } from '../../../node/machine/bundle.ts';
+import { asCommonJs } from '../../../hosting.ts';
+import { optionsCheck, rules } from '../../../service.ts';
 import type { InputOf, Machine } from '../../typed/format/definition.ts';
 import { releaseOf } from '../release.ts';
 import { chanceOf } from './chance.ts';
@@ -96,12 +96,12 @@ export class MachineCheckError extends Error {
 }
 
 const checkOptions = optionsCheck<CheckOptions>({
-  commands: ANYTHING,
-  queries: ANYTHING,
-  seed: integer(0),
-  runs: integer(1),
-  steps: integer(1, 100_000),
-  machineOptions: ANYTHING,
+  commands: rules.ANYTHING,
+  queries: rules.ANYTHING,
+  seed: rules.integer(0),
+  runs: rules.integer(1),
+  steps: rules.integer(1, 100_000),
+  machineOptions: rules.ANYTHING,
 });
 
 /**

@@ -1,9 +1,7 @@
 /** Runs steps on one state machine, and tells all that could be seen of it. */
-import type { StateMachine } from '../../../node/machine/contract.ts';
-import { Entry } from '../../../node/machine/entry.ts';
-import { refusalCount } from '../../../node/machine/programs/ambient.ts';
-import { textOf } from '../../../node/machine/result-writer.ts';
+import { Entry, type StateMachine, textOf } from '../../../service.ts';
 import { decodeOutcomes, OUTCOME, type RefusalFields } from '../../typed/format/calls.ts';
+import { refusalCount } from '../../typed/runtime/ambient.ts';
 import { FIRE_TIMERS } from '../../typed/timers/format.ts';
 import type { TimerTable } from '../../typed/timers/table.ts';
 import { decodeValue, UnstorableValue } from '../../typed/values/index.ts';

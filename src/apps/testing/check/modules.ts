@@ -1,8 +1,7 @@
 /** Loads a state machine's module again and again, each time with top-level variables of its own. */
 import { compileFunction } from 'node:vm';
-import { HOST_REQUIRE } from '../../../node/machine/code.ts';
-import type { StateMachine } from '../../../node/machine/contract.ts';
-import { loadProgram } from '../../../node/machine/programs/load.ts';
+import { HOST_REQUIRE, loadProgram } from '../../../hosting.ts';
+import type { StateMachine } from '../../../service.ts';
 import type { Setup } from './steps.ts';
 
 /** Makes state machines that share one instance of their module. */

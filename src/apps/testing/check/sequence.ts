@@ -1,7 +1,6 @@
 /** Draws the steps of a check. */
 import { types } from 'node:util';
-import { ScriptoriumError } from '../../../base/errors.ts';
-import { nearest } from '../../../base/options.ts';
+import { nearest, ScriptoriumError } from '../../../service.ts';
 import { encodeCalls, TYPED_COMMAND, TYPED_QUERY } from '../../typed/format/calls.ts';
 import { encodeValue } from '../../typed/values/index.ts';
 import type { Chance } from './chance.ts';

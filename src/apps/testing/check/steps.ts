@@ -1,5 +1,5 @@
 /** What a check and its thread say to each other. */
-import type { Bundle } from '../../../node/machine/code.ts';
+import type { Bundle } from '../../../hosting.ts';
 import type { JsonSchema } from './from-schema.ts';
 
 /** `text` is the step as a report shows it. */

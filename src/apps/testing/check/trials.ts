@@ -1,9 +1,7 @@
 /** The test's side of the thread of a check. */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
-import { systemClock } from '../../../base/clock.ts';
-import { ScriptoriumError } from '../../../base/errors.ts';
-import { textOf } from '../../../node/machine/result-writer.ts';
+import { ScriptoriumError, systemClock, textOf } from '../../../service.ts';
 import type { Description, Setup, Trial, Verdict } from './steps.ts';
 
 const TIMEOUT_MILLIS = 60_000;

@@ -2,11 +2,17 @@
  * Sends calls that wait at the same time, with equal options, as one command. A worker first checks their inputs, and
  * only those that pass are proposed. Checks run side by side, but commands are proposed in the order of the calls.
  */
-import { systemClock } from '../../../base/clock.ts';
-import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
-import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
+
 import { Calls, DEFAULT_DEADLINE_MILLIS, type Call as Wait } from '../../../node/client/calls.ts';
-import type { CallOptions, LogService, ProposeOptions } from '../../../node/client/log-service.ts';
+import {
+  type CallOptions,
+  isScriptoriumError,
+  type LogService,
+  MAX_ENTRY_BYTES,
+  type ProposeOptions,
+  ScriptoriumError,
+  systemClock,
+} from '../../../service.ts';
 import { inDoubt } from '../../logs/client/sender.ts';
 import {
   type Call,

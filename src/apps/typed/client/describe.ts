@@ -1,5 +1,5 @@
 /** Asks a typed state machine what it is, for a caller that does not have its type. */
-import type { CallOptions, LogService } from '../../../node/client/log-service.ts';
+import type { CallOptions, LogService } from '../../../service.ts';
 import { type MachineDescription, TYPED_QUERY } from '../format/calls.ts';
 import { ask } from './outcomes.ts';
 

@@ -1,13 +1,15 @@
 /** The client of a typed state machine. It knows the machine's type only, and never runs its code. */
-import { onAbort } from '../../../base/abort.ts';
-import { BOOLEAN, checkArgument, matching, optionsCheck, rule, SIGNAL, withMethods } from '../../../base/options.ts';
 import {
   CALL_RULES,
   type CallOptions,
+  checkArgument,
   checkCallOptions,
   type LogService,
+  onAbort,
+  optionsCheck,
   type ProposeOptions,
-} from '../../../node/client/log-service.ts';
+  rules,
+} from '../../../service.ts';
 import { NamedLogs } from '../../logs/client/named-logs.ts';
 import { CALL_NAME, type Call, encodeCalls, MAX_KEY_BYTES, TYPED_QUERY } from '../format/calls.ts';
 import type { Handler, Handlers, InputOf, ResultOf } from '../format/definition.ts';
@@ -76,14 +78,14 @@ export interface MachineClient<Of extends MachineType> {
   readonly logs: NamedLogs;
 }
 
-const SERVICE = withMethods('a Client or a WorkerNode', 'propose', 'read');
-const NAME = matching('1 to 200 characters of ASCII without spaces', CALL_NAME);
+const SERVICE = rules.withMethods('a Client or a WorkerNode', 'propose', 'read');
+const NAME = rules.matching('1 to 200 characters of ASCII without spaces', CALL_NAME);
 const NO_OPTIONS = {};
-const checkWatchOptions = optionsCheck<WatchOptions>({ signal: SIGNAL });
+const checkWatchOptions = optionsCheck<WatchOptions>({ signal: rules.SIGNAL });
 const checkCommandOptions = optionsCheck<CommandOptions>({
   ...CALL_RULES,
-  evenIfFull: BOOLEAN,
-  idempotencyKey: rule(
+  evenIfFull: rules.BOOLEAN,
+  idempotencyKey: rules.rule(
     `a string of 1 to ${MAX_KEY_BYTES} bytes`,
     // In UTF-8, all lone surrogates become one character, so different keys would be the same.
     (key) => typeof key === 'string' && /^\P{Cs}+$/u.test(key) && Buffer.byteLength(key) <= MAX_KEY_BYTES,

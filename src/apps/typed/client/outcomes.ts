@@ -1,7 +1,12 @@
 /** Turns what a typed state machine answers into results and errors. */
 
-import { type InputIssue, isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
-import type { CallOptions, LogService } from '../../../node/client/log-service.ts';
+import {
+  type CallOptions,
+  type InputIssue,
+  isScriptoriumError,
+  type LogService,
+  ScriptoriumError,
+} from '../../../service.ts';
 import { type CallOutcome, decodeOutcomes, OUTCOME, type RefusalFields } from '../format/calls.ts';
 import { Refusal } from '../format/refusal.ts';
 import { decodeValue } from '../values/index.ts';

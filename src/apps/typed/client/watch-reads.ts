@@ -3,8 +3,7 @@
  * that commands and queries still pass: the first wait with a request each, and all others share one that waits for any
  * change, after which they ask again in turn.
  */
-import { idleClock } from '../../../base/clock.ts';
-import type { LogService } from '../../../node/client/log-service.ts';
+import { idleClock, type LogService } from '../../../service.ts';
 import { FollowReads, tryRead, WAIT_MILLIS } from '../../logs/client/follow-reads.ts';
 import { ANY_CHANGE, decodeWatchReply, encodeWatchRequest, NO_HASH, type WatchReply } from '../format/watch.ts';
 

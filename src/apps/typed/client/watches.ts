@@ -2,8 +2,7 @@
  * The watched queries of one client. A watcher asks only when its reader wants the next answer, so a slow one skips
  * answers and holds none. Watchers that wait for the same answer to change share one request.
  */
-import { onAbort } from '../../../base/abort.ts';
-import type { LogService } from '../../../node/client/log-service.ts';
+import { type LogService, onAbort } from '../../../service.ts';
 import { asKey, NO_HASH, type WatchReply } from '../format/watch.ts';
 import { readFailure } from './outcomes.ts';
 import { WatchReads } from './watch-reads.ts';

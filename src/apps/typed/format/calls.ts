@@ -9,9 +9,7 @@
  * The answer has an outcome for each call, and one for `describe`: a `u8 status` and a value. If all calls pass a check,
  * the answer is `ALL_PASSED` instead.
  */
-import { ScriptoriumError } from '../../../base/errors.ts';
-import { ByteReader } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { ByteReader, ByteWriter, ScriptoriumError } from '../../../service.ts';
 
 /** Commands and queries of a lower kind belong to the named logs. */
 export const FIRST_TYPED_KIND = 200;

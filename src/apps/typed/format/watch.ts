@@ -4,8 +4,7 @@
  *   request: `u8 kind`, `u32 waitMillis`, the hash of the answer that the caller has, and an encoded query.
  *   reply: the hash of the present answer, and that answer unless the caller has it.
  */
-import { ByteReader } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { ByteReader, ByteWriter } from '../../../service.ts';
 import { TYPED_QUERY } from './calls.ts';
 
 /** SHA-256. A hash, unlike a counter, means the same on every worker, and after a restart or a deploy. */

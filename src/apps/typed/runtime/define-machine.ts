@@ -1,10 +1,10 @@
 /** Checks the definition of a typed state machine. It changes nothing in the thread, so an app may import its machine. */
 import { types } from 'node:util';
-import { ScriptoriumError } from '../../../base/errors.ts';
-import { noteOrigin } from '../../../node/machine/programs/origin.ts';
+import { ScriptoriumError } from '../../../service.ts';
 import { CALL_NAME } from '../format/calls.ts';
 import type { CheckedDefinition, Handler, Handlers, Machine, MachineDefinition } from '../format/definition.ts';
 import { TypedMachine } from './machine.ts';
+import { noteOrigin } from './origin.ts';
 
 const FIELDS = ['name', 'version', 'state', 'migrations', 'idempotency', 'timers', 'commands', 'queries'];
 const DEFAULT_IDEMPOTENCY = { keepMillis: 24 * 60 * 60 * 1000, maxKeys: 1_000_000 };

@@ -1,9 +1,9 @@
 /** The events of the command that runs. All that could refuse one is checked when it is emitted, so that `commit` cannot fail. */
+
+import { ok as assert } from 'node:assert';
 import { types } from 'node:util';
 import { crc32 } from 'node:zlib';
-import { assert } from '../../../core/assert.ts';
-import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
-import type { EntryContext } from '../../../node/machine/contract.ts';
+import { type EntryContext, MAX_ENTRY_BYTES } from '../../../service.ts';
 import { isJson } from '../../logs/format/json.ts';
 import { NAME, OPERATION, STATUS } from '../../logs/format/operations.ts';
 import type { LogTable } from '../../logs/state/table.ts';

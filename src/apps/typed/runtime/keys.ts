@@ -1,8 +1,7 @@
 /** The idempotency keys that a machine remembers. None is forgotten before its time: when there are too many, new ones are refused. */
 import { hash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
-import { ByteReader } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { ByteReader, ByteWriter } from '../../../service.ts';
 import type { CallOutcome } from '../format/calls.ts';
 import type { IdempotencyOptions } from '../format/definition.ts';
 import { decodeValue, encodeValue } from '../values/index.ts';

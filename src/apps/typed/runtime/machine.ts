@@ -1,8 +1,5 @@
 /** A typed state machine in the byte contract. It passes commands and queries of the lower kinds on to its named logs. */
-import type { EntryContext, StateMachine } from '../../../node/machine/contract.ts';
-import { Entry } from '../../../node/machine/entry.ts';
-import { guardAmbient, within } from '../../../node/machine/programs/ambient.ts';
-import { textOf } from '../../../node/machine/result-writer.ts';
+import { Entry, type EntryContext, type StateMachine, textOf } from '../../../service.ts';
 import { namedLogsOf } from '../../logs/state/machine.ts';
 import {
   ALL_PASSED,
@@ -15,6 +12,7 @@ import {
   TYPED_QUERY,
 } from '../format/calls.ts';
 import type { CheckedDefinition } from '../format/definition.ts';
+import { guardAmbient, within } from './ambient.ts';
 import { Commands } from './commands.ts';
 import { Parts } from './parts.ts';
 import { answerQuery, checkCalls, checkFields, checkTimers, describe } from './queries.ts';

@@ -3,15 +3,14 @@
  * name, `u32 its version, u32 checksum of events`. The pieces of keys, timers, named logs and the store follow in this order.
  */
 import { hash } from 'node:crypto';
-import { within } from '../../../node/machine/programs/ambient.ts';
-import { RUNTIME_VERSION } from '../../../node/machine/programs/typed-bundle.ts';
-import { ByteReader, u32At } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { ByteReader, ByteWriter, u32At } from '../../../service.ts';
 import { LogTable } from '../../logs/state/table.ts';
 import { CALL_NAME } from '../format/calls.ts';
 import type { CheckedDefinition } from '../format/definition.ts';
 import { TimerTable } from '../timers/table.ts';
 import { Store } from '../values/index.ts';
+import { within } from './ambient.ts';
+import { RUNTIME_VERSION } from './bundle.ts';
 import { Events } from './events.ts';
 import { IdempotencyKeys } from './keys.ts';
 import { describeThrown, isAbandoned } from './outcomes.ts';

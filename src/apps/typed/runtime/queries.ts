@@ -1,9 +1,9 @@
 /** Answers the queries of a typed state machine, from its state alone. */
-import { MAX_RESULT_BYTES } from '../../../core/limits.ts';
-import { refusalCount } from '../../../node/machine/programs/ambient.ts';
+import { MAX_RESULT_BYTES } from '../../../service.ts';
 import { type Call, type CallOutcome, type MachineDescription, OUTCOME } from '../format/calls.ts';
 import type { CheckedDefinition, Handler } from '../format/definition.ts';
 import { decodeValue } from '../values/index.ts';
+import { refusalCount } from './ambient.ts';
 import { timerHandler, unknownName } from './commands.ts';
 import { outcomeOf, outcomeOfThrown, returned, validated } from './outcomes.ts';
 import type { Parts } from './parts.ts';

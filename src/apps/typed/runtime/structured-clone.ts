@@ -1,6 +1,7 @@
 /** The native `structuredClone` refuses proxies. Inside a machine, it is to copy parts of the state like any other data. */
-import { replace } from '../../../node/machine/programs/ambient.ts';
+
 import { decodeValue, encodeValue } from '../values/index.ts';
+import { replace } from './ambient.ts';
 
 let isInstalled = false;
 

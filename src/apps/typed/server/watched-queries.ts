@@ -3,8 +3,7 @@
  * after commands were applied, and they wake only if its answer differs. Nothing runs while nothing is applied.
  */
 import { createHash } from 'node:crypto';
-import { randomHex } from '../../../base/random.ts';
-import type { Caller, WorkerContext } from '../../../service.ts';
+import { type Caller, randomHex, type WorkerContext } from '../../../service.ts';
 import { Waiters } from '../../logs/server/waiters.ts';
 import { asKey, encodeWatchReply, type WatchRequest } from '../format/watch.ts';
 

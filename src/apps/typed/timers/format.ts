@@ -6,8 +6,7 @@
  *     Further pieces: pending timers in firing order, each u64 due time, u64 sequence, text command, u8 has an id, [text id],
  *                     u32 length, input.
  */
-import { ByteReader } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { ByteReader, ByteWriter } from '../../../service.ts';
 import type { Timer } from './queue.ts';
 
 /** The kind of a command that only brings the time into the log. It does no harm if it comes early or twice. */

@@ -1,7 +1,6 @@
 /** The timers of a typed state machine. They are part of its state: only log entries change them. */
 import type { TimerFigures } from '../../../net/status/status.ts';
-import { ByteReader } from '../../../wire/byte-reader.ts';
-import { ByteWriter } from '../../../wire/byte-writer.ts';
+import { ByteReader, ByteWriter } from '../../../service.ts';
 import { decodeHead, encodeFired, encodeHead, readTimer, writeTimer } from './format.ts';
 import { type QueuedTimer, type Timer, TimerQueue } from './queue.ts';
 

@@ -1,13 +1,15 @@
 /** `dev`: runs a whole cluster on this machine, with one process per server. When `dev` ends, all servers end. */
 
 import { existsSync } from 'node:fs';
+import { pathToFileURL } from 'node:url';
 import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError } from '../../../base/errors.ts';
 import { MAX_SCRIBES } from '../../../core/limits.ts';
 import { awaitLeader, type Replay } from '../../../net/rpc/status-queries.ts';
+import { bundleModule } from '../../../node/machine/bundle.ts';
+import { runtimeOf } from '../../../node/machine/code.ts';
 import { readArchiveOptions } from '../../../ops/archive/service/open.ts';
 import { Reloader } from '../../../ops/operator/control/reload.ts';
-import { isTypedModule } from '../../../ops/operator/control/typed-module.ts';
 import {
   clusterFileIn,
   type LocalCluster,
@@ -145,6 +147,12 @@ async function reloadOnSave({ clusterFile, workers }: LocalCluster, machine: str
     },
   });
 }
+
+/** Tells without running the module. False also if it cannot be bundled; the worker that loads it says why. */
+const isTypedModule = (path: string): Promise<boolean> =>
+  bundleModule(pathToFileURL(path))
+    .then(runtimeOf)
+    .then(Boolean, () => false);
 
 export const dev = defineCommand({
   name: 'dev',

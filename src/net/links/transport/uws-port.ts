@@ -5,7 +5,7 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { listen as listenTcp } from '../../listen.ts';
 import { hasDescriptors } from './uws-limiter.ts';
 
-export type { HttpRequest, HttpResponse, TemplatedApp, WebSocket } from 'uWebSockets.js';
+export type { TemplatedApp, WebSocket } from 'uWebSockets.js';
 
 export type Uws = typeof import('uWebSockets.js');
 

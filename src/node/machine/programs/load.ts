@@ -3,10 +3,8 @@ import { existsSync, realpathSync } from 'node:fs';
 import { createRequire, isBuiltin, SourceMap } from 'node:module';
 import { dirname, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { type Bundle, HOST_REQUIRE, isOwnPackage, NOWHERE, type Program } from '../code.ts';
-import { whileLoading } from './ambient.ts';
+import { type Bundle, HOST_REQUIRE, isOwnPackage, NOWHERE, type Program, runtimeOf } from '../code.ts';
 import { findPackage } from './native-packages.ts';
-import { isTyped } from './typed-bundle.ts';
 
 const ownRequire = createRequire(import.meta.url);
 /** For each bundle that was loaded, by its name in stack traces: tells the user's file and line. */
@@ -24,7 +22,8 @@ export async function loadProgram(program: Program, home: string): Promise<unkno
   Object.assign(globalThis, { [HOST_REQUIRE]: requireFor(program, directory) });
   const source = Buffer.from(`${program.text}\n// ${++loads}\n//# sourceURL=${name}`).toString('base64');
   const load = () => import(`data:text/javascript;base64,${source}`);
-  const { default: exported } = await (isTyped(program.text) ? whileLoading(load) : load());
+  const runtime = await runtimeOf(program);
+  const { default: exported } = await (runtime?.load(program.text, load) ?? load());
   // CommonJS that was compiled from a module has its default export one level down.
   return typeof exported === 'function' ? exported : exported?.default;
 }

@@ -14,7 +14,7 @@ import type { MachineHost } from '../../machine/host.ts';
 import { onlyByEngine, type RunningWorker } from '../running-worker.ts';
 import type { Snapshots } from '../snapshots/snapshots.ts';
 import { storeBundle } from './bundles.ts';
-import { isTypedCode, proveOldCode, tryCode, tryOnLastState, withReplay } from './trial.ts';
+import { proveOldCode, trialQueryOf, tryCode, tryOnLastState, withReplay } from './trial.ts';
 
 const POLL_MILLIS = 500;
 /** A new leader has not heard of all workers yet, so they must agree in this many polls in a row. */
@@ -220,7 +220,7 @@ export class Deploys {
     const from = { file: host.code.file, hash: host.code.hash };
     try {
       // A migration may throw on what was written since the trial, and the order would then be a poison entry.
-      if (!isSameCode(from, to) && (await isTypedCode(this.#thread, to)))
+      if (!isSameCode(from, to) && (await trialQueryOf(this.#thread, to)) !== undefined)
         await tryOnLastState(this.#worker, this.#snapshots, to, (follow) => this.#holdWrites(follow)).catch(notOrdered);
       await orders.swap({ from, to });
     } finally {

@@ -1,11 +1,10 @@
 /** What new code must show before it is ordered. It works only on copies of the state, so a refusal changes nothing. */
 
-import { TYPED_QUERY } from '../../../apps/typed/format/calls.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import type { Index, MachineCode, Swap } from '../../../core/types.ts';
 import { type Checkpoint, differenceOf } from '../../machine/checkpoint.ts';
+import { runtimeOf } from '../../machine/code.ts';
 import type { MachineHost } from '../../machine/host.ts';
-import { isTyped } from '../../machine/programs/typed-bundle.ts';
 import type { RunningWorker } from '../running-worker.ts';
 import { catchUp } from '../snapshots/catch-up.ts';
 import { NoCopy } from '../snapshots/copies.ts';
@@ -70,15 +69,16 @@ async function followLive(worker: RunningWorker, copy: Shadow): Promise<Checkpoi
   return live;
 }
 
-export async function isTypedCode({ library }: MachineHost, code: MachineCode): Promise<boolean> {
-  const program = await library.programOf(code);
-  return 'text' in program && isTyped(program.text);
+/** The query by which this code tells whether it fits a state, if it has one. */
+export async function trialQueryOf({ library }: MachineHost, code: MachineCode): Promise<Uint8Array | undefined> {
+  return (await runtimeOf(await library.programOf(code)))?.trialQuery;
 }
 
 async function takeOver({ host }: Shadow, to: MachineCode): Promise<void> {
   await host.replace(to, host.appliedIndex);
-  if (!(await isTypedCode(host, to))) return;
-  const [answer] = await host.read([Uint8Array.of(TYPED_QUERY.fit)]);
+  const query = await trialQueryOf(host, to);
+  if (query === undefined) return;
+  const [answer] = await host.read([query]);
   if (answer instanceof Error) throw failed(answer.message);
 }
 

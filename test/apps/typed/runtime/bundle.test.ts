@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { MACHINE_RUNTIME } from '../../../../src/apps/typed/runtime/bundle.ts';
 import { bundleModule } from '../../../../src/node/machine/bundle.ts';
 import { MachineHost } from '../../../../src/node/machine/host.ts';
-import { isTyped } from '../../../../src/node/machine/programs/typed-bundle.ts';
 import { writeModules } from '../../../node/machine/modules.ts';
 
 function moduleWith(context: TestContext, top: string): URL {
@@ -19,8 +19,8 @@ test('errors name lines, so code that has moved to other lines is other code; it
   const [one, elsewhere, moved] = [await bundleWith(''), await bundleWith(''), await bundleWith('\n')];
   assert.equal(one.hash, elsewhere.hash);
   assert.notEqual(one.hash, moved.hash);
-  assert.throws(
-    () => isTyped(one.text.replace(/typed runtime \d+/, 'typed runtime 0')),
+  await assert.rejects(
+    MACHINE_RUNTIME.load(one.text.replace(/typed runtime \d+/, 'typed runtime 0'), async () => {}),
     /version 0 of the typed runtime/,
   );
 });

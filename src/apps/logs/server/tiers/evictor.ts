@@ -2,8 +2,7 @@
  * The leader's job of letting the oldest packs leave the scribes when they take too much of the smallest disk. It takes
  * nobody's word that a pack is archived, but reads it there. It keeps nothing that matters: the log says what is cold.
  */
-import { systemClock } from '../../../../base/clock.ts';
-import type { ColdTier } from '../../../../service.ts';
+import { type ColdTier, systemClock } from '../../../../service.ts';
 import { decodeCatalog, encodeCatalogQuery, type PackUsage } from '../../format/catalog.ts';
 import type { LogHost } from '../host.ts';
 import { tickMillisOf } from './packing.ts';

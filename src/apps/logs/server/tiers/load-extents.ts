@@ -1,6 +1,5 @@
 /** Reads many extents with few calls. Packs are sorted by log, so those of neighbouring logs lie side by side. */
-import { ScriptoriumError } from '../../../../base/errors.ts';
-import { PACK_BLOCK_BYTES, type PackStore } from '../../../../net/rpc/packs.ts';
+import { PACK_BLOCK_BYTES, type PackStore, ScriptoriumError } from '../../../../service.ts';
 import { lengthOf, recordTime } from '../../format/records.ts';
 import type { Extent } from '../../format/tiers.ts';
 

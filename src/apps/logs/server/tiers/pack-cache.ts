@@ -1,5 +1,5 @@
 /** The parts of packs that were read last. Packs never change, so nothing here is ever out of date. */
-import { PACK_BLOCK_BYTES, type PackStore } from '../../../../net/rpc/packs.ts';
+import { PACK_BLOCK_BYTES, type PackStore } from '../../../../service.ts';
 import type { Extent } from '../../format/tiers.ts';
 
 const MAX_CACHED_BYTES = 16 * 1024 * 1024;

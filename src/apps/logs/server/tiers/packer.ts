@@ -2,7 +2,7 @@
  * The leader's job of moving records to the scribes and keeping the packs tidy. It works in rounds, one pack at a time,
  * and sleeps while nothing is due. It keeps nothing that matters: a new leader starts from the state machine's catalog.
  */
-import { systemClock } from '../../../../base/clock.ts';
+import { systemClock } from '../../../../service.ts';
 import { type Catalog, decodeCatalog, encodeCatalogQuery } from '../../format/catalog.ts';
 import { decodePlan, encodePlanQuery, SWEEP_START, type SweepPosition } from '../../format/plans.ts';
 import { TIER_OPERATION } from '../../format/tiers.ts';

@@ -1,5 +1,5 @@
 /** When records are packed. The defaults suit everybody; tests and the simulator make them small. */
-import { MAX_PACK_BYTES } from '../../../../net/rpc/packs.ts';
+import { MAX_PACK_BYTES } from '../../../../service.ts';
 
 export interface Packing {
   /** Tails are packed when they have so many bytes together. The other sizes follow from it. */

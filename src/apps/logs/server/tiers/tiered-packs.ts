@@ -1,7 +1,5 @@
 /** Reads a pack where it is: on the scribes, or in the archive. Each of the two stands in for the other. */
-import { isScriptoriumError, ScriptoriumError } from '../../../../base/errors.ts';
-import type { PackStore } from '../../../../net/rpc/packs.ts';
-import type { ColdTier } from '../../../../service.ts';
+import { type ColdTier, isScriptoriumError, type PackStore, ScriptoriumError } from '../../../../service.ts';
 
 export class TieredPacks implements PackStore {
   readonly write: PackStore['write'];

@@ -1,6 +1,5 @@
 /** Counts what all logs together hold in memory and in each pack. A pack that nothing lies in any more is forgotten. */
-import type { ByteReader } from '../../../../wire/byte-reader.ts';
-import type { ByteWriter } from '../../../../wire/byte-writer.ts';
+import type { ByteReader, ByteWriter } from '../../../../service.ts';
 import type { Catalog } from '../../format/catalog.ts';
 
 const MAX_TAIL_BYTES_FOR_COPIES = 64 * 1024 * 1024;

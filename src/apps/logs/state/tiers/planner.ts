@@ -1,5 +1,5 @@
 /** Finds the work for the leader's packer. A plan is small, so that no command waits long behind the query. */
-import { keepShape } from '../../../../base/keep-shape.ts';
+import { keepShape } from '../../../../service.ts';
 import { emptyPlan, MAX_PLANNED, type Plan, type PlanQuery, SWEEP_START } from '../../format/plans.ts';
 import { recordAfter, recordTime } from '../../format/records.ts';
 import type { Extent, LogIdentity } from '../../format/tiers.ts';

@@ -6,8 +6,8 @@ import crypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 import os from 'node:os';
 import timers from 'node:timers';
-import type { EntryContext } from '../contract.ts';
-import { framesOf } from './frames.ts';
+import { fileURLToPath } from 'node:url';
+import type { EntryContext } from '../../../service.ts';
 
 /** The entry that is applied, or else the name of what runs without one, such as "a query". */
 type Scope = EntryContext | string;
@@ -161,7 +161,7 @@ function guardDeferring(): void {
 function isGuarded(): boolean {
   if (scope !== LOADING) return scope !== null;
   const lines = String(new Error().stack).split('\n');
-  const caller = lines.find((line, at) => at > 0 && !line.includes('/programs/ambient.'));
+  const caller = lines.find((line, at) => at > 0 && !line.includes('/runtime/ambient.'));
   return framesOf({ stack: caller ?? '' })[0]?.isLibrary === false;
 }
 
@@ -199,4 +199,25 @@ export function replace(
   }
   Object.defineProperties(guarded, Object.getOwnPropertyDescriptors(original));
   Object.defineProperty(owner, name, { value: guarded, writable: true, configurable: true });
+}
+
+export interface Frame {
+  /** `file:line`, without the directory, which differs between hosts. */
+  readonly place: string;
+  readonly isLibrary: boolean;
+}
+
+const FRAME = /^ {4}at (?:.*? \()?(?:file:\/\/)?(\/.*\/)([^/]+:\d+):\d+\)?$/gm;
+
+/** The frames that are neither of Node.js nor of this package, the innermost first. */
+export function framesOf({ stack }: Pick<Error, 'stack'>): Frame[] {
+  const own = new URL('../../../', import.meta.url);
+  // With source maps, frames name the sources in place of the compiled files.
+  const ownDirectories = [own.pathname, fileURLToPath(own)].flatMap((path) => [
+    path,
+    path.replace(/dist\/src\/$/, 'src/'),
+  ]);
+  return [...String(stack).matchAll(FRAME)]
+    .filter(([, directory = '']) => !ownDirectories.some((path) => directory.startsWith(path)))
+    .map(([, directory = '', place = '']) => ({ place, isLibrary: directory.includes('/node_modules/') }));
 }
