@@ -210,6 +210,10 @@ export type ClientReply =
   | SnapshotDescription
   | ObjectReply;
 
+type Unnumbered<Message> = Message extends unknown ? Omit<Message, 'request'> : never;
+export type ClientCall = Unnumbered<ClientRequest>;
+export type ClientAnswer = Unnumbered<ClientReply>;
+
 const OUTCOMES: readonly Outcome[] = ['not-executed', 'executed', 'unknown'];
 const CODE_PATTERN = /^[A-Z_]{1,40}$/;
 const MAX_MESSAGE_BYTES = 1024;

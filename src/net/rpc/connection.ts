@@ -4,6 +4,7 @@ import { setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { MAX_FRAME_BYTES } from '../../core/limits.ts';
 import {
+  type ClientCall,
   type ClientReply,
   decodeReply,
   decodeRequest,
@@ -173,6 +174,16 @@ export class Connection {
         reject(new ScriptoriumError('UNREACHABLE', `the link to ${this.address} is closing`));
       }
     });
+  }
+
+  /** Sends a request, and rejects if the reply reports a failure. Without a reply in `timeoutMillis`, closes the link. */
+  async call(call: ClientCall, timeoutMillis?: number): Promise<Answer> {
+    const replied = this.request((request) => encodeRequest({ ...call, request }));
+    const cancel =
+      timeoutMillis === undefined ? null : setStallAwareTimeout(systemClock, timeoutMillis, () => this.close());
+    const reply = await replied.finally(cancel);
+    if (reply.kind !== 'failure') return reply;
+    throw new ScriptoriumError(reply.code, reply.message, { outcome: reply.outcome });
   }
 
   /** Asks the worker to pass requests on to this leader, which the client cannot reach. Null ends that. */

@@ -5,12 +5,16 @@
 
 import { pause, setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
-import type { ReadReply } from '../../core/messages.ts';
+import { silentLogger } from '../../base/log.ts';
+import type { Message, PeerKey, ReadReply } from '../../core/messages.ts';
 import { type Batch, type EntryId, type Index, lastIndex, ORIGIN } from '../../core/types.ts';
-import { type LogReaderOptions, ReadLink } from './read-link.ts';
-import { ScribeSurvey } from './scribe-survey.ts';
-
-export type { LogReaderOptions };
+import { callerKey } from '../links/client-limits.ts';
+import { Links } from '../links/links.ts';
+import { LOG_READER } from '../links/permission.ts';
+import { selectTransport } from '../links/transport/select.ts';
+import type { Transport } from '../links/transport/transport.ts';
+import type { Access } from '../security.ts';
+import { Peers, type StatusWatch } from './peers.ts';
 
 const PAUSE_MILLIS = 20;
 /** How long to wait for new entries at the end of a log: from the first to the second, twice as long each time. */
@@ -95,7 +99,8 @@ export async function* readClusterLog(
 
 class ClusterReader {
   readonly #access: Reading;
-  readonly #survey: ScribeSurvey;
+  readonly #peers: Peers;
+  readonly #scribes: StatusWatch;
   #prev: EntryId;
   /** When the caller asked for the next batch. The time that the caller takes is no scribe's fault. */
   #waitsSince = systemClock.now();
@@ -110,27 +115,28 @@ class ClusterReader {
 
   constructor(access: Reading, addresses: readonly string[], after: EntryId) {
     this.#access = access;
-    this.#survey = new ScribeSurvey(access, addresses);
+    this.#peers = new Peers(access);
+    this.#scribes = this.#peers.watchStatus(addresses);
     this.#prev = after;
   }
 
   stop(): void {
     this.#isStopped = true;
     this.#visit.abort();
-    this.#survey.close();
+    this.#peers.close();
   }
 
   async *read(until: Index | undefined): AsyncGenerator<Batch, void> {
-    await this.#survey.ask();
-    const [furthest] = this.#survey.answers;
-    if (furthest === undefined && until === undefined && !this.#isStopped) throw this.#survey.silence;
+    await this.#scribes.poll();
+    const [furthest] = this.#scribes.answers;
+    if (furthest === undefined && until === undefined && !this.#isStopped) throw this.#scribes.silence;
     const end = until ?? furthest?.status.commitIndex ?? 0;
     while (!this.#isStopped && this.#prev.index < end) {
       const address = this.#choose();
       if (address !== null) yield* this.#readFrom(address, end);
       if (this.#isStopped || this.#prev.index >= end) return;
       await pause(RETRY_MILLIS);
-      await this.#survey.ask();
+      await this.#scribes.poll();
       if (!this.#isStopped) this.#checkHope(end);
     }
   }
@@ -138,14 +144,14 @@ class ClusterReader {
   /** The scribes that have the next entry and know it to be committed, as far as they have told. */
   #holders(): string[] {
     const { index } = this.#prev;
-    return this.#survey.answers
+    return this.#scribes.answers
       .filter(({ status }) => status.logStart.index <= index && index < status.commitIndex)
       .map(({ address }) => address);
   }
 
   /** Of the scribes that may help, one that was never left, or else the one that was left longest ago. */
   #choose(): string | null {
-    const { answers } = this.#survey;
+    const { answers } = this.#scribes;
     const isAtEnd = answers.every(({ status }) => status.commitIndex <= this.#prev.index);
     const useful = isAtEnd ? answers.map(({ address }) => address) : this.#holders();
     const left = [...this.#left.keys()];
@@ -154,7 +160,7 @@ class ClusterReader {
 
   /** Throws if there is no use in trying on. */
   #checkHope(end: Index): void {
-    const { answers, refusal, isComplete } = this.#survey;
+    const { answers, refusal, isComplete } = this.#scribes;
     if (refusal !== null) throw refusal;
     const { index } = this.#prev;
     const waitedMillis = systemClock.now() - this.#waitsSince;
@@ -162,7 +168,7 @@ class ClusterReader {
     if (isDropped && (isComplete || waitedMillis > GONE_MILLIS))
       throw new ScriptoriumError('RANGE_GONE', `the scribes have dropped what follows entry ${index}`);
     if (end === Number.POSITIVE_INFINITY || waitedMillis < GIVE_UP_MILLIS) return;
-    throw answers.length === 0 ? this.#survey.silence : ([...this.#left.values()].at(-1) ?? this.#survey.silence);
+    throw answers.length === 0 ? this.#scribes.silence : ([...this.#left.values()].at(-1) ?? this.#scribes.silence);
   }
 
   /** Ends at `end`, or when this scribe is to be left. */
@@ -194,7 +200,7 @@ class ClusterReader {
     for (const batch of batches) {
       if (this.#isStopped || this.#prev.index >= end) return;
       this.#prev = { index: lastIndex(batch), term: batch.term };
-      if (batch.configuration !== undefined) this.#survey.learn(batch.firstIndex, batch.configuration);
+      if (batch.configuration !== undefined) this.#scribes.learn(batch.firstIndex, batch.configuration);
       this.#waitsSince = Number.POSITIVE_INFINITY;
       yield batch;
       this.#waitsSince = systemClock.now();
@@ -215,11 +221,11 @@ class ClusterReader {
         visit.abort(new ScriptoriumError('UNREACHABLE', why));
         return;
       }
-      await this.#survey.ask();
+      await this.#scribes.poll();
       if (visit.signal.aborted) return;
       const [first, second] = this.#holders();
       const isOnlyHere = first === address && second === undefined;
-      const other = this.#survey.answers.find((it) => it.address !== address);
+      const other = this.#scribes.answers.find((it) => it.address !== address);
       elsewhere = isOnlyHere ? 0 : (other?.status.commitIndex ?? 0);
       cancel = setStallAwareTimeout(systemClock, STALL_MILLIS, () => void poll());
     };
@@ -252,5 +258,133 @@ async function* committedOver(
     if (prev.index < end) next = link.read(request, prev); // on its way while the caller uses these batches
     next.catch(() => {}); // reported when it is awaited
     yield { batches: committed, commit };
+  }
+}
+
+/** The most that a scribe sends at once. On a busy machine, each request waits for its turn. */
+const READ_BYTES = 4 * 1024 * 1024;
+/** What a gentle reader asks for at once on a short link. */
+const THROTTLED_READ_BYTES = 128 * 1024;
+/** On a long link it asks for that much for every 2 ms of a round trip, so that the distance does not slow it down. */
+const THROTTLED_MILLIS = 2;
+const LINK_MILLIS = 4000;
+/** Milliseconds to wait for the answer of a connected scribe. A dead connection is detected much earlier. */
+const ANSWER_MILLIS = 60_000;
+
+export interface LogReaderOptions extends Access {
+  /** Address of the scribe, `host:port`. */
+  readonly address: string;
+  /** Last entry that is not wanted. Default: read from the first entry on. */
+  readonly after?: EntryId;
+  /** Asked before each request. If it returns true, little is read, so that no server is busy with it for long. */
+  readonly isThrottled?: () => boolean;
+}
+
+interface Waiting {
+  resolve(message: Message | null): void;
+}
+
+const throttledBytes = (roundTripMillis: number): number =>
+  Math.min(READ_BYTES, THROTTLED_READ_BYTES * Math.max(1, Math.floor(roundTripMillis / THROTTLED_MILLIS)));
+
+/** Reads the log of one scribe, one request at a time. It is no link of `Peers`: scribes serve the log only in the protocol between servers. */
+class ReadLink {
+  readonly #links: Links;
+  readonly #address: string;
+  readonly #isThrottled: () => boolean;
+  /** The shortest time in which a request was answered; null before the first answer. */
+  #roundTripMillis: number | null = null;
+  #peer: PeerKey | null = null;
+  #waiting: Waiting | null = null;
+  #closing: Promise<void> | null = null;
+
+  private constructor(
+    transport: Transport,
+    { clusterId, security, address, isThrottled = () => false }: LogReaderOptions,
+  ) {
+    this.#isThrottled = isThrottled;
+    this.#address = address;
+    this.#links = new Links({
+      transport,
+      clusterId,
+      // Servers announce an address where others can reach them. This client accepts no connections: it uses a dummy.
+      identity: { role: 'worker', id: LOG_READER, key: callerKey(security), address: '127.0.0.1:0' },
+      log: silentLogger,
+      clock: systemClock,
+      copyFrames: true, // the transport reuses the memory of a frame, but batches are read later
+      handlers: {
+        linkUp: (from) => this.#up(from),
+        linkDown: () => this.#settle(null),
+        message: (_from, message) => {
+          if (message.kind === 'readReply') this.#settle(message);
+        },
+        client: () => undefined,
+      },
+    });
+  }
+
+  /** Aborting `signal` closes the link, also while it is being opened. */
+  static async open(options: LogReaderOptions, signal?: AbortSignal): Promise<ReadLink> {
+    const reader = new ReadLink(await selectTransport('ws', options.security), options);
+    const up = reader.#next('no link', LINK_MILLIS);
+    reader.#links.want(new Set([options.address]));
+    signal?.addEventListener('abort', () => void reader.close(), { once: true });
+    if (signal?.aborted === true) void reader.close();
+    try {
+      await up;
+      if (reader.#peer === null) throw reader.#unreachable('the link ended');
+    } catch (error) {
+      const failure = reader.#links.status().wanted[0]?.failure ?? null;
+      await reader.close(); // stops the endless attempts to connect to the scribe
+      throw failure === null ? error : reader.#unreachable(failure);
+    }
+    return reader;
+  }
+
+  async read(request: number, prev: EntryId): Promise<ReadReply> {
+    const answer = this.#next('no answer', ANSWER_MILLIS);
+    const maxBytes = this.#isThrottled() ? throttledBytes(this.#roundTripMillis ?? 0) : READ_BYTES;
+    const sentAt = systemClock.now();
+    const sent =
+      this.#closing === null && this.#links.send(this.#peer!, { kind: 'read', request, prev, asOf: null, maxBytes });
+    if (!sent) this.#settle(null);
+    const message = await answer;
+    if (message?.kind !== 'readReply') throw this.#unreachable('the link ended');
+    this.#roundTripMillis = Math.min(this.#roundTripMillis ?? Number.POSITIVE_INFINITY, systemClock.now() - sentAt);
+    return message;
+  }
+
+  close(): Promise<void> {
+    this.#settle(null);
+    this.#closing ??= this.#links.close();
+    return this.#closing;
+  }
+
+  #up(from: PeerKey): void {
+    this.#peer = from;
+    this.#settle(null);
+  }
+
+  #settle(message: Message | null): void {
+    this.#waiting?.resolve(message);
+    this.#waiting = null;
+  }
+
+  #next(otherwise: string, millis: number): Promise<Message | null> {
+    return new Promise((resolve, reject) => {
+      const cancel = setStallAwareTimeout(systemClock, millis, () =>
+        reject(this.#unreachable(`${otherwise} in ${millis} ms`)),
+      );
+      this.#waiting = {
+        resolve: (message) => {
+          cancel();
+          resolve(message);
+        },
+      };
+    });
+  }
+
+  #unreachable(why: string): ScriptoriumError {
+    return new ScriptoriumError('UNREACHABLE', `scribe at ${this.#address}: ${why}`);
   }
 }

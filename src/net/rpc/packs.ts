@@ -1,18 +1,25 @@
-/** Stores packs (see wire/packs/pack.ts) on a quorum of scribes and reads them from any, over links that stay open. */
-import { ScriptoriumError } from '../../base/errors.ts';
+/** Stores packs (see wire/packs/pack.ts) on a quorum of scribes and reads them from any, over links that stay open; and lists what the scribes have. */
+
+import { pause, systemClock } from '../../base/clock.ts';
+import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import {
   blocksIn,
+  checkPiece,
+  deadBy,
+  lostBlock,
   MAX_PACK_BYTES,
   MAX_PIECE_BLOCKS,
+  NO_CATALOG,
   PACK_BLOCK_BYTES,
   type PackCatalog,
+  type PackName,
+  type Piece,
   piecesOf,
   sizeOf,
 } from '../../wire/packs/pack.ts';
+import type { ListedPack, PackCall } from '../../wire/packs/protocol.ts';
 import type { Access } from '../security.ts';
-import { ask, failure, gather, ObjectLink } from './object-links.ts';
-import { readPiece } from './pack-reader.ts';
-import { Source } from './sources.ts';
+import { ask, askAny, askQuorum, type Callee, failure, type Gathered, type Peer, Peers, withPeers } from './peers.ts';
 
 export { MAX_PACK_BYTES, PACK_BLOCK_BYTES };
 
@@ -46,49 +53,34 @@ export const openPackStore = (access: Access, members: PackMembers): PackStore =
 const MAX_READING_BLOCKS = 3 * MAX_PIECE_BLOCKS;
 const MIN_READ_BLOCKS = MAX_READING_BLOCKS / 16;
 
-class Scribe {
-  readonly address: string;
-  /** Reads have a link of their own, so that they do not wait behind a pack that is being sent. */
-  readonly reads: Source<ObjectLink>;
-  readonly writes: ObjectLink;
-  /** The upload that goes on although a quorum has its pack. There is one at most, because it holds the pack in memory. */
-  late: AbortController | null = null;
-
-  constructor(access: Access, address: string) {
-    this.address = address;
-    this.reads = new Source(new ObjectLink(access, address));
-    this.writes = new ObjectLink(access, address);
-  }
-
-  async upload(pack: number, pieces: Iterable<Uint8Array>, signal: AbortSignal): Promise<void> {
-    let before: Promise<unknown> | undefined;
-    for (const piece of pieces) {
-      const sent = ask(this.writes, { kind: 'writePack', pack, piece }, 'packsNoted');
-      sent.catch(() => {}); // reported when it is its turn
-      await before;
-      signal.throwIfAborted();
-      before = sent;
-    }
+async function upload(scribe: Peer, pack: number, pieces: Iterable<Uint8Array>, signal: AbortSignal): Promise<void> {
+  let before: Promise<unknown> | undefined;
+  for (const piece of pieces) {
+    const sent = ask(scribe, { kind: 'writePack', pack, piece }, 'packsNoted');
+    sent.catch(() => {}); // reported when it is its turn
     await before;
+    signal.throwIfAborted();
+    before = sent;
   }
-
-  close(): void {
-    this.reads.holder.close();
-    this.writes.close();
-  }
+  await before;
 }
 
 class ScribePacks implements PackStore {
   readonly #access: Access;
   readonly #members: PackMembers;
-  readonly #scribes = new Map<string, Scribe>();
+  readonly #writes: Peers;
+  /** Reads have links of their own, so that they do not wait behind a pack that is being sent. */
+  readonly #reads: Peers;
+  /** The upload that goes on although a quorum has its pack. A scribe has one at most, because it holds the pack in memory. */
+  readonly #late = new WeakMap<Peer, AbortController>();
   readonly #waiting: (() => void)[] = [];
   #readingBlocks = 0;
-  #isClosed = false;
 
   constructor(access: Access, members: PackMembers) {
     this.#access = access;
     this.#members = members;
+    this.#writes = new Peers(access);
+    this.#reads = new Peers(access);
   }
 
   async write(id: number, bytes: readonly Uint8Array[]): Promise<void> {
@@ -96,18 +88,18 @@ class ScribePacks implements PackStore {
     if (size === 0 || size > MAX_PACK_BYTES)
       throw new ScriptoriumError('TOO_LARGE', `a pack of ${size} bytes; it must have 1 to ${MAX_PACK_BYTES}`);
     const pieces = shared(piecesOf({ clusterId: this.#access.clusterId, id }, bytes));
-    const { scribes, quorum } = this.#current();
+    const { scribes, quorum } = this.#current(this.#writes);
     const going = new Map(scribes.map((scribe) => [scribe, new AbortController()]));
-    const { answers, failed } = await gather(scribes, quorum, async (scribe) => {
-      await scribe.upload(id, pieces, going.get(scribe)!.signal).finally(() => going.delete(scribe));
+    const { answers, failed } = await askQuorum(scribes, quorum, async (scribe) => {
+      await upload(scribe, id, pieces, going.get(scribe)!.signal).finally(() => going.delete(scribe));
       return scribe;
     });
-    for (const [scribe, upload] of going) {
-      scribe.late?.abort();
-      scribe.late = upload;
+    for (const [scribe, late] of going) {
+      this.#late.get(scribe)?.abort();
+      this.#late.set(scribe, late);
     }
     // The members may have changed meanwhile, and a copy on a scribe that has left is none.
-    const now = this.#current();
+    const now = this.#current(this.#writes);
     if (answers.filter((scribe) => now.scribes.includes(scribe)).length < now.quorum)
       throw failure(`it takes ${now.quorum} of ${now.scribes.length} scribes to store a pack`, failed, 'not-executed');
   }
@@ -127,15 +119,15 @@ class ScribePacks implements PackStore {
   }
 
   async retain(catalog: PackCatalog): Promise<void> {
-    const { scribes, quorum } = this.#current();
+    const { scribes, quorum } = this.#current(this.#writes);
     const call = { kind: 'retainPacks', catalog } as const;
-    const { answers, failed } = await gather(scribes, quorum, ({ writes }) => ask(writes, call, 'packsNoted'));
+    const { answers, failed } = await askQuorum(scribes, quorum, (scribe) => ask(scribe, call, 'packsNoted'));
     if (answers.length < quorum) throw failure('too few scribes have heard which packs to keep', failed, 'unknown');
   }
 
   close(): void {
-    this.#isClosed = true;
-    for (const scribe of this.#scribes.values()) scribe.close();
+    this.#writes.close();
+    this.#reads.close();
   }
 
   async #readBlocks(id: number, block: number, blocks: number): Promise<Uint8Array> {
@@ -149,7 +141,7 @@ class ScribePacks implements PackStore {
       );
     else this.#readingBlocks += weight;
     try {
-      const sources = this.#current().scribes.map(({ reads }) => reads);
+      const sources = this.#current(this.#reads).scribes;
       return (await readPiece(sources, { clusterId: this.#access.clusterId, id }, block, blocks)).data;
     } finally {
       this.#readingBlocks -= weight;
@@ -157,17 +149,11 @@ class ScribePacks implements PackStore {
     }
   }
 
-  #current(): { readonly scribes: readonly Scribe[]; readonly quorum: number } {
-    if (this.#isClosed) throw new ScriptoriumError('CLOSED', 'the links to the scribes were closed');
+  #current(peers: Peers): { readonly scribes: readonly Peer[]; readonly quorum: number } {
     const { scribes, quorum } = this.#members();
-    for (const [address, scribe] of this.#scribes) {
-      if (scribes.includes(address)) continue;
-      scribe.close();
-      this.#scribes.delete(address);
-    }
-    for (const address of scribes)
-      if (!this.#scribes.has(address)) this.#scribes.set(address, new Scribe(this.#access, address));
-    return { scribes: [...this.#scribes.values()], quorum };
+    this.#writes.keepOnly(scribes);
+    this.#reads.keepOnly(scribes);
+    return { scribes: peers.at(scribes), quorum };
   }
 }
 
@@ -190,3 +176,168 @@ function shared(source: Iterator<Uint8Array, void>): Iterable<Uint8Array> {
 
 const beyondEnd = (id: number, end: number): ScriptoriumError =>
   new ScriptoriumError('CORRUPT', `pack ${id} ends before byte ${end}`);
+
+type PackHolder = Callee<Extract<PackCall, { kind: 'readPack' }>>;
+type PackSources = readonly PackHolder[];
+
+/** Packs on a disk of this machine, as one more holder. */
+export const ownDisk = (
+  address: string,
+  files: { read(id: number, block: number, blocks: number): Promise<Uint8Array> },
+): PackHolder => ({
+  address,
+  call: async ({ pack, block, blocks }) => ({ kind: 'packPiece', piece: await files.read(pack, block, blocks) }),
+});
+
+const isCorrupt = (error: unknown): boolean => isScriptoriumError(error) && error.code === 'CORRUPT';
+
+/**
+ * Resolves with up to MAX_PIECE_BLOCKS blocks; with fewer at the end of the pack. If every copy is damaged, they are put
+ * together from the good blocks of each. Rejects like `ObjectReader.open`.
+ */
+async function readPiece(sources: PackSources, name: PackName, block: number, blocks: number): Promise<Piece> {
+  let isDamaged = false;
+  try {
+    return await askAny(sources, `pack ${name.id}`, 1, (holder) =>
+      readFrom(holder, name, block, blocks).catch((error: unknown) => {
+        isDamaged ||= isCorrupt(error);
+        throw error;
+      }),
+    );
+  } catch (error) {
+    if (!isDamaged || blocks === 1) throw error;
+  }
+  const half = Math.ceil(blocks / 2);
+  const front = await readPiece(sources, name, block, half);
+  if (front.offset + front.data.length === front.size) return front;
+  const back = await readPiece(sources, name, block + half, blocks - half);
+  return { ...front, sums: Buffer.concat([front.sums, back.sums]), data: Buffer.concat([front.data, back.data]) };
+}
+
+async function readFrom(holder: PackHolder, name: PackName, block: number, blocks: number): Promise<Piece> {
+  const answer = await ask(holder, { kind: 'readPack', pack: name.id, block, blocks }, 'packPiece');
+  const piece = checkPiece(name, answer.piece);
+  const expected = Math.min(blocks, blocksIn(piece.size) - block);
+  if (piece.offset !== block * PACK_BLOCK_BYTES || blocksIn(piece.data.length) !== expected)
+    throw new ScriptoriumError('CORRUPT', 'it has sent other blocks than were asked for');
+  return piece;
+}
+
+/** Yields a whole pack in order. The next piece is read while one is used. Throws like `readPiece`. */
+export async function* readPack(sources: PackSources, name: PackName): AsyncGenerator<Piece, void> {
+  const blocks = MAX_PIECE_BLOCKS / 2;
+  let next: Promise<Piece> | null = readPiece(sources, name, 0, blocks);
+  while (next !== null) {
+    const piece: Piece = await next;
+    const end = piece.offset + piece.data.length;
+    next = end < piece.size ? readPiece(sources, name, blocksIn(end), blocks) : null;
+    next?.catch(() => {}); // reported when it is its turn
+    yield piece;
+  }
+}
+
+/** Like `readPack`, but yields `lostBlock` for each block that is damaged in every copy, and then calls `lost`. */
+export async function* salvagePack(
+  sources: PackSources,
+  name: PackName,
+  size: number,
+  lost: () => void = () => {},
+): AsyncGenerator<Piece, void> {
+  let block = 0;
+  try {
+    for await (const piece of readPack(sources, name)) {
+      yield piece;
+      block += blocksIn(piece.data.length);
+    }
+    return;
+  } catch (error) {
+    if (!isCorrupt(error)) throw error;
+  }
+  for (; block < blocksIn(size); block++)
+    yield await readPiece(sources, name, block, 1).catch((error: unknown) => {
+      if (!isCorrupt(error)) throw error;
+      lost();
+      return lostBlock(name, size, block);
+    });
+}
+
+/** How long the scribes that stay get to fetch what they lack, before a removal is refused. */
+const CATCH_UP_MILLIS = 3000;
+const POLL_MILLIS = 200;
+
+export interface PackList {
+  readonly holder: PackHolder;
+  /** The newest by which it has deleted. */
+  readonly catalog: PackCatalog;
+  readonly packs: readonly ListedPack[];
+}
+
+export interface FoundPack {
+  readonly id: number;
+  readonly size: number;
+  /** Those that have it, whole or not. */
+  readonly sources: readonly PackHolder[];
+}
+
+/** Waits only briefly for the others once `enough` have answered, or cannot. */
+export const listPacks = (holders: readonly Callee<PackCall>[], enough: number): Promise<Gathered<PackList>> =>
+  askQuorum(holders, enough, async (holder) => ({ holder, ...(await ask(holder, { kind: 'listPacks' }, 'packList')) }));
+
+export const newestCatalog = (lists: readonly Pick<PackList, 'catalog'>[]): PackCatalog =>
+  lists.reduce((newest, { catalog }) => (catalog.index > newest.index ? catalog : newest), NO_CATALOG);
+
+/** The newest catalog of the scribes that answer soon. */
+export const catalogOnScribes = (access: Access, scribes: readonly string[]): Promise<PackCatalog> =>
+  withPeers(access, scribes, undefined, async (links) => newestCatalog((await listPacks(links, 1)).answers));
+
+/** The packs on any of the lists that are not dead by `catalog`, by id; and the ids of the live ones that are on none. */
+export function findPacks(
+  lists: readonly PackList[],
+  catalog: PackCatalog,
+): { readonly found: readonly FoundPack[]; readonly lost: readonly number[] } {
+  const isDead = deadBy(catalog);
+  const found = new Map<number, FoundPack>();
+  for (const { holder, packs } of lists) {
+    for (const { id, size } of packs) {
+      const known = found.get(id) ?? { size, sources: [] };
+      if (!isDead(id)) found.set(id, { id, size: Math.max(size, known.size), sources: [...known.sources, holder] });
+    }
+  }
+  return {
+    found: [...found.values()].sort((one, other) => one.id - other.id),
+    lost: catalog.live.filter((id) => !found.has(id)),
+  };
+}
+
+/**
+ * Resolves when the scribes that stay have the live packs of the one that leaves: a quorum of them, or all that answer. Rejects
+ * with CHANGE_REFUSED if they still lack some after a few seconds. A scribe that does not answer has nothing to pass on.
+ */
+export function awaitPassedOn(
+  access: Access,
+  leaving: string,
+  staying: { readonly scribes: readonly string[]; readonly quorum: number },
+): Promise<void> {
+  return withPeers(access, [leaving, ...staying.scribes], undefined, async ([leaver, ...others]) => {
+    const { answers: first } = await listPacks([leaver!, ...others], others.length);
+    const own = first.find(({ holder }) => holder === leaver);
+    if (own === undefined || own.packs.length === 0) return;
+    for (const end = systemClock.now() + CATCH_UP_MILLIS; ; await pause(POLL_MILLIS)) {
+      const { answers } = await listPacks(others, staying.quorum);
+      const catalog = newestCatalog([own, ...answers]);
+      const whole = answers.map((list) => ({ ...list, packs: list.packs.filter(({ isDamaged }) => !isDamaged) }));
+      const copies = new Map(findPacks(whole, catalog).found.map(({ id, sources }) => [id, sources.length]));
+      const needed = Math.max(1, Math.min(staying.quorum, answers.length));
+      const isDead = deadBy(catalog);
+      const short = own.packs.filter(
+        ({ id, isDamaged }) => !isDamaged && !isDead(id) && (copies.get(id) ?? 0) < needed,
+      );
+      if (short.length === 0) return;
+      if (systemClock.now() >= end)
+        throw new ScriptoriumError(
+          'CHANGE_REFUSED',
+          `too few of the scribes that stay have ${short.length} packs of ${leaving}; try again when \`status\` shows none missing`,
+        );
+    }
+  });
+}

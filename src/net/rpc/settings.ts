@@ -39,12 +39,7 @@ export async function overrideSettings(
 ): Promise<Settings> {
   checkSettings(settings);
   checkLease(leaseMillis);
-  return (await askOnce(address, access, (request) => ({
-    kind: 'override',
-    request,
-    leaseMillis,
-    settings,
-  }))) as Settings;
+  return (await askOnce(address, access, { kind: 'override', leaseMillis, settings })) as Settings;
 }
 
 export interface SettingsLeaseOptions {

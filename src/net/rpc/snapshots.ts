@@ -3,15 +3,12 @@
  * proven one is listed, spreads to the other scribes, and lets them drop their log.
  */
 import { systemClock } from '../../base/clock.ts';
-import { ScriptoriumError } from '../../base/errors.ts';
-import { badFrame } from '../../wire/byte-reader.ts';
-import { encodeRequest } from '../../wire/client-protocol.ts';
 import { idOfSnapshot, type ObjectId, type Retention, type Totals } from '../../wire/objects.ts';
 import { encodeSnapshot, type Snapshot } from '../../wire/snapshot.ts';
 import type { Access } from '../security.ts';
 import type { Connection } from './connection.ts';
-import { ask, failure, gather, withLinks } from './object-links.ts';
 import { type Blocks, checkAbsence, listObjects, readObject, storageOf, writeObject } from './objects.ts';
+import { ask, askQuorum, failure, withPeers } from './peers.ts';
 
 /** A manifest without what the blocks tell. */
 export type Described = Omit<Snapshot, keyof Totals>;
@@ -50,8 +47,8 @@ export function markProven(
 ): Promise<void> {
   const proof = { provenMillis: systemClock.wallMillis(), retention: { bytes: whole(bytes), millis: whole(millis) } };
   const call = { kind: 'proveObject', id: idOfSnapshot(snapshot), proof } as const;
-  return withLinks(access, scribes, signal, async (links) => {
-    const { answers, failed } = await gather(links, quorum, (link) => ask(link, call, 'objectStored'));
+  return withPeers(access, scribes, signal, async (links) => {
+    const { answers, failed } = await askQuorum(links, quorum, (link) => ask(link, call, 'objectStored'));
     if (answers.length < quorum)
       throw failure(
         `it takes ${quorum} of ${links.length} scribes to note that a snapshot is proven`,
@@ -72,7 +69,7 @@ const whole = (number: number): number => Math.min(Math.floor(number), Number.MA
 /** Has the scribes drop a snapshot that is not proven. Never rejects: a scribe that misses this drops it later. */
 export async function discardSnapshot(access: Access, scribes: readonly string[], snapshot: Snapshot): Promise<void> {
   const call = { kind: 'discardObject', id: idOfSnapshot(snapshot) } as const;
-  await withLinks(access, scribes, undefined, (links) => gather(links, 0, (link) => link.call(call)));
+  await withPeers(access, scribes, undefined, (links) => askQuorum(links, 0, (link) => link.call(call)));
 }
 
 export interface ListedSnapshot {
@@ -90,7 +87,7 @@ export async function listSnapshots(
   signal?: AbortSignal,
 ): Promise<readonly ListedSnapshot[]> {
   const found = new Map<ObjectId, ListedSnapshot>();
-  const listings = await withLinks(access, scribes, signal, listObjects);
+  const listings = await withPeers(access, scribes, signal, listObjects);
   for (const { address, objects } of listings.answers)
     for (const { id, isWhole, proven } of objects) {
       if (proven === null) continue;
@@ -112,12 +109,7 @@ export const readSnapshot = (
   signal?: AbortSignal,
 ): AsyncGenerator<Uint8Array, void> => readObject(access, scribes, idOfSnapshot(snapshot), signal);
 
-/** Has a worker take a snapshot. Resolves when it is proven. Rejects with the worker's refusal. See `TakeSnapshotRequest`. */
+/** Has a worker take a snapshot. Resolves when it is proven. Rejects with the worker's refusal. */
 export async function requestSnapshot(connection: Connection, queries?: readonly Uint8Array[]): Promise<Snapshot> {
-  const reply = await connection.request((request) =>
-    encodeRequest({ kind: 'takeSnapshot', request, ...(queries && { queries }) }),
-  );
-  if (reply.kind === 'failure') throw new ScriptoriumError(reply.code, reply.message, { outcome: reply.outcome });
-  if (reply.kind !== 'snapshotDescription') throw badFrame('no snapshot in answer to takeSnapshot');
-  return reply.snapshot;
+  return (await ask(connection, { kind: 'takeSnapshot', ...(queries && { queries }) }, 'snapshotDescription')).snapshot;
 }

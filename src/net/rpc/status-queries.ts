@@ -1,8 +1,9 @@
 /** Observes a running cluster without changing it: asks servers for their status and waits for a leader. */
 
+import type { NativeDiskProbe } from '../../base/addon/addon.ts';
 import { pause, setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
-import { type ClientRequest, encodeRequest } from '../../wire/client-protocol.ts';
+import type { ClientCall } from '../../wire/client-protocol.ts';
 import { ANY_CLUSTER } from '../../wire/handshake.ts';
 import { callerKey } from '../links/client-limits.ts';
 import { selectTransport } from '../links/transport/select.ts';
@@ -56,6 +57,16 @@ export async function connectTo(
   }
 }
 
+/** Lends a new link to `use`, for a caller with one question. Whoever asks again and again keeps `Peers`. */
+export async function withConnection<T>(
+  address: string,
+  access: Access,
+  use: (connection: Connection) => Promise<T>,
+): Promise<T> {
+  const connection = await connectTo(address, access);
+  return await use(connection).finally(() => connection.close());
+}
+
 /** The clock of a server, compared with that of this machine. */
 export interface ClockReading {
   /** How far the clock of the server is ahead, in milliseconds; negative if it is behind. */
@@ -65,10 +76,8 @@ export interface ClockReading {
 }
 
 /** Returns the status of one server. Rejects with UNREACHABLE after 4 s, or with the error that the server sent. */
-export async function askStatus(address: string, access: Access): Promise<ScribeStatus | WorkerStatus> {
-  const connection = await connectTo(address, access);
-  return await statusOver(connection).finally(() => connection.close());
-}
+export const askStatus = (address: string, access: Access): Promise<ScribeStatus | WorkerStatus> =>
+  withConnection(address, access, statusOver);
 
 /** The same, and what the clock of the server says. Also rejects with UNREACHABLE if a part of the status is missing. */
 export async function askStatusAndClock(
@@ -99,40 +108,57 @@ function hasAllParts(status: ScribeStatus | WorkerStatus): boolean {
   );
 }
 
-/** Returns the status of the server at the other end. If it gives none within 4 s, closes the connection and rejects. */
-export async function statusOver(connection: Connection): Promise<ScribeStatus | WorkerStatus> {
-  const cancel = setStallAwareTimeout(systemClock, ANSWER_MILLIS, () => connection.close());
-  const answer = await connection.request((request) => encodeRequest({ kind: 'status', request })).finally(cancel);
-  if (answer.kind === 'failure') throw new ScriptoriumError(answer.code, `${connection.address}: ${answer.message}`);
-  if (answer.kind !== 'statusReply' || !isObject(answer.status))
-    throw new ScriptoriumError('UNREACHABLE', `${connection.address} tells no status`);
-  return answer.status as ScribeStatus | WorkerStatus;
+/** The message of an error, with the address of the server that it is about. */
+export function reasonAt(address: string, error: unknown): string {
+  const reason = error instanceof Error ? error.message : String(error);
+  return reason.includes(address) ? reason : `${address}: ${reason}`;
 }
 
-/** Opens a link for one request that is answered like one for the status. Rejects with the server's error, or the link's. */
+/** Null if the answer is no JSON object. */
+async function askForJson(connection: Connection, call: ClientCall, timeoutMillis: number): Promise<object | null> {
+  const answer = await connection.call(call, timeoutMillis).catch((error: unknown) => {
+    if (!isScriptoriumError(error)) throw error;
+    throw new ScriptoriumError(error.code, reasonAt(connection.address, error), { outcome: error.outcome });
+  });
+  return answer.kind === 'statusReply' && isObject(answer.status) ? (answer.status as object) : null;
+}
+
+/** Returns the status of the server at the other end. If it gives none within 4 s, closes the connection and rejects. */
+export async function statusOver(connection: Connection): Promise<ScribeStatus | WorkerStatus> {
+  const status = await askForJson(connection, { kind: 'status' }, ANSWER_MILLIS);
+  if (status === null) throw new ScriptoriumError('UNREACHABLE', `${connection.address} tells no status`);
+  return status as ScribeStatus | WorkerStatus;
+}
+
+/** Opens a link for one request that is answered with a JSON object. Rejects with the server's error, or the link's. */
 export async function askOnce(
   address: string,
   access: Access,
-  build: (request: number) => ClientRequest,
+  call: ClientCall,
   timeoutMillis = ANSWER_MILLIS,
 ): Promise<object> {
-  const connection = await connectTo(address, access);
-  const cancel = setStallAwareTimeout(systemClock, timeoutMillis, () => connection.close());
-  try {
-    const answer = await connection.request((request) => encodeRequest(build(request)));
-    if (answer.kind === 'failure')
-      throw new ScriptoriumError(answer.code, `${address}: ${answer.message}`, { outcome: answer.outcome });
-    if (answer.kind === 'statusReply' && isObject(answer.status)) return answer.status as object;
-    throw new ScriptoriumError('BAD_FRAME', `${address} answers with ${answer.kind}`, { outcome: 'unknown' });
-  } finally {
-    cancel();
-    connection.close();
-  }
+  const answer = await withConnection(address, access, (connection) => askForJson(connection, call, timeoutMillis));
+  if (answer !== null) return answer;
+  throw new ScriptoriumError('BAD_FRAME', `${address} gives a wrong answer to ${call.kind}`, { outcome: 'unknown' });
+}
+
+/** Enough for a disk that takes 50 ms for each write. */
+const PROBE_MILLIS = 30_000;
+
+/**
+ * What `probe-disk` finds on the disk of a scribe, with few writes. They are about 200 MiB, and slow down the log meanwhile.
+ * Rejects with FORBIDDEN, with NO_SPACE if the disk has little room, or with an error of the disk or the link.
+ */
+export async function probeDiskOf(address: string, access: Access): Promise<NativeDiskProbe> {
+  const probe = await askOnce(address, access, { kind: 'probeDisk' }, PROBE_MILLIS);
+  const { rows } = probe as Partial<NativeDiskProbe>;
+  if (Array.isArray(rows) && rows.every((row) => typeof row?.bytes === 'number')) return probe as NativeDiskProbe;
+  throw new ScriptoriumError('BAD_FRAME', `${address} tells nothing about its disk`, { outcome: 'unknown' });
 }
 
 /** How fast the disk of a scribe is now. Returns null if the scribe does not tell. It takes 1 s at most, even if the disk hangs. */
 export async function measureDisk(address: string, access: Access): Promise<DiskTimes | null> {
-  const told = await askOnce(address, access, (request) => ({ kind: 'measureDisk', request })).catch(() => ({}));
+  const told = await askOnce(address, access, { kind: 'measureDisk' }).catch(() => ({}));
   const { p50Micros, maxMicros } = told as Partial<DiskTimes>;
   return typeof p50Micros === 'number' && typeof maxMicros === 'number' ? { p50Micros, maxMicros } : null;
 }
@@ -147,19 +173,17 @@ export interface Asked {
   readonly refusal: ScriptoriumError | null;
 }
 
-export const askEach = (addresses: readonly string[], access: Access): Promise<Asked[]> =>
-  Promise.all(
-    addresses.map((address) =>
-      askStatus(address, access).then(
-        (status) => ({ address, status, refusal: null }),
-        (error: unknown) => {
-          const isAbsent =
-            !isScriptoriumError(error) || error.code === 'UNREACHABLE' || error.code === 'CONNECTION_LOST';
-          return { address, status: null, refusal: isAbsent ? null : error };
-        },
-      ),
-    ),
+export const askedAt = (address: string, answer: Promise<ScribeStatus | WorkerStatus>): Promise<Asked> =>
+  answer.then(
+    (status) => ({ address, status, refusal: null }),
+    (error: unknown) => {
+      const isAbsent = !isScriptoriumError(error) || error.code === 'UNREACHABLE' || error.code === 'CONNECTION_LOST';
+      return { address, status: null, refusal: isAbsent ? null : error };
+    },
   );
+
+export const askEach = (addresses: readonly string[], access: Access): Promise<Asked[]> =>
+  Promise.all(addresses.map((address) => askedAt(address, askStatus(address, access))));
 
 export const scribeIn = ({ status }: Asked): ScribeStatus | null =>
   status !== null && isScribe(status) ? status : null;
@@ -175,25 +199,19 @@ export function checkAdmitted(asked: readonly Asked[]): void {
 }
 
 /** Null for a refusal too, so this is only for those who ask again. Whoever concludes from silence needs `askEach`. */
-export async function scribeStatus(address: string, access: Access = ANYBODY): Promise<ScribeStatus | null> {
-  return await askStatus(address, access).then(
-    (status) => (isScribe(status) ? status : null),
-    () => null,
-  );
-}
+export const scribeStatus = (address: string, access: Access = ANYBODY): Promise<ScribeStatus | null> =>
+  askedAt(address, askStatus(address, access)).then(scribeIn);
 
-/** Like `scribeStatus`. */
-export async function workerStatus(address: string, access: Access = ANYBODY): Promise<WorkerStatus | null> {
-  return await askStatus(address, access).then(
-    (status) => (isScribe(status) ? null : status),
-    () => null,
-  );
-}
+/** Null unless a worker answers: also for a refusal. */
+export const workerStatus = (address: string, access: Access = ANYBODY): Promise<WorkerStatus | null> =>
+  askedAt(address, askStatus(address, access)).then(workerIn);
 
-export interface FoundScribe {
+export interface PeerAnswer<Status> {
   readonly address: string;
-  readonly status: ScribeStatus;
+  readonly status: Status;
 }
+
+export type FoundScribe = PeerAnswer<ScribeStatus>;
 
 export const scribesAmong = (asked: readonly Asked[]): FoundScribe[] =>
   asked.flatMap(({ address, status }) => (status !== null && isScribe(status) ? { address, status } : []));

@@ -7,7 +7,7 @@
 import { systemClock } from '../../base/clock.ts';
 import { membersOf } from '../../core/quorum.ts';
 import type { LoggedConfiguration, StorageUuid, WorkerIdentity } from '../../core/types.ts';
-import { PeerStatus } from '../../net/rpc/peer-status.ts';
+import { Peers } from '../../net/rpc/peers.ts';
 import type { Access } from '../../net/security.ts';
 import { type KnownWorkers, MAX_KNOWN_WORKERS } from './known-workers.ts';
 
@@ -30,7 +30,7 @@ export interface Searching {
 
 export class WorkerSearch {
   readonly #searching: Searching;
-  readonly #peers: PeerStatus;
+  readonly #peers: Peers;
   #cancel: () => void;
   #failedSearches = 0;
   #calls = false;
@@ -38,7 +38,7 @@ export class WorkerSearch {
 
   constructor(searching: Searching) {
     this.#searching = searching;
-    this.#peers = new PeerStatus(searching.access);
+    this.#peers = new Peers(searching.access);
     this.#cancel = this.#later();
   }
 

@@ -2,7 +2,7 @@
 
 import { ScriptoriumError } from '../../base/errors.ts';
 import { isMisplaced } from '../../core/worker/leader-zone.ts';
-import { PeerStatus } from '../../net/rpc/peer-status.ts';
+import { Peers } from '../../net/rpc/peers.ts';
 import { Archiver } from '../../ops/archive/service/archiver.ts';
 import { PoisonWatch } from './apply/poison-watch.ts';
 import { Deploys } from './code/deploys.ts';
@@ -32,7 +32,7 @@ export class BackgroundJobs {
   constructor(parts: Omit<RunningWorker, 'peers' | 'signal'>) {
     const { options, driver, thread, engine, followers } = parts;
     const { access, log, workerId } = options;
-    const peers = new PeerStatus(access);
+    const peers = new Peers(access);
     const worker = { ...parts, peers, signal: this.#ending.signal };
     this.#worker = worker;
     this.snapshots = new Snapshots(worker);

@@ -8,7 +8,7 @@ import { keepsStore, type MembershipChange, planChange } from '../../core/member
 import type { ArchiveSetting, Configuration } from '../../core/types.ts';
 import type { Links } from '../../net/links/links.ts';
 import { storageOf } from '../../net/rpc/objects.ts';
-import { awaitPassedOn, catalogOnScribes } from '../../net/rpc/pack-lists.ts';
+import { awaitPassedOn, catalogOnScribes } from '../../net/rpc/packs.ts';
 import type { Access } from '../../net/security.ts';
 import { NO_CATALOG, type PackCatalog } from '../../wire/packs/pack.ts';
 import type { WorkerDriver } from './driver.ts';

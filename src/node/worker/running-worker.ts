@@ -3,7 +3,7 @@
 import { ScriptoriumError } from '../../base/errors.ts';
 import type { MembershipChange } from '../../core/membership.ts';
 import type { Incarnation, Index } from '../../core/types.ts';
-import type { PeerStatus } from '../../net/rpc/peer-status.ts';
+import type { Peers } from '../../net/rpc/peers.ts';
 import type { MachineHost } from '../machine/host.ts';
 import type { EngineHost, StateHost } from './apply/engine.ts';
 import type { Orders } from './apply/orders.ts';
@@ -21,7 +21,7 @@ export interface RunningWorker {
   readonly host: StateHost;
   readonly thread: MachineHost | null;
   readonly engine: EngineHost | null;
-  readonly peers: PeerStatus;
+  readonly peers: Peers;
   /** Aborted when the incarnation ends. */
   readonly signal: AbortSignal;
   /** Addresses of the other workers; none while this one does not lead. */

@@ -3,7 +3,6 @@ import { systemClock } from '../../base/clock.ts';
 import type { Index } from '../../core/types.ts';
 import { storageOf } from '../../net/rpc/objects.ts';
 import { openPackStore } from '../../net/rpc/packs.ts';
-import { ScribeSurvey } from '../../net/rpc/scribe-survey.ts';
 import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
 import { coldTierOf } from '../../ops/archive/service/cold-tier.ts';
 import type { PackCatalog } from '../../wire/packs/pack.ts';
@@ -118,8 +117,7 @@ export class Services {
         checkQuery(query);
         driver.read(query, timeoutMillis, { resolve, reject });
       });
-    const survey = new ScribeSurvey(options.access, []);
-    signal.addEventListener('abort', () => survey.close());
+    const scribes = this.#worker.peers.watchStatus([]);
     return {
       workerId: options.workerId,
       logger: options.log,
@@ -139,9 +137,9 @@ export class Services {
         }),
       resumeWrites: () => this.admission.resume(),
       scribeStatuses: async () => {
-        survey.learn(driver.core.configuration.id.index, configuration());
-        await survey.ask();
-        return survey.answers.map(({ status }) => status);
+        scribes.learn(driver.core.configuration.id.index, configuration());
+        await scribes.poll();
+        return scribes.answers.map(({ status }) => status);
       },
       openPacks: () =>
         openPackStore(options.access, () => ({ ...storageOf(configuration()), scribes: members.voterAddresses })),

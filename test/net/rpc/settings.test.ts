@@ -2,9 +2,8 @@
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { it } from 'node:test';
-import { probeDiskOf } from '../../../src/net/rpc/measurements.ts';
 import { overrideSettings } from '../../../src/net/rpc/settings.ts';
-import { ANYBODY } from '../../../src/net/rpc/status-queries.ts';
+import { ANYBODY, probeDiskOf } from '../../../src/net/rpc/status-queries.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { ask, seatCluster, sell } from '../../node/worker/seat-cluster.ts';
 

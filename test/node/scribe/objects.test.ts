@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { describe, type TestContext, test } from 'node:test';
 import { NAMED_LOGS } from '../../../src/logs.ts';
 import { freePorts } from '../../../src/net/free-ports.ts';
-import { ObjectLink } from '../../../src/net/rpc/object-links.ts';
 import { findBundles, loadObject, writeObject } from '../../../src/net/rpc/objects.ts';
+import { Peer } from '../../../src/net/rpc/peers.ts';
 import {
   discardSnapshot,
   listSnapshots,
@@ -180,7 +180,7 @@ describe('objects on scribes', { concurrency: true }, () => {
     const first = { kind: 'writeBlock', block: 0, bytes: BLOCKS[0]! } as const;
     // A scribe takes 8 at once, so the later ones are only taken because the earlier ones were dropped.
     for (let count = 0; count < 20; count++) {
-      const link = new ObjectLink(access, addresses[0]!);
+      const link = new Peer(access, addresses[0]!);
       await link.call(first);
       await assert.rejects(link.call({ ...first, block: 2 }), { code: 'SNAPSHOT_REFUSED' });
       link.close();

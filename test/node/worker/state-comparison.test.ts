@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { silentLogger } from '../../../src/base/log.ts';
-import { PeerStatus } from '../../../src/net/rpc/peer-status.ts';
+import { Peers } from '../../../src/net/rpc/peers.ts';
 import { ANYBODY } from '../../../src/net/rpc/status-queries.ts';
 import { StateComparison } from '../../../src/node/worker/health/state-comparison.ts';
 import { ScriptedWorker } from '../client/scripted-worker.ts';
@@ -11,7 +11,7 @@ test('a status that makes no sense is logged, and the leader asks again', async 
   await using worker = await ScriptedWorker.start();
   worker.welcomeAll();
   const warnings: object[] = [];
-  const peers = new PeerStatus(ANYBODY);
+  const peers = new Peers(ANYBODY);
   context.after(() => peers.close());
   let index = 0;
   const comparison = new StateComparison({

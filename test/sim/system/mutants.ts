@@ -71,7 +71,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     seed: 1,
     patches: [
       {
-        file: 'net/rpc/object-writer.js',
+        file: 'net/rpc/objects.js',
         find: '.length < this.#quorum) {',
         replace: '.length < this.#going.length) {',
       },

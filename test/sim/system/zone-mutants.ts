@@ -44,6 +44,6 @@ export const ZONE_MUTANTS: readonly SystemMutant[] = [
     scenario: 'nearReads',
     caughtBy: 'read-from-afar',
     seed: 1,
-    patches: without('able.find(isPreferred) ?? ', '', 'net/rpc/sources.js'),
+    patches: without('able.find(isPreferred) ?? ', '', 'net/rpc/peers.js'),
   },
 ];

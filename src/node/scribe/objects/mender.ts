@@ -5,9 +5,8 @@
 import { pause, systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
-import { type ObjectHolder, withLinks } from '../../../net/rpc/object-links.ts';
-import { ObjectReader } from '../../../net/rpc/object-reader.ts';
-import { listObjects } from '../../../net/rpc/objects.ts';
+import { listObjects, type ObjectHolder, ObjectReader } from '../../../net/rpc/objects.ts';
+import { withPeers } from '../../../net/rpc/peers.ts';
 import type { Access } from '../../../net/security.ts';
 import type { IncompleteObject, ObjectsStatus } from '../../../net/status/status.ts';
 import type { StoredObject } from '../../../storage/objects/stored-objects.ts';
@@ -122,7 +121,7 @@ export class Mender {
     const { store } = intake;
     const addresses = peers();
     if (addresses === null) return [];
-    return await withLinks(access, addresses, this.#stopping.signal, async (links) => {
+    return await withPeers(access, addresses, this.#stopping.signal, async (links) => {
       const errors: unknown[] = [];
       const attempt = (work: Promise<void>) => work.catch((error: unknown) => void errors.push(error));
       // A peer that does not answer is no error here: its own status tells that.

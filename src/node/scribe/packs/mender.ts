@@ -5,10 +5,16 @@
 import { pause, systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import type { Logger } from '../../../base/log.ts';
-import { withLinks } from '../../../net/rpc/object-links.ts';
-import { type FoundPack, findPacks, listPacks, newestCatalog } from '../../../net/rpc/pack-lists.ts';
-import { ownDisk, readPack, salvagePack } from '../../../net/rpc/pack-reader.ts';
-import { Source } from '../../../net/rpc/sources.ts';
+import {
+  type FoundPack,
+  findPacks,
+  listPacks,
+  newestCatalog,
+  ownDisk,
+  readPack,
+  salvagePack,
+} from '../../../net/rpc/packs.ts';
+import { withPeers } from '../../../net/rpc/peers.ts';
 import type { Access } from '../../../net/security.ts';
 import type { PacksStatus } from '../../../net/status/status.ts';
 import type { Piece } from '../../../wire/packs/pack.ts';
@@ -116,7 +122,7 @@ export class PackMender {
     const { files } = keeper;
     const addresses = peers();
     if (addresses === null) return [];
-    return await withLinks(access, addresses, this.#stopping.signal, async (links) => {
+    return await withPeers(access, addresses, this.#stopping.signal, async (links) => {
       const enough = Math.ceil(links.length / 2);
       const { answers } = await listPacks(links, enough);
       keeper.hear(newestCatalog(answers));
@@ -152,11 +158,7 @@ export class PackMender {
     const { files } = keeper;
     const name = { clusterId: files.clusterId, id };
     if (files.find(id) !== undefined) {
-      await keeper.store(
-        id,
-        size,
-        this.#throttled(readPack([...sources, new Source(ownDisk('this disk', files))], name)),
-      );
+      await keeper.store(id, size, this.#throttled(readPack([...sources, ownDisk('this disk', files)], name)));
       this.#repaired++;
       log.info({ id }, 'a damaged pack was repaired from the other scribes');
       return;

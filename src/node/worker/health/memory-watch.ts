@@ -7,7 +7,7 @@ import { Debounce } from '../../../base/debounce.ts';
 import type { Logger } from '../../../base/log.ts';
 import { PeriodicTask } from '../../../base/periodic-task.ts';
 import type { Incarnation } from '../../../core/types.ts';
-import type { PeerStatus } from '../../../net/rpc/peer-status.ts';
+import type { Peers } from '../../../net/rpc/peers.ts';
 import { isFull, memoryFull } from '../../../net/status/memory-full.ts';
 import type { MachineHost } from '../../machine/host.ts';
 
@@ -20,7 +20,7 @@ const IDLE_PAUSES_BETWEEN = 100;
 const HEADROOM = 1 / 2;
 
 export interface MemoryWatchOptions {
-  readonly peers: PeerStatus;
+  readonly peers: Peers;
   readonly log: Logger;
   readonly host: Pick<MachineHost, 'memory' | 'appliedIndex' | 'collectGarbage'>;
   /** Addresses of the other workers; none while this one does not lead. */

@@ -5,14 +5,14 @@
 import type { Logger } from '../../../base/log.ts';
 import { PeriodicTask, warnIn } from '../../../base/periodic-task.ts';
 import type { Incarnation, Index, StateDigest } from '../../../core/types.ts';
-import type { PeerStatus } from '../../../net/rpc/peer-status.ts';
+import type { Peers } from '../../../net/rpc/peers.ts';
 import { describeDifference, findDifference } from '../../../net/status/state-difference.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 
 const POLL_MILLIS = 2000;
 
 export interface StateComparisonOptions {
-  readonly peers: PeerStatus;
+  readonly peers: Peers;
   readonly workerId: string;
   readonly log: Logger;
   digests(): readonly StateDigest[];

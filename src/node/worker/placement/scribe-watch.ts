@@ -10,7 +10,7 @@ import { isVoter, membersOf } from '../../../core/quorum.ts';
 import { REPLACE_AFTER_MILLIS } from '../../../core/timing.ts';
 import type { StorageUuid } from '../../../core/types.ts';
 import { type Observation, Replacement } from '../../../core/worker/replacement.ts';
-import type { PeerAnswer } from '../../../net/rpc/peer-status.ts';
+import type { PeerAnswer } from '../../../net/rpc/status-queries.ts';
 import type { ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';
 import { reaches, type SpareState, type SparesStatus, zoneOf } from '../../../net/status/zones.ts';
 import type { RunningWorker } from '../running-worker.ts';

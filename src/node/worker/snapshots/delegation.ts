@@ -1,8 +1,7 @@
 /** Has another worker take a snapshot, since that costs memory and time. No other worker can keep a leader from getting one. */
 import { systemClock } from '../../../base/clock.ts';
-import type { PeerAnswer } from '../../../net/rpc/peer-status.ts';
 import { requestSnapshot } from '../../../net/rpc/snapshots.ts';
-import { connectTo } from '../../../net/rpc/status-queries.ts';
+import { connectTo, type PeerAnswer } from '../../../net/rpc/status-queries.ts';
 import { findDifference } from '../../../net/status/state-difference.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';

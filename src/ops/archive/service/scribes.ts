@@ -3,12 +3,10 @@
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { type Batch, type EntryId, type Index, lastIndex } from '../../../core/types.ts';
 import { readClusterLog } from '../../../net/rpc/log-reader.ts';
-import { ask, failure, ObjectLink } from '../../../net/rpc/object-links.ts';
 import { listObjects, readBundles, storageOf } from '../../../net/rpc/objects.ts';
-import { listPacks } from '../../../net/rpc/pack-lists.ts';
-import { readPack } from '../../../net/rpc/pack-reader.ts';
+import { listPacks, readPack } from '../../../net/rpc/packs.ts';
+import { ask, failure, type Peer, Peers } from '../../../net/rpc/peers.ts';
 import { readSnapshot } from '../../../net/rpc/snapshots.ts';
-import { Source } from '../../../net/rpc/sources.ts';
 import { decodeBundle, MAX_BUNDLE_BYTES, type StoredBundle } from '../../../node/machine/programs/stored-bundle.ts';
 import { whyDistrusted } from '../../../node/worker/code/bundles.ts';
 import type { RunningWorker } from '../../../node/worker/running-worker.ts';
@@ -17,16 +15,14 @@ import type { Snapshot } from '../../../wire/snapshot.ts';
 
 export class Scribes {
   readonly #worker: RunningWorker;
-  readonly #signal: AbortSignal;
-  readonly #sources = new Map<string, Source<ObjectLink>>();
+  readonly #peers: Peers;
   /** Those that have not answered the last report yet. */
-  readonly #busy = new Set<ObjectLink>();
+  readonly #busy = new Set<Peer>();
 
   /** Aborting `signal` closes the links. */
   constructor(worker: RunningWorker, signal: AbortSignal) {
     this.#worker = worker;
-    this.#signal = signal;
-    signal.addEventListener('abort', () => this.#keepOnly([]));
+    this.#peers = new Peers(worker.options.access, signal);
   }
 
   /** The highest index that an earlier leader has reported of the archive; 0 if none is known. */
@@ -37,7 +33,7 @@ export class Scribes {
 
   /** Waits for nobody: a scribe that misses a report only keeps more until the next one. */
   report(url: string, index: Index): void {
-    for (const { holder } of this.#at(this.#worker.members.memberAddresses)) {
+    for (const holder of this.#at(this.#worker.members.memberAddresses)) {
       if (this.#busy.has(holder)) continue;
       this.#busy.add(holder);
       const done = (): boolean => this.#busy.delete(holder);
@@ -61,7 +57,7 @@ export class Scribes {
 
   /** The proven snapshots, oldest first; one for each index. */
   async snapshots(): Promise<readonly Snapshot[]> {
-    const { answers } = await listObjects(this.#voters.map(({ holder }) => holder));
+    const { answers } = await listObjects(this.#voters);
     const proven = answers.flatMap(({ objects }) => objects.flatMap((object) => object.proven?.snapshot ?? []));
     return [...new Map(proven.map((snapshot) => [snapshot.id.index, snapshot])).values()].sort(
       (one, other) => one.id.index - other.id.index,
@@ -85,7 +81,7 @@ export class Scribes {
    * deleted by a catalog still has those. Rejects with RANGE_GONE if too few do.
    */
   async packIds(isHarmless: (catalog: PackCatalog) => boolean): Promise<readonly number[]> {
-    const holders = this.#voters.map(({ holder }) => holder);
+    const holders = this.#voters;
     // So many scribes include one of each quorum.
     const enough = holders.length - storageOf(this.#worker.driver.core.configuration.configuration).quorum + 1;
     const { answers, failed } = await listPacks(holders, enough);
@@ -106,24 +102,12 @@ export class Scribes {
     return parts;
   }
 
-  get #voters(): readonly Source<ObjectLink>[] {
+  get #voters(): readonly Peer[] {
     return this.#at(this.#worker.members.voterAddresses);
   }
 
-  #at(addresses: readonly string[]): readonly Source<ObjectLink>[] {
-    this.#signal.throwIfAborted();
-    const { options, members } = this.#worker;
-    this.#keepOnly([...members.memberAddresses, ...addresses]);
-    for (const address of addresses)
-      if (!this.#sources.has(address)) this.#sources.set(address, new Source(new ObjectLink(options.access, address)));
-    return addresses.map((address) => this.#sources.get(address)!);
-  }
-
-  #keepOnly(addresses: readonly string[]): void {
-    for (const [address, { holder }] of this.#sources) {
-      if (addresses.includes(address)) continue;
-      holder.close();
-      this.#sources.delete(address);
-    }
+  #at(addresses: readonly string[]): readonly Peer[] {
+    this.#peers.keepOnly([...this.#worker.members.memberAddresses, ...addresses]);
+    return this.#peers.at(addresses);
   }
 }

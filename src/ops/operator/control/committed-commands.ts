@@ -10,9 +10,9 @@ import { type Batch, type EntryId, type Index, lastIndex, ORIGIN } from '../../.
 import { isRefusal } from '../../../net/rpc/connection.ts';
 import { readClusterLog } from '../../../net/rpc/log-reader.ts';
 import { ADDRESSES, CLUSTER_ID } from '../../../net/rpc/option-rules.ts';
-import { ScribeSurvey, type SurveyedScribe } from '../../../net/rpc/scribe-survey.ts';
+import { Peers, type StatusWatch } from '../../../net/rpc/peers.ts';
 import { listSnapshots, readSnapshot } from '../../../net/rpc/snapshots.ts';
-import { askEach, workerIn } from '../../../net/rpc/status-queries.ts';
+import { askEach, type FoundScribe, workerIn } from '../../../net/rpc/status-queries.ts';
 import { type Access, openSecurity, TLS } from '../../../net/security.ts';
 import { CrashLocation } from '../../../node/machine/crash-location.ts';
 import { machinePieces, Runner } from '../../../node/machine/runner.ts';
@@ -136,7 +136,8 @@ interface Beginning {
 class Feed {
   readonly #access: Access;
   readonly #options: CommittedOptions;
-  readonly #survey: ScribeSurvey;
+  readonly #peers: Peers;
+  readonly #scribes: StatusWatch;
   /** The first entry that is still wanted; undefined: the first that is there. */
   #from: Index | undefined;
   #end: Index | undefined;
@@ -147,13 +148,14 @@ class Feed {
   constructor(access: Access, options: CommittedOptions) {
     this.#access = access;
     this.#options = options;
-    this.#survey = new ScribeSurvey(access, options.scribes);
+    this.#peers = new Peers(access);
+    this.#scribes = this.#peers.watchStatus(options.scribes);
     this.#from = options.from ?? (options.onSnapshot === undefined && options.since === undefined ? undefined : 1);
     if (options.live === true) this.#end = Number.POSITIVE_INFINITY;
   }
 
   close(): void {
-    this.#survey.close();
+    this.#peers.close();
     this.#archive?.close();
   }
 
@@ -166,14 +168,14 @@ class Feed {
     for (let fruitless = 1; ; fruitless++) {
       const beginning = await this.#beginWithRetries();
       if (beginning === null) return;
-      this.#survey.rest();
+      this.#peers.keepOnly([]);
       const { reader, replacement } = beginning;
       // A replaced copy needs all that follows, also if the scribes that answer have only an older snapshot.
       this.#from = Math.max(replacement === null ? (this.#from ?? 0) : 0, reader.last.index + 1);
       if (replacement !== null) await onSnapshot?.(replacement);
       try {
         for await (const batch of this.#batches(beginning)) {
-          if (batch.configuration !== undefined) this.#survey.learn(batch.firstIndex, batch.configuration);
+          if (batch.configuration !== undefined) this.#scribes.learn(batch.firstIndex, batch.configuration);
           for (const command of reader.apply(batch, this.#from)) if (!this.#isOver) yield command;
           if (lastIndex(batch) >= this.#from)
             [this.#from, this.#archiveFault, fruitless] = [lastIndex(batch) + 1, null, 0];
@@ -199,7 +201,7 @@ class Feed {
       throw new ScriptoriumError('RANGE_GONE', `the archive fails after entry ${reader.last.index}: ${error.message}`);
     }
     const end = { until: this.#end ?? 0, signal: this.#options.signal };
-    yield* readClusterLog(this.#access, this.#survey.addresses, reader.last, end);
+    yield* readClusterLog(this.#access, this.#scribes.addresses, reader.last, end);
   }
 
   /** Null if the archive does not have the entry `from`, or cannot be read. */
@@ -232,7 +234,7 @@ class Feed {
         return this.#isOver ? null : beginning;
       } catch (error) {
         if (this.#isOver) break;
-        if (!isScriptoriumError(error) || this.#survey.refusal !== null) throw error;
+        if (!isScriptoriumError(error) || this.#scribes.refusal !== null) throw error;
         const isFinal = ['RANGE_GONE', 'BAD_SNAPSHOT', 'FORBIDDEN'].includes(error.code);
         if (attempt >= ATTEMPTS && (isFinal || this.#options.live !== true)) throw error;
         if (!isFinal && this.#options.live === true) attempt = 0;
@@ -244,10 +246,10 @@ class Feed {
 
   async #begin(): Promise<Beginning> {
     const { since, signal, onSnapshot } = this.#options;
-    await this.#survey.ask();
-    const { answers } = this.#survey;
+    await this.#scribes.poll();
+    const { answers } = this.#scribes;
     const [furthest] = answers;
-    if (furthest === undefined) throw this.#survey.silence;
+    if (furthest === undefined) throw this.#scribes.silence;
     this.#end ??= await acknowledgedIndex(this.#access, answers);
     const { logStart } = furthest.status;
     const from = this.#from ?? logStart.index + 1;
@@ -286,7 +288,7 @@ class Feed {
 }
 
 /** Scribes hear of a commit a heartbeat later, so the leader is asked too: what it has acknowledged must be read. */
-async function acknowledgedIndex(access: Access, answers: readonly SurveyedScribe[]): Promise<Index> {
+async function acknowledgedIndex(access: Access, answers: readonly FoundScribe[]): Promise<Index> {
   const statuses = answers.map(({ status }) => status).sort((one, other) => other.term - one.term);
   const leader = statuses.find((status) => status.leader !== null)?.leader;
   const [asked] = await askEach(leader ? [leader.address] : [], access);

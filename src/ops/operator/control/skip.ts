@@ -1,11 +1,9 @@
 /** Has all workers skip a committed log entry that ends their state machines (R33). */
 import { pause, systemClock } from '../../../base/clock.ts';
-import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
+import { isScriptoriumError } from '../../../base/errors.ts';
 import type { Index } from '../../../core/types.ts';
 import { isRefusal } from '../../../net/rpc/connection.ts';
-import { connectTo } from '../../../net/rpc/status-queries.ts';
-import type { Access } from '../../../net/security.ts';
-import { encodeRequest } from '../../../wire/client-protocol.ts';
+import { withConnection } from '../../../net/rpc/status-queries.ts';
 import { type Contacts, findLeader } from './members.ts';
 
 const TIMEOUT_MILLIS = 15_000;
@@ -20,22 +18,12 @@ export async function skipEntry(contacts: Contacts, index: Index): Promise<void>
   for (;;) {
     try {
       const { address } = await findLeader(contacts);
-      await askLeader(address, contacts, index);
+      await withConnection(address, contacts, (leader) => leader.call({ kind: 'skip', index }));
       return;
     } catch (error) {
       const isFinal = !isScriptoriumError(error) || error.code === 'CHANGE_REFUSED' || error.code === 'BAD_FRAME';
       if (isFinal || isRefusal(error) || systemClock.now() >= end) throw error;
       await pause(PAUSE_MILLIS);
     }
-  }
-}
-
-async function askLeader(address: string, access: Access, index: Index): Promise<void> {
-  const leader = await connectTo(address, access);
-  try {
-    const answer = await leader.request((request) => encodeRequest({ kind: 'skip', request, index }));
-    if (answer.kind === 'failure') throw new ScriptoriumError(answer.code, answer.message, { outcome: answer.outcome });
-  } finally {
-    leader.close();
   }
 }

@@ -4,12 +4,11 @@ import { ScriptoriumError } from '../../../base/errors.ts';
 import { PeriodicTask } from '../../../base/periodic-task.ts';
 import { membersOf } from '../../../core/quorum.ts';
 import type { Configuration } from '../../../core/types.ts';
-import { ask, failure, gather, type ObjectLink, withLinks } from '../../../net/rpc/object-links.ts';
 import { readBundles, storageOf } from '../../../net/rpc/objects.ts';
-import { type FoundPack, findPacks, listPacks, newestCatalog } from '../../../net/rpc/pack-lists.ts';
-import { readPack } from '../../../net/rpc/pack-reader.ts';
+import { type FoundPack, findPacks, listPacks, newestCatalog, readPack } from '../../../net/rpc/packs.ts';
+import { ask, askQuorum, failure, type Peer, withPeers } from '../../../net/rpc/peers.ts';
 import { listSnapshots, readSnapshot, requestSnapshot } from '../../../net/rpc/snapshots.ts';
-import { type Asked, askEach, connectTo } from '../../../net/rpc/status-queries.ts';
+import { type Asked, askEach, withConnection } from '../../../net/rpc/status-queries.ts';
 import type { Access } from '../../../net/security.ts';
 import { versionOf } from '../../../node/machine/code.ts';
 import { decodeBundle, MAX_BUNDLE_BYTES, type StoredBundle } from '../../../node/machine/programs/stored-bundle.ts';
@@ -23,8 +22,7 @@ import { type Contacts, findLeader, newestConfiguration } from './members.ts';
  * worker that takes it. Rejects like `findLeader` and `WorkerNode.takeSnapshot`.
  */
 export async function takeSnapshot(contacts: Contacts): Promise<Snapshot> {
-  const leader = await connectTo((await findLeader(contacts)).address, contacts);
-  return await requestSnapshot(leader).finally(() => leader.close());
+  return await withConnection((await findLeader(contacts)).address, contacts, requestSnapshot);
 }
 
 async function configurationOf(contacts: Contacts): Promise<Configuration> {
@@ -64,9 +62,9 @@ export function withHeldPacks<T>(
 ): Promise<T> {
   // So many scribes include one of each quorum.
   const enough = voters.scribes.length - voters.quorum + 1;
-  return withLinks(access, voters.scribes, undefined, async (links) => {
+  return withPeers(access, voters.scribes, undefined, async (links) => {
     const hold = async (): Promise<void> =>
-      void (await gather(links, enough, (link) => ask(link, { kind: 'holdPacks' }, 'packsNoted')));
+      void (await askQuorum(links, enough, (link) => ask(link, { kind: 'holdPacks' }, 'packsNoted')));
     await hold();
     const renewal = new PeriodicTask(RENEW_MILLIS, hold, () => {});
     return await use((index) => packsAt(links, enough, index, voters)).finally(() => renewal.stop());
@@ -74,7 +72,7 @@ export function withHeldPacks<T>(
 }
 
 async function packsAt(
-  links: readonly ObjectLink[],
+  links: readonly Peer[],
   enough: number,
   index: number,
   { archive, coldThrough = 0 }: Cold,

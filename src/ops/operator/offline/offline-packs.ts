@@ -1,7 +1,6 @@
 /** The packs in the directories of scribes: checks them, and copies them to a new cluster. */
 import { isScriptoriumError } from '../../../base/errors.ts';
-import { findPacks, newestCatalog } from '../../../net/rpc/pack-lists.ts';
-import { ownDisk, salvagePack } from '../../../net/rpc/pack-reader.ts';
+import { findPacks, newestCatalog, ownDisk, salvagePack } from '../../../net/rpc/packs.ts';
 import { PackFiles } from '../../../storage/packs/pack-files.ts';
 import { type PackProgress, type PackSource, withProgress, withSumsOf } from '../../../wire/packs/pack.ts';
 

@@ -1,7 +1,7 @@
 /** Polls for the status of other servers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PeerStatus } from '../../../src/net/rpc/peer-status.ts';
+import { Peers } from '../../../src/net/rpc/peers.ts';
 import { ANYBODY } from '../../../src/net/rpc/status-queries.ts';
 import { ScriptedWorker } from '../../node/client/scripted-worker.ts';
 
@@ -10,7 +10,7 @@ async function answerWith(worker: ScriptedWorker, term: number): Promise<void> {
   answer({ kind: 'statusReply', request: request.request, status: { term } });
 }
 
-const termsOf = async (asked: ReturnType<PeerStatus['workers']>): Promise<number[]> =>
+const termsOf = async (asked: ReturnType<Peers['workers']>): Promise<number[]> =>
   (await asked).map(({ status }) => status.term);
 
 /** Its timers fire when the test says so; only the short ones between new links fire by themselves. */
@@ -33,7 +33,7 @@ test('a server is asked over one link, however often it is named, until nobody h
   await using worker = await ScriptedWorker.start();
   worker.welcomeAll();
   const clock = manualClock();
-  const peers = new PeerStatus(ANYBODY, clock);
+  const peers = new Peers(ANYBODY, undefined, clock);
   for (const term of [1, 2]) {
     const asked = peers.workers([worker.address, worker.address]);
     await answerWith(worker, term);
@@ -46,7 +46,7 @@ test('a server is asked over one link, however often it is named, until nobody h
 
 test('a link that opens after the end is closed', async () => {
   await using worker = await ScriptedWorker.start();
-  const peers = new PeerStatus(ANYBODY, manualClock());
+  const peers = new Peers(ANYBODY, undefined, manualClock());
   const asked = peers.workers([worker.address]);
   const welcome = await worker.greeting();
   peers.close();
@@ -60,7 +60,7 @@ test('a silent server is waited for once, and then delays nobody', async (contex
   await using silent = await ScriptedWorker.start();
   quick.welcomeAll();
   const clock = manualClock();
-  const peers = new PeerStatus(ANYBODY, clock);
+  const peers = new Peers(ANYBODY, undefined, clock);
   context.after(() => peers.close());
   const first = peers.workers([silent.address]);
   await silent.greeting();
@@ -75,7 +75,7 @@ test('what a server said before it fell silent is not told again', async (contex
   await using worker = await ScriptedWorker.start();
   worker.welcomeAll();
   const clock = manualClock();
-  const peers = new PeerStatus(ANYBODY, clock);
+  const peers = new Peers(ANYBODY, undefined, clock);
   context.after(() => peers.close());
   const first = peers.workers([worker.address]);
   await answerWith(worker, 1);
