@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { encodeCommand } from '../src/apps/kv/store/entry-codec.ts';
+import { encodeTransaction } from '../src/apps/kv/format.ts';
 import { pause } from '../src/base/clock.ts';
 import { median } from '../src/base/median.ts';
 import { requestSnapshot } from '../src/net/rpc/snapshots.ts';
@@ -41,7 +41,7 @@ function writeKeeper(directory: string): string {
 
 function commandOf(number: number): Buffer {
   const keys = Array.from({ length: COMMAND_BYTES / VALUE.length }, (_, key) => Buffer.from(`${number}:${key}`));
-  return encodeCommand([Buffer.from('MSET'), ...keys.flatMap((key) => [key, VALUE])]);
+  return encodeTransaction(keys.map((key) => [Buffer.from('SET'), key, VALUE]));
 }
 
 async function fill(address: string, bytes: number): Promise<Snapshot> {

@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { encodeCommand } from '../src/apps/kv/store/entry-codec.ts';
+import { encodeCommand } from '../src/apps/kv/format.ts';
 import { Client } from '../src/node/client/client.ts';
 import { Cluster } from '../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../src/tools/cluster/command.ts';

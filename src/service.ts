@@ -41,6 +41,7 @@ export {
   type StatusTable,
   type StatusTile,
 } from './net/status/services.ts';
+export type { WorkerStatus } from './net/status/status.ts';
 export type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from './node/client/log-service.ts';
 export { CALL_RULES, checkCallOptions } from './node/client/log-service.ts';
 export type { MachineRuntime } from './node/machine/code.ts';

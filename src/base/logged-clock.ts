@@ -1,6 +1,6 @@
 /**
  * The clock for the timestamps of log entries. It follows the system clock but never goes back: while it is ahead, it
- * runs slower. It ignores a far jump ahead while the cluster runs, because keys would expire too early and be lost.
+ * runs slower. It ignores a far jump ahead while the cluster runs, because timers would fire and data expire too early.
  */
 import type { Clock } from './clock.ts';
 import type { Logger } from './log.ts';
@@ -49,7 +49,7 @@ export class LoggedClock {
       const times = { clock: dateOf(this.#clock.wallMillis()), logged: dateOf(logged) };
       this.#log.error(
         times,
-        'the clock of this machine is far ahead of the log: set it right; keys expire by elapsed time',
+        'the clock of this machine is far ahead of the log: set it right; logged time follows elapsed time',
       );
     }
     this.#refusing = refused;
@@ -69,12 +69,6 @@ export class LoggedClock {
     }
     if (this.#latest === null || timestampMillis > this.#latest.logged + at - this.#latest.at)
       this.#latest = { logged: timestampMillis, at };
-  }
-
-  /** Log time minus system time, in milliseconds. Converts an expiry date that a client sends into log time. */
-  get aheadMillis(): number {
-    const { logged, refused } = this.#read();
-    return refused && logged >= FIRST_CREDIBLE_MILLIS ? 0 : Math.floor(logged) - this.#clock.wallMillis();
   }
 
   #read(): Reading & { readonly refused: boolean } {

@@ -49,7 +49,6 @@ for (const [name, error] of [
     assertNear(machine.logged.stamp(first), machine.truth);
     machine.advance(5 * SECOND);
     assertNear(machine.logged.now(), machine.truth);
-    assert.equal(machine.logged.aheadMillis, 0);
     machine.logged.stamp(first);
     machine.error = 0;
     machine.advance(5 * SECOND);
@@ -63,7 +62,6 @@ test('P34 a log that is ahead of all clocks goes on by elapsed time and comes ne
   const ahead = machine.truth + DAY;
   machine.logged.heard(ahead);
   assertNear(machine.logged.now(), ahead);
-  assert.equal(machine.logged.aheadMillis, DAY);
   machine.advance(10 * SECOND);
   const stamp = machine.logged.stamp(ahead);
   assert.ok(stamp >= ahead + 9 * SECOND && stamp < ahead + 10 * SECOND);

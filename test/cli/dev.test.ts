@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Redis } from 'ioredis';
-import { KEY_VALUE_STORE } from '../../src/apps/kv/store/module.ts';
+import { KEY_VALUE_STORE } from '../../src/apps/kv/machine.ts';
 import { reservePortBlock } from '../../src/net/free-ports.ts';
 import { awaitLeader } from '../../src/net/rpc/status-queries.ts';
 import { Client } from '../../src/node/client/client.ts';

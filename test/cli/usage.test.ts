@@ -69,6 +69,7 @@ describe('usage', () => {
     ['two scribes of one name', ['init', '--dir', 'DIR/none', '--scribe', 'a=h:1,a=h:2'], /^.*same scribeId, a$/],
     ['a scribe without a directory', ['scribe'], /^--dir is needed$/],
     ['a worker without a cluster', ['worker', '--id', 'w', '--listen', '127.0.0.1:1'], /^--cluster is needed/],
+    ['users without an engine', ['worker', '--id', 'w', '--redis-users', 'f'], /^--redis-users needs --engine/],
     [
       'a worker nobody could find',
       ['worker', '--cluster', 'f', '--id', 'w', '--listen', '127.0.0.1:0'],

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import { encodeCommand } from '../../src/apps/kv/store/entry-codec.ts';
+import { encodeCommand } from '../../src/apps/kv/format.ts';
 import { freePorts } from '../../src/net/free-ports.ts';
 import { Client } from '../../src/node/client/client.ts';
 import type { Verdict } from '../../src/ops/operator/monitor/check.ts';

@@ -5,7 +5,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { encodeCommand, encodeQuery } from '../../src/apps/kv/store/entry-codec.ts';
+import { encodeCommand, encodeQuery } from '../../src/apps/kv/format.ts';
 import { Client } from '../../src/node/client/client.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { until } from '../../src/tools/cluster/until.ts';
@@ -29,7 +29,7 @@ test('P06 P09: clients of a leader that is cut off hear the truth in time, and g
     const write = (key: string, deadlineMillis: number) =>
       ending(bound.propose(encodeCommand(words('SET', key, 'value')), { deadlineMillis }));
     const read = (deadlineMillis: number) =>
-      ending(bound.read(encodeQuery(0, [words('GET', 'before')]), { deadlineMillis }));
+      ending(bound.read(encodeQuery([words('GET', 'before')]), { deadlineMillis }));
     using load = new Load(
       [
         new ClientAccess([address]),

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { test } from 'node:test';
-import { encodeCommand } from '../../src/apps/kv/store/entry-codec.ts';
+import { encodeCommand } from '../../src/apps/kv/format.ts';
 import { Client } from '../../src/node/client/client.ts';
 import { withCluster } from '../harness/cluster.ts';
 

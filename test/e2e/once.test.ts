@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { encodeCommand, encodeQuery } from '../../src/apps/kv/store/entry-codec.ts';
+import { encodeCommand, encodeQuery } from '../../src/apps/kv/format.ts';
 import { compactLog } from '../../src/net/rpc/snapshots.ts';
 import { Client } from '../../src/node/client/client.ts';
 import { type CommittedCommand, committedCommands } from '../../src/ops/operator/control/committed-commands.ts';
@@ -88,7 +88,7 @@ test('C01: a counter counts each call once, over broken connections and killed l
     );
     assert.deepEqual(await since(Date.now() + 60_000), []);
 
-    const value = await client.read(encodeQuery(0, [words('get', 'n')]), { deadlineMillis });
+    const value = await client.read(encodeQuery([words('get', 'n')]), { deadlineMillis });
     assert.match(Buffer.from(value).toString('latin1'), new RegExp(`\\r\\n${answers.length}\\r\\n$`));
     const { commitIndex } = await client.status();
     context.diagnostic(`${answers.length} calls made ${commitIndex} log entries`);

@@ -5,7 +5,7 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { encodeCommand, encodeQuery } from '../../src/apps/kv/store/entry-codec.ts';
+import { encodeCommand, encodeQuery } from '../../src/apps/kv/format.ts';
 import { Client } from '../../src/node/client/client.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
@@ -17,7 +17,7 @@ const ONE_OF_THREE = ['--commit-quorum', '1', '--vote-quorum', '3'] as const;
 const WELL_PAST_AN_ELECTION_MILLIS = 1500;
 
 const words = (...all: readonly string[]): Buffer[] => all.map((word) => Buffer.from(word));
-const get = async (client: Client, key: string) => await client.read(encodeQuery(0, [words('GET', key)]));
+const get = async (client: Client, key: string) => await client.read(encodeQuery([words('GET', key)]));
 const set = async (client: Client, key: string, deadlineMillis = 10_000) =>
   await client.propose(encodeCommand(words('SET', key, 'there')), { deadlineMillis });
 

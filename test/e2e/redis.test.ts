@@ -33,7 +33,7 @@ test('redis-benchmark runs to its end without an error on the leader', {
       results.map((line) => line.slice(0, line.indexOf(':'))),
       ['SET', 'GET', 'INCR'],
     );
-    assert.doesNotMatch(stdout + stderr, /error/i);
+    assert.doesNotMatch(stdout + stderr, /error|warning/i);
   });
 });
 
@@ -59,17 +59,14 @@ test('redis-cli writes on a learner and reads on the leader what it wrote', {
   });
 });
 
-/** The "basic usage" script of ioredis' README, with its answers looked at instead of printed. */
-test('the script of the ioredis README works', async () => {
+test('ioredis connects as it comes, and is told what needs an engine', async () => {
   await withCluster(TWO_WORKERS, async (cluster) => {
     for (const port of await redisPorts(cluster)) {
       const redis = new Redis({ port: Number(port), host: '127.0.0.1' });
       try {
         assert.equal(await redis.set('mykey', 'value'), 'OK');
         assert.equal(await redis.get('mykey'), 'value');
-        assert.equal(await redis.set('mykey', 'hello', 'EX', 10), 'OK');
-        const left = await redis.ttl('mykey');
-        assert.ok(left > 0 && left <= 10);
+        await assert.rejects(redis.set('mykey', 'hello', 'EX', 10), /--engine/);
         const transaction = await redis.multi().set('foo', 'bar').get('foo').exec();
         assert.deepEqual(transaction, [
           [null, 'OK'],

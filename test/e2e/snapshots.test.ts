@@ -7,7 +7,7 @@ import assert from 'node:assert/strict';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { encodeCommand, encodeQuery } from '../../src/apps/kv/store/entry-codec.ts';
+import { encodeCommand, encodeQuery } from '../../src/apps/kv/format.ts';
 import { scribeStatus } from '../../src/net/rpc/status-queries.ts';
 import type { ScribeStatus } from '../../src/net/status/status.ts';
 import { Client } from '../../src/node/client/client.ts';
@@ -76,7 +76,7 @@ test('R24 R25 P37 S49: logs are dropped under load; what was away, is new or has
       assert.deepEqual(new Set(answers), new Set(expected), 'every number was answered, and to one caller');
       for (const { id } of cluster.workers) await cluster.process(id).killHard();
       await cluster.startWorker('w1');
-      const value = await client.read(encodeQuery(0, [words('get', 'n')]), { deadlineMillis });
+      const value = await client.read(encodeQuery([words('get', 'n')]), { deadlineMillis });
       assert.match(Buffer.from(value).toString('latin1'), new RegExp(`\\r\\n${answers.length}\\r\\n$`));
       await cluster.startScribe('a');
       const verified = await scriptorium('verify', '--cluster', cluster.clusterFile);

@@ -1,7 +1,7 @@
 /** Clients that count while something changes around them. Each of their calls must take effect once. */
 
 import assert from 'node:assert/strict';
-import { encodeCommand } from '../../src/apps/kv/store/entry-codec.ts';
+import { encodeCommand } from '../../src/apps/kv/format.ts';
 import type { Client } from '../../src/node/client/client.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { Pace } from '../harness/tier.ts';

@@ -1,8 +1,8 @@
 /**
  * Matches a Redis glob pattern. Backtracking only returns to the last `*`, so the time is at most the length of the text
- * times the square of that of the pattern. `steps` can end the search earlier.
+ * times the square of that of the pattern.
  */
-export function matchesGlob(pattern: string, text: string, steps?: { take(count: number): void }): boolean {
+export function matchesGlob(pattern: string, text: string): boolean {
   let at = 0;
   let position = 0;
   let starAt = -1;
@@ -14,7 +14,6 @@ export function matchesGlob(pattern: string, text: string, steps?: { take(count:
       continue;
     }
     const next = matchOne(pattern, at, text.charCodeAt(position));
-    steps?.take(pattern[at] === '[' ? pattern.length : 1);
     if (next >= 0) {
       at = next;
       position++;

@@ -2,7 +2,14 @@
  * Parses requests of Redis clients. Unlike existing parsers, this one allocates memory only for bytes that have
  * arrived, never for a length that a client declares (N01, N05). A request that exceeds a limit is refused and skipped.
  */
-import { BEFORE_AUTH, MAX_INLINE_BYTES, MAX_REQUEST_BYTES, MAX_VALUE_BYTES, MAX_WORDS } from './limits.ts';
+
+const MAX_WORD_BYTES = 1024 * 1024;
+const MAX_REQUEST_BYTES = MAX_WORD_BYTES + 64 * 1024;
+const MAX_WORDS = 64 * 1024;
+/** Maximum length of a request that is sent as a line of text, for example typed into telnet. */
+const MAX_INLINE_BYTES = 64 * 1024;
+/** What may be sent before AUTH. */
+const BEFORE_AUTH = { words: 10, bytes: 16 * 1024 } as const;
 
 /** Thrown if a client sends invalid data. The connection must then be closed. */
 export class ProtocolError extends Error {}
@@ -135,8 +142,8 @@ export class RequestParser {
     const length = lengthIn(line, MAX_DECLARED_BYTES);
     if (length === null || length < 0) throw new ProtocolError('invalid bulk length');
     if (length > BEFORE_AUTH.bytes && this.#isUnauthenticated()) throw new ProtocolError('unauthenticated bulk length');
-    if (length > MAX_VALUE_BYTES)
-      this.#refuse(request, `a word of a request has at most ${MAX_VALUE_BYTES} bytes, this one has ${length}`);
+    if (length > MAX_WORD_BYTES)
+      this.#refuse(request, `a word of a request has at most ${MAX_WORD_BYTES} bytes, this one has ${length}`);
     else if (this.#wordBytes + length > MAX_REQUEST_BYTES)
       this.#refuse(request, `the words of a request have at most ${MAX_REQUEST_BYTES} bytes together`);
     if (this.#refused) {

@@ -5,7 +5,7 @@
 
 import { rm } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
-import { KEY_VALUE_STORE } from '../../apps/kv/store/module.ts';
+import { KEY_VALUE_STORE } from '../../apps/kv/machine.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { describeTransport } from '../../net/links/links.ts';
 import { awaitLeader, scribeStatus } from '../../net/rpc/status-queries.ts';

@@ -1,6 +1,6 @@
 /** What the agent on a host finds out about the running cluster. The current directory is the fleet's folder there. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { KEY_VALUE_STORE } from '../../apps/kv/store/module.ts';
+import { KEY_VALUE_STORE } from '../../apps/kv/machine.ts';
 import { askStatus } from '../../net/rpc/status-queries.ts';
 import { openSecurity } from '../../net/security.ts';
 import { type Contacts, findLeader } from '../../ops/operator/control/members.ts';

@@ -1,6 +1,6 @@
 /** Creates the commands of a load, all different: plain values, or SET commands of such values over 10,000 keys. */
 import { createCipheriv } from 'node:crypto';
-import { encodeCommand } from '../../apps/kv/store/entry-codec.ts';
+import { encodeCommand } from '../../apps/kv/format.ts';
 
 export const KEYS = 10_000;
 const SEQUENCE_DIGITS = 16;

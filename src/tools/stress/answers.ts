@@ -1,5 +1,5 @@
 /** Reads what the key-value store has answered. Bytes that it can never answer are a verdict about the cluster, not an accident. */
-import { decodeAnswer } from '../../apps/kv/store/entry-codec.ts';
+import { decodeAnswer } from '../../apps/kv/format.ts';
 import { type Reply, replyParser } from '../../apps/resp/reply-parser.ts';
 
 const SHOWN_CHARACTERS = 80;

@@ -5,7 +5,7 @@
  */
 import { EventEmitter, once } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
-import { encodeQuery, encodeTransaction } from '../../apps/kv/store/entry-codec.ts';
+import { encodeQuery, encodeTransaction } from '../../apps/kv/format.ts';
 import type { Reply } from '../../apps/resp/reply-parser.ts';
 import { isScriptoriumError } from '../../base/errors.ts';
 import { Client, type ClientOptions } from '../../node/client/client.ts';
@@ -179,7 +179,7 @@ export class BankLoad {
     const end = performance.now() + FINAL_TIMEOUT_MILLIS;
     for (;;) {
       try {
-        const query = encodeQuery(0, [words('GET', `${name}:ledger`)]);
+        const query = encodeQuery([words('GET', `${name}:ledger`)]);
         const [ledger] = repliesToQuery(await client.read(query, { deadlineMillis: MAX_DEADLINE_MILLIS }), 1);
         return typeof ledger === 'string' ? ledger : '';
       } catch (error) {
@@ -201,7 +201,7 @@ async function transfer(
     words('INCRBY', account(bank, to), `${amount}`),
     words('APPEND', `${bank}:ledger`, `${id},`),
   ];
-  const { result } = await client.propose(encodeTransaction([], commands), { deadlineMillis });
+  const { result } = await client.propose(encodeTransaction(commands), { deadlineMillis });
   const reply = replyToCommand(result);
   if (!Array.isArray(reply) || reply.length !== commands.length)
     throw new WrongAnswer(`a transfer was answered with ${JSON.stringify(reply)}`);
@@ -210,9 +210,8 @@ async function transfer(
 }
 
 async function balances(client: Client, bank: string, deadlineMillis: number): Promise<BankAnswer> {
-  const keys = Array.from({ length: ACCOUNTS }, (_, number) => account(bank, number));
-  const query = encodeQuery(0, [words('MGET', ...keys), words('STRLEN', `${bank}:ledger`)]);
-  const [all, ledgerBytes] = repliesToQuery(await client.read(query, { deadlineMillis }), 2);
-  if (!Array.isArray(all)) throw new WrongAnswer(`the balances were answered with ${JSON.stringify(all)}`);
+  const reads = Array.from({ length: ACCOUNTS }, (_, number) => words('GET', account(bank, number)));
+  const query = encodeQuery([words('STRLEN', `${bank}:ledger`), ...reads]);
+  const [ledgerBytes, ...all] = repliesToQuery(await client.read(query, { deadlineMillis }), 1 + ACCOUNTS);
   return { balances: all.map(numberIn), ledgerBytes: numberIn(ledgerBytes) };
 }

@@ -1,7 +1,7 @@
 /** A cluster that is started for one run, and harmed once in each phase. */
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { KEY_VALUE_STORE } from '../../apps/kv/store/module.ts';
+import { KEY_VALUE_STORE } from '../../apps/kv/machine.ts';
 import { NAMED_LOGS } from '../../apps/logs/module.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { ANYBODY } from '../../net/rpc/status-queries.ts';

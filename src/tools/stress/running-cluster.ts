@@ -1,6 +1,6 @@
 /** A cluster that somebody else runs, on any machines. A run must never touch keys that are not its own. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { KEY_VALUE_STORE } from '../../apps/kv/store/module.ts';
+import { KEY_VALUE_STORE } from '../../apps/kv/machine.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { randomHex } from '../../base/random.ts';
 import { type Contacts, findLeader } from '../../ops/operator/control/members.ts';

@@ -3,7 +3,7 @@
  * it did not answer is unknown, never "no".
  */
 
-import { encodeCommand, encodeQuery } from '../../apps/kv/store/entry-codec.ts';
+import { encodeCommand, encodeQuery } from '../../apps/kv/format.ts';
 import type { Reply } from '../../apps/resp/reply-parser.ts';
 import { isScriptoriumError } from '../../base/errors.ts';
 import { Client } from '../../node/client/client.ts';
@@ -40,8 +40,7 @@ export function wordsOf(key: string, action: Action): readonly string[] {
     case 'take':
       return ['GETDEL', key];
     case 'compareAndSet':
-      if (action.expected !== undefined) throw new Error('Redis compares with absence only');
-      return ['SETNX', key, action.value];
+      return ['SET', key, action.value, ...(action.expected === undefined ? ['NX'] : ['IFEQ', action.expected])];
   }
 }
 
@@ -54,11 +53,12 @@ export function interpret(action: Action, reply: Reply): Said {
     throw new WrongAnswer(`${action.kind} was answered with ${reply.message}`);
   }
   if (action.kind === 'set' && reply === 'OK') return { kind: 'answered', result: null };
+  if (action.kind === 'compareAndSet' && (reply === 'OK' || reply === null))
+    return { kind: 'answered', result: reply === 'OK' };
   if ((action.kind === 'get' || action.kind === 'take') && (reply === null || typeof reply === 'string'))
     return { kind: 'answered', result: reply };
   if (typeof reply !== 'number') throw new WrongAnswer(`${action.kind} was answered with ${JSON.stringify(reply)}`);
-  const isYesOrNo = action.kind === 'delete' || action.kind === 'compareAndSet';
-  return { kind: 'answered', result: isYesOrNo ? reply === 1 : reply };
+  return { kind: 'answered', result: action.kind === 'delete' ? reply === 1 : reply };
 }
 
 /** The same for the answer to a query of one read. */
@@ -82,7 +82,7 @@ export class ClientAccess implements StoreAccess {
     const words = wordsOf(key, action).map((word) => Buffer.from(word, 'latin1'));
     try {
       if (action.kind === 'get')
-        return interpretRead(action, await client.read(encodeQuery(0, [words]), { deadlineMillis }));
+        return interpretRead(action, await client.read(encodeQuery([words]), { deadlineMillis }));
       return interpret(action, replyToCommand((await client.propose(encodeCommand(words), { deadlineMillis })).result));
     } catch (error) {
       if (!isScriptoriumError(error) || error.outcome === 'executed') throw error;

@@ -3,7 +3,7 @@
  * answers, or a leader that was replaced.
  */
 import { setTimeout as pause } from 'node:timers/promises';
-import { encodeQuery } from '../../apps/kv/store/entry-codec.ts';
+import { encodeQuery } from '../../apps/kv/format.ts';
 import { isScriptoriumError } from '../../base/errors.ts';
 import type { Connection } from '../../net/rpc/connection.ts';
 import { connectTo } from '../../net/rpc/status-queries.ts';
@@ -48,7 +48,7 @@ export class WorkerReader implements StoreAccess {
 
   async #read(key: string, action: Action, deadlineMillis: number): Promise<Said> {
     if (this.#connection === null) return { kind: 'not-executed', why: 'UNREACHABLE' };
-    const query = encodeQuery(0, [wordsOf(key, action).map((word) => Buffer.from(word, 'latin1'))]);
+    const query = encodeQuery([wordsOf(key, action).map((word) => Buffer.from(word, 'latin1'))]);
     try {
       const answer = await this.#connection.request((request) =>
         encodeRequest({ kind: 'query', request, deadlineMillis, query }),

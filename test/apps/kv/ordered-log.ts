@@ -1,20 +1,19 @@
 /**
- * One member of nothing: a LogService that really orders, numbers and stamps commands and applies them to a real state
- * machine, in this process and without keeping them. Answers come in later turns, so that callers have to wait for them.
+ * A worker without a cluster: it orders commands and applies them to the real key-value store, in this process. Answers come
+ * in later turns, so that callers have to wait for them.
  */
+
 import { setImmediate } from 'node:timers/promises';
+import createKeyValueStore from '../../../src/apps/kv/machine.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../src/base/errors.ts';
 import { checkCommands } from '../../../src/node/client/commands.ts';
-import type { Applied, LogService, ProposeOptions } from '../../../src/node/client/log-service.ts';
-import type { StateMachine } from '../../../src/node/machine/contract.ts';
+import type { ProposeOptions } from '../../../src/node/client/log-service.ts';
 import { Entry } from '../../../src/node/machine/entry.ts';
-import { iterateEntries } from '../../../src/wire/batch/entries.ts';
+import { madeUpWorker } from '../../harness/made-up-status.ts';
 
-export class OrderedLog implements LogService {
-  readonly #machine: StateMachine;
+export class OrderedLog {
+  readonly #machine = createKeyValueStore();
   #index = 0;
-  /** The leader's clock; a test moves it. */
-  clockMillis = 1_000_000;
   /** What the next calls fail with, before they take effect. */
   failure: ScriptoriumError | null = null;
   /** Whether the leader's memory is full. */
@@ -24,15 +23,7 @@ export class OrderedLog implements LogService {
   /** Every entry, in log order. */
   readonly entries: Uint8Array[] = [];
 
-  constructor(machine: StateMachine) {
-    this.#machine = machine;
-  }
-
-  async propose(command: Uint8Array, options?: ProposeOptions): Promise<Applied> {
-    const { firstIndex, results } = await this.proposeBatch([command], options);
-    if (!(results[0] instanceof Uint8Array)) throw results[0];
-    return { index: firstIndex, result: results[0] };
-  }
+  status = () => madeUpWorker({ workerId: 'w1', role: 'leader', term: 7 });
 
   async proposeBatch(
     commands: readonly Uint8Array[],
@@ -47,10 +38,6 @@ export class OrderedLog implements LogService {
     const results = commands.map((command) => this.#apply(command));
     await setImmediate();
     return { firstIndex, results };
-  }
-
-  proposePacked(records: Uint8Array, options?: ProposeOptions): ReturnType<LogService['proposePacked']> {
-    return this.proposeBatch([...iterateEntries(records)], options);
   }
 
   async read(query: Uint8Array): Promise<Uint8Array> {
@@ -68,7 +55,7 @@ export class OrderedLog implements LogService {
     this.#index++;
     this.entries.push(command);
     try {
-      const context = new Entry(this.#index, 1, this.clockMillis);
+      const context = new Entry(this.#index, 1, 1);
       return this.#machine.apply(command, context) ?? new Uint8Array(0);
     } catch (error) {
       return new ScriptoriumError('COMMAND_FAILED', (error as Error).message);

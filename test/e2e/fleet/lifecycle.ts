@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { encodeCommand } from '../../../src/apps/kv/store/entry-codec.ts';
+import { encodeCommand } from '../../../src/apps/kv/format.ts';
 import { Client } from '../../../src/node/client/client.ts';
 import { sh } from '../../../src/tools/fleet/shell.ts';
 import type { Host } from './host.ts';

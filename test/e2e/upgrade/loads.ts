@@ -1,7 +1,7 @@
 /** Callers of both versions that write while the servers change. No call may fail, be lost, or take effect twice. */
 import assert from 'node:assert/strict';
 import { setTimeout as pause } from 'node:timers/promises';
-import { encodeCommand } from '../../../src/apps/kv/store/entry-codec.ts';
+import { encodeCommand } from '../../../src/apps/kv/format.ts';
 import type * as Main from '../../../src/index.ts';
 import type * as Logs from '../../../src/logs.ts';
 import { until } from '../../../src/tools/cluster/until.ts';

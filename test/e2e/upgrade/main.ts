@@ -3,9 +3,12 @@
  * The cluster is upgraded server by server, taken back, and upgraded again; then it begins to use the new protocol. VERSION is a
  * tag, a commit, or the folder of a built checkout. Ends with 1 if a call fails, is lost or takes effect twice.
  */
+
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import { KEY_VALUE_STORE } from '../../../src/apps/kv/machine.ts';
+import { hashOfVersion } from '../../../src/node/machine/code.ts';
 import { Cluster, type ClusterOptions } from '../../../src/tools/cluster/cluster.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
@@ -56,6 +59,19 @@ async function latecomers(cluster: Cluster, rolling: Rolling, previous: Build, c
   }
 }
 
+/** A worker must never apply a log or a snapshot of another version of the store. */
+async function otherStoreIsRefused(cluster: Cluster, rolling: Rolling, previous: Build, current: Build): Promise<void> {
+  for (const source of ['log', 'snapshot']) {
+    await cluster.process('w2').stop();
+    if (source === 'snapshot') await rolling.lead('w1', previous, { id: 'w2', version: previous });
+    await rolling.start('w2', current);
+    const refusal = /the log is for version \d+ of key-value store, and this worker has[^"\n]*/;
+    const told = await until('the refusal', () => refusal.exec(cluster.process('w2').output)?.[0]);
+    assert.notEqual((await cluster.process('w2').exited).code, 0);
+    console.log(`  a new worker ends at the ${source}: ${told}`);
+  }
+}
+
 async function rehearse(machine: string, previous: Build, current: Build): Promise<void> {
   const { options, workload: make } = MACHINES[machine]!;
   await Cluster.with({ ...options, workers: 2, program: previous.program }, async (cluster) => {
@@ -75,6 +91,14 @@ async function rehearse(machine: string, previous: Build, current: Build): Promi
       for (const id of ids) await rolling.restart(id, version);
     };
     await load.more();
+    if (machine === 'kv' && (await cluster.workerStatus('w1'))?.code !== hashOfVersion(KEY_VALUE_STORE.version)) {
+      await otherStoreIsRefused(cluster, rolling, previous, current);
+      await load.stop();
+      for (const caller of callers) await workload.verify(caller);
+      return say(
+        'the store has another version: new workers refuse its log and its snapshot, and the old one serves on',
+      );
+    }
     await change(current, 'a', 'w2');
     await rolling.bothLead('w1', 'w2');
     say('leaders of both versions have served scribes of both; an archive is refused');

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { KEY_VALUE_STORE } from '../../../src/apps/kv/store/module.ts';
+import { KEY_VALUE_STORE } from '../../../src/apps/kv/machine.ts';
 import { hashOfVersion, namingCommand } from '../../../src/node/machine/code.ts';
 import type { StateMachine } from '../../../src/node/machine/contract.ts';
 import { MachineHost } from '../../../src/node/machine/host.ts';
@@ -27,7 +27,7 @@ for (const { name, version, path, create } of MACHINES)
 test('a log of another version is refused', async () => {
   const { name, version, module } = KEY_VALUE_STORE;
   const host = await MachineHost.start({ name, version, module });
-  const swapping = host.swap(namingCommand(name, { file: name, hash: hashOfVersion(version + 1) }), 2);
+  const swapping = host.swap(namingCommand(name, { file: name, hash: hashOfVersion(version - 1) }), 2);
   await assert.rejects(
     swapping.finally(() => host.stop()),
     { code: 'CODE_MISSING', message: /is for version \d+ of/ },

@@ -6,9 +6,8 @@
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { encodeCommand, encodeTransaction } from '../../../src/apps/kv/store/entry-codec.ts';
-import createKeyValueStore from '../../../src/apps/kv/store/machine.ts';
-import { KEY_VALUE_STORE } from '../../../src/apps/kv/store/module.ts';
+import { encodeCommand, encodePipeline, encodeTransaction } from '../../../src/apps/kv/format.ts';
+import createKeyValueStore, { KEY_VALUE_STORE } from '../../../src/apps/kv/machine.ts';
 import { GROUP_OPERATION } from '../../../src/apps/logs/format/groups.ts';
 import { encodeOperation, OPERATION, type Operation } from '../../../src/apps/logs/format/operations.ts';
 import { EXPIRY, STREAM_OPERATION } from '../../../src/apps/logs/format/streams.ts';
@@ -34,10 +33,8 @@ export interface History {
 const STEPS = 150;
 const STEP_MILLIS = 300;
 
-const LINES =
-  `SET $ 1,SET $ text PX 900,SET $ 2 NX,SET $ 3 XX GET,SET $ 4 KEEPTTL,SETNX $ 5,SETEX $ 2 6,GETSET $ 7,GETDEL $
-PSETEX $ 500 1,MSET $ 8 $ 9,MSETNX $ 1 $ 2,APPEND $ 0,DECR $,INCR $,DECRBY $ 3,INCRBY $ 5,DEL $ $,EXPIRE $ 2
-PEXPIRE $ 700 NX,PERSIST $,UNLINK $,EXPIREAT $ 40 GT,FLUSHDB,MOVE $ 1,SWAPDB 0 1,PTTL $,MGET $ $,DBSIZE`.split(/[,\n]/);
+const LINES = `SET $ 1,SET $ text,SET $ 2 NX,SET $ 3 IFEQ 1,SET $ 4 EX 1,GETDEL $,APPEND $ 0,INCR $,INCRBY $ -5,DEL $ $
+GET $,STRLEN $,DBSIZE,INCR,LPUSH $ 1`.split(/[,\n]/);
 
 function storeCommand(random: Random): Uint8Array {
   const words = (): Buffer[] =>
@@ -45,7 +42,13 @@ function storeCommand(random: Random): Uint8Array {
       .pick(LINES)
       .split(' ')
       .map((word) => Buffer.from(word === '$' ? random.pick(['a', 'b', 'c']) : word));
-  return random.chance(0.2) ? encodeTransaction([], [words(), words()]) : encodeCommand(words());
+  if (random.chance(0.2))
+    return encodePipeline([
+      { kind: 'command', words: words() },
+      { kind: 'reply', reply: '+PONG\r\n' },
+      { kind: 'transaction', commands: [words()] },
+    ]);
+  return random.chance(0.2) ? encodeTransaction([words(), words()]) : encodeCommand(words());
 }
 
 /** Step 1 makes a group, which gets the id 1. Each fifth step then takes a record, whose token is the step's index. */
@@ -114,7 +117,7 @@ function typedCommand(random: Random, index: number): Uint8Array {
 }
 
 export const MACHINES = [
-  { ...KEY_VALUE_STORE, create: (): StateMachine => createKeyValueStore(undefined), command: storeCommand },
+  { ...KEY_VALUE_STORE, create: createKeyValueStore, command: storeCommand },
   { ...NAMED_LOGS, create: createNamedLogs, command: logsCommand },
   {
     name: 'typed runtime',

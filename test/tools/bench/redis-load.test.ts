@@ -1,13 +1,13 @@
 /** The load through the Redis protocol: it finds what it has written, misses what is gone, and leaves nothing behind. */
+
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { after, before, test } from 'node:test';
-import { type RespServer, startRespServer } from '../../../src/apps/kv/server/resp-server.ts';
-import createKeyValueStore from '../../../src/apps/kv/store/machine.ts';
+import { type RespServer, startRespServer } from '../../../src/apps/kv/server.ts';
 import { command } from '../../../src/apps/resp/encode-command.ts';
-import { silentLogger } from '../../../src/base/log.ts';
-import type { WorkerStatus } from '../../../src/net/status/status.ts';
+import { splitAddress } from '../../../src/net/address.ts';
+import { LOOPBACK_ONLY } from '../../../src/net/security.ts';
 import { RedisConnection } from '../../../src/tools/bench/redis-connection.ts';
 import { keyValueSubject, UNOBSERVED } from '../../../src/tools/bench/subjects/kv.ts';
 import { OrderedLog } from '../../apps/kv/ordered-log.ts';
@@ -18,16 +18,8 @@ let server: RespServer;
 let control: RedisConnection;
 
 before(async () => {
-  const log = new OrderedLog(createKeyValueStore());
-  const status: Partial<WorkerStatus> = { clusterId: 'ab', leader: null };
-  server = await startRespServer({
-    port: 0,
-    service: log,
-    describe: () => status as WorkerStatus,
-    clock: { now: () => log.clockMillis, aheadMillis: 0 },
-    log: silentLogger,
-  });
-  control = await RedisConnection.open('127.0.0.1', server.port);
+  server = await startRespServer({ host: '127.0.0.1', port: 0, security: LOOPBACK_ONLY, worker: new OrderedLog() });
+  control = await RedisConnection.open('127.0.0.1', splitAddress(server.address).port);
 });
 after(async () => {
   control.close();
@@ -35,7 +27,13 @@ after(async () => {
 });
 
 test('a key that lost its last value is missed, and all keys are removed', async () => {
-  const options = { host: '127.0.0.1', port: server.port, system: UNOBSERVED, prefix: 'bench:', verify: true };
+  const options = {
+    host: '127.0.0.1',
+    port: splitAddress(server.address).port,
+    system: UNOBSERVED,
+    prefix: 'bench:',
+    verify: true,
+  };
   const subject = await keyValueSubject(options);
   const target = subject.target({ batch: 10, valueBytes: 64, entropy: 0.5 });
   const call = target.caller();

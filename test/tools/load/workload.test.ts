@@ -1,7 +1,7 @@
 /** The commands a load writes: told apart, repeatable, of the size that was asked for, and accepted by the store. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import createKeyValueStore from '../../../src/apps/kv/store/machine.ts';
+import createKeyValueStore from '../../../src/apps/kv/machine.ts';
 import { Entry } from '../../../src/node/machine/entry.ts';
 import { appendWorkload, keyValueWorkload, sequenceOf } from '../../../src/tools/load/workload.ts';
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { decodeAnswer, encodeCommand, encodeQuery } from '../../../src/apps/kv/store/entry-codec.ts';
+import { decodeAnswer, encodeCommand, encodeQuery } from '../../../src/apps/kv/format.ts';
 import { Client } from '../../../src/node/client/client.ts';
 import { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../../src/tools/cluster/command.ts';
@@ -16,7 +16,7 @@ test('a cluster with certificates that loses its leader is valid, can be measure
     const workers = cluster.workers.map(({ address }) => address);
     await using client = await Client.connect({ workers, tls: join(cluster.directory, 'tls') });
     const read = async (...command: readonly string[]): Promise<string> =>
-      Buffer.from(decodeAnswer(await client.read(encodeQuery(0, [words(...command)]))).replies).toString();
+      Buffer.from(decodeAnswer(await client.read(encodeQuery([words(...command)]))).replies).toString();
     await client.propose(encodeCommand(words('SET', 'bank:0:0', 'mine')));
 
     const out = join(cluster.directory, 'results');

@@ -3,7 +3,7 @@ import type { Socket } from 'node:net';
 import { splitAddress } from '../../../net/address.ts';
 import * as resp from '../../resp/encode.ts';
 import { ProtocolError, type Request, RequestParser, TooLarge } from '../../resp/request-parser.ts';
-import { description, idOf, leaderFields, map, nil, sentinelFields, spaced, type Version } from './replies.ts';
+import { description, idOf, leaderFields, nil, sentinelFields, spaced, type Version } from './replies.ts';
 import type { Leader, Sentinel } from './sentinel.ts';
 import { Subscriptions } from './subscriptions.ts';
 
@@ -161,7 +161,7 @@ export class SentinelConnection {
   #hello([version = `${this.#version}`]: readonly string[]): string {
     if (version !== '2' && version !== '3') return resp.error('NOPROTO unsupported protocol version');
     this.#version = version === '3' ? 3 : 2;
-    return map(this.#version, {
+    return resp.map(this.#version, {
       server: resp.bulk('redis'),
       version: resp.bulk(REDIS_VERSION),
       proto: resp.integer(this.#version),

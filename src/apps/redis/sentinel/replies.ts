@@ -13,15 +13,9 @@ export const nil = (version: Version, inVersion2: string): string => (version ==
 export const push = (version: Version, items: readonly string[]): string =>
   `${version === 3 ? '>' : '*'}${items.length}\r\n${items.join('')}`;
 
-/** The values are encoded already. */
-export function map(version: Version, values: Readonly<Record<string, string>>): string {
-  const pairs = Object.entries(values).map(([name, value]) => resp.bulk(name) + value);
-  return `${version === 3 ? `%${pairs.length}` : `*${2 * pairs.length}`}\r\n${pairs.join('')}`;
-}
-
 /** A Sentinel sends numbers as text too. */
 export const description = (version: Version, fields: Fields): string =>
-  map(version, Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, resp.bulk(`${value}`)])));
+  resp.map(version, Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, resp.bulk(`${value}`)])));
 
 /** An address as events have it. */
 export function spaced(address: string): string {

@@ -1,6 +1,6 @@
 /** `swap`: replaces the state machine of a running cluster. */
 import { existsSync } from 'node:fs';
-import { KEY_VALUE_STORE } from '../../../apps/kv/store/module.ts';
+import { KEY_VALUE_STORE } from '../../../apps/kv/machine.ts';
 import { NAMED_LOGS } from '../../../apps/logs/module.ts';
 import { findLeader } from '../../../ops/operator/control/members.ts';
 import { swapMachine } from '../../../ops/operator/control/swap.ts';

@@ -1,8 +1,8 @@
 /** `worker`: a server that runs the state machine and can be elected leader. It stores nothing on disk. */
 
 import { dirname, join } from 'node:path';
-import { type RespServer, startRespServer } from '../../../apps/kv/server/resp-server.ts';
-import { KEY_VALUE_STORE } from '../../../apps/kv/store/module.ts';
+import { KEY_VALUE_STORE } from '../../../apps/kv/machine.ts';
+import { type RespServer, startRespServer } from '../../../apps/kv/server.ts';
 import { type StreamsServer, startStreamsServer } from '../../../apps/streams/server.ts';
 import { holdMemory } from '../../../base/addon/addon.ts';
 import type { Logger } from '../../../base/log.ts';
@@ -60,16 +60,8 @@ const options = {
   }),
   resp: address({ description: 'Address for Redis clients; none without it.', defaultValue: undefined }),
   redisUsers: filePath({
-    description: "File with the users of Redis clients and their passwords, like Redis' aclfile.",
+    description: "File with the users of Redis clients and their passwords, like Redis' aclfile; needs --engine.",
     defaultValue: undefined,
-  }),
-  maxMemory: integer({
-    description:
-      'Memory that the keys of Redis clients may take; without it two fifths of the heap this process may have.',
-    defaultValue: undefined,
-    minimum: 1,
-    maximum: 1024 * 1024,
-    unit: 'MiB',
   }),
   admin: address({
     description: 'Address for the dashboard, /metrics, /status, /livez and /readyz; none without it.',
@@ -187,8 +179,10 @@ export const worker = defineCommand({
       throw badOption('--sentinel-name needs --sentinel');
     if (settings.engine !== undefined && resp === undefined)
       throw badOption('--engine needs --resp, the address for its clients');
-    if (settings.engine !== undefined && settings.maxMemory !== undefined)
-      throw badOption('--max-memory is for the key-value store; set `maxmemory` in the file of --engine-config');
+    if (settings.engine === undefined && settings.redisUsers !== undefined)
+      throw badOption(
+        '--redis-users needs --engine: the key-value store has no users, and admits clients by certificate',
+      );
     if (machineOptions !== undefined && machine === undefined) throw badOption('--machine-options needs --machine');
     const factoryArgument = machineOptions === undefined ? {} : { options: JSON.parse(machineOptions) as unknown };
     const stateMachine =
@@ -243,7 +237,6 @@ export const worker = defineCommand({
       logger: log,
     });
     const node = await orStop(starting, async () => await engine?.close());
-    const describe = () => node.status();
     const unfollow = settings.cluster === undefined ? () => {} : followFile(settings.cluster, node, known);
     const companion = start.accompany(node);
     let redis: RespServer | null = null;
@@ -260,19 +253,7 @@ export const worker = defineCommand({
       await engine?.close(); // only now, so that slow readers do not keep the next leader waiting
     };
     if (resp !== undefined && engine === null)
-      redis = await orStop(
-        startRespServer({
-          ...splitAddress(resp),
-          security,
-          service: node,
-          clock: node.loggedClock,
-          maxMemory: settings.maxMemory,
-          users: settings.redisUsers,
-          describe,
-          log,
-        }),
-        stop,
-      );
+      redis = await orStop(startRespServer({ ...splitAddress(resp), security, worker: node }), stop);
     if (http !== undefined)
       streams = await orStop(
         startStreamsServer({

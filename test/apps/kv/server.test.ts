@@ -1,29 +1,29 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
+import { join } from 'node:path';
 import { afterEach, test } from 'node:test';
-import { type RespServer, type RespServerOptions, startRespServer } from '../../../src/apps/kv/server/resp-server.ts';
-import createKeyValueStore from '../../../src/apps/kv/store/machine.ts';
+import { createClient } from '@redis/client';
+import { type RespServer, type RespServerOptions, startRespServer } from '../../../src/apps/kv/server.ts';
 import { isScriptoriumError, ScriptoriumError } from '../../../src/base/errors.ts';
 import { silentLogger } from '../../../src/base/log.ts';
-import { madeUpWorker } from '../../harness/made-up-status.ts';
+import { splitAddress } from '../../../src/net/address.ts';
+import { LOOPBACK_ONLY } from '../../../src/net/security.ts';
+import { Credentials } from '../../../src/net/tls/credentials.ts';
+import { certified, newAuthority } from '../../net/tls/certified.ts';
 import { OrderedLog } from './ordered-log.ts';
 
-const STATUS = madeUpWorker({ workerId: 'w1', role: 'leader', term: 7, tailIndex: 5, commitIndex: 5, appliedIndex: 4 });
-
-const WRONG_PASSWORD = '-WRONGPASS invalid username-password pair or user is disabled.';
-const NO_DATABASE = '-ERR DB index is out of range';
 const servers: RespServer[] = [];
 const sockets: Socket[] = [];
 
 async function start(options: Partial<RespServerOptions> = {}): Promise<{ server: RespServer; log: OrderedLog }> {
-  const log = new OrderedLog(createKeyValueStore());
+  const log = new OrderedLog();
   const server = await startRespServer({
+    host: '127.0.0.1',
     port: 0,
-    service: log,
-    describe: () => STATUS,
-    clock: { now: () => log.clockMillis, aheadMillis: 0 },
-    log: silentLogger,
+    security: LOOPBACK_ONLY,
+    worker: log,
     ...options,
   });
   servers.push(server);
@@ -36,7 +36,7 @@ afterEach(async () => {
 });
 
 async function open(server: RespServer): Promise<Socket> {
-  const socket = connect(server.port, '127.0.0.1');
+  const socket = connect(splitAddress(server.address));
   socket.on('error', () => {});
   sockets.push(socket);
   await once(socket, 'connect');
@@ -69,7 +69,7 @@ test('inline requests and arrays are answered, also when they come byte by byte'
   const { server } = await start();
   const socket = await open(server);
   await expectTalk(socket, 'PING\r\nset k "a b\\x41\\n"\n\r\nget k\r\n', '+PONG\r\n+OK\r\n$5\r\na bA\n\r\n');
-  for (const byte of request('ECHO', 'slow')) {
+  for (const byte of request('PING', 'slow')) {
     socket.write(byte);
     await new Promise((resolve) => setImmediate(resolve));
   }
@@ -114,8 +114,7 @@ test('C05 pipelined reads behind writes are answered in order however large thei
   const value = (number: number): string => String(number % 10).repeat(number % 3 === 0 ? 300_000 : 5000);
   let [input, output] = ['', ''];
   for (let number = 0; number < 60; number++) {
-    input +=
-      request('SET', 'a', value(number)) + request('GET', 'a') + request('STRLEN', 'a') + request('GETSET', 'a', 'x');
+    input += request('SET', 'a', value(number)) + request('GET', 'a') + request('STRLEN', 'a') + request('GETDEL', 'a');
     const text = value(number);
     output += `+OK\r\n$${text.length}\r\n${text}\r\n:${text.length}\r\n$${text.length}\r\n${text}\r\n`;
   }
@@ -148,54 +147,19 @@ test('a transaction is one entry; a read inside it sees its writes', async () =>
   await expectTalk(socket, 'MULTI\r\nSET a 9\r\nDISCARD\r\nGET a\r\n', '+OK\r\n+QUEUED\r\n+OK\r\n$1\r\n2\r\n');
 });
 
-test('WATCH makes EXEC fail when a watched key was changed by another client', async () => {
-  const { server } = await start();
-  const [one, two] = [await open(server), await open(server)];
-  await expectTalk(one, 'SET a 1\r\nWATCH a b\r\nGET a\r\n', '+OK\r\n+OK\r\n$1\r\n1\r\n');
-  await expectTalk(two, 'SET b 1\r\n', '+OK\r\n');
-  await expectTalk(one, 'MULTI\r\nSET a 2\r\nEXEC\r\nGET a\r\n', '+OK\r\n+QUEUED\r\n*-1\r\n$1\r\n1\r\n');
-  await expectTalk(one, 'WATCH a\r\nMULTI\r\nSET a 2\r\nEXEC\r\n', '+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n');
-  await expectTalk(
-    one,
-    'WATCH a\r\nSET a 3\r\nUNWATCH\r\nMULTI\r\nGET a\r\nEXEC\r\n',
-    '+OK\r\n+OK\r\n+OK\r\n+OK\r\n+QUEUED\r\n*1\r\n$1\r\n3\r\n',
-  );
-});
-
-/** Each row is sent on a connection of its own; the replies are those of Redis 7. */
+/** Each row is sent on a connection of its own. */
 const SESSIONS: readonly (readonly [lines: string, replies: string])[] = [
-  ['AUTH default x|HELLO 2 AUTH default x SETNAME joe|CLIENT GETNAME', '+OK|*14|…|$3|joe|'],
-  ['AUTH other x|HELLO 3 AUTH other x', `${WRONG_PASSWORD}|${WRONG_PASSWORD}|`],
-  ['HELLO 3 SETNAME', "-ERR Syntax error in HELLO option 'SETNAME'|"],
   ['HELLO 4', '-NOPROTO unsupported protocol version|'],
-  ['GET a|HELLO 3|GET a|MGET a b|CLIENT GETNAME|CONFIG GET port', '$-1|%7|…|_|*2|_|_|_|%1|$4|port|…'],
-  ['HELLO 3|WATCH a|SET a 1|MULTI|GET a|EXEC|HELLO 2|GET b', '%7|…|+OK|+OK|+OK|+QUEUED|_|*14|…|$-1|'],
-  ['HELLO 3|MULTI|GET a|SET a $-1|GET a|EXEC', '%7|…|+OK|+QUEUED|+QUEUED|+QUEUED|*3|_|+OK|$3|$-1|'],
-  [
-    'MULTI|PING|ECHO x|SELECT 0|UNWATCH|CLIENT GETNAME|EXEC',
-    '+OK|+QUEUED|+QUEUED|+QUEUED|+QUEUED|+QUEUED|*5|+PONG|$1|x|+OK|+OK|$-1|',
-  ],
-  ['MULTI|PING|SET a 1|ECHO x|GET a|EXEC', '+OK|+QUEUED|+QUEUED|+QUEUED|+QUEUED|*4|+PONG|+OK|$1|x|$1|1|'],
-  ['SET a 0|SELECT 1|GET a|SET a 1|GET a|SELECT 0|GET a', '+OK|+OK|$-1|+OK|$1|1|+OK|$1|0|'],
-  ['SELECT 16|SELECT -1|SELECT x', `${NO_DATABASE}|${NO_DATABASE}|-ERR value is not an integer or out of range|`],
-  [
-    'MULTI|SET a 0|SELECT 3|SET a 3|SELECT 16|EXEC|GET a|SELECT 0|GET a',
-    `+OK|+QUEUED|+QUEUED|+QUEUED|+QUEUED|*4|+OK|+OK|+OK|${NO_DATABASE}|$1|3|+OK|$1|0|`,
-  ],
-  ['MULTI|SET a 0|SELECT 3|EXEC|SELECT 0|SET a 1|GET a', '+OK|+QUEUED|+QUEUED|*2|+OK|+OK|+OK|+OK|$1|1|'],
-  ['WATCH a|SET a 0|MULTI|SELECT 3|EXEC|GET a', '+OK|+OK|+OK|+QUEUED|*-1|$1|0|'],
-  ['MULTI|SELECT 3|EXEC|SET a 3|SELECT 0|GET a', '+OK|+QUEUED|*1|+OK|+OK|+OK|$-1|'],
-  ['SELECT 2|WATCH a|SELECT 0|SET a 0|MULTI|GET a|EXEC', '+OK|+OK|+OK|+OK|+OK|+QUEUED|*1|$1|0|'],
-  ['SELECT 2|WATCH a|SET a 1|DEL a|SELECT 0|MULTI|GET a|EXEC', '+OK|+OK|+OK|:1|+OK|+OK|+QUEUED|*-1|'],
-  ['SELECT 2|SET a 1|RESET|GET a', '+OK|+OK|+RESET|$-1|'],
-  [
-    'ROLE|CLIENT NO-EVICT on|CLIENT NO-TOUCH x|CLIENT SETINFO LIB-NAME x',
-    '*3|$6|master|:0|*0|+OK|-ERR syntax error|+OK|',
-  ],
+  ['HELLO 3 AUTH default x|AUTH x|GET a', '-ERR …--engine|-ERR …--engine redis-server|$-1|'],
+  ['SELECT 1', "-ERR unknown command 'SELECT': …--engine redis-server|"],
+  ['DEL a|GET a|HELLO 3|GETDEL a|CONFIG GET save|HELLO 2|GET a', ':0|$-1|%5|…|_|%1|$4|save|$0||*10|…|$-1|'],
+  ['HELLO 3|MULTI|GET a|SET a $-1|GET a|EXEC', '%5|…|+OK|+QUEUED|+QUEUED|+QUEUED|*3|_|+OK|$3|$-1|'],
+  ['INCR a|MULTI|INCR a|EXEC|MULTI|EXEC|EXEC', ':1|+OK|+QUEUED|*1|:2|+OK|*0|-ERR EXEC without MULTI|'],
+  ['MULTI|INCR a|HELLO 3|EXEC|GET a', '+OK|+QUEUED|-ERR …|-EXECABORT …|$-1|'],
 ];
 
 for (const [lines, replies] of SESSIONS) {
-  test(`${lines.replaceAll('|', '; ')} is answered as by Redis`, async () => {
+  test(`${lines.replaceAll('|', '; ')} is answered in order`, async () => {
     const { server } = await start();
     const text = await untilEnd(await open(server), `${lines.replaceAll('|', '\r\n')}\r\nQUIT\r\n`);
     const pattern = `${replies}+OK|`
@@ -205,72 +169,19 @@ for (const [lines, replies] of SESSIONS) {
   });
 }
 
-test('CLIENT LIST tells who is connected, by which library, and where', async () => {
-  const { server } = await start();
-  const [one, two] = [await open(server), await open(server)];
-  await expectTalk(one, 'CLIENT SETINFO LIB-NAME lib\r\nSELECT 4\r\nCLIENT SETNAME joe\r\n', '+OK\r\n+OK\r\n+OK\r\n');
-  const text = await untilEnd(two, 'CLIENT LIST TYPE normal\r\nCLIENT LIST ID 2\r\nQUIT\r\n');
-  assert.match(text, /id=1 addr=127\.0\.0\.1:\d+ name=joe flags=N db=4 .*lib-name=lib .*\nid=2 /);
-  assert.equal(text.match(/id=1 /g)?.length, 1);
-  assert.equal(text.match(/id=2 /g)?.length, 2);
-});
-
-test('N05: keys are watched up to what a transaction can carry, and UNWATCH makes room', async () => {
-  const { server } = await start();
-  const socket = await open(server);
-  const watch = (letter: string): Buffer =>
-    Buffer.from(`*2\r\n$5\r\nWATCH\r\n$400000\r\n${letter.repeat(400_000)}\r\n`);
-  await expectTalk(socket, Buffer.concat([watch('a'), watch('b'), watch('b')]), '+OK\r\n+OK\r\n+OK\r\n');
-  await expectTalk(socket, watch('c'), '-ERR the watched keys are larger than 1048576 bytes\r\n');
-  await expectTalk(socket, Buffer.concat([Buffer.from('UNWATCH\r\n'), watch('c')]), '+OK\r\n+OK\r\n');
-});
-
 test('C04: a command that is too large for the log is refused alone, and not with those it came with', async () => {
   const { server, log } = await start();
   const socket = await open(server);
   const large = 'x'.repeat(1024 * 1024);
   const input = request('SET', 'a', '1') + request('SET', 'b', large) + request('SET', 'c', '3') + request('QUIT');
-  const refusal = '-ERR the command takes 1048602 bytes in the log, the bound is 1048576\r\n';
+  const refusal = '-ERR this takes 1048597 bytes in the log, the bound is 1048576\r\n';
   assert.equal(await untilEnd(socket, input), `+OK\r\n${refusal}+OK\r\n+OK\r\n`);
-  assert.equal(log.entries.length, 2);
-});
-
-test('a key that is gone by the reader clock only is read again after a tick of logged time', async () => {
-  const { server, log } = await start();
-  const socket = await open(server);
-  await expectTalk(socket, 'SET k v PX 100\r\nPTTL k\r\n', '+OK\r\n:100\r\n');
-  log.clockMillis += 100;
-  log.calls.length = 0;
-  await expectTalk(socket, 'GET k\r\nDBSIZE\r\n', '$-1\r\n:0\r\n');
-  assert.deepEqual(log.calls, ['read', 1, 'read']);
-});
-
-test('a reader whose clock runs ahead of the leader is answered by logged time', async () => {
-  let ahead = 0;
-  const log = new OrderedLog(createKeyValueStore());
-  const { server } = await start({ service: log, clock: { now: () => log.clockMillis + ahead, aheadMillis: 0 } });
-  const socket = await open(server);
-  ahead = 60_000;
-  await expectTalk(socket, 'SET k v PX 100\r\nGET k\r\n', '+OK\r\n$1\r\nv\r\n');
-});
-
-test('a moment named by the wall is translated where logged time is ahead of that or behind', async () => {
-  const log = new OrderedLog(createKeyValueStore());
-  log.clockMillis = 1_700_000_000_000;
-  for (const aheadMillis of [0, 400, 86_400_000, -400_000]) {
-    const { server } = await start({ service: log, clock: { now: () => log.clockMillis, aheadMillis } });
-    const wall = log.clockMillis - aheadMillis;
-    const late = aheadMillis === 400 ? 400 : 0;
-    const socket = await open(server);
-    await expectTalk(socket, `SET a v pxat ${wall + 5000}\r\nPTTL a\r\n`, `+OK\r\n:${5000 - late}\r\n`);
-    await expectTalk(socket, `SET a v\r\nPEXPIREAT a ${wall + 5000}\r\nPTTL a\r\n`, `+OK\r\n:1\r\n:${5000 - late}\r\n`);
-    await expectTalk(socket, `SET a v EX 7\r\nPTTL a\r\n`, '+OK\r\n:7000\r\n');
-    await expectTalk(
-      socket,
-      `MULTI\r\nEXPIREAT a 1\r\nGET a\r\nEXEC\r\n`,
-      '+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n:1\r\n$-1\r\n',
-    );
-  }
+  assert.ok(log.entries.every((entry) => entry.length < 1000));
+  const half = request('SET', 'b', large.slice(500_000));
+  assert.match(
+    await untilEnd(await open(server), `MULTI\r\n${half}${half}EXEC\r\nDBSIZE\r\nQUIT\r\n`),
+    /^\+OK\s+\+QUEUED\s+-ERR this takes .*\s+-EXECABORT .*\s+:2\s/,
+  );
 });
 
 test('C12 failures of the log say whether the command took effect', async () => {
@@ -301,19 +212,21 @@ test('C12 failures of the log say whether the command took effect', async () => 
   );
   fail('TOO_LARGE');
   await expectTalk(socket, 'SET a 1\r\n', '-ERR because  TOO_LARGE\r\n');
+  log.failure = new ScriptoriumError('TOO_LARGE', 'dropped', { outcome: 'executed' });
+  await expectTalk(socket, 'SET a 1\r\nPING\r\nSET a 2\r\n', '-ERR dropped\r\n+PONG\r\n-UNKNOWN outcome: dropped\r\n');
   log.failure = null;
   await expectTalk(socket, 'SET a 1\r\n', '+OK\r\n');
 });
 
 test('INFO replication tells role, term and leader, and that any worker takes writes', async () => {
-  let status = STATUS;
-  const { server } = await start({ describe: () => status });
+  const { server, log } = await start();
   const socket = await open(server);
   assert.match(
     await talk(socket, 'INFO replication\r\n', 200),
     /role:master\r\n[\s\S]*term:7\r\n[\s\S]*leader_id:w1\r\n/,
   );
-  status = { ...STATUS, role: 'learner', leader: { workerId: 'w2', address: '127.0.0.1:2' } };
+  const before = log.status();
+  log.status = () => ({ ...before, role: 'learner', leader: { workerId: 'w2', address: '127.0.0.1:2' } });
   const text = await talk(await open(server), 'INFO replication\r\nQUIT\r\n', Number.MAX_VALUE);
   assert.match(text, /role:master\r\n[\s\S]*role:learner\r\n[\s\S]*term:7\r\n[\s\S]*leader_id:w2\r\n/);
 });
@@ -480,20 +393,39 @@ test('close waits for a reply that takes long', async (context) => {
 test('a port in use and a host that is not loopback are refused', async () => {
   const { server } = await start();
   const code = (expected: string) => (error: unknown) => isScriptoriumError(error) && error.code === expected;
-  await assert.rejects(start({ port: server.port }), code('PORT_IN_USE'));
+  await assert.rejects(start(splitAddress(server.address)), code('PORT_IN_USE'));
   for (const host of ['0.0.0.0', '::', '10.0.0.1', 'example.org'])
     await assert.rejects(start({ host }), code('BAD_OPTION'));
-  await assert.rejects(start({ maxConnections: 0 }), code('BAD_OPTION'));
 });
 
 test("M15: when the leader's memory is full, only commands that need more are refused, also within a pipeline", async () => {
   const { server, log } = await start();
   const socket = await open(server);
-  await expectTalk(socket, 'MSET a 1 b 2 c 3\r\n', '+OK\r\n');
+  await expectTalk(socket, 'SET a 1\r\nSET b 2\r\nSET c 3\r\n', '+OK\r\n'.repeat(3));
   log.isFull = true;
   const full = "-OOM command not allowed when the leading worker's memory is full.\r\n";
   await expectTalk(socket, 'SET d 4\r\n', full);
-  await expectTalk(socket, 'GETSET a 5\r\nSET d 4\r\nDEL a\r\nGET b\r\n', `${full}${full}:1\r\n$1\r\n2\r\n`);
+  await expectTalk(socket, 'APPEND a 5\r\nSET d 4\r\nDEL a\r\nGET b\r\n', `${full}${full}:1\r\n$1\r\n2\r\n`);
   await expectTalk(socket, 'MULTI\r\nDEL b\r\nSET d 4\r\nEXEC\r\n', `+OK\r\n+QUEUED\r\n+QUEUED\r\n${full}`);
   await expectTalk(socket, 'MULTI\r\nDEL b\r\nEXEC\r\nDBSIZE\r\n', '+OK\r\n+QUEUED\r\n*1\r\n:1\r\n:1\r\n');
+});
+
+test('over TLS, node-redis is let in with a certificate of a client, and not without', async (context) => {
+  const authority = await newAuthority();
+  const credentials = await Credentials.open(await certified(authority, { role: 'worker', id: 'w1' }), silentLogger);
+  context.after(() => credentials.close());
+  const { port } = splitAddress((await start({ security: { credentials, insecure: false } })).server.address);
+  const transact = async (role: 'client' | 'scribe', showsCertificate: boolean) => {
+    const own = await certified(authority, { role, id: 'app' });
+    const file = (name: string): string => readFileSync(join(own, name), 'utf8');
+    const tls = { ca: file('ca.crt'), ...(showsCertificate && { key: file('tls.key'), cert: file('tls.crt') }) };
+    const client = createClient({ socket: { host: 'localhost', port, tls: true, reconnectStrategy: false, ...tls } });
+    await client.on('error', () => {}).connect();
+    const replies = await client.multi().incr('n').get('none').exec();
+    client.destroy();
+    return replies;
+  };
+  await assert.rejects(transact('client', false));
+  await assert.rejects(transact('scribe', true));
+  assert.deepEqual(await transact('client', true), [1, null]);
 });

@@ -1,0 +1,193 @@
+/**
+ * Log entries, queries and answers of the key-value store, as bytes. Integers are little-endian. A word is `u32 length, bytes`,
+ * and a list is `u32 count, items`. A command such as `SET key value` is a list of words. Replies are in the Redis protocol.
+ */
+import { ByteReader, ByteWriter } from '../../service.ts';
+
+/** The first byte of a log entry. */
+export const ENTRY = {
+  /** One command follows. The result is its reply. */
+  command: 1,
+  /** A list of commands follows. The result is an array of their replies. */
+  transaction: 2,
+  /** A word follows, which is the result. It holds the place of a request such as PING in a pipeline. */
+  reply: 3,
+  /** A list of entries of the other kinds follows. The result is an `Answer`. */
+  pipeline: 4,
+} as const;
+
+/** The first byte of a query. */
+export const QUERY = {
+  /** A list of read commands follows, which all see the same state. The result is an `Answer`. */
+  commands: 1,
+  /** `u32 end` follows. The result is a `KeyPage`, as `u32 start` and a list of words. */
+  keys: 2,
+} as const;
+
+/** What one request of a Redis client comes to. `Word` is bytes before it is encoded, and latin1 text afterwards. */
+export type Step<Word = Uint8Array> =
+  | { readonly kind: 'command'; readonly words: readonly Word[] }
+  | { readonly kind: 'transaction'; readonly commands: readonly (readonly Word[])[] }
+  | { readonly kind: 'reply'; readonly reply: string };
+
+/** `u32 answered`, then the replies. The store stops early if they grow large, and the rest must be sent again. */
+interface Answer {
+  readonly answered: number;
+  readonly replies: Uint8Array;
+}
+
+/** The beginnings of the keys from position `start` on, in the order of their creation. */
+interface KeyPage {
+  readonly start: number;
+  readonly keys: readonly string[];
+}
+
+type Words = readonly Uint8Array[];
+
+function sizeOfList<Item>(items: readonly Item[], sizeOf: (item: Item) => number): number {
+  let size = 4;
+  for (const item of items) size += sizeOf(item);
+  return size;
+}
+
+const sizeOfWord = (word: Uint8Array): number => 4 + word.length;
+
+export const sizeOfWords = (words: Words): number => sizeOfList(words, sizeOfWord);
+
+export function sizeOfStep(step: Step): number {
+  if (step.kind === 'command') return 1 + sizeOfWords(step.words);
+  return 1 + (step.kind === 'transaction' ? sizeOfList(step.commands, sizeOfWords) : 4 + step.reply.length);
+}
+
+function writeList<Item>(writer: ByteWriter, items: readonly Item[], write: (writer: ByteWriter, item: Item) => void) {
+  writer.u32(items.length);
+  for (const item of items) write(writer, item);
+}
+
+function writeWord(writer: ByteWriter, word: Uint8Array): void {
+  writer.u32(word.length);
+  writer.raw(word);
+}
+
+const writeWords = (writer: ByteWriter, words: Words): void => writeList(writer, words, writeWord);
+
+function writeStep(writer: ByteWriter, step: Step): void {
+  writer.u8(ENTRY[step.kind]);
+  if (step.kind === 'command') writeWords(writer, step.words);
+  else if (step.kind === 'transaction') writeList(writer, step.commands, writeWords);
+  else writeWord(writer, Buffer.from(step.reply, 'latin1'));
+}
+
+export function encodeStep(step: Step): Buffer {
+  const bytes = Buffer.allocUnsafe(sizeOfStep(step));
+  writeStep(new ByteWriter(bytes), step);
+  return bytes;
+}
+
+export const encodeCommand = (words: Words): Buffer => encodeStep({ kind: 'command', words });
+
+export const encodeTransaction = (commands: readonly Words[]): Buffer => encodeStep({ kind: 'transaction', commands });
+
+export function encodePipeline(steps: readonly Step[]): Uint8Array {
+  const writer = new ByteWriter(1 + sizeOfList(steps, sizeOfStep));
+  writer.u8(ENTRY.pipeline);
+  writeList(writer, steps, writeStep);
+  return writer.written();
+}
+
+export function encodeQuery(commands: readonly Words[]): Uint8Array {
+  const writer = new ByteWriter(1 + sizeOfList(commands, sizeOfWords));
+  writer.u8(QUERY.commands);
+  writeList(writer, commands, writeWords);
+  return writer.written();
+}
+
+export function encodeAnswer(answered: number, replies: string): Buffer {
+  const bytes = Buffer.allocUnsafe(4 + replies.length);
+  bytes.write(replies, bytes.writeUInt32LE(answered), 'latin1');
+  return bytes;
+}
+
+export function decodeAnswer(answer: Uint8Array): Answer {
+  const reader = new ByteReader(answer);
+  return { answered: reader.u32(), replies: reader.rest() };
+}
+
+/**
+ * Asks for the page of keys before position `end`; by default for the last one. A deletion moves keys only towards the start,
+ * so whoever pages backwards meets every key that exists throughout.
+ */
+export function encodeKeysQuery(end = 0xffff_ffff): Buffer {
+  const bytes = Buffer.alloc(5, QUERY.keys);
+  bytes.writeUInt32LE(end, 1);
+  return bytes;
+}
+
+export function encodeKeyPage({ start, keys }: KeyPage): Uint8Array {
+  const writer = new ByteWriter(4);
+  writer.u32(start);
+  writer.raw(encodeTexts(keys));
+  return writer.written();
+}
+
+export function decodeKeyPage(answer: Uint8Array): KeyPage {
+  const reader = new WordReader(answer);
+  return { start: reader.u32(), keys: reader.words() };
+}
+
+/** Encodes latin1 texts as a list of words. */
+export function encodeTexts(texts: readonly string[]): Buffer {
+  const bytes = Buffer.allocUnsafe(sizeOfList(texts, (text) => 4 + text.length));
+  let offset = bytes.writeUInt32LE(texts.length);
+  for (const text of texts) {
+    offset = bytes.writeUInt32LE(text.length, offset);
+    offset += bytes.write(text, offset, 'latin1');
+  }
+  return bytes;
+}
+
+/** This method of Buffer works on any Uint8Array. Making a Buffer of each log entry would take as long as a SET. */
+const { latin1Slice } = Buffer.prototype as { latin1Slice(start: number, end: number): string };
+
+/** Reads words as latin1 text. Every length is checked before bytes are read or memory is allocated. */
+export class WordReader extends ByteReader {
+  readonly #bytes: Uint8Array;
+
+  constructor(bytes: Uint8Array) {
+    super(bytes);
+    this.#bytes = bytes;
+  }
+
+  word(): string {
+    const start = this.skip(this.u32());
+    return latin1Slice.call(this.#bytes, start, this.offset);
+  }
+
+  words(): string[] {
+    // Not by `list`: almost every log entry comes here, and its callback would cost as much as a word.
+    const words = new Array<string>(this.#count());
+    for (let at = 0; at < words.length; at++) words[at] = this.word();
+    return words;
+  }
+
+  list<Item>(read: () => Item): Item[] {
+    const items: Item[] = [];
+    for (let left = this.#count(); left > 0; left--) items.push(read());
+    return items;
+  }
+
+  /** Reads what follows the byte `kind`. */
+  step(kind: number): Step<string> {
+    if (kind === ENTRY.command) return { kind: 'command', words: this.words() };
+    if (kind === ENTRY.transaction) return { kind: 'transaction', commands: this.list(() => this.words()) };
+    if (kind === ENTRY.reply) return { kind: 'reply', reply: this.word() };
+    throw new Error('not an entry of the key-value store');
+  }
+
+  /** Every item of a list takes at least 4 bytes. */
+  #count(): number {
+    const count = this.u32();
+    if (4 * count > this.#bytes.length - this.offset) throw new Error('the list ends too early');
+    return count;
+  }
+}

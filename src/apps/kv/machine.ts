@@ -1,0 +1,235 @@
+/**
+ * The key-value store: a small state machine for `dev`, `bench` and `stress`, whose commands and replies are those of Redis.
+ * Keys and values are strings in which each character stands for one byte. No request may take unbounded time or memory.
+ */
+import type { StateMachine } from '../../service.ts';
+import * as resp from '../resp/encode.ts';
+import { ENTRY, encodeAnswer, encodeKeyPage, encodeTexts, QUERY, type Step, WordReader } from './format.ts';
+
+/** The option `machine` of a worker. Any change of a result or of the snapshot needs a new version. */
+export const KEY_VALUE_STORE = {
+  name: 'key-value store',
+  version: 2,
+  module: new URL('machine.js', import.meta.url),
+} as const;
+
+const MAX_KEY_BYTES = 64 * 1024;
+const MAX_VALUE_BYTES = 1024 * 1024;
+/** From 2^23 keys on, a `Map` may refuse to grow, depending on past deletions that a restored store has not seen. */
+const MAX_KEYS = 8_000_000;
+/** A query or pipeline stops when its replies are this large. With one more reply, they still fit into a result. */
+const ANSWER_BYTES = 1024 * 1024;
+const MAX_TRANSACTION_REPLY_BYTES = 2 * 1024 * 1024;
+/** A pipeline stops before a read that takes its replies beyond this. It is low, as a log batch may hold 1000 pipelines. */
+const PIPELINE_READ_BYTES = 16 * 1024;
+const SNAPSHOT_PIECE_BYTES = 64 * 1024;
+const KEY_PAGE = { keys: 10_000, bytesOfKey: 128 } as const;
+
+/** The result of most writes. It is shared, because encoding it again would take as long as the write. */
+const OK_BYTES = Buffer.from(resp.OK);
+const USE_ENGINE = 'for all of Redis, start a cluster with --engine redis-server';
+const REPLY_TOO_LARGE = resp.error('ERR the transaction was executed, but its reply is too large to be sent');
+
+type Values = Map<string, string>;
+type Words = readonly string[];
+
+interface Command {
+  /** Number of words, including the name. A negative number is a minimum: -3 means 3 or more. */
+  readonly arity: number;
+  /** Commands that shrink the store are the way out when memory is full. */
+  readonly effect: 'reads' | 'grows' | 'shrinks';
+  /** Returns the reply. `key` is the second of `words`. */
+  run(values: Values, key: string, words: Words): string;
+}
+
+const COMMANDS: Readonly<Record<string, Command>> = {
+  GET: { arity: 2, effect: 'reads', run: (values, key) => resp.bulkOrNil(values.get(key)) },
+  STRLEN: { arity: 2, effect: 'reads', run: (values, key) => resp.integer(values.get(key)?.length ?? 0) },
+  DBSIZE: { arity: 1, effect: 'reads', run: (values) => resp.integer(values.size) },
+  SET: { arity: -3, effect: 'grows', run: set },
+  INCR: { arity: 2, effect: 'grows', run: (values, key) => increment(values, key, 1n) },
+  INCRBY: { arity: 3, effect: 'grows', run: (values, key, words) => increment(values, key, parseInteger(words[2]!)) },
+  APPEND: { arity: 3, effect: 'grows', run: (values, key, words) => append(values, key, words[2]!) },
+  DEL: { arity: -2, effect: 'shrinks', run: (values, _, words) => deleteAll(values, words.slice(1)) },
+  GETDEL: { arity: 2, effect: 'shrinks', run: take },
+};
+
+/** Clients write names in small or in capital letters; these are found without a conversion. */
+const SPELLINGS = new Map<string, Command>();
+for (const [name, command] of Object.entries(COMMANDS)) SPELLINGS.set(name, command).set(name.toLowerCase(), command);
+
+/** Returns the command for a request of `count` words, or the error reply if there is none. */
+export function commandFor(name: string, count: number): Command | string {
+  const command = SPELLINGS.get(name) ?? SPELLINGS.get(name.toLowerCase());
+  if (command === undefined) {
+    const known = Object.keys(COMMANDS).join(' ');
+    return resp.error(`ERR unknown command '${name.slice(0, 64)}': the key-value store has ${known}; ${USE_ENGINE}`);
+  }
+  const fits = command.arity < 0 ? count >= -command.arity : count === command.arity;
+  return fits ? command : resp.wrongArity(name.toLowerCase());
+}
+
+/** `SET key value [NX | IFEQ expected]`. With a condition it is a compare-and-set, which answers nil if it fails. */
+function set(values: Values, key: string, words: Words): string {
+  if (words.length > 3) {
+    const condition = words[3]!.toUpperCase();
+    const isKnown = (condition === 'NX' && words.length === 4) || (condition === 'IFEQ' && words.length === 5);
+    if (!isKnown) return resp.error(`ERR syntax error: the key-value store has only NX and IFEQ; ${USE_ENGINE}`);
+    if (values.get(key) !== words[4]) return resp.NIL;
+  }
+  values.set(key, words[2]!);
+  return resp.OK;
+}
+
+const fits64 = (value: bigint): boolean => BigInt.asIntN(64, value) === value;
+
+/** Takes signed 64-bit decimal numbers without a plus sign, leading zeros or spaces. */
+function parseInteger(text: string): bigint | null {
+  // The length comes first: looking into a text that APPEND has made copies all of it.
+  if (text.length > 20 || !/^(?:0|-?[1-9][0-9]*)$/.test(text)) return null;
+  const value = BigInt(text);
+  return fits64(value) ? value : null;
+}
+
+function increment(values: Values, key: string, amount: bigint | null): string {
+  const before = parseInteger(values.get(key) ?? '0');
+  if (before === null || amount === null) return resp.error('ERR value is not an integer or out of range');
+  const sum = before + amount;
+  if (!fits64(sum)) return resp.error('ERR increment or decrement would overflow');
+  values.set(key, sum.toString());
+  return resp.integer(sum);
+}
+
+function append(values: Values, key: string, tail: string): string {
+  const before = values.get(key) ?? '';
+  const value = before + tail;
+  if (value.length > MAX_VALUE_BYTES)
+    return resp.error(`ERR string exceeds maximum allowed size (${MAX_VALUE_BYTES} bytes)`);
+  // V8 keeps each appended text apart, at 32 bytes or more. So they are joined whenever the value has grown by about 1/32.
+  const shift = Math.max(4, 27 - Math.clz32(value.length));
+  const joins = value.length >> shift !== before.length >> shift;
+  values.set(key, joins ? Buffer.from(value, 'latin1').toString('latin1') : value);
+  return resp.integer(value.length);
+}
+
+const deleteAll = (values: Values, keys: Words): string =>
+  resp.integer(keys.filter((key) => values.delete(key)).length);
+
+function take(values: Values, key: string): string {
+  const value = values.get(key);
+  values.delete(key);
+  return resp.bulkOrNil(value);
+}
+
+function execute(values: Values, words: Words): string {
+  const command = commandFor(words[0] ?? '', words.length);
+  if (typeof command === 'string') return command;
+  const key = words[1] ?? '';
+  if (command.effect === 'grows') {
+    if (key.length > MAX_KEY_BYTES) return resp.error(`ERR key is longer than ${MAX_KEY_BYTES} bytes`);
+    if (values.size >= MAX_KEYS && !values.has(key)) return resp.error(`OOM there are ${MAX_KEYS} keys; delete some`);
+  }
+  return command.run(values, key, words);
+}
+
+/** A malformed command changes nothing either. */
+function onlyReads(words: Words): boolean {
+  const command = commandFor(words[0] ?? '', words.length);
+  return typeof command === 'string' || command.effect === 'reads';
+}
+
+/** A command that fails in a transaction undoes nothing, and those after it are executed. */
+function executeStep(values: Values, step: Step<string>): string {
+  if (step.kind === 'command') return execute(values, step.words);
+  if (step.kind === 'reply') return step.reply;
+  let replies = `*${step.commands.length}\r\n`;
+  for (const words of step.commands) {
+    const reply = execute(values, words);
+    if (replies.length <= MAX_TRANSACTION_REPLY_BYTES) replies += reply;
+  }
+  return replies.length <= MAX_TRANSACTION_REPLY_BYTES ? replies : REPLY_TOO_LARGE;
+}
+
+function executePipeline(values: Values, steps: readonly Step<string>[]): Uint8Array {
+  let replies = '';
+  let answered = 0;
+  for (; answered < steps.length && replies.length < ANSWER_BYTES; answered++) {
+    const step = steps[answered]!;
+    const reply = executeStep(values, step);
+    if (replies.length + reply.length > PIPELINE_READ_BYTES && step.kind === 'command' && onlyReads(step.words)) break;
+    replies += reply;
+  }
+  return encodeAnswer(answered, replies);
+}
+
+/** All of an entry is decoded first, so a malformed one changes nothing. */
+function apply(values: Values, entry: Uint8Array): Uint8Array {
+  const reader = new WordReader(entry);
+  const kind = reader.u8();
+  if (kind === ENTRY.pipeline) {
+    const steps = reader.list(() => reader.step(reader.u8()));
+    reader.end();
+    return executePipeline(values, steps);
+  }
+  const step = reader.step(kind);
+  reader.end();
+  const reply = executeStep(values, step);
+  return reply === resp.OK ? OK_BYTES : Buffer.from(reply, 'latin1');
+}
+
+function read(values: Values, query: Uint8Array): Uint8Array {
+  const reader = new WordReader(query);
+  const kind = reader.u8();
+  if (kind === QUERY.keys) return keysBefore(values, Math.min(reader.u32(), values.size));
+  if (kind !== QUERY.commands) throw new Error('not a query of the key-value store');
+  const commands = reader.list(() => reader.words());
+  reader.end();
+  if (!commands.every(onlyReads)) throw new Error('a command that changes the store must be proposed');
+  let replies = '';
+  let answered = 0;
+  while (answered < commands.length && replies.length < ANSWER_BYTES) replies += execute(values, commands[answered++]!);
+  return encodeAnswer(answered, replies);
+}
+
+function keysBefore(values: Values, end: number): Uint8Array {
+  const start = Math.max(0, end - KEY_PAGE.keys);
+  const keys: string[] = [];
+  let position = 0;
+  for (const key of values.keys()) {
+    if (position === end) break;
+    if (position++ >= start) keys.push(key.slice(0, KEY_PAGE.bytesOfKey));
+  }
+  return encodeKeyPage({ start, keys });
+}
+
+/** Each piece is a list of words: keys and their values in turn. */
+function* snapshot(values: Values): Generator<Uint8Array, void> {
+  const texts: string[] = [];
+  let bytes = 0;
+  for (const [key, value] of values) {
+    texts.push(key, value);
+    bytes += key.length + value.length;
+    if (bytes < SNAPSHOT_PIECE_BYTES) continue;
+    yield encodeTexts(texts.splice(0));
+    bytes = 0;
+  }
+  yield encodeTexts(texts);
+}
+
+function restore(values: Values, pieces: Iterable<Uint8Array>): void {
+  for (const piece of pieces) {
+    const reader = new WordReader(piece);
+    for (let left = reader.u32(); left > 0; left -= 2) values.set(reader.word(), reader.word());
+    reader.end();
+  }
+}
+
+export default function createKeyValueStore(): StateMachine {
+  const values: Values = new Map();
+  return {
+    apply: (entry) => apply(values, entry),
+    read: (query) => read(values, query),
+    snapshot: () => snapshot(values),
+    restore: (pieces) => restore(values, pieces),
+  };
+}

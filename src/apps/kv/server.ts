@@ -1,0 +1,287 @@
+/**
+ * The Redis port of the key-value store. Successive requests of a client share one log entry or one query. For backpressure, the
+ * port stops reading while too many requests wait, and stops executing while the client does not read its replies. It has no
+ * passwords, so beyond loopback it must admit only holders of certificates, unless the worker is `insecure`.
+ */
+import type { Socket } from 'node:net';
+import type { Security } from '../../hosting.ts';
+import {
+  addressOf,
+  allClosed,
+  checkHost,
+  descriptorBudget,
+  endGently,
+  openPort,
+  readRequests,
+  watchForStalls,
+} from '../../hosting.ts';
+import type { ErrorCode, LogService, ProposeOptions, WorkerStatus } from '../../service.ts';
+import { isScriptoriumError } from '../../service.ts';
+import * as resp from '../resp/encode.ts';
+import { ProtocolError, RequestParser } from '../resp/request-parser.ts';
+import { decodeAnswer, encodePipeline, encodeQuery, encodeStep, sizeOfStep } from './format.ts';
+import { known, Session, type Task } from './session.ts';
+
+/** The port stops reading from a client while so much of it waits, and sends at most so much to the store at once. */
+const MAX_TASKS = 1024;
+const MAX_BYTES = 512 * 1024;
+/** After the end of its input, a client is taken for gone if a write is not answered in this time. */
+const LEFT_MILLIS = 1000;
+
+/** Errors that Redis clients receive as CLUSTERDOWN. Most others are sent as TRYAGAIN. */
+const NO_CLUSTER: readonly ErrorCode[] = ['NO_LEADER', 'NO_QUORUM', 'HALTED', 'NOT_LEADER', 'UNREACHABLE', 'CLOSED'];
+const OUT_OF_MEMORY = known(resp.error("OOM command not allowed when the leading worker's memory is full."));
+
+export interface RespServerOptions {
+  readonly host: string;
+  /** 0 for any free port. */
+  readonly port: number;
+  readonly security: Security;
+  /** Maximum number of clients; default 1000; fewer if the process may open only few files. */
+  readonly maxConnections?: number;
+  /** Its state machine must be the key-value store. */
+  readonly worker: Pick<LogService, 'proposeBatch' | 'read'> & { status(): WorkerStatus };
+}
+
+export interface RespServer {
+  readonly address: string;
+  /** Stops listening, finishes the current replies, and closes all connections: those of slow readers within 10 s. */
+  close(): Promise<void>;
+}
+
+/** Rejects with PORT_IN_USE, or with BAD_OPTION if it would let everybody in. */
+export async function startRespServer(options: RespServerOptions): Promise<RespServer> {
+  const { host, security, worker, maxConnections = 1000 } = options;
+  checkHost(host, 'the Redis port', security);
+  watchForStalls();
+  const connections = new Map<Socket, Connection>();
+  const port = await openPort({
+    host,
+    port: options.port,
+    security,
+    capacity: descriptorBudget('protocol', maxConnections),
+    hasLoginTimeout: security.credentials !== null,
+    connected(socket, name) {
+      const admit = (): void => port.admit(socket);
+      if (name !== null) admit();
+      connections.set(socket, new Connection(socket, worker, admit));
+      socket.on('close', () => connections.delete(socket));
+    },
+    full(socket) {
+      socket.on('error', () => {}).write(resp.error('ERR max number of clients reached'));
+      socket.destroySoon();
+    },
+  });
+  return {
+    address: addressOf(host, port.port),
+    async close() {
+      const closed = port.close();
+      for (const connection of connections.values()) connection.close();
+      await allClosed(connections.keys());
+      await closed;
+    },
+  };
+}
+
+class Connection {
+  readonly #socket: Socket;
+  readonly #worker: RespServerOptions['worker'];
+  readonly #session = new Session(() => this.#worker.status());
+  readonly #parser = new RequestParser();
+  /** Gives up the writes of a client that has left. Those that have not reached a leader are never executed. */
+  readonly #withdrawal = new AbortController();
+  readonly #ifSpace: ProposeOptions = { signal: this.#withdrawal.signal };
+  readonly #evenIfFull: ProposeOptions = { ...this.#ifSpace, evenIfFull: true };
+  #admit: (() => void) | null;
+  readonly #waiting: Task[] = [];
+  #waitingBytes = 0;
+  #protocol = 2;
+  #withdrawalTimer: NodeJS.Timeout | undefined;
+  #isServing = false;
+  /** No more requests are taken, and the connection ends when those that wait are answered. */
+  #hasEnded = false;
+  /** The connection ends when the requests that were begun are answered. */
+  #isClosing = false;
+
+  /** `socket` must allow half-open connections. `admit` is called at the first request. */
+  constructor(socket: Socket, worker: RespServerOptions['worker'], admit: () => void) {
+    this.#socket = socket;
+    this.#worker = worker;
+    this.#admit = admit;
+    socket.setNoDelay(true);
+    socket.on('close', () => this.#withdrawal.abort());
+    socket.on('drain', () => this.#wake());
+    socket.on('error', () => {}); // the 'close' event that follows ends the connection
+    readRequests(socket, [], {
+      received: (chunk) => this.#receive(chunk),
+      ended: () => {
+        this.#hasEnded = true;
+        if (this.#isServing) this.#limitWait();
+        this.#wake();
+      },
+    });
+  }
+
+  close(): void {
+    this.#isClosing = true;
+    this.#socket.resume(); // a client may read only when it has written everything
+    this.#wake();
+  }
+
+  #receive(chunk: Buffer): void {
+    if (this.#isClosing || this.#hasEnded) return;
+    try {
+      this.#parser.push(chunk, (request) => {
+        if (this.#hasEnded) return;
+        this.#admit?.();
+        this.#admit = null;
+        this.#enqueue(this.#session.interpret(request));
+        this.#hasEnded = this.#session.hasQuit;
+      });
+    } catch (error) {
+      if (!(error instanceof ProtocolError)) throw error;
+      if (!this.#hasEnded) this.#enqueue(known(resp.error(`ERR Protocol error: ${error.message}`)));
+      this.#hasEnded = true;
+    }
+    this.#wake();
+    if (this.#isFull) this.#socket.pause();
+  }
+
+  #enqueue(task: Task): void {
+    this.#waiting.push(task);
+    this.#waitingBytes += sizeOfStep(task);
+  }
+
+  #dequeue(): Task {
+    const task = this.#waiting.shift()!;
+    this.#waitingBytes -= sizeOfStep(task);
+    return task;
+  }
+
+  /** Puts tasks that the store has not executed back to the front. */
+  #requeue(tasks: readonly Task[]): void {
+    this.#waiting.unshift(...tasks);
+    for (const task of tasks) this.#waitingBytes += sizeOfStep(task);
+  }
+
+  get #isFull(): boolean {
+    return this.#waiting.length >= MAX_TASKS || this.#waitingBytes >= MAX_BYTES;
+  }
+
+  #wake(): void {
+    if (!this.#isServing) void this.#serve();
+  }
+
+  async #serve(): Promise<void> {
+    const socket = this.#socket;
+    this.#isServing = true;
+    while (this.#waiting.length > 0 && !this.#isClosing && !socket.destroyed && !socket.writableNeedDrain) {
+      const ready = this.#takeKnownReplies();
+      const tasks = this.#takeRound();
+      if (socket.isPaused() && !this.#isFull) socket.resume();
+      const replies = tasks.length === 0 ? null : await this.#execute(tasks);
+      socket.cork();
+      if (ready !== '') socket.write(ready, 'latin1');
+      if (replies !== null) socket.write(this.#protocol === 3 ? inVersion3(replies) : replies);
+      socket.uncork();
+    }
+    this.#isServing = false;
+    if (this.#isClosing || (this.#hasEnded && this.#waiting.length === 0)) endGently(socket);
+  }
+
+  #takeKnownReplies(): string {
+    let replies = '';
+    for (let task = this.#waiting[0]; task?.kind === 'reply'; task = this.#waiting[0]) {
+      replies += task.reply;
+      this.#protocol = task.protocol ?? this.#protocol;
+      this.#dequeue();
+    }
+    return replies;
+  }
+
+  /** Takes reads, which need no log entry, or a write with all that follows it in the same version of the protocol. */
+  #takeRound(): Task[] {
+    const tasks: Task[] = [];
+    const isQuery = this.#waiting[0]?.effect === 'reads';
+    let bytes = 0;
+    for (let task = this.#waiting[0]; task !== undefined && tasks.length < MAX_TASKS; task = this.#waiting[0]) {
+      bytes += sizeOfStep(task);
+      const belongs = isQuery ? task.effect === 'reads' : task.protocol === undefined;
+      if (tasks.length > 0 && (!belongs || bytes > MAX_BYTES)) break;
+      tasks.push(this.#dequeue());
+    }
+    return tasks;
+  }
+
+  /** Resolves to the replies to the first of `tasks`, usually to all. The others wait again. */
+  async #execute(tasks: readonly Task[]): Promise<Uint8Array | null> {
+    const grows = tasks.some(({ effect }) => effect === 'grows');
+    if (this.#socket.readableEnded) this.#limitWait();
+    try {
+      if (tasks[0]!.effect === 'reads') {
+        const commands = tasks.filter((task) => task.kind === 'command').map(({ words }) => words);
+        return this.#repliesIn(await this.#worker.read(encodeQuery(commands)), tasks);
+      }
+      const entry = tasks.length === 1 ? encodeStep(tasks[0]!) : encodePipeline(tasks);
+      const [result] = (await this.#worker.proposeBatch([entry], grows ? this.#ifSpace : this.#evenIfFull)).results;
+      if (!(result instanceof Uint8Array)) throw result;
+      return tasks.length === 1 ? result : this.#repliesIn(result, tasks);
+    } catch (error) {
+      const isFull = isScriptoriumError(error) && error.code === 'MEMORY_FULL' && error.outcome === 'not-executed';
+      if (!(isFull && grows))
+        return Buffer.from(tasks.map((task, at) => failure(task, at === 0, error)).join(''), 'latin1');
+      this.#requeue(tasks.map((task) => (task.effect === 'grows' ? OUT_OF_MEMORY : task)));
+      return null;
+    } finally {
+      clearTimeout(this.#withdrawalTimer);
+    }
+  }
+
+  #repliesIn(answer: Uint8Array, tasks: readonly Task[]): Uint8Array {
+    const { answered, replies } = decodeAnswer(answer);
+    if (answered < tasks.length) this.#requeue(tasks.slice(answered));
+    return replies;
+  }
+
+  /** A client that has ended its side may still read, as `nc` does, or may have left. So its writes wait for no leader. */
+  #limitWait(): void {
+    clearTimeout(this.#withdrawalTimer);
+    const { role, leader } = this.#worker.status();
+    if (role !== 'leader' && leader === null) this.#withdrawal.abort();
+    else this.#withdrawalTimer = setTimeout(() => this.#withdrawal.abort(), LEFT_MILLIS);
+  }
+}
+
+/** The reply to a task whose log entry or query has failed. It says whether the task may have taken effect. */
+function failure(task: Task, isFirst: boolean, error: unknown): string {
+  if (task.kind === 'reply') return task.reply;
+  const { code, outcome } = isScriptoriumError(error) ? error : { code: null, outcome: 'unknown' };
+  const message = error instanceof Error ? error.message : String(error);
+  if (task.effect !== 'reads' && outcome !== 'not-executed') {
+    // A pipeline may stop early, so of an entry that was executed only the first task is sure to be.
+    return resp.error(`${outcome === 'executed' && isFirst ? 'ERR' : 'UNKNOWN outcome:'} ${message}`);
+  }
+  if (code === 'TOO_LARGE' || code === 'COMMAND_FAILED') return resp.error(`ERR ${message}`);
+  return resp.error(`${code !== null && NO_CLUSTER.includes(code) ? 'CLUSTERDOWN' : 'TRYAGAIN'} ${message}`);
+}
+
+const NULL = Buffer.from('_\r\n');
+const [BULK, LINE_FEED] = [0x24, 0x0a];
+
+/** Converts replies to version 3 of the Redis protocol. Of the types that the store uses, only nil differs. */
+function inVersion3(replies: Uint8Array): Uint8Array {
+  const bytes = Buffer.from(replies.buffer, replies.byteOffset, replies.byteLength);
+  const parts: Buffer[] = [];
+  let kept = 0;
+  for (let start = 0, end = 0; start < bytes.length; start = end) {
+    end = bytes.indexOf(LINE_FEED, start) + 1 || bytes.length;
+    if (bytes[start] !== BULK) continue;
+    const length = Number(bytes.toString('latin1', start + 1, end - 2));
+    if (length >= 0) end += length + 2;
+    else {
+      parts.push(bytes.subarray(kept, start), NULL);
+      kept = end;
+    }
+  }
+  return kept === 0 ? replies : Buffer.concat([...parts, bytes.subarray(kept)]);
+}

@@ -1,0 +1,142 @@
+/** Turns the requests of one Redis client into steps for the store, and answers those that need no data. */
+
+import type { WorkerStatus } from '../../service.ts';
+import { MAX_ENTRY_BYTES } from '../../service.ts';
+import * as resp from '../resp/encode.ts';
+import { type Request, TooLarge } from '../resp/request-parser.ts';
+import { type Step, sizeOfStep, sizeOfWords } from './format.ts';
+import { commandFor } from './machine.ts';
+
+/** A request that waits for its turn. */
+export type Task = Step & {
+  readonly effect: 'none' | 'reads' | 'grows' | 'shrinks';
+  /** The version of the Redis protocol from this reply on. */
+  readonly protocol?: 2 | 3;
+};
+
+interface Transaction {
+  readonly commands: (readonly Buffer[])[];
+  /** Size of its log entry. */
+  bytes: number;
+  effect: 'grows' | 'shrinks';
+  /** True if one of its requests was refused. EXEC then executes nothing. */
+  isBroken: boolean;
+}
+
+/** `redis-benchmark` asks for these, and complains without them. */
+const SETTINGS = new Map([
+  ['save', ''],
+  ['appendonly', 'yes'],
+]);
+
+export const known = (reply: string): Task => ({ kind: 'reply', reply, effect: 'none' });
+
+export class Session {
+  readonly #describe: () => WorkerStatus;
+  #protocol: 2 | 3 = 2;
+  #transaction: Transaction | null = null;
+  hasQuit = false;
+
+  constructor(describe: () => WorkerStatus) {
+    this.#describe = describe;
+  }
+
+  interpret(request: Request): Task {
+    if (request instanceof TooLarge) return this.#refuse(resp.error(`ERR ${request.reason}`));
+    const name = request[0]?.toString('latin1') ?? '';
+    const command = commandFor(name, request.length);
+    if (typeof command === 'string') return this.#control(name.toUpperCase(), request) ?? this.#refuse(command);
+    const transaction = this.#transaction;
+    const bytes = (transaction?.bytes ?? 1) + sizeOfWords(request);
+    if (bytes > MAX_ENTRY_BYTES)
+      return this.#refuse(resp.error(`ERR this takes ${bytes} bytes in the log, the bound is ${MAX_ENTRY_BYTES}`));
+    if (transaction === null) return { kind: 'command', words: request, effect: command.effect };
+    transaction.commands.push(request);
+    transaction.bytes = bytes;
+    if (command.effect === 'grows') transaction.effect = 'grows';
+    return known(resp.status('QUEUED'));
+  }
+
+  /** Returns null for an unknown command. Within a transaction, PING and others that need no data are unknown too. */
+  #control(name: string, request: readonly Buffer[]): Task | null {
+    switch (name) {
+      case 'MULTI':
+        return this.#begin();
+      case 'EXEC':
+      case 'DISCARD':
+        return this.#finish(name);
+      case 'QUIT':
+        this.hasQuit = true;
+        return known(resp.OK);
+    }
+    if (this.#transaction !== null) return null;
+    const [first, second] = request.slice(1, 3).map((word) => word.toString('latin1'));
+    switch (name) {
+      case 'PING':
+        return known(first === undefined ? resp.status('PONG') : resp.bulk(first));
+      case 'HELLO':
+        return this.#hello(first, second);
+      case 'INFO':
+        return known(resp.bulk(replicationSection(this.#describe())));
+      case 'CONFIG': {
+        const value = first?.toUpperCase() === 'GET' ? SETTINGS.get(second ?? '') : undefined;
+        return value === undefined ? null : known(resp.map(this.#protocol, { [second!]: resp.bulk(value) }));
+      }
+      default:
+        return null;
+    }
+  }
+
+  #begin(): Task {
+    if (this.#transaction !== null) return known(resp.error('ERR MULTI calls can not be nested'));
+    const bytes = sizeOfStep({ kind: 'transaction', commands: [] });
+    this.#transaction = { commands: [], bytes, effect: 'shrinks', isBroken: false };
+    return known(resp.OK);
+  }
+
+  #finish(name: 'EXEC' | 'DISCARD'): Task {
+    if (this.#transaction === null) return known(resp.error(`ERR ${name} without MULTI`));
+    const { commands, effect, isBroken } = this.#transaction;
+    this.#transaction = null;
+    if (name === 'DISCARD') return known(resp.OK);
+    if (isBroken) return known(resp.error('EXECABORT Transaction discarded because of previous errors.'));
+    return { kind: 'transaction', commands, effect };
+  }
+
+  #hello(version: string | undefined, option: string | undefined): Task {
+    const protocol = Number(version ?? this.#protocol);
+    if (protocol !== 2 && protocol !== 3) return known(resp.error('NOPROTO unsupported protocol version'));
+    if (option !== undefined)
+      return known(resp.error('ERR HELLO takes only a version here; users and names need a cluster with --engine'));
+    this.#protocol = protocol;
+    const reply = resp.map(protocol, {
+      server: resp.bulk('redis'),
+      version: resp.bulk('7.0.0'),
+      proto: resp.integer(protocol),
+      mode: resp.bulk('standalone'),
+      role: resp.bulk('master'),
+    });
+    return { ...known(reply), protocol };
+  }
+
+  #refuse(reply: string): Task {
+    if (this.#transaction !== null) this.#transaction.isBroken = true;
+    return known(reply);
+  }
+}
+
+function replicationSection(status: WorkerStatus): string {
+  const lines = [
+    '# Replication',
+    'role:master', // clients may write to any worker
+    'connected_slaves:0',
+    `scriptorium_cluster_id:${status.clusterId}`,
+    `scriptorium_worker_id:${status.workerId}`,
+    `scriptorium_role:${status.role}`,
+    `scriptorium_term:${status.term}`,
+    `scriptorium_leader_id:${status.leader?.workerId ?? ''}`,
+    `scriptorium_commit_index:${status.commitIndex}`,
+    `scriptorium_applied_index:${status.appliedIndex}`,
+  ];
+  return `${lines.join('\r\n')}\r\n`;
+}
