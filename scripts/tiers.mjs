@@ -55,7 +55,7 @@ const FILES = {
     'native',
     'net/rpc/status-queries',
     'node/client/far-away',
-    'node/client/first-to-answer',
+    'node/client/leader-finder',
     'node/worker/small-state',
     'node/worker/unfit-workers',
     'ops/archive/s3',

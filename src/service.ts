@@ -42,8 +42,9 @@ export {
   type StatusTile,
 } from './net/status/services.ts';
 export type { WorkerStatus } from './net/status/status.ts';
+export { Batcher, type BatcherOptions } from './node/client/batcher.ts';
 export type { Applied, AppliedBatch, CallOptions, LogService, ProposeOptions } from './node/client/log-service.ts';
-export { CALL_RULES, checkCallOptions } from './node/client/log-service.ts';
+export { CALL_RULES, checkCallOptions, DEFAULT_DEADLINE_MILLIS } from './node/client/log-service.ts';
 export type { MachineRuntime } from './node/machine/code.ts';
 export type { EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
 export { Entry } from './node/machine/entry.ts';

@@ -4,14 +4,14 @@ import { ScriptoriumError } from '../base/errors.ts';
 import { checkArgument, INDEX, integer, optionsCheck, SIGNAL } from '../base/options.ts';
 import { MAX_BATCH_BYTES, MAX_ENTRY_BYTES } from '../core/limits.ts';
 import { BATCH_HEADER_BYTES } from '../wire/batch/batch.ts';
+import { checkEncodedSize, countEncoded } from '../wire/batch/encoded-records.ts';
 import { ENTRY_HEADER_BYTES } from '../wire/batch/entries.ts';
-import { checkPackedSize, countPacked } from '../wire/batch/packed.ts';
 import type { Journal } from './journal.ts';
 import type { LogCountLimit } from './log-count-limit.ts';
 import { type LogEntry, type ReadSource, readLog } from './log-reader.ts';
 import { type Appender, TERM, type TickCommit } from './tick-commit.ts';
 
-/** Options of `append`, `appendBatch` and `appendPacked`. */
+/** Options of `append`, `appendBatch` and `appendEncoded`. */
 export interface AppendOptions {
   /**
    * Appends only if the entry, or the first of a batch, gets this index. Otherwise rejects with INDEX_TAKEN and
@@ -172,12 +172,12 @@ export class LogGroup {
   /**
    * Like `appendBatch`, for entries in one buffer: each as a u32 length (little-endian) and its bytes. This is the
    * fastest way for small entries.
-   * @example const first = await log.appendPacked(Buffer.from('\x02\0\0\0hi\x03\0\0\0you'));
+   * @example const first = await log.appendEncoded(Buffer.from('\x02\0\0\0hi\x03\0\0\0you'));
    * @throws BAD_OPTION if an entry is empty or the lengths do not add up to the buffer's, and like `appendBatch`.
    */
-  async appendPacked(records: Uint8Array, options?: AppendOptions): Promise<number> {
-    checkPackedSize(records, MAX_BATCH_BYTES - BATCH_HEADER_BYTES);
-    const count = countPacked(records);
+  async appendEncoded(records: Uint8Array, options?: AppendOptions): Promise<number> {
+    checkEncodedSize(records, MAX_BATCH_BYTES - BATCH_HEADER_BYTES);
+    const count = countEncoded(records);
     this.#checkConditions(options);
     this.#takePlace();
     const last = await orAborted(this.#commit.appendSection(this.#appender, records, count), options?.signal);

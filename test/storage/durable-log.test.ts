@@ -70,12 +70,12 @@ test('of several callers that want the same index, one gets it', async (context)
   ]);
 });
 
-test('packed entries are appended all or none, among others of the same tick', async (context) => {
+test('encoded entries are appended all or none, among others of the same tick', async (context) => {
   const { log } = await freshLog(context);
   const records = Buffer.from('\x02\0\0\0hi\x01\0\0\0,\x03\0\0\0you');
-  await assert.rejects(log.appendPacked(records.subarray(0, -1)), { code: 'BAD_OPTION', outcome: 'not-executed' });
-  await assert.rejects(log.appendPacked(records, { at: 2 }), { code: 'INDEX_TAKEN' });
-  const appends = [log.append(bytes('a')), log.appendPacked(records), log.append(bytes('z'))];
+  await assert.rejects(log.appendEncoded(records.subarray(0, -1)), { code: 'BAD_OPTION', outcome: 'not-executed' });
+  await assert.rejects(log.appendEncoded(records, { at: 2 }), { code: 'INDEX_TAKEN' });
+  const appends = [log.append(bytes('a')), log.appendEncoded(records), log.append(bytes('z'))];
   records.fill(0xff);
   assert.deepEqual(await Promise.all(appends), [1, 2, 5]);
   assert.deepEqual(

@@ -134,7 +134,7 @@ export const RETIRED_WORDS: Readonly<Record<string, string>> = {
 };
 
 /** Standard terms that contain a retired word. */
-export const STANDARD_PHRASES = /\b(at least|at most|in doubt)\b/g;
+export const STANDARD_PHRASES = /\b(at least|at most|in doubt|relay fallback)\b/g;
 
 /** Where a word of WORDS is somebody else's name: `file` (a prefix under src/) may use `word`. */
 export const WORDS_OF_OTHERS: readonly { readonly file: string; readonly word: string; readonly because: string }[] = [

@@ -6,10 +6,9 @@ import type { OptionsCheck } from '../../base/options.ts';
 import { random } from '../../base/random.ts';
 import { isRefusal } from '../../net/rpc/connection.ts';
 import type { SessionHeader } from '../../wire/batch/session-header.ts';
-import { checkCallOptions, type ProposeOptions } from './log-service.ts';
+import { checkCallOptions, DEFAULT_DEADLINE_MILLIS, type ProposeOptions } from './log-service.ts';
 import type { Session } from './session.ts';
 
-export const DEFAULT_DEADLINE_MILLIS = 5_000;
 const SWEEP_MILLIS = 20;
 const FIRST_PAUSE_MILLIS = 2;
 const LONGEST_PAUSE_MILLIS = 25;

@@ -1,15 +1,17 @@
 /** Sends calls to the leader, and sends them again until they are answered or their deadline passes. */
 
 import { BufferPool } from '../../base/buffer-pool.ts';
+import { systemClock } from '../../base/clock.ts';
 import { type ErrorCode, ScriptoriumError } from '../../base/errors.ts';
 import { BOOLEAN, optionsCheck, required, rule } from '../../base/options.ts';
+import { random } from '../../base/random.ts';
 import type { MembershipChange } from '../../core/membership.ts';
 import { callerKey } from '../../net/links/client-limits.ts';
 import { selectTransport } from '../../net/links/transport/select.ts';
 import type { Transport } from '../../net/links/transport/transport.ts';
 import { type Answer, type Connection, DEFAULT_RESPONSE_TIMEOUT_MILLIS } from '../../net/rpc/connection.ts';
 import { ADDRESSES, CLUSTER_ID, ZONE } from '../../net/rpc/option-rules.ts';
-import { firstCluster } from '../../net/rpc/status-queries.ts';
+import { connectTo, firstCluster, isScribe, statusOver } from '../../net/rpc/status-queries.ts';
 import { type Access, openSecurity, type SharingSecurity, TLS } from '../../net/security.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';
 import { EntryWriter } from '../../wire/batch/entries.ts';
@@ -17,6 +19,7 @@ import { type ClientRequest, encodeRequest, PROPOSAL_HEAD_BYTES } from '../../wi
 import { ANY_CLUSTER } from '../../wire/handshake.ts';
 import { splitResults } from '../../wire/results.ts';
 import { causeOf } from '../../wire/thrown-error.ts';
+import { Batcher } from './batcher.ts';
 import { Backoff, type Call, Calls } from './calls.ts';
 import { checkChange, checkQuery } from './commands.ts';
 import type { EncodedCommands } from './encoded-commands.ts';
@@ -29,7 +32,6 @@ import {
   type LogService,
   type ProposeOptions,
 } from './log-service.ts';
-import { NearWorker } from './near-worker.ts';
 import { Proposer } from './proposer.ts';
 import type { Proposed } from './results.ts';
 
@@ -75,6 +77,8 @@ interface Outgoing {
 
 /** Maximum bytes of commands when several callers share one frame. A call with more bytes gets its own frame. */
 const MAX_FRAME_FILL_BYTES = 128 * 1024;
+const EVEN_IF_FULL: ProposeOptions = { evenIfFull: true };
+const UNLESS_FULL: ProposeOptions = { evenIfFull: false };
 const framePool = new BufferPool(8 * 1024 * 1024);
 /** Error codes after which the client tries another worker, which may know the leader or reach more scribes. */
 const ASKS_WRONG_ONE: ReadonlySet<ErrorCode> = new Set(['NOT_LEADER', 'NO_LEADER', 'NO_QUORUM', 'HALTED']);
@@ -113,7 +117,9 @@ export class Client implements LogService {
   readonly #near: NearWorker | null;
   readonly #releaseSecurity: () => void;
   readonly #backoff = new Backoff();
-  #gathering: Outgoing[] = [];
+  /** Calls with different deadlines or signals share frames too. Filler has a kind of frame of its own. */
+  readonly #commandFrames = this.#frameBatcher();
+  readonly #fillerFrames = this.#frameBatcher();
   #closed = false;
 
   private constructor(
@@ -166,8 +172,8 @@ export class Client implements LogService {
     return this.#proposer.proposeBatch(commands, options);
   }
 
-  proposePacked(records: Uint8Array, options?: ProposeOptions): Promise<AppliedBatch> {
-    return this.#proposer.proposePacked(records, options);
+  proposeEncoded(records: Uint8Array, options?: ProposeOptions): Promise<AppliedBatch> {
+    return this.#proposer.proposeEncoded(records, options);
   }
 
   /**
@@ -276,30 +282,22 @@ export class Client implements LogService {
     gather();
   }
 
-  /** Queue a call. All calls queued in one turn of the event loop are sent together. */
-  #gather(outgoing: Outgoing): void {
-    this.#gathering.push(outgoing);
-    if (this.#gathering.length === 1) process.nextTick(() => this.#depart());
+  #frameBatcher(): Batcher<Outgoing[]> {
+    return new Batcher<Outgoing[]>({
+      maxBytes: () => MAX_FRAME_FILL_BYTES,
+      create: () => [],
+      send: (gathered) => void this.#send(gathered),
+    });
   }
 
-  #depart(): void {
-    const waiting = this.#gathering.filter(({ call }) => !call.settled);
-    this.#gathering = [];
-    for (let start = 0; start < waiting.length; ) {
-      const { commands, call: first } = waiting[start] as Outgoing;
-      let { bytes } = commands;
-      let end = start + 1;
-      for (; end < waiting.length; end++) {
-        const next = waiting[end] as Outgoing;
-        bytes += next.commands.bytes;
-        if (bytes > MAX_FRAME_FILL_BYTES || !areAlike(next.call, first)) break;
-      }
-      void this.#send(waiting.slice(start, end));
-      start = end;
-    }
+  #gather(outgoing: Outgoing): void {
+    const { call, commands } = outgoing;
+    const frames = call.isFiller ? this.#fillerFrames : this.#commandFrames;
+    frames.batchFor(commands.bytes, call.evenIfFull ? EVEN_IF_FULL : UNLESS_FULL).push(outgoing);
   }
 
   async #send(gathered: readonly Outgoing[]): Promise<void> {
+    if (gathered.every(({ call }) => call.settled)) return;
     try {
       const connection = await this.#finder.connection();
       // Do not send the commands of a call that has already ended: its caller was told that nothing was executed.
@@ -366,10 +364,6 @@ export class Client implements LogService {
   }
 }
 
-/** Only such calls can share a frame. */
-const areAlike = (one: Call<Proposed>, other: Call<Proposed>): boolean =>
-  one.evenIfFull === other.evenIfFull && one.isFiller === other.isFiller;
-
 function proposalOf(frame: readonly Outgoing[], memory: Buffer): (request: number) => ClientRequest {
   const writer = EntryWriter.into(memory, PROPOSAL_HEAD_BYTES);
   for (const { call, commands } of frame) commands.writeTo(writer, call.sessionHeader(commands.count));
@@ -402,3 +396,85 @@ function resultsOf(frame: readonly Outgoing[], results: Uint8Array): Uint8Array[
 
 const mismatch = (asked: string, answer: Answer): ScriptoriumError =>
   new ScriptoriumError('BAD_FRAME', `${asked} was answered with ${answer.kind}`, { outcome: 'unknown' });
+
+/** While there are reads, the worker is checked this often. */
+const CHECK_MILLIS = 3000;
+/** The pause between searches doubles: a new client soon learns of more workers, but a zone may have none for long. */
+const FIRST_PAUSE_MILLIS = 100;
+const MAX_PAUSE_MILLIS = 30_000;
+
+interface NearWorkerOptions {
+  readonly zone: string;
+  readonly access: Access;
+  readonly responseTimeoutMillis: number;
+  /** The workers that the client knows by now. */
+  addresses(): readonly string[];
+}
+
+/**
+ * Keeps a connection to a ready worker of the client's zone, for reads: every worker serves them linearizably. No read
+ * ever waits for the search. Without such a worker, reads go where commands go.
+ */
+class NearWorker {
+  readonly #options: NearWorkerOptions;
+  readonly #closing = new AbortController();
+  #connection: Connection | null = null;
+  #checkAt = 0;
+  #pauseMillis = FIRST_PAUSE_MILLIS;
+
+  constructor(options: NearWorkerOptions) {
+    this.#options = options;
+  }
+
+  connection(): Connection | null {
+    if (systemClock.now() >= this.#checkAt) {
+      this.#checkAt = Number.POSITIVE_INFINITY;
+      void this.#check().finally(() => {
+        this.#pauseMillis =
+          this.#connection === null ? Math.min(2 * this.#pauseMillis, MAX_PAUSE_MILLIS) : CHECK_MILLIS;
+        this.#checkAt = systemClock.now() + this.#pauseMillis;
+      });
+    }
+    return this.#connection?.isOpen === true ? this.#connection : null;
+  }
+
+  /** Call this when a worker could not serve a read. */
+  leave(connection: Connection): void {
+    if (connection !== this.#connection) return;
+    this.#connection = null;
+    connection.closeWhenIdle();
+  }
+
+  close(): void {
+    this.#closing.abort();
+    this.#connection?.close();
+  }
+
+  async #check(): Promise<void> {
+    const current = this.#connection;
+    if (current !== null && (await this.#suits(current))) return;
+    if (current !== null) this.leave(current);
+    const { access, responseTimeoutMillis, addresses } = this.#options;
+    const { signal } = this.#closing;
+    for (const address of shuffled(addresses())) {
+      const connection = await connectTo(address, access, { responseTimeoutMillis, signal }).catch(() => null);
+      if (connection !== null && (await this.#suits(connection)) && !signal.aborted) {
+        this.#connection = connection;
+        return;
+      }
+      connection?.close();
+    }
+  }
+
+  async #suits(connection: Connection): Promise<boolean> {
+    const status = await statusOver(connection).catch(() => null);
+    return status !== null && !isScribe(status) && status.zone === this.#options.zone && status.notReady === null;
+  }
+}
+
+/** So that the clients of a zone spread over its workers. */
+const shuffled = (addresses: readonly string[]): string[] =>
+  addresses
+    .map((address) => ({ address, place: random() }))
+    .sort((one, other) => one.place - other.place)
+    .map(({ address }) => address);

@@ -2,8 +2,8 @@
 import { BufferPool } from '../../base/buffer-pool.ts';
 import { assert } from '../../core/assert.ts';
 import { MAX_BODY_BYTES } from '../../wire/batch/batch.ts';
+import { checkEncodedSize, countEncoded } from '../../wire/batch/encoded-records.ts';
 import { ENTRY_HEADER_BYTES, type EntryWriter } from '../../wire/batch/entries.ts';
-import { checkPackedSize, countPacked } from '../../wire/batch/packed.ts';
 import { SESSION_HEADER_BYTES, type SessionHeader } from '../../wire/batch/session-header.ts';
 import { putU32 } from '../../wire/byte-writer.ts';
 import { checkCommands } from './commands.ts';
@@ -29,12 +29,12 @@ export class EncodedCommands {
   }
 
   /** Throws BAD_OPTION or TOO_LARGE. The copy is checked, because another thread could change shared memory. */
-  static ofPacked(records: Uint8Array): EncodedCommands {
-    checkPackedSize(records, MAX_BODY_BYTES - SESSION_HEADER_BYTES);
+  static ofEncoded(records: Uint8Array): EncodedCommands {
+    checkEncodedSize(records, MAX_BODY_BYTES - SESSION_HEADER_BYTES);
     const encoded = new EncodedCommands(records.length);
     encoded.#buffer.set(records);
     encoded.#end = records.length;
-    encoded.count = countPacked(encoded.#buffer.subarray(0, encoded.#end));
+    encoded.count = countEncoded(encoded.#buffer.subarray(0, encoded.#end));
     return encoded;
   }
 

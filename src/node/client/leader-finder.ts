@@ -1,7 +1,8 @@
 /** Finds the leader for a client. A worker that does not lead names the leader, or the client tries the next worker. */
 
-import { systemClock } from '../../base/clock.ts';
+import { setStallAwareTimeout, systemClock } from '../../base/clock.ts';
 import { ScriptoriumError } from '../../base/errors.ts';
+import { random } from '../../base/random.ts';
 import {
   Connection,
   type ConnectionOptions,
@@ -10,10 +11,6 @@ import {
   isRefusal,
 } from '../../net/rpc/connection.ts';
 import type { Access } from '../../net/security.ts';
-import { Detours } from './detours.ts';
-import { firstToAnswer } from './first-to-answer.ts';
-import { KnownWorkers } from './known-workers.ts';
-import { Spares } from './spares.ts';
 
 /** Milliseconds to avoid a worker that stopped answering, even if other workers still name it as the leader. */
 const SUSPECT_MILLIS = 500;
@@ -31,8 +28,8 @@ export class LeaderFinder {
   readonly #options: LeaderFinderOptions;
   /** For each address that the caller gave: how it turned this client away at the last attempt, or null. */
   readonly #refusals: Map<string, ScriptoriumError | null>;
-  readonly #spares: Spares;
-  readonly #detours = new Detours();
+  readonly #standbys: StandbyConnections;
+  readonly #relayFallback = new RelayFallback();
   #current: Promise<Connection> | null = null;
   /** The open connection to the presumed leader; null while there is none. */
   #connected: Connection | null = null;
@@ -50,7 +47,7 @@ export class LeaderFinder {
     this.#known = new KnownWorkers(contacts);
     this.#options = options;
     this.#refusals = new Map(contacts.map((address) => [address, null]));
-    this.#spares = new Spares(this.#known, (address, signal) => this.#open(address, signal));
+    this.#standbys = new StandbyConnections(this.#known, (address, signal) => this.#open(address, signal));
     this.#target = contacts[0] as string;
   }
 
@@ -80,16 +77,16 @@ export class LeaderFinder {
     });
     dialled.then(
       (connection) => {
-        if (this.#current !== dialled) return this.#spares.put(connection);
+        if (this.#current !== dialled) return this.#standbys.put(connection);
         // The presumed leader did not answer in time. Avoid it for a while, even if workers still name it as leader.
         if (connection.address !== first) this.#suspectOf(first);
-        if (connection.address !== first && isNamed) this.#detours.missed(first);
-        this.#detours.reached(connection.address, connection);
+        if (connection.address !== first && isNamed) this.#relayFallback.missed(first);
+        this.#relayFallback.reached(connection.address, connection);
         this.#connected = connection;
         this.#failures = 0;
         this.#target = connection.address;
         if (this.#closed) connection.closeWhenIdle();
-        else this.#spares.standBy(connection.address);
+        else this.#standbys.openBeside(connection.address);
         if (!connection.isOpen) this.#lost(connection.address);
       },
       () => {
@@ -125,56 +122,56 @@ export class LeaderFinder {
     );
   }
 
-  /** Another connection opened first, so keep this one as a spare. Its worker is alive: do not treat it as failed. */
+  /** Another connection opened first, so keep this one as a standby. Its worker is alive: do not treat it as failed. */
   #putAside(late: Connection): void {
     this.#trust(late.address);
-    this.#spares.put(late);
+    this.#standbys.put(late);
   }
 
   /** Call this when the worker on connection `from` does not lead. Returns true if the client switches to `leader`. */
   moveOn(from: Connection, leader: string | null): boolean {
     if (leader !== null) this.#learn([leader]);
     if (from !== this.#connected) return false; // another call has already switched to another worker
-    if (leader !== null && this.#detours.staysWith(from, leader, this.#busyMillis)) return false;
+    if (leader !== null && this.#relayFallback.staysWith(from, leader, this.#busyMillis)) return false;
     if (leader !== null && leader !== from.address && !this.#isSuspect(leader)) {
       this.#target = leader;
       this.#isNamed = true;
     } else this.#nextContact();
-    const isDeadEnd = this.#detours.isDeadEnd(from);
+    const isDeadEnd = this.#relayFallback.isDeadEnd(from);
     if (this.#target === from.address && !isDeadEnd) return false;
     this.#current = null;
     this.#connected = null;
     if (isDeadEnd) from.closeWhenIdle();
-    else this.#spares.put(from);
+    else this.#standbys.put(from);
     return this.#isNamed;
   }
 
   closeWhenIdle(): void {
     this.#closed = true;
     this.#connected?.closeWhenIdle();
-    this.#spares.closeWhenIdle();
+    this.#standbys.closeWhenIdle();
   }
 
   async close(): Promise<void> {
     this.#closed = true;
     const connection = await this.#current?.catch(() => null);
     connection?.close();
-    this.#spares.close();
+    this.#standbys.close();
   }
 
-  /** Return a connection to a worker. A spare connection must answer a ping first, because the worker may hang. */
+  /** Return a connection to a worker. A standby connection must answer a ping first, because the worker may hang. */
   async #reach(address: string, signal: AbortSignal): Promise<Connection> {
-    const spare = this.#spares.take(address);
-    if (spare === undefined) return await this.#open(address, signal);
+    const standby = this.#standbys.take(address);
+    if (standby === undefined) return await this.#open(address, signal);
     try {
-      await spare.answers(signal);
-      return spare;
+      await standby.answers(signal);
+      return standby;
     } catch (error) {
       if (signal.aborted) {
-        this.#spares.put(spare);
+        this.#standbys.put(standby);
         throw error;
       }
-      spare.closeWhenIdle(); // the worker may have restarted, so connect again
+      standby.closeWhenIdle(); // the worker may have restarted, so connect again
       return await this.#open(address, signal);
     }
   }
@@ -196,14 +193,14 @@ export class LeaderFinder {
     this.#roundTripMillis = Math.max(connection.roundTripMillis, this.#roundTripMillis / 2);
     this.#learn([address]);
     this.#trust(address);
-    this.#detours.reached(address, this.#connected);
+    this.#relayFallback.reached(address, this.#connected);
     connection.onClosed(() => {
       if (connection === this.#connected) {
         this.#lost(address);
         // Perhaps only the connection has ended. If the worker answers a new one, the client need not avoid it.
-        if (this.#target !== address) this.#spares.dialNow(address);
+        if (this.#target !== address) this.#standbys.dialNow(address);
       }
-      this.#spares.ended(connection);
+      this.#standbys.ended(connection);
     });
     return connection;
   }
@@ -211,7 +208,7 @@ export class LeaderFinder {
   #learn(addresses: readonly string[]): void {
     if (!this.#options.discover) return;
     const added = addresses.filter((address) => this.#known.learn(address));
-    if (added.length > 0 && this.#connected !== null) this.#spares.standBy(this.#connected.address);
+    if (added.length > 0 && this.#connected !== null) this.#standbys.openBeside(this.#connected.address);
   }
 
   #lost(address: string): void {
@@ -239,5 +236,254 @@ export class LeaderFinder {
     const after = addresses.indexOf(this.#target) + 1;
     const inTurn = [...addresses.slice(after), ...addresses.slice(0, after)];
     this.#target = inTurn.find((address) => !this.#isSuspect(address)) ?? (inTurn[0] as string);
+  }
+}
+
+const HEAD_START_MILLIS = 10;
+
+interface Timeouts {
+  /** Milliseconds to wait for the first address before trying the second as well; default 10. */
+  readonly headStartMillis?: number;
+  /** Milliseconds after which an attempt to connect is given up; default 10000. */
+  readonly dialMillis?: number;
+}
+
+/**
+ * Dials addresses a few milliseconds apart (Happy Eyeballs), so that a server that hangs costs no time. Resolves with the first
+ * connection that opens, and passes later ones to `late`. Rejects if all attempts fail.
+ */
+export function firstToAnswer<T>(
+  addresses: readonly string[],
+  open: (address: string, signal: AbortSignal) => Promise<T>,
+  late: (connection: T) => void,
+  { headStartMillis = HEAD_START_MILLIS, dialMillis = DIAL_MILLIS }: Timeouts = {},
+): Promise<T> {
+  return new Promise((resolve, reject) => {
+    let dialled = 0;
+    let failed = 0;
+    let over = false;
+    let cancelNext = (): void => {};
+
+    const finish = (settle: () => void): void => {
+      over = true;
+      cancelNext();
+      settle();
+    };
+    const dialNext = (): void => {
+      cancelNext();
+      const address = addresses[dialled];
+      if (over || address === undefined) return;
+      const controller = new AbortController();
+      dialled += 1;
+      const cancelDial = setStallAwareTimeout(systemClock, dialMillis, () => controller.abort());
+      cancelNext = setStallAwareTimeout(systemClock, dialled === 1 ? headStartMillis : HEAD_START_MILLIS, dialNext);
+      open(address, controller.signal).then(
+        (connection) => {
+          cancelDial();
+          if (over) return late(connection);
+          finish(() => resolve(connection));
+        },
+        (error: unknown) => {
+          cancelDial();
+          if (over) return;
+          failed += 1;
+          if (failed === addresses.length) finish(() => reject(error));
+          else dialNext();
+        },
+      );
+    };
+    dialNext();
+  });
+}
+
+const MAX_LEARNED = 32;
+
+/** The workers that a client may contact. Learned ones are kept in case all those in the options are gone. */
+export class KnownWorkers {
+  readonly #first: readonly string[];
+  /** Addresses learned from workers, oldest first. An address that answers or is reported again moves to the end. */
+  readonly #learned = new Set<string>();
+
+  constructor(first: readonly string[]) {
+    this.#first = [...new Set(first)];
+  }
+
+  get addresses(): readonly string[] {
+    return [...this.#first, ...this.newest.filter((address) => !this.#first.includes(address))];
+  }
+
+  get newest(): readonly string[] {
+    return [...this.#learned].reverse();
+  }
+
+  learn(address: string): boolean {
+    const isNew = !this.#learned.delete(address) && !this.#first.includes(address);
+    this.#learned.add(address);
+    const [oldest] = this.#learned;
+    if (this.#learned.size > MAX_LEARNED && oldest !== undefined) this.#learned.delete(oldest);
+    return isNew;
+  }
+}
+
+const MAX_STANDBYS = 4;
+/** Milliseconds that a newly connected client waits before it opens standby connections to other workers. */
+const FIRST_STANDBY_MILLIS = 100;
+/** Average pause in milliseconds before the client tries again to open missing standby connections. */
+const STANDBY_PAUSE_MILLIS = 1_000;
+
+type Open = (address: string, signal: AbortSignal) => Promise<Connection>;
+
+/** Standby connections of a client: any worker may lead next, and opening a connection takes longer than an election. */
+class StandbyConnections {
+  readonly #known: KnownWorkers;
+  readonly #open: Open;
+  readonly #connections = new Map<string, Connection>();
+  #used: string | null = null;
+  #cancelOpening: (() => void) | null = null;
+  readonly #dialling = new Map<string, AbortController>();
+  /** Position of the next worker to try. All workers get a turn, even if some are unreachable. */
+  #turn = 0;
+  #closed = false;
+
+  constructor(known: KnownWorkers, open: Open) {
+    this.#known = known;
+    this.#open = open;
+  }
+
+  take(address: string): Connection | undefined {
+    const standby = this.#connections.get(address);
+    this.#connections.delete(address);
+    return standby;
+  }
+
+  /** Keep a connection for later use. If enough are kept already, close this one once its requests are answered. */
+  put(connection: Connection): void {
+    const { address } = connection;
+    const wanted = !this.#closed && connection.isOpen && this.#known.addresses.includes(address);
+    if (wanted && this.#connections.size < MAX_STANDBYS && !this.#connections.has(address))
+      this.#connections.set(address, connection);
+    else if (this.#connections.get(address) !== connection) connection.closeWhenIdle();
+  }
+
+  ended(connection: Connection): void {
+    if (this.#connections.get(connection.address) === connection) this.#connections.delete(connection.address);
+    this.#openLater(STANDBY_PAUSE_MILLIS * (0.5 + random()));
+  }
+
+  /** Open standby connections to workers other than `used`. Call this again when new workers become known. */
+  openBeside(used: string): void {
+    this.#used = used;
+    this.#turn = 0;
+    this.#cancelOpening?.();
+    this.#cancelOpening = null;
+    this.#openLater(FIRST_STANDBY_MILLIS);
+  }
+
+  /** Try at once to open a standby connection to this worker. */
+  dialNow(address: string): void {
+    if (!this.#closed && !this.#dialling.has(address)) void this.#dial(address);
+  }
+
+  close(): void {
+    this.#end();
+    for (const standby of this.#connections.values()) standby.close();
+    this.#connections.clear();
+  }
+
+  closeWhenIdle(): void {
+    this.#end();
+    for (const standby of this.#connections.values()) standby.closeWhenIdle();
+  }
+
+  #end(): void {
+    this.#closed = true;
+    this.#cancelOpening?.();
+    for (const dialling of this.#dialling.values()) dialling.abort();
+  }
+
+  #openLater(millis: number): void {
+    if (this.#closed || this.#space <= 0 || this.#missing.length === 0) return;
+    this.#cancelOpening ??= systemClock.setTimer(millis, () => {
+      this.#cancelOpening = null;
+      this.#openMissing();
+    });
+  }
+
+  /** Known workers without a connection, newest first, because new workers are most likely to be running. */
+  get #missing(): string[] {
+    const known = [...new Set([...this.#known.newest, ...this.#known.addresses])];
+    return known.filter((it) => it !== this.#used && !this.#connections.has(it) && !this.#dialling.has(it));
+  }
+
+  get #space(): number {
+    return MAX_STANDBYS - this.#connections.size - this.#dialling.size;
+  }
+
+  #openMissing(): void {
+    const missing = this.#missing;
+    const space = Math.min(this.#space, missing.length);
+    for (let count = 0; count < space; count++)
+      void this.#dial(missing[(this.#turn + count) % missing.length] as string);
+    this.#turn += space;
+  }
+
+  async #dial(address: string): Promise<void> {
+    const dialling = new AbortController();
+    const cancelDialling = setStallAwareTimeout(systemClock, DIAL_MILLIS, () => dialling.abort());
+    this.#dialling.set(address, dialling);
+    const opened = await this.#open(address, dialling.signal).catch(() => null);
+    cancelDialling();
+    this.#dialling.delete(address);
+    if (opened !== null) this.put(opened);
+    this.#openLater(STANDBY_PAUSE_MILLIS * (0.5 + random()));
+  }
+}
+
+/** After so many milliseconds of refusals, an address that may lead to several workers is dialled again. */
+const REDIAL_MILLIS = 1_000;
+
+/** Asks a follower to relay if the leader cannot be reached, as behind a load balancer or a forwarded port (decision 0070). */
+class RelayFallback {
+  /** The leader that a worker has named, and that did not answer. */
+  #unreached: string | null = null;
+  /** For whom the worker on each connection was asked to relay, and when. */
+  readonly #relays = new WeakMap<Connection, { readonly leader: string; readonly since: number }>();
+  /** The first and the last of the recent refusals on each connection. */
+  readonly #refusals = new WeakMap<Connection, { readonly first: number; readonly last: number }>();
+
+  missed(leader: string): void {
+    this.#unreached = leader;
+  }
+
+  /** The worker at `address` has answered. If it leads, `used` need not relay to it any more. */
+  reached(address: string, used: Connection | null): void {
+    if (address === this.#unreached) this.#unreached = null;
+    const relay = used === null ? undefined : this.#relays.get(used);
+    if (used === null || relay === undefined || relay.leader === this.#unreached) return;
+    this.#relays.delete(used);
+    used.askToRelay(null);
+  }
+
+  /** Whether the client stays with a worker that names this leader. The worker gets `timeoutMillis` to begin relaying. */
+  staysWith(worker: Connection, leader: string, timeoutMillis: number): boolean {
+    if (leader !== this.#unreached) {
+      this.#unreached = null;
+      return false;
+    }
+    const relay = this.#relays.get(worker);
+    if (relay?.leader === leader) return systemClock.now() - relay.since < timeoutMillis;
+    this.#relays.set(worker, { leader, since: systemClock.now() });
+    worker.askToRelay(leader);
+    return true;
+  }
+
+  /** Notes a refusal. True if a new connection to the same address may meet a better worker, and it is time to try. */
+  isDeadEnd(worker: Connection): boolean {
+    if (!worker.isIndirect) return false;
+    const last = systemClock.now();
+    const before = this.#refusals.get(worker);
+    const first = before !== undefined && last - before.last < REDIAL_MILLIS ? before.first : last;
+    this.#refusals.set(worker, { first, last });
+    return last - first >= REDIAL_MILLIS;
   }
 }

@@ -59,10 +59,10 @@ export interface LogService {
   /**
    * Like `proposeBatch`, for commands in one buffer: each as a u32 length (little-endian) and its bytes, 4 MiB in total.
    * This is the fastest way for small commands. `results` is decoded when it is first read.
-   * @example const { firstIndex } = await client.proposePacked(Buffer.from('\x02\0\0\0hi\x03\0\0\0you'));
+   * @example const { firstIndex } = await client.proposeEncoded(Buffer.from('\x02\0\0\0hi\x03\0\0\0you'));
    * @throws BAD_OPTION if a command is empty or the lengths do not add up to the buffer's, and like `proposeBatch`.
    */
-  proposePacked(records: Uint8Array, options?: ProposeOptions): Promise<AppliedBatch>;
+  proposeEncoded(records: Uint8Array, options?: ProposeOptions): Promise<AppliedBatch>;
   /**
    * Linearizable read: the answer reflects every command that was acknowledged before the call.
    * @example const answer = await client.read(Buffer.from('total'));
@@ -72,6 +72,8 @@ export interface LogService {
   read(query: Uint8Array, options?: CallOptions): Promise<Uint8Array>;
 }
 
+/** Milliseconds that a call waits for its answer, unless its options say otherwise. */
+export const DEFAULT_DEADLINE_MILLIS = 5_000;
 const MAX_DEADLINE_MILLIS = 600_000;
 
 export const CALL_RULES: Rules<CallOptions> = {

@@ -7,8 +7,9 @@ import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import { randomHex } from '../../base/random.ts';
 import { ENTRY_HEADER_BYTES } from '../../wire/batch/entries.ts';
 import { SESSION_HEADER_BYTES } from '../../wire/batch/session-header.ts';
+import { ResultReader } from '../../wire/results.ts';
+import { Batcher } from './batcher.ts';
 import type { Call, Calls } from './calls.ts';
-import { CommandGroup } from './command-group.ts';
 import { checkCommand } from './commands.ts';
 import { EncodedCommands } from './encoded-commands.ts';
 import {
@@ -18,7 +19,7 @@ import {
   checkProposeOptions,
   type ProposeOptions,
 } from './log-service.ts';
-import { asBatchResult, asPackedResult, type Proposed } from './results.ts';
+import { asBatchResult, asLazyResult, failureOf, firstIndexOf, type Proposed } from './results.ts';
 import { Session } from './session.ts';
 
 /** Sends the commands of a call. If it throws, the call rejects with that error. */
@@ -41,10 +42,7 @@ export class Proposer {
   readonly #calls: Calls;
   readonly #send: Send;
   readonly #isFiller: boolean;
-  readonly #maxGroupBytes: () => number;
-  /** The commands that were proposed in this tick and are not sent yet. */
-  #group: CommandGroup | null = null;
-  #lastGroupBytes = 0;
+  readonly #batcher: Batcher<SharedCall>;
   #session: Session | null = null;
   /** Calls that wait until a session is open. */
   #waiting: Waiting[] = [];
@@ -53,11 +51,18 @@ export class Proposer {
   /** The call that opens a session. */
   #opening: Call<Proposed> | null = null;
 
-  /** `maxGroupBytes`: the size at which a group of commands leaves before the end of its tick. */
-  constructor(calls: Calls, maxGroupBytes: () => number, send: Send, kind: 'command' | 'filler' = 'command') {
+  /** `maxCallBytes`: the size at which the commands of a tick leave before it ends. */
+  constructor(calls: Calls, maxCallBytes: () => number, send: Send, kind: 'command' | 'filler' = 'command') {
     this.#isFiller = kind === 'filler';
     this.#calls = calls;
-    this.#maxGroupBytes = maxGroupBytes;
+    this.#batcher = new Batcher({
+      maxBytes: () => maxCallBytes() - SESSION_HEADER_BYTES,
+      create: (expectedBytes) => new SharedCall(expectedBytes),
+      send: (shared, options) => {
+        const answered = this.#start(shared.commands, options, (proposed) => shared.resolve(proposed));
+        answered.catch((error: unknown) => shared.reject(error));
+      },
+    });
     this.#send = send;
   }
 
@@ -68,7 +73,7 @@ export class Proposer {
     } catch (refusal) {
       return Promise.reject(refusal); // not an async function, which would cost every command a second promise
     }
-    return this.#groupFor(ENTRY_HEADER_BYTES + command.length, options).add(command);
+    return this.#batcher.batchFor(ENTRY_HEADER_BYTES + command.length, options).add(command);
   }
 
   async proposeBatch(commands: readonly Uint8Array[], options: ProposeOptions = NO_OPTIONS): Promise<AppliedBatch> {
@@ -77,29 +82,15 @@ export class Proposer {
     return await this.#start(encoded, options, (proposed) => asBatchResult(proposed, encoded.count));
   }
 
-  async proposePacked(records: Uint8Array, options: ProposeOptions = NO_OPTIONS): Promise<AppliedBatch> {
-    const encoded = EncodedCommands.ofPacked(records);
+  async proposeEncoded(records: Uint8Array, options: ProposeOptions = NO_OPTIONS): Promise<AppliedBatch> {
+    const encoded = EncodedCommands.ofEncoded(records);
     this.flush();
-    return await this.#start(encoded, options, (proposed) => asPackedResult(proposed, encoded.count));
+    return await this.#start(encoded, options, (proposed) => asLazyResult(proposed, encoded.count));
   }
 
   /** Sends the commands of this tick now. Their deadline counts from here, so none expires early. */
-  readonly flush = (): void => {
-    const group = this.#group;
-    if (group === null) return;
-    this.#group = null;
-    this.#lastGroupBytes = group.commands.bytes - SESSION_HEADER_BYTES;
-    const answered = this.#start(group.commands, group.options, (proposed) => group.resolve(proposed));
-    answered.catch((error: unknown) => group.reject(error));
-  };
-
-  #groupFor(bytes: number, options: ProposeOptions): CommandGroup {
-    const group = this.#group;
-    if (group === null) systemClock.afterThis(this.flush);
-    else if (group.commands.bytes + bytes <= this.#maxGroupBytes() && group.hasOptions(options)) return group;
-    else this.flush();
-    this.#group = new CommandGroup(options, Math.max(bytes, this.#lastGroupBytes));
-    return this.#group;
+  flush(): void {
+    this.#batcher.flush();
   }
 
   #start<T>(commands: EncodedCommands, options: ProposeOptions, convert: (proposed: Proposed) => T): Promise<T> {
@@ -198,3 +189,50 @@ const notExecuted = (error: unknown): unknown =>
   isScriptoriumError(error) && error.outcome !== 'not-executed'
     ? new ScriptoriumError(error.code, error.message, { cause: error, outcome: 'not-executed' })
     : error;
+
+/** Resolving with a rejected promise works like rejecting, so one function for each command is enough. */
+type Resolve = (applied: Applied | Promise<never>) => void;
+
+let newest: Resolve;
+/** All promises share this function: one for each would cost as much as the promise. */
+const keep = (resolve: Resolve): void => {
+  newest = resolve;
+};
+
+/**
+ * Commands that were proposed one by one, in one tick and with equal options. They travel as one call, with one number,
+ * one deadline and one answer, so that each costs only its promise and its result (decision 0058).
+ */
+class SharedCall {
+  readonly commands: EncodedCommands;
+  readonly #callers: Resolve[] = [];
+  #answered = 0;
+
+  constructor(expectedBytes: number) {
+    this.commands = new EncodedCommands(expectedBytes);
+  }
+
+  add(command: Uint8Array): Promise<Applied> {
+    this.commands.add(command);
+    const promise = new Promise<Applied>(keep);
+    this.#callers.push(newest);
+    return promise;
+  }
+
+  /** Gives each caller its own result or failure. Throws what concerns them all, such as SESSION_EXPIRED. */
+  resolve(proposed: Proposed): void {
+    const firstIndex = firstIndexOf(proposed);
+    const results = new ResultReader(proposed.results);
+    for (const resolve of this.#callers) {
+      const result = results.next();
+      resolve(results.failed ? Promise.reject(failureOf(result)) : { index: firstIndex + this.#answered, result });
+      this.#answered++;
+    }
+    // Once V8 allocates such arrays in its old generation, a dead one keeps its promises alive through scavenges.
+    this.#callers.length = 0;
+  }
+
+  reject(error: unknown): void {
+    for (const resolve of this.#callers.splice(0).slice(this.#answered)) resolve(Promise.reject(error));
+  }
+}

@@ -27,8 +27,8 @@ export const asBatchResult = (proposed: Proposed, count: number): AppliedBatch =
   results: decodeEach(proposed, count),
 });
 
-/** An object for each result would cost more than all the rest of a packed record, so they are made when asked for. */
-export function asPackedResult(proposed: Proposed, count: number): AppliedBatch {
+/** An object for each result would cost more than all the rest of a command that its caller has encoded, so they are made when asked for. */
+export function asLazyResult(proposed: Proposed, count: number): AppliedBatch {
   let results: AppliedBatch['results'] | undefined;
   return {
     firstIndex: firstIndexOf(proposed),

@@ -211,8 +211,8 @@ export abstract class BareWorker implements LogService {
     return this.#proposer.proposeBatch(commands, options);
   }
 
-  proposePacked(records: Uint8Array, options?: ProposeOptions): Promise<AppliedBatch> {
-    return this.#proposer.proposePacked(records, options);
+  proposeEncoded(records: Uint8Array, options?: ProposeOptions): Promise<AppliedBatch> {
+    return this.#proposer.proposeEncoded(records, options);
   }
 
   /**

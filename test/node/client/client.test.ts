@@ -170,6 +170,19 @@ describe('a client', () => {
     await assert.rejects(read, { code: 'STATE_MACHINE_FAILED' });
   });
 
+  test('calls with different deadlines share a frame, but not with those that pass a full leader', async () => {
+    await using worker = await ScriptedWorker.start();
+    await using client = await Client.connect({ workers: [worker.address] });
+    worker.welcomeAll();
+    await client.ready();
+    const calls = { one: { deadlineMillis: 50_000 }, two: { deadlineMillis: 60_000 }, delete: { evenIfFull: true } };
+    for (const [name, options] of Object.entries(calls)) client.propose(bytes(name), options).catch(() => {});
+    for (const names of [['one', 'two'], ['delete']]) {
+      const request = (await worker.request()).request as ProposeRequest;
+      assert.deepEqual([commandsOf(request), request.evenIfFull], [names, names.includes('delete')]);
+    }
+  });
+
   test('C04: calls of one turn that are too large for one batch together travel apart', async () => {
     await using worker = await ScriptedWorker.start();
     await using client = await Client.connect({ workers: [worker.address] });

@@ -4,6 +4,7 @@ import { describe, it } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import fc from 'fast-check';
 import { ScriptoriumError } from '../../../src/base/errors.ts';
+import { Batcher } from '../../../src/node/client/batcher.ts';
 import { type Call, Calls } from '../../../src/node/client/calls.ts';
 import type { EncodedCommands } from '../../../src/node/client/encoded-commands.ts';
 import { Proposer } from '../../../src/node/client/proposer.ts';
@@ -14,7 +15,7 @@ import { encodeThrown } from '../../../src/wire/thrown-error.ts';
 
 const text = (bytes: unknown): string => Buffer.from(bytes as Uint8Array).toString();
 const ok = (result: string): CommandResult => ({ failed: false, bytes: Buffer.from(result) });
-const packed = (...records: string[]): Buffer => Buffer.concat(records.map((one) => encodeEntry(Buffer.from(one))));
+const encoded = (...records: string[]): Buffer => Buffer.concat(records.map((one) => encodeEntry(Buffer.from(one))));
 
 class Sent {
   readonly call: Call<Proposed>;
@@ -40,11 +41,11 @@ class Sent {
   }
 }
 
-async function open(maxGroupBytes = 1024): Promise<{ proposer: Proposer; sent: Sent[] } & Disposable> {
+async function open(maxCallBytes = 1024): Promise<{ proposer: Proposer; sent: Sent[] } & Disposable> {
   const sent: Sent[] = [];
   const calls = new Calls();
   const send = (call: Call<Proposed>, commands: EncodedCommands): void => void sent.push(new Sent(call, commands));
-  const proposer = new Proposer(calls, () => maxGroupBytes, send);
+  const proposer = new Proposer(calls, () => maxCallBytes, send);
   const ready = proposer.ready();
   sent.pop()?.answer(1, ok(''));
   await ready;
@@ -158,11 +159,11 @@ describe('commands that are proposed in one tick', () => {
   });
 });
 
-describe('packed commands', () => {
+describe('encoded commands', () => {
   it('are one call with a result for each', async () => {
     using test = await open();
-    const records = packed('one', 'two', 'three');
-    const answered = test.proposer.proposePacked(records);
+    const records = encoded('one', 'two', 'three');
+    const answered = test.proposer.proposeEncoded(records);
     records.fill(0xff);
     assert.deepEqual(test.sent[0]?.commands, ['one', 'two', 'three']);
     test.sent[0]?.answer(4, ok('1'), { failed: true, bytes: encodeThrown('no', undefined) }, ok('3'));
@@ -175,22 +176,39 @@ describe('packed commands', () => {
 
   it('are refused unless they fill their buffer', async () => {
     using test = await open();
-    const whole = packed('one', 'two');
+    const whole = encoded('one', 'two');
     const withSessionBit = Buffer.from([24, 0, 0, 0x80, ...new Uint8Array(24).fill(1)]);
     for (const bad of [
       whole.subarray(0, -1),
       whole.subarray(0, 9),
       withSessionBit,
-      packed('one', ''),
+      encoded('one', ''),
       Buffer.alloc(0),
       [whole],
       'one',
     ])
-      await assert.rejects(test.proposer.proposePacked(bad as never), { code: 'BAD_OPTION', outcome: 'not-executed' });
+      await assert.rejects(test.proposer.proposeEncoded(bad as never), { code: 'BAD_OPTION', outcome: 'not-executed' });
     const oneTooLarge = Buffer.alloc(4 + 2 ** 20 + 1);
     oneTooLarge.writeUInt32LE(2 ** 20 + 1);
     for (const large of [oneTooLarge, Buffer.alloc(2 ** 22)])
-      await assert.rejects(test.proposer.proposePacked(large), { code: 'TOO_LARGE', outcome: 'not-executed' });
+      await assert.rejects(test.proposer.proposeEncoded(large), { code: 'TOO_LARGE', outcome: 'not-executed' });
     assert.equal(test.sent.length, 0);
   });
+});
+
+it('a batcher ends a batch at each limit, and loses no item that is added while it sends', async () => {
+  const sent: string[] = [];
+  const add = (item: string): void => void batcher.batchFor(item.length, {}).push(item);
+  const batcher = new Batcher<string[]>({
+    maxBytes: () => 4,
+    maxItems: 2,
+    create: () => [],
+    send(items) {
+      sent.push(items.join());
+      if (items.includes('large') || items.includes('last')) add('+');
+    },
+  });
+  for (const item of ['a', 'b', 'c', 'def', 'g', 'large', 'last']) add(item);
+  await setImmediate();
+  assert.deepEqual(sent, ['a,b', 'c,def', 'g', 'large', '+', 'last', '+']);
 });

@@ -4,13 +4,14 @@
  */
 
 import {
+  Batcher,
+  ByteWriter,
   isScriptoriumError,
   type LogService,
   MAX_ENTRY_BYTES,
+  type ProposeOptions,
   ScriptoriumError,
-  systemClock,
 } from '../../../service.ts';
-import { CommandBuilder } from '../format/command-builder.ts';
 import { isGroupKind } from '../format/groups.ts';
 import {
   type Answer,
@@ -38,20 +39,31 @@ interface Waiting {
   reject(error: unknown): void;
 }
 
+/** Encoded operations, one after the other, and who waits for each. */
+interface Command {
+  readonly writer: ByteWriter;
+  readonly callers: Waiting[];
+}
+
 /** Where an operation is encoded before it is copied to its command. A buffer for each would cost more than the encoding. */
 const SCRATCH = Buffer.allocUnsafeSlow(16 * 1024);
 
 export class Sender {
   readonly #service: LogService;
-  readonly #options: LogsOptions;
-  #waiting: Waiting[] = [];
-  readonly #command = new CommandBuilder();
-  /** Whether appends are waiting. They travel apart from the rest, which must pass when the leader's memory is full. */
-  #areAppends = false;
+  readonly #appendOptions: ProposeOptions;
+  /** All operations but appends must pass when the leader's memory is full. */
+  readonly #otherOptions: ProposeOptions;
+  readonly #batcher = new Batcher<Command>({
+    maxBytes: () => MAX_ENTRY_BYTES,
+    maxItems: MAX_OPERATIONS,
+    create: (expectedBytes) => ({ writer: new ByteWriter(expectedBytes), callers: [] }),
+    send: (command, options) => void this.#propose(command, options),
+  });
 
   constructor(service: LogService, options: LogsOptions) {
     this.#service = service;
-    this.#options = options;
+    this.#appendOptions = { ...options, evenIfFull: false };
+    this.#otherOptions = { ...options, evenIfFull: true };
   }
 
   /** Resolves with the value of the answer, or rejects with the refusal. Encodes the operation before it returns. */
@@ -73,30 +85,19 @@ export class Sender {
 
   #add(operation: Uint8Array, isAppend: boolean, waiting: Waiting): void {
     if (operation.length > MAX_ENTRY_BYTES) throw tooLarge(operation);
-    const bytes = this.#command.length + operation.length;
-    const fits = bytes <= MAX_ENTRY_BYTES && this.#waiting.length < MAX_OPERATIONS;
-    if (!fits || isAppend !== this.#areAppends) this.#depart();
-    this.#areAppends = isAppend;
-    if (this.#waiting.length === 0) systemClock.afterThis(() => this.#depart());
-    this.#command.add(operation);
-    this.#waiting.push(waiting);
+    const command = this.#batcher.batchFor(operation.length, isAppend ? this.#appendOptions : this.#otherOptions);
+    command.writer.raw(operation);
+    command.callers.push(waiting);
   }
 
-  #depart(): void {
-    if (this.#waiting.length === 0) return; // a full command has left before its turn
-    const [command, sent] = [this.#command.take(), this.#waiting];
-    this.#waiting = [];
-    this.#service
-      .propose(command, { ...this.#options, evenIfFull: !this.#areAppends })
-      .then(({ result }) => decodeAnswers(result, sent.length))
-      .then(
-        (answers) => {
-          for (const [position, { resolve }] of sent.entries()) resolve(answers[position] as Answer);
-        },
-        (error: unknown) => {
-          for (const { reject } of sent) reject(inDoubt(error));
-        },
-      );
+  async #propose({ writer, callers }: Command, options: ProposeOptions): Promise<void> {
+    try {
+      const { result } = await this.#service.propose(writer.written(), options);
+      const answers = decodeAnswers(result, callers.length);
+      for (const [position, { resolve }] of callers.entries()) resolve(answers[position] as Answer);
+    } catch (error) {
+      for (const { reject } of callers) reject(inDoubt(error));
+    }
   }
 }
 

@@ -3,12 +3,13 @@
  * only those that pass are proposed. Checks run side by side, but commands are proposed in the order of the calls.
  */
 
-import { Calls, DEFAULT_DEADLINE_MILLIS, type Call as Wait } from '../../../node/client/calls.ts';
 import {
-  type CallOptions,
+  Batcher,
+  DEFAULT_DEADLINE_MILLIS,
   isScriptoriumError,
   type LogService,
   MAX_ENTRY_BYTES,
+  onAbort,
   type ProposeOptions,
   ScriptoriumError,
   systemClock,
@@ -26,8 +27,8 @@ import {
 } from '../format/calls.ts';
 import { notTypedIfUnreadable, readFailure, resultOf } from './outcomes.ts';
 
-/** More calls save nothing, and the next group is checked while this one is replicated. */
-const MAX_GROUP_CALLS = 1024;
+/** More calls save nothing, and the next batch is checked while this one is replicated. */
+const MAX_BATCH_CALLS = 1024;
 /** At most this much of a command is neither name, key nor input. */
 const FRAMING_BYTES = 7;
 
@@ -37,17 +38,13 @@ interface Waiting extends Call {
   reject(error: unknown): void;
 }
 
-interface Group {
-  readonly options: ProposeOptions;
-  calls: Waiting[];
-  bytes: number;
-}
-
-/** A group that waits for its check, or for that of an earlier group. */
+/** A batch that waits for its check, or for that of an earlier batch. */
 interface Queued {
-  readonly group: Group;
-  /** Ends with the deadline or the signal of the group, as long as nothing is proposed. */
-  readonly wait: Wait<void>;
+  calls: Waiting[];
+  readonly options: ProposeOptions;
+  readonly deadlineAt: number;
+  cancelAbort?: () => void;
+  cancelTimer?: () => void;
   isChecked: boolean;
   /** The calls as the check has encoded them, if all have passed. */
   command?: Uint8Array;
@@ -55,8 +52,12 @@ interface Queued {
 
 export class CommandSender {
   readonly #service: LogService;
-  readonly #waits = new Calls();
-  #gathering: Group | null = null;
+  readonly #batcher = new Batcher<Waiting[]>({
+    maxBytes: () => MAX_ENTRY_BYTES,
+    maxItems: MAX_BATCH_CALLS,
+    create: () => [],
+    send: (calls, options) => this.#enqueue(calls, options),
+  });
   readonly #queue = new Set<Queued>();
   /** Commands that have passed a check without an input. Such a call needs no other. */
   readonly #needNoInput = new Set<string>();
@@ -72,74 +73,67 @@ export class CommandSender {
         'TOO_LARGE',
         `a call of ${name} takes ${bytes} bytes, the bound is ${MAX_ENTRY_BYTES}`,
       );
-    const group = this.#groupFor(bytes, options);
-    group.bytes += bytes;
-    return new Promise((resolve, reject) => group.calls.push({ name, key, input, hasInput, resolve, reject }));
+    const calls = this.#batcher.batchFor(bytes, options);
+    return new Promise((resolve, reject) => calls.push({ name, key, input, hasInput, resolve, reject }));
   }
 
-  #groupFor(bytes: number, { deadlineMillis, signal, evenIfFull }: ProposeOptions): Group {
-    const group = this.#gathering;
-    if (group === null) systemClock.afterThis(() => this.#depart());
-    else {
-      const { options } = group;
-      const fits = group.bytes + bytes <= MAX_ENTRY_BYTES && group.calls.length < MAX_GROUP_CALLS;
-      const isAlike =
-        options.deadlineMillis === deadlineMillis && options.signal === signal && options.evenIfFull === evenIfFull;
-      if (fits && isAlike) return group;
-      this.#depart();
-    }
-    this.#gathering = { options: { deadlineMillis, signal, evenIfFull } as ProposeOptions, calls: [], bytes: 0 };
-    return this.#gathering;
+  #enqueue(calls: Waiting[], options: ProposeOptions): void {
+    const needsCheck = calls.some(({ name, hasInput }) => hasInput || !this.#needNoInput.has(name));
+    if (!needsCheck && this.#queue.size === 0) return void this.#propose(calls, options);
+    const queued: Queued = { calls, options, deadlineAt: deadlineOf(options), isChecked: false };
+    const abort = (): void => this.#fail(queued, notSent('aborted'));
+    this.#queue.add(queued);
+    queued.cancelAbort = onAbort(options.signal, abort);
+    if (options.signal?.aborted === true) abort();
+    else if (needsCheck) void this.#check(queued);
+    else this.#checked(queued);
   }
 
-  #depart(): void {
-    const group = this.#gathering;
-    if (group === null) return;
-    this.#gathering = null;
-    const isChecked = group.calls.every(({ name, hasInput }) => !hasInput && this.#needNoInput.has(name));
-    if (isChecked && this.#queue.size === 0) return void this.#propose(group.calls, group.options);
-    const { evenIfFull: _, ...options } = group.options;
-    let queued: Queued | undefined;
-    const waited = this.#waits.start<void>(options, (wait) => {
-      queued = { group, wait, isChecked };
-      this.#queue.add(queued);
-      if (!isChecked) void this.#check(queued, options);
-    });
-    waited.catch((error: unknown) => {
-      for (const { reject } of group.calls) reject(error);
-      if (queued !== undefined) this.#queue.delete(queued);
-      this.#proposeChecked();
-    });
-  }
-
-  async #check(queued: Queued, options: CallOptions): Promise<void> {
-    const { group, wait } = queued;
+  async #check(queued: Queued): Promise<void> {
+    const { evenIfFull: _, ...options } = queued.options;
     try {
-      const query = encodeCalls(TYPED_QUERY.check, group.calls);
+      const query = encodeCalls(TYPED_QUERY.check, queued.calls);
       const answer = await this.#service.read(query, options);
       if (haveAllPassed(answer))
         queued.command = Buffer.concat([Uint8Array.of(TYPED_COMMAND.calls), query.subarray(1)]);
       else {
-        const outcomes = decodeOutcomes(answer, group.calls.length);
-        group.calls = group.calls.filter((call, at) => passes(call, outcomes[at] as CallOutcome));
+        const outcomes = decodeOutcomes(answer, queued.calls.length);
+        queued.calls = queued.calls.filter((call, at) => passes(call, outcomes[at] as CallOutcome));
       }
     } catch (error) {
-      return wait.reject(notExecuted(readFailure(error)));
+      return this.#fail(queued, notExecuted(readFailure(error)));
     }
-    for (const { name, key, hasInput } of group.calls) if (!hasInput && key === '') this.#needNoInput.add(name);
+    for (const { name, key, hasInput } of queued.calls) if (!hasInput && key === '') this.#needNoInput.add(name);
+    this.#checked(queued);
+  }
+
+  /** A check ends at the deadline by itself, so only a batch that still waits after its check needs a timer. */
+  #checked(queued: Queued): void {
     queued.isChecked = true;
     this.#proposeChecked();
+    if (!this.#queue.has(queued)) return;
+    const expire = (): void => this.#fail(queued, notSent('the deadline passed'));
+    queued.cancelTimer = systemClock.setTimer(millisUntil(queued.deadlineAt), expire);
+  }
+
+  #fail(queued: Queued, error: unknown): void {
+    this.#dequeue(queued);
+    for (const { reject } of queued.calls) reject(error);
+    this.#proposeChecked();
+  }
+
+  #dequeue(queued: Queued): void {
+    this.#queue.delete(queued);
+    queued.cancelAbort?.();
+    queued.cancelTimer?.();
   }
 
   #proposeChecked(): void {
     for (const queued of this.#queue) {
-      const { group, wait, isChecked } = queued;
-      if (!isChecked && !wait.settled) return;
-      this.#queue.delete(queued);
-      if (wait.settled) continue;
-      const deadlineMillis = wait.remainingMillis;
-      wait.resolve();
-      if (group.calls.length > 0) void this.#propose(group.calls, { ...group.options, deadlineMillis }, queued.command);
+      const { calls, options, deadlineAt, isChecked, command } = queued;
+      if (!isChecked) return;
+      this.#dequeue(queued);
+      if (calls.length > 0) void this.#propose(calls, { ...options, deadlineMillis: millisUntil(deadlineAt) }, command);
     }
   }
 
@@ -148,7 +142,7 @@ export class CommandSender {
     options: ProposeOptions,
     command = encodeCalls(TYPED_COMMAND.calls, calls),
   ): Promise<void> {
-    const deadlineAt = systemClock.now() + (options.deadlineMillis ?? DEFAULT_DEADLINE_MILLIS);
+    const deadlineAt = deadlineOf(options);
     const deferred: Waiting[] = [];
     try {
       const { result } = await this.#service.propose(command, options);
@@ -164,10 +158,18 @@ export class CommandSender {
     } catch (error) {
       for (const { reject } of calls) reject(inDoubt(error));
     }
-    if (deferred.length > 0)
-      void this.#propose(deferred, { ...options, deadlineMillis: Math.max(0, deadlineAt - systemClock.now()) });
+    if (deferred.length > 0) void this.#propose(deferred, { ...options, deadlineMillis: millisUntil(deadlineAt) });
   }
 }
+
+const deadlineOf = ({ deadlineMillis = DEFAULT_DEADLINE_MILLIS }: ProposeOptions): number =>
+  systemClock.now() + deadlineMillis;
+
+/** Whole milliseconds, so that batches that leave together can have equal options, and share a call. */
+const millisUntil = (deadlineAt: number): number => Math.max(0, Math.ceil(deadlineAt - systemClock.now()));
+
+const notSent = (why: string): ScriptoriumError =>
+  new ScriptoriumError('DEADLINE_BEFORE_SEND', `${why} before the command could be sent`);
 
 /** Rejects the call unless it has passed its check. */
 function passes(call: Waiting, outcome: CallOutcome): boolean {

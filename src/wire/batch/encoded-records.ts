@@ -1,4 +1,4 @@
-/** Packed records: many records in one buffer, each as a u32 length (little-endian) and its bytes, as in the log itself. */
+/** Encoded records: many records in one buffer, each as a u32 length (little-endian) and its bytes, as in the log itself. */
 import { types } from 'node:util';
 import { ScriptoriumError } from '../../base/errors.ts';
 import { MAX_ENTRY_BYTES } from '../../core/limits.ts';
@@ -8,9 +8,9 @@ import { ENTRY_HEADER_BYTES } from './entries.ts';
 const FORMAT = 'give one Uint8Array with at least one record, each as a u32 length (little-endian) and its bytes';
 
 /** Throws BAD_OPTION unless a caller has given some bytes, and TOO_LARGE if they are more than `maxBytes`. */
-export function checkPackedSize(records: Uint8Array, maxBytes: number): void {
+export function checkEncodedSize(records: Uint8Array, maxBytes: number): void {
   if (!types.isUint8Array(records) || records.length === 0)
-    throw new ScriptoriumError('BAD_OPTION', `packed records: ${FORMAT}`);
+    throw new ScriptoriumError('BAD_OPTION', `encoded records: ${FORMAT}`);
   if (records.length > maxBytes)
     throw new ScriptoriumError('TOO_LARGE', `${records.length} bytes of records; the limit is ${maxBytes}: split them`);
 }
@@ -19,17 +19,17 @@ export function checkPackedSize(records: Uint8Array, maxBytes: number): void {
  * Counts a caller's records. Throws BAD_OPTION if their lengths do not add up, and TOO_LARGE for one above 1 MiB. An empty
  * record is refused too: the unused end of a buffer looks like many of them.
  */
-export function countPacked(records: Uint8Array): number {
+export function countEncoded(records: Uint8Array): number {
   let count = 0;
   for (let offset = 0; offset < records.length; count++) {
     const left = records.length - offset - ENTRY_HEADER_BYTES;
     const length = left < 0 ? 0 : u32At(records, offset);
     if (length > left)
-      throw new ScriptoriumError('BAD_OPTION', `packed records: the one at byte ${offset} is cut short; ${FORMAT}`);
+      throw new ScriptoriumError('BAD_OPTION', `encoded records: the one at byte ${offset} is cut short; ${FORMAT}`);
     if (length === 0)
       throw new ScriptoriumError(
         'BAD_OPTION',
-        `packed records: the one at byte ${offset} is empty; give only the filled part of the buffer`,
+        `encoded records: the one at byte ${offset} is empty; give only the filled part of the buffer`,
       );
     if (length > MAX_ENTRY_BYTES)
       throw new ScriptoriumError('TOO_LARGE', `a record of ${length} bytes; the limit is ${MAX_ENTRY_BYTES}: split it`);

@@ -1,10 +1,11 @@
-/** A client whose worker is gone is at the next one at once: it was linked to it all the time. */
+/** How a client finds a worker: standby connections, dialling several addresses at once, and the workers that it remembers. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { selectTransport } from '../../../src/net/links/transport/select.ts';
 import { Connection } from '../../../src/net/rpc/connection.ts';
 import type { WorkerStatus } from '../../../src/net/status/status.ts';
 import { Client } from '../../../src/node/client/client.ts';
+import { firstToAnswer, KnownWorkers } from '../../../src/node/client/leader-finder.ts';
 import { encodeRequest } from '../../../src/wire/client-protocol.ts';
 import { CLUSTER, ScriptedWorker } from './scripted-worker.ts';
 
@@ -51,7 +52,7 @@ async function asks(client: Client, worker: ScriptedWorker): Promise<void> {
   assert.equal(((await asked) as WorkerStatus).workerId, worker.address);
 }
 
-describe('spare connections', () => {
+describe('standby connections', () => {
   test('R9: the next worker is asked over the link that stood by, and not greeted again', async () => {
     const first = await ScriptedWorker.start();
     await using second = await ScriptedWorker.start();
@@ -78,7 +79,7 @@ describe('spare connections', () => {
     assert.ok(refusals < 8, `the other worker has named the leader ${refusals} times`);
   });
 
-  test('a spare whose process hangs is passed over', async () => {
+  test('a standby whose process hangs is passed over', async () => {
     const first = await ScriptedWorker.start();
     await using second = await ScriptedWorker.start();
     await using third = await ScriptedWorker.start();
@@ -88,7 +89,7 @@ describe('spare connections', () => {
     await asks(client, third);
   });
 
-  test('a refusal that names a worker leads over its spare, and the one who refused becomes one', async () => {
+  test('a refusal that names a worker leads over its standby, and the one who refused becomes one', async () => {
     await using first = await ScriptedWorker.start();
     await using second = await ScriptedWorker.start();
     await using client = await linked(first, second);
@@ -119,4 +120,94 @@ describe('spare connections', () => {
     await client.close();
     await Promise.all([first.parting(), second.parting()]);
   });
+});
+
+interface Dialled {
+  readonly address: string;
+}
+
+/** Opens answer when told to; keeps what was asked. */
+class Exchange {
+  readonly asked: string[] = [];
+  readonly late: Dialled[] = [];
+  #wanted: { readonly count: number; resolve(): void } | null = null;
+  readonly #open = new Map<string, { resolve(dialled: Dialled): void; reject(error: Error): void }>();
+
+  readonly open = (address: string): Promise<Dialled> => {
+    this.asked.push(address);
+    if (this.asked.length === this.#wanted?.count) this.#wanted.resolve();
+    return new Promise((resolve, reject) => this.#open.set(address, { resolve, reject }));
+  };
+
+  answer(address: string): Dialled {
+    const dialled = { address };
+    this.#open.get(address)?.resolve(dialled);
+    return dialled;
+  }
+
+  refuse(address: string): void {
+    this.#open.get(address)?.reject(new Error(`${address} refuses`));
+  }
+
+  first(...addresses: string[]): Promise<Dialled> {
+    return firstToAnswer(addresses, this.open, (late) => this.late.push(late));
+  }
+
+  /** Resolves when so many were dialled. */
+  dialled(count: number): Promise<void> {
+    if (this.asked.length >= count) return Promise.resolve();
+    return new Promise((resolve) => {
+      this.#wanted = { count, resolve };
+    });
+  }
+}
+
+describe('the first to answer', () => {
+  test('a worker that does not answer is not waited for alone: the next is dialled too', async () => {
+    const exchange = new Exchange();
+    const first = exchange.first('a', 'b', 'c');
+    await exchange.dialled(2);
+    exchange.answer('b');
+    assert.equal((await first).address, 'b');
+  });
+
+  test('one that answers when another was taken already is handed over as late', async () => {
+    const exchange = new Exchange();
+    const first = exchange.first('a', 'b');
+    await exchange.dialled(2);
+    exchange.answer('b');
+    await first;
+    const late = exchange.answer('a');
+    await new Promise((resolve) => setImmediate(resolve));
+    assert.deepEqual(exchange.late, [late]);
+  });
+
+  test('a refusal brings the next at once, and the last refusal is the answer', async () => {
+    const exchange = new Exchange();
+    const first = exchange.first('a', 'b');
+    const failed = assert.rejects(first, /b refuses/);
+    exchange.refuse('a');
+    await exchange.dialled(2);
+    exchange.refuse('b');
+    await failed;
+  });
+});
+
+test('N18: the first contacts are never forgotten, and of those it was told of the newest are remembered', () => {
+  const known = new KnownWorkers(['a:1', 'b:1']);
+  for (let port = 1; port <= 1000; port++) assert.equal(known.learn(`w:${port}`), true);
+  assert.equal(known.learn('w:1000'), false);
+  assert.equal(known.learn('a:1'), false);
+  const { addresses } = known;
+  assert.deepEqual(addresses.slice(0, 4), ['a:1', 'b:1', 'w:1000', 'w:999']);
+  assert.ok(addresses.length <= 34, `${addresses.length} are remembered`);
+});
+
+test('N18: whoever answers is remembered longer than whoever was only told of earlier', () => {
+  const known = new KnownWorkers(['a:1']);
+  for (let port = 1; port <= 100; port++) {
+    known.learn(`w:${port}`);
+    known.learn('faithful:1');
+  }
+  assert.ok(known.addresses.includes('faithful:1'));
 });
