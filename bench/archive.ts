@@ -3,8 +3,10 @@
  * clusters of three scribes and a worker are measured in turn, one of them with an archive: at URL, or in a temporary folder.
  * Ends with 1 if it costs more than 10 %, or if the archive has not kept up.
  */
+
 import assert from 'node:assert/strict';
 import { Client } from '../src/node/client/client.ts';
+import { archiveFigures } from '../src/ops/archive/service/status.ts';
 import { Cluster } from '../src/tools/cluster/cluster.ts';
 import { scratchDirectory } from '../src/tools/cluster/scratch.ts';
 import { until } from '../src/tools/cluster/until.ts';
@@ -41,7 +43,7 @@ async function start(workerFlags: readonly string[]): Promise<Subject> {
 async function measure({ cluster, client }: Subject): Promise<Round> {
   const { throughput, cpuMicros } = await measureWrites({ cluster, client }, ROUND_SECONDS);
   const lagOf = async (): Promise<number> => {
-    const { archive } = await client.status();
+    const archive = archiveFigures(await client.status());
     assert.equal(archive === undefined ? null : archive.progress?.lastError, null);
     return archive?.progress?.lagMillis ?? 0;
   };

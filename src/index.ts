@@ -3,7 +3,9 @@
  * @packageDocumentation
  */
 
+export type { GroupFigures, LogFigures, LogsStatus } from './apps/logs/server/status.ts';
 export { type ServeStreamsOptions, type StreamsPort, serveStreams } from './apps/streams/serve-streams.ts';
+export type { TimerFigures, TimersStatus } from './apps/typed/timers/status.ts';
 export type { JournalIdentity, RecoveryReport } from './base/addon/values.ts';
 export {
   ERRORS,
@@ -43,9 +45,7 @@ export type { OlderWorker } from './net/links/older-workers.ts';
 export type { TcpStatus } from './net/links/tcp-statistics.ts';
 export type { TransportChoice } from './net/links/transport/select.ts';
 export type { ServerOptions } from './net/rpc/server-options.ts';
-export type { ArchiveProgress, ArchiveStatus } from './net/status/archive-status.ts';
 export type { Activity, EventKind, HistoryStatus, PastEvent } from './net/status/event-history.ts';
-export type { GroupFigures, LogFigures, LogsStatus } from './net/status/logs-status.ts';
 export type { HostStatus } from './net/status/process-status.ts';
 export type {
   FollowingScribe,
@@ -56,8 +56,6 @@ export type {
   ScribeStatus,
   SettingsStatus,
   SnapshotsStatus,
-  TimerFigures,
-  TimersStatus,
   WorkerStatus,
 } from './net/status/status.ts';
 export type { SpareState, SparesStatus } from './net/status/zones.ts';
@@ -68,11 +66,11 @@ export type { MachineOptions } from './node/machine/host.ts';
 export { ScribeNode } from './node/scribe/node.ts';
 export type { ScribeNodeOptions } from './node/scribe/options.ts';
 export type { BareWorker } from './node/worker/node.ts';
-export type { SnapshotOptions, WorkerNodeOptions } from './node/worker/options.ts';
+export type { ArchiveOptions, SnapshotOptions, WorkerNodeOptions } from './node/worker/options.ts';
 export type { BatchLimits } from './node/worker/proposals/batch-limits.ts';
 export type { AdminServer } from './ops/admin/admin-server.ts';
 export { type ServeAdminOptions, serveAdmin } from './ops/admin/serve-admin.ts';
-export type { ArchiveOptions } from './ops/archive/service/open.ts';
+export type { ArchiveProgress, ArchiveStatus } from './ops/archive/service/status.ts';
 export {
   type CommittedCommand,
   type CommittedOptions,

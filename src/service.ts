@@ -9,6 +9,8 @@ export { onAbort } from './base/abort.ts';
 export { type Clock, idleClock, pause, systemClock } from './base/clock.ts';
 // Errors and limits
 export { type ErrorCode, type InputIssue, isScriptoriumError, ScriptoriumError } from './base/errors.ts';
+// Numbers as `status` writes them
+export { formatBytes, formatCount, formatCounted, formatSpan } from './base/format.ts';
 // For a state machine that wraps the code of others
 export { keepShape } from './base/keep-shape.ts';
 // The contracts
@@ -49,7 +51,7 @@ export type { MachineRuntime } from './node/machine/code.ts';
 export type { EntryContext, StateMachine, StateMachineFactory } from './node/machine/contract.ts';
 export { Entry } from './node/machine/entry.ts';
 export { MAX_ERROR_CHARACTERS, textOf } from './node/machine/result-writer.ts';
-export type { Caller, ColdTier, Service, ServiceFactory, WorkerContext } from './node/worker/service.ts';
+export type { Caller, ColdTier, Service, ServiceFactory, StoredHistory, WorkerContext } from './node/worker/service.ts';
 // Bytes
 export { ByteReader, badFrame, u32At } from './wire/byte-reader.ts';
 export { ByteWriter, putU32, putU64 } from './wire/byte-writer.ts';

@@ -1,10 +1,12 @@
 /** Where the kernel's worker meets the services that come with this package. It must load none of them unasked. */
+
 import { hostname } from 'node:os';
 import { checkArgument, OBJECT, TEXT } from './base/options.ts';
 import { MAX_ID_LENGTH } from './core/limits.ts';
 import { BareWorker, type SharedParts, type WorkerParts } from './node/worker/node.ts';
 import type { WorkerNodeOptions, WorkerSettings } from './node/worker/options.ts';
-import type { LazyService } from './node/worker/service.ts';
+import { type ArchiveOptions, checkWorkerOptions } from './node/worker/options.ts';
+import type { LazyService, ServiceFactory } from './node/worker/service.ts';
 import { contactsOf, readClusterFile } from './ops/operator/files/cluster-file.ts';
 
 const BUILT_IN_SERVICES: Readonly<Record<string, LazyService>> = {
@@ -12,6 +14,13 @@ const BUILT_IN_SERVICES: Readonly<Record<string, LazyService>> = {
   queries: { load: async () => (await import('./apps/typed/server/services.ts')).queriesService },
   timers: { load: async () => (await import('./apps/typed/server/services.ts')).timersService },
 };
+
+/** Options are read at once, so that a wrong one ends the start. Without any, the service runs while the log names an archive. */
+async function archiveService(options: ArchiveOptions = {}): Promise<ServiceFactory | LazyService> {
+  const load = async () => await (await import('./ops/archive/service/archiver.ts')).archiverWith(options);
+  if (Object.values(options).some((value) => value !== undefined)) return await load();
+  return { load, isWanted: ({ archive }) => archive !== undefined };
+}
 
 /**
  * A worker in this process: it runs the state machine, and may lead. If it does not lead, it forwards proposals to the
@@ -34,8 +43,10 @@ export class WorkerNode extends BareWorker {
   static start(options: WorkerNodeOptions): Promise<WorkerNode>;
   /** @internal */
   static start(options: WorkerSettings, shared?: SharedParts): Promise<WorkerNode>;
-  static start(options: WorkerSettings, shared?: SharedParts): Promise<WorkerNode> {
-    return BareWorker.launch((parts) => new WorkerNode(parts), BUILT_IN_SERVICES, options, shared);
+  static async start(options: WorkerSettings, shared?: SharedParts): Promise<WorkerNode> {
+    checkWorkerOptions(options);
+    const services = { ...BUILT_IN_SERVICES, archive: await archiveService(options.archive) };
+    return await BareWorker.launch((parts) => new WorkerNode(parts), services, options, shared);
   }
 }
 

@@ -1,9 +1,11 @@
 /** An operator turns an archive on, moves it and turns it off, with real processes and folders. */
+
 import assert from 'node:assert/strict';
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client } from '../../src/node/client/client.ts';
+import { archiveFigures } from '../../src/ops/archive/service/status.ts';
 import { runCommand, scriptorium } from '../../src/tools/cluster/command.ts';
 import { scratchDirectory } from '../../src/tools/cluster/scratch.ts';
 import { until } from '../../src/tools/cluster/until.ts';
@@ -25,7 +27,7 @@ test('the log decides where the archive is, and nothing is uploaded without its 
   await withCluster({ scribes: 1, workers: 1, workerFlags }, async (cluster) => {
     const where = ['--cluster', cluster.clusterFile];
     const status = async () => (await cluster.workerStatus('w1'))!;
-    await until('the archive is set', async () => (await status()).archive?.progress?.index || undefined);
+    await until('the archive is set', async () => archiveFigures(await status())?.progress?.index || undefined);
     assert.match(await succeeds('status', ...where), /archive .*first; encrypted; through entry/);
 
     const mixed = await scriptorium('archive', 'set', at('first'), '--archive-key', at('other-key'), ...where);
@@ -70,7 +72,7 @@ test('the log and the snapshots of a Redis engine are archived', NEEDS_REDIS, as
     await write();
     const { commitIndex } = (await cluster.workerStatus(leader.id))!;
     await until('all is archived', async () => {
-      const { index, snapshotIndex } = (await cluster.workerStatus(leader.id))?.archive?.progress ?? {};
+      const { index, snapshotIndex } = archiveFigures(await cluster.workerStatus(leader.id))?.progress ?? {};
       return ((index ?? 0) >= commitIndex && snapshotIndex) || undefined;
     });
     const { spans } = JSON.parse(await succeeds('archive', 'verify', path, '--json'));

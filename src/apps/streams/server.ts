@@ -8,7 +8,7 @@ export type StreamsServerOptions = HttpPortOptions & {
   readonly service: LogService & { readonly requiredServices?: readonly string[] };
 };
 
-export type StreamsServer = Pick<HttpPort, 'address' | 'status' | 'close'>;
+export type StreamsServer = Pick<HttpPort, 'address' | 'status' | 'metrics' | 'close'>;
 
 /** Rejects with PORT_IN_USE, with BAD_CERTIFICATE, or with BAD_OPTION if it would let everybody in. */
 export async function startStreamsServer(options: StreamsServerOptions): Promise<StreamsServer> {

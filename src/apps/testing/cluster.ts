@@ -3,6 +3,7 @@
 import { Client } from '../../index.ts';
 import {
   checkArgument,
+  figuresOf,
   type Logger,
   type LogService,
   optionsCheck,
@@ -12,6 +13,7 @@ import {
 } from '../../service.ts';
 import { type MachineClient, machineClient } from '../typed/client/machine-client.ts';
 import type { Machine } from '../typed/format/definition.ts';
+import type { TimersStatus } from '../typed/timers/status.ts';
 import { MovableClock } from './clock.ts';
 import { releaseOf } from './release.ts';
 import { Servers } from './servers.ts';
@@ -125,8 +127,9 @@ export async function testCluster<Of extends Machine = Machine>(
     throw error;
   });
   // To a state machine of bytes, the command that fires timers would mean something else.
-  const hasTimers = servers.workers.some((worker) => worker.status().timers !== undefined);
-  const pending = (): number => Math.max(0, ...servers.workers.map((worker) => worker.status().timers?.pending ?? 0));
+  const hasTimers = servers.workers.some((worker) => figuresOf<TimersStatus>(worker.status(), 'timers') !== undefined);
+  const pending = (): number =>
+    Math.max(0, ...servers.workers.map((worker) => figuresOf<TimersStatus>(worker.status(), 'timers')?.pending ?? 0));
   const timers = hasTimers ? { propose: (command: Uint8Array) => service.propose(command), pending } : null;
   return {
     client: machineClient<Of>(service),

@@ -2,6 +2,18 @@
  * What services tell of themselves. Each judges and describes itself on its worker, so that `status`, `check`, the dashboard
  * and `/metrics` show it without having its code.
  */
+import {
+  checkArgument,
+  NUMBER,
+  nested,
+  OBJECT,
+  oneOf,
+  optionsCheck,
+  type Rule,
+  type Rules,
+  required,
+  rule,
+} from '../../base/options.ts';
 
 /**
  * `bad`: something does not work, or a promise is at risk, so no further server should be stopped. `warning`: it works, but
@@ -49,12 +61,12 @@ export interface StatusTable {
 
 /** What a service reports, as plain JSON. Findings of all workers are shown, and the texts of the leader. */
 export interface ServiceStatus {
-  /** For programs: `status --json` and `/status` have them, and `figuresOf` finds them there. */
+  /** For programs: `status --json` and `/status` have them, and `figuresOf` finds them there. Bug reports keep only numbers and booleans. */
   readonly figures?: object;
   readonly findings?: readonly ServiceFinding[];
   /**
    * What `scriptorium status` prints.
-   * @defaultValue one line with the name of the service and its figures
+   * @defaultValue one line with the name of the service, and those of its figures that are no objects or arrays
    */
   readonly lines?: readonly string[];
   readonly tiles?: readonly StatusTile[];
@@ -128,3 +140,59 @@ export function figuresOf<Figures>(status: ServicesStatus | null | undefined, na
     : status?.services?.[name]?.figures;
   return (figures ?? undefined) as Figures | undefined;
 }
+
+/** Fields without a rule pass, since a peer may be of a later version. */
+const shaped = <Shape>(rules: Rules<Shape>): Rule => ({
+  ...OBJECT,
+  inner(given, path) {
+    for (const [name, wanted] of Object.entries<Rule>(rules)) {
+      const value: unknown = Reflect.get(given as object, name);
+      if (value !== undefined || wanted.isRequired) checkArgument(`${path}.${name}`, value, wanted);
+    }
+  },
+});
+const listOf = (each: Rule): Rule => ({
+  ...rule('an array', Array.isArray),
+  inner(list, path) {
+    for (const item of list as unknown[]) checkArgument(`${path}[]`, item, each);
+  },
+});
+const STRING = required(rule('a string', (value) => typeof value === 'string'));
+const STRINGS = required(listOf(STRING));
+const HEALTH = required(oneOf('good', 'warning', 'bad'));
+const FINDING = shaped<ServiceFinding>({
+  code: STRING,
+  severity: required(oneOf('warning', 'bad')),
+  what: required(rule('a string or null', (value) => value === null || STRING.accepts(value))),
+  detail: { ...STRING, isRequired: false },
+  costs: STRING,
+  remedy: STRING,
+  scope: oneOf('cluster', 'worker'),
+});
+const ROW = shaped({ health: HEALTH, cells: STRINGS, why: STRING });
+const STATUS_FIELDS: Rules<ServiceStatus> = {
+  figures: OBJECT,
+  findings: listOf(FINDING),
+  lines: listOf(STRING),
+  tiles: listOf(shaped<StatusTile>({ label: STRING, value: STRING, note: STRING, health: HEALTH })),
+  tables: listOf(shaped<StatusTable>({ title: STRING, head: STRINGS, rows: required(listOf(ROW)) })),
+};
+const LABELS = rule('strings by their names', (value) => Object.values(value as object).every(STRING.accepts));
+const SAMPLES = required(listOf(shaped({ labels: LABELS, value: required(NUMBER) })));
+
+/** What the hooks of a service may return. An unknown field of a status is refused: it is likely a misplaced figure. */
+export const OWN_STATUS = nested(optionsCheck(STATUS_FIELDS));
+export const METRICS = listOf(
+  shaped<ServiceMetric>({ name: STRING, type: required(oneOf('gauge', 'counter')), help: STRING, samples: SAMPLES }),
+);
+
+/** The services in the status of a peer, with their names. A peer may send anything, so malformed ones are left out. */
+export const servicesOf = ({ services }: ServicesStatus): readonly (readonly [string, ServiceStatus])[] =>
+  Object.entries(services ?? {}).filter(([name, status]) => {
+    try {
+      checkArgument(name, status, shaped(STATUS_FIELDS));
+      return true;
+    } catch {
+      return false;
+    }
+  });

@@ -5,30 +5,10 @@ import type { Configuration, EntryId, MemoryUse, Standing, StateDigest } from '.
 import type { Settings } from '../../wire/batch/settings.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
 import type { LinksStatus } from '../links/links.ts';
-import type { ArchiveStatus } from './archive-status.ts';
 import type { HistoryStatus } from './event-history.ts';
-import type { LogsStatus } from './logs-status.ts';
 import type { HostStatus } from './process-status.ts';
 import type { ServicesStatus } from './services.ts';
 import type { SparesStatus } from './zones.ts';
-
-/** The timers of a typed state machine. */
-export interface TimerFigures {
-  readonly pending: number;
-  /** When the next one is due, in milliseconds since 1970 by the log's clock. */
-  readonly nextMillis: number | null;
-  /** How many have ever failed. The named log `failed-timers` has them. */
-  readonly failed: number;
-  /** Command and error of the last failure; null if this worker has applied none since its snapshot. */
-  readonly lastFailure: string | null;
-}
-
-/** What a worker reports of the timers of its state machine. */
-export interface TimersStatus extends TimerFigures {
-  /** Only at the leader: for how many milliseconds the next timer has been due, and why it could not be fired. */
-  readonly lateMillis: number;
-  readonly firingError: string | null;
-}
 
 /** An object that a scribe does not have whole. */
 export interface IncompleteObject {
@@ -209,12 +189,6 @@ export interface WorkerStatus extends SettingsStatus, ServicesStatus {
       readonly difference: { readonly index: number; readonly what: string } | null;
     };
   };
-  /** Absent unless the state machine has named logs. */
-  readonly logs?: LogsStatus;
-  /** Absent unless the state machine is a typed one. */
-  readonly timers?: TimersStatus;
-  /** Absent unless the log names an archive, or this worker was started with one. */
-  readonly archive?: ArchiveStatus;
   /** How much memory the state needs, as last measured; null until garbage was collected for the first time. */
   readonly memory: MemoryUse | null;
   /** The newest checksums of all results, the oldest first, each followed by the state machine's `digest` if it has one. */

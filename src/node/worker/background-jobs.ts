@@ -3,7 +3,6 @@
 import { ScriptoriumError } from '../../base/errors.ts';
 import { isMisplaced } from '../../core/worker/leader-zone.ts';
 import { Peers } from '../../net/rpc/peers.ts';
-import { Archiver } from '../../ops/archive/service/archiver.ts';
 import { PoisonWatch } from './apply/poison-watch.ts';
 import { Deploys } from './code/deploys.ts';
 import { EngineComparison } from './health/engine-comparison.ts';
@@ -20,7 +19,6 @@ export class BackgroundJobs {
   readonly snapshots: Snapshots;
   readonly scheduler: SnapshotScheduler;
   readonly deploys: Deploys;
-  readonly archiver: Archiver;
   readonly poisonWatch: PoisonWatch;
   readonly services: Services;
   /** Null if this worker has neither a zone nor spares. */
@@ -38,10 +36,9 @@ export class BackgroundJobs {
     this.snapshots = new Snapshots(worker);
     this.scheduler = new SnapshotScheduler(worker, this.snapshots);
     this.deploys = new Deploys(worker, this.snapshots);
-    this.archiver = new Archiver(worker, () => this.scheduler.takeNow());
     this.poisonWatch = new PoisonWatch(worker);
-    this.services = new Services(worker);
-    this.#jobs = [this.deploys, this.poisonWatch, this.scheduler, this.archiver];
+    this.services = new Services(worker, () => this.scheduler.takeNow());
+    this.#jobs = [this.deploys, this.poisonWatch, this.scheduler];
     this.scribeWatch = options.zone === undefined && options.spares === undefined ? null : new ScribeWatch(worker);
     if (this.scribeWatch !== null) this.#jobs.push(this.scribeWatch);
     if (isMisplaced(options)) this.#jobs.push(watchLeaderZone(worker));

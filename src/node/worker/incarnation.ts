@@ -184,7 +184,6 @@ export class WorkerIncarnation {
 
   /** Transfer leadership before a planned stop, so that the other workers need not detect a failure. */
   async transferLeadership(): Promise<void> {
-    await this.#jobs?.archiver.flush();
     await this.#jobs?.services.flush();
     await this.#driver?.transferLeadership();
   }
@@ -278,7 +277,6 @@ export class WorkerIncarnation {
         systemClock.afterThis(() => {
           this.engine?.changed();
           this.#jobs?.deploys.changed();
-          this.#jobs?.archiver.changed();
           this.#jobs?.services.changed();
         }),
     });

@@ -17,7 +17,6 @@ import { compactLog } from '../../net/rpc/snapshots.ts';
 import type { Access, OpenedSecurity, Security } from '../../net/security.ts';
 import type { ServiceMetric } from '../../net/status/services.ts';
 import type { WorkerStatus } from '../../net/status/status.ts';
-import { readArchiveOptions } from '../../ops/archive/service/open.ts';
 import type { Settings } from '../../wire/batch/settings.ts';
 import type { ObjectId } from '../../wire/objects.ts';
 import type { Snapshot } from '../../wire/snapshot.ts';
@@ -38,7 +37,6 @@ import { WorkerIncarnation } from './incarnation.ts';
 import {
   checkBatchLimits,
   checkSnapshotOptions,
-  checkWorkerOptions,
   type SnapshotOptions,
   type WorkerIncarnationOptions,
   type WorkerSettings,
@@ -69,7 +67,7 @@ export interface SharedParts {
  * @internal
  */
 export interface WorkerParts {
-  readonly options: WorkerSettings & Pick<WorkerIncarnationOptions, 'ownArchive' | 'serviceTable'>;
+  readonly options: WorkerSettings & Pick<WorkerIncarnationOptions, 'serviceTable'>;
   readonly transport: Transport;
   readonly opened: OpenedSecurity;
   readonly clock: Clock;
@@ -162,13 +160,11 @@ export abstract class BareWorker implements LogService {
     options: WorkerSettings,
     { clock = systemClock, bundle, execArgv }: SharedParts = {},
   ): Promise<Worker> {
-    checkWorkerOptions(options);
     checkServerRuntime();
     const taken = Object.keys(options.services ?? {}).find((name) => name in builtIn);
     if (taken !== undefined)
       throw new ScriptoriumError('BAD_OPTION', `services.${taken}: the name is taken; choose another`);
     const serviceTable = { ...options.services, ...builtIn };
-    const ownArchive = await readArchiveOptions(options.archive);
     const opened = await openServerSecurity(options);
     try {
       opened.security.credentials?.checkServes({ clusterId: options.clusterId, role: 'worker', id: options.workerId });
@@ -182,7 +178,7 @@ export abstract class BareWorker implements LogService {
             services: Object.keys(serviceTable),
             library: await CodeLibrary.open({ ...given, bundle }),
           };
-      const node = make({ options: { ...options, machine, ownArchive, serviceTable }, transport, opened, clock });
+      const node = make({ options: { ...options, machine, serviceTable }, transport, opened, clock });
       await node.#live();
       node.#readiness.start();
       node.metrics.start();

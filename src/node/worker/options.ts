@@ -1,4 +1,5 @@
 /** The options of a worker, and their check. */
+
 import type { Logger } from '../../base/log.ts';
 import type { LoggedClock } from '../../base/logged-clock.ts';
 import {
@@ -23,7 +24,7 @@ import { ADDRESSES, CLUSTER_ID, WORKER_ID, ZONE } from '../../net/rpc/option-rul
 import { SERVER_RULES, type ServerOptions } from '../../net/rpc/server-options.ts';
 import type { SettingsLease } from '../../net/rpc/settings.ts';
 import type { Access, SharingSecurity } from '../../net/security.ts';
-import { type ArchiveOptions, checkArchiveOptions, type OwnArchive } from '../../ops/archive/service/open.ts';
+import { MAX_RETENTION_DAYS } from '../../wire/configuration.ts';
 import type { ObjectId } from '../../wire/objects.ts';
 import type { LogService } from '../client/log-service.ts';
 import type { CrashHistory } from '../machine/crash-history.ts';
@@ -35,6 +36,32 @@ import type { Readiness } from './health/readiness.ts';
 import type { BatchLimits } from './proposals/batch-limits.ts';
 import type { ProposalLimits } from './proposals/proposals.ts';
 import type { LazyService, ServiceFactory } from './service.ts';
+
+/** The option `archive` of a worker. */
+export interface ArchiveOptions {
+  /**
+   * `s3://BUCKET/PREFIX`, or a folder that all workers share. The leader writes it into the log if the cluster has never had an
+   * archive. From then on the log decides, and `scriptorium archive set` changes it.
+   * @defaultValue what the log says
+   */
+  readonly url?: string | undefined;
+  /**
+   * File with the key that encrypts the archive: 64 hex digits.
+   * @defaultValue none: no encryption
+   */
+  readonly keyFile?: string | undefined;
+  /**
+   * So many days back must stay restorable, 1 to 65,535; what is older is deleted. It goes into the log with `url`.
+   * @defaultValue nothing is ever deleted
+   */
+  readonly retentionDays?: number | undefined;
+}
+
+const checkArchiveOptions = optionsCheck<ArchiveOptions>({
+  url: TEXT,
+  keyFile: TEXT,
+  retentionDays: integer(1, MAX_RETENTION_DAYS),
+});
 
 /** Options of `WorkerNode.start`. */
 export interface WorkerNodeOptions extends ServerOptions, BatchLimits {
@@ -121,7 +148,6 @@ export interface WorkerIncarnationOptions extends Omit<WorkerSettings, 'transpor
   readonly transport: Transport;
   readonly access: Access;
   readonly log: Logger;
-  readonly ownArchive: OwnArchive;
   /** The built-in services, and those of the option `services`. */
   readonly serviceTable: Readonly<Record<string, ServiceFactory | LazyService>>;
   /** May change while the worker runs. */

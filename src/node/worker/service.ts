@@ -2,12 +2,15 @@
  * The contract of a service: code that runs beside the state machine, in the main thread of each worker. Unlike the state
  * machine it may wait, read clocks and do I/O. It must never change the state other than by proposing a command.
  */
+
 import type { Logger } from '../../base/log.ts';
-import type { Configuration, Index, MemoryUse } from '../../core/types.ts';
+import type { MembershipChange } from '../../core/membership.ts';
+import type { Batch, Configuration, EntryId, Index, MemoryUse } from '../../core/types.ts';
 import type { PackStore } from '../../net/rpc/packs.ts';
 import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
-import type { ScribeStatus } from '../../net/status/status.ts';
+import type { ScribeStatus, WorkerStatus } from '../../net/status/status.ts';
 import type { PackCatalog } from '../../wire/packs/pack.ts';
+import type { Snapshot } from '../../wire/snapshot.ts';
 import type { LogService } from '../client/log-service.ts';
 
 /**
@@ -18,7 +21,7 @@ import type { LogService } from '../client/log-service.ts';
 export type ServiceFactory = (worker: WorkerContext) => Service;
 
 /**
- * The hooks that a worker calls; all are optional. If the factory, `admit`, `applied` or `changed` throws, the service may have
+ * The hooks that a worker calls; all are optional. If the factory, `admit`, `applied`, `committed` or `changed` throws, the service may have
  * missed something: it is stopped, and made again after a second. Any hook that fails or hangs shows in `scriptorium check`.
  */
 export interface Service {
@@ -38,12 +41,19 @@ export interface Service {
    * the name of this service, if anything. A new service first gets the latest report again.
    */
   applied?(report: unknown): void;
-  /** Called at the start, and when this worker may have begun or ceased to lead. */
+  /** Called at the start, and when this worker may have begun or ceased to lead, or has another configuration. */
   changed?(): void;
+  /**
+   * Sees each batch of the log that this worker learns to be committed while the service runs. Writes wait for it, so it must
+   * be quick. It must not ask the worker to do anything, and must copy the bytes that it keeps.
+   */
+  committed?(batch: Batch): void;
   /** Called at the time of `worker.wakeAt`, never twice at once. If it rejects, it is called again after 250 ms. */
   wake?(): Promise<void>;
   /** For the one service that stores packs: those that the state needs, after the entry `index` or a later one. */
   livePacks?(index: Index): Promise<PackCatalog>;
+  /** For the one service that keeps the archive: what other services get from `worker.coldTier`. */
+  coldTier?(): ColdTier | null;
   /** What `status` and `check` show of this service: at most 64 KiB as JSON. Called often, so it must be quick. */
   status?(): ServiceStatus | undefined;
   /** What `/metrics` of this worker shows of this service. */
@@ -64,7 +74,10 @@ export interface Caller {
 
 /** What a worker offers to one service. Its functions need no `this`. */
 export interface WorkerContext {
+  readonly clusterId: string;
   readonly workerId: string;
+  /** A random id, which is new each time that the worker starts or rebuilds its state. Its status has it too. */
+  readonly incarnation: string;
   readonly logger: Logger;
   /** Aborted when this service ends. */
   readonly signal: AbortSignal;
@@ -80,6 +93,12 @@ export interface WorkerContext {
   memory(): MemoryUse | null;
   /** The newest members and settings of the cluster that this worker knows. */
   configuration(): Configuration;
+  /** Changes them, with the checks that an operator's request gets. Rejects with BAD_OPTION, NOT_LEADER, CHANGE_REFUSED or LEADERSHIP_LOST. */
+  changeConfiguration(change: MembershipChange): Promise<void>;
+  /** The last entry that this worker knows to be committed. */
+  commitIndex(): Index;
+  /** The last entry of this worker's log, committed or not. */
+  tailIndex(): Index;
   /** Asks the state machine itself, linearizably. Rejects with COMMAND_FAILED if that throws, or without a leader or quorum. */
   read(query: Uint8Array, timeoutMillis: number): Promise<Uint8Array>;
   /** Resolves when this worker has applied all that was acknowledged before the call, and has told `Service.applied`. */
@@ -98,12 +117,47 @@ export interface WorkerContext {
   resumeWrites(): void;
   /** The statuses of the scribes that answer soon. */
   scribeStatuses(): Promise<readonly ScribeStatus[]>;
+  /** The other workers that answer soon; none unless this one leads. */
+  followers(): Promise<readonly { readonly address: string; readonly status: WorkerStatus }[]>;
+  /** Whether snapshots are taken unasked: the state can be saved, and `snapshotLogBytes` is not 0. */
+  takesSnapshots(): boolean;
+  /** Has a snapshot taken, proven and stored on the scribes. Rejects with SNAPSHOT_REFUSED, or with what has hindered it. */
+  takeSnapshot(): Promise<Snapshot>;
+  /** What the scribes store, for a service that copies it. Its links stay open until `signal` is aborted. */
+  openHistory(signal: AbortSignal): StoredHistory;
   /** Large immutable files on the scribes. The service closes the store. A cluster has one, and the named logs use it. */
   openPacks(): PackStore;
-  /** The answer of `Service.livePacks`; null if no service stores packs. Rejects with NO_LEADER while one that may is down. */
-  livePacks(index: Index): Promise<PackCatalog | null>;
+  /**
+   * The answer of `Service.livePacks`; null if no service stores packs. To find that out, it waits only for the entry
+   * `codeSince` (default: `index`), after which no other code is deployed up to `index`. Rejects with NO_LEADER while a service
+   * that may store packs is down.
+   */
+  livePacks(index: Index, codeSince?: Index): Promise<PackCatalog | null>;
   /** The archive that the log names now, if any. */
   coldTier(): ColdTier | null;
+}
+
+/** The history of a cluster on its scribes. Reads reject with RANGE_GONE for what was dropped, and with UNREACHABLE. */
+export interface StoredHistory {
+  /** The committed batches after an entry, up to `until` or about `maxBytes`. */
+  log(after: EntryId, until: Index, maxBytes: number, signal: AbortSignal): Promise<readonly Batch[]>;
+  /** The proven snapshots, oldest first; one for each index. */
+  snapshots(): Promise<readonly Snapshot[]>;
+  /** The bytes of a snapshot. */
+  blocks(snapshot: Snapshot, signal: AbortSignal): AsyncIterable<Uint8Array>;
+  /** The code with this hash; null if the scribes have none that this worker would run, since a restore vouches for a copy. */
+  bundle(hash: string, signal: AbortSignal): Promise<{ readonly meta: Uint8Array; readonly bytes: Uint8Array } | null>;
+  /**
+   * The ids of all packs that were stored before this call and are still needed. `isHarmless` tells whether a scribe that has
+   * deleted by a catalog still has those. Rejects with RANGE_GONE if too few do.
+   */
+  packIds(isHarmless: (catalog: PackCatalog) => boolean): Promise<readonly number[]>;
+  /** The bytes of a pack. */
+  pack(id: number): Promise<readonly Uint8Array[]>;
+  /** The highest index that any leader has passed to `markArchived`; 0 if none is known. */
+  archivedIndex(): Promise<Index>;
+  /** Lets the scribes drop what the archive at `url` has. Waits for nobody: a scribe that misses it keeps more until the next call. */
+  markArchived(url: string, index: Index): void;
 }
 
 /** The archive as a place for packs. A pack is cold once the log says that the scribes need not keep it. */

@@ -1,17 +1,20 @@
 /** The services of one incarnation: decides which of them run, and passes queries, proposals and reports through them. */
+
 import { systemClock } from '../../base/clock.ts';
-import type { Index } from '../../core/types.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
+import { checkArgument, integer } from '../../base/options.ts';
+import type { Batch, Index } from '../../core/types.ts';
 import { storageOf } from '../../net/rpc/objects.ts';
 import { openPackStore } from '../../net/rpc/packs.ts';
 import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
-import { coldTierOf } from '../../ops/archive/service/cold-tier.ts';
 import type { PackCatalog } from '../../wire/packs/pack.ts';
-import { checkQuery } from '../client/commands.ts';
+import { checkChange, checkQuery } from '../client/commands.ts';
 import type { Reports } from '../machine/tasks.ts';
 import { BARRIER } from './apply/applier.ts';
 import { Admission } from './proposals/admission.ts';
 import type { RunningWorker } from './running-worker.ts';
-import type { Caller, WorkerContext } from './service.ts';
+import type { Caller, ColdTier, WorkerContext } from './service.ts';
+import { HistoryOnScribes } from './stored-history.ts';
 import { SupervisedService, type Supervision } from './supervised-service.ts';
 
 const LOCAL_READ_MILLIS = 10_000;
@@ -20,12 +23,15 @@ export class Services {
   /** Commands pass it on their way to the log. */
   readonly admission: Admission;
   readonly #worker: RunningWorker;
+  readonly #takeSnapshot: WorkerContext['takeSnapshot'];
   readonly #supervision: Supervision;
   #running: readonly SupervisedService[] = [];
 
-  constructor(worker: RunningWorker) {
+  constructor(worker: RunningWorker, takeSnapshot: WorkerContext['takeSnapshot']) {
     const { options, driver } = worker;
     this.#worker = worker;
+    this.#takeSnapshot = takeSnapshot;
+    driver.tally.watch = (batch) => this.#committed(batch);
     this.#supervision = { clock: systemClock, log: options.log, contextOf: (signal) => this.#contextOf(signal) };
     this.admission = new Admission({
       clock: systemClock,
@@ -102,15 +108,39 @@ export class Services {
     return null;
   }
 
-  async #livePacks(index: Index): Promise<PackCatalog | null> {
+  #committed(batch: Batch): void {
+    for (const service of this.#running)
+      if (service.hooks?.committed !== undefined) service.tell('committed', (hooks) => hooks.committed?.(batch));
+  }
+
+  /** Packs stay cold while the service of the archive is down, so a reader must not take them for lost then. */
+  #coldTier(): ColdTier | null {
+    for (const { hooks } of this.#running) if (hooks?.coldTier !== undefined) return hooks.coldTier();
+    const { archive, coldThrough = 0 } = this.#worker.driver.core.configuration.configuration;
+    if (archive === undefined) return null;
+    const refuse = () =>
+      Promise.reject(new ScriptoriumError('UNREACHABLE', 'the service of the archive is down; retry'));
+    return { url: archive.url, through: coldThrough, read: refuse, evict: refuse };
+  }
+
+  async #livePacks(index: Index, codeSince: Index): Promise<PackCatalog | null> {
+    const { driver, thread } = this.#worker;
+    if (thread !== null && driver.applied < codeSince) await this.#readApplied(BARRIER, codeSince);
     for (const { hooks } of this.#running) if (hooks?.livePacks !== undefined) return await hooks.livePacks(index);
     const down = this.#running.find(({ hooks, isRequired }) => hooks === null && isRequired);
     if (down !== undefined) throw down.unavailable;
     return null;
   }
 
+  #readApplied(query: Uint8Array, index: Index): Promise<Uint8Array> {
+    return new Promise((resolve, reject) => {
+      checkQuery(query);
+      this.#worker.driver.applier.query(index, query, systemClock.now() + LOCAL_READ_MILLIS, { resolve, reject });
+    });
+  }
+
   #contextOf(signal: AbortSignal): Omit<WorkerContext, 'wakeAt'> {
-    const { options, driver, members, thread } = this.#worker;
+    const { options, driver, members, thread, host, incarnation, peers, followers, changeMembers } = this.#worker;
     const configuration = () => driver.core.configuration.configuration;
     const read: WorkerContext['read'] = (query, timeoutMillis) =>
       new Promise((resolve, reject) => {
@@ -119,7 +149,9 @@ export class Services {
       });
     const scribes = this.#worker.peers.watchStatus([]);
     return {
+      clusterId: options.clusterId,
       workerId: options.workerId,
+      incarnation,
       logger: options.log,
       signal,
       machineOptions: 'options' in options.machine ? options.machine.options : undefined,
@@ -128,23 +160,32 @@ export class Services {
       loggedMillis: () => options.loggedClock.now(),
       memory: () => thread?.memory ?? null,
       configuration,
+      changeConfiguration: async (change) => {
+        // A service may also say which packs are cold, which no client can.
+        const { coldThrough = 0, ...asOfClient } = { coldThrough: 0, ...change };
+        checkArgument('change.coldThrough', coldThrough, integer(0));
+        checkChange(asOfClient);
+        await changeMembers(change);
+      },
+      commitIndex: () => driver.core.commit,
+      tailIndex: () => driver.core.tail.index,
       read,
       barrier: (timeoutMillis) => read(BARRIER, timeoutMillis),
-      readApplied: (query, index = 0) =>
-        new Promise((resolve, reject) => {
-          checkQuery(query);
-          driver.applier.query(index, query, systemClock.now() + LOCAL_READ_MILLIS, { resolve, reject });
-        }),
+      readApplied: (query, index = 0) => this.#readApplied(query, index),
       resumeWrites: () => this.admission.resume(),
       scribeStatuses: async () => {
         scribes.learn(driver.core.configuration.id.index, configuration());
         await scribes.poll();
         return scribes.answers.map(({ status }) => status);
       },
+      followers: () => peers.workers(followers()),
+      takesSnapshots: () => host.canSnapshot && options.snapshotLogBytes !== 0,
+      takeSnapshot: this.#takeSnapshot,
+      openHistory: (until) => new HistoryOnScribes(this.#worker, until),
       openPacks: () =>
         openPackStore(options.access, () => ({ ...storageOf(configuration()), scribes: members.voterAddresses })),
-      livePacks: (index) => this.#livePacks(index),
-      coldTier: coldTierOf({ ...this.#worker, signal }),
+      livePacks: (index, codeSince = index) => this.#livePacks(index, codeSince),
+      coldTier: () => this.#coldTier(),
     };
   }
 }

@@ -2,29 +2,15 @@
  * Runs one service. Whatever its hooks do, the worker goes on, every query gets an answer or a true error, and the fault shows
  * in the status. A service that may have missed a change of the state must never answer again.
  */
+
 import { inspect, types } from 'node:util';
 import type { Clock } from '../../base/clock.ts';
 import { type ErrorCode, isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
 import type { Logger } from '../../base/log.ts';
-import {
-  checkArgument,
-  NUMBER,
-  OBJECT,
-  oneOf,
-  optionsCheck,
-  type Rule,
-  type Rules,
-  required,
-  rule,
-} from '../../base/options.ts';
+import { checkArgument, type Rule } from '../../base/options.ts';
 import { WakeTimer } from '../../base/wake-timer.ts';
-import type {
-  ServiceFinding,
-  ServiceMetric,
-  ServiceStatus,
-  StatusTable,
-  StatusTile,
-} from '../../net/status/services.ts';
+import type { ServiceMetric, ServiceStatus } from '../../net/status/services.ts';
+import { METRICS, OWN_STATUS } from '../../net/status/services.ts';
 import { MAX_RESULTS_BYTES } from '../../wire/client-protocol.ts';
 import type { Caller, LazyService, Service, ServiceFactory, WorkerContext } from './service.ts';
 
@@ -41,45 +27,12 @@ const MAX_FAULT_CHARACTERS = 500;
 /** The other errors of a call tell of the cluster, such as a lost quorum, and have findings of their own. */
 const CALLERS_FAULTS: readonly ErrorCode[] = ['BAD_OPTION', 'BAD_FRAME', 'COMMAND_FAILED', 'TOO_LARGE'];
 
-const FAILED_SERVICE = {
+export const FAILED_SERVICE = {
   code: 'failed-service',
   severity: 'warning',
   costs: 'its work is not done, and this worker may refuse queries',
   remedy: 'correct the service, and restart the workers with it',
 } as const;
-
-const shaped = <Shape>(rules: Rules<Shape>): Rule => ({ ...OBJECT, inner: optionsCheck(rules) });
-const listOf = (each: Rule): Rule => ({
-  ...rule('an array', Array.isArray),
-  inner(list, path) {
-    for (const item of list as unknown[]) checkArgument(`${path}[]`, item, each);
-  },
-});
-const STRING = required(rule('a string', (value) => typeof value === 'string'));
-const STRINGS = required(listOf(STRING));
-const HEALTH = required(oneOf('good', 'warning', 'bad'));
-const FINDING = shaped<ServiceFinding>({
-  code: STRING,
-  severity: required(oneOf('warning', 'bad')),
-  what: required(rule('a string or null', (value) => value === null || STRING.accepts(value))),
-  detail: { ...STRING, isRequired: false },
-  costs: STRING,
-  remedy: STRING,
-  scope: oneOf('cluster', 'worker'),
-});
-const ROW = shaped({ health: HEALTH, cells: STRINGS, why: STRING });
-const STATUS = shaped<ServiceStatus>({
-  figures: OBJECT,
-  findings: listOf(FINDING),
-  lines: listOf(STRING),
-  tiles: listOf(shaped<StatusTile>({ label: STRING, value: STRING, note: STRING, health: HEALTH })),
-  tables: listOf(shaped<StatusTable>({ title: STRING, head: STRINGS, rows: required(listOf(ROW)) })),
-});
-const LABELS = rule('strings by their names', (value) => Object.values(value as object).every(STRING.accepts));
-const SAMPLES = required(listOf(shaped({ labels: LABELS, value: required(NUMBER) })));
-const METRICS = listOf(
-  shaped<ServiceMetric>({ name: STRING, type: required(oneOf('gauge', 'counter')), help: STRING, samples: SAMPLES }),
-);
 
 export interface Supervision {
   readonly clock: Clock;
@@ -199,7 +152,7 @@ export class SupervisedService {
   }
 
   status(): ServiceStatus | undefined {
-    const own = this.#dataOf<ServiceStatus>('status', STATUS);
+    const own = this.#dataOf<ServiceStatus>('status', OWN_STATUS);
     if (this.#instance?.alarm.isHanging === true) this.#noteFault('wake', 'it does not end');
     const detail = this.#recentFault;
     if (detail === null) return own;

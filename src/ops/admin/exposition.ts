@@ -22,8 +22,8 @@ export const EXPOSITION_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
 const BUCKET_MICROS = Array.from({ length: 19 }, (_, power) => 64 * 2 ** power);
 const MICROS = 1_000_000;
 
-const escapedLabel = (text: string): string =>
-  text.replaceAll('\\', '\\\\').replaceAll('"', '\\"').replaceAll('\n', '\\n');
+const escaped = (text: string): string => text.replaceAll('\\', '\\\\').replaceAll('\n', '\\n');
+const escapedLabel = (text: string): string => escaped(text).replaceAll('"', '\\"');
 
 function line(name: string, labels: Labels, value: number): string {
   const pairs = Object.entries(labels).map(([label, text]) => `${label}="${escapedLabel(text)}"`);
@@ -40,10 +40,19 @@ function sampleLines(name: string, { labels = {}, value }: Sample): readonly str
   ];
 }
 
+const isName = (name: string): boolean => /^[a-zA-Z_]\w*$/.test(name);
+
+/** Prometheus drops a whole scrape for one bad or repeated name, and the metrics of services come from users' code. */
+const isValid = ({ name, samples }: Metric, at: number, all: readonly Metric[]): boolean =>
+  isName(name) &&
+  all.findIndex((other) => other.name === name) === at &&
+  samples.every(({ labels = {} }) => Object.keys(labels).every(isName));
+
 export const expositionOf = (metrics: readonly Metric[]): string =>
   metrics
+    .filter(isValid)
     .flatMap(({ name, type, help, samples }) => [
-      `# HELP ${name} ${help}`,
+      `# HELP ${name} ${escaped(help)}`,
       `# TYPE ${name} ${type}`,
       ...samples.flatMap((sample) => sampleLines(name, sample)),
     ])

@@ -1,28 +1,23 @@
 /** What `/metrics` tells of a scribe and of a worker. All of it is counted anyway, and rendered only when it is asked for. */
+
 import { readdirSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
 import { systemClock } from '../../base/clock.ts';
-import type { HttpStatus } from '../../net/status/http-status.ts';
+import { counter, gauge, type MetricSample, type ServiceMetric } from '../../net/status/services.ts';
 import type { ScribeStatus, WorkerStatus } from '../../net/status/status.ts';
 import type { ScribeMetrics } from '../../node/scribe/metrics.ts';
 import type { WorkerMetrics } from '../../node/worker/health/metrics.ts';
 import { STAGES } from '../../node/worker/health/stages.ts';
 import { FINDINGS, type Finding } from '../operator/health/findings.ts';
+import { possibleFindings } from '../operator/health/services.ts';
 import { expositionOf, type Metric, type Sample } from './exposition.ts';
 
-type Value = Sample['value'] | readonly Sample[];
-
-const metric =
-  (type: Metric['type']) =>
-  (name: string, help: string, value: Value): Metric => ({
-    name,
-    type,
-    help,
-    samples: Array.isArray(value) ? value : [{ value: value as Sample['value'] }],
-  });
-const gauge = metric('gauge');
-const counter = metric('counter');
-const histogram = metric('histogram');
+const histogram = (name: string, help: string, samples: readonly Sample[]): Metric => ({
+  name,
+  type: 'histogram',
+  help,
+  samples,
+});
 
 function processMetrics(): readonly Metric[] {
   const { user, system } = process.cpuUsage();
@@ -41,24 +36,6 @@ function processMetrics(): readonly Metric[] {
       performance.eventLoopUtilization().active / 1000,
     ),
   ];
-}
-
-export function httpMetrics(status: HttpStatus): string {
-  const responses = Object.entries(status.responses).map(([code, value]) => ({ labels: { code }, value }));
-  return expositionOf([
-    gauge('scriptorium_http_connections', 'Open connections to the HTTP port.', status.connections),
-    gauge('scriptorium_http_max_connections', 'Connections that the HTTP port takes at most.', status.maxConnections),
-    gauge('scriptorium_http_waiting_readers', 'Open long polls and streams of events.', status.waitingReaders),
-    gauge('scriptorium_http_buffered_bytes', 'Bodies of requests that are not answered yet.', status.bufferedBytes),
-    gauge('scriptorium_http_unsent_bytes', 'Responses that wait for their clients.', status.unsentBytes),
-    gauge(
-      'scriptorium_http_stale_files',
-      '1 if the token file or the certificate cannot be read again, else 0.',
-      status.problem === null ? 0 : 1,
-    ),
-    counter('scriptorium_http_responses_total', 'Responses, by status code.', responses),
-    counter('scriptorium_http_slow_clients_total', 'Requests that were ended for a slow client.', status.slowClients),
-  ]);
 }
 
 /** The certificate of a server, if it has one. */
@@ -125,11 +102,9 @@ export function scribeMetrics(status: ScribeStatus, metrics: ScribeMetrics, cert
       'Free space in the file system of its disk.',
       status.freeBytes === null ? [] : status.freeBytes,
     ),
-    histogram(
-      'scriptorium_scribe_sync_duration_seconds',
-      'How long the disk took for a write and its fsync.',
-      metrics.syncs,
-    ),
+    histogram('scriptorium_scribe_sync_duration_seconds', 'How long the disk took for a write and its fsync.', [
+      { value: metrics.syncs },
+    ]),
     counter('scriptorium_scribe_written_bytes_total', 'Bytes written to the journal.', status.written.bytes),
     gauge(
       'scriptorium_scribe_damaged_ranges',
@@ -168,58 +143,17 @@ export function scribeMetrics(status: ScribeStatus, metrics: ScribeMetrics, cert
   ]);
 }
 
-const countsOf = (findings: readonly Finding[]): readonly Sample[] =>
-  Object.entries(FINDINGS).map(([code, { severity }]) => ({
-    labels: { code, severity },
-    value: findings.filter((finding) => finding.code === code).length,
-  }));
-
-function groupMetrics({ logs }: WorkerStatus): readonly Metric[] {
-  const of = (figure: 'lag' | 'pending' | 'trimmed' | 'refused' | 'deadLetters'): readonly Sample[] =>
-    logs?.groups?.lagging.map((group) => ({ labels: { log: group.log, group: group.name }, value: group[figure] })) ??
-    [];
-  return [
-    gauge(
-      'scriptorium_worker_groups',
-      'Consumer groups that exist.',
-      logs === undefined ? [] : (logs.groups?.count ?? 0),
-    ),
-    gauge('scriptorium_worker_group_lag_records', 'Records that a consumer group is not done with.', of('lag')),
-    gauge(
-      'scriptorium_worker_group_pending_records',
-      'Records that are delivered and not acknowledged.',
-      of('pending'),
-    ),
-    gauge(
-      'scriptorium_worker_group_trimmed_records',
-      'Records that were trimmed under a group, which stops it.',
-      of('trimmed'),
-    ),
-    gauge('scriptorium_worker_group_refused_records', 'Records that the dead-letter log has refused.', of('refused')),
-    counter(
-      'scriptorium_worker_group_dead_letters_total',
-      'Records that a group has moved to its dead-letter log.',
-      of('deadLetters'),
-    ),
-  ];
-}
-
-function archiveMetrics({ archive }: WorkerStatus): readonly Metric[] {
-  const progress = archive?.progress;
-  return [
-    gauge('scriptorium_archive_index', 'The last log entry that the archive can restore.', progress?.index ?? []),
-    gauge(
-      'scriptorium_archive_lag_seconds',
-      'Age of the oldest committed entry that is not archived.',
-      progress === undefined ? [] : progress.lagMillis / 1000,
-    ),
-    gauge(
-      'scriptorium_archive_failing',
-      '1 if the last attempt at some part of archiving has failed, else 0.',
-      progress === undefined ? [] : Number(progress.lastError !== null),
-    ),
-    gauge('scriptorium_archive_gaps', 'Ranges of entries that the archive lacks.', progress?.gaps.length ?? []),
-  ];
+/** What is looked for and not found counts 0, so that its series exists before the first alert. */
+function countsOf(findings: readonly Finding[], own: WorkerStatus): readonly MetricSample[] {
+  const builtIn = Object.entries(FINDINGS).map(([code, { severity }]) => ({ code, severity }));
+  const counts = new Map<string, MetricSample>();
+  const add = ({ code, severity }: Pick<Finding, 'code' | 'severity'>, count: number): void => {
+    const key = `${severity} ${code}`;
+    counts.set(key, { labels: { code, severity }, value: (counts.get(key)?.value ?? 0) + count });
+  };
+  for (const possible of [...builtIn, ...possibleFindings(own)]) add(possible, 0);
+  for (const finding of findings) add(finding, 1);
+  return [...counts.values()];
 }
 
 export function workerMetrics(
@@ -227,6 +161,7 @@ export function workerMetrics(
   metrics: WorkerMetrics,
   certificate: Certificate | null,
   findings: readonly Finding[] | null,
+  ofServices: readonly ServiceMetric[],
 ): string {
   const { workerId: id, tailIndex, commitIndex, memory } = status;
   const failures = [...metrics.proposals.failed].map(([outcome, value]) => ({ labels: { outcome }, value }));
@@ -292,23 +227,10 @@ export function workerMetrics(
     gauge(
       'scriptorium_findings',
       'Findings about the whole cluster, by code and severity. Only on the leader.',
-      findings === null ? [] : countsOf(findings),
+      findings === null ? [] : countsOf(findings, status),
     ),
     gauge('scriptorium_worker_sessions', 'Sessions of clients in the state.', status.sessions),
-    ...groupMetrics(status),
-    ...archiveMetrics(status),
-    gauge('scriptorium_worker_logs', 'Named logs that exist.', status.logs?.count ?? []),
-    gauge('scriptorium_worker_logs_bytes', 'Size of the records of all named logs.', status.logs?.bytes ?? []),
-    gauge(
-      'scriptorium_worker_logs_cold_bytes',
-      'Size of the packs that are only in the archive.',
-      status.logs === undefined ? [] : (status.logs.storage?.coldBytes ?? 0),
-    ),
-    gauge(
-      'scriptorium_worker_largest_log_bytes',
-      'Size of the records of the largest named log.',
-      status.logs === undefined ? [] : (status.logs.largest[0]?.bytes ?? 0),
-    ),
     ...processMetrics(),
+    ...ofServices,
   ]);
 }

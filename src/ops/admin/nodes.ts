@@ -2,7 +2,7 @@
 
 import { membersOf } from '../../core/quorum.ts';
 import type { Security } from '../../net/security.ts';
-import type { HttpStatus } from '../../net/status/http-status.ts';
+import type { ServiceMetric } from '../../net/status/services.ts';
 import type { ScribeNode } from '../../node/scribe/node.ts';
 import type { BareWorker } from '../../node/worker/node.ts';
 import type { Overview } from '../operator/monitor/overview.ts';
@@ -10,7 +10,7 @@ import { describeOverview } from '../operator/monitor/overview-text.ts';
 import type { DashboardData } from '../web/browser/data.ts';
 import type { AdminOptions } from './admin-server.ts';
 import { cachedOverview } from './cached-overview.ts';
-import { httpMetrics, scribeMetrics, workerMetrics } from './metrics.ts';
+import { scribeMetrics, workerMetrics } from './metrics.ts';
 
 type Answers = Omit<AdminOptions, 'host' | 'port' | 'security'>;
 
@@ -20,10 +20,17 @@ const addressesOf = (servers: readonly { readonly address: string }[]): readonly
 const dashboardOf = (overview: () => Promise<Overview>) => async (): Promise<DashboardData> =>
   describeOverview(await overview());
 
+/** A port that the process serves beside its worker. It is no service, since it stays open while the worker rebuilds its state. */
+interface ReportingPort {
+  status(): object;
+  metrics(): readonly ServiceMetric[];
+}
+
+/** `/status` has the status of each of `ports` under its name. */
 export function adminOfWorker(
   node: BareWorker,
   security: Security,
-  http: { status(): HttpStatus } | null = null,
+  ports: Readonly<Record<string, ReportingPort>> = {},
 ): Answers {
   const overview = cachedOverview(() => {
     const { clusterId, configuration, workers } = node.status();
@@ -35,14 +42,15 @@ export function adminOfWorker(
   });
   return {
     whyNotReady: () => node.whyNotReady(),
-    status: () => ({ ...node.status(), ...(http && { http: http.status() }) }),
+    status: () => ({
+      ...node.status(),
+      ...Object.fromEntries(Object.entries(ports).map(([name, port]) => [name, port.status()])),
+    }),
     metrics: async () => {
       // Only the leader asks the others, so that a scrape of all servers costs one poll, and each alert fires once.
       const findings = node.status().role === 'leader' ? (await overview()).findings : null;
-      return (
-        workerMetrics(node.status(), node.metrics, security.credentials, findings) +
-        (http === null ? '' : httpMetrics(http.status()))
-      );
+      const ofServices = [...Object.values(ports).flatMap((port) => port.metrics()), ...node.serviceMetrics()];
+      return workerMetrics(node.status(), node.metrics, security.credentials, findings, ofServices);
     },
     cluster: dashboardOf(overview),
   };

@@ -27,7 +27,7 @@ const MAIN = `
 <section><h2>Workers: they run the state machine</h2><table class="servers" id="workers"></table></section>
 <section><h2>What happened</h2><ol id="events"></ol></section>
 </div>
-<div id="logs" class="columns"></div>
+<div id="services" class="columns"></div>
 </main>
 <noscript>This page needs JavaScript. <code>scriptorium top</code> shows the same in a terminal.</noscript>`;
 

@@ -9,7 +9,7 @@ import { parseDeadLetter } from '../../../src/apps/logs/format/dead-letter.ts';
 import { encodeOfferQuery, GROUP_OPERATION } from '../../../src/apps/logs/format/groups.ts';
 import { decodeAnswers, encodeOperation, type Operation } from '../../../src/apps/logs/format/operations.ts';
 import { groupSummary } from '../../../src/apps/logs/server/group-summary.ts';
-import { describeGroups } from '../../../src/ops/operator/monitor/groups-text.ts';
+import { describeGroups } from '../../../src/apps/logs/server/status.ts';
 import { LocalLogs } from './local-logs.ts';
 
 const job = (number: number): Buffer => Buffer.from(`job ${number}`);

@@ -10,6 +10,7 @@ import { test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Client } from '../../../src/node/client/client.ts';
 import { createKeyFile } from '../../../src/ops/archive/key-file.ts';
+import { archiveFigures } from '../../../src/ops/archive/service/status.ts';
 import type { Verified } from '../../../src/ops/operator/archive/verify.ts';
 import { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../../src/tools/cluster/command.ts';
@@ -35,7 +36,7 @@ const connect = ({ workers }: Cluster): Promise<Client> =>
   Client.connect({ workers: workers.map(({ address }) => address) });
 
 async function progressOf(cluster: Cluster) {
-  return (await cluster.workerStatus((await cluster.leader()).id))?.archive?.progress;
+  return archiveFigures(await cluster.workerStatus((await cluster.leader()).id))?.progress;
 }
 
 const archived = (cluster: Cluster, index: number): Promise<true> =>

@@ -1,6 +1,6 @@
-/** The steps by which an operator changes a running cluster between two versions, with what must hold after each. */
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
+import { logsFigures } from '../../../src/apps/logs/server/status.ts';
 import type { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { type Finished, runCommand } from '../../../src/tools/cluster/command.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
@@ -55,7 +55,7 @@ export class Rolling {
   async lead(id: string, version: Version, other: { readonly id: string; readonly version: Version }): Promise<void> {
     const { cluster, hasPacks } = this.#stage;
     while ((await cluster.leader()).id !== id) await this.restart(other.id, other.version);
-    const packed = async () => (await cluster.workerStatus(id))?.logs?.storage?.packBytes ?? 0;
+    const packed = async () => logsFigures(await cluster.workerStatus(id))?.storage?.packBytes ?? 0;
     const before = await packed();
     if (hasPacks) await until('another pack', async () => (await packed()) > before || undefined);
     const { code, stderr } = await this.run(version, 'snapshot', 'take', '--compact');

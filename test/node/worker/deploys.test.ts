@@ -9,7 +9,7 @@ import { bundleModule } from '../../../src/node/machine/bundle.ts';
 import { encodeBundle } from '../../../src/node/machine/programs/stored-bundle.ts';
 import { fetchBundle } from '../../../src/node/worker/code/bundles.ts';
 import type { RunningWorker } from '../../../src/node/worker/running-worker.ts';
-import { Scribes } from '../../../src/ops/archive/service/scribes.ts';
+import { HistoryOnScribes } from '../../../src/node/worker/stored-history.ts';
 import { encodeRequest } from '../../../src/wire/client-protocol.ts';
 import { buy, deployed, release, SAVING, startCluster } from './releases.ts';
 
@@ -38,7 +38,7 @@ test('with TLS, a bundle on the scribes that no worker has signed is neither run
     options: { access: place.access },
     driver: { memberAddresses: place.scribes },
   } as unknown as RunningWorker;
-  assert.equal(await new Scribes(worker, context.signal).bundle(bundle.hash, context.signal), null);
+  assert.equal(await new HistoryOnScribes(worker, context.signal).bundle(bundle.hash, context.signal), null);
 });
 
 test('an order that no leader has tried does not pass the state through a snapshot that loses it', async (context) => {

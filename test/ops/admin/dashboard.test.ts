@@ -1,9 +1,10 @@
 /** The dashboard as a browser shows it, served by the admin server from made-up figures. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { logsStatus } from '../../../src/apps/logs/server/status.ts';
 import { startAdminServer } from '../../../src/ops/admin/admin-server.ts';
 import type { OverviewText } from '../../../src/ops/operator/monitor/overview-text.ts';
-import { logTables } from '../../../src/ops/operator/monitor/overview-text.ts';
 import { NEEDS_BROWSER, withPage } from '../../harness/browser.ts';
 
 const MARKUP = '<img src=x onerror="document.title=1">';
@@ -19,12 +20,12 @@ const FIGURES: OverviewText = {
   tables: [
     { title: 'Scribes', head: ['scribe', 'state'], rows: [{ health: 'warning', cells: ['b', 'slow'], why: MARKUP }] },
     { title: 'Workers', head: ['worker', 'state'], rows: [{ health: 'good', cells: ['w2', 'ok'], why: '' }] },
-    ...logTables({
+    ...logsStatus({
       count: 1,
       bytes: 9,
       largest: [{ name: MARKUP, records: 2, bytes: 9, recordsPerSecond: 0 }],
       busiest: [],
-    }),
+    }).tables!,
   ],
   charts: {
     intervalMillis: 2000,
@@ -62,7 +63,7 @@ test(
       const labels = await page.locator('#delays .event-label').allTextContents();
       assert.deepEqual(labels, ['no leader', 'w2 leads', `${MARKUP} lost`]);
       assert.equal(await page.locator('#delays .event').count(), labels.length, 'no line is without a label');
-      assert.deepEqual(await page.locator('#logs td').allTextContents(), [MARKUP, '1 KiB']);
+      assert.deepEqual(await page.locator('#services td').allTextContents(), [MARKUP, '1 KiB']);
       assert.equal(await page.locator('canvas').count(), 3);
       assert.equal(await page.locator('img').count(), 0);
     });

@@ -5,12 +5,16 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
+import { logsMetrics, logsStatus } from '../../../src/apps/logs/server/status.ts';
+import { httpMetrics } from '../../../src/apps/streams/http/status.ts';
 import { Durations } from '../../../src/base/durations.ts';
 import { silentLogger } from '../../../src/base/log.ts';
+import { gauge } from '../../../src/net/status/services.ts';
 import { ScribeMetrics } from '../../../src/node/scribe/metrics.ts';
 import { WorkerMetrics } from '../../../src/node/worker/health/metrics.ts';
 import { expositionOf } from '../../../src/ops/admin/exposition.ts';
-import { httpMetrics, scribeMetrics, workerMetrics } from '../../../src/ops/admin/metrics.ts';
+import { scribeMetrics, workerMetrics } from '../../../src/ops/admin/metrics.ts';
+import { archiveMetrics } from '../../../src/ops/archive/service/status.ts';
 import { judge } from '../../../src/ops/operator/health/judge.ts';
 import { missing } from '../../../src/tools/cluster/command.ts';
 import { listItemsOf } from '../../harness/list-items.ts';
@@ -32,19 +36,21 @@ function printed(): readonly string[] {
   const scribes = [{ scribeId: 'a', durableIndex: 2, isFenced: false, delaysMicros: [] }];
   const group = { log: 'a"b', name: 'mail', floor: 1, lag: 7, pending: 2, trimmed: 0, refused: 0, deadLetters: 1 };
   const logs = { count: 1, bytes: 90, largest: [], busiest: [], groups: { count: 1, lagging: [group] } };
-  const worker = workerMetrics(
-    madeUpWorker({ role: 'leader', memory: { share: 0.5, limitBytes: 1 }, scribes, logs }),
-    record,
-    { endsMillis: 9000 },
-    judge({ cluster: madeUpCluster({ quorum: false }) }),
-  );
-  const scribe = scribeMetrics(madeUpScribe({}), new ScribeMetrics('/', new ManualClock(), silentLogger), null);
   const http = httpMetrics({
     ...{ address: '', library: 'node', hasTls: false, hasTokens: false, problem: null, responses: { 204: 1 } },
     ...{ connections: 1, maxConnections: 2, requests: 0, waitingReaders: 0 },
     ...{ bufferedBytes: 0, unsentBytes: 0, slowClients: 0 },
   });
-  return [worker + http, scribe];
+  const services = { logs: logsStatus(logs) };
+  const worker = workerMetrics(
+    madeUpWorker({ role: 'leader', memory: { share: 0.5, limitBytes: 1 }, scribes, services }),
+    record,
+    { endsMillis: 9000 },
+    judge({ cluster: madeUpCluster({ quorum: false }) }),
+    [...logsMetrics(logs), ...archiveMetrics(undefined), ...http],
+  );
+  const scribe = scribeMetrics(madeUpScribe({}), new ScribeMetrics('/', new ManualClock(), silentLogger), null);
+  return [worker, scribe];
 }
 
 describe('the metrics', () => {
@@ -66,6 +72,7 @@ describe('the metrics', () => {
       bad.map(({ labels, value }) => [labels.code, value]),
       [['no-quorum', 1]],
     );
+    assert.equal(samples.find(({ labels }) => labels.code === 'failing-packing')?.value, 0);
   });
 
   test('are documented with their type and meaning, and no others are', () => {
@@ -109,4 +116,10 @@ test('a histogram has its durations in the right buckets, and labels may hold an
     [1, 2, 3, 4],
   );
   assert.equal(family?.samples[0]?.labels.of, 'a"\\\nb');
+});
+
+test('a metric with a bad or repeated name does not spoil the others', () => {
+  const badLabel = gauge('c', 'Help.', [{ labels: { 'x y': '' }, value: 1 }]);
+  const text = expositionOf([gauge('a', 'Two\nlines.', 1), gauge('a', 'Help.', 2), gauge('b-b', 'Help.', 3), badLabel]);
+  assert.equal(text, '# HELP a Two\\nlines.\n# TYPE a gauge\na 1\n');
 });

@@ -2,15 +2,20 @@
 
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
+import { logsStatus } from '../../../src/apps/logs/server/status.ts';
+import { timersStatus } from '../../../src/apps/typed/timers/status.ts';
 import { scribeKey } from '../../../src/core/messages.ts';
 import type { LinksStatus } from '../../../src/net/links/links.ts';
 import type { TcpStatus } from '../../../src/net/links/tcp-statistics.ts';
-import type { ArchiveProgress } from '../../../src/net/status/archive-status.ts';
 import type { HostStatus } from '../../../src/net/status/process-status.ts';
+import type { ServiceStatus } from '../../../src/net/status/services.ts';
 import type { DiskTimes, ScribeStatus, WorkerStatus } from '../../../src/net/status/status.ts';
+import { FAILED_SERVICE } from '../../../src/node/worker/supervised-service.ts';
+import { type ArchiveProgress, archiveStatus } from '../../../src/ops/archive/service/status.ts';
 import type { Facts } from '../../../src/ops/operator/health/facts.ts';
 import { FINDINGS } from '../../../src/ops/operator/health/findings.ts';
 import { healthOf, judge } from '../../../src/ops/operator/health/judge.ts';
+import { describeServices } from '../../../src/ops/operator/health/services.ts';
 import type { BrokenLink, ClusterStatus } from '../../../src/ops/operator/monitor/cluster-status.ts';
 import { listItemsOf } from '../../harness/list-items.ts';
 import { madeUpCluster, madeUpScribe, madeUpWorker, uuidOf } from '../../harness/made-up-status.ts';
@@ -137,15 +142,28 @@ const HARMLESS: Readonly<Record<string, Planted>> = {
   'a worker that was taken away long ago': alone('worker', 3_600_000),
 };
 
-/** What is planted, and what must be found: its code, where, and something of what is said. */
+const running = (service: ServiceStatus): Partial<WorkerStatus> => ({ services: { service } });
 const ARCHIVE = { setting: { url: '/a' }, wanted: { url: '/a' }, key: 'none' } as const;
+const PROGRESS = { index: 9, lagMillis: 0, snapshotIndex: 0, gaps: [], lastError: null };
+const LOGS = { count: 1, bytes: 1, largest: [], busiest: [] };
+const TIMERS = { pending: 1, nextMillis: 1, failed: 0, lastFailure: null, lateMillis: 0, firingError: null };
 const archiving = (more: Partial<ArchiveProgress>): Planted => ({
-  w1: {
-    archive: { ...ARCHIVE, progress: { index: 9, lagMillis: 0, snapshotIndex: 0, gaps: [], lastError: null, ...more } },
-  },
+  w1: running(archiveStatus({ ...ARCHIVE, progress: { ...PROGRESS, ...more } })),
 });
+const SOUND_SERVICES = {
+  logs: logsStatus(LOGS),
+  timers: timersStatus(TIMERS),
+  archive: archiveStatus({ ...ARCHIVE, progress: PROGRESS }),
+};
+const OF_SERVICES = [FAILED_SERVICE, ...Object.values(SOUND_SERVICES).flatMap(({ findings }) => findings!)];
+const ALL_FINDINGS = {
+  ...FINDINGS,
+  ...Object.fromEntries(OF_SERVICES.map(({ code, severity, costs, remedy }) => [code, { severity, costs, remedy }])),
+};
+const FAILING = { ...FAILED_SERVICE, what: 'the service mail fails' };
 
-const FAULTS: readonly (readonly [string, Planted, keyof typeof FINDINGS, string, RegExp])[] = [
+/** What is planted, and what must be found: its code, where, and something of what is said. */
+const FAULTS: readonly (readonly [string, Planted, string, string, RegExp])[] = [
   [
     'a slow disk',
     { times: { b: { p50Micros: 64_000, maxMicros: 90_000 } } },
@@ -356,29 +374,32 @@ const FAULTS: readonly (readonly [string, Planted, keyof typeof FINDINGS, string
   ['a worker that did not come back', alone('worker', 5000), 'last-worker', 'the cluster', /x has been gone for 5/],
   [
     'packs that fail',
-    { w1: { logs: { count: 1, bytes: 1, largest: [], busiest: [], packingError: 'packing: no space' } } },
+    { w1: running(logsStatus({ ...LOGS, packingError: 'packing: no space' })) },
     'failing-packing',
     'the cluster',
     /packing named logs fails/,
   ],
   [
     'a timer that is late',
-    {
-      w1: {
-        timers: { pending: 1, nextMillis: 1, failed: 0, lastFailure: null, lateMillis: 12_000, firingError: null },
-      },
-    },
+    { w1: running(timersStatus({ ...TIMERS, lateMillis: 12_000 })) },
     'late-timers',
     'the cluster',
     /a timer is late by 12/,
   ],
+  ['a service that fails', { w2: running({ findings: [FAILING] }) }, 'failed-service', 'worker w2', /mail/],
   ['an archive that lags', archiving({ lagMillis: 12_000 }), 'late-archive', 'the cluster', /lags by 12/],
   ['an archive that fails', archiving({ lastError: 'quoted' }), 'failing-archive', 'the cluster', /fails$/],
   ['a gap in the archive', archiving({ gaps: [{ from: 5, to: 9 }] }), 'archive-gap', 'the cluster', /5 to 9/],
-  ['a missing key', { w2: { archive: { ...ARCHIVE, key: 'missing' } } }, 'no-archive-key', 'worker w2', /key/],
+  [
+    'a missing key',
+    { w2: running(archiveStatus({ ...ARCHIVE, key: 'missing' })) },
+    'no-archive-key',
+    'worker w2',
+    /key/,
+  ],
   [
     'another archive',
-    { w2: { archive: { ...ARCHIVE, wanted: { url: '/b' } } } },
+    { w2: running(archiveStatus({ ...ARCHIVE, wanted: { url: '/b' } })) },
     'other-archive',
     'worker w2',
     /another/,
@@ -439,7 +460,7 @@ const FAULTS: readonly (readonly [string, Planted, keyof typeof FINDINGS, string
 
 describe('the judge', () => {
   test('finds nothing wrong with a sound cluster', () => {
-    assert.deepEqual(judge(factsWith({})), []);
+    assert.deepEqual(judge(factsWith({ w1: { services: SOUND_SERVICES } })), []);
   });
 
   for (const [fault, planted, code, where, what] of FAULTS)
@@ -463,9 +484,29 @@ describe('the judge', () => {
     assert.deepEqual([healthWith({}), healthWith({ w2: host({ version: '1.1.9' }) })], ['good', 'warning']);
   });
 
+  test('does not hear a former leader about the cluster', () => {
+    const w2 = { ...archiving({ lagMillis: 12_000 }).w1, role: 'leader', term: LEADER.term - 1 } as const;
+    assert.deepEqual(judge(factsWith({ w2 })), []);
+  });
+
+  test('leaves out the malformed status of a service, but not one with the fields of a later version', () => {
+    const mail = { figures: { sent: 3, by: {} }, findings: [{ ...FAILING, later: 1 }], later: 1 };
+    const malformed = [
+      null,
+      'text',
+      { findings: [null] },
+      { findings: [{ ...FAILING, what: {} }] },
+      { lines: 'text' },
+      { tables: [{}] },
+    ];
+    const facts = factsWith({ w2: { services: { ...malformed, mail } as never } });
+    assert.deepEqual(judge(facts), [{ ...FAILING, where: 'worker w2', server: 'worker w2' }]);
+    assert.deepEqual(describeServices(facts.cluster.workers), { lines: ['mail: sent 3'], tiles: [], tables: [] });
+  });
+
   test('has a test for each finding', () => {
     const planted = new Set(FAULTS.map(([, , code]) => code));
-    assert.deepEqual([...planted].toSorted(), Object.keys(FINDINGS).toSorted());
+    assert.deepEqual([...planted].toSorted(), Object.keys(ALL_FINDINGS).toSorted());
   });
 
   test('takes this machine for wrong if all others agree', () => {
@@ -481,6 +522,6 @@ describe('the judge', () => {
       const [, code, costs, remedy] = /^`(.+?)`: .+ Cost: (.+)\. Remedy: (.+)\.$/.exec(item) ?? [];
       return [code, { severity: /`(\w+)`/.exec(heading)?.[1], costs, remedy }];
     });
-    assert.deepEqual(Object.fromEntries(told), FINDINGS);
+    assert.deepEqual(Object.fromEntries(told), ALL_FINDINGS);
   });
 });

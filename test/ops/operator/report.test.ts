@@ -1,9 +1,11 @@
 /** What `check --out` writes: what helps to find a fault, and nothing that is secret. */
+
 import assert from 'node:assert/strict';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { servicesStatus } from '../../../src/net/status/services.ts';
 import { explain } from '../../../src/ops/operator/health/findings.ts';
 import { writeReport } from '../../../src/ops/operator/monitor/report.ts';
 import { madeUpCluster, madeUpWorker } from '../../harness/made-up-status.ts';
@@ -16,6 +18,9 @@ test('a report has what was found, but no text of errors that may quote commands
     snapshots: { lastError: 'BAD_SNAPSHOT: hunter2', failures: 1, logBytes: null },
     deploy: { wanted: 'ab', refusal: 'hunter2' },
     digests: [{ index: 5, digest: 'hunter2' }],
+    ...servicesStatus(
+      ['logs', 'mail'].map((name) => [name, { figures: { count: 3, last: { name: 'hunter2' } }, lines: ['hunter2'] }]),
+    ),
   });
   const verdict = {
     findings: [
@@ -33,6 +38,7 @@ test('a report has what was found, but no text of errors that may quote commands
     assert.match(version, /^\d+\.\d+\.\d+/);
     assert.equal(findings[0].code, 'slow-disk');
     assert.equal(cluster.workers[0].notReady, 'HALTED');
+    assert.deepEqual([cluster.workers[0].logs.count, cluster.workers[0].services.mail.figures.count], [3, 3]);
     assert.equal(diskTimes.a.p50Micros, 64_000);
     await assert.rejects(writeReport(path, verdict, null), { code: 'NOT_EMPTY' });
   } finally {

@@ -9,6 +9,7 @@ import { machineBatch } from '../../../src/node/machine/tasks.ts';
 import { Archive } from '../../../src/ops/archive/archive.ts';
 import { DAY_MILLIS } from '../../../src/ops/archive/plan/retention.ts';
 import { coverAfter, holesOf, spansOf } from '../../../src/ops/archive/plan/spans.ts';
+import { archiveFigures } from '../../../src/ops/archive/service/status.ts';
 import { demand } from '../violation.ts';
 import { Cluster, SNAPSHOT_LOG_BYTES } from './cluster.ts';
 import { LogWitness } from './log-witness.ts';
@@ -65,12 +66,12 @@ export async function withSickStore(
 async function demandLevel(scene: Scene): Promise<void> {
   const { world, cluster } = scene;
   const isLevel = await world.until(60_000, async () => {
-    const { archive, commitIndex } = leaderOf(cluster) ?? {};
+    const { commitIndex } = leaderOf(cluster) ?? {};
     const newest = Math.max(...cluster.scribes.map(({ node }) => node?.status().snapshot?.index ?? 0));
-    const { lastError, lagMillis, snapshotIndex = -1 } = archive?.progress ?? {};
+    const { lastError, lagMillis, snapshotIndex = -1 } = archiveFigures(leaderOf(cluster))?.progress ?? {};
     return lastError === null && lagMillis === 0 && snapshotIndex >= newest && (await endOf(scene)) === commitIndex;
   });
-  demand(isLevel, 'archive-stalls', () => JSON.stringify(leaderOf(cluster)?.archive));
+  demand(isLevel, 'archive-stalls', () => JSON.stringify(archiveFigures(leaderOf(cluster))));
 }
 
 /** The batches after an entry, each with the packs that its segment names. */
@@ -168,7 +169,7 @@ export async function archiveGaps(world: World): Promise<void> {
   const spans = spansOf(await archiveOf(stage).list());
   await demandCommands(stage, witness, spans.at(-1)!.first.index);
   await witness.judge();
-  const gaps = () => JSON.stringify(leaderOf(cluster)?.archive?.progress?.gaps);
+  const gaps = () => JSON.stringify(archiveFigures(leaderOf(cluster))?.progress?.gaps);
   const expected = JSON.stringify([{ from: spans[0]!.last.index + 1, to: (spans[1]?.first.index ?? 0) - 1 }]);
   demand(await world.until(20_000, () => gaps() === expected), 'gap-not-told', () => `${gaps()}, not ${expected}`);
   demand((await cluster.findings()).includes('archive-gap'), 'gap-not-told', () => 'no finding');

@@ -1,4 +1,4 @@
-/** Named logs outgrow the disks of a simulated cluster, while servers and the archive's store fail. */
+import { logsFigures } from '../../../src/apps/logs/server/status.ts';
 import type { ScriptoriumError } from '../../../src/index.ts';
 import { idOfFile } from '../../../src/storage/packs/pack-files.ts';
 import { demand } from '../violation.ts';
@@ -48,7 +48,11 @@ export async function coldPacks(world: World): Promise<void> {
   const write = async (bytes: number): Promise<void> => {
     for (const goal = count + bytes / RECORD_BYTES, end = world.schedule.now + 120_000; count < goal; ) {
       const code = await append();
-      demand(world.schedule.now < end, PROGRESS, () => `${code} at ${count}: ${leaderOf(cluster)?.logs?.packingError}`);
+      demand(
+        world.schedule.now < end,
+        PROGRESS,
+        () => `${code} at ${count}: ${logsFigures(leaderOf(cluster))?.packingError}`,
+      );
       await world.sleep(code === null ? 20 : 250);
     }
   };
@@ -128,7 +132,7 @@ export async function unsharedFolder(world: World): Promise<void> {
   );
   for (const scribe of cluster.scribes) cluster.diskOf(scribe).capacityBytes = DISK_BYTES;
   const bulk = (await new LogWitness(cluster).connect('bulk')).log('bulk');
-  const isRefused = () => leaderOf(cluster)?.logs?.packingError?.includes('another folder') === true;
+  const isRefused = () => logsFigures(leaderOf(cluster))?.packingError?.includes('another folder') === true;
   for (let count = 1; !isRefused(); count++) {
     await codeOf(bulk.append(recordOf(count)));
     await world.sleep(100);

@@ -195,7 +195,7 @@ export const SYSTEM_MUTANTS: readonly SystemMutant[] = [
     scenario: 'unsharedFolder',
     caughtBy: 'record-lost',
     seed: 1,
-    patches: [{ file: 'ops/archive/service/cold-tier.js', find: 'if (why !== null)', replace: 'if (false)' }],
+    patches: [{ file: 'ops/archive/service/archiver.js', find: 'if (why !== null)', replace: 'if (false)' }],
   },
   {
     name: 'the archiver believes that the store keeps what was put',

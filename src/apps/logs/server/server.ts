@@ -6,6 +6,7 @@ import {
   type PackCatalog,
   type Service,
   type ServiceFactory,
+  type ServiceMetric,
   type ServiceStatus,
   systemClock,
 } from '../../../service.ts';
@@ -18,6 +19,7 @@ import { ChangeFeed } from './change-feed.ts';
 import { groupSummary } from './group-summary.ts';
 import { type LogHost, logHost } from './host.ts';
 import { PageReader } from './page-reader.ts';
+import { logsMetrics, logsStatus } from './status.ts';
 import { LogSummary } from './summary.ts';
 import { Evictor } from './tiers/evictor.ts';
 import { storageFigures } from './tiers/figures.ts';
@@ -56,7 +58,11 @@ export class LogServer implements Service {
   status(): ServiceStatus {
     const evicting = this.#evictor.error === null ? null : `evicting: ${this.#evictor.error}`;
     const packingError = [this.#packer.error, evicting].filter((error) => error !== null).join('; ');
-    return { figures: { ...this.#summary.status, ...(packingError !== '' && { packingError }) } };
+    return logsStatus({ ...this.#summary.status, ...(packingError !== '' && { packingError }) });
+  }
+
+  metrics(): readonly ServiceMetric[] {
+    return logsMetrics(this.#summary.status);
   }
 
   admit(bytes: number): string | null {

@@ -3,10 +3,10 @@
  * changed, and the next slice of all. It stops when it has seen every log since the last change.
  */
 
-import type { LogFigures, LogsStatus } from '../../../net/status/logs-status.ts';
 import { type Clock, idleClock } from '../../../service.ts';
 import { decodeSurvey, encodeSurveyQuery, type LogSize, MAX_SURVEYED_LOGS, TOP_LOGS } from '../format/survey.ts';
 import type { Ask } from './host.ts';
+import type { LogFigures, LogsStatus } from './status.ts';
 
 const REFRESH_MILLIS = 1000;
 /** How many calls of `applied` are kept between two refreshes, at most. */

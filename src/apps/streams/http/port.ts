@@ -1,8 +1,7 @@
 /** An HTTP port for a handler: chooses the library, admits requests, drops slow clients, and stops in order. */
 
 import { addressOf, chooseUws, descriptorBudget, isLoopback, type TransportChoice } from '../../../hosting.ts';
-import type { HttpStatus } from '../../../net/status/http-status.ts';
-import { type Logger, ScriptoriumError } from '../../../service.ts';
+import { type Logger, ScriptoriumError, type ServiceMetric } from '../../../service.ts';
 import { admit, busy, Refusal, type Rules } from './admission.ts';
 import { Call, type CallHost } from './call.ts';
 import type { Handler } from './exchange.ts';
@@ -10,6 +9,7 @@ import { HTTP_LIMITS, type HttpLimits } from './limits.ts';
 import type { HttpListener, ListenerOptions, RequestHead, Responder } from './listener.ts';
 import { listenWithNode } from './node-http.ts';
 import { openProtection, type Protection, type ProtectionOptions } from './protection.ts';
+import { type HttpStatus, httpMetrics } from './status.ts';
 import { listenWithUws } from './uws-http.ts';
 
 export interface HttpPortOptions extends ProtectionOptions {
@@ -90,6 +90,10 @@ export class HttpPort implements CallHost {
   /** `host:port` at which it listens. */
   get address(): string {
     return addressOf(this.#host, this.#listener.port);
+  }
+
+  metrics(): readonly ServiceMetric[] {
+    return httpMetrics(this.status());
   }
 
   status(): HttpStatus {

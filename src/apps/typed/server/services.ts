@@ -1,10 +1,10 @@
 /** The two services of a typed state machine besides its named logs. */
 
-import type { TimerFigures } from '../../../net/status/status.ts';
 import { FULL_SHARE, type Service, type WorkerContext } from '../../../service.ts';
 import { haveAllPassed, TYPED_QUERY } from '../format/calls.ts';
 import { decodeWatchRequest } from '../format/watch.ts';
 import { decodeFired, FIRE_TIMERS } from '../timers/format.ts';
+import { type TimerFigures, timersStatus } from '../timers/status.ts';
 import { WatchedQueries } from './watched-queries.ts';
 
 /** Timers often free memory, so they fire when it is full. But they may also fill it, so they stop well before its end. */
@@ -67,7 +67,7 @@ export function timersService(worker: WorkerContext): Service {
       if (timers === undefined) return undefined;
       const { nextMillis } = timers;
       const lateMillis = nextMillis !== null && worker.isLeader() ? Math.max(0, worker.loggedMillis() - nextMillis) : 0;
-      return { figures: { ...timers, lateMillis, firingError: lateMillis > 0 ? failure : null } };
+      return timersStatus({ ...timers, lateMillis, firingError: lateMillis > 0 ? failure : null });
     },
   };
 }

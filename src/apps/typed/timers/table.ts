@@ -1,8 +1,8 @@
 /** The timers of a typed state machine. They are part of its state: only log entries change them. */
-import type { TimerFigures } from '../../../net/status/status.ts';
 import { ByteReader, ByteWriter } from '../../../service.ts';
 import { decodeHead, encodeFired, encodeHead, readTimer, writeTimer } from './format.ts';
 import { type QueuedTimer, type Timer, TimerQueue } from './queue.ts';
+import type { TimerFigures } from './status.ts';
 
 /** All that an entry fires shares the time limit of one command. */
 export const MAX_FIRED_PER_ENTRY = 100;

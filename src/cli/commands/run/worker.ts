@@ -269,7 +269,11 @@ export const worker = defineCommand({
       );
     if (admin !== undefined)
       side = await orStop(
-        startAdminServer({ ...splitAddress(admin), security, ...adminOfWorker(node, security, streams) }),
+        startAdminServer({
+          ...splitAddress(admin),
+          security,
+          ...adminOfWorker(node, security, streams === null ? {} : { http: streams }),
+        }),
         stop,
       );
     announce(

@@ -9,7 +9,7 @@ import { titleOf } from '../../../ops/operator/health/facts.ts';
 import type { Finding, FindingCode } from '../../../ops/operator/health/findings.ts';
 import { findingsAbout, healthOf, judge, stateOf } from '../../../ops/operator/health/judge.ts';
 import { describeVersions } from '../../../ops/operator/health/protocols.ts';
-import { describeArchive } from '../../../ops/operator/monitor/archive-text.ts';
+import { describeServices } from '../../../ops/operator/health/services.ts';
 import {
   answered,
   type BrokenLink,
@@ -17,9 +17,6 @@ import {
   ClusterWatch,
   type ScribeReport,
 } from '../../../ops/operator/monitor/cluster-status.ts';
-import { describeGroups } from '../../../ops/operator/monitor/groups-text.ts';
-import { describeLogs, logsAmong } from '../../../ops/operator/monitor/logs-text.ts';
-import { describeTimers } from '../../../ops/operator/monitor/timers-text.ts';
 import { describeSpares, zoneColumn } from '../../../ops/operator/monitor/zones-text.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
@@ -33,17 +30,17 @@ const DAY_MILLIS = 24 * 3600 * 1000;
 const options = { ...clusterContacts, json };
 
 /** With these findings clients are not served, and `status` fails as their calls do. */
-const OUTAGES: Partial<Record<FindingCode, ErrorCode>> = {
-  'no-quorum': 'NO_QUORUM',
-  'halted-log': 'HALTED',
-  'no-leader': 'NO_LEADER',
-  'full-memory': 'MEMORY_FULL',
-};
+const OUTAGES: ReadonlyMap<string, ErrorCode> = new Map<FindingCode, ErrorCode>([
+  ['no-quorum', 'NO_QUORUM'],
+  ['halted-log', 'HALTED'],
+  ['no-leader', 'NO_LEADER'],
+  ['full-memory', 'MEMORY_FULL'],
+]);
 
 function exitCodeFor(findings: readonly Finding[]): number {
   for (const { code, what, costs, remedy } of findings) {
-    const outage = OUTAGES[code];
-    if (outage !== undefined) throw new ScriptoriumError(outage, `${what}: ${costs}; ${remedy}`);
+    const outage = OUTAGES.get(code);
+    if (outage !== undefined) throw new ScriptoriumError(outage, printable(`${what}: ${costs}; ${remedy}`));
   }
   if (healthOf(findings) !== 'bad') return EXIT.done;
   const { where, what } = findings[0]!;
@@ -166,10 +163,7 @@ function printStatus(status: ClusterStatus, findings: readonly Finding[]): void 
         ...rows,
       ]),
     );
-  const logs = logsAmong(status.workers);
-  if (logs !== null) for (const line of [describeLogs(logs), ...describeGroups(logs)]) print(printable(line));
-  for (const line of describeTimers(status.workers)) print(printable(line));
-  for (const line of describeArchive(status.workers)) print(printable(line));
+  for (const line of describeServices(status.workers).lines) print(printable(line));
   for (const line of describeSpares(status.workers)) print(printable(line));
   for (const line of brokenLines(status.brokenLinks)) print(printable(line));
   for (const line of describeVersions({ cluster: status })) print(printable(line));

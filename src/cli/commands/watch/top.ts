@@ -1,9 +1,10 @@
 /** `top`: shows in the terminal what the dashboard shows, and refreshes it each second. */
+
 import { pause } from '../../../base/clock.ts';
-import type { Health } from '../../../ops/operator/health/judge.ts';
+import type { Health, StatusTable } from '../../../net/status/services.ts';
 import { ClusterWatch } from '../../../ops/operator/monitor/cluster-status.ts';
 import { overviewOf } from '../../../ops/operator/monitor/overview.ts';
-import { describeOverview, type OverviewText, type TextTable } from '../../../ops/operator/monitor/overview-text.ts';
+import { describeOverview, type OverviewText } from '../../../ops/operator/monitor/overview-text.ts';
 import { defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { toldToStop } from '../../lifetime.ts';
@@ -38,24 +39,24 @@ const PLAIN = '\u001b[0m';
 /** The state of a server must be seen without colours, too. */
 const MARKS: Readonly<Record<Health, string>> = { good: ' ', warning: '!', bad: '✗' };
 
-/** A table of logs must not push the events off the screen. */
-const LOG_ROWS = 3;
+/** The table of a service must not push the events off the screen. */
+const SERVICE_ROWS = 3;
 
 type Line = readonly [text: string, style?: string | undefined];
 
 /** `isTitled`: the head alone does not say what the table shows. */
-const tableLines = ({ title, head, rows }: TextTable, isTitled: boolean): readonly Line[] => {
+const tableLines = ({ title, head, rows }: StatusTable, isTitled: boolean): readonly Line[] => {
   if (isTitled && rows.length === 0) return [];
   const cells = [['', ...head], ...rows.map((row) => [MARKS[row.health], ...row.cells])];
   const [first = '', ...others] = formatTable(cells.map((row) => row.map(printable))).split('\n');
   const reasons = rows.filter(({ why }) => why !== '');
   return [
     [''],
-    ...(isTitled ? [[title.toLowerCase(), BOLD] as const] : []),
+    ...(isTitled ? [[printable(title.toLowerCase()), BOLD] as const] : []),
     [first, BOLD],
     ...others.map((line, at): Line => [line, styleOf(rows[at]?.health)]),
     ...reasons.map(
-      ({ health, cells, why }): Line => [`${MARKS[health]}  ${cells[0]}: ${printable(why)}`, styleOf(health)],
+      ({ health, cells, why }): Line => [printable(`${MARKS[health]}  ${cells[0]}: ${why}`), styleOf(health)],
     ),
   ];
 };
@@ -72,7 +73,7 @@ function screenOf(text: OverviewText, { columns, rows, hasColours }: Screen): st
       return [printable(`${MARKS[health]} ${label.padEnd(width)}  ${value}  (${note})`), styleOf(health)];
     }),
     ...tables.slice(0, 2).flatMap((table) => tableLines(table, false)),
-    ...tables.slice(2).flatMap((table) => tableLines({ ...table, rows: table.rows.slice(0, LOG_ROWS) }, true)),
+    ...tables.slice(2).flatMap((table) => tableLines({ ...table, rows: table.rows.slice(0, SERVICE_ROWS) }, true)),
     [''],
     ['what happened', BOLD],
   ];

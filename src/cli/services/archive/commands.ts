@@ -6,6 +6,7 @@ import type { ArchiveSetting } from '../../../core/types.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import { createKeyFile } from '../../../ops/archive/key-file.ts';
 import { readArchiveOptions } from '../../../ops/archive/service/open.ts';
+import { archiveFigures, describeArchive } from '../../../ops/archive/service/status.ts';
 import { type ArchivePlace, withArchive } from '../../../ops/operator/archive/open.ts';
 import { type Verified, verifyArchive } from '../../../ops/operator/archive/verify.ts';
 import { describeHole, describeSpan } from '../../../ops/operator/archive/wording.ts';
@@ -16,7 +17,6 @@ import {
   newestConfiguration,
   seeThrough,
 } from '../../../ops/operator/control/members.ts';
-import { describeArchive } from '../../../ops/operator/monitor/archive-text.ts';
 import { type CommandGroup, defineCommand } from '../../command.ts';
 import { EXIT } from '../../exit-codes.ts';
 import { badOption, filePath, url } from '../../options/options.ts';
@@ -39,8 +39,9 @@ const change = (contacts: Contacts, leader: Leader, archive: ArchiveSetting | nu
   seeThrough(contacts, { leader, change: { kind: 'archive', archive }, deadlineMillis: CHANGE_MILLIS });
 
 /** An option that was forgotten must not turn encryption off, and one place must not get objects under two keys. */
-function withKey(wanted: ArchiveSetting, { configuration: { archive: now }, archive }: WorkerStatus): ArchiveSetting {
-  const keyId = wanted.keyId ?? (now ?? archive?.wanted)?.keyId;
+function withKey(wanted: ArchiveSetting, leader: WorkerStatus): ArchiveSetting {
+  const now = leader.configuration.archive;
+  const keyId = wanted.keyId ?? (now ?? archiveFigures(leader)?.wanted)?.keyId;
   if (now?.url === wanted.url && now.keyId !== keyId)
     throw badOption(`${now.url} is written with ${now.keyId ? 'another key' : 'no key'}; a new key needs a new URL`);
   return { ...wanted, ...(keyId !== undefined && { keyId }) };
@@ -49,7 +50,8 @@ function withKey(wanted: ArchiveSetting, { configuration: { archive: now }, arch
 async function firstUpload(contacts: Contacts, { configuration }: WorkerStatus): Promise<WorkerStatus> {
   for (const end = systemClock.now() + FIRST_UPLOAD_MILLIS; ; await pause(POLL_MILLIS)) {
     const { status } = await findLeader(contacts);
-    if ((status.archive?.progress?.index ?? 0) >= configuration.index || systemClock.now() >= end) return status;
+    if ((archiveFigures(status)?.progress?.index ?? 0) >= configuration.index || systemClock.now() >= end)
+      return status;
   }
 }
 
@@ -79,10 +81,10 @@ const set = defineCommand({
     const contacts = await readContacts(settings, settings.workers);
     const leader = await findLeader(contacts);
     const changed = await change(contacts, leader, withKey(wanted, leader.status));
-    const status = await firstUpload(contacts, changed.status);
-    if (settings.json) printJson(status.archive ?? {});
-    else for (const line of describeArchive([status])) print(printable(line));
-    if ((status.archive?.progress?.lastError ?? null) === null) return EXIT.done;
+    const archive = archiveFigures(await firstUpload(contacts, changed.status));
+    if (settings.json) printJson(archive ?? {});
+    else if (archive !== undefined) print(printable(describeArchive(archive)));
+    if ((archive?.progress?.lastError ?? null) === null) return EXIT.done;
     note('the archive is set, but the leader cannot write it yet; it keeps trying');
     return EXIT.foundWrong;
   },

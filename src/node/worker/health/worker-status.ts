@@ -25,7 +25,6 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
   const driver = current?.driver ?? null;
   const leader = driver?.clusterView.leader ?? null;
   const core = driver?.core;
-  const archive = current?.jobs?.archiver.status;
   const { heartbeatMillis, electionTimeoutMinMillis, leaseMillis } = workerTiming(options);
   return {
     workerId: options.workerId,
@@ -50,7 +49,6 @@ export function statusOf(options: WorkerIncarnationOptions, current: Incarnation
       },
     }),
     ...servicesStatus(current?.jobs?.services.statuses() ?? []),
-    ...(archive && { archive }),
     memory: current?.thread?.memory ?? null,
     // Until the log names its code, each worker has the initial state of the code that it was started with.
     digests: current?.thread?.isNamed === true ? current.thread.digests : [],

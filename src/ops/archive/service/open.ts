@@ -1,40 +1,14 @@
 /** The archive that the log names, as this worker can use it. Without the right key it must never be opened. */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
-import { integer, optionsCheck, TEXT } from '../../../base/options.ts';
 import type { ArchiveSetting } from '../../../core/types.ts';
-import type { ArchiveStatus } from '../../../net/status/archive-status.ts';
-import { MAX_RETENTION_DAYS, MAX_URL_BYTES } from '../../../wire/configuration.ts';
+import type { ArchiveOptions } from '../../../node/worker/options.ts';
+import { MAX_URL_BYTES } from '../../../wire/configuration.ts';
 import { Archive } from '../archive.ts';
 import type { ArchiveKey } from '../format/key.ts';
 import { readKeyFile } from '../key-file.ts';
 import { checkStoreUrl, openStore } from '../store/open.ts';
-
-/** The option `archive` of a worker. */
-export interface ArchiveOptions {
-  /**
-   * `s3://BUCKET/PREFIX`, or a folder that all workers share. The leader writes it into the log if the cluster has never had an
-   * archive. From then on the log decides, and `scriptorium archive set` changes it.
-   * @defaultValue what the log says
-   */
-  readonly url?: string | undefined;
-  /**
-   * File with the key that encrypts the archive: 64 hex digits.
-   * @defaultValue none: no encryption
-   */
-  readonly keyFile?: string | undefined;
-  /**
-   * So many days back must stay restorable, 1 to 65,535; what is older is deleted. It goes into the log with `url`.
-   * @defaultValue nothing is ever deleted
-   */
-  readonly retentionDays?: number | undefined;
-}
-
-export const checkArchiveOptions = optionsCheck<ArchiveOptions>({
-  url: TEXT,
-  keyFile: TEXT,
-  retentionDays: integer(1, MAX_RETENTION_DAYS),
-});
+import type { ArchiveStatus } from './status.ts';
 
 /** What a worker was started with. */
 export interface OwnArchive {
@@ -61,10 +35,7 @@ export function keyState({ keyId }: ArchiveSetting, { key }: OwnArchive): Archiv
 }
 
 /** Does no I/O. The caller closes it. Throws WRONG_KEY if the archive is encrypted with a key that this worker lacks. */
-export function openArchive(
-  setting: ArchiveSetting,
-  { clusterId, ownArchive }: { readonly clusterId: string; readonly ownArchive: OwnArchive },
-): Archive {
+export function openArchive(setting: ArchiveSetting, clusterId: string, ownArchive: OwnArchive): Archive {
   const state = keyState(setting, ownArchive);
   if (state !== 'missing')
     return new Archive(openStore(setting.url), clusterId, state === 'fits' ? ownArchive.key : null);

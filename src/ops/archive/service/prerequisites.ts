@@ -1,27 +1,22 @@
 /** Uploads the packs and bundles that a segment or a snapshot needs. Neither may be put before this has resolved for it. */
 
-import { decodeCatalog, encodeCatalogQuery } from '../../../apps/logs/format/catalog.ts';
 import { allEnded } from '../../../base/all-ended.ts';
-import { systemClock } from '../../../base/clock.ts';
 import { type Batch, type Index, lastIndex, type MachineCode } from '../../../core/types.ts';
 import { versionOf } from '../../../node/machine/code.ts';
-import { BARRIER } from '../../../node/worker/apply/applier.ts';
-import type { RunningWorker } from '../../../node/worker/running-worker.ts';
+import type { StoredHistory, WorkerContext } from '../../../node/worker/service.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { Archive } from '../archive.ts';
 import type { SnapshotPacks } from '../format/contents.ts';
 import type { Listing } from '../plan/spans.ts';
 import { PackTable } from './pack-table.ts';
-import type { Scribes } from './scribes.ts';
 
-const APPLY_MILLIS = 10_000;
 /** Each is in memory as a whole. */
 const PACKS_AT_ONCE = 3;
 
 export interface PrerequisiteParts {
-  readonly worker: RunningWorker;
+  readonly worker: WorkerContext;
   readonly archive: Archive;
-  readonly scribes: Scribes;
+  readonly scribes: StoredHistory;
   readonly signal: AbortSignal;
   /** The packs that were dead by this entry are of no interest, or archived. */
   since(): Index;
@@ -68,12 +63,9 @@ export class Prerequisites {
   /** Learns of the packs that were committed up to `index`. Only the code that runs from `swappedAt` on tells if there can be any. */
   #learn(swappedAt: Index, index: Index): Promise<void> {
     const { worker, scribes, since } = this.#parts;
-    const { thread } = worker;
     const learn = async (): Promise<void> => {
-      if (thread === null) return;
-      if (worker.driver.applied < swappedAt) await this.#ask(swappedAt, BARRIER);
-      if (!thread.requiredServices.includes('logs')) return;
-      const catalog = decodeCatalog(await this.#ask(index, encodeCatalogQuery()));
+      const catalog = await worker.livePacks(index, swappedAt);
+      if (catalog === null) return;
       const known = this.#table.through;
       if (catalog.through <= known) return this.#table.learn(catalog, []);
       const found = await scribes.packIds((deleted) => deleted.index <= since() || deleted.through <= known);
@@ -82,13 +74,6 @@ export class Prerequisites {
     const learning = this.#learning.then(learn);
     this.#learning = learning.catch(() => {});
     return learning;
-  }
-
-  #ask(index: Index, query: Uint8Array): Promise<Uint8Array> {
-    const { applier } = this.#parts.worker.driver;
-    return new Promise((resolve, reject) =>
-      applier.query(index, query, systemClock.now() + APPLY_MILLIS, { resolve, reject }),
-    );
   }
 
   /** Every lane has ended when this settles, so that attempts do not pile up. */
@@ -110,7 +95,7 @@ export class Prerequisites {
     if (versionOf(code) !== null || this.#bundles.has(code.hash)) return;
     const bundle = await scribes.bundle(code.hash, signal);
     if (bundle === null)
-      return worker.options.log.warn(code, 'no scribe has a trusted copy of this code, so the archive lacks it too');
+      return worker.logger.warn(code, 'no scribe has a trusted copy of this code, so the archive lacks it too');
     await archive.putBundle(code.hash, bundle, signal);
     this.#bundles.add(code.hash);
   }

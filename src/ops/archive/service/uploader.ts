@@ -6,19 +6,18 @@
 import { systemClock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';
 import { type ArchiveSetting, type Batch, type EntryId, type Index, lastIndex } from '../../../core/types.ts';
-import type { ArchiveProgress } from '../../../net/status/archive-status.ts';
-import type { RunningWorker } from '../../../node/worker/running-worker.ts';
+import type { StoredHistory, WorkerContext } from '../../../node/worker/service.ts';
 import type { Snapshot } from '../../../wire/snapshot.ts';
 import type { Archive } from '../archive.ts';
 import { segmentKey, snapshotKey } from '../format/names.ts';
 import { DAY_MILLIS } from '../plan/retention.ts';
 import { prune } from '../prune.ts';
 import { Attempts, isGone, sleep } from './attempts.ts';
-import { type End, findEnd, findGaps, type Gap } from './end.ts';
-import { Landmarks } from './landmarks.ts';
-import { openArchive } from './open.ts';
+import type { End } from './end.ts';
+import { findEnd, findGaps, type Gap } from './end.ts';
+import { type OwnArchive, openArchive } from './open.ts';
 import { Prerequisites } from './prerequisites.ts';
-import { Scribes } from './scribes.ts';
+import type { ArchiveProgress } from './status.ts';
 import { otherHistory, SEGMENT_BYTES, Tail } from './tail.ts';
 
 const POLL_MILLIS = 1000;
@@ -33,18 +32,18 @@ const WATCH_MILLIS = 5000;
 interface Run {
   readonly archive: Archive;
   readonly prerequisites: Prerequisites;
-  readonly landmarks: Landmarks;
+  readonly canaries: CanaryObjects;
   readonly signal: AbortSignal;
 }
 
 export class Uploader {
   /** Only its days of retention may change. */
   setting: ArchiveSetting;
-  readonly #worker: RunningWorker;
-  readonly #takeSnapshot: () => Promise<Snapshot>;
+  readonly #worker: WorkerContext;
+  readonly #own: OwnArchive;
   readonly #stopping = new AbortController();
   readonly #tail = new Tail(systemClock);
-  readonly #scribes: Scribes;
+  readonly #scribes: StoredHistory;
   readonly #attempts: Attempts;
   #archive: Archive | null = null;
   /** The last entry that can be restored; null until the store has told. */
@@ -62,19 +61,19 @@ export class Uploader {
   #pruneAt = systemClock.now() + PRUNE_MILLIS.first;
   #advanced: () => void = () => {};
 
-  constructor(worker: RunningWorker, setting: ArchiveSetting, takeSnapshot: () => Promise<Snapshot>) {
+  constructor(worker: WorkerContext, setting: ArchiveSetting, own: OwnArchive) {
     this.setting = setting;
     this.#worker = worker;
-    this.#takeSnapshot = takeSnapshot;
-    this.#scribes = new Scribes(worker, this.#stopping.signal);
-    this.#attempts = new Attempts(worker.options.log);
-    this.#oldestMillis = worker.options.loggedClock.now();
+    this.#own = own;
+    this.#scribes = worker.openHistory(this.#stopping.signal);
+    this.#attempts = new Attempts(worker.logger);
+    this.#oldestMillis = worker.loggedMillis();
     void this.#keepRunning();
   }
 
   get progress(): ArchiveProgress {
-    const now = this.#worker.options.loggedClock.now();
-    const isLevel = this.#index !== null && this.#index >= this.#worker.driver.core.commit;
+    const now = this.#worker.loggedMillis();
+    const isLevel = this.#index !== null && this.#index >= this.#worker.commitIndex();
     return {
       index: this.#index,
       lagMillis: isLevel ? 0 : Math.max(1, now - (this.#oldestMillis ?? now)),
@@ -91,7 +90,7 @@ export class Uploader {
 
   /** Resolves when all that is committed now is archived, or after `millis`. */
   flush(millis: number): Promise<void> {
-    const { commit } = this.#worker.driver.core;
+    const commit = this.#worker.commitIndex();
     return new Promise((resolve) => {
       const cancel = systemClock.setTimer(this.#attempts.error === null ? millis : 0, resolve);
       this.#advanced = () => {
@@ -142,10 +141,10 @@ export class Uploader {
 
   async #open(signal: AbortSignal): Promise<[Run, EntryId]> {
     const worker = this.#worker;
-    this.#archive ??= openArchive(this.setting, worker.options);
+    this.#archive ??= openArchive(this.setting, worker.clusterId, this.#own);
     const archive = this.#archive;
-    const end = await findEnd(archive, this.#index ?? (await this.#scribes.reported()), signal);
-    if (end.id.index > worker.driver.core.tail.index) throw otherHistory(end.id.index);
+    const end = await findEnd(archive, this.#index ?? (await this.#scribes.archivedIndex()), signal);
+    if (end.id.index > worker.tailIndex()) throw otherHistory(end.id.index);
     this.#tail.skipThrough(end.id);
     this.#snapshotIndex = end.listing.snapshots.at(-1)?.index ?? 0;
     this.#snapshotMillis = end.listing.snapshots.at(-1)?.millis ?? end.listing.segments[0]?.firstMillis ?? null;
@@ -153,7 +152,7 @@ export class Uploader {
     // Another leader may have come further since the loss was noticed.
     if (end.id.index <= this.#lostAfter) return await this.#beginAtSnapshot(archive, end, signal);
     const run = this.#newRun(archive, end, 0, signal);
-    const sinceMillis = worker.options.loggedClock.now() - DAY_MILLIS;
+    const sinceMillis = worker.loggedMillis() - DAY_MILLIS;
     this.#attempts
       .repeat('looking for gaps', signal, async () => {
         this.#gaps = (await findGaps(archive, end.listing.snapshots, sinceMillis, signal)).slice(-MAX_GAPS);
@@ -165,7 +164,7 @@ export class Uploader {
   #newRun(archive: Archive, { listing, keys }: End, start: Index, signal: AbortSignal): Run {
     const since = (): Index => Math.max(start, this.#index ?? 0);
     const parts = { worker: this.#worker, archive, scribes: this.#scribes, signal, since };
-    return { archive, signal, prerequisites: new Prerequisites(parts, listing), landmarks: new Landmarks(keys) };
+    return { archive, signal, prerequisites: new Prerequisites(parts, listing), canaries: new CanaryObjects(keys) };
   }
 
   /** The newest snapshot will do, unless the scribes have deleted packs that it needs. */
@@ -185,22 +184,22 @@ export class Uploader {
     } catch (error) {
       if (!isGone(error) || systemClock.now() < this.#orderAt) throw error;
       this.#orderAt = systemClock.now() + ORDER_MILLIS;
-      return await beginAt(await this.#takeSnapshot());
+      return await beginAt(await this.#worker.takeSnapshot());
     }
   }
 
   #noteGap(last: Index, { id: { index }, timestampMillis: millis }: Snapshot): void {
-    const { log } = this.#worker.options;
+    const { logger } = this.#worker;
     const [from, to] = [last + 1, index - 1];
-    log.info({ index }, 'the archive begins at a snapshot');
+    logger.info({ index }, 'the archive begins at a snapshot');
     if (last === 0 || from > to) return;
-    log.error({ from, to }, 'entries were dropped before they were archived; no restore can end among them');
+    logger.error({ from, to }, 'entries were dropped before they were archived; no restore can end among them');
     this.#gaps = [...this.#gaps, { from, to, millis }].slice(-MAX_GAPS);
   }
 
   /** While one segment is put, the next is gathered, and what it needs is uploaded. Ends with RANGE_GONE or the signal. */
   async #uploadLog(run: Run, start: EntryId): Promise<never> {
-    const { archive, prerequisites, landmarks, signal } = run;
+    const { archive, prerequisites, canaries, signal } = run;
     let putting: Promise<unknown> = Promise.resolve();
     try {
       for (let after = start; ; ) {
@@ -217,7 +216,7 @@ export class Uploader {
         await putting;
         putting = this.#attempts
           .repeat('log', signal, () => archive.putSegment({ batches, packs }, signal))
-          .then((name) => landmarks.putSegment(segmentKey(name)))
+          .then((name) => canaries.putSegment(segmentKey(name)))
           .then(() => this.#advance(lastIndex(last), last.timestampMillis));
         putting.catch(() => {}); // reported when it is awaited
         after = { index: lastIndex(last), term: last.term };
@@ -232,7 +231,7 @@ export class Uploader {
     for (const tail = this.#tail; ; await tail.changed()) {
       signal.throwIfAborted();
       tail.skipThrough(after);
-      const until = tail.first === undefined ? this.#worker.driver.core.commit : tail.first.firstIndex - 1;
+      const until = tail.first === undefined ? this.#worker.commitIndex() : tail.first.firstIndex - 1;
       if (until > after.index) return await this.#scribes.log(after, until, SEGMENT_BYTES, signal);
       const batches = tail.take();
       if (batches.length > 0) return batches;
@@ -241,7 +240,7 @@ export class Uploader {
 
   #advance(index: Index, millis: number): void {
     const { first } = this.#tail;
-    const isLevel = index >= this.#worker.driver.core.commit;
+    const isLevel = index >= this.#worker.commitIndex();
     this.#oldestMillis = isLevel ? null : first?.firstIndex === index + 1 ? first.timestampMillis : millis;
     this.#index = index;
     this.#lastMillis = millis;
@@ -252,16 +251,15 @@ export class Uploader {
 
   /** It goes on while nothing changes, for the sake of scribes that restart. */
   async #report({ signal }: Run): Promise<never> {
-    for (; ; await sleep(POLL_MILLIS, signal)) this.#scribes.report(this.setting.url, this.#index ?? 0);
+    for (; ; await sleep(POLL_MILLIS, signal)) this.#scribes.markArchived(this.setting.url, this.#index ?? 0);
   }
 
   /** Resolves when the store has lost objects. Puts may still succeed then, but what they add cannot be restored. */
-  async #untilLoss({ archive, landmarks, signal }: Run): Promise<void> {
+  async #untilLoss({ archive, canaries, signal }: Run): Promise<void> {
     for (;;) {
       await sleep(WATCH_MILLIS, signal);
-      const key = await this.#attempts.repeat('looking for losses', signal, () => landmarks.missing(archive, signal));
-      if (key !== null)
-        return this.#worker.options.log.error({ key }, 'the archive has lost objects; it is filled again');
+      const key = await this.#attempts.repeat('looking for losses', signal, () => canaries.missing(archive, signal));
+      if (key !== null) return this.#worker.logger.error({ key }, 'the archive has lost objects; it is filled again');
     }
   }
 
@@ -286,32 +284,66 @@ export class Uploader {
 
   /** A log that grows slowly has few snapshots. Retention needs one to delete anything, and a restore reads each segment after it. */
   async #snapshotDaily(): Promise<void> {
-    const { options, host } = this.#worker;
     const isDue = this.#lastMillis - (this.#snapshotMillis ?? this.#lastMillis) >= DAY_MILLIS;
-    if (!isDue || !host.canSnapshot || options.snapshotLogBytes === 0) return;
+    if (!isDue || !this.#worker.takesSnapshots()) return;
     this.#snapshotMillis = this.#lastMillis;
-    await this.#takeSnapshot();
+    await this.#worker.takeSnapshot();
   }
 
-  async #putSnapshot({ archive, prerequisites, landmarks, signal }: Run, snapshot: Snapshot): Promise<void> {
+  async #putSnapshot({ archive, prerequisites, canaries, signal }: Run, snapshot: Snapshot): Promise<void> {
     const packs = await prerequisites.ofSnapshot(snapshot);
     const name = await archive.putSnapshot({ snapshot, packs }, this.#scribes.blocks(snapshot, signal), signal);
-    landmarks.putSnapshot(snapshotKey(name), name.index >= (this.#index ?? 0));
+    canaries.putSnapshot(snapshotKey(name), name.index >= (this.#index ?? 0));
     this.#snapshotIndex = snapshot.id.index;
     this.#snapshotMillis = snapshot.timestampMillis;
     prerequisites.forgetBefore(snapshot.id.index);
   }
 
   async #prune({ archive, signal }: Run): Promise<void> {
-    const { log, loggedClock } = this.#worker.options;
+    const { logger, loggedMillis } = this.#worker;
     const days = this.setting.retentionDays;
     this.#pruneAt = systemClock.now() + PRUNE_MILLIS.first;
     if (days === undefined) return;
     // Whichever clock is behind: one that has leapt must not delete the history.
-    const nowMillis = Math.min(loggedClock.now(), systemClock.wallMillis());
+    const nowMillis = Math.min(loggedMillis(), systemClock.wallMillis());
     const { deletedObjects, damage } = await prune(archive, { days, nowMillis, signal });
     this.#pruneAt = systemClock.now() + PRUNE_MILLIS.next;
-    if (deletedObjects > 0) log.info({ deletedObjects, days }, 'old objects were deleted from the archive');
+    if (deletedObjects > 0) logger.info({ deletedObjects, days }, 'old objects were deleted from the archive');
     if (damage.length > 0) throw new ScriptoriumError('CORRUPT', damage.join('; '));
+  }
+}
+
+/** A few objects by whose absence the archiver notices that its store was emptied, or put back to an older copy. */
+class CanaryObjects {
+  /** What a restore to the end begins with. Retention never deletes it. */
+  #first: string | null;
+  #last: string | null;
+  /** The last object at the time of the previous look. One that was put since may have been put after the loss. */
+  #lastBefore: string | null;
+
+  constructor(keys: End['keys']) {
+    this.#first = keys?.first ?? null;
+    this.#last = this.#lastBefore = keys?.last ?? null;
+  }
+
+  putSegment(key: string): void {
+    this.#first ??= key;
+    this.#lastBefore ??= key;
+    this.#last = key;
+  }
+
+  /** It replaces the segments before it, which retention may then delete. */
+  putSnapshot(key: string, isAtEnd: boolean): void {
+    this.#first = key;
+    if (isAtEnd) this.#last = key;
+  }
+
+  /** The key of one that is gone, or null. Rejects if the store fails. */
+  async missing(archive: Pick<Archive, 'has'>, signal: AbortSignal): Promise<string | null> {
+    const last = this.#last;
+    for (const key of new Set([this.#first, this.#lastBefore]))
+      if (key !== null && !(await archive.has(key, signal))) return key;
+    this.#lastBefore = last;
+    return null;
   }
 }

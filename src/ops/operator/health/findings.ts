@@ -1,10 +1,5 @@
-/** All that can be found wrong with a running cluster: what each finding costs, and what helps. */
-
-/**
- * `bad`: something does not work, or a promise is at risk, so no further server should be stopped. `warning`: it works, but
- * it costs something, or will soon fail.
- */
-export type Severity = 'bad' | 'warning';
+/** What can be found wrong with a running cluster, what each finding costs, and what helps. Services bring further ones. */
+import type { Severity } from '../../../net/status/services.ts';
 
 interface Meaning {
   readonly severity: Severity;
@@ -143,16 +138,6 @@ export const FINDINGS = {
     costs: 'nothing is known of it, and other servers may not reach it',
     remedy: 'install a version that works with the others; the changelog names them',
   },
-  'failing-packing': {
-    severity: 'bad',
-    costs: 'appends to named logs may be refused, and dropped records keep their space',
-    remedy: 'mend what the error names; the leader tries again by itself',
-  },
-  'late-timers': {
-    severity: 'warning',
-    costs: 'what timers should do has not happened yet; none is lost',
-    remedy: 'mend what the error names; without one, more timers are due than the workers can run',
-  },
   'failing-snapshots': {
     severity: 'bad',
     costs: 'no log is dropped, so the disks fill up, and there is no new backup',
@@ -182,31 +167,6 @@ export const FINDINGS = {
     severity: 'bad',
     costs: 'the old code goes on serving',
     remedy: 'mend what the error names, or start the workers with the old code',
-  },
-  'late-archive': {
-    severity: 'warning',
-    costs: 'so much is lost with the site; scribes keep it up to a bound, beyond which the archive gets a gap',
-    remedy: 'mend what the error names; without one, the store or the way to it is too slow for the writes',
-  },
-  'failing-archive': {
-    severity: 'warning',
-    costs: 'if it stays, the archive falls behind, or lacks snapshots, or is not pruned',
-    remedy: 'mend what the error names',
-  },
-  'archive-gap': {
-    severity: 'warning',
-    costs: 'no restore can end within these entries; those before and after them can be had',
-    remedy: 'give the scribes more disk and a larger --max-unarchived-mib; the finding ends after a day',
-  },
-  'no-archive-key': {
-    severity: 'warning',
-    costs: 'while it leads, nothing is archived',
-    remedy: 'start it with the right --archive-key',
-  },
-  'other-archive': {
-    severity: 'warning',
-    costs: 'it follows the log, and not its own options',
-    remedy: 'change its options, or the archive with `archive set`',
   },
   'zone-holds-entries': {
     severity: 'warning',
@@ -270,9 +230,12 @@ export interface Found {
   readonly state?: string;
 }
 
-export interface Finding extends Found, Meaning {}
+export interface Finding extends Omit<Found, 'code'>, Meaning {
+  /** One of `FINDINGS`, or a service's own. */
+  readonly code: string;
+}
 
 export const explain = (found: Found): Finding => ({ ...found, ...FINDINGS[found.code] });
 
 /** What is wrong, with the text of the error if there is one. */
-export const describe = ({ what, detail }: Found): string => (detail === undefined ? what : `${what} (${detail})`);
+export const describe = ({ what, detail }: Finding): string => (detail === undefined ? what : `${what} (${detail})`);

@@ -2,28 +2,24 @@
  * The one judge of a cluster's health: statuses in, findings out. `status`, `check`, the dashboard and the metrics only show
  * what it finds. It must never do I/O or read a clock.
  */
-import { checkArchive } from './archive.ts';
+import type { Health } from '../../../net/status/services.ts';
 import { checkDisks } from './disks.ts';
 import type { Facts } from './facts.ts';
-import { explain, type Finding, type Severity } from './findings.ts';
+import { explain, type Finding } from './findings.ts';
 import { checkHosts } from './hosts.ts';
 import { checkNetwork } from './network.ts';
 import { checkProtocols } from './protocols.ts';
 import { checkScribes } from './scribes.ts';
-import { checkService } from './service.ts';
+import { checkServices } from './services.ts';
+import { checkServing } from './serving.ts';
 import { checkSnapshots } from './snapshots.ts';
-import { checkTimers } from './timers.ts';
 import { checkZones } from './zones.ts';
 
-export type Health = 'good' | Severity;
-
 const RULES = [
-  checkService,
+  checkServing,
   checkNetwork,
   checkScribes,
   checkSnapshots,
-  checkTimers,
-  checkArchive,
   checkDisks,
   checkHosts,
   checkProtocols,
@@ -32,7 +28,7 @@ const RULES = [
 
 /** Returns the worst first. */
 export function judge(facts: Facts): readonly Finding[] {
-  const all = RULES.flatMap((rule) => rule(facts)).map(explain);
+  const all = [...RULES.flatMap((rule) => rule(facts)).map(explain), ...checkServices(facts)];
   return [...all.filter(({ severity }) => severity === 'bad'), ...all.filter(({ severity }) => severity !== 'bad')];
 }
 

@@ -10,20 +10,13 @@ const OVERDUE_RATIO = 2;
 const OVERDUE_BYTES = 16 * 1024 ** 2;
 
 /** Only the leader's attempts count: a former leader makes no further one, so its last error would stay for ever. */
-function checkTaking({ snapshots, logs }: WorkerStatus, scribes: readonly ScribeStatus[]): readonly Found[] {
+function checkTaking({ snapshots }: WorkerStatus, scribes: readonly ScribeStatus[]): readonly Found[] {
   const { failures, lastError, logBytes: bound } = snapshots;
   const found: Found[] = [];
   if (lastError !== null) {
     const what = `${failures === 1 ? 'the last snapshot' : `the last ${failures} snapshots`} failed`;
     found.push({ code: 'failing-snapshots', where: CLUSTER, what, detail: lastError });
   }
-  if (logs?.packingError !== undefined)
-    found.push({
-      code: 'failing-packing',
-      where: CLUSTER,
-      what: 'packing named logs fails',
-      detail: logs.packingError,
-    });
   const sizes = scribes.flatMap((it) => (it.state === 'ok' ? it.logBytesSinceSnapshot : []));
   if (bound === null || sizes.length === 0) return found;
   // A scribe with more lacks only a copy. One with less may lag, so the middle one counts.

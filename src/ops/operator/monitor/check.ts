@@ -6,7 +6,7 @@ import { hostStatus } from '../../../net/status/process-status.ts';
 import type { DiskTimes } from '../../../net/status/status.ts';
 import { unmeasuredDisks } from '../health/disks.ts';
 import { type Facts, foundAt } from '../health/facts.ts';
-import type { Finding, Found } from '../health/findings.ts';
+import type { Finding } from '../health/findings.ts';
 import { judge } from '../health/judge.ts';
 import { answered, type ClusterContacts, type ClusterStatus, ClusterWatch } from './cluster-status.ts';
 
@@ -36,7 +36,7 @@ async function timeDisks(cluster: ClusterStatus, access: Access): Promise<Readon
   return new Map(scribes.flatMap(({ scribeId }, at) => (times[at] == null ? [] : [[scribeId, times[at]]])));
 }
 
-const isSame = (one: Found, other: Found): boolean => one.code === other.code && one.where === other.where;
+const isSame = (one: Finding, other: Finding): boolean => one.code === other.code && one.where === other.where;
 
 /** Looks twice, and reports what was wrong both times: a server that restarts, or an election, is no finding. */
 export async function checkCluster(contacts: ClusterContacts): Promise<Verdict> {

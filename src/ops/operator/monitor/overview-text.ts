@@ -1,30 +1,17 @@
 /** The figures of an overview as texts, so that the dashboard and `top` say the same in the same words. */
 
 import { formatBytes, formatCount, formatMicros, formatSpan } from '../../../base/format.ts';
-import type { GroupFigures, LogFigures, LogsStatus } from '../../../net/status/logs-status.ts';
+import type { Health, StatusTable, StatusTile } from '../../../net/status/services.ts';
 import { CLUSTER } from '../health/facts.ts';
 import { describe, type Finding } from '../health/findings.ts';
-import type { Health } from '../health/judge.ts';
 import type { Charts } from './charts.ts';
-import { describePacks } from './logs-text.ts';
 import type { Overview } from './overview.ts';
 import { describeChange, type TimelineEvent } from './timeline.ts';
 import { zoneColumn } from './zones-text.ts';
 
-interface Figure {
-  readonly label: string;
-  readonly value: string;
-  readonly note: string;
-  readonly health: Health;
+interface Figure extends StatusTile {
   /** When it happened, for what happened once. */
   readonly ageMillis: number | null;
-}
-
-export interface TextTable {
-  readonly title: string;
-  readonly head: readonly string[];
-  /** `why`: more about what is wrong, or nothing. */
-  readonly rows: readonly { readonly health: Health; readonly cells: readonly string[]; readonly why: string }[];
 }
 
 /** All that the dashboard shows. */
@@ -33,8 +20,8 @@ export interface OverviewText {
   readonly health: Health;
   readonly problems: readonly string[];
   readonly figures: readonly Figure[];
-  /** The scribes, the workers, and then what there is to say of named logs. */
-  readonly tables: readonly TextTable[];
+  /** The scribes, the workers, and then the tables of services. */
+  readonly tables: readonly StatusTable[];
   readonly charts: Charts;
   readonly events: readonly (TimelineEvent & { readonly ago: string })[];
 }
@@ -104,52 +91,6 @@ function writesFigure({ writes, batchesInFlight, maxBatchesInFlight, sessions }:
   ];
 }
 
-function logsFigure({ logs }: Overview): readonly Figure[] {
-  if (logs === null) return [];
-  const { count, bytes, storage, packingError } = logs;
-  const figure = { label: 'Named logs', value: formatCount(count), ageMillis: null };
-  if (packingError !== undefined) return [{ ...figure, note: `packing fails: ${packingError}`, health: 'warning' }];
-  const note =
-    storage === undefined || storage.packs === 0 ? `${formatBytes(bytes)} in memory` : describePacks(storage);
-  return [{ ...figure, note, health: 'good' }];
-}
-
-const NAME_END_LENGTH = 24;
-
-/** A name has up to 200 characters. Names mostly differ at one of their ends. */
-const shortened = (name: string): string =>
-  name.length <= 2 * NAME_END_LENGTH + 1 ? name : `${name.slice(0, NAME_END_LENGTH)}…${name.slice(-NAME_END_LENGTH)}`;
-
-const logTable = (
-  title: string,
-  column: string,
-  logs: readonly LogFigures[],
-  cellOf: (log: LogFigures) => string,
-): TextTable => ({
-  title,
-  head: ['log', column],
-  rows: logs.map((log) => ({ health: 'good', why: '', cells: [shortened(log.name), cellOf(log)] })),
-});
-
-const groupTable = (groups: readonly GroupFigures[]): TextTable => ({
-  title: 'Consumer groups that lag most',
-  head: ['group', 'lag', 'pending'],
-  rows: groups.map(({ log, name, lag, pending, trimmed }) => ({
-    health: trimmed > 0 ? 'warning' : 'good',
-    why: '',
-    cells: [
-      `${shortened(name)} of ${shortened(log)}${trimmed > 0 ? `: stopped, ${formatCount(trimmed)} trimmed under it` : ''}`,
-      ...[lag, pending].map(formatCount),
-    ],
-  })),
-});
-
-export const logTables = (logs: LogsStatus): readonly TextTable[] => [
-  logTable('Largest logs', 'size', logs.largest, ({ bytes }) => formatBytes(bytes)),
-  logTable('Busiest logs', 'records', logs.busiest, (log) => `${formatCount(log.recordsPerSecond)}/s`),
-  ...(logs.groups === undefined ? [] : [groupTable(logs.groups.lagging)]),
-];
-
 /** The row of a server tells the rest of what is about that server. */
 function problemOf(finding: Finding): string {
   const { where, server, state, code } = finding;
@@ -158,7 +99,7 @@ function problemOf(finding: Finding): string {
 }
 
 export function describeOverview(overview: Overview): OverviewText {
-  const { clusterId, health, findings, scribes, workers, charts, events } = overview;
+  const { clusterId, health, findings, scribes, workers, services, charts, events } = overview;
   const withZone = zoneColumn([...scribes, ...workers].map(({ zone }) => zone));
   return {
     clusterId,
@@ -170,7 +111,7 @@ export function describeOverview(overview: Overview): OverviewText {
       ...outageFigure(overview),
       scribesFigure(overview),
       ...writesFigure(overview),
-      ...logsFigure(overview),
+      ...services.tiles.map((tile) => ({ ...tile, ageMillis: null })),
     ],
     tables: [
       {
@@ -231,7 +172,7 @@ export function describeOverview(overview: Overview): OverviewText {
           ),
         })),
       },
-      ...(overview.logs === null ? [] : logTables(overview.logs)),
+      ...services.tables,
     ],
     charts,
     events: events.map((event) => ({ ...event, ago: formatSpan(event.ageMillis) })),

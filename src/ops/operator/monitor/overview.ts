@@ -7,16 +7,16 @@ import { formatShare } from '../../../base/format.ts';
 import { median } from '../../../base/median.ts';
 import { leaderAmong } from '../../../net/rpc/status-queries.ts';
 import type { Activity } from '../../../net/status/event-history.ts';
-import type { LogsStatus } from '../../../net/status/logs-status.ts';
+import type { Health } from '../../../net/status/services.ts';
 import type { ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';
 import { zoneOf } from '../../../net/status/zones.ts';
 import { titleOf } from '../health/facts.ts';
 import { describe, type Finding } from '../health/findings.ts';
-import { findingsAbout, type Health, healthOf, judge, stateOf } from '../health/judge.ts';
+import { findingsAbout, healthOf, judge, stateOf } from '../health/judge.ts';
 import { followerOf } from '../health/scribes.ts';
+import { describeServices, type ServiceTexts } from '../health/services.ts';
 import { type Charts, chartsOf } from './charts.ts';
 import { answered, type ClusterStatus, type ScribeReport } from './cluster-status.ts';
-import { logsAmong } from './logs-text.ts';
 import { outagesOf } from './outages.ts';
 import { type LeaderChange, leaderChanges, type TimelineEvent, timelineOf } from './timeline.ts';
 
@@ -73,8 +73,7 @@ export interface Overview {
   readonly sessions: number;
   readonly scribes: readonly ScribeRow[];
   readonly workers: readonly WorkerRow[];
-  /** Null in a cluster without named logs. */
-  readonly logs: LogsStatus | null;
+  readonly services: ServiceTexts;
   readonly charts: Charts;
   /** The newest first. */
   readonly events: readonly TimelineEvent[];
@@ -191,7 +190,7 @@ export function overviewOf(status: ClusterStatus): Overview {
     sessions: leader?.sessions ?? 0,
     scribes,
     workers,
-    logs: logsAmong(status.workers),
+    services: describeServices(status.workers),
     charts: chartsOf(status.scribes, status.workers),
     events: timelineOf(witnesses, outagesOf(status.workers, scribeIds, changes)),
   };

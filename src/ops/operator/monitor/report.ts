@@ -3,8 +3,10 @@
  * the state machine may quote a command. So of an error only the code is kept. A digest is left out, because a short state
  * can be guessed from it. For the same reasons there are no logs, but the events that the servers remember.
  */
+
 import { systemClock } from '../../../base/clock.ts';
 import { hostStatus } from '../../../net/status/process-status.ts';
+import { figuresOf, TOP_LEVEL_FIGURES } from '../../../net/status/services.ts';
 import type { WorkerStatus } from '../../../net/status/status.ts';
 import type { ClusterFile } from '../files/cluster-file.ts';
 import { createFile } from '../files/directories.ts';
@@ -13,14 +15,26 @@ import type { Verdict } from './check.ts';
 
 const codeOnly = (error: string | null): string | null => (error === null ? null : codeOf(error));
 
-const withoutQuotes = ({ digests: _, notReady, snapshots, deploy, logs, ...rest }: WorkerStatus): object => ({
-  ...rest,
-  // The names of logs are the user's data, as keys are.
-  ...(logs && { logs: { count: logs.count, bytes: logs.bytes } }),
-  notReady: codeOnly(notReady),
-  snapshots: { ...snapshots, lastError: codeOnly(snapshots.lastError) },
-  deploy: deploy && { ...deploy, refusal: codeOnly(deploy.refusal) },
-});
+const MAX_FIGURE_DEPTH = 4;
+
+/** The texts and lists among the figures of a service may be users' data, such as the names of logs. */
+function numbersIn(figures: unknown, depth = 0): unknown {
+  if (typeof figures === 'number' || typeof figures === 'boolean' || figures === null) return figures;
+  if (typeof figures !== 'object' || Array.isArray(figures) || depth === MAX_FIGURE_DEPTH) return undefined;
+  return Object.fromEntries(Object.entries(figures).map(([name, value]) => [name, numbersIn(value, depth + 1)]));
+}
+
+function withoutQuotes(worker: WorkerStatus): object {
+  const { digests: _, notReady, snapshots, deploy, ...rest } = worker;
+  return {
+    ...rest,
+    ...Object.fromEntries(TOP_LEVEL_FIGURES.map((name) => [name, numbersIn(figuresOf(worker, name))])),
+    services: numbersIn(worker.services),
+    notReady: codeOnly(notReady),
+    snapshots: { ...snapshots, lastError: codeOnly(snapshots.lastError) },
+    deploy: deploy && { ...deploy, refusal: codeOnly(deploy.refusal) },
+  };
+}
 
 /** Rejects if the file exists or cannot be made. `file`: the cluster file, if there is one. */
 export async function writeReport(path: string, verdict: Verdict, file: ClusterFile | null): Promise<void> {

@@ -114,7 +114,7 @@ function draw(): void {
   byId('figures').replaceChildren(...figures.map(figureOf));
   byId('scribes').replaceChildren(...rowsOf(tables[0]!));
   byId('workers').replaceChildren(...rowsOf(tables[1]!));
-  byId('logs').replaceChildren(...tables.slice(2).map(sectionOf));
+  byId('services').replaceChildren(...tables.slice(2).map(sectionOf));
   byId('events').replaceChildren(...events.map(eventOf));
   drawChart('throughput', '/s', charts.throughput, charts.intervalMillis);
   drawChart('commits', 'µs', charts.commits, charts.intervalMillis);

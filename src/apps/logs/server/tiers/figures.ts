@@ -1,7 +1,8 @@
 /** Where the records are, for `status`. */
-import type { LogsStatus } from '../../../../net/status/logs-status.ts';
+
 import { decodeCatalog, encodeCatalogQuery } from '../../format/catalog.ts';
 import type { LogHost } from '../host.ts';
+import type { LogsStatus } from '../status.ts';
 
 export async function storageFigures(host: Pick<LogHost, 'readApplied' | 'coldTier'>): Promise<Partial<LogsStatus>> {
   const { tailBytes, packs } = decodeCatalog(await host.readApplied(encodeCatalogQuery()));

@@ -1,19 +1,20 @@
-/** What the archiver asks of the scribes, and tells them. Links that are used every second stay open. */
+/** Reads the log, snapshots, code and packs from the scribes for a service. Links that are used every second stay open. */
 
-import { ScriptoriumError } from '../../../base/errors.ts';
-import { type Batch, type EntryId, type Index, lastIndex } from '../../../core/types.ts';
-import { readClusterLog } from '../../../net/rpc/log-reader.ts';
-import { listObjects, readBundles, storageOf } from '../../../net/rpc/objects.ts';
-import { listPacks, readPack } from '../../../net/rpc/packs.ts';
-import { ask, failure, type Peer, Peers } from '../../../net/rpc/peers.ts';
-import { readSnapshot } from '../../../net/rpc/snapshots.ts';
-import { decodeBundle, MAX_BUNDLE_BYTES, type StoredBundle } from '../../../node/machine/programs/stored-bundle.ts';
-import { whyDistrusted } from '../../../node/worker/code/bundles.ts';
-import type { RunningWorker } from '../../../node/worker/running-worker.ts';
-import type { PackCatalog } from '../../../wire/packs/pack.ts';
-import type { Snapshot } from '../../../wire/snapshot.ts';
+import { ScriptoriumError } from '../../base/errors.ts';
+import { type Batch, type EntryId, type Index, lastIndex } from '../../core/types.ts';
+import { readClusterLog } from '../../net/rpc/log-reader.ts';
+import { listObjects, readBundles, storageOf } from '../../net/rpc/objects.ts';
+import { listPacks, readPack } from '../../net/rpc/packs.ts';
+import { ask, failure, type Peer, Peers } from '../../net/rpc/peers.ts';
+import { readSnapshot } from '../../net/rpc/snapshots.ts';
+import type { PackCatalog } from '../../wire/packs/pack.ts';
+import type { Snapshot } from '../../wire/snapshot.ts';
+import { decodeBundle, MAX_BUNDLE_BYTES, type StoredBundle } from '../machine/programs/stored-bundle.ts';
+import { whyDistrusted } from './code/bundles.ts';
+import type { RunningWorker } from './running-worker.ts';
+import type { StoredHistory } from './service.ts';
 
-export class Scribes {
+export class HistoryOnScribes implements StoredHistory {
   readonly #worker: RunningWorker;
   readonly #peers: Peers;
   /** Those that have not answered the last report yet. */
@@ -25,14 +26,12 @@ export class Scribes {
     this.#peers = new Peers(worker.options.access, signal);
   }
 
-  /** The highest index that an earlier leader has reported of the archive; 0 if none is known. */
-  async reported(): Promise<Index> {
+  async archivedIndex(): Promise<Index> {
     const answers = await this.#worker.peers.scribes(this.#worker.members.memberAddresses);
     return Math.max(0, ...answers.map(({ status }) => status.archivedIndex ?? 0));
   }
 
-  /** Waits for nobody: a scribe that misses a report only keeps more until the next one. */
-  report(url: string, index: Index): void {
+  markArchived(url: string, index: Index): void {
     for (const holder of this.#at(this.#worker.members.memberAddresses)) {
       if (this.#busy.has(holder)) continue;
       this.#busy.add(holder);
@@ -41,7 +40,6 @@ export class Scribes {
     }
   }
 
-  /** The committed batches after an entry, up to `until` or about `maxBytes`. Rejects like `readClusterLog`. */
   async log(after: EntryId, until: Index, maxBytes: number, signal: AbortSignal): Promise<readonly Batch[]> {
     const { options, members } = this.#worker;
     const batches: Batch[] = [];
@@ -55,7 +53,6 @@ export class Scribes {
     return batches;
   }
 
-  /** The proven snapshots, oldest first; one for each index. */
   async snapshots(): Promise<readonly Snapshot[]> {
     const { answers } = await listObjects(this.#voters);
     const proven = answers.flatMap(({ objects }) => objects.flatMap((object) => object.proven?.snapshot ?? []));
@@ -68,7 +65,6 @@ export class Scribes {
     return readSnapshot(this.#worker.options.access, this.#worker.members.memberAddresses, snapshot, signal);
   }
 
-  /** Null if the scribes have none that this worker would run: a restore vouches for what is archived. */
   async bundle(hash: string, signal: AbortSignal): Promise<StoredBundle | null> {
     const { options, members } = this.#worker;
     for await (const stored of readBundles(options.access, members.memberAddresses, hash, MAX_BUNDLE_BYTES, signal))
@@ -76,10 +72,6 @@ export class Scribes {
     return null;
   }
 
-  /**
-   * The ids of all packs that were stored before this call and are still needed. `isHarmless` tells whether a scribe that has
-   * deleted by a catalog still has those. Rejects with RANGE_GONE if too few do.
-   */
   async packIds(isHarmless: (catalog: PackCatalog) => boolean): Promise<readonly number[]> {
     const holders = this.#voters;
     // So many scribes include one of each quorum.
@@ -94,7 +86,6 @@ export class Scribes {
     return answers.flatMap(({ packs }) => packs.map(({ id }) => id));
   }
 
-  /** Rejects like `readPack`. */
   async pack(id: number): Promise<readonly Uint8Array[]> {
     const parts: Uint8Array[] = [];
     for await (const { data } of readPack(this.#voters, { clusterId: this.#worker.options.clusterId, id }))

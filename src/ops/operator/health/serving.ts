@@ -45,7 +45,7 @@ function checkStandby({ cluster: { workers, unreachableWorkers } }: Facts): read
   return [{ code: 'last-worker', where: CLUSTER, what }];
 }
 
-export function checkService(facts: Facts): readonly Found[] {
+export function checkServing(facts: Facts): readonly Found[] {
   const { workers, scribes, quorum } = facts.cluster;
   const leader = leaderIn(facts);
   const found: Found[] = [];

@@ -1,0 +1,193 @@
+/** What a worker reports of its named logs. Its size does not grow with their number. */
+import {
+  counter,
+  figuresOf,
+  formatBytes,
+  formatCount,
+  formatCounted,
+  gauge,
+  type MetricSample,
+  type ServiceMetric,
+  type ServiceStatus,
+  type ServicesStatus,
+  type StatusTable,
+  type StatusTile,
+} from '../../../service.ts';
+
+/** One named log in a `LogsStatus`. */
+export interface LogFigures {
+  readonly name: string;
+  /** Records that it holds now, and their bytes with 12 of header for each. */
+  readonly records: number;
+  readonly bytes: number;
+  /** Appended in about the last second. 0 also if the log was not measured a second ago. */
+  readonly recordsPerSecond: number;
+}
+
+/** One consumer group in a `LogsStatus`. The numbers are those of `GroupStatus`. */
+export interface GroupFigures {
+  readonly log: string;
+  readonly name: string;
+  readonly floor: number;
+  readonly lag: number;
+  readonly pending: number;
+  readonly trimmed: number;
+  readonly refused: number;
+  readonly deadLetters: number;
+}
+
+/** A summary of the named logs. It is about a second old; `bytes` and `largest` one more for each 5,000 logs. */
+export interface LogsStatus {
+  readonly count: number;
+  /** Of the records of all logs, in memory or on disks. */
+  readonly bytes: number;
+  /** Where the records are: bytes in the memory of each worker, and the packs. */
+  readonly storage?: {
+    readonly tailBytes: number;
+    readonly packs: number;
+    readonly packBytes: number;
+    /** The part of `packBytes` that is only in the archive, if any. Each scribe keeps the rest. */
+    readonly coldBytes?: number;
+  };
+  /** Only at a leader that fails to pack records or to free their space: why. If that lasts, appends are refused. */
+  readonly packingError?: string;
+  /** Up to ten logs each, the largest or busiest first. Among very many busy logs, `busiest` comes from a sample. */
+  readonly largest: readonly LogFigures[];
+  readonly busiest: readonly LogFigures[];
+  /** If there are consumer groups: up to 20 of them, first those that trimming has stopped, then by lag. */
+  readonly groups?: { readonly count: number; readonly lagging: readonly GroupFigures[] } | undefined;
+}
+
+export const logsFigures = (status: ServicesStatus | null | undefined): LogsStatus | undefined =>
+  figuresOf(status, 'logs');
+
+export const logsStatus = (logs: LogsStatus): ServiceStatus => ({
+  figures: logs,
+  findings: [
+    {
+      code: 'failing-packing',
+      severity: 'bad',
+      scope: 'cluster',
+      what: logs.packingError === undefined ? null : 'packing named logs fails',
+      detail: logs.packingError,
+      costs: 'appends to named logs may be refused, and dropped records keep their space',
+      remedy: 'mend what the error names; the leader tries again by itself',
+    },
+  ],
+  lines: [describeLogs(logs), ...describeGroups(logs)],
+  tiles: [logsTile(logs)],
+  tables: logTables(logs),
+});
+
+function describePacks({ packs, packBytes, tailBytes, coldBytes }: NonNullable<LogsStatus['storage']>): string {
+  const all = `${formatBytes(tailBytes)} in memory, ${formatBytes(packBytes)} in ${formatCounted(packs, 'pack')}`;
+  if (coldBytes === undefined) return all;
+  return `${all} (${formatBytes(packBytes - coldBytes)} on the scribes, ${formatBytes(coldBytes)} only in the archive)`;
+}
+
+function describeLogs(logs: LogsStatus): string {
+  const { count, bytes, storage, packingError } = logs;
+  const [[largest], [busiest]] = [logs.largest, logs.busiest];
+  const parts = [`${formatCounted(count, 'named log')}, ${formatBytes(bytes)}`];
+  if (largest !== undefined) parts.push(`largest ${largest.name} (${formatBytes(largest.bytes)})`);
+  if (busiest !== undefined) parts.push(`busiest ${busiest.name} (${formatCount(busiest.recordsPerSecond)}/s)`);
+  if (storage !== undefined && storage.packs > 0) parts.push(describePacks(storage));
+  if (packingError !== undefined) parts.push(`PACKING FAILS: ${packingError}`);
+  return parts.join('; ');
+}
+
+function describeGroup({ log, name, lag, pending, deadLetters, trimmed, refused }: GroupFigures): string {
+  const parts = [`lag ${formatCount(lag)}`, `${formatCount(pending)} pending`];
+  if (deadLetters > 0) parts.push(formatCounted(deadLetters, 'dead letter'));
+  if (refused > 0) parts.push(`${formatCount(refused)} refused by the dead-letter log`);
+  if (trimmed > 0) parts.push(`STOPPED: ${formatCount(trimmed)} trimmed under it; call skipTrimmed()`);
+  return `group ${name} of ${log}: ${parts.join(', ')}`;
+}
+
+export function describeGroups({ groups }: Pick<LogsStatus, 'groups'>): readonly string[] {
+  if (groups === undefined) return [];
+  const others = groups.count - groups.lagging.length;
+  return [...groups.lagging.map(describeGroup), ...(others > 0 ? [`and ${formatCounted(others, 'other group')}`] : [])];
+}
+
+function logsTile({ count, bytes, storage, packingError }: LogsStatus): StatusTile {
+  const tile = { label: 'Named logs', value: formatCount(count) };
+  if (packingError !== undefined) return { ...tile, note: `packing fails: ${packingError}`, health: 'warning' };
+  const note =
+    storage === undefined || storage.packs === 0 ? `${formatBytes(bytes)} in memory` : describePacks(storage);
+  return { ...tile, note, health: 'good' };
+}
+
+const NAME_END_LENGTH = 24;
+
+/** A name has up to 200 characters. Names mostly differ at one of their ends. */
+const shortened = (name: string): string =>
+  name.length <= 2 * NAME_END_LENGTH + 1 ? name : `${name.slice(0, NAME_END_LENGTH)}…${name.slice(-NAME_END_LENGTH)}`;
+
+const logTable = (
+  title: string,
+  column: string,
+  logs: readonly LogFigures[],
+  cellOf: (log: LogFigures) => string,
+): StatusTable => ({
+  title,
+  head: ['log', column],
+  rows: logs.map((log) => ({ health: 'good', why: '', cells: [shortened(log.name), cellOf(log)] })),
+});
+
+const groupTable = (groups: readonly GroupFigures[]): StatusTable => ({
+  title: 'Consumer groups that lag most',
+  head: ['group', 'lag', 'pending'],
+  rows: groups.map(({ log, name, lag, pending, trimmed }) => ({
+    health: trimmed > 0 ? 'warning' : 'good',
+    why: '',
+    cells: [
+      `${shortened(name)} of ${shortened(log)}${trimmed > 0 ? `: stopped, ${formatCount(trimmed)} trimmed under it` : ''}`,
+      ...[lag, pending].map(formatCount),
+    ],
+  })),
+});
+
+const logTables = (logs: LogsStatus): readonly StatusTable[] => [
+  logTable('Largest logs', 'size', logs.largest, ({ bytes }) => formatBytes(bytes)),
+  logTable('Busiest logs', 'records', logs.busiest, (log) => `${formatCount(log.recordsPerSecond)}/s`),
+  ...(logs.groups === undefined ? [] : [groupTable(logs.groups.lagging)]),
+];
+
+export function logsMetrics(logs: LogsStatus): readonly ServiceMetric[] {
+  const of = (figure: 'lag' | 'pending' | 'trimmed' | 'refused' | 'deadLetters'): readonly MetricSample[] =>
+    logs.groups?.lagging.map((group) => ({ labels: { log: group.log, group: group.name }, value: group[figure] })) ??
+    [];
+  return [
+    gauge('scriptorium_worker_groups', 'Consumer groups that exist.', logs.groups?.count ?? 0),
+    gauge('scriptorium_worker_group_lag_records', 'Records that a consumer group is not done with.', of('lag')),
+    gauge(
+      'scriptorium_worker_group_pending_records',
+      'Records that are delivered and not acknowledged.',
+      of('pending'),
+    ),
+    gauge(
+      'scriptorium_worker_group_trimmed_records',
+      'Records that were trimmed under a group, which stops it.',
+      of('trimmed'),
+    ),
+    gauge('scriptorium_worker_group_refused_records', 'Records that the dead-letter log has refused.', of('refused')),
+    counter(
+      'scriptorium_worker_group_dead_letters_total',
+      'Records that a group has moved to its dead-letter log.',
+      of('deadLetters'),
+    ),
+    gauge('scriptorium_worker_logs', 'Named logs that exist.', logs.count),
+    gauge('scriptorium_worker_logs_bytes', 'Size of the records of all named logs.', logs.bytes),
+    gauge(
+      'scriptorium_worker_logs_cold_bytes',
+      'Size of the packs that are only in the archive.',
+      logs.storage?.coldBytes ?? 0,
+    ),
+    gauge(
+      'scriptorium_worker_largest_log_bytes',
+      'Size of the records of the largest named log.',
+      logs.largest[0]?.bytes ?? 0,
+    ),
+  ];
+}

@@ -1,0 +1,146 @@
+/** What a worker reports of the archive. */
+
+import { formatCount, formatCounted, formatSpan } from '../../../base/format.ts';
+import type { ArchiveSetting } from '../../../core/types.ts';
+import {
+  figuresOf,
+  gauge,
+  type ServiceFinding,
+  type ServiceMetric,
+  type ServiceStatus,
+  type ServicesStatus,
+} from '../../../net/status/services.ts';
+
+/** How far the leader has come with the archive. */
+export interface ArchiveProgress {
+  /** The archive can be restored up to this entry; null until this leader has found that out. */
+  readonly index: number | null;
+  /** Age of the oldest committed entry that is not archived, in milliseconds; 0 if there is none. */
+  readonly lagMillis: number;
+  /** The last entry that the newest snapshot in the archive covers; 0 without one. */
+  readonly snapshotIndex: number;
+  /** Entries that were dropped before they were archived, and that no restore can end at. The last 16 of the last day. */
+  readonly gaps: readonly { readonly from: number; readonly to: number }[];
+  /** What keeps failing; null if nothing does. */
+  readonly lastError: string | null;
+}
+
+/** The figures of the service `archive`, which runs if the log names an archive or the worker was started with one. */
+export interface ArchiveStatus {
+  /** What the log says; null if it names no archive. */
+  readonly setting: ArchiveSetting | null;
+  /** What this worker was started with; null without `--archive`. */
+  readonly wanted: ArchiveSetting | null;
+  /** Why this worker, as the leader, could not write that into the log. */
+  readonly refusal?: string;
+  /** `missing`: the archive is encrypted, and this worker has no key or another one. `unused`: it has a key, and the archive none. */
+  readonly key: 'none' | 'fits' | 'missing' | 'unused';
+  /** Only at the leader. */
+  readonly progress?: ArchiveProgress;
+}
+
+export const archiveFigures = (status: ServicesStatus | null | undefined): ArchiveStatus | undefined =>
+  figuresOf(status, 'archive');
+
+const LATE_MILLIS = 10_000;
+
+export const archiveStatus = (archive: ArchiveStatus): ServiceStatus => ({
+  figures: archive,
+  findings: [...checkProgress(archive.progress), ...checkSettings(archive)],
+  lines: [describeArchive(archive)],
+});
+
+/** Whether the archive keeps up, and is whole. */
+function checkProgress({ lagMillis = 0, lastError, gaps }: Partial<ArchiveProgress> = {}): readonly ServiceFinding[] {
+  const isLate = lagMillis >= LATE_MILLIS;
+  const detail = lastError ?? undefined;
+  const gap = gaps?.at(-1);
+  return [
+    {
+      code: 'late-archive',
+      severity: 'warning',
+      scope: 'cluster',
+      what: isLate ? `the archive lags by ${formatSpan(lagMillis)}` : null,
+      detail,
+      costs: 'so much is lost with the site; scribes keep it up to a bound, beyond which the archive gets a gap',
+      remedy: 'mend what the error names; without one, the store or the way to it is too slow for the writes',
+    },
+    {
+      code: 'failing-archive',
+      severity: 'warning',
+      scope: 'cluster',
+      what: isLate || detail === undefined ? null : 'archiving fails',
+      detail,
+      costs: 'if it stays, the archive falls behind, or lacks snapshots, or is not pruned',
+      remedy: 'mend what the error names',
+    },
+    {
+      code: 'archive-gap',
+      severity: 'warning',
+      scope: 'cluster',
+      what: gap ? `the archive lacks the entries ${formatCount(gap.from)} to ${formatCount(gap.to)}` : null,
+      costs: 'no restore can end within these entries; those before and after them can be had',
+      remedy: 'give the scribes more disk and a larger --max-unarchived-mib; the finding ends after a day',
+    },
+  ];
+}
+
+/** Whether the archive would go on as this worker's options say, if it led. */
+const checkSettings = (archive: ArchiveStatus): readonly ServiceFinding[] => [
+  {
+    code: 'no-archive-key',
+    severity: 'warning',
+    what: archive.key === 'missing' ? 'it lacks the key of the archive' : null,
+    costs: 'while it leads, nothing is archived',
+    remedy: 'start it with the right --archive-key',
+  },
+  {
+    code: 'other-archive',
+    severity: 'warning',
+    ...mismatchOf(archive),
+    costs: 'it follows the log, and not its own options',
+    remedy: 'change its options, or the archive with `archive set`',
+  },
+];
+
+function mismatchOf({ setting, wanted, key, refusal }: ArchiveStatus): Pick<ServiceFinding, 'what' | 'detail'> {
+  if (setting === null) return { what: 'it was started with an archive, but the cluster has none', detail: refusal };
+  if (key === 'unused') return { what: 'it has a key, but the archive is not encrypted' };
+  if (key === 'missing' || wanted === null) return { what: null };
+  if (wanted.url !== setting.url) return { what: 'it was started with another archive', detail: wanted.url };
+  return {
+    what: wanted.retentionDays === setting.retentionDays ? null : 'it was started with other days of retention',
+  };
+}
+
+/** The line in `status`. It quotes errors of the store. */
+export function describeArchive({ setting, wanted, refusal, progress }: ArchiveStatus): string {
+  if (setting === null) return `archive OFF, although a worker names ${wanted?.url}${refusal ? `: ${refusal}` : ''}`;
+  const parts = [`archive ${setting.url}`];
+  if (setting.keyId !== undefined) parts.push('encrypted');
+  if (setting.retentionDays !== undefined) parts.push(`keeps ${formatCounted(setting.retentionDays, 'day')}`);
+  if (progress === undefined) return parts.join('; ');
+  const { index, lagMillis, gaps, lastError } = progress;
+  if (index !== null) parts.push(`through entry ${formatCount(index)}`);
+  parts.push(lagMillis === 0 ? 'up to date' : `lags by ${formatSpan(lagMillis)}`);
+  for (const { from, to } of gaps) parts.push(`LACKS entries ${formatCount(from)} to ${formatCount(to)}`);
+  if (lastError !== null) parts.push(`FAILS: ${lastError}`);
+  return parts.join('; ');
+}
+
+export function archiveMetrics(progress: ArchiveProgress | undefined): readonly ServiceMetric[] {
+  return [
+    gauge('scriptorium_archive_index', 'The last log entry that the archive can restore.', progress?.index ?? []),
+    gauge(
+      'scriptorium_archive_lag_seconds',
+      'Age of the oldest committed entry that is not archived.',
+      progress === undefined ? [] : progress.lagMillis / 1000,
+    ),
+    gauge(
+      'scriptorium_archive_failing',
+      '1 if the last attempt at some part of archiving has failed, else 0.',
+      progress === undefined ? [] : Number(progress.lastError !== null),
+    ),
+    gauge('scriptorium_archive_gaps', 'Ranges of entries that the archive lacks.', progress?.gaps.length ?? []),
+  ];
+}
