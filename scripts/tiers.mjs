@@ -28,7 +28,7 @@ const FILES = {
     'cli/usage',
     'cli/output',
     'cli/demo',
-    'e2e/named-logs',
+    'e2e/write-gap',
     'e2e/snapshots',
     'base/addon',
     'net/links',

@@ -5,8 +5,8 @@
 
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { NamedLog } from '../../src/apps/logs/client/named-log.ts';
@@ -16,29 +16,28 @@ import { Client } from '../../src/node/client/client.ts';
 import { DEFAULT_SNAPSHOT_LOG_BYTES } from '../../src/node/worker/options.ts';
 import { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { missing } from '../../src/tools/cluster/command.ts';
-import { MemoryLimit } from '../harness/memory-limit.ts';
 import { budget } from '../harness/tier.ts';
 
 const MIB = 2 ** 20;
-const GIBIBYTES = budget(1 / 8, 8);
+const GIBIBYTES = budget(1 / 16, 8);
 const LOGS = budget(1000, 100_000);
 const WORKER_BYTES = 512 * MIB;
 const RECORD_BYTES = 4096;
 /** Of each log. A multiple of ten, for the trim. */
 const RECORDS = 10 * Math.max(1, Math.round((GIBIBYTES * 1024 * MIB) / LOGS / RECORD_BYTES / 10));
 const SIZE = Math.ceil((GIBIBYTES * 1024 * MIB) / LOGS / RECORDS);
-const OLD_LOG_BYTES = Math.min(1024, GIBIBYTES * 512) * MIB;
-const SNAPSHOT_LOG_BYTES = budget(32 * MIB, DEFAULT_SNAPSHOT_LOG_BYTES);
-/** See docs/operating/log-retention.md. */
-const LOG_BOUND_BYTES = 2 * SNAPSHOT_LOG_BYTES;
+const OLD_LOG_BYTES = budget(8, 1024) * MIB;
+/** See docs/operating/log-retention.md. In small, the 16 MiB between two snapshots count less than four segments around them. */
+const LOG_BOUND_BYTES = budget(80 * MIB, 2 * DEFAULT_SNAPSHOT_LOG_BYTES);
 const SETTLE_SECONDS = 120 + 60 * GIBIBYTES;
 const deadlineMillis = 120_000;
 
 /** The default sizes are for many GiB. */
 const IN_PROPORTION = {
+  scribes: 1,
   initFlags: ['--segment-mebibytes', '16'],
   workerFlags: [
-    ...['--snapshot-log-mib', `${SNAPSHOT_LOG_BYTES / MIB}`],
+    ...['--snapshot-log-mib', '16', '--retain-log-mib', '0', '--retain-log-hours', '0'],
     ...['--machine-options', JSON.stringify({ packing: { packBytes: 2 * MIB, packMillis: 2000 } })],
   ],
 };
@@ -152,6 +151,50 @@ async function run(startWorker: (id: string) => Promise<void>): Promise<void> {
     const peak = peakResidentBytes(id);
     console.log(`peak resident memory of ${id}: ${mib(peak)}`);
     assert.ok(peak <= WORKER_BYTES);
+  }
+}
+
+/** A limit on the memory of one process, as a container has: a control group of version 1 or 2. Needs root. */
+class MemoryLimit {
+  readonly #home: string;
+  readonly #group: string;
+
+  private constructor(home: string, group: string) {
+    this.#home = home;
+    this.#group = group;
+  }
+
+  /** Why there can be no limit here, or the limit. */
+  static create(name: string, bytes: number): MemoryLimit | string {
+    try {
+      const groups = readFileSync('/proc/self/cgroup', 'utf8');
+      const version1 = /^\d+:memory:(.*)$/m.exec(groups)?.[1];
+      const home = `/sys/fs/cgroup${version1 === undefined ? /^0::(.*)$/m.exec(groups)?.[1] : `/memory${version1}`}`;
+      // In version 2, a group that has processes cannot have limited groups below it.
+      const group = `${version1 === undefined ? dirname(home) : home}/scriptorium-${process.pid}-${name}`;
+      if (!existsSync(`${dirname(group)}/cgroup.procs`)) return 'there is no control group to put one into';
+      mkdirSync(group);
+      try {
+        writeFileSync(`${group}/${version1 === undefined ? 'memory.max' : 'memory.limit_in_bytes'}`, `${bytes}`);
+      } catch (error) {
+        rmdirSync(group);
+        throw error;
+      }
+      return new MemoryLimit(home, group);
+    } catch (error) {
+      return (error as Error).message;
+    }
+  }
+
+  /** What `start` starts is limited from its first instruction, so Node.js sizes its heap as in a container. */
+  async around(start: () => Promise<void>): Promise<void> {
+    writeFileSync(`${this.#group}/cgroup.procs`, `${process.pid}`);
+    await start().finally(() => writeFileSync(`${this.#home}/cgroup.procs`, `${process.pid}`));
+  }
+
+  /** Once none of its processes is left. */
+  remove(): void {
+    rmdirSync(this.#group);
   }
 }
 

@@ -1,6 +1,8 @@
 /** `check` in real clusters: it finds nothing wrong with a good one, and ten faults that are planted at once in another. */
 
 import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
@@ -16,7 +18,6 @@ import { type ProcessOptions, ServerProcess } from '../../src/tools/cluster/serv
 import { until } from '../../src/tools/cluster/until.ts';
 import { createCluster, withCluster } from '../harness/cluster.ts';
 import { LoopDisk, noLoopDisks } from '../harness/loop-disk.ts';
-import { startLossyRelay } from '../harness/lossy-relay.ts';
 import { ROOT } from '../harness/root.ts';
 import { connect } from './certificate-steps.ts';
 
@@ -30,6 +31,25 @@ function oldProgram(directory: string): string {
   const manifest = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
   writeFileSync(join(directory, 'package.json'), JSON.stringify({ ...manifest, version: '0.0.1' }));
   return join(directory, 'dist', 'src', 'cli', 'main.js');
+}
+
+/** From dist/test/harness back to the sources. */
+const SCRIPT = join(ROOT, 'test', 'harness', 'lossy_relay.py');
+
+/**
+ * A relay in front of a server that loses packets, so that TCP has to send them again (see lossy_relay.py). Listens at
+ * a port of loopback and passes on to another one. Loses so many percent of what clients send. Returns its end.
+ */
+async function startLossyRelay(port: number, behind: number, percent: number): Promise<() => void> {
+  const relay = spawn('python3', [SCRIPT, `${port}`, `${behind}`, `${percent}`], {
+    stdio: ['pipe', 'pipe', 'inherit'],
+  });
+  const ended = once(relay, 'exit').then(() => {
+    throw new Error('the relay that loses packets has ended');
+  });
+  ended.catch(() => {});
+  await Promise.race([once(relay.stdout, 'data'), ended]);
+  return () => relay.kill();
 }
 
 /** What was planted, to be removed in the opposite order. */

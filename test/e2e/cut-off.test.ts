@@ -14,8 +14,8 @@ import { Load } from '../../src/tools/stress/load.ts';
 import { Random } from '../../src/tools/stress/random.ts';
 import { ClientAccess } from '../../src/tools/stress/store-access.ts';
 import { withCluster } from '../harness/cluster.ts';
-import { ending } from './ending.ts';
 import { RedisAccess } from './redis-access.ts';
+import { ending } from './refusals.ts';
 
 const SEED = 20_261_127;
 const WRITES_BETWEEN = 100;

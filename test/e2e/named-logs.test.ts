@@ -1,12 +1,15 @@
-/** Named logs in a real cluster, whose leader dies while writers compete. */
+/** Writers, consumer groups and followers of named logs in a real cluster that loses its leader. */
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { NamedLogs } from '../../src/apps/logs/client/named-logs.ts';
+import { parseDeadLetter } from '../../src/apps/logs/format/dead-letter.ts';
+import { encodeRead } from '../../src/apps/logs/format/queries.ts';
 import { isScriptoriumError } from '../../src/base/errors.ts';
 import { Client } from '../../src/node/client/client.ts';
 import { until } from '../../src/tools/cluster/until.ts';
 import { withCluster } from '../harness/cluster.ts';
+import { budget } from '../harness/tier.ts';
 
 const WRITERS = 3;
 const RECORDS = 60;
@@ -48,4 +51,86 @@ test('C01: one of several writers wins each index, and readers see what it wrote
     await all;
     assert.equal(Object.keys(written).length, RECORDS);
     assert.deepEqual(followed, written);
+  }));
+
+// A consumer group in a real cluster, whose leader dies while consumers work and wait.
+
+const JOBS = 60;
+const isPoison = (index: number): boolean => index % 20 === 0;
+
+test('each job is acknowledged once or a dead letter once, over a killed leader', () =>
+  withCluster({ scribes: 1, workers: 2, machine: 'scriptorium/logs' }, async (cluster) => {
+    await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
+    const logs = new NamedLogs(client, { deadlineMillis: 60_000 });
+    const jobs = logs.log('jobs');
+    const group = jobs.group('mail', { ackMillis: 1000, maxDeliveries: 5, deadLetter: 'failed' });
+    const stop = new AbortController();
+    const settled: number[] = [];
+    const consume = async (): Promise<void> => {
+      for await (const message of group.consume({ max: 3, signal: stop.signal })) {
+        assert.equal(Buffer.from(message.bytes).toString(), `job ${message.index}`);
+        if (isPoison(message.index)) await message.release();
+        else if (await message.ack()) settled.push(message.index);
+      }
+    };
+    const all = Promise.all(Array.from({ length: 8 }, consume));
+    all.catch(() => {}); // awaited below, unless something else fails first
+    try {
+      for (let index = 1; index <= JOBS; index++) {
+        await jobs.append(Buffer.from(`job ${index}`));
+        if (index === JOBS / 2) await cluster.process((await cluster.leader()).id).killHard();
+      }
+      await until('no lag', async () => ((await group.status())?.lag === 0 ? true : undefined));
+    } finally {
+      stop.abort();
+      await all;
+    }
+    assert.ok(!settled.some(isPoison));
+    for await (const { bytes } of logs.log('failed').read()) settled.push(parseDeadLetter(bytes).index);
+    assert.deepEqual(
+      settled.sort((one, other) => one - other),
+      Array.from({ length: JOBS }, (_, position) => position + 1),
+    );
+  }));
+
+// Followers of named logs in a real cluster.
+
+const BYTE = Buffer.from('x');
+
+test('more followers than a link has requests outlive a worker that is cut off, and end with their client', () =>
+  withCluster({ scribes: 1, workers: 2, machine: 'scriptorium/logs', relayed: 'all' }, async (cluster) => {
+    const leader = await cluster.leader();
+    const other = cluster.workers.find(({ id }) => id !== leader.id);
+    assert.ok(other !== undefined);
+    await using reader = await Client.connect({ workers: [leader.address] });
+    await using writer = await Client.connect({ workers: [other.address] });
+    const [read, written] = [new NamedLogs(reader, { deadlineMillis }), new NamedLogs(writer, { deadlineMillis })];
+    const names = Array.from({ length: budget(5000, 10_000) }, (_, at) => `log-${at}`);
+    const follows = [read.follow({ prefix: 'log-4999' }), ...names.map((name) => read.log(name).follow())];
+    const expect = async (index: number): Promise<void> => {
+      for (const { value } of await Promise.all(follows.map((follow) => follow.next())))
+        assert.equal(value?.index, index);
+    };
+    await Promise.all([expect(1), ...names.map((name) => read.log(name).append(BYTE))]);
+
+    const second = expect(2);
+    await read.log('log-0').status();
+    cluster.split([leader.id]);
+    await cluster.leader([leader.id]);
+    await Promise.all([second, ...names.map((name) => written.log(name).append(BYTE))]);
+
+    const ends = Promise.all(follows.map((follow) => assert.rejects(follow.next(), { code: 'CLOSED' })));
+    await reader.close();
+    await ends;
+  }));
+
+test('a link that is full of waiting reads still takes appends', () =>
+  withCluster({ scribes: 1, workers: 1, machine: 'scriptorium/logs' }, async (cluster) => {
+    await using client = await Client.connect({ workers: cluster.workers.map(({ address }) => address) });
+    await client.ready({ deadlineMillis });
+    const query = encodeRead({ log: 'a', from: 1, sinceMillis: 0, limit: 1, waitMillis: 600_000 });
+    const reads = Promise.all(Array.from({ length: 4096 }, () => client.read(query, { deadlineMillis: 600_000 })));
+    await client.status();
+    await new NamedLogs(client, { deadlineMillis }).log('a').append(Buffer.from('woken'));
+    assert.ok((await reads).every((page) => Buffer.from(page).includes('woken')));
   }));

@@ -14,7 +14,7 @@ import { Random } from '../../src/tools/stress/random.ts';
 import { ClientAccess } from '../../src/tools/stress/store-access.ts';
 import { createCluster, withCluster } from '../harness/cluster.ts';
 import { RedisClient } from '../harness/redis-client.ts';
-import { ending } from './ending.ts';
+import { ending } from './refusals.ts';
 
 const SEED = 20_261_126;
 const PRELOAD = join(import.meta.dirname, 'stall-preload.js');

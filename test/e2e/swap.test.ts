@@ -16,8 +16,7 @@ import { encodeRequest } from '../../src/wire/client-protocol.ts';
 import { withCluster } from '../harness/cluster.ts';
 import { Pace } from '../harness/tier.ts';
 import { codeOf } from '../node/machine/modules.ts';
-import { assertRefused } from './refusals.ts';
-import { whereAllStopped } from './stuck.ts';
+import { assertRefused, whereAllStopped } from './refusals.ts';
 
 const CALLERS = 16;
 const deadlineMillis = 60_000;

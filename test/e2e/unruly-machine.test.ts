@@ -8,8 +8,7 @@ import { Client } from '../../src/node/client/client.ts';
 import type { Cluster } from '../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../src/tools/cluster/command.ts';
 import { createCluster, withCluster } from '../harness/cluster.ts';
-import { assertRefused } from './refusals.ts';
-import { whereAllStopped } from './stuck.ts';
+import { assertRefused, whereAllStopped } from './refusals.ts';
 
 const machine = join(import.meta.dirname, 'unruly-machine.js');
 

@@ -4,7 +4,8 @@
  */
 
 import assert from 'node:assert/strict';
-import { randomInt } from 'node:crypto';
+import { randomBytes, randomInt } from 'node:crypto';
+import { mkdirSync, renameSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -16,10 +17,9 @@ import { Cluster } from '../../../src/tools/cluster/cluster.ts';
 import { scriptorium } from '../../../src/tools/cluster/command.ts';
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
-import { noS3Server, S3_KINDS, type S3Kind } from '../../harness/s3-server.ts';
+import { S3_ERRORS, type S3Fault, S3Proxy } from '../../harness/s3-proxy.ts';
+import { BUCKET, noS3Server, S3_KINDS, type S3Kind, startS3Server, useEndpoint } from '../../harness/s3-server.ts';
 import { budget } from '../../harness/tier.ts';
-import { ChainLoad } from './chain-load.ts';
-import { type Condition, type FailingStore, failingBucket, failingFolder } from './failing-store.ts';
 
 const AWAY_MILLIS = budget(1000, 60_000);
 const PHASE_MILLIS = budget(500, 10_000);
@@ -44,6 +44,122 @@ const archived = (cluster: Cluster, index: number): Promise<true> =>
     `the archive to reach entry ${index}`,
     async () => ((await progressOf(cluster))?.index ?? 0) >= index || undefined,
   );
+
+const WRITERS = 8;
+const COMMANDS = 4;
+const COMMAND_BYTES = 512;
+/** Leaves the processors to the servers. */
+const PAUSE_MILLIS = budget(50, 5);
+
+interface Acknowledged {
+  readonly index: number;
+  readonly state: string;
+}
+
+/** Writes to a cluster of chain-machine.ts, and notes what it was told. So it knows the state at each index without an archive. */
+class ChainLoad {
+  /** The nth command of the log is at n - 1. */
+  readonly acknowledged: Acknowledged[] = [];
+  failures = 0;
+  #isStopped = false;
+  readonly #client: Client;
+  readonly #writers: Promise<unknown>;
+
+  constructor(client: Client) {
+    this.#client = client;
+    this.#writers = Promise.all(Array.from({ length: WRITERS }, () => this.#write()));
+  }
+
+  /** Resolves when a write has been acknowledged that began after this call. */
+  async more(): Promise<void> {
+    const underWay = this.acknowledged.length + WRITERS * COMMANDS;
+    await until('more writes', () => this.acknowledged.length > underWay || undefined);
+  }
+
+  get lastIndex(): number {
+    return this.acknowledged.at(-1)?.index ?? 0;
+  }
+
+  stateAt(index: number): string {
+    return this.acknowledged.findLast((one) => one !== undefined && one.index <= index)?.state ?? '0:';
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    await this.#client.close();
+    await this.#writers;
+  }
+
+  async #write(): Promise<void> {
+    for (; !this.#isStopped; await pause(PAUSE_MILLIS)) {
+      const commands = Array.from({ length: COMMANDS }, () => randomBytes(COMMAND_BYTES));
+      const applied = await this.#client.proposeBatch(commands, { deadlineMillis: 30_000 }).catch(() => null);
+      if (applied === null) this.failures += 1;
+      for (const [position, result] of applied?.results.entries() ?? []) {
+        const state = Buffer.from(result as Uint8Array).toString();
+        this.acknowledged[Number.parseInt(state, 10) - 1] = { index: applied!.firstIndex + position, state };
+      }
+    }
+  }
+}
+
+// A real store that can be made to fail.
+
+type Condition = 'good' | 'away' | 'slow' | 'erring';
+
+interface FailingStore extends AsyncDisposable {
+  readonly url: string;
+  readonly conditions: readonly Condition[];
+  set(condition: Condition): void;
+}
+
+const pick = <T>(among: readonly T[]): T => among[Math.floor(Math.random() * among.length)]!;
+
+const FAULTS: Record<Condition, () => S3Fault> = {
+  good: () => 'none',
+  away: () => pick(['reset', 'reset', 'reset', 'silence']),
+  slow: () => 'delay',
+  erring: () => (Math.random() < 0.5 ? 'none' : pick(S3_ERRORS)),
+};
+
+async function failingBucket(kind: S3Kind): Promise<FailingStore> {
+  const server = await startS3Server(kind);
+  const proxy = await S3Proxy.start(server.endpoint);
+  useEndpoint(proxy.endpoint);
+  return {
+    url: `s3://${BUCKET}/site`,
+    conditions: ['away', 'slow', 'erring'],
+    set(condition) {
+      proxy.fault = FAULTS[condition];
+    },
+    async [Symbol.asyncDispose]() {
+      proxy[Symbol.dispose]();
+      await server[Symbol.asyncDispose]();
+    },
+  };
+}
+
+/** The URL is a link. While it leads to no directory, every call fails, also one that is half done. It cannot be slow. */
+function failingFolder(directory: string): FailingStore {
+  const [url, real] = [join(directory, 'archive'), join(directory, 'real')];
+  const link = (isThere: boolean): void => {
+    symlinkSync(isThere ? real : '/dev/null', `${url}.new`);
+    renameSync(`${url}.new`, url);
+  };
+  mkdirSync(real);
+  link(true);
+  let flicker: NodeJS.Timeout | undefined;
+  return {
+    url,
+    conditions: ['away', 'erring'],
+    set(condition) {
+      clearInterval(flicker);
+      link(condition !== 'away');
+      if (condition === 'erring') flicker = setInterval(() => link(Math.random() < 0.7), 2);
+    },
+    [Symbol.asyncDispose]: async () => clearInterval(flicker),
+  };
+}
 
 async function writeWhile(cluster: Cluster, load: ChainLoad, store: FailingStore, condition: Condition): Promise<void> {
   store.set(condition);

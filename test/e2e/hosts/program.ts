@@ -1,16 +1,20 @@
-/** The program of the guide, on a host of its own: it writes without a pause, and checks that each call took effect once. */
+/** The program of the guide, on a host of its own: it writes all the time, and checks that each call took effect once. */
+
 import assert from 'node:assert/strict';
+import { setTimeout as pause } from 'node:timers/promises';
 import { NamedLogs } from '../../../src/logs.ts';
 import { Client } from '../../../src/node/client/client.ts';
 
 const WRITERS = 8;
+/** Leaves the processors to the commands of the guide. */
+const PAUSE_MILLIS = 50;
 const REPORT_MILLIS = 50;
 const deadlineMillis = 60_000;
 const ORDER = Buffer.from('order');
 
 const [tls, ...workers] = process.argv.slice(2);
 const client = await Client.connect({ workers, tls });
-const adminCommands = new NamedLogs(client, { deadlineMillis }).log('orders');
+const orders = new NamedLogs(client, { deadlineMillis }).log('orders');
 let answers = 0;
 let stopped = false;
 process.once('SIGTERM', () => {
@@ -19,8 +23,9 @@ process.once('SIGTERM', () => {
 
 async function write(): Promise<void> {
   while (!stopped) {
-    await adminCommands.append(ORDER);
+    await orders.append(ORDER);
     answers += 1;
+    await pause(PAUSE_MILLIS);
   }
 }
 
@@ -28,7 +33,7 @@ const report = setInterval(() => console.log(answers), REPORT_MILLIS);
 process.send?.('ready');
 await Promise.all(Array.from({ length: WRITERS }, write));
 clearInterval(report);
-const index = await adminCommands.append(ORDER);
+const index = await orders.append(ORDER);
 assert.equal(index, answers + 1, 'each call took effect once');
 await client.close();
 process.disconnect?.();

@@ -5,7 +5,9 @@
  */
 
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
+import { execFileSync } from 'node:child_process';
+import { cpSync, existsSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { KEY_VALUE_STORE } from '../../../src/apps/kv/machine.ts';
 import { hashOfVersion } from '../../../src/node/machine/code.ts';
@@ -13,7 +15,6 @@ import { Cluster, type ClusterOptions } from '../../../src/tools/cluster/cluster
 import { scratchDirectory } from '../../../src/tools/cluster/scratch.ts';
 import { until } from '../../../src/tools/cluster/until.ts';
 import { type Caller, counter, type Library, Load, namedLogs, type Workload } from './loads.ts';
-import { buildPrevious } from './previous.ts';
 import { Rolling, type Version } from './rolling.ts';
 
 /** The last commit that speaks only the previous protocol. */
@@ -131,6 +132,40 @@ const words = process.argv.slice(2);
 const machines = words.filter((word) => word in MACHINES);
 const reference = words.find((word) => !(word in MACHINES)) ?? PREVIOUS;
 const scratch = scratchDirectory();
+
+const ROOT = resolve(import.meta.dirname, '..', '..', '..', '..');
+
+const run = (cwd: string, command: string, ...args: readonly string[]): void =>
+  void execFileSync(command, args, { cwd, stdio: ['ignore', 'inherit', 'inherit'] });
+
+const packagesOf = (root: string): Record<string, { version?: string }> =>
+  JSON.parse(readFileSync(join(root, 'package-lock.json'), 'utf8')).packages;
+
+function hasAllPackagesOf(other: string): boolean {
+  const own = packagesOf(ROOT);
+  return Object.entries(packagesOf(other)).every(
+    ([path, { version }]) => path === '' || own[path]?.version === version,
+  );
+}
+
+/**
+ * Builds an earlier version from the history. It borrows the packages and the addon of this checkout where they are the
+ * same. Returns the root of the build: `reference` itself if that is a folder, or else one in `scratch`.
+ */
+function buildPrevious(reference: string, scratch: string): string {
+  if (existsSync(reference)) return resolve(reference);
+  const [root, sources] = [join(scratch, 'previous'), join(scratch, 'previous.tar')];
+  mkdirSync(root);
+  run(ROOT, 'git', 'archive', '--output', sources, reference);
+  run(root, 'tar', '-xf', sources);
+  if (hasAllPackagesOf(root)) symlinkSync(join(ROOT, 'node_modules'), join(root, 'node_modules'));
+  // The stamp names the sources of the addon, so the setup builds another if they differ.
+  for (const name of ['scriptorium.node', 'made-from.txt'])
+    cpSync(join(ROOT, 'build', 'Release', name), join(root, 'build', 'Release', name));
+  run(root, process.execPath, 'scripts/setup.mjs', '--to-run');
+  return root;
+}
+
 try {
   const previous = await load(reference, join(buildPrevious(reference, scratch.path), 'dist', 'src'));
   const current = await load('this version', join(import.meta.dirname, '..', '..', '..', 'src'));
