@@ -50,7 +50,7 @@ export interface MachineRuntime {
 /** Null if no runtime claims the bundle. Loads only entry points that the bundle imports. */
 export async function runtimeOf(program: Program | Pick<Bundle, 'text'>): Promise<MachineRuntime | null> {
   if (!('text' in program)) return null;
-  for (const [, specifier = ''] of program.text.matchAll(/\brequire\("(scriptorium\/\w+)"\)/g)) {
+  for (const [, specifier = ''] of program.text.matchAll(/require\("(scriptorium\/\w+)"\)/g)) {
     const { MACHINE_RUNTIME: runtime } = await import(/* webpackIgnore: true */ specifier);
     if (runtime?.claims(program.text) === true) return runtime;
   }
