@@ -73,7 +73,8 @@ const MAX_HOST_CHARACTERS = MAX_ID_LENGTH - ':65535'.length;
  * @example
  *   const machine = { module: new URL('./seats.js', import.meta.url) };
  *   await startWorker('data/cluster.json', { port: 7120, machine });
- * @throws Like `readClusterFile` and `WorkerNode.start`.
+ * @throws BAD_OPTION, also if the file is unreadable or malformed; BAD_CERTIFICATE, PORT_IN_USE, ADDRESS_UNAVAILABLE,
+ * NOT_BUILT; STATE_MACHINE_FAILED if the module cannot be loaded.
  */
 export async function startWorker(clusterFile: string, options: StartWorkerOptions): Promise<WorkerNode> {
   checkArgument('clusterFile', clusterFile, TEXT);

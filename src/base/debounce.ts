@@ -1,5 +1,5 @@
 /**
- * Decides when to report a changed value to the operator: after the new value has lasted for a second. If the value
+ * Debouncing. Decides when to report a changed value to the operator: after the new value has lasted for a second. If the value
  * keeps changing, each message doubles this delay, up to a minute. Ten minutes without a message reset it.
  */
 const MIN_MILLIS = 1000;

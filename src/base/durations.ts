@@ -1,4 +1,4 @@
-/** Counts durations by their length, so that percentiles and the buckets of a histogram can be read at any time. */
+/** A latency histogram, whose percentiles and buckets can be read at any time. */
 
 /** Each power of two is divided into 16 equal steps, so a percentile is wrong by 6 % at most. */
 const STEP_BITS = 4;

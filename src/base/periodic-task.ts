@@ -1,4 +1,4 @@
-/** Looks at something again and again. The next look comes some time after the last one has ended. */
+/** Runs a task periodically. The next run comes some time after the last one has ended. */
 import { systemClock } from './clock.ts';
 import type { Logger } from './log.ts';
 

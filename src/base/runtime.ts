@@ -1,4 +1,4 @@
-/** What this code may do in the program that runs it. */
+/** Runtime detection: what this code may do in Node.js, Bun, Deno or a bundle. */
 import { addon, RUNTIME } from './addon/addon.ts';
 import { ScriptoriumError } from './errors.ts';
 

@@ -1,4 +1,7 @@
-/** Joins a client to the leader's Redis server. Requests pass at once; replies are held until their round releases them. */
+/**
+ * A proxy connection: joins a client to the leader's Redis server. Requests pass at once; replies are held until their
+ * round releases them.
+ */
 import { connect, type Socket } from 'node:net';
 import { endGently } from '../../net/lingering-close.ts';
 import { readRequests } from '../../net/request-reader.ts';

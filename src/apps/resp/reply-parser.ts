@@ -11,7 +11,10 @@ export function replyParser(take: (reply: Reply) => void, failed: (error: Error)
   return (bytes) => parser.execute(bytes);
 }
 
-/** The same, but text is a Buffer and a number is a string, so both stay exact. `failed` also gets what `take` throws. */
+/**
+ * A parser of replies in which text is a Buffer and a number is a string, so both stay exact. `failed` also gets what
+ * `take` throws.
+ */
 export function binaryReplyParser(
   take: (reply: unknown) => void,
   failed: (error: Error) => void,

@@ -1,4 +1,4 @@
-/** An answer other than success. Handlers throw it. */
+/** An HTTP error response. Handlers throw it. */
 import { isScriptoriumError } from '../../service.ts';
 import { type Answer, STATUS } from '../logs/format/operations.ts';
 import { type Absence, STREAM_STATUS } from '../logs/format/streams.ts';

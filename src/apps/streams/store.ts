@@ -1,4 +1,7 @@
-/** The handlers' way to the named logs. Its calls outlast elections: they go on for as long as somebody waits for them. */
+/**
+ * The storage behind the HTTP handlers: reads and writes of named logs. Its calls outlast elections: they go on for as
+ * long as somebody waits for them.
+ */
 import {
   isScriptoriumError,
   type LogService,

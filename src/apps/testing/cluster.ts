@@ -52,7 +52,7 @@ export interface TestClock {
 
 /** One scribe and two workers, with a client. */
 export interface TestCluster<Of extends Machine = Machine> {
-  /** The typed client. Like `service`, it works on after `killLeader`, `restart` and `deploy`. */
+  /** The typed client. It works on after `killLeader`, `restart` and `deploy`. */
   readonly client: MachineClient<Of>;
   /** The client of bytes: for a state machine of bytes, or for code under test that takes a `Client` or a worker. */
   readonly service: LogService;
@@ -69,14 +69,14 @@ export interface TestCluster<Of extends Machine = Machine> {
   /**
    * Takes a snapshot if the state machine can, ends all servers, and starts them from what is on the disk.
    * @example await cluster.restart();
-   * @throws Like `killLeader`; SNAPSHOT_REFUSED if the state does not survive its snapshot.
+   * @throws CLOSED; NO_LEADER after a minute; STATE_MACHINE_FAILED; SNAPSHOT_REFUSED if the state does not survive its snapshot.
    */
   restart(): Promise<void>;
   /**
    * Restarts one worker after the other with new code, and resolves when that serves, with a client of its type.
    * @example const seats = await cluster.deploy(version2);
    * @throws CHANGE_REFUSED if it does not take over the state, as when a migration throws. The old code then serves on.
-   * Otherwise like `testCluster` and `killLeader`.
+   * Also BAD_OPTION, CLOSED; STATE_MACHINE_FAILED if the module cannot be loaded; NO_LEADER after a minute.
    */
   deploy<Next extends Machine = Of>(next: Next | URL): Promise<MachineClient<Next>>;
   /**

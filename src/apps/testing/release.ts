@@ -13,7 +13,7 @@ const BY_URL = "give the URL of its module, such as new URL('./machine.ts', impo
 /** How esbuild ends a bundle that has a default export. */
 const DEFAULT_EXPORT = /^(export default |export \{[^}]* as default\b)/m;
 
-/** Rejects with BAD_OPTION, or like `bundleModule`. */
+/** Rejects with BAD_OPTION, or with STATE_MACHINE_FAILED if a file of the module is missing or has an error. */
 export async function releaseOf(machine: unknown): Promise<Release> {
   const module = moduleOf(machine);
   const bundle = await bundleModule(module);

@@ -1,7 +1,8 @@
 /**
- * Decides when a worker tries to become leader after the leader is lost (R9). When a scribe loses its connection to the
- * leader, it reports this to all workers and tells them in which order to try. Once a vote quorum of scribes has
- * reported, the first worker asks for votes at once. The others wait, so it can win. Only the votes decide who leads.
+ * Election timing: decides when a worker tries to become leader after the leader is lost (R9). When a scribe loses its
+ * connection to the leader, it reports this to all workers and tells them in which order to try. Once a vote quorum of
+ * scribes has reported, the first worker asks for votes at once. The others wait, so it can win. Only the votes decide who
+ * leads.
  */
 import { type LeaderGone, type PeerKey, type ProbeReply, scribeKey, workerKey } from '../messages.ts';
 import { isVoteQuorum } from '../quorum.ts';

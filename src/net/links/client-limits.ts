@@ -1,4 +1,7 @@
-/** What the clients of a server may take of its links and its memory, so that neither servers nor other clients go short (N12, N14). */
+/**
+ * Connection and memory quotas: what the clients of a server may take of its links and its memory, so that neither servers
+ * nor other clients go short (N12, N14).
+ */
 
 import { ScriptoriumError } from '../../base/errors.ts';
 import { randomHex } from '../../base/random.ts';

@@ -203,7 +203,7 @@ export class Links {
     return peer.link.send(this.#lastFrame);
   }
 
-  /** Like `send`, for a message that is encoded already, and that every protocol has. */
+  /** Sends an encoded message that every protocol has. Returns false without an open link, or with a full send queue. */
   sendFrame(to: PeerKey, frame: Uint8Array): boolean {
     return this.#peers.get(to)?.link.send(frame) === true;
   }

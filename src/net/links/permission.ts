@@ -1,6 +1,7 @@
 /**
- * Who may do what on a link. Whatever the tables do not allow is refused, and the compiler demands a row for each request
- * and each message. Without certificates, a link is trusted to be what it says, so only loopback is served then.
+ * Authorization: who may do what on a link. Whatever the tables do not allow is refused, and the compiler demands a row
+ * for each request and each message. Without certificates, a link is trusted to be what it says, so only loopback is
+ * served then.
  */
 
 import { ScriptoriumError } from '../../base/errors.ts';

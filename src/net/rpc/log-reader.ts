@@ -77,7 +77,7 @@ type Reading = Omit<LogReaderOptions, 'address' | 'after'>;
 /**
  * Yields the committed log of a running cluster after the entry `after`. It leaves a scribe that fails, hangs or lags,
  * and finds new members by itself. Throws RANGE_GONE if the scribes have dropped the next entry; and, unless it follows
- * the log, UNREACHABLE or like `readScribeLog` if none of them delivers it.
+ * the log, UNREACHABLE, CORRUPT or BEYOND_TAIL if none of them delivers it.
  */
 export async function* readClusterLog(
   access: Reading,
@@ -234,7 +234,7 @@ class ClusterReader {
   }
 }
 
-/** Yields what a scribe knows to be committed, reply by reply, and waits for more. Throws like `readScribeLog`. */
+/** Yields what a scribe knows to be committed, reply by reply, and waits for more. Throws RANGE_GONE, CORRUPT or BEYOND_TAIL. */
 async function* committedOver(
   link: ReadLink,
   address: string,

@@ -63,7 +63,10 @@ export function writeObject(
   });
 }
 
-/** Yields the blocks of an object in order, each after it was checked. Throws like `ObjectReader.open`. */
+/**
+ * Yields the blocks of an object in order, each after it was checked. Throws RANGE_GONE if no scribe has it, CORRUPT if no
+ * copy is good, or a scribe's error.
+ */
 export async function* readObject(
   access: Access,
   scribes: readonly string[],
@@ -81,7 +84,10 @@ export async function* readObject(
   }
 }
 
-/** Reads a whole object into memory. Rejects with TOO_LARGE if it has more than `maxBytes`, and like `readObject`. */
+/**
+ * Reads a whole object into memory. Rejects with TOO_LARGE if it has more than `maxBytes`, RANGE_GONE if no scribe has it,
+ * CORRUPT if no copy is good, or a scribe's error.
+ */
 export function loadObject(
   access: Access,
   scribes: readonly string[],
@@ -99,7 +105,10 @@ export function loadObject(
   });
 }
 
-/** The ids of the bundles whose `meta` begins with this hash, of 32 hex digits. Rejects like `checkAbsence` if there is none. */
+/**
+ * The ids of the bundles whose `meta` begins with this hash, of 32 hex digits. If none is found and fewer than half of the
+ * scribes have answered, rejects with their errors.
+ */
 export async function findBundles(
   access: Access,
   scribes: readonly string[],
@@ -289,7 +298,10 @@ export class ObjectReader {
     return new ObjectReader(id, holders, descriptor, table);
   }
 
-  /** Resolves with a checked block, or a page of the table. Rejects like `open`. */
+  /**
+   * Resolves with a checked block, or a page of the table. Rejects with RANGE_GONE if no scribe has it, CORRUPT if no copy
+   * is good, or a scribe's error.
+   */
   async part(block: number): Promise<Uint8Array> {
     const { blocks } = this.descriptor;
     if (block >= blocks) return pageOf(this.#table, block - blocks);
@@ -301,7 +313,7 @@ export class ObjectReader {
     });
   }
 
-  /** Yields the checked blocks in order. Throws like `open`. */
+  /** Yields the checked blocks in order. Throws RANGE_GONE if no scribe has it, CORRUPT if no copy is good, or a scribe's error. */
   async *blocks(): AsyncGenerator<Uint8Array, void> {
     const asked: Promise<Uint8Array>[] = [];
     for (let next = 0; next < this.descriptor.blocks || asked.length > 0; ) {

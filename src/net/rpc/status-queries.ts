@@ -79,7 +79,10 @@ export interface ClockReading {
 export const askStatus = (address: string, access: Access): Promise<ScribeStatus | WorkerStatus> =>
   withConnection(address, access, statusOver);
 
-/** The same, and what the clock of the server says. Also rejects with UNREACHABLE if a part of the status is missing. */
+/**
+ * A server's status, and what its clock says. Rejects if the request fails, and with UNREACHABLE if a part of the status
+ * is missing.
+ */
 export async function askStatusAndClock(
   address: string,
   access: Access,

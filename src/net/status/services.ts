@@ -1,5 +1,5 @@
 /**
- * What services tell of themselves. Each judges and describes itself on its worker, so that `status`, `check`, the dashboard
+ * The status that services report. Each judges and describes itself on its worker, so that `status`, `check`, the dashboard
  * and `/metrics` show it without having its code.
  */
 import {

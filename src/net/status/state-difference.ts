@@ -1,4 +1,4 @@
-/** Finds out from their digests whether workers have come to different states. */
+/** Divergence detection: finds out from their digests whether workers have come to different states. */
 import type { Index } from '../../core/types.ts';
 import type { WorkerStatus } from './status.ts';
 

@@ -116,7 +116,7 @@ interface Material {
   readonly name: CertifiedName;
   readonly chain: Chain;
   readonly authorities: readonly X509Certificate[];
-  /** As `serialOf` gives them. */
+  /** Serial numbers in lower-case hex, without colons or leading zeros. */
   readonly revoked: ReadonlySet<string>;
   readonly isOptional: boolean;
   readonly settings: SecureContextOptions;

@@ -177,7 +177,7 @@ export class Client implements LogService {
   }
 
   /**
-   * Like `propose`, for an entry that is replicated and fsynced, but that no state machine sees. It needs an operator's
+   * Appends an entry that is replicated and fsynced, but that no state machine sees. It needs an operator's
    * certificate. Without `evenIfFull`, a cluster that cannot compact its log refuses it with SNAPSHOT_REFUSED.
    * @internal
    */
@@ -186,7 +186,7 @@ export class Client implements LogService {
   }
 
   /**
-   * Like `fill`, for entries as in `proposeBatch`.
+   * Appends several entries that no state machine sees, of at most 4 MiB in total. It needs an operator's certificate.
    * @internal
    */
   fillBatch(entries: readonly Uint8Array[], options?: ProposeOptions): Promise<AppliedBatch> {

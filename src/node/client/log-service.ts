@@ -53,14 +53,17 @@ export interface LogService {
   /**
    * Appends commands of at most 4 MiB in total, in order and with no others between them.
    * @example const { results } = await client.proposeBatch([Buffer.from('add 1'), Buffer.from('add 2')]);
-   * @throws BAD_OPTION for an empty array, and like `propose`; but the errors of single commands are in `results`.
+   * @throws BAD_OPTION for an empty array; TOO_LARGE, MEMORY_FULL, ABORTED, NO_QUORUM, HALTED, STATE_MACHINE_FAILED,
+   * SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED. The errors of single commands are in `results`.
    */
   proposeBatch(commands: readonly Uint8Array[], options?: ProposeOptions): Promise<AppliedBatch>;
   /**
-   * Like `proposeBatch`, for commands in one buffer: each as a u32 length (little-endian) and its bytes, 4 MiB in total.
+   * Appends commands in order, from one buffer: each as a u32 length (little-endian) and its bytes, 4 MiB in total.
    * This is the fastest way for small commands. `results` is decoded when it is first read.
    * @example const { firstIndex } = await client.proposeEncoded(Buffer.from('\x02\0\0\0hi\x03\0\0\0you'));
-   * @throws BAD_OPTION if a command is empty or the lengths do not add up to the buffer's, and like `proposeBatch`.
+   * @throws BAD_OPTION if a command is empty or the lengths do not add up to the buffer's; TOO_LARGE, MEMORY_FULL,
+   * ABORTED, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
+   * The errors of single commands are in `results`.
    */
   proposeEncoded(records: Uint8Array, options?: ProposeOptions): Promise<AppliedBatch>;
   /**

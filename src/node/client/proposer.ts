@@ -1,5 +1,5 @@
 /**
- * Starts the calls that change something, the same in a client and in a worker that a program calls directly. The first
+ * Starts writes, the same in a client and in a worker that a program calls directly. The first
  * call opens a session, in which all calls are numbered: a call can then be sent again if its answer is lost (C01).
  */
 import { systemClock } from '../../base/clock.ts';

@@ -1,4 +1,4 @@
-/** What copies of a state machine are compared by. */
+/** Checksums of the state: what copies of a state machine are compared by. */
 import type { Index, StateDigest } from '../../core/types.ts';
 
 /** Equal in all copies of a state machine that have applied the log up to `index`. */

@@ -297,7 +297,7 @@ export class MachineHost {
   /**
    * Replaces the state machine by that of other code, which takes over the state, as the log entry `index` orders. All calls
    * of `apply` must have ended, and none may come before this has. `read` may be called. Does nothing if the log has named
-   * other code than `from` before. Rejects like `CodeLibrary.programOf`, and with CODE_MISSING if the code cannot be loaded
+   * other code than `from` before. Rejects with CODE_MISSING if the code cannot be found or loaded
    * here or the log is for another state machine. Rejects with STATE_MACHINE_FAILED if the new state machine does not take
    * the state, which ends the thread, and if the state must be built again. `position` is the entry that the state stands for.
    */
@@ -313,7 +313,7 @@ export class MachineHost {
     this.#runningCode.replaced(command.to);
   }
 
-  /** Hands the state to a new instance of `code`, also if that runs already. Rejects like `swap`. */
+  /** Hands the state to a new instance of `code`, also if that runs already. Rejects with CODE_MISSING or STATE_MACHINE_FAILED. */
   async replace(code: MachineCode, index: number, isFirst = false): Promise<void> {
     const program = await this.library.programOf(code);
     const { options, services } = this.#options;

@@ -1,4 +1,7 @@
-/** Where a state machine has thrown, for the worker's log. Paths differ between hosts, so none of it may reach a result. */
+/**
+ * Stack traces of what a state machine has thrown, for the worker's log. Paths differ between hosts, so none of it may
+ * reach a result.
+ */
 import { codeOfThrown, type ThrownCode } from '../../wire/thrown-error.ts';
 import { MAX_ERROR_CHARACTERS, textOf } from './result-writer.ts';
 

@@ -1,7 +1,7 @@
 /**
- * After a scribe has moved to a new address, workers still look for it at the old address. So the scribe asks the other
- * scribes which workers they know, and connects to those workers and to those that it knew before. The leader then writes
- * the new address into the configuration, which ends the search.
+ * Worker discovery: after a scribe has moved to a new address, workers still look for it at the old address. So the scribe
+ * asks the other scribes which workers they know, and connects to those workers and to those that it knew before. The
+ * leader then writes the new address into the configuration, which ends the search.
  */
 
 import { systemClock } from '../../base/clock.ts';

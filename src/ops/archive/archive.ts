@@ -53,8 +53,8 @@ export const clustersIn = async (store: Store, signal?: AbortSignal): Promise<st
   (await store.folders(signal)).filter((name) => /^[0-9a-f]{32}$/.test(name));
 
 /**
- * Every method rejects like those of `Store`, and a put can be repeated. Reads also reject with RANGE_GONE if the object is not
- * there, CORRUPT, WRONG_KEY and UNSUPPORTED_FORMAT; the message names the object.
+ * Every method rejects with STORE_FAILED, ABORTED or CLOSED, and a put can be repeated. Reads also reject with RANGE_GONE
+ * if the object is not there, CORRUPT, WRONG_KEY and UNSUPPORTED_FORMAT; the message names the object.
  */
 export class Archive {
   readonly clusterId: string;

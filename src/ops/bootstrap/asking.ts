@@ -1,6 +1,7 @@
 /**
- * How a peer tells what it is, to somebody who knows the secret but no cluster id. A formatted scribe does nothing for it:
- * its certificate names its cluster. A blank one has a certificate for no cluster, and sends one line of JSON.
+ * Peer discovery: how a peer tells what it is, to somebody who knows the secret but no cluster id. A formatted scribe does
+ * nothing for it: its certificate names its cluster. A blank one has a certificate for no cluster, and sends one line of
+ * JSON.
  */
 import { connect, type TLSSocket } from 'node:tls';
 import { setStallAwareTimeout, systemClock } from '../../base/clock.ts';

@@ -1,4 +1,4 @@
-/** A file that appears under its name when it is whole and durable, or never. */
+/** Atomic file creation: a file that appears under its name when it is whole and durable, or never. */
 import { type FileHandle, open, rename, rm } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { cannotMake } from '../file-errors.ts';
@@ -9,7 +9,7 @@ const MAX_UNSYNCED_BYTES = 2 * 1024 * 1024;
 
 let made = 0;
 
-/** Its calls must not overlap. They reject like `cannotMake`. */
+/** Its calls must not overlap. They reject with NO_SPACE, READ_ONLY, IO_ERROR or another error of the file system. */
 export class NewFile {
   readonly #path: string;
   readonly #temporary: string;

@@ -1,6 +1,7 @@
 /**
- * Says how far figures of one run are to be trusted. A benchmark's seconds are not independent: a flush or a busy neighbour
- * slows several in a row. So whole blocks of seconds are drawn again (a circular block bootstrap), not single ones.
+ * Confidence intervals: says how far figures of one run are to be trusted. A benchmark's seconds are not independent: a
+ * flush or a busy neighbour slows several in a row. So whole blocks of seconds are drawn again (a circular block
+ * bootstrap), not single ones.
  */
 import { countsOf } from '../load/latencies.ts';
 import type { Second } from '../load/recorder.ts';

@@ -192,7 +192,7 @@ export async function startLocalCluster(options: LocalClusterOptions): Promise<L
   return cluster;
 }
 
-/** Like `startLocalCluster`, but starts nothing. */
+/** Opens the cluster that the directory holds, or makes a new one. Starts no server. */
 export async function openLocalCluster(options: LocalClusterOptions): Promise<LocalCluster> {
   const { directory, engineFlags, workerFlags = [], allowBuffered = false } = options;
   const file = await openOrCreate(options);

@@ -1,4 +1,7 @@
-/** One direction of a connection: passes bytes on in order, as late and as slowly as a network would, or holds them back. */
+/**
+ * Network emulation. One direction of a connection: passes bytes on in order, as late and as slowly as a network would, or
+ * holds them back.
+ */
 import { Transform, type TransformCallback } from 'node:stream';
 
 /** What passing through costs, each way. */

@@ -117,7 +117,7 @@ export const packedNode = packedOnce(() => readFileSync(process.execPath));
 export interface Release {
   /** The version, and a hash of all files. */
   readonly name: string;
-  /** As `.tar.gz`. */
+  /** The release as a `.tar.gz` file. */
   packed(): Promise<Buffer>;
 }
 

@@ -1,7 +1,7 @@
 /**
- * Makes the load of all measurements. In a closed loop, each caller waits for its answer before the next call. In an open
- * loop, calls are made at a fixed rate. Failed calls are counted but never retried: a retry would hide the failure, and
- * could write an entry twice if the outcome of the first call is unknown.
+ * The load generator: makes the load of all measurements. In a closed loop, each caller waits for its answer before the
+ * next call. In an open loop, calls are made at a fixed rate. Failed calls are counted but never retried: a retry would
+ * hide the failure, and could write an entry twice if the outcome of the first call is unknown.
  */
 import { setTimeout as delay } from 'node:timers/promises';
 import { isScriptoriumError, ScriptoriumError } from '../../base/errors.ts';
@@ -78,7 +78,7 @@ class Schedule {
     return now - due < TIMER_SLACK_MILLIS ? now : due;
   }
 
-  /** Resolves like `take` when the next call is due that no other caller makes; with Infinity when the load ends. */
+  /** Resolves with the due time when the next call is due that no other caller makes; with Infinity when the load ends. */
   next(): Promise<number> {
     return new Promise((resolve) => this.#idle.push(resolve));
   }

@@ -80,7 +80,7 @@ function valuesIn(pattern: Buffer, offset: number, valueBytes: number, entropy: 
 export const appendWorkload = (valueBytes: number, entropy = 0): Workload =>
   valuesIn(blankValue(valueBytes), 0, valueBytes, entropy);
 
-/** Like `appendWorkload`, with each value in a SET command. Each key starts with `prefix`. */
+/** Makes a SET command for each sequence number, whose value starts with that number. Each key starts with `prefix`. */
 export function keyValueWorkload(
   valueBytes: number,
   prefix = 'bench:',

@@ -33,7 +33,7 @@ export function writeBase(directory: string, { module }: { readonly module: URL 
   writeFileSync(join(directory, 'base.mjs'), `export { default } from '${module}';\n`);
 }
 
-/** Like `writeBase`, for the typed state machine. Each release is a new version of it, with a migration. */
+/** Has all modules of this directory wrap the typed state machine. Each release is a new version of it, with a migration. */
 export function writeTypedBase(directory: string): void {
   const text = `import * as library from 'scriptorium/machine';
 import { stressMachine } from '${new URL('typed/machine.js', import.meta.url)}';

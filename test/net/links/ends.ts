@@ -23,7 +23,7 @@ export class End implements LinkHandlers {
   link: Link | undefined;
   /** Called for every frame, with the frame only valid during the call. */
   onFrame: (frame: Uint8Array) => void = () => undefined;
-  /** As `LinkHandlers.partial`. */
+  /** Called when data shows that the peer is alive, though no whole frame has come. */
   partial = (): void => undefined;
   #wake: () => void = () => undefined;
 

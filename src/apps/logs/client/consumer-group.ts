@@ -131,7 +131,8 @@ export class ConsumerGroup {
   /**
    * Makes the group; the log need not exist yet. `receive` and `consume` do that too.
    * @example await orders.group('mail', { from: 'end' }).create();
-   * @throws FULL, also beyond 100 groups in a log; and like `LogService.propose`.
+   * @throws FULL, also beyond 100 groups in a log; NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED,
+   * DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async create(): Promise<void> {
     await this.#open();
@@ -141,8 +142,8 @@ export class ConsumerGroup {
    * Resolves with the oldest records that nobody holds, as soon as there is one; with none if the time is up. If it
    * rejects, records that it may have taken are delivered again after `ackMillis`.
    * @example const messages = await group.receive({ max: 10, waitMillis: 20_000 });
-   * @throws RANGE_GONE until `skipTrimmed`; LOG_CLOSED if no record will ever come; GROUP_GONE, FULL, BAD_OPTION, and
-   * like `LogService.propose`.
+   * @throws RANGE_GONE until `skipTrimmed`; LOG_CLOSED if no record will ever come; GROUP_GONE, FULL, BAD_OPTION,
+   * NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async receive(options: ReceiveOptions = {}): Promise<Message[]> {
     checkReceiveOptions(options);
@@ -184,7 +185,7 @@ export class ConsumerGroup {
   /**
    * How far the group has come; null if there is no such group.
    * @example const lag = (await group.status())?.lag;
-   * @throws DEADLINE_BEFORE_SEND and others, like `LogService.read`.
+   * @throws NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async status(): Promise<GroupStatus | null> {
     return decodeGroupStatus(await this.#access.read(encodeGroupStatusQuery(this.#log, this.name)));
@@ -193,7 +194,8 @@ export class ConsumerGroup {
   /**
    * Gives up the records that the log dropped before the group was done with them, and resolves with their number.
    * @example const lost = await group.skipTrimmed();
-   * @throws GROUP_GONE, and like `LogService.propose`.
+   * @throws GROUP_GONE, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED,
+   * CLOSED.
    */
   async skipTrimmed(): Promise<number> {
     const id = await this.#open();
@@ -203,7 +205,7 @@ export class ConsumerGroup {
   /**
    * Forgets how far the group has come. The log keeps its records, and the group's consumers get GROUP_GONE.
    * @example await group.delete();
-   * @throws DEADLINE_EXCEEDED and others, like `LogService.propose`.
+   * @throws NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async delete(): Promise<void> {
     await this.#access.sender.ask({ kind: GROUP_OPERATION.remove, log: this.#log, group: this.name });

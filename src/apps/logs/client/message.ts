@@ -45,7 +45,8 @@ export class Message implements LogRecord {
   /**
    * Says that the work is done. After true, the group never delivers the record again.
    * @example if (!(await message.ack())) console.log('too late: somebody else has it');
-   * @throws GROUP_GONE, and like `LogService.propose`.
+   * @throws GROUP_GONE, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED,
+   * CLOSED.
    */
   ack(): Promise<boolean> {
     return this.#settle(GROUP_OPERATION.ack, 0);
@@ -54,7 +55,8 @@ export class Message implements LogRecord {
   /**
    * Moves the deadline to `millis` from now, up to 30 days.
    * @example await message.extend(60_000);
-   * @throws GROUP_GONE, BAD_OPTION, and like `LogService.propose`.
+   * @throws GROUP_GONE, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
+   * DEADLINE_EXCEEDED, CLOSED.
    */
   async extend(millis: number): Promise<boolean> {
     checkArgument('millis', millis, ACK_MILLIS);
@@ -64,7 +66,8 @@ export class Message implements LogRecord {
   /**
    * Gives the record back, to be delivered again. Until then it stays pending.
    * @example await message.release({ delayMillis: 1000 * message.deliveries });
-   * @throws GROUP_GONE, BAD_OPTION, and like `LogService.propose`.
+   * @throws GROUP_GONE, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
+   * DEADLINE_EXCEEDED, CLOSED.
    */
   async release(options: ReleaseOptions = {}): Promise<boolean> {
     checkReleaseOptions(options);

@@ -108,7 +108,8 @@ export class NamedLog {
    * Appends one record of almost 1 MiB at most, and resolves with its index once a quorum of scribes has fsynced it.
    * Copies it before returning.
    * @example const index = await orders.append(Buffer.from('created'), { at: 1 });
-   * @throws INDEX_TAKEN, CURSOR_MOVED, FENCED, FULL, TOO_LARGE, BAD_OPTION, and like `LogService.propose`.
+   * @throws INDEX_TAKEN, CURSOR_MOVED, FENCED, FULL, TOO_LARGE, BAD_OPTION, MEMORY_FULL, NO_QUORUM, HALTED,
+   * STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   append(bytes: Uint8Array, options?: AppendOptions): Promise<number> {
     if (Array.isArray(bytes)) return Promise.reject(badOption('append takes one record; use appendBatch'));
@@ -119,7 +120,8 @@ export class NamedLog {
    * Appends several records, all or none, and resolves with the index of the first one. Together they have almost 1 MiB
    * at most. An empty batch only checks `at` and `fence`, and sets `cursor`.
    * @example const first = await orders.appendBatch([Buffer.from('paid'), Buffer.from('shipped')]);
-   * @throws INDEX_TAKEN, CURSOR_MOVED, FENCED, FULL, TOO_LARGE, BAD_OPTION, and like `LogService.propose`.
+   * @throws INDEX_TAKEN, CURSOR_MOVED, FENCED, FULL, TOO_LARGE, BAD_OPTION, MEMORY_FULL, NO_QUORUM, HALTED,
+   * STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   appendBatch(records: readonly Uint8Array[], options: AppendOptions = {}): Promise<number> {
     // Not `async`: a second promise for each append shows in the throughput.
@@ -139,7 +141,7 @@ export class NamedLog {
    * Makes the caller the only one who can change the log. Resolves with the number that its calls must carry as
    * `fence`. From now on, every change with an older number or with none is refused with FENCED.
    * @example await orders.append(Buffer.from('mine'), { fence: await orders.acquire() });
-   * @throws FULL, and like `LogService.propose`.
+   * @throws FULL, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   acquire(): Promise<number> {
     return this.#access.sender.ask({ kind: OPERATION.acquire, log: this.name });
@@ -148,7 +150,8 @@ export class NamedLog {
   /**
    * Remembers under a name how far a reader has come. `status` has all cursors. Position 0 removes the cursor.
    * @example await orders.setCursor('mailer', 3);
-   * @throws FENCED; FULL, also beyond 1,000 cursors in a log; BAD_OPTION, and like `LogService.propose`.
+   * @throws FENCED; FULL, also beyond 1,000 cursors in a log; BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED,
+   * SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async setCursor(name: string, position: number, options: FenceOptions = {}): Promise<void> {
     const cursor = { name, position };
@@ -159,7 +162,8 @@ export class NamedLog {
   /**
    * Drops the records up to and including `index`, which frees their space. An index above `lastIndex` drops all.
    * @example await orders.truncatePrefix(100);
-   * @throws FENCED, BAD_OPTION, and like `LogService.propose`.
+   * @throws FENCED, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
+   * DEADLINE_EXCEEDED, CLOSED.
    */
   async truncatePrefix(index: number, options: FenceOptions = {}): Promise<void> {
     checkArgument('index', index, POSITION);
@@ -175,7 +179,8 @@ export class NamedLog {
    * Has old records dropped from now on, by age, by size, or by whichever comes first. Replaces the retention that the log
    * had; `{}` keeps all. `status` shows it.
    * @example await orders.setRetention({ maxAgeMillis: 7 * 86_400_000, maxBytes: 2 ** 30 });
-   * @throws FENCED, FULL, BAD_OPTION, and like `LogService.propose`.
+   * @throws FENCED, FULL, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
+   * DEADLINE_EXCEEDED, CLOSED.
    */
   async setRetention(retention: Retention, options: FenceOptions = {}): Promise<void> {
     checkRetention(retention);
@@ -186,7 +191,8 @@ export class NamedLog {
   /**
    * Removes the log with its fence, cursors and groups. If something is appended later, its indexes begin at 1 again.
    * @example await orders.delete();
-   * @throws FENCED, BAD_OPTION, and like `LogService.propose`.
+   * @throws FENCED, BAD_OPTION, NO_QUORUM, HALTED, STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND,
+   * DEADLINE_EXCEEDED, CLOSED.
    */
   async delete(options: FenceOptions = {}): Promise<void> {
     await this.#access.sender.ask({ kind: OPERATION.delete, log: this.name, fence: fenceIn(options) });
@@ -204,7 +210,7 @@ export class NamedLog {
   /**
    * The names of the log's consumer groups.
    * @example for (const name of await orders.groups()) console.log(name, await orders.group(name).status());
-   * @throws DEADLINE_BEFORE_SEND and others, like `LogService.read`.
+   * @throws NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async groups(): Promise<readonly string[]> {
     return decodeNames(await this.#access.read(encodeGroupNamesQuery(this.name)));
@@ -213,7 +219,7 @@ export class NamedLog {
   /**
    * The indexes, fence and cursors of the log. A log that nobody has written to is like an empty one.
    * @example const { firstIndex, lastIndex, cursors } = await orders.status();
-   * @throws DEADLINE_BEFORE_SEND and others, like `LogService.read`.
+   * @throws NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async status(): Promise<LogStatus> {
     return decodeStatus(await this.#access.read(encodeStatus(this.name)));
@@ -224,7 +230,7 @@ export class NamedLog {
    * one answer ahead in a long read, and each answer is linearizable.
    * @example for await (const { index, bytes } of orders.read({ from: 2, limit: 10 })) console.log(index, bytes);
    * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted meanwhile; BEYOND_TAIL if
-   * `from` is above `lastIndex + 1`; BAD_OPTION, and like `LogService.read`.
+   * `from` is above `lastIndex + 1`; BAD_OPTION, NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async *read(options: ReadOptions = {}): AsyncGenerator<LogRecord, void> {
     checkReadOptions(options);
@@ -237,7 +243,8 @@ export class NamedLog {
    * Yields records in order and waits for new ones, until `signal` is aborted or the log is closed. The worker sends a
    * record as soon as it has applied it. Outlives elections and the loss of workers. The log need not exist yet.
    * @example for await (const { index, bytes } of orders.follow({ from: 2, signal })) console.log(index, bytes);
-   * @throws RANGE_GONE, LOG_DELETED and BEYOND_TAIL like `read`; BAD_OPTION, CLOSED.
+   * @throws RANGE_GONE if the next record was dropped; LOG_DELETED if the log is deleted meanwhile; BEYOND_TAIL if `from`
+   * is above `lastIndex + 1`; BAD_OPTION, CLOSED.
    */
   async *follow(options: FollowOptions = {}): AsyncGenerator<LogRecord, void> {
     checkFollowOptions(options);

@@ -63,7 +63,7 @@ export class NamedLogs {
   /**
    * Yields the names of logs in order. Asks for 1,000 at a time.
    * @example for await (const name of logs.list({ prefix: 'order-' })) console.log(name);
-   * @throws BAD_OPTION, and like `LogService.read`.
+   * @throws BAD_OPTION, NO_QUORUM, HALTED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   async *list(options: ListOptions = {}): AsyncGenerator<string, void> {
     checkListOptions(options);

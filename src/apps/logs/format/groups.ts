@@ -35,7 +35,7 @@ export const GROUP_QUERY = { offer: 32, delivery: 33, status: 34, lagging: 35, n
 export const GROUP_STATUS = { gone: 32, tooManyInLog: 33, tooManyPending: 34 } as const;
 
 export const MAX_PENDING = 10_000;
-/** As `from`: the record that is appended next. */
+/** The value of `from` that means the record that is appended next. */
 export const FROM_END = Number.MAX_SAFE_INTEGER;
 
 /** Bytes of the operation `deadLetter`, besides the name of the log and the record. */

@@ -1,4 +1,4 @@
-/** What the parts of the server of named logs work with. */
+/** The dependencies that all parts of the named logs' service share. */
 import type { PackStore, WorkerContext } from '../../../service.ts';
 import { Sender } from '../client/sender.ts';
 import { type Packing, packingOf } from './tiers/packing.ts';

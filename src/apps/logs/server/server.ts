@@ -1,4 +1,4 @@
-/** Stands between the readers of named logs and the state machine, on every worker. It never changes a log but by an operation. */
+/** Serves the reads of named logs, on every worker. It never changes a log but by an operation. */
 
 import {
   type Caller,

@@ -1,4 +1,4 @@
-/** Lets requests wait until one of their logs has changed. Nothing polls: the state machine names what it has changed. */
+/** Long polling: lets requests wait until one of their logs has changed. The state machine names what it has changed. */
 import { type Caller, onAbort, ScriptoriumError, systemClock } from '../../../service.ts';
 
 /** Most requests that wait at one worker. Each takes about a kilobyte. */

@@ -1,4 +1,4 @@
-/** Puts checks of all the leader's keys into the log, slowly enough that clients do not notice. */
+/** Anti-entropy: puts checks of all the leader's keys into the log, slowly enough that clients do not notice. */
 import { idleClock } from '../../../base/clock.ts';
 import { MAX_ENTRY_BYTES } from '../../../core/limits.ts';
 import type { CommitBarrier } from '../commit-barrier.ts';
@@ -11,8 +11,8 @@ const TIME_SHARE = 1 / 50;
 const BYTES_PER_MILLI = 64;
 
 /**
- * Resolves when the last check is committed. Never settles if the barrier ends before. Rejects like `takeStep`. `unmended` gives the
- * keys that are left out, because the effects that make them exact are still to come.
+ * Resolves when the last check is committed. Never settles if the barrier ends before. Rejects if the server refuses or is
+ * gone. `unmended` gives the keys that are left out, because the effects that make them exact are still to come.
  */
 export function logChecks(
   control: Control,

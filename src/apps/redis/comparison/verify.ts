@@ -1,4 +1,4 @@
-/** Holds a server that is fed against a check in the log. */
+/** Compares a follower's Redis server with the digests that the leader has logged. */
 import { systemClock } from '../../../base/clock.ts';
 import { command } from '../../resp/encode-command.ts';
 import type { Control } from '../process/control.ts';
@@ -29,7 +29,7 @@ export const isOutdated = ({ horizon }: Check): boolean => systemClock.wallMilli
 
 /**
  * The server must have executed the effects before the check, and no others. Resolves with what differs; with null if nothing
- * does, or if it is too late to tell. Rejects like `Control.retry`.
+ * does, or if it is too late to tell. Rejects if the server refuses or is gone.
  */
 export async function verify(control: Control, { horizon, body }: Check): Promise<string | null> {
   return (await control.retry(command('EVAL_RO', VERIFY_SCRIPT, '0', `${horizon}`, body))) as string | null;

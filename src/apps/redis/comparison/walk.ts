@@ -107,7 +107,7 @@ export function without(check: Check, keys: ReadonlySet<string>): Check {
   return { ...check, body: Buffer.from(JSON.stringify({ ...body, probes, digests }), 'latin1') };
 }
 
-/** `from`: the `next` of the last step, or empty to begin. Rejects like `Control.retry`. */
+/** `from`: the `next` of the last step, or empty to begin. Rejects if the server refuses or is gone. */
 export async function takeStep(control: Control, from: Uint8Array): Promise<Step> {
   const reply = await control.retry(command('EVAL_RO', STEP_SCRIPT, '0', from));
   const [offset, horizon, body, next, millis] = reply as [number, number, string, string, number];

@@ -1,4 +1,4 @@
-/** Joins a client to the Redis port of the worker that leads. Every reply that comes from there is passed on. */
+/** A proxy connection: joins a client to the Redis port of the worker that leads. Every reply that comes from there is passed on. */
 import type { Socket } from 'node:net';
 import { setStallAwareTimeout, systemClock } from '../../../base/clock.ts';
 import { endGently } from '../../../net/lingering-close.ts';
@@ -34,7 +34,7 @@ export class ForwardedConnection {
     this.#client.resume(); // a client may read only when it has written everything
   }
 
-  /** Like `finish`, but does not wait for a leader that has been replaced and hangs. */
+  /** Passes no more requests, and does not wait for a leader that has been replaced and hangs. */
   abandon(): void {
     const leader = this.#leader;
     const { bytesRead } = leader;

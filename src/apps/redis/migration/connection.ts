@@ -43,7 +43,7 @@ export class Connection {
     return (await this.pipeline([words]))[0];
   }
 
-  /** Sends all commands at once. Rejects like `call` if any fails; the others are executed nevertheless. */
+  /** Sends all commands at once. Rejects with UNREACHABLE, or if any is refused; the others are executed nevertheless. */
   pipeline(commands: readonly Words[]): Promise<unknown[]> {
     if (this.#failure !== null) return Promise.reject(this.#failure);
     if (commands.length === 0) return Promise.resolve([]);

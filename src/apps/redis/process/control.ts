@@ -35,7 +35,7 @@ export class Control {
     return this.#send(command(...words));
   }
 
-  /** The same for an encoded command, which is repeated for as long as the server is busy with a script. */
+  /** Sends an encoded command, and repeats it for as long as the server is busy with a script. */
   async retry(bytes: Buffer): Promise<unknown> {
     for (;;) {
       try {

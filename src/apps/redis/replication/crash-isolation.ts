@@ -1,4 +1,7 @@
-/** What a worker has learned from Redis servers that died while they were fed. The next server is fed with more care. */
+/**
+ * Crash isolation: what a worker has learned from Redis servers that died while they were fed. The next server is fed with
+ * more care.
+ */
 import type { Index } from '../../../core/types.ts';
 
 export class CrashIsolation {

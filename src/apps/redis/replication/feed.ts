@@ -1,6 +1,6 @@
 /**
- * Feeds a Redis server with effects. The server takes the worker for its master, so it decides nothing itself: it lets no key
- * expire, and evicts none.
+ * Replays the logged replication stream into a Redis server. The server takes the worker for its master, so it decides
+ * nothing itself: it lets no key expire, and evicts none.
  */
 import type { Socket } from 'node:net';
 import { randomHex } from '../../../base/random.ts';

@@ -1,4 +1,4 @@
-/** What the sender of a request may do. */
+/** Authorization: what the sender of a request may do. */
 
 export type Right = 'read' | 'write';
 

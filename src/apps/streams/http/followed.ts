@@ -1,4 +1,4 @@
-/** What is read from files, and read again when they change. */
+/** Hot reloading: a value that is read from files, and again when they change. */
 import { followFiles, timesOf } from '../../../hosting.ts';
 import type { Logger } from '../../../service.ts';
 

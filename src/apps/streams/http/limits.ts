@@ -1,4 +1,4 @@
-/** What the clients of the HTTP port may cost. docs/reference/http-port.md has the same figures. */
+/** Resource limits: what the clients of the HTTP port may cost. docs/reference/http-port.md has the same figures. */
 const MIB = 1024 * 1024;
 
 export const HTTP_LIMITS = {

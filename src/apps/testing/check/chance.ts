@@ -1,4 +1,4 @@
-/** Chance that repeats with its seed. */
+/** A seeded random number generator. */
 import { Entry } from '../../../service.ts';
 
 /** What a generator of inputs draws from. The same seed gives the same draws. */

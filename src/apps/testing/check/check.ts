@@ -1,4 +1,7 @@
-/** Looks for a sequence of commands after which workers would differ. It must never pass a machine that it has not run. */
+/**
+ * Property-based testing: looks for a sequence of commands after which workers would differ. It must never pass a machine
+ * that it has not run.
+ */
 
 import { asCommonJs } from '../../../hosting.ts';
 import { optionsCheck, rules } from '../../../service.ts';
@@ -24,7 +27,7 @@ export interface CheckOptions<Of extends Machine = Machine> {
   readonly commands?: InputsOf<Of, 'commands'>;
   /**
    * Inputs of queries.
-   * @defaultValue as for `commands`
+   * @defaultValue drawn from each schema, if its library offers Standard JSON Schema
    */
   readonly queries?: InputsOf<Of, 'queries'>;
   /**

@@ -1,4 +1,4 @@
-/** Makes a failing sequence shorter. */
+/** Shrinking: makes a failing sequence shorter. */
 
 /** Each attempt loads the state machine's module several times. */
 const MAX_ATTEMPTS = 400;

@@ -1,4 +1,4 @@
-/** What a check and its thread say to each other. */
+/** The messages between `checkMachine` and its worker thread. */
 import type { Bundle } from '../../../hosting.ts';
 import type { JsonSchema } from './from-schema.ts';
 

@@ -1,4 +1,7 @@
-/** The thread of a check. Loading a state machine replaces globals, which must not happen to the test's own thread. */
+/**
+ * The worker thread in which `checkMachine` runs a state machine. Loading a state machine replaces globals, which must not
+ * happen to the test's own thread.
+ */
 import './host.ts';
 import { parentPort, workerData } from 'node:worker_threads';
 import type { Handler, Handlers, Machine } from '../../typed/format/definition.ts';

@@ -1,4 +1,4 @@
-/** The test's side of the thread of a check. */
+/** Runs the trials of `checkMachine` in a worker thread. */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { ScriptoriumError, systemClock, textOf } from '../../../service.ts';

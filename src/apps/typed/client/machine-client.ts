@@ -52,7 +52,8 @@ export interface MachineClient<Of extends MachineType> {
    * Each resolves with the result once the command is durable and applied. Calls that wait together with equal options
    * travel as one log entry. Rejects with a `Refusal`; INVALID_INPUT with `issues`, before anything is logged;
    * COMMAND_FAILED if the handler throws, which changes nothing; BAD_OPTION for an unknown name, a key that was used for
-   * another call, or a machine that is not typed; and like `LogService.propose`.
+   * another call, or a machine that is not typed; TOO_LARGE, MEMORY_FULL, ABORTED, NO_QUORUM, HALTED,
+   * STATE_MACHINE_FAILED, SESSION_EXPIRED, DEADLINE_BEFORE_SEND, DEADLINE_EXCEEDED, CLOSED.
    */
   readonly commands: {
     readonly [Name in keyof Of['definition']['commands']]: (

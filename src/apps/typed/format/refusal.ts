@@ -1,4 +1,4 @@
-/** The way in which a command or query says no. */
+/** Application errors: how a command or query refuses a call. */
 
 /** A machine's thread, a bundled client and a test runner may each have their own copy of the class. */
 const BRAND = Symbol.for('scriptorium.Refusal');

@@ -1,6 +1,6 @@
 /**
- * Stands between a typed state machine and the clock, chance and time zone of its host. The globals of a thread are replaced
- * once, and only where such a machine runs. Outside of `within` they do what they always did.
+ * Enforces determinism: stands between a typed state machine and the clock, chance and time zone of its host. The globals
+ * of a thread are replaced once, and only where such a machine runs. Outside of `within` they do what they always did.
  */
 import crypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';

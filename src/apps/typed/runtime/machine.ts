@@ -1,4 +1,7 @@
-/** A typed state machine in the byte contract. It passes commands and queries of the lower kinds on to its named logs. */
+/**
+ * Adapts a typed state machine to the `StateMachine` interface, which knows only bytes. It passes commands and queries of
+ * the lower kinds on to its named logs.
+ */
 import { Entry, type EntryContext, type StateMachine, textOf } from '../../../service.ts';
 import { namedLogsOf } from '../../logs/state/machine.ts';
 import {

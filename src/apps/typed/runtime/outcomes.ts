@@ -46,7 +46,7 @@ export function returned(result: unknown, maxBytes: number): CallOutcome {
   return { status: OUTCOME.returned, value: bounded(result, 'result', maxBytes) };
 }
 
-/** Like `returned`: the data of a refusal may be a part of the state. */
+/** Must be called within the transaction, because the data of a refusal may be a part of the state. */
 export function outcomeOfThrown(thrown: unknown, name: string, maxBytes: number): CallOutcome {
   if (thrown instanceof Rejection) return thrown.outcome;
   try {

@@ -1,6 +1,7 @@
 /**
- * Lets requests wait until the answer to their query has changed. However many wait for one query, it is evaluated once
- * after commands were applied, and they wake only if its answer differs. Nothing runs while nothing is applied.
+ * Long polling: lets requests wait until the answer to their query has changed. However many wait for one query, it is
+ * evaluated once after commands were applied, and they wake only if its answer differs. Nothing runs while nothing is
+ * applied.
  */
 import { createHash } from 'node:crypto';
 import { type Caller, randomHex, type WorkerContext } from '../../../service.ts';

@@ -1,4 +1,4 @@
-/** Makes nodes of values. */
+/** Converts plain values to the nodes of a store's tree. */
 
 import { isPrimitive, kindOf, MAX_DEPTH, tooDeep } from './kinds.ts';
 import { Container, Leaf, List, type Stored, Table } from './nodes.ts';

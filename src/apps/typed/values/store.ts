@@ -54,7 +54,7 @@ export class Store<State = unknown> {
     }
   }
 
-  /** Like `transact`, but every change throws a `TypeError`. */
+  /** Calls `read` with a read-only view of the state: every change throws a `TypeError`. */
   view<Result>(read: (state: State) => Result): Result {
     const transaction = this.#begin(false);
     try {

@@ -23,7 +23,7 @@ export function unwrap(value: object): object {
   return (types.isProxy(value) && (value as { [NODE]?: Container })[NODE]) || value;
 }
 
-/** Like `visitEntries`, for a node too. */
+/** Visits the entries of a native container or a node in order; a Set's have no value. */
 export function visitContainer(container: object, kind: ContainerKind, visit: Visitor): void {
   if (!(container instanceof Container)) {
     visitEntries(container, kind, visit);

@@ -1,6 +1,6 @@
 /**
- * On a slow link, a sender's ping waits behind its own data, so it could not tell its peer from a dead one. Therefore a
- * side that receives much and sends nothing says so unasked, with a pong (RFC 6455 §5.5.3).
+ * Keep-alive: on a slow link, a sender's ping waits behind its own data, so it could not tell its peer from a dead one.
+ * Therefore a side that receives much and sends nothing says so unasked, with a pong (RFC 6455 §5.5.3).
  */
 import { systemClock } from '../../../base/clock.ts';
 

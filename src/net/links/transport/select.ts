@@ -37,7 +37,10 @@ export async function selectTransport(choice: TransportChoice, security: Securit
   return { name: 'uws', listen: (options) => listenUws(library, options), dial: dialWs };
 }
 
-/** For other ports than that of links: the library, or null if Node is to serve. Rejects like `selectTransport`. */
+/**
+ * For other ports than that of links: the library, or null if Node is to serve. Rejects with BAD_OPTION if `uws` is chosen
+ * and does not load.
+ */
 export async function chooseUws(choice: TransportChoice): Promise<Uws | null> {
   const library = choice === 'ws' ? null : await tryUws(choice);
   return library instanceof Error ? null : library;

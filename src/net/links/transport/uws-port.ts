@@ -23,7 +23,10 @@ export async function loadUws(): Promise<Uws | Error> {
   }
 }
 
-/** Port 0 picks a free one. `stop` ends the listening, and leaves connections open. Rejects like `listen`. */
+/**
+ * Port 0 picks a free one. `stop` ends the listening, and leaves connections open. Rejects with PORT_IN_USE,
+ * ADDRESS_UNAVAILABLE or BAD_OPTION.
+ */
 export async function listenOn(
   library: Uws,
   app: TemplatedApp,

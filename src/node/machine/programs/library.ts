@@ -43,7 +43,7 @@ export class CodeLibrary {
     this.#program = program;
   }
 
-  /** Rejects like `bundleModule`. */
+  /** Rejects with STATE_MACHINE_FAILED if a file of the module is missing or has an error. */
   static async open(
     { module, name, version, bundle: given }: CodeSource,
     onPath?: (path: string) => void,
@@ -55,7 +55,7 @@ export class CodeLibrary {
     return new CodeLibrary({ file, hash: bundle.hash }, module, bundle);
   }
 
-  /** Rejects like `fetch`. */
+  /** Rejects with CODE_MISSING if neither this worker nor the scribes have a bundle that can be trusted. */
   async programOf(code: MachineCode): Promise<Program> {
     if (isSameCode(code, this.own)) return this.#program;
     if (versionOf(code) !== null || versionOf(this.own) !== null) {

@@ -1,6 +1,6 @@
 /**
- * Notes how far each reader has come, so that what it needs next is not dropped. Reading is holding: nobody asks for a
- * hold, and nobody can keep one without reading on.
+ * Retention holds: notes how far each reader has come, so that what it needs next is not dropped. Reading is holding:
+ * nobody asks for a hold, and nobody can keep one without reading on.
  */
 import type { Clock } from '../../../base/clock.ts';
 import type { Index } from '../../../core/types.ts';

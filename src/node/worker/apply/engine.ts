@@ -47,7 +47,10 @@ export interface EngineHost extends StateHost {
   begin(log: EngineLog): void;
   /** Called when `leadingTerm` or `otherLeader` of the log may have changed. */
   changed(): void;
-  /** Copies the state with all that is committed. Rejects like `catchUp`, or with SNAPSHOT_REFUSED if the server cannot now. */
+  /**
+   * Copies the state with all that is committed. Rejects if the worker cannot apply all that, or with SNAPSHOT_REFUSED if
+   * the server cannot now.
+   */
   copy(): Promise<StateCopy>;
 }
 

@@ -41,7 +41,10 @@ export async function fetchBundle(place: BundlePlace, code: MachineCode): Promis
   throw codeMissing(code, why);
 }
 
-/** Resolves when a quorum has the bundle, with a signature under this worker's authority. Rejects like `writeObject`. */
+/**
+ * Resolves when a quorum has the bundle, with a signature under this worker's authority. Rejects with TOO_LARGE or the
+ * scribes' errors, such as NO_SPACE or UNREACHABLE.
+ */
 export async function storeBundle(place: BundlePlace, configuration: Configuration, bundle: Bundle): Promise<void> {
   const { access, scribes, signal } = place;
   const credentials = access.security?.credentials ?? null;

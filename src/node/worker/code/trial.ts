@@ -1,4 +1,7 @@
-/** What new code must show before it is ordered. It works only on copies of the state, so a refusal changes nothing. */
+/**
+ * Validation before a deploy: what new code must show before it is ordered. It works only on copies of the state, so a
+ * refusal changes nothing.
+ */
 
 import { isScriptoriumError, ScriptoriumError } from '../../../base/errors.ts';
 import type { Index, MachineCode, Swap } from '../../../core/types.ts';

@@ -1,5 +1,5 @@
 /**
- * Looks after a worker whose state machine has little memory left. Measures again once commands were applied, since they may
+ * Reacts to memory pressure in a worker's state machine. Measures again once commands were applied, since they may
  * have removed data, and lets another worker lead if that one has more room.
  */
 import { systemClock } from '../../../base/clock.ts';

@@ -1,6 +1,6 @@
 /**
- * Holds proposals back while a service asks for it, in the order in which they came. They are not in the log yet, so one that
- * waits too long is certainly not executed.
+ * Backpressure: holds proposals back while a service asks for it, in the order in which they came. They are not in the log
+ * yet, so one that waits too long is certainly not executed.
  */
 import type { Clock } from '../../../base/clock.ts';
 import { ScriptoriumError } from '../../../base/errors.ts';

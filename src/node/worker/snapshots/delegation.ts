@@ -23,7 +23,7 @@ export class Delegation {
     this.#worker = worker;
   }
 
-  /** `bytes`: size of the last snapshot and the log after it. Rejects like `takeHere`. */
+  /** `bytes`: size of the last snapshot and the log after it. Rejects with the error of `takeHere`. */
   async take(bytes: number, takeHere: () => Promise<Snapshot>): Promise<Snapshot> {
     const { signal } = this.#worker;
     const addresses = await this.#fitFollowers();

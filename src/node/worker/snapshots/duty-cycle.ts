@@ -1,6 +1,6 @@
 /**
- * Spreads the work on a second state machine over time. Where processors are few, or limited as in a container, steady
- * work makes every process wait for up to a tenth of a second, at whatever priority it runs.
+ * Duty cycle: spreads the work on a second state machine over time. Where processors are few, or limited as in a
+ * container, steady work makes every process wait for up to a tenth of a second, at whatever priority it runs.
  */
 import type { Clock } from '../../../base/clock.ts';
 

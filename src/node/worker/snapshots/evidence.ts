@@ -1,6 +1,7 @@
 /**
- * What a state machine did with its state at the index of a snapshot. One that is restored from the snapshot must do the
- * same. Queries and rehearsed commands matter where there is no `digest`, and few commands follow.
+ * The reference for verifying a snapshot: what a state machine did with its state at the index of a snapshot. One that is
+ * restored from the snapshot must do the same. Queries and rehearsed commands matter where there is no `digest`, and few
+ * commands follow.
  */
 import { crc32 } from 'node:zlib';
 import { pause } from '../../../base/clock.ts';

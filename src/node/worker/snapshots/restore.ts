@@ -12,7 +12,7 @@ export interface SnapshotSource {
   readonly signal?: AbortSignal;
 }
 
-/** Rejects like `MachineHost.swap` if the snapshot is of another state machine, and like `MachineHost.restore`. */
+/** Rejects with CODE_MISSING if the snapshot's code cannot run here, STATE_MACHINE_FAILED, or the error of `blocks`. */
 export async function restoreBlocks(
   host: StateHost,
   { id, code, machine }: Described,
@@ -23,7 +23,10 @@ export async function restoreBlocks(
   await host.restore(id.index, blocks);
 }
 
-/** The blocks pass `through` on their way, which may count or delay them. Rejects like `restoreBlocks`. */
+/**
+ * The blocks pass `through` on their way, which may count or delay them. Rejects with CODE_MISSING, STATE_MACHINE_FAILED,
+ * or the error of reading them.
+ */
 export function restoreFrom(
   { access, scribes, signal }: SnapshotSource,
   snapshot: Snapshot,

@@ -61,7 +61,7 @@ export class Shadow {
     this.#options = options;
   }
 
-  /** Rejects like `MachineHost.start`. */
+  /** Rejects with BAD_OPTION if the module exports no state machine, and with STATE_MACHINE_FAILED if loading fails. */
   static async start(machine: MachineHostOptions, options: ShadowOptions): Promise<Shadow> {
     return new Shadow(await MachineHost.start({ ...machine, isBackground: true }), options);
   }
@@ -77,7 +77,7 @@ export class Shadow {
     this.#base = snapshot;
   }
 
-  /** Like `restore`, from blocks that no scribe has. */
+  /** Restores the state from blocks that no scribe has. */
   async load(described: Described, blocks: AsyncIterable<Uint8Array>): Promise<void> {
     await restoreBlocks(this.host, described, blocks);
     this.#base = described;

@@ -62,7 +62,10 @@ export class Snapshots {
     throw new ScriptoriumError('NO_LEADER', message, { outcome: 'executed' });
   }
 
-  /** Like `take`, but a leader leaves the work to another worker if it can. `bytes`: about so much is to be read. */
+  /**
+   * Resolves with a new, proven snapshot. A leader leaves the work to another worker if it can. `bytes`: about so much is
+   * to be read.
+   */
   async order(bytes: number, takeHere = (): Promise<Snapshot> => this.take()): Promise<Snapshot> {
     this.#check();
     const snapshot = await this.#delegation.take(bytes, takeHere);
@@ -70,12 +73,15 @@ export class Snapshots {
     return snapshot;
   }
 
-  /** Like `take`, of whatever this worker has applied. */
+  /** Takes and proves a snapshot of whatever this worker has applied. */
   takeApplied(): Promise<Snapshot> {
     return this.#takeNext([]);
   }
 
-  /** For a leader under a heavy load: like `takeApplied`, without rebuilding the state. Null if `SmallState` declines. */
+  /**
+   * For a leader under a heavy load: takes a snapshot of what is applied, without rebuilding the state. Null if
+   * `SmallState` declines.
+   */
   takeSmall(): Promise<Snapshot | null> {
     return this.#inTurn(async () => {
       this.#check();
@@ -105,7 +111,10 @@ export class Snapshots {
     });
   }
 
-  /** Like `withCopy`, with a copy that other code has built from the scribes. Rejects with `NoCopy` if it differs. */
+  /**
+   * Calls `use` with a throw-away copy of the state that other code has built from the scribes. Rejects with `NoCopy` if
+   * it differs.
+   */
   withReplayed<T>(standIn: StandIn, use: (copy: Shadow) => Promise<T>): Promise<T> {
     return this.#inTurn(() => this.#copies().withRebuilt(({ copy }) => use(copy), standIn));
   }

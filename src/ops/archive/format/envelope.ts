@@ -82,7 +82,7 @@ export class Envelope {
     return stored;
   }
 
-  /** The content of a whole object. Throws like `checkHead` and `unwrapBlocks`. */
+  /** The content of a whole object. Throws CORRUPT, UNSUPPORTED_FORMAT or WRONG_KEY. */
   unwrap(stored: Uint8Array): Uint8Array {
     this.checkHead(stored);
     const blocks = stored.subarray(HEAD_BYTES);

@@ -1,4 +1,4 @@
-/** Repeats what fails, and remembers why, for the status. */
+/** Retries: repeats what fails, and remembers why, for the status. */
 import { onAbort } from '../../../base/abort.ts';
 import { systemClock } from '../../../base/clock.ts';
 import { isScriptoriumError } from '../../../base/errors.ts';

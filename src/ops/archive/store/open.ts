@@ -24,7 +24,7 @@ export function checkStoreUrl(url: string): string {
   );
 }
 
-/** Does no I/O. Throws like `checkStoreUrl`. */
+/** Does no I/O. Throws BAD_OPTION unless `url` names a bucket or a folder. */
 export function openStore(url: string, options: StoreOptions = {}): Store {
   const checked = checkStoreUrl(url);
   return checked.startsWith('s3://') ? new S3Store(checked, options) : new FolderStore(checked, options);

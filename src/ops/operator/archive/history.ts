@@ -17,7 +17,7 @@ export interface ArchivedHistory extends History {
 
 /**
  * From the newest start that `isBefore` accepts, for as long as there is no hole. Entry 1 is a start too. Rejects with RANGE_GONE
- * if there is none, and like `Archive`.
+ * if there is none, and with STORE_FAILED, CORRUPT, WRONG_KEY or UNSUPPORTED_FORMAT.
  */
 export async function historyFrom(
   archive: Archive,
@@ -36,8 +36,9 @@ export async function historyFrom(
 }
 
 /**
- * The longest history before `until` that one version of the state machine has written. It reads the log once to find that.
- * Rejects like `restoreFromArchive`, and with SNAPSHOT_REFUSED if no snapshot follows the last change of code.
+ * The longest history before `until` that one version of the state machine has written. It reads the log once to find
+ * that. Rejects with BAD_OPTION, RANGE_GONE, CORRUPT, WRONG_KEY or STORE_FAILED if the archive does not yield it, and with
+ * SNAPSHOT_REFUSED if no snapshot follows the last change of code.
  */
 export async function historyOfOneCode(
   archive: Archive,

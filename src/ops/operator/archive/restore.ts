@@ -64,8 +64,9 @@ export interface Restored {
 }
 
 /**
- * After any error the directories are blank. If the moment cannot be had, it rejects with BAD_OPTION (outside the archive),
- * RANGE_GONE, CORRUPT or WRONG_KEY, and the message says which one can. Also rejects with STORE_FAILED, and like `formatScribe`.
+ * After any error the directories are blank. If the moment cannot be had, it rejects with BAD_OPTION (outside the
+ * archive), RANGE_GONE, CORRUPT or WRONG_KEY, and the message says which one can. Also rejects with STORE_FAILED,
+ * NOT_EMPTY, NO_DIRECT_IO, READ_ONLY, NO_SPACE or IO_ERROR.
  */
 export async function restoreFromArchive(
   archive: Archive,

@@ -1,4 +1,4 @@
-/** Places in an archive, and what cannot be had from it, in words. */
+/** Error messages about positions in an archive that cannot be restored. */
 
 import { ScriptoriumError } from '../../../base/errors.ts';
 import type { NoPlan, Until } from '../../archive/plan/restore.ts';

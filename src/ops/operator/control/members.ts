@@ -189,7 +189,8 @@ function isOver(
 
 /**
  * Requests a membership change and waits until it is complete. If the leader is lost, asks the next one again. This is
- * safe, because a completed change has no further effect. Rejects like `Client.changeMembers`.
+ * safe, because a completed change has no further effect. Rejects with CHANGE_REFUSED, FORBIDDEN or BAD_OPTION if nothing
+ * was changed; after an outcome `unknown`, the change may still complete.
  */
 export async function seeThrough(
   contacts: Contacts,

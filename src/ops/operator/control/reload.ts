@@ -1,4 +1,7 @@
-/** Keeps a cluster on the code that is on the disk: swaps it in whenever the module, or a file that it imports, is saved. */
+/**
+ * Hot reloading. Keeps a cluster on the code that is on the disk: swaps it in whenever the module, or a file that it
+ * imports, is saved.
+ */
 
 import { type FSWatcher, watch } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';

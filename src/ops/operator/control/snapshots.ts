@@ -19,7 +19,7 @@ import { type Contacts, findLeader, newestConfiguration } from './members.ts';
 
 /**
  * Resolves when a quorum has a proven snapshot with every write that was acknowledged before. The leader chooses the
- * worker that takes it. Rejects like `findLeader` and `WorkerNode.takeSnapshot`.
+ * worker that takes it. Rejects with SNAPSHOT_REFUSED, a scribe's error, NO_LEADER, UNREACHABLE or a server's refusal.
  */
 export async function takeSnapshot(contacts: Contacts): Promise<Snapshot> {
   return await withConnection((await findLeader(contacts)).address, contacts, requestSnapshot);
@@ -99,9 +99,9 @@ async function packsAt(
 }
 
 /**
- * Writes the newest snapshot on any scribe to a new file, with its packs. If packs may have been deleted since, it has a new one
- * taken. Rejects like `findSnapshots`, `takeSnapshot` and `writeSnapshotFile`, and with SNAPSHOT_REFUSED if no scribe has one,
- * or packs are only in the archive.
+ * Writes the newest snapshot on any scribe to a new file, with its packs. If packs may have been deleted since, it has a
+ * new one taken. Rejects with NOT_EMPTY if the file exists, with NO_LEADER, UNREACHABLE or a server's refusal, and with
+ * SNAPSHOT_REFUSED if no scribe has one, or packs are only in the archive.
  */
 export async function exportSnapshot(
   contacts: Contacts,

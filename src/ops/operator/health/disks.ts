@@ -1,4 +1,4 @@
-/** How fast and how safe the disks of the scribes are, and how much room they have. */
+/** Health rules: how fast and how safe the disks of the scribes are, and how much room they have. */
 import { formatBytes, formatMicros } from '../../../base/format.ts';
 import { median } from '../../../base/median.ts';
 import type { ScribeStatus } from '../../../net/status/status.ts';

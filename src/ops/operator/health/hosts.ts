@@ -1,4 +1,4 @@
-/** Clocks, versions, descriptors and certificates of the servers. */
+/** Health rules: clocks, versions, descriptors and certificates of the servers. */
 import { formatSpan } from '../../../base/format.ts';
 import { median } from '../../../base/median.ts';
 import type { HostStatus } from '../../../net/status/process-status.ts';

@@ -1,4 +1,4 @@
-/** Whether servers answer where they are looked for, and whether they reach one another. */
+/** Health rules: whether servers answer where they are looked for, and whether they reach one another. */
 import { formatCount, formatMicros } from '../../../base/format.ts';
 import { scribeKey } from '../../../core/messages.ts';
 import { answered, type SilentScribe } from '../monitor/cluster-status.ts';

@@ -1,4 +1,4 @@
-/** Which versions and protocols the servers have, and whether the cluster can still go back to an older one. */
+/** Health rules: which versions and protocols the servers have, and whether the cluster can still go back to an older one. */
 import { protocolOfServer } from '../../../net/status/protocols.ts';
 import { PROTOCOL_MIN, protocolOfConfiguration } from '../../../wire/protocols.ts';
 import { CLUSTER, type Facts, idOf, serversIn } from './facts.ts';

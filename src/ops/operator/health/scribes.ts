@@ -1,4 +1,4 @@
-/** Whether each scribe does its part. */
+/** Health rules: whether each scribe does its part. */
 import { formatCount, formatMicros } from '../../../base/format.ts';
 import { median } from '../../../base/median.ts';
 import type { FollowingScribe, ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';

@@ -1,4 +1,4 @@
-/** Whether the cluster serves its clients, with the code that it should, and whether a worker could take over. */
+/** Health rules: whether the cluster serves its clients, with the code that it should, and whether a worker could take over. */
 import { formatBytes, formatShare, formatSpan } from '../../../base/format.ts';
 import { isFull } from '../../../net/status/memory-full.ts';
 import { describeDifference, findDifference } from '../../../net/status/state-difference.ts';

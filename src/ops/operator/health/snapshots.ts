@@ -1,4 +1,4 @@
-/** Whether snapshots are taken in time, and whether the scribes have their snapshots, bundles and packs whole. */
+/** Health rules: whether snapshots are taken in time, and whether the scribes have their snapshots, bundles and packs whole. */
 import { formatBytes, formatCount } from '../../../base/format.ts';
 import { median } from '../../../base/median.ts';
 import type { ObjectsStatus, ScribeStatus, WorkerStatus } from '../../../net/status/status.ts';

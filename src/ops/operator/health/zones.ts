@@ -1,4 +1,4 @@
-/** Whether the cluster survives the loss of a zone, leads where it should, and has the spares that it counts on. */
+/** Health rules: whether the cluster survives the loss of a zone, leads where it should, and has the spares that it counts on. */
 import { describeRisk, risksOf } from '../../../core/zones.ts';
 import { zoneOf } from '../../../net/status/zones.ts';
 import { zonesAmong } from '../control/layout.ts';

@@ -1,6 +1,7 @@
 /**
- * A cluster that is made from a backup or from surviving disks lacks the end of the old history. Indexes from that end live
- * on in other programs: as fences, versions and positions of feeds. So the new cluster must never give them out again.
+ * Keeps log indexes unique after a restore: a cluster that is made from a backup or from surviving disks lacks the end of
+ * the old history. Indexes from that end live on in other programs: as fences, versions and positions of feeds. So the new
+ * cluster must never give them out again.
  */
 import type { Batch, Index } from '../../../core/types.ts';
 import { encodeNoopBatch } from '../../../wire/batch/batch.ts';

@@ -37,7 +37,11 @@ export async function makeCluster(
   }
 }
 
-/** The cluster begins with the history in an archive, which is read once for all scribes. Rejects like `restoreFromArchive`. */
+/**
+ * The cluster begins with the history in an archive, which is read once for all scribes. Rejects with BAD_OPTION,
+ * RANGE_GONE, CORRUPT, WRONG_KEY or STORE_FAILED if the archive does not yield it, and with NOT_EMPTY or an error of the
+ * disk.
+ */
 export async function restoreCluster(
   directory: string,
   cluster: ClusterFile,

@@ -1,4 +1,7 @@
-/** Collects plans until they fill a pack, and carries them out. Any part may fail or come too late, and changes nothing then. */
+/**
+ * Builds one pack: collects planned flushes and compactions until they fill it, and carries them out. Any part may fail or
+ * come too late, and changes nothing then.
+ */
 import { MAX_ENTRY_BYTES } from '../../../../service.ts';
 import { type Flush, MAX_PLANNED, type Plan, type Repack, type Trim } from '../../format/plans.ts';
 import { recordAfter, recordTime } from '../../format/records.ts';

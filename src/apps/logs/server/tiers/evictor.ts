@@ -1,6 +1,7 @@
 /**
- * The leader's job of letting the oldest packs leave the scribes when they take too much of the smallest disk. It takes
- * nobody's word that a pack is archived, but reads it there. It keeps nothing that matters: the log says what is cold.
+ * Eviction to cold storage: the leader's job of letting the oldest packs leave the scribes when they take too much of the
+ * smallest disk. It takes nobody's word that a pack is archived, but reads it there. It keeps nothing that matters: the
+ * log says what is cold.
  */
 import { type ColdTier, systemClock } from '../../../../service.ts';
 import { decodeCatalog, encodeCatalogQuery, type PackUsage } from '../../format/catalog.ts';

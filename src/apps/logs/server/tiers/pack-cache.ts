@@ -1,4 +1,4 @@
-/** The parts of packs that were read last. Packs never change, so nothing here is ever out of date. */
+/** A read cache: the parts of packs that were read last. Packs never change, so nothing here is ever out of date. */
 import { PACK_BLOCK_BYTES, type PackStore } from '../../../../service.ts';
 import type { Extent } from '../../format/tiers.ts';
 

@@ -1,6 +1,7 @@
 /**
- * The leader's job of moving records to the scribes and keeping the packs tidy. It works in rounds, one pack at a time,
- * and sleeps while nothing is due. It keeps nothing that matters: a new leader starts from the state machine's catalog.
+ * Flushing and compaction: the leader's job of moving records to the scribes and keeping the packs tidy. It works in
+ * rounds, one pack at a time, and sleeps while nothing is due. It keeps nothing that matters: a new leader starts from the
+ * state machine's catalog.
  */
 import { systemClock } from '../../../../service.ts';
 import { type Catalog, decodeCatalog, encodeCatalogQuery } from '../../format/catalog.ts';

@@ -1,4 +1,7 @@
-/** When records are packed. The defaults suit everybody; tests and the simulator make them small. */
+/**
+ * The thresholds at which records are flushed from memory to packs. The defaults suit everybody; tests and the simulator
+ * make them small.
+ */
 import { MAX_PACK_BYTES } from '../../../../service.ts';
 
 export interface Packing {

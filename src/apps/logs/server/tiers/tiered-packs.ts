@@ -19,7 +19,10 @@ export class TieredPacks implements PackStore {
     this.close = scribes.close.bind(scribes);
   }
 
-  /** Like `PackStore.read`. Rejects with UNREACHABLE while the archive may have the only copy and does not deliver it. */
+  /**
+   * Reads checked bytes of a pack. Rejects with RANGE_GONE, CORRUPT, a scribe's error, or with UNREACHABLE while the
+   * archive may have the only copy and does not deliver it.
+   */
   async read(id: number, offset: number, length: number): Promise<Uint8Array> {
     const fromScribes = (): Promise<Uint8Array> => this.#scribes.read(id, offset, length);
     const before = this.#cold();

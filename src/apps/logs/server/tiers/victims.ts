@@ -1,10 +1,13 @@
-/** Chooses the packs that are worth emptying: those that are mostly dead, and small ones when they have become many. */
+/**
+ * Compaction policy. Chooses the packs that are worth emptying: those that are mostly dead, and small ones when they have
+ * become many.
+ */
 import type { PackUsage } from '../../format/catalog.ts';
 import { extentBytesOf, type Packing } from './packing.ts';
 
 /** Packs may take this multiple of what is used of them. Below that, space that will die by itself is not copied. */
 const MAX_SPACE_FACTOR = 1.5;
-/** The same in the archive, where space is cheap, and what is copied comes back to the scribes. */
+/** The factor for packs in the archive, where space is cheap, and what is copied comes back to the scribes. */
 const MAX_COLD_SPACE_FACTOR = 8;
 const MIN_SMALL_PACKS = 16;
 const MAX_VICTIMS = 4096;

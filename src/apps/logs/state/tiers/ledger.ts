@@ -1,4 +1,7 @@
-/** Counts what all logs together hold in memory and in each pack. A pack that nothing lies in any more is forgotten. */
+/**
+ * Space accounting: counts what all logs together hold in memory and in each pack. A pack that nothing lies in any more is
+ * forgotten.
+ */
 import type { ByteReader, ByteWriter } from '../../../../service.ts';
 import type { Catalog } from '../../format/catalog.ts';
 

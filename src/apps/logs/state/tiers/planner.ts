@@ -1,4 +1,7 @@
-/** Finds the work for the leader's packer. A plan is small, so that no command waits long behind the query. */
+/**
+ * Plans flushes and compactions: finds the work for the leader's packer. A plan is small, so that no command waits long
+ * behind the query.
+ */
 import { keepShape } from '../../../../service.ts';
 import { emptyPlan, MAX_PLANNED, type Plan, type PlanQuery, SWEEP_START } from '../../format/plans.ts';
 import { recordAfter, recordTime } from '../../format/records.ts';
@@ -52,7 +55,7 @@ class Planner {
     return this.#plan;
   }
 
-  /** Like `#tidy`, returns the index at which the plan became full, or null if it is through with the log. */
+  /** Plans to pack the log's tail. Returns the index at which the plan became full, or null if it is through with the log. */
   #flush({ log, id }: LogIdentity, { tail }: Records, start: number): number | null {
     for (let firstIndex = Math.max(start, tail.firstIndex); firstIndex < tail.nextIndex; ) {
       if (this.#isFull) return firstIndex;

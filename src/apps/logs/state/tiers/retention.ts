@@ -1,4 +1,4 @@
-/** What a log has too much: records beyond its retention, and dropped ones at the start of its first extent. */
+/** Retention. What a log has too much: records beyond its retention, and dropped ones at the start of its first extent. */
 import type { Trim } from '../../format/plans.ts';
 import type { LogIdentity } from '../../format/tiers.ts';
 import type { Records } from '../records.ts';

@@ -1,4 +1,4 @@
-/** Whole numbers in a string, seven bits to a character. No other kind of value holds a few bytes in as little memory. */
+/** Varints: whole numbers in a string, seven bits to a character. No other kind of value holds a few bytes in as little memory. */
 const BASE = 128;
 
 export function packNumbers(numbers: readonly number[]): string {
